@@ -15,8 +15,9 @@ use millrace_store::StoreError;
 
 use crate::Broker;
 
-/// Caps `segment.bytes` of the coordinators' topics, which bounds what a new coordinator must load.
-const INTERNAL_SEGMENT_BYTES: u64 = 16 << 20;
+/// The active segment of a coordinator's partition ends at half of the log, within these bounds. What a new coordinator
+/// must load then follows the live records, even if the partition gets no further writes.
+const INTERNAL_SEGMENT_BYTES: (u64, u64) = (256 << 10, 16 << 20);
 /// Bounds the pause between rounds from below, so that a backoff of 0 does not spin.
 const MIN_BACKOFF: Duration = Duration::from_millis(10);
 /// A pause is cut into parts of this length, so that a lower backoff applies at once.
@@ -91,7 +92,9 @@ impl Worker {
         let keys: BTreeSet<PartitionKey> = compacted.iter().map(|partition| partition.key()).collect();
         self.failing.retain(|key| keys.contains(key));
         for partition in compacted {
-            let cap = if is_internal(partition.topic()) { INTERNAL_SEGMENT_BYTES } else { u64::MAX };
+            let (min, max) = INTERNAL_SEGMENT_BYTES;
+            let cap =
+                if is_internal(partition.topic()) { (partition.size_bytes() / 2).clamp(min, max) } else { u64::MAX };
             match partition.log().plan_cleaning(
                 (partition.high_watermark(), self.may_expire(&partition)),
                 cap,
