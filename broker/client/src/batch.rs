@@ -7,7 +7,7 @@ use millrace_records::{Batch, BatchBuilder, Batches, Compression, HEADER_LEN};
 use crate::error::Error;
 
 /// The largest size that the length field of an uncompressed batch can express.
-pub(crate) const MAX_DECOMPRESSED_BYTES: u64 = i32::MAX as u64;
+const MAX_DECOMPRESSED_BYTES: u64 = i32::MAX as u64;
 
 /// Approximate bytes that a record takes in an uncompressed batch.
 pub fn estimated_size(record: &Record) -> usize {

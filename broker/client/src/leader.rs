@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use millrace_metadata::ErrorCode;
-use millrace_records::Batches;
 use millrace_records::batch::set_offset_and_epoch;
+use millrace_records::{Batch, Batches, DecodeError, Page, PageLimits};
 use millrace_wire::kp::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use millrace_wire::kp::messages::fetch_request::{FetchPartition, FetchTopic};
 use millrace_wire::kp::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -16,13 +16,17 @@ use millrace_wire::kp::messages::{
 };
 
 use crate::aborted::AbortedFilter;
-use crate::batch::{MAX_DECOMPRESSED_BYTES, Record, estimated_size};
+use crate::batch::{Record, estimated_size};
 use crate::connection::Connection;
 use crate::error::{Error, check};
 use crate::protocol::{IsolationLevel, LAST_VERSION_WITH_TOPIC_NAMES, topic_name};
 
 /// How long the leader may wait for its followers.
 const REPLICATION_TIMEOUT_MS: i32 = 15_000;
+/// A read may decompress this much of a batch whatever its `max_bytes`, because the next one must decompress it again.
+const MIN_PAGE_BYTES: usize = 4 << 20;
+/// Memory for one record of a compressed batch.
+const MAX_RECORD_BYTES: usize = 32 << 20;
 
 /// A partition's leader. Every request but [`Leader::delete_before`] fails unless the leader has `epoch`.
 #[derive(Clone, Copy)]
@@ -48,7 +52,8 @@ pub enum Produced {
 #[derive(Debug, Clone, Copy)]
 pub struct Read {
     pub from: i64,
-    /// Applies before and after decompression. The first batch is read whatever its size.
+    /// Applies before and after decompression. A read may exceed it by one batch, or by 4 MiB and one record of a
+    /// batch that expands further.
     pub max_bytes: usize,
     /// How long the leader waits for a record.
     pub wait: Duration,
@@ -115,18 +120,40 @@ impl Leader<'_> {
         let mut bytes = 0;
         for batch in Batches::new(data.records.unwrap_or_default()) {
             let batch = batch.map_err(|error| Error::CorruptBatch(error.to_string()))?;
-            fetched.next_offset = fetched.next_offset.max(batch.view().last_offset() + 1);
             if !aborted.is_aborted(batch.view()) && !batch.view().is_control() {
-                let records = batch.records(MAX_DECOMPRESSED_BYTES);
-                let records = records.map_err(|error| Error::CorruptBatch(error.to_string()))?;
+                let Page { records, is_partial } = match self.decode(&batch, from, max_bytes) {
+                    // The records before this batch are readable. The next read reports the error.
+                    Err(_) if fetched.next_offset > from => break,
+                    page => page?,
+                };
                 bytes += records.iter().map(estimated_size).sum::<usize>();
-                fetched.records.extend(records.into_iter().filter(|record| record.offset >= from));
+                let resume_at = records.last().filter(|_| is_partial).map(|last| last.offset + 1);
+                fetched.records.extend(records);
+                if let Some(next_offset) = resume_at {
+                    return Ok(Fetched { next_offset, ..fetched });
+                }
             }
+            fetched.next_offset = fetched.next_offset.max(batch.view().last_offset() + 1);
             if bytes >= max_bytes {
                 break;
             }
         }
         Ok(fetched)
+    }
+
+    fn decode(&self, batch: &Batch, from: i64, max_bytes: usize) -> Result<Page, Error> {
+        let limits = PageLimits { bytes: max_bytes.max(MIN_PAGE_BYTES), record_bytes: MAX_RECORD_BYTES };
+        batch.page(from, limits).or_else(|error| {
+            if error == DecodeError::LimitExceeded {
+                let offset = from.max(batch.view().base_offset());
+                let why = format!(
+                    "the record at offset {offset} expands to more than {MAX_RECORD_BYTES} bytes; read it with a Kafka \
+                     consumer, and skip it here with `millrace topic trim`"
+                );
+                self.check(ErrorCode::MessageTooLarge.code(), Some(&why))?;
+            }
+            Err(Error::CorruptBatch(error.to_string()))
+        })
     }
 
     /// The first offset at or after a timestamp in ms, or at one of the constants of [`crate::admin::offsets`]. `None`

@@ -208,7 +208,7 @@ pub fn recompress_renumbered(
     encode_limited(to, len, &mut records()?, out, limit)
 }
 
-fn decompressed(codec: u8, payload: &[u8]) -> io::Result<Box<dyn Read + '_>> {
+pub(crate) fn decompressed(codec: u8, payload: &[u8]) -> io::Result<Box<dyn Read + '_>> {
     Ok(if codec == 0 { Box::new(payload) } else { Box::new(Decoder::new(codec, payload)?) })
 }
 

@@ -5,7 +5,8 @@ use bytes::Bytes;
 use crate::batch::{BatchView, MAGIC_V2};
 use crate::compression::decompress;
 use crate::error::{BatchError, DecodeError};
-use crate::record::{MAX_RECORD_OVERHEAD, Records};
+use crate::page::{PageLimits, decompress_window};
+use crate::record::{Headers, MAX_RECORD_OVERHEAD, Record, Records};
 
 /// A record with absolute offset and timestamp. Its fields share the buffer that it was decoded from.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -18,6 +19,14 @@ pub struct OwnedRecord {
     pub value: Option<Bytes>,
     /// A key may repeat.
     pub headers: Vec<(Bytes, Option<Bytes>)>,
+}
+
+/// Consecutive records of one batch.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Page {
+    pub records: Vec<OwnedRecord>,
+    /// Whether the batch has further records. The page then has at least one.
+    pub is_partial: bool,
 }
 
 /// Iterates over consecutive batches, control batches included, and checks magic and CRC of each.
@@ -87,20 +96,59 @@ impl Batch {
             0 => self.bytes.slice_ref(view.payload()),
             codec => decompress(codec, view.payload(), limit)?.into(),
         };
-        let share = |bytes: &[u8]| payload.slice_ref(bytes);
         let mut records = Records::new(&payload, view.count());
         // The count is untrusted, so the payload bounds the reservation.
         let mut out = Vec::with_capacity((view.count() as usize).min(payload.len() / MAX_RECORD_OVERHEAD));
         while let Some((record, headers)) = records.next_with_headers().transpose()? {
-            out.push(OwnedRecord {
-                offset: view.base_offset().wrapping_add(i64::from(record.offset_delta)),
-                timestamp: view.record_timestamp(record.timestamp_delta),
-                key: record.key.map(share),
-                value: record.value.map(share),
-                headers: headers.map(|(key, value)| (share(key), value.map(share))).collect(),
-            });
+            out.push(self.owned(&payload, record, headers));
         }
         Ok(out)
+    }
+
+    /// Decodes records from offset `from` on, in bounded memory.
+    ///
+    /// # Errors
+    /// A record is malformed, or the first one exceeds `limits.record_bytes`.
+    pub fn page(&self, from: i64, limits: PageLimits) -> Result<Page, DecodeError> {
+        let (view, mut page) = (self.view(), Page::default());
+        let first_delta = from.saturating_sub(view.base_offset());
+        let (payload, count) = match view.codec() {
+            _ if view.count() <= 0 => return Ok(page),
+            0 => (self.bytes.slice_ref(view.payload()), view.count()),
+            codec => {
+                let window = decompress_window((codec, view.payload(), view.count()), first_delta, limits)?;
+                page.is_partial = window.is_partial;
+                (window.bytes.into(), window.count)
+            }
+        };
+        // Empty records and headers take many times their encoded size once they are decoded.
+        let (mut records, mut overhead) = (Records::new(&payload, count), 0);
+        while let Some((record, headers)) = records.next_with_headers().transpose()? {
+            if i64::from(record.offset_delta) < first_delta {
+                continue;
+            }
+            let own = size_of::<OwnedRecord>() + headers.remaining() * size_of::<(Bytes, Option<Bytes>)>();
+            if !page.records.is_empty() && (overhead >= limits.bytes || own > limits.record_bytes) {
+                page.is_partial = true;
+                break;
+            } else if own > limits.record_bytes {
+                return Err(DecodeError::LimitExceeded);
+            }
+            overhead += own;
+            page.records.push(self.owned(&payload, record, headers));
+        }
+        Ok(page)
+    }
+
+    fn owned(&self, payload: &Bytes, record: Record<'_>, headers: Headers<'_>) -> OwnedRecord {
+        let share = |bytes: &[u8]| payload.slice_ref(bytes);
+        OwnedRecord {
+            offset: self.view().base_offset().wrapping_add(i64::from(record.offset_delta)),
+            timestamp: self.view().record_timestamp(record.timestamp_delta),
+            key: record.key.map(share),
+            value: record.value.map(share),
+            headers: headers.map(|(key, value)| (share(key), value.map(share))).collect(),
+        }
     }
 }
 
@@ -141,13 +189,39 @@ mod tests {
             set_offset_and_epoch(&mut bytes, 100, 0);
             let batch = first(bytes).unwrap();
             prop_assert_eq!(batch.view().last_offset(), 99 + records.len() as i64);
-            prop_assert_eq!(batch.records(u64::MAX).unwrap(), records);
+            prop_assert_eq!(&batch.records(u64::MAX).unwrap(), &records);
+            for bytes in [0, 300, usize::MAX] {
+                let (limits, mut paged) = (PageLimits { bytes, record_bytes: 1 << 20 }, Vec::new());
+                loop {
+                    let page = batch.page(100 + paged.len() as i64, limits).unwrap();
+                    prop_assert!(bytes > 0 || page.records.len() == 1);
+                    paged.extend(page.records);
+                    if !page.is_partial {
+                        break;
+                    }
+                }
+                prop_assert_eq!(&paged, &records);
+            }
         }
 
         #[test]
         fn arbitrary_payloads_never_panic(payload in prop::collection::vec(any::<u8>(), 0..200), count: i32, attributes in 0i16..8) {
             let header = BatchHeader { attributes, count, ..BatchHeader::new(1, 0) };
-            let _ = first(header.encode(&payload)).unwrap().records(1 << 20);
+            let batch = first(header.encode(&payload)).unwrap();
+            let _ = (batch.records(1 << 20), batch.page(1, PageLimits { bytes: 100, record_bytes: 1000 }));
+        }
+    }
+
+    #[test]
+    fn a_page_ends_before_a_record_over_the_limit_which_can_be_skipped() {
+        let limits = PageLimits { bytes: 1 << 20, record_bytes: 1000 };
+        let large = OwnedRecord { value: Some(vec![0; 1001].into()), ..OwnedRecord::default() };
+        let many_headers = OwnedRecord { headers: vec![(Bytes::new(), None); 100], ..OwnedRecord::default() };
+        for record in [large, many_headers] {
+            let records = [OwnedRecord::default(), record, OwnedRecord::default()];
+            let batch = first(build(&records, Compression::Snappy)).unwrap();
+            let page = |from| batch.page(from, limits).map(|page| (page.records.len(), page.is_partial));
+            assert_eq!([0, 1, 2].map(page), [Ok((1, true)), Err(DecodeError::LimitExceeded), Ok((1, false))]);
         }
     }
 

@@ -218,6 +218,12 @@ pub struct Headers<'a> {
     left: i32,
 }
 
+impl Headers<'_> {
+    pub(crate) fn remaining(&self) -> usize {
+        self.left as usize
+    }
+}
+
 impl<'a> Iterator for Headers<'a> {
     type Item = (&'a [u8], Option<&'a [u8]>);
     fn next(&mut self) -> Option<Self::Item> {

@@ -9,7 +9,7 @@ mod seeds;
 
 use libfuzzer_sys::fuzz_target;
 use millrace_records::filter::{Unpacked, empty};
-use millrace_records::{BatchBuilder, BatchView, Compression, Marker};
+use millrace_records::{BatchBuilder, BatchView, Batches, Compression, Marker, PageLimits};
 
 const MAX_BYTES: u64 = 1 << 20;
 
@@ -38,9 +38,22 @@ fn records(batch: BatchView<'_>, unpacked: &Unpacked<'_>) -> Option<Vec<Fields>>
     fields.collect()
 }
 
+/// A page never panics, and holds records of the whole batch.
+fn check_page(input: &[u8], first_delta: u8) -> Option<()> {
+    let mut bytes = input.to_vec();
+    millrace_records::batch::update_crc(&mut bytes);
+    let batch = Batches::new(bytes.into()).next()?.ok()?;
+    let from = batch.view().base_offset().saturating_add(first_delta.into());
+    let page = batch.page(from, PageLimits { bytes: 200, record_bytes: MAX_BYTES as usize }).ok()?;
+    let all = batch.records(MAX_BYTES).ok()?;
+    assert!(page.records.iter().all(|record| all.contains(record)) && !(page.is_partial && page.records.is_empty()));
+    Some(())
+}
+
 fn check(input: &[u8]) -> Option<()> {
     let (mask, input) = input.split_first()?;
     let (horizon, input) = input.split_first_chunk()?;
+    check_page(input, mask % 4);
     let (horizon, batch) = (Some(i64::from_be_bytes(*horizon)).filter(|at| *at >= 0), BatchView::new(input)?);
     // The cleaner raises such a timestamp to −1. With LogAppendTime it applies to every record.
     if batch.max_timestamp() < -1 {

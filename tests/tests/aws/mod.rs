@@ -3,4 +3,5 @@
 mod firehose;
 pub mod fixture;
 mod kinesis;
+mod kinesis_memory;
 mod sdks;

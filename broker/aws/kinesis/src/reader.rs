@@ -15,6 +15,8 @@ use crate::stream::{MAX_RECORD_BYTES, Shard, ShardId, State};
 pub const MAX_KEY_CHARS: usize = 256;
 /// Records per response.
 pub const MAX_RECORDS: usize = 10_000;
+/// What a record takes in a response besides its key and data.
+pub const RECORD_OVERHEAD: usize = 200;
 /// How far ahead of this broker's clock a starting timestamp may be.
 const CLOCK_SKEW_MS: i64 = 1000;
 
@@ -62,6 +64,13 @@ pub struct Record {
     data: Blob,
     partition_key: String,
     encryption_type: &'static str,
+}
+
+impl Record {
+    /// Bytes in a response, with the data in base64.
+    pub fn encoded_bytes(&self) -> usize {
+        RECORD_OVERHEAD + self.partition_key.len() + self.data.0.len() / 3 * 4
+    }
 }
 
 #[derive(Default)]

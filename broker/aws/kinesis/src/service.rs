@@ -9,6 +9,7 @@ use millrace_aws::{Error, Timestamp};
 use millrace_metadata::command::Layout;
 use millrace_metadata::{Image, TopicImage};
 use parking_lot::Mutex;
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use crate::stream::{KEY_PREFIX, Shard, ShardId, Stream, document_key};
@@ -24,6 +25,8 @@ pub struct Kinesis {
     pub(crate) is_rate_limited: Box<dyn Fn() -> bool + Send + Sync>,
     /// Cancelled when the broker shuts down.
     pub(crate) stop: CancellationToken,
+    /// Bytes of the large events that subscribers have not read yet, and their total.
+    pub(crate) event_memory: (Arc<Semaphore>, u32),
     /// The latest version of each stream that was used, by name.
     parsed: Mutex<BTreeMap<String, Arc<Parsed>>>,
 }
@@ -113,13 +116,23 @@ impl View {
 }
 
 impl Kinesis {
-    /// `is_rate_limited` returns the current `aws.kinesis.rate.limits.enable`.
+    /// `is_rate_limited` returns the current `aws.kinesis.rate.limits.enable`. `event_bytes` bounds the large events
+    /// of all subscriptions.
     pub fn new(
         cluster: Cluster,
         is_rate_limited: impl Fn() -> bool + Send + Sync + 'static,
+        event_bytes: usize,
         stop: CancellationToken,
     ) -> Arc<Kinesis> {
-        Arc::new(Kinesis { cluster, is_rate_limited: Box::new(is_rate_limited), stop, parsed: Mutex::default() })
+        let total = u32::try_from(event_bytes).unwrap_or(u32::MAX);
+        let event_memory = (Arc::new(Semaphore::new(total as usize)), total);
+        Arc::new(Kinesis {
+            cluster,
+            is_rate_limited: Box::new(is_rate_limited),
+            stop,
+            event_memory,
+            parsed: Mutex::default(),
+        })
     }
 
     pub(crate) fn view(&self, image: &Image, name: &str) -> Result<View, Error> {

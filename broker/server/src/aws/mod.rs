@@ -25,6 +25,8 @@ use crate::metrics::AwsSources;
 
 /// Large requests and responses may use `memory.limit` divided by this.
 const MEMORY_DIVISOR: usize = 4;
+/// As above, for the events of SubscribeToShard. They have their own share, so that slow subscribers delay no producer.
+const EVENT_MEMORY_DIVISOR: u64 = 8;
 
 /// Bound sockets that accept no connections yet.
 pub struct AwsListeners(Vec<TcpListener>);
@@ -61,7 +63,9 @@ impl AwsListeners {
         let mut tasks = JoinSet::new();
         let stop = CancellationToken::new();
         let live = broker.config.clone();
-        let kinesis = Kinesis::new(cluster.clone(), move || live.current().aws.kinesis_rate_limits, stop.clone());
+        let events = usize::try_from(config.memory_limit / EVENT_MEMORY_DIVISOR).unwrap_or(usize::MAX);
+        let kinesis =
+            Kinesis::new(cluster.clone(), move || live.current().aws.kinesis_rate_limits, events, stop.clone());
         tasks.spawn(kinesis.clone().maintain());
         let settings = firehose::settings(&config, access.location(None).region);
         let firehose = settings.and_then(|settings| Firehose::new(cluster, settings));

@@ -81,6 +81,9 @@ def test_lifecycle_and_listing():
         create("huge", 2**31 - 1)
     with fails(VALIDATION, "ON_DEMAND"):
         kinesis.update_shard_count(StreamName="life.b", TargetShardCount=8, ScalingType="UNIFORM_SCALING")
+    with fails("InvalidArgumentException", "WarmThroughputMiBps"):
+        kinesis.update_stream_mode(StreamARN=arn, StreamModeDetails={"StreamMode": "ON_DEMAND"}, WarmThroughputMiBps=9)
+    assert summary("life")["StreamModeDetails"] == {"StreamMode": "PROVISIONED"}
     kinesis.update_stream_mode(StreamARN=arn, StreamModeDetails={"StreamMode": "ON_DEMAND"})
     assert summary("life")["StreamModeDetails"] == {"StreamMode": "ON_DEMAND"}
     with fails("UnsupportedOperationException", "not encrypted"):

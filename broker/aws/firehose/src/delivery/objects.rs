@@ -2,10 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use serde_json::Value;
+
 use crate::config::pipeline::{Pipeline, Target};
 use crate::failure::Failure;
 use crate::format::layout::{Naming, Object};
 use crate::record::{Processed, Record};
+
+/// Dynamic partitions per buffer: AWS's default quota of active partitions.
+const MAX_PARTITIONS: usize = 500;
 
 #[derive(Default)]
 pub struct Output {
@@ -32,8 +37,16 @@ pub fn build(
     input: Vec<Processed>,
 ) -> Result<Output, Failure> {
     let (mut partitions, mut unprocessed, mut unconverted) = (BTreeMap::<_, Vec<_>>::new(), Vec::new(), Vec::new());
+    let mut excess = Vec::new();
     for processed in input {
         match processed {
+            Processed::Ok(record, keys) if partitions.len() >= MAX_PARTITIONS && !partitions.contains_key(&keys) => {
+                let why = format!(
+                    "the buffer already has {MAX_PARTITIONS} partitions; use keys with fewer values, or a smaller buffer"
+                );
+                let failure = Failure::permanent("DynamicPartitioning.ActivePartitionsExceeded", why);
+                excess.push(record.into_error(&failure, 1, Value::Null));
+            }
             Processed::Ok(record, keys) => partitions.entry(keys).or_default().push(record),
             Processed::Failed(record) => unprocessed.push(record),
         }
@@ -57,11 +70,44 @@ pub fn build(
             output.data.push(object);
         }
     }
-    for (error_type, records) in [("processing-failed", unprocessed), ("format-conversion-failed", unconverted)] {
+    let failed = [
+        ("processing-failed", unprocessed),
+        ("format-conversion-failed", unconverted),
+        ("activePartitionExceeded", excess),
+    ];
+    for (error_type, records) in failed {
         if !records.is_empty() {
             output.failed += records.len();
             output.errors.push(layout.errors(naming, error_type, records)?);
         }
     }
     Ok(output)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::config::destination::Destination;
+
+    #[test]
+    fn records_beyond_the_partition_limit_go_to_the_error_prefix() {
+        let parameters = [("JsonParsingEngine", "JQ-1.6"), ("MetadataExtractionQuery", "{id: .id}")]
+            .map(|(name, value)| json!({"ParameterName": name, "ParameterValue": value}));
+        let request = json!({"ExtendedS3DestinationConfiguration": {
+            "BucketARN": "arn:aws:s3:::bucket",
+            "RoleARN": "arn:aws:iam::000000000000:role/firehose",
+            "Prefix": "data/!{partitionKeyFromQuery:id}/",
+            "ErrorOutputPrefix": "errors/!{firehose:error-output-type}/",
+            "DynamicPartitioningConfiguration": {"Enabled": true},
+            "ProcessingConfiguration": {"Enabled": true, "Processors": [{"Type": "MetadataExtraction", "Parameters": parameters}]},
+        }});
+        let pipeline = Pipeline::new(&Destination::create(&request).unwrap(), "stream", 1).unwrap();
+        let record = |id: usize| Processed::Ok(Record { data: "x".into(), ..Record::default() }, vec![id.to_string()]);
+        let input = (0..MAX_PARTITIONS + 3).chain([0]).map(record).collect();
+        let output = build(&pipeline, &Naming { seed: String::new(), time: 0 }, None, input).unwrap();
+        assert_eq!((output.data.len(), output.delivered.0, output.failed), (MAX_PARTITIONS, MAX_PARTITIONS + 1, 3));
+        assert!(output.errors[0].key.starts_with("errors/activePartitionExceeded/"), "{}", output.errors[0].key);
+    }
 }

@@ -10,14 +10,12 @@ use serde::{Deserialize, Serialize};
 
 use super::names::{self, StreamRef, stop_dry_run};
 use super::shapes::{self, ChildShard};
-use crate::reader::{Cursor, MAX_RECORDS, Page, Position, PositionType, Record};
+use crate::reader::{Cursor, MAX_RECORDS, Page, Position, PositionType, RECORD_OVERHEAD, Record};
 use crate::service::Kinesis;
 use crate::stream::MAX_RECORD_BYTES;
 
 /// The first fetch of a call reserves no memory, and is small enough for a reader at the tip.
 const FIRST_FETCH_BYTES: usize = 256 << 10;
-/// What a record takes in a response besides its key and data.
-const RECORD_OVERHEAD: usize = 200;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]

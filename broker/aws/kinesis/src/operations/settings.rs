@@ -34,6 +34,7 @@ struct Input {
     stream: StreamRef,
     retention_period_hours: Option<i64>,
     stream_mode_details: Option<StreamModeDetails>,
+    warm_throughput_mi_bps: Option<i64>,
     max_record_size_in_ki_b: Option<usize>,
     shard_level_metrics: Option<Vec<String>>,
 }
@@ -92,6 +93,12 @@ pub async fn update_mode(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Respon
     let input: Input = call.input()?;
     let name = input.stream.authorize(&call, Operation::AlterConfigs)?;
     let mode = validate::required("streamModeDetails", input.stream_mode_details)?;
+    if input.warm_throughput_mi_bps.is_some() {
+        return Err(Error::invalid_argument(
+            "WarmThroughputMiBps is supported only in CreateStream; omit it, and add shards with UpdateShardCount \
+             while the stream is PROVISIONED.",
+        ));
+    }
     set(&kinesis, name, |stream| stream.on_demand = mode.is_on_demand()).await?;
     call.reply(&Empty {})
 }

@@ -7,7 +7,8 @@ use futures::stream;
 use millrace_aws::{Call, Error, Response};
 use millrace_security::Operation;
 use serde::{Deserialize, Serialize};
-use tokio::time::sleep;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{sleep, timeout};
 
 use super::names::{self, ConsumerRef, stop_dry_run};
 use super::shapes::{self, ChildShard};
@@ -22,6 +23,10 @@ const LIFETIME: Duration = Duration::from_secs(5 * 60);
 /// An idle shard sends an empty event this often.
 const HEARTBEAT: Duration = Duration::from_secs(5);
 const EVENT_BYTES: usize = 512 << 10;
+/// A smaller event reserves no memory, so that slow subscribers never stop the others.
+const SMALL_EVENT_BYTES: usize = 64 << 10;
+/// The connection may still be sending one event while it holds the next.
+const EVENT_COPIES: usize = 2;
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -55,6 +60,8 @@ struct Subscription {
     wait: Duration,
     /// Each consumer has its own rate.
     rate: TokenBucket,
+    /// Held until the connection asks for the next event.
+    reserved: Option<OwnedSemaphorePermit>,
 }
 
 pub async fn subscribe(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
@@ -69,7 +76,8 @@ pub async fn subscribe(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response
         Error::in_use(format!("Consumer {} subscribed to {shard} less than 5 seconds ago.", consumer.name))
     })?;
     let (ends, rate) = (Instant::now() + LIFETIME, TokenBucket::for_reads());
-    let subscription = Subscription { kinesis, consumer, cursor, lease, ends, wait: Duration::ZERO, rate };
+    let subscription =
+        Subscription { kinesis, consumer, cursor, lease, ends, wait: Duration::ZERO, rate, reserved: None };
     let events = stream::unfold(Some(subscription), |subscription| async {
         let mut subscription = subscription?;
         let event = subscription.next().await?;
@@ -82,6 +90,7 @@ pub async fn subscribe(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response
 impl Subscription {
     /// `None` ends the subscription without an error, after which clients subscribe again.
     async fn next(&mut self) -> Option<Result<Event, Error>> {
+        self.reserved = None;
         let left = self.ends.checked_duration_since(Instant::now())?;
         let (stop, replaced) = (self.kinesis.stop.clone(), self.lease.replaced.clone());
         tokio::select! {
@@ -98,7 +107,12 @@ impl Subscription {
             sleep(self.rate.take(0, Instant::now())).await;
         }
         let (mut page, wait) = (Page::default(), std::mem::replace(&mut self.wait, HEARTBEAT).min(left));
-        let view = self.read(&mut page, wait).await?;
+        let start = self.cursor.clone();
+        let mut view = self.read(&mut page, MAX_RECORDS, wait).await?;
+        if let Some(limit) = self.reserve(&mut page).await {
+            self.cursor = start;
+            view = self.read(&mut page, limit, Duration::ZERO).await?;
+        }
         let Cursor { created_ms, shard, offset, .. } = self.cursor;
         page.count(&view, shard);
         self.rate.take(if is_rate_limited { page.bytes } else { 0 }, Instant::now());
@@ -110,8 +124,35 @@ impl Subscription {
         })
     }
 
+    /// Reserves memory for the page. If there is none, empties the page and returns how many records to send instead.
+    async fn reserve(&mut self, page: &mut Page) -> Option<usize> {
+        let (memory, total) = self.kinesis.event_memory.clone();
+        let permits = |bytes: usize| u32::try_from(bytes * EVENT_COPIES).map_or(total, |permits| permits.min(total));
+        let (mut bytes, mut ends) = (0, Vec::new());
+        for record in &page.records {
+            bytes += record.encoded_bytes();
+            ends.push(bytes);
+        }
+        if bytes <= SMALL_EVENT_BYTES {
+            return None;
+        }
+        self.reserved = memory.clone().try_acquire_many_owned(permits(bytes)).ok();
+        if self.reserved.is_some() {
+            return None;
+        }
+        *page = Page::default();
+        match ends.partition_point(|end| *end <= SMALL_EVENT_BYTES) {
+            0 => {
+                let permit = timeout(HEARTBEAT, memory.acquire_many_owned(permits(ends[0]))).await;
+                self.reserved = permit.ok().and_then(Result::ok);
+                Some(usize::from(self.reserved.is_some()))
+            }
+            small => Some(small),
+        }
+    }
+
     /// Starts again when the stream changes, because its shard may have closed, or the consumer may be gone.
-    async fn read(&mut self, page: &mut Page, wait: Duration) -> Result<View, Error> {
+    async fn read(&mut self, page: &mut Page, limit: usize, wait: Duration) -> Result<View, Error> {
         let (mut images, key) = (self.kinesis.cluster.images(), document_key(&self.cursor.stream));
         loop {
             let view = self.cursor.view(&self.kinesis).await?;
@@ -124,7 +165,7 @@ impl Subscription {
                     .is_ok()
             };
             tokio::select! {
-                read = self.cursor.read(&self.kinesis, page, MAX_RECORDS, (EVENT_BYTES, wait)) => return read,
+                read = self.cursor.read(&self.kinesis, page, limit, (EVENT_BYTES, wait)) => return read,
                 true = changed => {}
             }
         }
