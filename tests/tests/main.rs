@@ -21,6 +21,7 @@ mod damage;
 mod decisions;
 mod files;
 mod full_disk;
+mod growth;
 mod hostile;
 mod manager;
 mod metadata;

@@ -31,11 +31,11 @@ impl Bench {
         let mut conn = cluster.connect_long_timeout(1)?;
         let latest = load(&mut conn, (RECORDS * self.options.scale) as i64)?;
         // Kafka cleans only closed segments, and closes one only when a record arrives.
-        set(&mut conn, "segment.ms", "1000")?;
+        set_topic_config(&mut conn, TOPIC, "segment.ms", "1000")?;
         std::thread::sleep(Duration::from_secs(10));
         append(&mut conn, [(latest.len(), -1)].into_iter())?;
         let (before, meter) = (conn.log_bytes(TOPIC)?, Meter::of(cluster.pids())?);
-        set(&mut conn, "cleanup.policy", "compact")?;
+        set_topic_config(&mut conn, TOPIC, "cleanup.policy", "compact")?;
         // The remaining records take a fifth of the bytes, and all of the batch headers.
         while conn.log_bytes(TOPIC)? as f64 > before as f64 * 1.005 / RECORDS_PER_KEY as f64 {
             ensure!(meter.stop()?.wall < TIMEOUT.as_secs_f64(), "the log was not compacted");
@@ -101,10 +101,11 @@ fn offsets(conn: &mut Conn) -> Result<Vec<i64>> {
     }
 }
 
-fn set(conn: &mut Conn, name: &'static str, value: &'static str) -> Result<()> {
+pub(super) fn set_topic_config(conn: &mut Conn, topic: &str, name: &'static str, value: &'static str) -> Result<()> {
     const TOPIC_RESOURCE: i8 = 2;
     let config = AlterableConfig::default().with_name(name.into()).with_value(Some(value.into()));
-    let resource = AlterConfigsResource::default().with_resource_type(TOPIC_RESOURCE).with_resource_name(TOPIC.into());
+    let resource =
+        AlterConfigsResource::default().with_resource_type(TOPIC_RESOURCE).with_resource_name(topic.to_owned().into());
     let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource.with_configs(vec![config])]);
     let error = conn.request(1, &request)?.responses[0].error_code;
     ensure!(error == 0, "IncrementalAlterConfigs: error {error}");

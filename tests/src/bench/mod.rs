@@ -10,6 +10,7 @@ pub mod consumer_groups;
 pub mod drain;
 pub mod endpoint;
 pub mod firehose;
+pub mod growth;
 pub mod kinesis;
 pub mod latency;
 pub mod load;

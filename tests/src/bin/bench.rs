@@ -46,6 +46,7 @@ fn rows() -> impl Iterator<Item = &'static Row> {
         .chain(&operations::ROWS)
         .chain(&agent::ROWS)
         .chain(&compaction::ROWS)
+        .chain(&millrace_tests::bench::growth::ROWS)
         .chain(&transactions::ROWS)
         .chain(&consumer_groups::ROWS)
         .chain(&share_groups::ROWS)
