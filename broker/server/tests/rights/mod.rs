@@ -18,6 +18,7 @@ use millrace_broker::run::node::{self, Node};
 use millrace_config::Settings;
 use millrace_core::Broker;
 use millrace_core::logging::Loggers;
+use millrace_metadata::AclSet;
 use millrace_metadata::acl::{Acl, CLUSTER_NAME, Operation, Pattern, Permission, ResourceKind, WILDCARD};
 use millrace_net::{Conn, Dispatched, Outcome};
 use millrace_security::Principal;
@@ -120,21 +121,21 @@ async fn try_case(broker: &Arc<Broker>, case: &Case) -> Vec<String> {
     let what = format!("{}, which needs {:?}", row(case.key).unwrap().name, case.needs);
     let mut failures = Vec::new();
     if let Some(denial) = case.denial {
-        broker.authorizer.follow(&[]);
+        broker.authorizer.follow(&AclSet::default());
         let response = (case.call)(Client::connect(broker, Some("no-acls"))).await;
         if !is_denied(&response, denial) {
             failures.push(format!("{what}, is allowed without ACLs: {response}"));
         }
         for need in &case.needs {
             let but = [&[*need], &case.alternatives[..]].concat();
-            broker.authorizer.follow(&all_but("almost", &but));
+            broker.authorizer.follow(&AclSet::from_iter(all_but("almost", &but)));
             let response = (case.call)(Client::connect(broker, Some("almost"))).await;
             if !is_denied(&response, denial) && errors(&response).is_disjoint(&DENIED.into()) {
                 failures.push(format!("{what}, is allowed without {need:?}: {response}"));
             }
         }
     }
-    let grants: Vec<_> = case.needs.iter().map(|need| acl("exactly", *need)).collect();
+    let grants: AclSet = case.needs.iter().map(|need| acl("exactly", *need)).collect();
     broker.authorizer.follow(&grants);
     let response = (case.call)(Client::connect(broker, Some("exactly"))).await;
     let omitted = matches!(case.denial, Some(denial @ Denial::Omitted(_)) if is_denied(&response, denial));
