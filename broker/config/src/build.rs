@@ -213,8 +213,10 @@ fn endpoints(
     let aws = (roles.broker && aws::has_tls(read)).then(|| (aws::AWS_LISTENER.to_owned(), Protocol::SaslSsl));
     let console =
         (roles.broker && console::has_tls(read)).then(|| (console::CONSOLE_LISTENER.to_owned(), Protocol::SaslSsl));
-    let tls_listeners = aws.into_iter().chain(console).chain(tls_listeners);
-    let tls_listeners = tls_listeners.filter(|(_, protocol)| protocol.has_tls()).collect();
+    let own = Vec::from_iter(aws.into_iter().chain(console).chain(tls_listeners));
+    let declared = Vec::from_iter(map.keys().map(String::as_str).chain([aws::AWS_LISTENER, console::CONSOLE_LISTENER]));
+    crate::listener_prefix::check(settings, &declared, &own)?;
+    let tls_listeners = own.into_iter().filter(|(_, protocol)| protocol.has_tls()).collect();
     let (controllers_advertised, advertised) = advertised.into_iter().partition(is_controller);
     Ok(Endpoints {
         clients,

@@ -12,6 +12,7 @@ pub mod disk;
 pub mod drain;
 pub mod endpoint;
 pub mod firehose;
+pub mod growth;
 pub mod kinesis;
 pub mod latency;
 pub mod load;

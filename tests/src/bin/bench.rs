@@ -8,7 +8,7 @@ use millrace_tests::bench::report::Report;
 use millrace_tests::bench::scenarios::{Bench, MEMORY, Row};
 use millrace_tests::bench::{Options, Variant, disk, plot};
 use millrace_tests::bench::{
-    acls_and_quotas, agent, authentication, cluster, compaction, console, consumer_groups, firehose, kinesis,
+    acls_and_quotas, agent, authentication, cluster, compaction, console, consumer_groups, firehose, growth, kinesis,
     operations, scenarios, share_groups, transactions, video,
 };
 
@@ -50,6 +50,7 @@ fn rows() -> impl Iterator<Item = &'static Row> {
         .chain(&agent::ROWS)
         .chain(&compaction::ROWS)
         .chain(&console::ROWS)
+        .chain(&growth::ROWS)
         .chain(&transactions::ROWS)
         .chain(&consumer_groups::ROWS)
         .chain(&share_groups::ROWS)

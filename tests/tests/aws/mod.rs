@@ -3,5 +3,6 @@
 mod firehose;
 pub mod fixture;
 mod kinesis;
+mod kinesis_memory;
 mod sdks;
 mod video;
