@@ -53,15 +53,13 @@ struct Listed {
     server_timestamp: f64,
 }
 
-impl From<MediaError> for Error {
-    fn from(error: MediaError) -> Error {
-        Error::failed(visible(error.message), "")
-    }
+fn invalid_media(error: MediaError) -> Error {
+    Error::failed(visible(error.message), "")
 }
 
 impl Tags {
     fn update(&mut self, element: &[u8]) -> Result<(), Error> {
-        for (name, value) in read_tags(element)? {
+        for (name, value) in read_tags(element).map_err(invalid_media)? {
             match name.strip_prefix(AWS_TAG_PREFIX) {
                 Some("FRAGMENT_NUMBER") => self.number = value,
                 Some("PRODUCER_TIMESTAMP") => {
@@ -119,11 +117,11 @@ impl Range {
                     progress.note(String::new(), total.max(received));
                     progress.at(received);
                 }
-                while let Some(event) = parser.next_event()? {
+                while let Some(event) = parser.next_event().map_err(invalid_media)? {
                     if let Event::Tags(element) = &event {
                         tags.update(element)?;
                     }
-                    let Some(cluster) = collector.add(event)? else { continue };
+                    let Some(cluster) = collector.add(event).map_err(invalid_media)? else { continue };
                     if !consume(&tags, cluster)? || (!self.follow && last.as_ref() == Some(&tags.number)) {
                         return Ok(());
                     }

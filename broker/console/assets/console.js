@@ -185,3 +185,18 @@ for (const source of new Set(parts.map((part) => part.dataset.source))) {
 }
 
 if (byId("scan") && byId("scan").dataset.mode !== "list") continueScan(0);
+
+/** @param {HTMLVideoElement} player */
+function setUpPlayer(player) {
+  // The element does not expose the server's explanation.
+  const explain = () =>
+    load(player.src).then(
+      () => reportOffline("This browser cannot play the stream's codec. Download the clip instead."),
+      (error) => reportOffline(error.message),
+    );
+  player.addEventListener("error", explain);
+  player.addEventListener("ended", () => byId("follow").checked && player.load());
+  if (player.error) explain();
+}
+
+if (byId("player")) setUpPlayer(byId("player"));

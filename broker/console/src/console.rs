@@ -242,6 +242,7 @@ impl Console {
                 (if is_script { StatusCode::NO_CONTENT } else { StatusCode::SEE_OTHER }, [(LOCATION, to)])
                     .into_response()
             }
+            Reply::Video(clip) => ([(CONTENT_TYPE, "video/mp4")], Body::from_stream(clip)).into_response(),
             Reply::Download { file_name, bytes } => {
                 ([(CONTENT_DISPOSITION, format!("attachment; filename=\"{file_name}\""))], bytes).into_response()
             }

@@ -3,19 +3,38 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
 use millrace_client::ClientConfig;
 use millrace_metadata::Image;
 use millrace_security::sasl::Mechanism;
+use serde::Serialize;
 
+/// Only the client is subject to ACLs. Before a page shows anything else, it asks the cluster for the user's rights.
 pub trait Host: Send + Sync {
     /// Settings for a client of the console's Kafka listener on behalf of `peer`, without credentials.
     fn client_config(&self, peer: SocketAddr) -> ClientConfig;
 
-    /// Not filtered by ACLs: a page must first ask the cluster whether the user may describe what it shows.
     fn image(&self) -> Arc<Image>;
 
-    /// Not filtered by ACLs either.
     fn counters(&self) -> Counters;
+
+    fn video_streams(&self) -> Vec<VideoStream>;
+
+    /// The newest media of a video stream, or the reason why there is none.
+    fn latest_clip<'a>(&'a self, stream: &'a str, seconds: u32) -> BoxFuture<'a, Result<Clip, String>>;
+}
+
+/// An MP4 file, produced as it is read.
+pub type Clip = BoxStream<'static, Result<Bytes, String>>;
+
+#[derive(Debug, Clone, Serialize)]
+pub struct VideoStream {
+    pub name: String,
+    pub device_name: Option<String>,
+    pub created_ms: i64,
+    pub retention_hours: i64,
 }
 
 /// One broker's totals since it started.

@@ -12,6 +12,7 @@ mod params;
 mod plot;
 mod records;
 mod reply;
+mod rights;
 mod routes;
 mod samples;
 mod sessions;
@@ -19,4 +20,4 @@ mod table;
 mod templates;
 
 pub use console::Console;
-pub use host::{Authentication, Counters, Host, Options, Peer};
+pub use host::{Authentication, Clip, Counters, Host, Options, Peer, VideoStream};

@@ -20,6 +20,8 @@ pub struct Plot {
     pub title: &'static str,
     pub scope: &'static str,
     pub format: fn(f64) -> String,
+    /// The factor between the units of `format`, so that the axis has round numbers.
+    pub base: f64,
     pub series: &'static [Series],
 }
 
@@ -40,18 +42,22 @@ impl Plot {
 
     fn draw(&self, points: &VecDeque<Point>, svg: &mut String) -> Option<()> {
         let now = points.back()?.at;
+        let highest = points.iter().flat_map(|point| self.series.iter().filter_map(|(_, value)| value(point)));
+        let top = highest.reduce(f64::max)?.max(1.0) * 1.15;
+        let unit = self.base.powf(top.log(self.base).floor());
         let line = |(_, value): &Series| {
-            Vec::from_iter(points.iter().filter_map(|point| Some((-(now - point.at).as_secs_f64(), value(point)?))))
+            Vec::from_iter(
+                points.iter().filter_map(|point| Some((-(now - point.at).as_secs_f64(), value(point)? / unit))),
+            )
         };
         let lines = Vec::from_iter(self.series.iter().map(line));
-        let top = lines.iter().flatten().map(|(_, y)| *y).reduce(f64::max)?.max(1.0) * 1.15;
         let span = (now - points.front()?.at).as_secs_f64().clamp(MIN_SPAN_SECONDS, WINDOW.as_secs_f64());
         let area = SVGBackend::with_string(svg, SIZE).into_drawing_area();
         let mut chart = ChartBuilder::on(&area);
         chart.margin_top(8).margin_right(16).x_label_area_size(20).y_label_area_size(70);
-        let mut chart = chart.build_cartesian_2d(-span..0.0, 0.0..top).ok()?;
+        let mut chart = chart.build_cartesian_2d(-span..0.0, 0.0..top / unit).ok()?;
         let ago = |seconds: &f64| if *seconds > -0.5 { "now".to_owned() } else { format!("{seconds:.0} s") };
-        let amount = |value: &f64| (self.format)(*value);
+        let amount = |value: &f64| (self.format)(value * unit);
         let mut mesh = chart.configure_mesh();
         mesh.disable_x_mesh().max_light_lines(0).bold_line_style(GRID_COLOR).axis_style(TRANSPARENT);
         mesh.x_labels(5).y_labels(4).x_label_formatter(&ago).y_label_formatter(&amount).draw().ok()?;

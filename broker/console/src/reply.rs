@@ -6,6 +6,7 @@ use millrace_admin::error::{Error, Exit};
 use millrace_metadata::ErrorCode;
 use serde_json::{Value, json};
 
+use crate::host::Clip;
 use crate::params::url;
 
 pub enum Reply {
@@ -16,6 +17,7 @@ pub enum Reply {
     },
     /// To a relative URL.
     Redirect(String),
+    Video(Clip),
     /// Is saved to a file and never displayed.
     Download {
         file_name: String,

@@ -6,7 +6,7 @@ use millrace_admin::error::Error;
 
 use crate::context::Cx;
 use crate::pages::{
-    acls, delivery, groups, overview, produce, quotas, records, streams, topic, topics, transactions, users,
+    acls, delivery, groups, overview, produce, quotas, records, streams, topic, topics, transactions, users, video,
 };
 use crate::reply::Reply;
 
@@ -52,4 +52,7 @@ routes! {
     GET "streams" => streams::list,
     GET "stream" => streams::show,
     GET "delivery-streams" => delivery::list,
+    GET "video-streams" => video::list,
+    GET "video" => video::player,
+    GET "video-clip" => video::clip,
 }

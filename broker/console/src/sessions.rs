@@ -21,7 +21,7 @@ const MAX_LIFETIME: Duration = Duration::from_secs(12 * 60 * 60);
 const CONNECTION_LIFETIME: Duration = Duration::from_secs(60);
 
 pub struct Session {
-    /// `None` without authentication.
+    /// `None` without authentication, and empty with a bearer token.
     pub user: Option<String>,
     pub samples: Mutex<Samples>,
     config: ClientConfig,
@@ -77,6 +77,12 @@ impl Session {
         self.client.lock().take_if(|(since, _)| since.elapsed() > CONNECTION_LIFETIME);
     }
 
+    /// A bearer token has no user name, so each counts as a user.
+    fn has_user_of(&self, other: &Session) -> bool {
+        let has_token = self.user.as_deref() == Some("");
+        self.user == other.user && (!has_token || self.config.security.sasl == other.config.security.sasl)
+    }
+
     fn is_live(&self) -> bool {
         self.used.lock().elapsed() < IDLE_TIMEOUT && self.created.elapsed() < MAX_LIFETIME
     }
@@ -93,7 +99,7 @@ impl Sessions {
 
     pub fn insert(&self, id: &str, session: Session) -> Result<Arc<Session>, Error> {
         let mut all = self.0.lock();
-        let own = Vec::from_iter(all.iter().filter(|(_, other)| other.user == session.user));
+        let own = Vec::from_iter(all.iter().filter(|(_, other)| other.has_user_of(&session)));
         let oldest = own.iter().min_by_key(|(_, other)| other.created).map(|(id, _)| (*id).clone());
         if let Some(oldest) = oldest.filter(|_| own.len() >= MAX_SESSIONS_PER_USER) {
             all.remove(&oldest);

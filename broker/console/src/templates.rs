@@ -25,7 +25,7 @@ fn environment() -> Environment<'static> {
     environment.add_filter("bytes", move |value: Option<f64>| or_unknown(value.map(bytes)));
     environment.add_filter("short", move |value: Option<f64>| or_unknown(value.map(short)));
     environment.add_filter("duration", move |ms: Option<i64>| or_unknown(ms.map(duration)));
-    environment.add_filter("time", move |ms: Option<i64>| or_unknown(ms.filter(|ms| *ms >= 0).map(timestamp::time)));
+    environment.add_filter("time", move |ms: Option<i64>| or_unknown(ms.filter(|ms| *ms >= 0).map(time)));
     environment.add_filter("with", with);
     environment
 }
@@ -68,6 +68,14 @@ pub fn bytes(value: f64) -> String {
 /// Rounded to about three digits.
 pub fn short(value: f64) -> String {
     scaled(value, 1000.0, &["", " k", " M", " G"])
+}
+
+/// `2026-01-31 12:00:00.000` in UTC, or the number if it is beyond the calendar.
+fn time(ms: i64) -> String {
+    let second = timestamp::second(ms);
+    second
+        .strip_suffix('Z')
+        .map_or_else(|| ms.to_string(), |time| format!("{}.{:03}", time.replace('T', " "), ms % 1000))
 }
 
 fn duration(ms: i64) -> String {

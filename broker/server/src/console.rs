@@ -6,18 +6,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use futures::{StreamExt, TryStreamExt};
 use millrace_api::dispatch::Dispatcher;
 use millrace_client::ClientConfig;
 use millrace_client::transport::{Connector, Stream, TcpConnector};
 use millrace_config::BrokerConfig;
 use millrace_config::listeners::Listener;
-use millrace_console::{Authentication, Console, Counters, Host, Options};
+use millrace_console::{Authentication, Clip, Console, Counters, Host, Options, VideoStream};
 use millrace_core::Broker;
 use millrace_core::metrics::requests::api_slot;
 use millrace_metadata::Image;
 use millrace_net::{Adopted, Server};
 use millrace_security::sasl::Mechanism;
 use millrace_security::tls::{NodeAuth, client_config};
+use millrace_video::{StreamSummary, Video};
 
 const CLIENT_ID: &str = "millrace-console";
 /// Shorter than a client's usual timeouts, because a person waits for the page.
@@ -28,7 +30,7 @@ const BUFFER_BYTES: usize = 256 << 10;
 const PRODUCE: i16 = 0;
 
 /// `None` if the console is off.
-pub fn open(broker: &Arc<Broker>, server: &Arc<Server<Dispatcher>>) -> Option<Arc<Console>> {
+pub fn open(broker: &Arc<Broker>, server: &Arc<Server<Dispatcher>>, video: Option<Arc<Video>>) -> Option<Arc<Console>> {
     let config = broker.config.current();
     let (listener, authentication) = choose_listener(broker, &config).filter(|_| config.console.enabled)?;
     let image = broker.image();
@@ -41,7 +43,8 @@ pub fn open(broker: &Arc<Broker>, server: &Arc<Server<Dispatcher>>) -> Option<Ar
         hosts: advertised.chain(config.console.allowed_hosts.iter().cloned()).collect(),
         authentication,
     };
-    let host = LocalHost { broker: broker.clone(), server: server.clone(), listener: listener.name.as_str().into() };
+    let host =
+        LocalHost { broker: broker.clone(), server: server.clone(), video, listener: listener.name.as_str().into() };
     Some(Console::new(options, Box::new(host)))
 }
 
@@ -76,6 +79,8 @@ fn choose_listener<'a>(broker: &Broker, config: &'a BrokerConfig) -> Option<(&'a
 struct LocalHost {
     broker: Arc<Broker>,
     server: Arc<Server<Dispatcher>>,
+    /// `None` without `aws.listeners`.
+    video: Option<Arc<Video>>,
     listener: Arc<str>,
 }
 
@@ -113,6 +118,24 @@ impl Host for LocalHost {
         let (_, traffic) = self.broker.replicas.traffic();
         let times = self.broker.metrics.requests.sum(api_slot(PRODUCE), |phases| &phases.total, None);
         Counters { bytes_in: traffic.bytes_in, bytes_out: traffic.bytes_out, produce_times: times.buckets }
+    }
+
+    fn video_streams(&self) -> Vec<VideoStream> {
+        let shown = |StreamSummary { name, device_name, created_ms, retention_hours, .. }| VideoStream {
+            name,
+            device_name,
+            created_ms,
+            retention_hours,
+        };
+        self.video.iter().flat_map(|video| video.streams()).map(shown).collect()
+    }
+
+    fn latest_clip<'a>(&'a self, stream: &'a str, seconds: u32) -> BoxFuture<'a, Result<Clip, String>> {
+        Box::pin(async move {
+            let video = self.video.as_ref().ok_or("This broker serves no video, because aws.listeners is empty.")?;
+            let media = video.latest_clip(stream, seconds).await.map_err(|error| error.message)?;
+            Ok(media.map_err(|error| error.message).boxed())
+        })
     }
 }
 

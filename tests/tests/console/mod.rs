@@ -1,4 +1,5 @@
-//! The web console in Chromium. The steps are in the JavaScript files beside this one.
+//! The web console in Chromium. The steps are in the JavaScript files beside this one. The tests that start
+//! with `all_` are in the full tier.
 
 use std::path::Path;
 use std::time::Duration;
@@ -7,11 +8,13 @@ use anyhow::Result;
 use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, GroupId, ShareGroupHeartbeatRequest, TopicName};
 use millrace_tests::certs::Authority;
 use millrace_tests::cluster::share_consumer::ShareConsumer;
-use millrace_tests::harness::{free_port, http_get, playwright, proc, repo_root, require};
+use millrace_tests::harness::{Broker, Peer, Spec, free_port, http_get, playwright, proc, repo_root, require};
 use millrace_wire::messages::StreamsGroupHeartbeatRequest;
 use millrace_wire::messages::streams_group_heartbeat_request::{Subtopology, Topology};
 
 use crate::aws::fixture::Aws;
+
+const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
 fn browse(aws: &mut Aws, modules: &Path, script: &str) -> Result<()> {
     let mut node = aws.command("node");
@@ -36,13 +39,13 @@ fn topics_and_records_on_an_open_node() -> Result<()> {
 }
 
 #[test]
-fn groups_streams_and_plots_on_an_open_node() -> Result<()> {
+fn all_groups_streams_and_plots_on_an_open_node() -> Result<()> {
     on_an_open_cluster(1, "test_activity.js")
 }
 
 /// Creates a consumer group and a streams group with one member each, and a share group that its member has left.
 #[test]
-fn groups_of_every_type() -> Result<()> {
+fn all_group_types() -> Result<()> {
     let modules = playwright()?;
     let mut aws = Aws::start(1, |plan, _| Ok(plan))?;
     aws.cluster.create_topic("jobs", 1, 1, &[])?;
@@ -74,7 +77,22 @@ fn groups_of_every_type() -> Result<()> {
 }
 
 #[test]
-fn dead_brokers() -> Result<()> {
+fn all_video_and_rights_to_streams() -> Result<()> {
+    require::program("ffmpeg");
+    let modules = playwright()?;
+    let mut aws = Aws::start(1, |plan, _| Ok(plan))?;
+    browse(&mut aws, &modules, "test_video.js")?;
+    let spec = aws.cluster.spec_mut(1)?;
+    *spec = spec.clone().set("authorizer.class.name", AUTHORIZER).set("allow.everyone.if.no.acl.found", "true");
+    aws.cluster.restart(1)?;
+    proc::wait_for("the console", Duration::from_secs(60), || {
+        Ok((http_get(aws.ports[0].1, "/console/", "*/*")?.0 == 200).then_some(()))
+    })?;
+    browse(&mut aws, &modules, "test_stream_rights.js")
+}
+
+#[test]
+fn all_dead_brokers() -> Result<()> {
     on_an_open_cluster(3, "test_dead_broker.js")
 }
 
@@ -86,7 +104,7 @@ fn users_of_a_secured_cluster() -> Result<()> {
     let modules = playwright()?;
     let mut aws = Aws::start(3, |plan, _| {
         Ok(plan
-            .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+            .set("authorizer.class.name", AUTHORIZER)
             .set("super.users", "User:ANONYMOUS;User:admin")
             .set_on(2, "console.read.only", "true")
             .set_on(2, "console.path", "/ops/kafka")
@@ -113,5 +131,30 @@ fn users_of_a_secured_cluster() -> Result<()> {
     browse(&mut aws, &modules, "test_secured.js")?;
     assert_eq!(http_get(aws.ports[0].1, "/readyz", "*/*")?.0, 200, "health checks need no TLS");
     assert_eq!(http_get(aws.ports[2].1, "/console/", "*/*")?.0, 404);
+    Ok(())
+}
+
+/// A listener without authentication beside it opens the console only if the operator names it.
+#[test]
+fn a_cluster_with_client_certificates_has_no_open_console() -> Result<()> {
+    for (listener, expected) in [("", 403), ("USERS", 403), ("PLAINTEXT", 200)] {
+        let (spec, http) = (Spec::new(Peer::Millrace)?, free_port()?);
+        let authority = Authority::new(spec.dir.path(), "ca");
+        let listeners = format!("PLAINTEXT://{},USERS://localhost:{}", spec.addr(), free_port()?);
+        let spec = spec
+            .set("listeners", &listeners)
+            .set("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,USERS:SSL")
+            .set("ssl.client.auth", "required")
+            .set("ssl.keystore.location", &authority.issue("broker"))
+            .set("ssl.truststore.location", &authority.file)
+            .set("http.listeners", &format!("127.0.0.1:{http}"));
+        let spec = if listener.is_empty() { spec } else { spec.set("console.listener.name", listener) };
+        let broker = Broker::start(&spec)?;
+        let (status, page) = proc::wait_for("the console", Duration::from_secs(60), || {
+            Ok(Some(http_get(http, "/console/topics", "*/*")?).filter(|(status, _)| *status != 503))
+        })?;
+        assert_eq!(status, expected, "{listener}: {page}");
+        broker.kill9()?;
+    }
     Ok(())
 }

@@ -44,17 +44,17 @@ async function aRunningOperation(ui) {
   await ui.see("rebalance", "#nodes .wide table");
 }
 
-async function aLostQuorum(ui) {
-  await control("kill", 2);
+async function aLostQuorumAndThenTheConsolesOwnBroker(first) {
+  const leader = Number((await first.rows("#nodes section:nth-child(2)")).find((row) => row[1] === "leader")[0]);
+  const survivor = 3 - leader;
+  await control("kill", leader);
+  const ui = await open(`${ORIGINS[survivor - 1]}/console/`);
   await ui.go("./");
   await ui.see("There is no active controller", "#nodes");
   await ui.see("A majority of the controllers must be running", "#health");
   await ui.shot("lost-quorum");
-}
-
-async function theConsolesOwnBroker(ui) {
-  await control("kill", 1);
+  await control("kill", survivor);
   await ui.see("The broker does not respond");
 }
 
-run(() => open(`${ORIGINS[0]}/console/`), [aHealthyCluster, aDeadBroker, aRunningOperation, aLostQuorum, theConsolesOwnBroker]);
+run(() => open(`${ORIGINS[0]}/console/`), [aHealthyCluster, aDeadBroker, aRunningOperation, aLostQuorumAndThenTheConsolesOwnBroker]);

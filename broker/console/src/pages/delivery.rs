@@ -1,15 +1,14 @@
 //! Firehose delivery streams. A user sees one if they may describe the topic name in its ACLs.
 
-use std::collections::BTreeSet;
-
 use millrace_admin::error::Error;
+use millrace_client::Client;
 use millrace_client::admin::offsets::{EARLIEST, LATEST};
-use millrace_client::{Client, name_of};
-use millrace_metadata::{ErrorCode, Image};
+use millrace_metadata::Image;
 use serde_json::{Value, json};
 
 use crate::context::Cx;
 use crate::reply::Reply;
+use crate::rights::describable;
 use crate::table::Table;
 
 const KEY_PREFIX: &str = "firehose/";
@@ -18,16 +17,10 @@ const ACL_PREFIX: &str = "__firehose.";
 
 pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     let image = cx.host.image();
-    let names = Vec::from_iter(image.documents().under(KEY_PREFIX).map(|document| &document.key[KEY_PREFIX.len()..]));
-    let acl_names = Vec::from_iter(names.iter().map(|name| format!("{ACL_PREFIX}{name}")));
-    // No such topic exists, and a broker admits that only to a user who may describe it.
-    let metadata = cx.client.metadata(Some(&acl_names)).await?;
-    let allowed = metadata
-        .topics
-        .iter()
-        .filter(|topic| [0, ErrorCode::UnknownTopicOrPartition.code()].contains(&topic.error_code));
-    let allowed = BTreeSet::from_iter(allowed.filter_map(|topic| name_of(topic).strip_prefix(ACL_PREFIX)));
-    let mut table = Table::new(allowed.iter().map(|name| json!({ "name": name })).collect(), cx.params, "name")?;
+    let names = image.documents().under(KEY_PREFIX).map(|document| document.key.replacen(KEY_PREFIX, ACL_PREFIX, 1));
+    let allowed = describable(&cx.client, &Vec::from_iter(names)).await?;
+    let rows = allowed.iter().map(|name| json!({ "name": name.strip_prefix(ACL_PREFIX) }));
+    let mut table = Table::new(rows.collect(), cx.params, "name")?;
     for row in &mut table.rows {
         *row = describe(&cx.client, &image, row["name"].as_str().unwrap_or_default()).await;
     }

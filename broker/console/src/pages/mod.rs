@@ -12,3 +12,4 @@ pub mod topic;
 pub mod topics;
 pub mod transactions;
 pub mod users;
+pub mod video;

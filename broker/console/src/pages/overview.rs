@@ -5,8 +5,10 @@ use millrace_admin::doctor::diagnose;
 use millrace_admin::error::Error;
 use millrace_admin::operations::operations;
 use millrace_admin::quorum::controllers;
+use millrace_client::name_of;
 use serde_json::json;
 
+use super::topics::is_internal;
 use crate::context::Cx;
 use crate::plot::Plot;
 use crate::reply::Reply;
@@ -14,22 +16,48 @@ use crate::samples::Reading;
 use crate::templates::{bytes, short};
 
 const PLOTS: [Plot; 6] = [
-    Plot { title: "Records per second", scope: "cluster", format: short, series: &[("written", |at| at.records)] },
+    Plot {
+        title: "Records per second",
+        scope: "cluster",
+        format: short,
+        base: 1000.0,
+        series: &[("written", |at| at.records)],
+    },
     Plot {
         title: "Bytes per second",
         scope: "this broker",
         format: bytes,
+        base: 1024.0,
         series: &[("in", |at| at.bytes_in), ("out", |at| at.bytes_out)],
     },
     Plot {
         title: "Produce latency",
         scope: "this broker",
         format: |ms| format!("{} ms", short(ms)),
+        base: 1000.0,
         series: &[("median", |at| at.median_ms), ("p99", |at| at.p99_ms)],
     },
-    Plot { title: "Consumer lag", scope: "all groups", format: short, series: &[("records", |at| at.lag)] },
-    Plot { title: "Stored data", scope: "all replicas", format: bytes, series: &[("stored", |at| at.stored_bytes)] },
-    Plot { title: "Free disk space", scope: "fullest disk", format: bytes, series: &[("free", |at| at.free_bytes)] },
+    Plot {
+        title: "Consumer lag",
+        scope: "all groups",
+        format: short,
+        base: 1000.0,
+        series: &[("records", |at| at.lag)],
+    },
+    Plot {
+        title: "Stored data",
+        scope: "all replicas",
+        format: bytes,
+        base: 1024.0,
+        series: &[("stored", |at| at.stored_bytes)],
+    },
+    Plot {
+        title: "Free disk space",
+        scope: "fullest disk",
+        format: bytes,
+        base: 1024.0,
+        series: &[("free", |at| at.free_bytes)],
+    },
 ];
 
 pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
@@ -38,16 +66,17 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
     let running = operations.iter().flatten().filter(|operation| !operation.is_over());
     let running = running.map(|operation| json!({ "what": operation.what(), "status": operation }));
     let topics = &cluster.metadata.topics;
+    let own = || topics.iter().filter(|topic| !is_internal(name_of(topic)));
     let partitions = || topics.iter().flat_map(|topic| &topic.partitions);
     Reply::page(
         "overview.html",
         json!({
             "id": cluster.id,
             "brokers": cluster.brokers,
-            "topics": topics.iter().filter(|topic| !topic.is_internal).count(),
-            "partitions": partitions().count(),
+            "topics": own().count(),
+            "partitions": own().map(|topic| topic.partitions.len()).sum::<usize>(),
             "offline": partitions().filter(|one| one.leader_id.0 < 0).count(),
-            "under_replicated": partitions().filter(|one| one.isr_nodes.len() < one.replica_nodes.len()).count(),
+            "under_replicated": partitions().filter(|one| one.leader_id.0 >= 0 && one.isr_nodes.len() < one.replica_nodes.len()).count(),
             "quorum": quorum.ok().flatten(),
             "operations": operations.is_ok().then(|| Vec::from_iter(running)),
         }),

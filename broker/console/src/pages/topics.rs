@@ -20,10 +20,15 @@ use crate::table::Table;
 /// Rates are averages over this period, by record timestamp.
 pub const RATE_SECONDS: i64 = 60;
 
+/// Includes the topics of delivery streams and video streams.
+pub fn is_internal(topic: &str) -> bool {
+    topic.starts_with("__")
+}
+
 pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     let mut metadata = cx.client.metadata(None).await?;
     let shows_internal = cx.params.get("internal").is_some();
-    metadata.topics.retain(|topic| shows_internal || !(topic.is_internal || name_of(topic).starts_with("__")));
+    metadata.topics.retain(|topic| shows_internal || !is_internal(name_of(topic)));
     metadata.topics.sort_by(|a, b| name_of(a).cmp(name_of(b)));
     let (extents, lags) = futures::join!(Extents::fetch(&cx.client, &metadata), lag::fetch(&cx.client));
     let (extents, lags) = (extents?, lags?);

@@ -302,7 +302,7 @@ async fn serve(
     let services = aws.as_ref().map(|aws| aws.services.clone());
     let serving = BrokerSources { broker: broker.clone(), server: server.clone(), aws: services };
     http.serve_metrics(Scraper::new(base.live.clone(), base.controller.clone(), sources, Some(serving)));
-    if let Some(console) = crate::console::open(&broker, &server) {
+    if let Some(console) = crate::console::open(&broker, &server, aws.as_ref().map(|aws| aws.video.clone())) {
         tasks.0.push(tokio::spawn(console.clone().expire_sessions()));
         http.serve_console(console);
     }

@@ -1,0 +1,46 @@
+//! Video streams, and a player for their newest media.
+
+use millrace_admin::error::Error;
+use millrace_metadata::document::VIDEO_TOPIC_PREFIX;
+use serde_json::json;
+
+use crate::context::Cx;
+use crate::params::invalid;
+use crate::reply::Reply;
+use crate::rights::{describable, require_read};
+use crate::table::Table;
+
+const DEFAULT_CLIP_SECONDS: u32 = 30;
+const MAX_CLIP_SECONDS: u32 = 600;
+
+fn acl_name(stream: &str) -> String {
+    format!("{VIDEO_TOPIC_PREFIX}{stream}")
+}
+
+pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
+    let streams = cx.host.video_streams();
+    let allowed = describable(&cx.client, &Vec::from_iter(streams.iter().map(|one| acl_name(&one.name)))).await?;
+    let rows = streams.iter().filter(|stream| allowed.contains(&acl_name(&stream.name))).map(|stream| json!(stream));
+    Reply::page("video_streams.html", json!({ "table": Table::new(rows.collect(), cx.params, "name")? }))
+}
+
+/// The stream's name and the length of the clip, if the user may play it.
+async fn authorize<'a>(cx: &Cx<'a>) -> Result<(&'a str, u32), Error> {
+    let (name, seconds) = (cx.params.required("name")?, cx.params.number("seconds")?.unwrap_or(DEFAULT_CLIP_SECONDS));
+    if !(1..=MAX_CLIP_SECONDS).contains(&seconds) {
+        return Err(invalid("seconds", format!("must be between 1 and {MAX_CLIP_SECONDS}")));
+    }
+    require_read(&cx.client, &acl_name(name)).await?;
+    Ok((name, seconds))
+}
+
+pub async fn player(cx: &Cx<'_>) -> Result<Reply, Error> {
+    let (_, seconds) = authorize(cx).await?;
+    Reply::page("video.html", json!({ "seconds": seconds }))
+}
+
+pub async fn clip(cx: &Cx<'_>) -> Result<Reply, Error> {
+    let (name, seconds) = authorize(cx).await?;
+    let clip = cx.host.latest_clip(name, seconds).await;
+    clip.map(Reply::Video).map_err(|why| Error::failed(why, "`millrace video put` sends media to a stream."))
+}
