@@ -232,7 +232,7 @@ impl Console {
                 match templates::render(template, &values) {
                     Ok(html) => (status, [(CONTENT_TYPE, "text/html; charset=utf-8")], html).into_response(),
                     Err(error) => {
-                        tracing::error!(%error, "failed to render a console page");
+                        tracing::error!(target: "millrace_broker::http", %error, "failed to render a console page");
                         StatusCode::INTERNAL_SERVER_ERROR.into_response()
                     }
                 }

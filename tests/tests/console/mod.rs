@@ -27,10 +27,10 @@ fn on_an_open_cluster(nodes: i32, script: &str) -> Result<()> {
     require::program("kcat");
     let modules = playwright()?;
     let mut aws = Aws::start(nodes, |plan, _| Ok(plan.set("aws.firehose.allowed.destinations", "127.0.0.1")))?;
-    browse(&mut aws, &modules, script)?;
     let url = format!("console at http://127.0.0.1:{}/console/", aws.ports[0].1);
-    assert!(aws.cluster.log_text(1).contains(&url), "{}", aws.cluster.log_text(1));
-    Ok(())
+    let is_printed = || Ok(aws.cluster.log_text(1).contains(&url).then_some(()));
+    proc::wait_for("the URL in the ready line", Duration::from_secs(60), is_printed)?;
+    browse(&mut aws, &modules, script)
 }
 
 #[test]

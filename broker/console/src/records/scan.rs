@@ -18,10 +18,12 @@ use super::format::{Format, Shown, show};
 pub const PAGE_RECORDS: usize = 50;
 const SEARCH_STEP: Duration = Duration::from_millis(750);
 const LISTING_STEP: Duration = Duration::from_secs(10);
-const SEARCH_FETCH_BYTES: usize = 1 << 20;
-const LISTING_FETCH_BYTES: usize = 64 << 10;
+const MIN_FETCH_BYTES: usize = 64 << 10;
+const MAX_FETCH_BYTES: usize = 1 << 20;
+/// Sizes the fetches of a search, so that a small window does not read far beyond its end.
+const ASSUMED_RECORD_BYTES: usize = 1024;
 /// Kafka reads only forwards, so newest-first reads windows. A window doubles until it has this size.
-const WINDOW_BYTES: usize = 16 << 20;
+const WINDOW_BYTES: usize = 8 << 20;
 const MAX_WINDOW_OFFSETS: i64 = 1 << 32;
 
 /// How much of a record is shown.
@@ -191,7 +193,8 @@ impl Scan<'_> {
 
     /// One fetch. Returns the matches in `range`, the next offset and the bytes scanned.
     async fn read(&self, partition: i32, range: Range<i64>) -> Result<(Vec<Record>, i64, usize), Error> {
-        let max_bytes = if self.search.is_some() { SEARCH_FETCH_BYTES } else { LISTING_FETCH_BYTES };
+        let offsets = usize::try_from(range.end - range.start).ok().filter(|_| self.search.is_some()).unwrap_or(0);
+        let max_bytes = offsets.saturating_mul(ASSUMED_RECORD_BYTES).clamp(MIN_FETCH_BYTES, MAX_FETCH_BYTES);
         let Fetched { mut records, next_offset, .. } =
             fetch(self.client, (self.topic, partition), range.start, max_bytes).await?;
         records.truncate(records.partition_point(|record| record.offset < range.end));
