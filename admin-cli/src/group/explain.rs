@@ -200,6 +200,8 @@ fn since(ms: i64) -> Duration {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
     use millrace_client::admin::groups;
 
