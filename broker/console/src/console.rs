@@ -232,7 +232,7 @@ impl Console {
                 match templates::render(template, &values) {
                     Ok(html) => (status, [(CONTENT_TYPE, "text/html; charset=utf-8")], html).into_response(),
                     Err(error) => {
-                        tracing::error!(%error, "failed to render a console page");
+                        tracing::error!(target: "millrace_broker::http", %error, "failed to render a console page");
                         StatusCode::INTERNAL_SERVER_ERROR.into_response()
                     }
                 }
@@ -242,6 +242,7 @@ impl Console {
                 (if is_script { StatusCode::NO_CONTENT } else { StatusCode::SEE_OTHER }, [(LOCATION, to)])
                     .into_response()
             }
+            Reply::Video(clip) => ([(CONTENT_TYPE, "video/mp4")], Body::from_stream(clip)).into_response(),
             Reply::Download { file_name, bytes } => {
                 ([(CONTENT_DISPOSITION, format!("attachment; filename=\"{file_name}\""))], bytes).into_response()
             }
