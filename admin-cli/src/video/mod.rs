@@ -5,6 +5,7 @@ mod fragments;
 mod frames;
 mod get;
 mod put;
+mod regroup;
 
 use crate::command::command_group;
 

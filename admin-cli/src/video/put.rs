@@ -18,6 +18,7 @@ use tokio::sync::mpsc;
 
 use super::RECORDED;
 use super::endpoint::{Endpoint, EndpointOptions, disconnected};
+use super::regroup::Regrouper;
 use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Progress, Summary};
@@ -26,11 +27,11 @@ use crate::text::visible;
 use crate::timestamp::{moment, now_ms};
 
 const READ_BYTES: usize = 64 << 10;
-const MAX_QUEUED_READS: usize = 4;
+const MAX_QUEUED_FRAGMENTS: usize = 1;
 
 /// Send Matroska to a video stream, and wait until every fragment is stored.
 ///
-/// Each Matroska cluster becomes a fragment. `ffmpeg -i INPUT -c copy -f matroska -` converts other containers.
+/// Clusters are joined into fragments that start with a keyframe. `ffmpeg -i INPUT -c copy -f matroska -` converts other containers.
 #[derive(Debug, Args)]
 pub struct Put {
     stream: String,
@@ -80,31 +81,45 @@ struct Ack {
 #[derive(Default)]
 struct Input {
     bytes: AtomicU64,
-    /// Set at the end: the number of clusters.
+    /// Set at the end: the number of fragments.
     outcome: OnceLock<Result<u64, String>>,
 }
 
 impl Input {
-    /// Passes on only what parses, apart from the piece with the first error, so that the broker stores all before it.
-    fn read(&self, mut source: impl Read, mut send: impl FnMut(Bytes) -> bool) -> Result<u64, String> {
-        let (mut parser, mut clusters, mut buffer) = (Parser::default(), 0, vec![0; READ_BYTES]);
+    /// Passes on each fragment, and returns their number. The complete clusters before an error are sent too.
+    fn read(&self, source: impl Read, mut send: impl FnMut(Bytes) -> bool) -> Result<u64, String> {
+        let (mut regrouper, mut fragments) = (Regrouper::default(), 0);
+        let mut forward = |fragment: Option<Vec<u8>>| {
+            fragments += u64::from(fragment.is_some());
+            let is_open = fragment.is_none_or(|fragment| send(fragment.into()));
+            is_open.then_some(()).ok_or_else(|| "the broker closed the connection".to_owned())
+        };
+        let parsed = self.parse(source, |event| forward(regrouper.add(event).map_err(describe)?));
+        forward(regrouper.finish()).and(parsed)?;
+        if fragments > 0 { Ok(fragments) } else { Err("the input has no media".to_owned()) }
+    }
+
+    fn parse(&self, mut source: impl Read, mut consume: impl FnMut(Event) -> Result<(), String>) -> Result<(), String> {
+        let (mut parser, mut buffer) = (Parser::default(), vec![0; READ_BYTES]);
         loop {
             let length = source.read(&mut buffer).map_err(|error| format!("cannot read the input: {error}"))?;
-            if length == 0 {
-                parser.finish();
-            } else if !send(Bytes::copy_from_slice(&buffer[..length])) {
-                return Err("the broker closed the connection".to_owned());
-            }
             self.bytes.fetch_add(length as u64, Ordering::Relaxed);
-            parser.push(&buffer[..length]);
-            while let Some(event) = parser.next_event().map_err(|error: MediaError| error.message)? {
-                clusters += u64::from(matches!(event, Event::ClusterEnd));
+            match length {
+                0 => parser.finish(),
+                _ => parser.push(&buffer[..length]),
+            }
+            while let Some(event) = parser.next_event().map_err(describe)? {
+                consume(event)?;
             }
             if length == 0 {
-                return if clusters > 0 { Ok(clusters) } else { Err("the input has no media".to_owned()) };
+                return Ok(());
             }
         }
     }
+}
+
+fn describe(error: MediaError) -> String {
+    format!("error {}: {}", error.id as u32, error.message)
 }
 
 impl Put {
@@ -150,7 +165,7 @@ impl Put {
             let invalid = |_| Error::usage("the stream's name is not valid", "Use letters, digits, _, . and -.");
             headers.insert(name, HeaderValue::from_str(value).map_err(invalid)?);
         }
-        let (sender, mut pieces) = mpsc::channel(MAX_QUEUED_READS);
+        let (sender, mut pieces) = mpsc::channel(MAX_QUEUED_FRAGMENTS);
         // The outcome is set before the body ends.
         std::thread::spawn(move || input.outcome.set(input.read(source, |piece| sender.blocking_send(piece).is_ok())));
         let body = futures::stream::poll_fn(move |cx| pieces.poll_recv(cx).map(|piece| piece.map(Ok::<_, io::Error>)));
@@ -178,7 +193,7 @@ async fn follow_acks(mut response: Response, input: &Input, total: u64, sent: &m
         progress.at(bytes);
     }
     match input.outcome.get() {
-        Some(Ok(clusters)) if *clusters == sent.fragments => Ok(()),
+        Some(Ok(fragments)) if *fragments == sent.fragments => Ok(()),
         Some(Err(why)) => Err(why.clone()),
         _ => Err("the broker ended the upload".to_owned()),
     }

@@ -59,13 +59,13 @@ impl Video {
                 }
                 Some((previous, at)) => match entry.position_ns - previous.position_ns {
                     distance if previous.is_continued_after(distance) => at + distance,
-                    _ => at + previous.duration_ns,
+                    _ => at + previous.extent_ns,
                 },
             };
             placed.push((entry, position_ns));
         }
         let ((first, _), (last, last_ns)) = placed.first().zip(placed.last()).ok_or_else(no_fragments)?;
-        let init = stream.init_segment(first, Some(last_ns + last.duration_ns)).await?;
+        let init = stream.init_segment(first, Some(last_ns + last.extent_ns)).await?;
         let segments = stream::iter(placed).then(move |(entry, position_ns)| {
             let (video, stream, _) = (video.clone(), stream.clone(), &permit);
             async move { video.media_segment(&stream, &entry, position_ns).await }

@@ -24,10 +24,15 @@ pub struct Entry {
     pub offset: i64,
     pub number: i64,
     pub producer_ms: i64,
+    /// From the fragment's timecode to the first frame of the video track.
+    pub lead_ns: i64,
+    /// Of the video track.
     pub duration_ns: i64,
     /// The Matroska timestamp of the earliest frame.
     pub start_ns: i64,
-    /// Where that frame lies on the stream's timeline, which has no discontinuities. MP4 timestamps are on it.
+    /// From that frame to the end of the last frame of any track.
+    pub extent_ns: i64,
+    /// Where the earliest frame lies on the stream's timeline, which has no discontinuities. MP4 timestamps are on it.
     pub position_ns: i64,
     /// The number of discontinuities up to this fragment.
     pub discontinuities: i64,
@@ -60,7 +65,13 @@ impl Entry {
     }
 
     pub fn contains(&self, clock: Clock, time_ms: i64) -> bool {
-        (self.time_ms(clock)..self.time_ms(clock) + self.duration_ms().max(1)).contains(&time_ms)
+        let length_ms = self.lead_ns / NS_PER_MS + self.duration_ms();
+        (self.time_ms(clock)..self.time_ms(clock) + length_ms.max(1)).contains(&time_ms)
+    }
+
+    /// Whether a video frame of this fragment is displayed at that producer timestamp. Audio can start earlier.
+    pub fn displays(&self, time_ms: i64) -> bool {
+        (0..self.duration_ms()).contains(&(time_ms - self.producer_ms - self.lead_ns / NS_PER_MS))
     }
 
     /// Whether the fragment ended within the last `age_ms`.
@@ -70,7 +81,7 @@ impl Entry {
 
     /// Whether a fragment that starts `distance_ns` after this one continues it.
     pub fn is_continued_after(&self, distance_ns: i64) -> bool {
-        (0..=self.duration_ns + MAX_GAP_NS).contains(&distance_ns)
+        (0..=self.extent_ns + MAX_GAP_NS).contains(&distance_ns)
     }
 
     /// Places this fragment on the timeline. Timestamps are comparable only within one upload.
@@ -78,7 +89,7 @@ impl Entry {
         let distance = self.start_ns - previous.start_ns;
         let continues =
             is_same_upload && self.tracks_hash == previous.tracks_hash && previous.is_continued_after(distance);
-        self.position_ns = previous.position_ns + if continues { distance } else { previous.duration_ns };
+        self.position_ns = previous.position_ns + if continues { distance } else { previous.extent_ns };
         self.discontinuities = previous.discontinuities + i64::from(!continues);
     }
 }
@@ -89,13 +100,13 @@ mod tests {
 
     #[test]
     fn the_stored_format_is_stable() {
-        let stored = r#"{"number":1,"producer_ms":2,"duration_ns":3,"start_ns":4,"position_ns":5,"discontinuities":6,"starts_with_keyframe":true,"tracks_hash":7,"cluster_start":8,"bytes":9,"chunks":[10]}"#;
+        let stored = r#"{"number":1,"producer_ms":2,"lead_ns":12,"duration_ns":3,"start_ns":4,"extent_ns":11,"position_ns":5,"discontinuities":6,"starts_with_keyframe":true,"tracks_hash":7,"cluster_start":8,"bytes":9,"chunks":[10]}"#;
         assert_eq!(serde_json::to_string(&serde_json::from_str::<Entry>(stored).unwrap()).unwrap(), stored);
     }
 
     #[test]
     fn the_timeline_closes_gaps() {
-        let previous = Entry { start_ns: 100, duration_ns: 50, position_ns: 1000, ..Entry::default() };
+        let previous = Entry { start_ns: 100, extent_ns: 50, position_ns: 1000, ..Entry::default() };
         let placed = |start_ns, is_same_upload| {
             let mut entry = Entry { start_ns, ..Entry::default() };
             entry.follow(&previous, is_same_upload);

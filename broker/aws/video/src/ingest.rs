@@ -6,7 +6,7 @@ use bytes::Bytes;
 use ring::digest::{Context, SHA256};
 
 use crate::index::{Entry, NS_PER_MS};
-use crate::matroska::{AWS_TAG_PREFIX, Block, ErrorId, Event, Header, MediaError, Parser, read_tags};
+use crate::matroska::{AWS_TAG_PREFIX, Block, ErrorId, Event, Header, MediaError, Parser, check_tag_bytes, read_tags};
 
 /// With this header, PutMedia accepts a fragment in which a track has no frame.
 pub const SPARSE_TRACKS_HEADER: &str = "x-millrace-sparse-tracks";
@@ -62,7 +62,10 @@ impl Ingest {
                 // A producer must not forge the tags that GetMedia adds.
                 Event::Tags(element)
                     if read_tags(&element)?.iter().any(|(name, _)| name.starts_with(AWS_TAG_PREFIX)) => {}
-                Event::Tags(element) => self.tags.extend_from_slice(&element),
+                Event::Tags(element) => {
+                    check_tag_bytes((self.tags.len() + element.len()) as u64)?;
+                    self.tags.extend_from_slice(&element);
+                }
                 Event::ClusterStart(header) => {
                     let start = [&header.bytes[..], &std::mem::take(&mut self.tags)].concat();
                     self.spans = vec![None; header.tracks.len()];
@@ -115,14 +118,20 @@ impl Ingest {
         let mut tracks = std::iter::once(header.main_track()).chain(0..self.spans.len());
         let (track, span) =
             tracks.find_map(|track| Some((track, self.spans[track]?))).ok_or_else(|| missing(String::new()))?;
-        if span.frames > 1 {
-            self.frame_ns[track] = (span.last_ns - span.first_ns) / (span.frames - 1);
+        let (mut start_ns, mut ends_ns) = (span.first_ns, vec![i64::MIN; self.spans.len()]);
+        for (track, span) in self.spans.iter().enumerate().filter_map(|(track, span)| Some((track, (*span)?))) {
+            if span.frames > 1 {
+                self.frame_ns[track] = (span.last_ns - span.first_ns) / (span.frames - 1);
+            }
+            start_ns = start_ns.min(span.first_ns);
+            ends_ns[track] = span.last_ns + header.tracks[track].fixed_frame_ns().unwrap_or(self.frame_ns[track]);
         }
         Ok(Entry {
             producer_ms: self.origin_ms + self.timecode_ms().unwrap_or(0),
-            duration_ns: span.last_ns - span.first_ns
-                + header.tracks[track].fixed_frame_ns().unwrap_or(self.frame_ns[track]),
-            start_ns: self.spans.iter().flatten().fold(span.first_ns, |first, span| first.min(span.first_ns)),
+            lead_ns: span.first_ns - self.timecode_ns.unwrap_or(0),
+            duration_ns: ends_ns[track] - span.first_ns,
+            start_ns,
+            extent_ns: ends_ns.into_iter().fold(start_ns, i64::max) - start_ns,
             starts_with_keyframe: track == header.main_track() && span.starts_with_keyframe,
             tracks_hash: tracks_hash(header),
             ..Entry::default()

@@ -56,7 +56,8 @@ def test_lifecycle():
     assert (describe("life")["MediaType"], describe("life")["DeviceName"]) == ("video/h265", "gate")
     with fails("VersionMismatchException"):
         VIDEO.delete_stream(StreamARN=arn, CurrentVersion=info["Version"])
-    put("life", HEADER + small(0))
+    put("life", HEADER + small(0), producer_start_timestamp="2023-11-14T22:13:20.500Z")
+    assert listed("life")[0]["ProducerTimestamp"].timestamp() == START + 0.5
     VIDEO.delete_stream(StreamARN=arn)
     with fails(NOT_FOUND):
         describe("life")

@@ -41,6 +41,7 @@ def test_frames_round_trip():
 def test_clusters_without_keyframes_or_audio():
     media = ffmpeg("-i", "-", "-c", "copy", "-cluster_size_limit", "1000", "-f", "matroska", "-", stdin=recording())
     video("put", "pieces", "-", "--create", stdin=media)
+    assert len(listed("pieces")) == 4 < len(split(media)[1])
     clip = client(ARCHIVE).get_clip(StreamName="pieces", ClipFragmentSelector=selector(kind="SERVER_TIMESTAMP"))
     assert pictures(clip["Payload"].read()) == pictures(video("get", "pieces")) == pictures(recording())
 

@@ -5,7 +5,7 @@ import subprocess
 from collections import defaultdict
 from itertools import islice
 
-from test_support import ENDPOINTS, client, control, millrace
+from test_support import ENDPOINTS, client, control, millrace, wait_for
 from test_video_support import (
     ARCHIVE,
     START,
@@ -75,15 +75,17 @@ def java_clients_agree_with_ffmpeg_and_boto3():
     first, second = {1, 2, 3} - {victim}
     command = [*JAVA, "put", ENDPOINTS[first - 1], "java"]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as producer:
-        acks = (line.decode().split() for line in producer.stdout if line.startswith(b"ack "))
-        persisted = (ack[2] for ack in acks if "PERSISTED" in ack[1] or print(ack))
-        producer.stdin.write(MEDIA[: len(MEDIA) // 2])
-        numbers = [next(persisted)]
-        control("kill", victim)
-        producer.stdin.write(MEDIA[len(MEDIA) // 2 :])
-        producer.stdin.close()
-        numbers += persisted
-    assert producer.returncode == 0
+        try:
+            # The client reads no acknowledgement while it waits for input.
+            producer.stdin.write(MEDIA[: len(MEDIA) // 2])
+            wait_for("the first fragment", lambda: listed("java", second))
+            control("kill", victim)
+            output = producer.communicate(MEDIA[len(MEDIA) // 2 :], timeout=60)[0].decode()
+        finally:
+            producer.kill()
+    acks = [line.split() for line in output.splitlines() if line.startswith("ack ")]
+    numbers = [ack[2] for ack in acks if ack[1] == "PERSISTED"]
+    assert producer.returncode == 0 and len(numbers) == len(CLUSTERS), output
     assert_complete("java", numbers, second)
     expected, found, fragments = hashes(MEDIA), defaultdict(list), {}
     command = [*JAVA, "get", ENDPOINTS[second - 1], "java", str(sum(map(len, expected.values())))]

@@ -104,7 +104,7 @@ def assert_all_denied(name, arn):
         for method, operation in caller.meta.method_to_api_mapping.items():
             members = caller.meta.service_model.operation_model(operation).input_shape.members
             for stream in ("door", "missing") if operation != "ListStreams" else ():
-                tags = [{"Key": "a", "Value": "b"}] if operation == "TagResource" else {"a": "b"}
+                tags = [{"Key": "a", "Value": "b"}] if operation.endswith(("Resource", "Channel")) else {"a": "b"}
                 known = {**fields, "StreamName": stream, "Tags": tags}
                 try:
                     getattr(caller, method)(**{key: value for key, value in known.items() if key in members})

@@ -10,7 +10,7 @@ mod tags;
 pub use self::error::{ErrorId, MediaError};
 pub use self::frames::{Cluster, ClusterCollector, Frame};
 pub use self::header::{Header, Track};
-pub use self::parser::{Block, Event, MAX_FRAGMENT_BYTES, Parser};
+pub use self::parser::{Block, Event, Parser, check_tag_bytes};
 pub use self::tags::{AWS_TAG_PREFIX, read_tags, write_tags};
 
 #[cfg(any(test, fuzzing))]

@@ -9,7 +9,7 @@ use super::ebml::{self, Head};
 use super::error::{ErrorId, MediaError, invalid};
 use super::header::Header;
 
-pub const MAX_FRAGMENT_BYTES: u64 = 50 << 20;
+const MAX_FRAGMENT_BYTES: u64 = 50 << 20;
 const MAX_FRAGMENT_FRAMES: usize = 1 << 16;
 /// Applies to the EBML header, to Info, to Tracks, and to the Tags of one fragment.
 const MAX_METADATA_BYTES: u64 = 48 << 10;
@@ -73,7 +73,6 @@ pub struct Parser {
     info: Bytes,
     tracks: Bytes,
     header: Option<Arc<Header>>,
-    tag_bytes: u64,
     cluster: Option<OpenCluster>,
 }
 
@@ -168,9 +167,8 @@ impl Parser {
 
     fn metadata(&mut self, head: Head) -> Result<Step, MediaError> {
         let size = head.len as u64 + head.known_size()?;
-        if head.id == ebml::TAGS && self.tag_bytes + size > MAX_METADATA_BYTES {
-            let why = format!("The tags of a fragment exceed {MAX_METADATA_BYTES} bytes; send fewer.");
-            return Err(ErrorId::FragmentMetadataLimitReached.because(why));
+        if head.id == ebml::TAGS {
+            check_tag_bytes(size)?;
         }
         if size > MAX_METADATA_BYTES {
             return Err(invalid(format!("the element {:#X} exceeds {MAX_METADATA_BYTES} bytes", head.id)));
@@ -181,15 +179,10 @@ impl Parser {
         // A copy does not keep the input buffer alive.
         let element = Bytes::copy_from_slice(&self.input.split_to(size as usize));
         match head.id {
-            ebml::EBML => {
-                (self.ebml, self.info, self.tracks, self.tag_bytes) = (Some(element), Bytes::new(), Bytes::new(), 0)
-            }
+            ebml::EBML => (self.ebml, self.info, self.tracks) = (Some(element), Bytes::new(), Bytes::new()),
             ebml::INFO => self.info = element,
             ebml::TRACKS => self.tracks = element,
-            _ => {
-                self.tag_bytes += size;
-                return Ok(Step::Event(Event::Tags(element)));
-            }
+            _ => return Ok(Step::Event(Event::Tags(element))),
         }
         self.header = None;
         Ok(Step::Continue)
@@ -204,9 +197,17 @@ impl Parser {
         let end = head.size.map(|size| within_limit(position + size)).transpose()?;
         self.cluster =
             Some(OpenCluster { header: header.clone(), position, end, timestamp_ns: None, frames: 0, group: None });
-        (self.header, self.skip, self.tag_bytes) = (Some(header.clone()), position, 0);
+        (self.header, self.skip) = (Some(header.clone()), position);
         Ok(Step::Event(Event::ClusterStart(header)))
     }
+}
+
+pub fn check_tag_bytes(bytes: u64) -> Result<(), MediaError> {
+    if bytes <= MAX_METADATA_BYTES {
+        return Ok(());
+    }
+    let why = format!("The tags of a fragment exceed {MAX_METADATA_BYTES} bytes; send fewer.");
+    Err(ErrorId::FragmentMetadataLimitReached.because(why))
 }
 
 fn within_limit(position: u64) -> Result<u64, MediaError> {

@@ -193,7 +193,10 @@ pub async fn get_images(video: Arc<Video>, mut call: Call) -> Result<Response, E
     let (slot, selector) = (video.decoder.slot().await?, Selector { clock, start_ms, end_ms });
     let entries = selector.ordered(stream.storage.select(selector, None, MAX_PAGE_FRAGMENTS).await?);
     // The entries up to the one that contains a time, or none.
-    let prefix = |at: &i64| entries.iter().rposition(|entry| entry.contains(clock, *at)).map_or(0, |index| index + 1);
+    let prefix = |at: &i64| {
+        let exact = entries.iter().rposition(|entry| clock == Clock::ProducerTimestamp && entry.displays(*at));
+        exact.or_else(|| entries.iter().rposition(|entry| entry.contains(clock, *at))).map_or(0, |index| index + 1)
+    };
     let groups = Vec::from_iter(times_ms.chunk_by(|a, b| prefix(a) == prefix(b)));
     let mut page = Page { video: &video, stream, slot, clock, format, images: Vec::new(), free_bytes: MAX_PAGE_BYTES };
     for times_ms in groups {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use futures::{StreamExt, stream};
 use millrace_aws::{Call, Error, Response, Timestamp, streaming_response};
 use millrace_security::Operation;
+use serde_json::Value;
 use tokio::sync::mpsc;
 
 use super::lookup::{StreamRef, authorize};
@@ -16,7 +17,7 @@ use crate::writer::Writer;
 const TIMECODE_TYPE: &str = "x-amzn-fragment-timecode-type";
 const PRODUCER_START: &str = "x-amzn-producer-start-timestamp";
 /// The year 2286.
-const MAX_START_SECONDS: f64 = 1e10;
+const MAX_START_MS: i64 = 10_000_000_000_000;
 /// An upload waits once this many acknowledgements are unread.
 const MAX_QUEUED_ACKS: usize = 16;
 
@@ -26,10 +27,11 @@ fn origin_ms(call: &Call) -> Result<i64, Error> {
         (Some("ABSOLUTE"), _) => Ok(0),
         (Some("RELATIVE"), None) => Ok(Timestamp::now().0),
         (Some("RELATIVE"), Some(start)) => {
-            let seconds = start.parse::<f64>().ok().filter(|seconds| (0.0..MAX_START_SECONDS).contains(seconds));
-            let invalid =
-                || Error::invalid_argument(format!("{PRODUCER_START} must be a number of seconds since 1970."));
-            Ok((seconds.ok_or_else(invalid)? * 1000.0).round() as i64)
+            // The Java client sends ISO 8601.
+            let value = start.parse::<f64>().map_or_else(|_| Value::from(start), Value::from);
+            let start = serde_json::from_value::<Timestamp>(value).ok().filter(|at| (0..MAX_START_MS).contains(&at.0));
+            let invalid = format!("{PRODUCER_START} must be a number of seconds since 1970, or a time in ISO 8601.");
+            Ok(start.ok_or_else(|| Error::invalid_argument(invalid))?.0)
         }
         _ => Err(Error::invalid_argument(format!("{TIMECODE_TYPE} must be ABSOLUTE or RELATIVE."))),
     }
