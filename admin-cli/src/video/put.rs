@@ -31,7 +31,7 @@ const MAX_QUEUED_FRAGMENTS: usize = 1;
 
 /// Send Matroska to a video stream, and wait until every fragment is stored.
 ///
-/// Clusters are joined into fragments that start with a keyframe. `ffmpeg -i INPUT -c copy -f matroska -` converts other containers.
+/// Frames are regrouped into fragments that start with a keyframe. `ffmpeg -i INPUT -c copy -f matroska -` converts other containers.
 #[derive(Debug, Args)]
 pub struct Put {
     stream: String,
@@ -89,13 +89,13 @@ impl Input {
     /// Passes on each fragment, and returns their number. The complete clusters before an error are sent too.
     fn read(&self, source: impl Read, mut send: impl FnMut(Bytes) -> bool) -> Result<u64, String> {
         let (mut regrouper, mut fragments) = (Regrouper::default(), 0);
-        let mut forward = |fragment: Option<Vec<u8>>| {
-            fragments += u64::from(fragment.is_some());
-            let is_open = fragment.is_none_or(|fragment| send(fragment.into()));
+        let mut forward = |complete: Vec<Vec<u8>>| {
+            fragments += complete.len() as u64;
+            let is_open = complete.into_iter().all(|fragment| send(fragment.into()));
             is_open.then_some(()).ok_or_else(|| "the broker closed the connection".to_owned())
         };
         let parsed = self.parse(source, |event| forward(regrouper.add(event).map_err(describe)?));
-        forward(regrouper.finish()).and(parsed)?;
+        forward(Vec::from_iter(regrouper.finish())).and(parsed)?;
         if fragments > 0 { Ok(fragments) } else { Err("the input has no media".to_owned()) }
     }
 

@@ -1,11 +1,13 @@
-//! Joins clusters into fragments that start with a keyframe.
+//! Regroups frames into fragments that start with a keyframe.
 //!
 //! On a pipe, ffmpeg starts a cluster every 32 KiB. With B-frames their timestamps go back, which PutMedia refuses.
 
 use std::sync::Arc;
 
-use millrace_video::matroska::{Cluster, ClusterCollector, Event, Header, MediaError};
+use millrace_video::matroska::{Cluster, ClusterCollector, Event, Frame, Header, MediaError};
 
+/// A keyframe that follows a fragment's start more closely stays in it.
+const MIN_SPAN_NS: i64 = 500_000_000;
 /// Without a keyframe, a fragment ends before it exceeds one of these.
 const MAX_SPAN_NS: i64 = 15_000_000_000;
 const MAX_BYTES: usize = 32 << 20;
@@ -26,45 +28,41 @@ struct Fragment {
     frame_bytes: usize,
 }
 
-fn frame_bytes(cluster: &Cluster) -> usize {
-    cluster.frames.iter().map(|frame| frame.data.len()).sum()
-}
-
 impl Fragment {
-    fn is_continued_by(&self, next: &Cluster) -> bool {
-        let Cluster { header, timestamp_ns, .. } = &self.cluster;
+    fn accepts(&self, header: &Arc<Header>, frame: &Frame) -> bool {
+        let span_ns = (frame.timestamp_ns - self.cluster.timestamp_ns).abs();
+        let starts_fragment = frame.is_keyframe && frame.track == header.main_track() && span_ns >= MIN_SPAN_NS;
         // A block's timestamp is 16 bits, relative to its cluster's.
-        let span_ns = MAX_SPAN_NS.min(i64::from(i16::MAX) * header.scale_ns);
-        Arc::ptr_eq(header, &next.header)
-            && next
-                .frames
-                .iter()
-                .find(|frame| frame.track == header.main_track())
-                .is_none_or(|frame| !frame.is_keyframe)
-            && next.frames.iter().all(|frame| (frame.timestamp_ns - timestamp_ns).abs() <= span_ns)
-            && self.frame_bytes + frame_bytes(next) <= MAX_BYTES
+        let fits = span_ns <= MAX_SPAN_NS.min(i64::from(i16::MAX) * header.scale_ns);
+        fits && !starts_fragment
+            && Arc::ptr_eq(header, &self.cluster.header)
+            && self.frame_bytes + frame.data.len() <= MAX_BYTES
     }
 }
 
 impl Regrouper {
-    /// Returns the fragment that `event` completes.
-    pub fn add(&mut self, event: Event) -> Result<Option<Vec<u8>>, MediaError> {
+    /// Returns the fragments that `event` completes.
+    pub fn add(&mut self, event: Event) -> Result<Vec<Vec<u8>>, MediaError> {
         if let Event::Tags(element) = &event {
             self.tags.extend_from_slice(element);
         }
-        let Some(cluster) = self.collector.add(event)?.filter(|cluster| !cluster.frames.is_empty()) else {
-            return Ok(None);
-        };
-        if let Some(open) = self.open.as_mut().filter(|open| open.is_continued_by(&cluster)) {
-            open.frame_bytes += frame_bytes(&cluster);
-            open.cluster.frames.extend(cluster.frames);
-            return Ok(None);
+        let Some(Cluster { header, frames, .. }) = self.collector.add(event)? else { return Ok(Vec::new()) };
+        Ok(frames.into_iter().filter_map(|frame| self.add_frame(&header, frame)).collect())
+    }
+
+    fn add_frame(&mut self, header: &Arc<Header>, frame: Frame) -> Option<Vec<u8>> {
+        if let Some(open) = self.open.as_mut().filter(|open| open.accepts(header, &frame)) {
+            open.frame_bytes += frame.data.len();
+            open.cluster.frames.push(frame);
+            return None;
         }
-        let is_same = self.header.replace(cluster.header.clone()).is_some_and(|old| Arc::ptr_eq(&old, &cluster.header));
-        let prefix = [if is_same { &[][..] } else { &cluster.header.bytes }, &std::mem::take(&mut self.tags)].concat();
-        let complete = self.finish();
-        self.open = Some(Fragment { prefix, frame_bytes: frame_bytes(&cluster), cluster });
-        Ok(complete)
+        let is_same = self.header.replace(header.clone()).is_some_and(|old| Arc::ptr_eq(&old, header));
+        let prefix = [if is_same { &[][..] } else { &header.bytes }, &std::mem::take(&mut self.tags)].concat();
+        let (timestamp_ns, frame_bytes) = (frame.timestamp_ns.max(0), frame.data.len());
+        let (complete, cluster) =
+            (self.finish(), Cluster { header: header.clone(), timestamp_ns, frames: vec![frame] });
+        self.open = Some(Fragment { prefix, cluster, frame_bytes });
+        complete
     }
 
     /// Returns the open fragment.

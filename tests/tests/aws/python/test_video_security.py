@@ -105,7 +105,8 @@ def assert_all_denied(name, arn):
             members = caller.meta.service_model.operation_model(operation).input_shape.members
             for stream in ("door", "missing") if operation != "ListStreams" else ():
                 tags = [{"Key": "a", "Value": "b"}] if operation.endswith(("Resource", "Channel")) else {"a": "b"}
-                known = {**fields, "StreamName": stream, "Tags": tags}
+                target = {"StreamName": stream} if "StreamName" in members else {"StreamARN": arn}
+                known = {**fields, **target, "Tags": tags}
                 try:
                     getattr(caller, method)(**{key: value for key, value in known.items() if key in members})
                 except ClientError as error:
