@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Removes what test processes that were killed left behind: containers, brokers, mounts, folders, network namespaces
-# and cables.
+# Removes what test processes that were killed left behind: containers, brokers, managers and their workloads,
+# mounts, folders, network namespaces and cables.
 # Names tell whose they are, `millrace-test-PID-…` and `millrace-PIDx…`; what belongs to a process that lives stays.
 gone() { [[ $1 =~ ^[0-9]+$ ]] && [ ! -e "/proc/$1" ]; }
 
@@ -23,6 +23,10 @@ fi > /dev/null
 for dir in "${MILLRACE_TEST_DIR:-${TMPDIR:-/tmp}}"/millrace-test-*; do
   pid=${dir##*/millrace-test-}
   gone "${pid%%-*}" || continue
+  # Managers come first, because they restart the others. Connect workers and Flink name no path, but work in the folder.
+  for process in $(pgrep -x millrace) $(pgrep -x java); do
+    if [[ $(readlink "/proc/$process/cwd")/ == "$dir"/* ]]; then kill -9 "$process"; fi
+  done
   # The path of its data stands in the command line of a broker.
   for broker in $(pgrep -f -- "$dir/"); do kill -9 "$broker"; done
   for mount in $(awk -v dir="$dir/" 'index($2, dir) == 1 { print $2 }' /proc/mounts); do umount -l "$mount"; done
