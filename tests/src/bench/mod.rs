@@ -13,6 +13,7 @@ pub mod firehose;
 pub mod kinesis;
 pub mod latency;
 pub mod load;
+pub mod manager;
 pub mod operations;
 pub mod report;
 pub mod scenarios;

@@ -8,8 +8,8 @@ use millrace_tests::bench::report::Report;
 use millrace_tests::bench::scenarios::{Bench, MEMORY, Row};
 use millrace_tests::bench::{Options, Variant};
 use millrace_tests::bench::{
-    acls_and_quotas, agent, authentication, cluster, compaction, consumer_groups, firehose, kinesis, operations,
-    scenarios, share_groups, transactions,
+    acls_and_quotas, agent, authentication, cluster, compaction, consumer_groups, firehose, kinesis, manager,
+    operations, scenarios, share_groups, transactions,
 };
 
 /// Measures Millrace and Apache Kafka alternately on this machine, and prints a Markdown table.
@@ -45,6 +45,7 @@ fn rows() -> impl Iterator<Item = &'static Row> {
         .chain(&acls_and_quotas::ROWS)
         .chain(&operations::ROWS)
         .chain(&agent::ROWS)
+        .chain(&manager::ROWS)
         .chain(&compaction::ROWS)
         .chain(&transactions::ROWS)
         .chain(&consumer_groups::ROWS)
