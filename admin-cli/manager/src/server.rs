@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use millrace_aws::{Access, Authentication, Endpoint};
+use millrace_aws::{Access, Authentication, Endpoint, TlsSource};
 use millrace_security::Authorizer;
 use millrace_security::iam::AccessKeys;
+use millrace_security::tls::{TlsContext, TlsSettings};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -30,6 +31,8 @@ pub struct Options {
     pub data_dir: DataDir,
     /// `None` for the data directory's own key file.
     pub keys: Option<PathBuf>,
+    /// A PEM file with the key and the certificate chain for HTTPS.
+    pub tls_keystore: Option<PathBuf>,
     pub placement: Placement,
     /// Exits once no workload exists and no command uses the manager.
     pub exit_when_idle: bool,
@@ -41,6 +44,7 @@ pub struct Manager {
     pub key_file: PathBuf,
     options: Options,
     listener: TcpListener,
+    tls: Option<TlsSource>,
     keys: Arc<AccessKeys>,
     clusters: Arc<Clusters>,
     connectors: Arc<Connectors>,
@@ -57,14 +61,15 @@ impl Manager {
         let listener = listener.context(format_args!("cannot listen on {}", options.listen))?;
         let address = listener.local_addr().context("cannot listen")?;
         options.keys.as_deref().filter(|file| file.exists()).map(parse_keys).transpose()?;
+        let tls = options.tls_keystore.as_deref().map(load_tls).transpose()?;
         let lock = dir.lock_manager(options.exit_when_idle).await?;
         let key_file = dir.key_file(options.keys.as_deref())?;
         let keys = Arc::new(parse_keys(&key_file)?);
         let clusters = Arc::new(Clusters::open(dir.path(), &key_file, options.placement.clone())?);
         let connectors = Arc::new(Connectors::open(dir.path(), &key_file, clusters.clone())?);
-        let applications = Arc::new(Applications::open(dir.path())?);
+        let applications = Arc::new(Applications::open(dir.path(), &key_file, clusters.clone())?);
         dir.publish(local(address), &key_file, options.exit_when_idle)?;
-        Ok(Manager { address, key_file, options, listener, keys, clusters, connectors, applications, _lock: lock })
+        Ok(Manager { address, key_file, options, listener, tls, keys, clusters, connectors, applications, _lock: lock })
     }
 
     /// Serves requests and reconciles. Returns only if the manager exits when idle. Dropping it stops no workload.
@@ -80,7 +85,7 @@ impl Manager {
             Access { authentication: Authentication::Keys(self.keys.clone()), authorizer, region: None, account: None };
         let endpoint = Arc::new(Endpoint::new(services, access, REQUEST_MEMORY_BYTES));
         let mut tasks = JoinSet::new();
-        tasks.spawn(millrace_aws::serve(self.listener, endpoint, None, CancellationToken::new()));
+        tasks.spawn(millrace_aws::serve(self.listener, endpoint, self.tls, CancellationToken::new()));
         tasks.spawn(reconciler::run(clusters.clone()));
         tasks.spawn(reconciler::run(connectors.plugins.clone()));
         tasks.spawn(reconciler::run(connectors.clone()));
@@ -104,6 +109,13 @@ impl Manager {
             }
         }
     }
+}
+
+fn load_tls(keystore: &Path) -> Result<TlsSource> {
+    let setting = |key: &str| (key == "ssl.keystore.location").then(|| keystore.display().to_string());
+    let context = TlsContext::load(&TlsSettings::read(&setting)).context("invalid --tls-keystore")?;
+    let config = context.server().clone();
+    Ok(Arc::new(move || config.clone()))
 }
 
 fn parse_keys(path: &Path) -> Result<AccessKeys> {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::path::Path;
 
 use millrace_metadata::config::properties;
 use millrace_metadata::text::decode;
@@ -45,6 +46,14 @@ impl Settings {
 
     pub fn get(&self, key: &str) -> Option<&str> {
         self.0.get(key).map(String::as_str)
+    }
+
+    /// Makes a Kafka client trust the CA in a PEM file, unless the user's settings, `given`, have a truststore.
+    pub fn trust_by_default(&mut self, ca_file: &Path, given: &Settings) {
+        if !given.0.keys().any(|key| key.starts_with("ssl.truststore.")) {
+            self.set("ssl.truststore.type", "PEM");
+            self.set("ssl.truststore.location", ca_file.display());
+        }
     }
 
     /// A properties file. It is ASCII, because Kafka reads ISO 8859-1.

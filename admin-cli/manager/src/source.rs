@@ -15,6 +15,7 @@ use tempfile::NamedTempFile;
 use crate::error::{Context, Error, Result};
 use crate::files;
 
+/// The limit of a plugin or a jar.
 pub const MAX_FILE_BYTES: u64 = 1 << 30;
 /// In place of a bucket's ARN, this prefix and a directory name files on the manager's machine.
 const LOCAL: &str = "file://";
@@ -74,9 +75,9 @@ impl Source {
     /// Copies the file to `target`, atomically and durably.
     ///
     /// # Errors
-    /// [`Error::Invalid`] if the source cannot be read or exceeds [`MAX_FILE_BYTES`].
-    pub async fn copy_to(&self, target: &Path) -> Result<Copied> {
-        let mut copy = Writer::new(self.clone(), target)?;
+    /// [`Error::Invalid`] if the source cannot be read or exceeds `max_bytes`.
+    pub async fn copy_to(&self, target: &Path, max_bytes: u64) -> Result<Copied> {
+        let mut copy = Writer::new(self.clone(), target, max_bytes)?;
         match self.clone() {
             Source::File(path) => files::blocking(move || copy.read_file(&path).and_then(|()| copy.finish())).await,
             Source::S3 { bucket, key, version } => {
@@ -84,20 +85,13 @@ impl Source {
                 let client = s3(&bucket).map_err(|error| self.unreadable(error))?;
                 let object = client.get_opts(&key, GetOptions { version, ..GetOptions::default() }).await;
                 let object = object.map_err(|error| self.unreadable(error))?;
-                self.check_size(object.meta.size)?;
+                copy.check_size(object.meta.size)?;
                 let mut chunks = object.into_stream();
                 while let Some(chunk) = chunks.next().await {
                     copy.write(&chunk.map_err(|error| self.unreadable(error))?)?;
                 }
                 files::blocking(move || copy.finish()).await
             }
-        }
-    }
-
-    fn check_size(&self, bytes: u64) -> Result<()> {
-        match bytes <= MAX_FILE_BYTES {
-            true => Ok(()),
-            false => Err(self.unreadable(format_args!("it is larger than the limit of {MAX_FILE_BYTES} bytes"))),
         }
     }
 
@@ -148,12 +142,22 @@ struct Writer {
     file: NamedTempFile,
     md5: Md5,
     bytes: u64,
+    max_bytes: u64,
 }
 
 impl Writer {
-    fn new(source: Source, target: &Path) -> Result<Writer> {
+    fn new(source: Source, target: &Path, max_bytes: u64) -> Result<Writer> {
         let file = NamedTempFile::new_in(target.parent().unwrap_or(target)).at(target)?;
-        Ok(Writer { source, target: target.to_owned(), file, md5: Md5::new(), bytes: 0 })
+        Ok(Writer { source, target: target.to_owned(), file, md5: Md5::new(), bytes: 0, max_bytes })
+    }
+
+    fn check_size(&self, bytes: u64) -> Result<()> {
+        match bytes <= self.max_bytes {
+            true => Ok(()),
+            false => {
+                Err(self.source.unreadable(format_args!("it is larger than the limit of {} bytes", self.max_bytes)))
+            }
+        }
     }
 
     fn read_file(&mut self, path: &Path) -> Result<()> {
@@ -162,7 +166,7 @@ impl Writer {
         if !metadata.is_file() {
             return Err(self.source.unreadable("it is not a regular file"));
         }
-        self.source.check_size(metadata.len())?;
+        self.check_size(metadata.len())?;
         let mut file = std::fs::File::open(path).map_err(|error| self.source.unreadable(error))?;
         let mut chunk = vec![0; CHUNK_BYTES];
         loop {
@@ -175,7 +179,7 @@ impl Writer {
 
     fn write(&mut self, chunk: &[u8]) -> Result<()> {
         self.bytes += chunk.len() as u64;
-        self.source.check_size(self.bytes)?;
+        self.check_size(self.bytes)?;
         self.md5.update(chunk);
         self.file.write_all(chunk).at(&self.target)
     }
@@ -209,11 +213,11 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (from, to) = (dir.path().join("from"), dir.path().join("to"));
         std::fs::write(&from, "abc").unwrap();
-        let copied = Source::File(from.clone()).copy_to(&to).await.unwrap();
+        let copied = Source::File(from.clone()).copy_to(&to, 3).await.unwrap();
         assert_eq!((copied.bytes, &*copied.md5), (3, "900150983cd24fb0d6963f7d28e17f72"));
-        std::fs::File::create(&from).unwrap().set_len(MAX_FILE_BYTES + 1).unwrap();
+        std::fs::File::create(&from).unwrap().set_len(4).unwrap();
         for (path, why) in [(from, "larger than"), (dir.path().to_owned(), "not a regular file")] {
-            assert!(Source::File(path).copy_to(&to).await.unwrap_err().to_string().contains(why));
+            assert!(Source::File(path).copy_to(&to, 3).await.unwrap_err().to_string().contains(why));
         }
         assert_eq!(std::fs::read(to).unwrap(), b"abc");
     }

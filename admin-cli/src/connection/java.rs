@@ -1,6 +1,7 @@
 //! Translates client settings for Kafka's Java client, which detects no file formats and knows no librdkafka names.
 
 use millrace_client::Security;
+use millrace_manager::iam;
 use millrace_security::sasl::{Mechanism, jaas};
 
 use super::librdkafka;
@@ -33,15 +34,22 @@ pub fn settings(mut properties: Properties, security: &Security, servers: &str) 
             properties.remove(&format!("{store}.password"));
         }
     }
-    if let Some((mechanism, credentials)) = &security.sasl {
-        if matches!(mechanism, Mechanism::OauthBearer | Mechanism::AwsMskIam) {
-            let remedy = "Connect to a listener with PLAIN, SCRAM or client certificates.";
-            return Err(Error::usage(format!("this command cannot pass {mechanism} credentials to Java"), remedy));
+    match &security.sasl {
+        None => {}
+        Some((Mechanism::OauthBearer, _)) => {
+            let remedy = "Use PLAIN, SCRAM, AWS_MSK_IAM or client certificates.";
+            return Err(Error::usage("this command cannot pass OAUTHBEARER credentials to Java", remedy));
         }
-        let escaped = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
-        let (user, password) = (escaped(&credentials.user), escaped(credentials.password.expose()));
-        let login = format!("{} required username=\"{user}\" password=\"{password}\";", jaas::module(*mechanism));
-        properties.extend([(MECHANISM.into(), mechanism.name().into()), (JAAS.into(), login)]);
+        // Java reads the credentials from the same variables.
+        Some((Mechanism::AwsMskIam, _)) => {
+            properties.extend(iam::SETTINGS.map(|(key, value)| (key.into(), value.into())))
+        }
+        Some((mechanism, credentials)) => {
+            let escaped = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+            let (user, password) = (escaped(&credentials.user), escaped(credentials.password.expose()));
+            let login = format!("{} required username=\"{user}\" password=\"{password}\";", jaas::module(*mechanism));
+            properties.extend([(MECHANISM.into(), mechanism.name().into()), (JAAS.into(), login)]);
+        }
     }
     Ok(properties)
 }

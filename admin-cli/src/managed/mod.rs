@@ -2,6 +2,7 @@
 
 pub mod cluster;
 pub mod connector;
+pub mod download;
 mod serve;
 mod session;
 

@@ -13,10 +13,11 @@ use crate::error::Error;
 use crate::output::{Silent, print};
 use crate::terminal::DryRun;
 
-/// Run the control plane, which serves the APIs of Amazon MSK and MSK Connect.
+/// Run the control plane, which serves the APIs of Amazon MSK, MSK Connect and Managed Service for Apache Flink.
 ///
-/// It starts brokers and Kafka Connect workers on this machine, and restarts them when they fail. They keep running when
-/// the manager stops. Requests must be signed with a key from the key file, and any such key can run code as this user.
+/// It starts brokers, Kafka Connect workers and Flink jobs on this machine, and restarts them when they fail. They keep
+/// running when the manager stops. Requests must be signed with a key from the key file, and any such key can run code as
+/// this user.
 #[derive(Debug, Args)]
 pub struct Serve {
     /// Address of the APIs; port 0 selects a free port
@@ -27,6 +28,9 @@ pub struct Serve {
     /// Access key file in the broker's format, created if it does not exist [default: access-keys.json in the data directory]
     #[arg(long, value_name = "FILE")]
     keys: Option<PathBuf>,
+    /// Also serve HTTPS, with the private key and certificate chain in this PEM file
+    #[arg(long, value_name = "FILE")]
+    tls_keystore: Option<PathBuf>,
     /// Address at which clients reach the brokers of new clusters
     #[arg(long, value_name = "HOST", default_value = "127.0.0.1")]
     broker_host: String,
@@ -49,7 +53,7 @@ impl Subcommand for Serve {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Silent, Error> {
-        let Serve { listen, keys, exit_when_idle, .. } = self;
+        let Serve { listen, keys, tls_keystore, exit_when_idle, .. } = self;
         let driver = self.docker_image.map_or(Driver::Process, |image| Driver::Docker { image });
         let (placement, data_dir) = (Placement { driver, host: self.broker_host }, self.manager.data_dir()?);
         if self.only.dry_run {
@@ -59,10 +63,16 @@ impl Subcommand for Serve {
         }
         let logs = tracing_subscriber::fmt().with_writer(std::io::stderr).with_target(false);
         logs.with_ansi(std::io::stderr().is_terminal()).init();
-        let manager = Manager::start(Options { listen, data_dir, keys, placement, exit_when_idle }).await?;
-        print(&format!("ready: http://{}, with the access keys in {}\n", manager.address, manager.key_file.display()))?;
+        let scheme = if tls_keystore.is_some() { "https" } else { "http" };
+        let manager =
+            Manager::start(Options { listen, data_dir, keys, tls_keystore, placement, exit_when_idle }).await?;
+        print(&format!(
+            "ready: {scheme}://{}, with the access keys in {}\n",
+            manager.address,
+            manager.key_file.display()
+        ))?;
         cx.set_interrupt_message(
-            "Clusters and connectors keep running, but nothing restarts them until a manager runs.",
+            "Clusters, connectors and applications keep running, but nothing restarts them until a manager runs.",
         );
         manager.run().await?;
         Ok(Silent)

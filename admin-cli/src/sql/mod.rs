@@ -7,17 +7,18 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, IsTerminal, Read};
 use std::path::PathBuf;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use clap::Args;
 use millrace_manager::analytics::{Event, Job, Mode, Runner, Session, reference};
-use millrace_manager::java::Repository;
+use millrace_manager::iam;
+use millrace_manager::java::{self, Repository};
 use millrace_metadata::text::decode;
 
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Format, Progress, Silent, unread};
+use crate::managed::download::{IAM_LIBRARY, download_progress};
+use crate::output::{Format, Silent, unread};
 use crate::terminal::DryRun;
 use printer::Printer;
 
@@ -80,7 +81,9 @@ impl Subcommand for Sql {
         // This client explains a wrong address or password at once. Flink's would retry.
         cx.cluster().await?;
         let kafka = cx.access().java_settings()?;
-        let runner = runner(self.offline).await?;
+        let runner = runner(self.offline, iam::is_used(&kafka))
+            .await
+            .map_err(|error| Error::failed(error.cause, error.remedy))?;
         let mut flink = BTreeMap::from_iter(self.set);
         if let Some((host, port)) = self.flink {
             flink.extend([("rest.address".into(), host), ("rest.port".into(), port.to_string())]);
@@ -128,20 +131,13 @@ impl Sql {
     }
 }
 
-async fn runner(offline: bool) -> Result<Runner, Error> {
-    let unavailable = |error: millrace_manager::java::Error| Error::failed(error.cause, error.remedy);
-    let repository = Repository::from_env().map_err(unavailable)?.offline(offline);
-    let bar = Mutex::new(None);
-    let progress = |done, total| {
-        if let Ok(mut bar) = bar.lock() {
-            let announce = || {
-                eprintln!("millrace: fetching Flink ({} MB) into {}", total / 1_000_000, repository.cache().display());
-                Progress::bytes(total)
-            };
-            bar.get_or_insert_with(announce).at(done);
-        }
-    };
-    Runner::prepare(&repository, progress).await.map_err(unavailable)
+async fn runner(offline: bool, uses_iam: bool) -> Result<Runner, java::Error> {
+    let repository = Repository::from_env()?.offline(offline);
+    let mut runner = Runner::prepare(&repository, download_progress("Flink", &repository)).await?;
+    if uses_iam {
+        runner.add_iam(&repository, download_progress(IAM_LIBRARY, &repository)).await?;
+    }
+    Ok(runner)
 }
 
 /// Prints until the statements end or standard output closes.

@@ -1,5 +1,6 @@
 //! `millrace sql` and the Analytics v2 API, with real Flink. The cases are in `python/`.
 
+use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
@@ -19,10 +20,13 @@ fn fetch_flink() -> Result<()> {
     Ok(())
 }
 
+fn cases() -> PathBuf {
+    repo_root().join("tests/tests/analytics/python")
+}
+
 fn machine() -> Result<Machine> {
     fetch_flink()?;
-    let cases = repo_root().join("tests/tests/analytics/python");
-    Ok(Machine::isolated()?.with("MILLRACE_CACHE", cache_dir()).with("PYTHONPATH", cases))
+    Ok(Machine::isolated()?.with("MILLRACE_CACHE", cache_dir()).with("PYTHONPATH", cases()))
 }
 
 #[test]
@@ -44,6 +48,17 @@ fn all_endless_queries_end_with_their_command() -> Result<()> {
 fn all_credentials_reach_flink_and_stay_hidden() -> Result<()> {
     require::program("openssl");
     machine()?.python("sql", "secured")
+}
+
+#[test]
+fn all_sql_can_use_iam() -> Result<()> {
+    fetch_flink()?;
+    Machine::with_connect()?.with("PYTHONPATH", cases()).python("listeners", "iam")
+}
+
+#[test]
+fn all_applications_can_use_scram() -> Result<()> {
+    machine()?.python("listeners", "scram")
 }
 
 #[test]
@@ -106,6 +121,5 @@ fn all_steps_of_the_tutorial_work() -> Result<()> {
 
 #[test]
 fn invalid_requests_change_nothing() -> Result<()> {
-    let cases = repo_root().join("tests/tests/analytics/python");
-    Machine::isolated()?.with("PYTHONPATH", cases).python("applications", "requests")
+    Machine::isolated()?.with("PYTHONPATH", cases()).python("applications", "requests")
 }

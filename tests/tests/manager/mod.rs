@@ -4,7 +4,7 @@ mod examples;
 pub mod fixture;
 
 use anyhow::Result;
-use millrace_tests::harness::{debezium_jars, require};
+use millrace_tests::harness::{conda_package, debezium_jars, repo_root, require};
 
 use self::fixture::Machine;
 
@@ -22,6 +22,7 @@ fn all_of_the_contract_holds_for_the_docker_driver() -> Result<()> {
 
 #[test]
 fn invalid_and_unauthorized_requests_change_nothing() -> Result<()> {
+    require::program("openssl");
     Machine::isolated()?.python("refusals", "test_")
 }
 
@@ -38,6 +39,12 @@ fn commands_need_no_running_manager() -> Result<()> {
 #[test]
 fn a_failed_creation_states_its_cause() -> Result<()> {
     Machine::isolated()?.python("clusters", "failed_creation")
+}
+
+#[test]
+fn all_exported_values_reach_the_charts_objects() -> Result<()> {
+    let (helm, chart) = (conda_package("kubernetes-helm")?.join("bin/helm"), repo_root().join("docker/helm/millrace"));
+    Machine::isolated()?.with("HELM", helm).with("CHART", chart).python("clusters", "helm_values")
 }
 
 #[test]
@@ -66,8 +73,13 @@ fn all_connector_failures_state_their_cause_without_secrets() -> Result<()> {
 }
 
 #[test]
-fn all_listeners_serve_connectors() -> Result<()> {
-    Machine::with_connect()?.python("connectors", "secured")
+fn all_connectors_can_use_iam() -> Result<()> {
+    Machine::with_connect()?.python("connectors", "secured_by_iam")
+}
+
+#[test]
+fn all_connectors_can_use_scram() -> Result<()> {
+    Machine::with_connect()?.python("connectors", "secured_by_scram")
 }
 
 #[test]

@@ -9,6 +9,7 @@ import java.util.Map;
  * @param sql the statements, or null if `jar` is set
  * @param kafka Kafka client settings
  * @param flink Flink settings; `rest.address` selects an existing cluster
+ * @param managedSettings prefixes of the Flink settings that SET must not change
  * @param shippedJars what an existing cluster lacks to run SQL
  * @param references the file of JSON lines for each reference table
  * @param directory where an application keeps its state
@@ -23,6 +24,7 @@ record Job(
         boolean bounded,
         Map<String, String> kafka,
         Map<String, String> flink,
+        List<String> managedSettings,
         List<String> shippedJars,
         Map<String, String> references,
         String directory,

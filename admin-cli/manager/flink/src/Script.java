@@ -131,7 +131,11 @@ final class Script {
 
     private void run(Operation operation) throws Exception {
         if (operation instanceof SetOperation set && set.getKey().isPresent()) {
-            tables.getConfig().set(set.getKey().get(), set.getValue().orElseThrow());
+            String key = set.getKey().get();
+            if (job.managedSettings().stream().anyMatch(key::startsWith)) {
+                throw new ValidationException("the manager sets " + key + "; remove this statement");
+            }
+            tables.getConfig().set(key, set.getValue().orElseThrow());
         } else if (operation instanceof CreateTableASOperation create) {
             tables.executeInternal(create.getCreateTableOperation());
             insert(List.of(create.toSinkModifyOperation(tables.getCatalogManager())));

@@ -4,6 +4,7 @@ import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import org.apache.flink.configuration.ConfigOption;
 import org.apache.flink.table.api.ValidationException;
@@ -25,6 +26,7 @@ final class TopicTableFactory implements DynamicTableSourceFactory, DynamicTable
     private static final String SERVERS = "properties.bootstrap.servers";
     private static final String KAFKA = "kafka";
     private static final String UPSERT = "upsert-kafka";
+    private static final String FIREHOSE = "firehose";
 
     private final Job job;
     private final Topics topics;
@@ -41,6 +43,9 @@ final class TopicTableFactory implements DynamicTableSourceFactory, DynamicTable
         String reference = job.references().get(name.getObjectName());
         if (reference != null && table.getOptions().isEmpty()) {
             return new ReferenceTable(reference, context.getPhysicalRowDataType());
+        }
+        if (FIREHOSE.equals(table.getOptions().get("connector"))) {
+            throw new ValidationException(name.getObjectName() + " is a delivery stream, which cannot be read");
         }
         Map<String, String> options = options(name, table);
         if (isKafka(options)) {
@@ -118,6 +123,10 @@ final class TopicTableFactory implements DynamicTableSourceFactory, DynamicTable
 
     private Map<String, String> options(ObjectIdentifier name, ResolvedCatalogTable table) {
         Map<String, String> options = new HashMap<>(table.getOptions());
+        if (options.replace("connector", FIREHOSE, KAFKA)) {
+            String stream = Objects.requireNonNullElse(options.remove("delivery-stream"), name.getObjectName());
+            options.put("topic", topics.ofDeliveryStream(stream));
+        }
         String format = options.getOrDefault("format", options.getOrDefault("value.format", "json"));
         // Formats such as debezium-json carry their changes in the value.
         boolean upserts = table.getResolvedSchema().getPrimaryKey().isPresent() && !format.endsWith("-json");

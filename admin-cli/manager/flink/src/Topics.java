@@ -9,6 +9,7 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
+import java.util.regex.Pattern;
 import org.apache.flink.table.catalog.exceptions.CatalogException;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewTopic;
@@ -41,6 +42,23 @@ final class Topics {
             names = await("list the topics", admin().listTopics().names());
         }
         return names;
+    }
+
+    /** The topic that buffers a DirectPut delivery stream. Firehose's `documents.rs` names it. */
+    String ofDeliveryStream(String stream) {
+        String pattern = Pattern.quote("__firehose." + stream) + "\\.[^.]+\\.records";
+        List<String> found =
+                names().stream().filter(name -> name.matches(pattern)).toList();
+        if (found.isEmpty()) {
+            throw new CatalogException("the cluster has no DirectPut delivery stream " + stream
+                    + " that this client may describe; create it first");
+        }
+        // A producer can create the topic of a deleted delivery stream again.
+        if (found.size() > 1) {
+            throw new CatalogException("only one of the topics " + found + " belongs to the delivery stream " + stream
+                    + "; delete the others");
+        }
+        return found.get(0);
     }
 
     /** Uses the broker's defaults, and compaction for a table with a primary key. */

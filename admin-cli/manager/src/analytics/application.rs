@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::spec::Spec;
 use crate::error::{Error, Result};
+use crate::secrets::Redactor;
 
 pub const MAX_SNAPSHOTS: usize = 1000;
 /// Older operations are forgotten.
@@ -115,6 +116,11 @@ impl Application {
     pub fn next_number(&mut self) -> u64 {
         self.counter += 1;
         self.counter
+    }
+
+    /// The versions that may be running.
+    pub fn specs(&self) -> impl Iterator<Item = &Spec> {
+        std::iter::once(&self.spec).chain(&self.previous)
     }
 
     pub fn snapshot(&self, name: &str) -> Result<&Snapshot> {
@@ -256,6 +262,7 @@ impl Application {
 
     /// Records why a running job failed. Repeats extend the last record.
     pub fn record_failure(&mut self, cause: String, now_ms: u64) {
+        let cause = self.redact(&cause);
         match self.operations.last_mut() {
             Some(last) if last.outcome == Outcome::InProgress => last.error = Some(cause),
             Some(last) if last.name == RUN && last.error.as_ref() == Some(&cause) => last.ended_ms = now_ms,
@@ -274,6 +281,11 @@ impl Application {
             Some(_) => snapshot.status != SnapshotStatus::Deleting,
             None => !is_settled || restored == Some(snapshot.number),
         });
+    }
+
+    /// Masks the secret properties that Flink or a jar has quoted.
+    fn redact(&self, text: &str) -> String {
+        Redactor::new(self.specs().flat_map(|spec| spec.groups.values())).redact(text)
     }
 
     fn require(&self, allowed: &[Status]) -> Result<()> {
@@ -352,6 +364,7 @@ impl Application {
 
     /// Ends the operation in progress, if there is one.
     fn end(&mut self, outcome: Outcome, error: Option<String>, now_ms: u64) {
+        let error = error.map(|error| self.redact(&error));
         if let Some(operation) = self.operations.last_mut().filter(|last| last.outcome == Outcome::InProgress) {
             (operation.outcome, operation.error, operation.ended_ms) = (outcome, error, now_ms);
         }

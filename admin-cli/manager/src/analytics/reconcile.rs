@@ -1,6 +1,7 @@
 //! Starts, restarts and stops each application's runner to match its record.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tokio::sync::{OnceCell, Semaphore};
@@ -9,12 +10,13 @@ use super::application::{Application, Run, Status};
 use super::run::{RUNS, Request, RunFiles, SNAPSHOTS};
 use super::runner::{Failure, Runner};
 use super::spec::JARS;
+use crate::clusters::Clusters;
 use crate::error::{Context, Error, Result};
-use crate::files;
 use crate::java::{self, Repository};
 use crate::process::{Process, now_ms};
 use crate::reconciler::{Next, Workload};
 use crate::store::Store;
+use crate::{files, iam};
 
 /// A runner that exits this often without starting its job or saying why has failed to start.
 const MAX_START_ATTEMPTS: u32 = 3;
@@ -29,14 +31,19 @@ pub struct Applications {
     /// Bounds the JVMs that check the syntax of requests.
     pub(super) parsers: Semaphore,
     runner: OnceCell<Runner>,
+    clusters: Arc<Clusters>,
+    /// The access key file, whose first key is the runners' for IAM authentication.
+    keys: PathBuf,
 }
 
 impl Applications {
-    pub fn open(data_dir: &Path) -> Result<Applications> {
+    pub fn open(data_dir: &Path, keys: &Path, clusters: Arc<Clusters>) -> Result<Applications> {
         Ok(Applications {
             store: Store::open(data_dir, "application")?,
             parsers: Semaphore::new(MAX_PARSERS),
             runner: OnceCell::new(),
+            clusters,
+            keys: keys.to_owned(),
         })
     }
 
@@ -56,7 +63,7 @@ impl Applications {
             let progress = |_, bytes: u64| announce.call_once(|| tracing::info!(bytes, "fetching Flink's jars"));
             Runner::prepare(&Repository::from_env()?, progress).await
         };
-        self.runner.get_or_try_init(prepare).await.map_err(|error: java::Error| Error::Failed(error.to_string()))
+        self.runner.get_or_try_init(prepare).await.map_err(unavailable)
     }
 
     async fn advance(&self, application: &Application, run: Run) -> Result<Next> {
@@ -113,12 +120,21 @@ impl Applications {
     }
 
     async fn ensure_running(&self, application: &Application, files: &RunFiles) -> Result<()> {
-        let runner = self.runner().await?;
+        let mut runner = self.runner().await?.clone();
+        let uses_iam = application.specs().any(|spec| iam::is_used(&self.clusters.complete(spec.kafka()).0));
+        if uses_iam {
+            runner.add_iam(&Repository::from_env().map_err(unavailable)?, |_, _| {}).await.map_err(unavailable)?;
+        }
         if !files.is_prepared() {
-            files.prepare(application, runner).await?;
+            files.prepare(application, &runner, self.clusters.complete(application.spec.kafka())).await?;
         }
         let level = application.spec.monitoring.clone().unwrap_or_default().log_level;
-        self.process(&application.name).ensure_running(|| files.launch(runner, &level)).map(drop)
+        let launch = || {
+            let mut launch = files.launch(&runner, &level)?;
+            launch.env.extend(uses_iam.then(|| iam::credentials(&self.keys)).transpose()?.into_iter().flatten());
+            Ok(launch)
+        };
+        self.process(&application.name).ensure_running(launch).map(drop)
     }
 
     async fn fail_start(&self, name: &str, cause: String) -> Result<Next> {
@@ -153,8 +169,7 @@ impl Applications {
     async fn remove_unused(&self, application: &Application) -> Result<()> {
         let mut record = application.clone();
         record.prune_snapshots();
-        let specs = std::iter::once(&record.spec).chain(&record.previous);
-        let mut used: Vec<u64> = specs.filter_map(|spec| spec.jar()).collect();
+        let mut used: Vec<u64> = record.specs().filter_map(|spec| spec.jar()).collect();
         used.extend(record.snapshots.iter().map(|snapshot| snapshot.number).chain(record.run.map(|run| run.number)));
         let dir = self.store.dir(&record.name);
         let entries = [RUNS, SNAPSHOTS, JARS].into_iter().flat_map(|kind| std::fs::read_dir(dir.join(kind)));
@@ -175,6 +190,10 @@ impl Applications {
             stored.snapshots.retain(|snapshot| !is_pruned(snapshot.number));
         })
     }
+}
+
+fn unavailable(error: java::Error) -> Error {
+    Error::Failed(error.to_string())
 }
 
 /// Gives up after [`CANCEL_TIMEOUT`].

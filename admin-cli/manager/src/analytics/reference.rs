@@ -1,6 +1,7 @@
 //! Loads reference tables: converts CSV and JSON files from S3 or a local path to the JSON lines that the runner reads.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use millrace_metadata::text::decode;
@@ -24,11 +25,10 @@ pub async fn load(tables: &BTreeMap<String, String>, dir: &Path) -> Result<BTree
     let mut loaded = BTreeMap::new();
     for (table, location) in tables {
         let (source, file) = (source(table, location)?, dir.join(format!("reference-{table}.jsonl")));
-        let copied = source.copy_to(&file).await?;
+        source.copy_to(&file, MAX_REFERENCE_BYTES as u64).await?;
         loaded.insert(table.clone(), file.clone());
         files::blocking(move || {
             let invalid = |why| Error::Invalid(format!("{source}: {why}"));
-            check_size(usize::try_from(copied.bytes).unwrap_or(usize::MAX)).map_err(invalid)?;
             files::write(&file, json_lines(&decode(&std::fs::read(&file).at(&file)?)).map_err(invalid)?)
         })
         .await?;
@@ -45,7 +45,8 @@ fn check_size(bytes: usize) -> Result<(), String> {
     }
 }
 
-fn json_lines(text: &str) -> Result<String, String> {
+/// Converts a file's text. The error says what is wrong with it.
+pub fn json_lines(text: &str) -> Result<String, String> {
     let text = text.trim_start_matches(['\r', '\n']);
     let lines = if text.trim_start().starts_with(['{', '[']) { from_json(text.trim())? } else { from_csv(text)? };
     if lines.is_empty() { Err("the file has no rows".to_owned()) } else { Ok(lines) }
@@ -81,8 +82,17 @@ fn from_csv(text: &str) -> Result<String, String> {
         header.split('"').step_by(2).map(|part| part.matches(char::from(*delimiter)).count()).sum::<usize>()
     };
     let mut format = csv::ReaderBuilder::new();
-    format.delimiter(b"\t;,".iter().copied().max_by_key(outside_quotes).unwrap_or(b','));
+    format.delimiter(b"|\t;,".iter().copied().max_by_key(outside_quotes).unwrap_or(b','));
     format.trim(csv::Trim::All).flexible(true).has_headers(false);
+    // The reader takes everything after a quote that is never closed as one value, including this extra line.
+    let last =
+        format.from_reader(text.as_bytes().chain(&b"\n."[..])).into_records().flatten().last().unwrap_or_default();
+    if last != vec!["."] {
+        return Err(format!(
+            "line {} has a quote that is never closed",
+            last.position().map_or(0, csv::Position::line)
+        ));
+    }
     let rows = || format.from_reader(text.as_bytes()).into_records().flatten().filter(|row| filled(row) > 0);
     let mut names = rows().next().unwrap_or_default();
     names.truncate(filled(&names));
@@ -93,7 +103,11 @@ fn from_csv(text: &str) -> Result<String, String> {
     for row in rows().skip(1) {
         if row.len() < names.len() || filled(&row) > names.len() {
             let line = row.position().map_or(0, csv::Position::line);
-            return Err(format!("line {line} has {} fields, and the header has {}", row.len(), names.len()));
+            return Err(format!(
+                "line {line} has {} fields, and the first line, which must name the columns, has {}",
+                row.len(),
+                names.len()
+            ));
         }
         for (column, value) in row.iter().take(names.len()).enumerate() {
             numbers[column] &= value.is_empty() || value.parse::<serde_json::Number>().is_ok();
@@ -133,6 +147,7 @@ mod tests {
             "\r\nzip; name;n\r\n007;\"a,\"\"b\"\"\";1.50\r\n\r\n12;é;\r\n",
             "zip\tname\tn\n007\t\"a,\"\"b\"\"\"\t1.50\n12\té\t\n",
             "sep=,\nzip,name,n,\n007,\"a,\"\"b\"\"\", 1.50,\n  \n12, é,,\n,,,\n",
+            "sep=|\nzip|name|n\n007|a,\"b\"|1.50\n12|é|\n",
             expected,
             &array,
         ] {
@@ -148,6 +163,7 @@ mod tests {
             ("a,a\n1,2", "its own name"),
             ("a,b\n1,2\n3", "line 3 has 1 fields"),
             ("{\"a\":1}\n{\"a\":", "line 2"),
+            ("a,b\n1,\"2\n3,4\n", "line 2 has a quote that is never closed"),
             ("[1]", "expected a map"),
         ] {
             let error = json_lines(text).unwrap_err();

@@ -22,6 +22,7 @@ use super::runner::{Failure, Job, Runner};
 use crate::error::{Context, Error, Result};
 use crate::files;
 use crate::process::Launch;
+use crate::settings::Settings;
 
 pub const RUNS: &str = "runs";
 pub const SNAPSHOTS: &str = "snapshots";
@@ -57,7 +58,7 @@ impl RunFiles {
     }
 
     /// Loads the reference tables and writes the runner's input, which then stays the same for the whole run.
-    pub async fn prepare(&self, application: &Application, runner: &Runner) -> Result<()> {
+    pub async fn prepare(&self, application: &Application, runner: &Runner, kafka: Settings) -> Result<()> {
         files::create_dir(&self.dir)?;
         let mut snapshot = None;
         if let Some(number) = self.run.snapshot {
@@ -70,7 +71,7 @@ impl RunFiles {
             references: reference::load(&application.spec.references(), &self.dir).await?,
             directory: Some(self.dir.clone()),
             snapshot,
-            ..application.spec.job(&application.name, &application.id, &self.application)
+            ..application.spec.job(&application.name, &application.id, &self.application, kafka)
         };
         let ignores = application.allow_non_restored_state.to_string();
         job.flink.insert("execution.state-recovery.ignore-unclaimed-state".into(), ignores);

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use crate::iam;
 use crate::java::{self, Java, Repository, Source, class_path};
 use crate::process::Launch;
 
@@ -64,6 +65,7 @@ pub struct Job {
     pub bounded: bool,
     pub kafka: BTreeMap<String, String>,
     pub flink: BTreeMap<String, String>,
+    pub managed_settings: &'static [&'static str],
     pub shipped_jars: Vec<PathBuf>,
     pub references: BTreeMap<String, PathBuf>,
     pub directory: Option<PathBuf>,
@@ -101,6 +103,8 @@ impl fmt::Display for Failure {
 pub struct Runner {
     java: Java,
     jars: Vec<PathBuf>,
+    /// Empty without IAM authentication.
+    iam_jars: Vec<PathBuf>,
 }
 
 impl Runner {
@@ -112,16 +116,28 @@ impl Runner {
         let java = Java::find().await?;
         let mut jars = repository.fetch(LOCK, progress).await?;
         jars.insert(0, java.compile(JAR, SOURCES, &jars, repository.cache()).await?);
-        Ok(Runner { java, jars })
+        Ok(Runner { java, jars, iam_jars: Vec::new() })
+    }
+
+    /// Fetches and adds the library for IAM authentication.
+    ///
+    /// # Errors
+    /// If a jar is not available.
+    pub async fn add_iam(
+        &mut self,
+        repository: &Repository,
+        progress: impl Fn(u64, u64) + Sync,
+    ) -> Result<(), java::Error> {
+        self.iam_jars = repository.fetch(iam::JARS, progress).await?;
+        // Flink's connector brings its own.
+        self.iam_jars.retain(|jar| !has_prefix(jar, "jackson-"));
+        Ok(())
     }
 
     /// The value for [`Job::shipped_jars`].
     pub fn shipped_jars(&self) -> Vec<PathBuf> {
-        let is_shipped = |jar: &&PathBuf| {
-            let name = jar.file_name().unwrap_or_default().to_string_lossy();
-            SHIPPED.iter().any(|prefix| name.starts_with(prefix))
-        };
-        self.jars.iter().filter(is_shipped).cloned().collect()
+        let is_shipped = |jar: &&PathBuf| SHIPPED.iter().any(|prefix| has_prefix(jar, prefix));
+        self.jars.iter().filter(is_shipped).chain(&self.iam_jars).cloned().collect()
     }
 
     /// The runner never deletes its files in `temporary`.
@@ -137,10 +153,15 @@ impl Runner {
             .args(options)
             .args([tmpdir, "millrace.flink.Main".into()]);
         // AWS's libraries in a user's jar would otherwise use the role of the machine.
-        launch.env =
-            vec![("CLASSPATH".into(), class_path(&self.jars)), ("AWS_EC2_METADATA_DISABLED".into(), "true".into())];
+        launch.env = vec![("AWS_EC2_METADATA_DISABLED".into(), "true".into())];
+        launch.env.push(("CLASSPATH".into(), class_path(&[&self.jars[..], &self.iam_jars].concat())));
+        launch.env.extend((!self.iam_jars.is_empty()).then(iam::region));
         launch
     }
+}
+
+fn has_prefix(jar: &Path, prefix: &str) -> bool {
+    jar.file_name().unwrap_or_default().to_string_lossy().starts_with(prefix)
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::reference;
 use super::runner::{Job, Mode};
 use crate::error::{Error, Result};
+use crate::settings::Settings;
 use crate::source::Source;
 
 /// The property groups that the manager reads: Kafka client settings, Flink settings and reference tables.
@@ -15,19 +16,20 @@ const KAFKA: &str = "kafka";
 const FLINK: &str = "flink";
 const REFERENCES: &str = "references";
 /// Prefixes of the Flink settings that recovery depends on.
-const MANAGED: [&str; 6] = [
+const MANAGED: [&str; 9] = [
     "execution.checkpointing.dir",
     "execution.checkpointing.externalized",
     "execution.checkpointing.incremental",
+    "execution.checkpointing.storage",
+    "execution.savepoint.",
     "execution.state-recovery.",
     "execution.target",
     "state.backend",
+    "state.checkpoint",
 ];
 
 /// The directory of an application's jars.
 pub const JARS: &str = "jars";
-
-pub type Properties = BTreeMap<String, String>;
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Spec {
@@ -35,7 +37,7 @@ pub struct Spec {
     /// Only descriptive.
     pub role: String,
     pub code: Option<Code>,
-    pub groups: BTreeMap<String, Properties>,
+    pub groups: BTreeMap<String, Settings>,
     /// `None` selects the default, here and below.
     pub checkpoints: Option<Checkpoints>,
     pub monitoring: Option<Monitoring>,
@@ -87,12 +89,17 @@ pub fn jar_file(application: &Path, number: u64) -> PathBuf {
 }
 
 impl Spec {
-    fn group(&self, id: &str) -> Properties {
-        self.groups.get(id).cloned().unwrap_or_default()
+    fn group(&self, id: &str) -> BTreeMap<String, String> {
+        self.groups.get(id).cloned().unwrap_or_default().0
+    }
+
+    /// The settings of the Kafka clients.
+    pub fn kafka(&self) -> Settings {
+        Settings(self.group(KAFKA))
     }
 
     /// Each reference table's location.
-    pub fn references(&self) -> Properties {
+    pub fn references(&self) -> BTreeMap<String, String> {
         self.group(REFERENCES)
     }
 
@@ -131,10 +138,11 @@ impl Spec {
         }
     }
 
-    /// The part of the runner's input that does not depend on the run. `dir` is the application's directory.
-    pub fn job(&self, name: &str, id: &str, dir: &Path) -> Job {
+    /// The part of the runner's input that does not depend on the run. `dir` is the application's directory, and
+    /// `kafka` is the completed [`Spec::kafka`].
+    pub fn job(&self, name: &str, id: &str, dir: &Path, kafka: Settings) -> Job {
         let checkpoints = self.checkpoints.unwrap_or_default();
-        let mut flink = Properties::from([
+        let mut flink = BTreeMap::from([
             ("pipeline.name".into(), name.into()),
             ("parallelism.default".into(), self.parallelism.unwrap_or(1).to_string()),
         ]);
@@ -143,7 +151,9 @@ impl Spec {
             flink.insert("execution.checkpointing.min-pause".into(), format!("{} ms", checkpoints.min_pause_ms));
         }
         flink.extend(self.group(FLINK));
-        let properties = self.groups.iter().flat_map(|(group, map)| map.iter().map(move |pair| (group, pair)));
+        let mut groups = self.groups.clone();
+        groups.insert(KAFKA.to_owned(), kafka.clone());
+        let properties = groups.iter().flat_map(|(group, settings)| settings.0.iter().map(move |pair| (group, pair)));
         Job {
             mode: Mode::Application,
             sql: if let Some(Code::Sql(text)) = &self.code { Some(text.clone()) } else { None },
@@ -151,8 +161,9 @@ impl Spec {
             arguments: properties
                 .flat_map(|(group, (key, value))| [format!("--{group}.{key}"), value.clone()])
                 .collect(),
-            kafka: self.group(KAFKA),
+            kafka: kafka.0,
             flink,
+            managed_settings: &MANAGED,
             // Only a checkpoint commits a transaction.
             transactional_id: checkpoints.enabled.then(|| format!("millrace-sql-{name}-{id}")),
             ..Job::default()

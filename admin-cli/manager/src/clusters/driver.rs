@@ -1,6 +1,7 @@
 //! How a broker runs: as a local process or in a Docker container. Both are supervised as a [`Process`].
 
 use std::ffi::OsString;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -13,8 +14,6 @@ use crate::process::{Launch, Process};
 
 const PROGRAM: &str = "millrace-broker";
 pub const SETTINGS_FILE: &str = "server.properties";
-/// A container outlives a killed `docker run`, so the next start removes it first. `$0` is its name.
-const DOCKER_RUN: &str = r#"docker rm --force --volumes "$0" >/dev/null 2>&1; exec docker run --name "$0" "$@""#;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Driver {
@@ -54,8 +53,8 @@ impl Driver {
             format!(r#"--mount=type=bind,"source={dir}","target={dir}"{options}"#)
         };
         let user = format!("--user={}:{}", rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
-        let launch = Launch::new("/bin/sh")
-            .args(["-c", DOCKER_RUN, broker.name, "--rm", "--network=host", "--no-healthcheck", "--log-driver=none"])
+        let launch = Launch::new("docker")
+            .args(["run", "--name", broker.name, "--rm", "--network=host", "--no-healthcheck", "--log-driver=none"])
             .args(["--pull=never", "--cap-drop=ALL", "--security-opt=no-new-privileges", "--entrypoint", PROGRAM])
             // The key file's directory is mounted, because a mounted file would not follow a replacement.
             .args([user, mount(broker.keys, ",readonly"), mount(broker.dir, "")])
@@ -70,13 +69,23 @@ impl Driver {
     /// Stops the broker called `name`, and kills it after `grace`.
     pub async fn stop(&self, name: &str, process: &Process, grace: Duration) -> Result<()> {
         process.stop(grace).await?;
+        self.remove_container(name).await
+    }
+
+    /// A container outlives a killed `docker run`. Call this before a start, or it answers its successor's health checks.
+    pub async fn remove_container(&self, name: &str) -> Result<()> {
         if *self == Driver::Process {
             return Ok(());
         }
         let mut remove = Command::new("docker");
         remove.args(["rm", "--force", "--volumes", name]).stdin(Stdio::null());
         // It fails if the container is gone already, which is the usual case.
-        files::blocking(move || remove.output().map(drop).context("failed to run docker")).await
+        files::blocking(move || match remove.output() {
+            // Without Docker there is no container, and the start says what is missing.
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            output => output.map(drop).context("failed to run docker"),
+        })
+        .await
     }
 }
 

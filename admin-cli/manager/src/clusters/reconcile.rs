@@ -33,7 +33,7 @@ impl Workload for Clusters {
         let current = cluster.operation().and_then(|operation| Some((operation, operation.step()?)));
         let leaving = current.filter(|(_, step)| step.baseline.is_some()).map(|(_, step)| step.action);
         for node in cluster.nodes.iter().filter(|node| leaving != Some(Action::Remove(node.id))) {
-            self.ensure_running(&cluster, node)?;
+            self.ensure_running(&cluster, node).await?;
         }
         let Some((operation, step)) = current else {
             let problem = self.probe_all(&cluster, &cluster.nodes, "startedz").await?;

@@ -8,13 +8,14 @@ use super::admin::Admin;
 use super::configuration::Configuration;
 use super::driver::{Broker, Driver, SETTINGS_FILE};
 use super::record::{Cluster, Node};
-use super::spec::{ConfigurationInfo, Spec};
+use super::spec::{ConfigurationInfo, Listener, Spec};
 use super::{certificates, properties};
 use crate::error::{Result, ensure};
 use crate::process::{Process, Status};
 use crate::resource::Meta;
+use crate::settings::Settings;
 use crate::store::Store;
-use crate::{files, http};
+use crate::{files, http, iam};
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -61,13 +62,38 @@ impl Clusters {
 
     /// The CA file of the managed cluster that `bootstrap_servers` names, if it names one.
     pub fn ca_file(&self, bootstrap_servers: &str) -> Option<PathBuf> {
+        self.listener(bootstrap_servers).map(|(_, ca_file)| ca_file)
+    }
+
+    /// Completes a Java client's settings with what its listener needs, if they name a managed cluster.
+    pub fn complete(&self, given: Settings) -> Settings {
+        let Some((listener, ca_file)) = given.get("bootstrap.servers").and_then(|servers| self.listener(servers))
+        else {
+            return given;
+        };
+        let (protocol, sasl): (_, &[_]) = match listener {
+            Listener::Plaintext => return given,
+            Listener::Tls => ("SSL", &[]),
+            Listener::Scram => ("SASL_SSL", &[("sasl.mechanism", "SCRAM-SHA-512")]),
+            Listener::Iam => ("SASL_SSL", &iam::SETTINGS),
+        };
+        let mut settings = Settings::default();
+        settings.set("security.protocol", protocol);
+        sasl.iter().for_each(|(key, value)| settings.set(*key, value));
+        settings.trust_by_default(&ca_file, &given);
+        settings.0.extend(given.0);
+        settings
+    }
+
+    /// The listener of a managed cluster that `bootstrap_servers` names, and the cluster's CA file.
+    fn listener(&self, bootstrap_servers: &str) -> Option<(Listener, PathBuf)> {
         let (host, port) = bootstrap_servers.split(',').next()?.trim().rsplit_once(':')?;
         let port: u16 = port.parse().ok()?;
-        let is_named = |cluster: &Cluster| {
-            [&*cluster.host, "localhost"].contains(&host)
-                && cluster.nodes.iter().flat_map(Node::ports).any(|p| p == port)
-        };
-        Some(self.store.dir(&self.store.list().into_iter().find(is_named)?.meta.name).join(certificates::CA))
+        let clusters = self.store.list();
+        clusters.iter().filter(|cluster| [&*cluster.host, "localhost"].contains(&host)).find_map(|cluster| {
+            let has_port = |listener: &Listener| cluster.nodes.iter().any(|node| node.port(*listener) == port);
+            Some((Listener::ALL.into_iter().find(has_port)?, self.dir(cluster).join(certificates::CA)))
+        })
     }
 
     /// The ports of all clusters.
@@ -108,8 +134,14 @@ impl Clusters {
     }
 
     /// Starts a broker with the current settings, unless it is running or backing off.
-    pub(super) fn ensure_running(&self, cluster: &Cluster, node: &Node) -> Result<Status> {
-        self.process(cluster, node.id).ensure_running(|| {
+    pub(super) async fn ensure_running(&self, cluster: &Cluster, node: &Node) -> Result<Status> {
+        let (process, name) = (self.process(cluster, node.id), container_name(cluster, node.id));
+        let status = process.observe()?;
+        if !status.is_due() {
+            return Ok(status);
+        }
+        cluster.driver.remove_container(&name).await?;
+        process.ensure_running(|| {
             let (cluster_dir, dir) = (self.dir(cluster), self.node_dir(cluster, node.id));
             let settings = properties::node(cluster, node, &cluster_dir, &self.keys)?;
             files::write(&dir.join(SETTINGS_FILE), settings.to_file())?;
@@ -118,7 +150,7 @@ impl Clusters {
                 properties::admin(cluster, &cluster_dir).to_file(),
             )?;
             Ok(cluster.driver.launch(&Broker {
-                name: &container_name(cluster, node.id),
+                name: &name,
                 dir: &dir,
                 keys: &self.keys,
                 http_address: &properties::http_address(node),

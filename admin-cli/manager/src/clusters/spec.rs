@@ -104,6 +104,10 @@ pub enum Listener {
     Iam,
 }
 
+impl Listener {
+    pub const ALL: [Listener; 4] = [Listener::Plaintext, Listener::Tls, Listener::Scram, Listener::Iam];
+}
+
 impl Authentication {
     pub fn mutual_tls(&self) -> bool {
         self.tls.as_ref().is_some_and(|tls| tls.enabled == Some(true))

@@ -109,7 +109,7 @@ async fn restart(clusters: &Clusters, cluster: &Cluster, node: &Node, step: &Ste
         }
     }
     clusters.stop(cluster, node.id, SHUTDOWN_GRACE).await?;
-    clusters.ensure_running(cluster, node)?;
+    clusters.ensure_running(cluster, node).await?;
     Ok(Progress::Waiting(format!("broker {} is restarting", node.id)))
 }
 

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use super::connect_client::ConnectClient;
 use super::record::{Connector, Kind, Phase, Worker};
-use super::secrets;
 use super::service::Connectors;
 use crate::error::Result;
 use crate::process::now_ms;
+use crate::secrets;
 use crate::{files, ports};
 
 /// Time for a worker's tasks to flush and commit their offsets.

@@ -6,7 +6,6 @@ mod converge;
 mod plugin;
 mod reconcile;
 mod record;
-mod secrets;
 mod service;
 mod spec;
 mod worker;

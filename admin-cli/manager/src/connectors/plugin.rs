@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Error, Result};
 use crate::reconciler::{Next, Workload};
 use crate::resource::{Meta, resource};
-use crate::source::{Copied, Source};
+use crate::source::{Copied, MAX_FILE_BYTES, Source};
 use crate::store::Store;
 use crate::{archive, files};
 
@@ -78,7 +78,7 @@ pub fn path(dir: &Path) -> PathBuf {
 pub async fn install(source: &Source, content_type: ContentType, dir: &Path) -> Result<Copied> {
     let (download, staged, complete) = (dir.join("download"), dir.join("staged"), path(dir));
     files::create_dir(dir)?;
-    let copied = source.copy_to(&download).await?;
+    let copied = source.copy_to(&download, MAX_FILE_BYTES).await?;
     let unpacked = files::blocking(move || {
         // Kafka Connect treats each directory below an entry of plugin.path as one plugin.
         let plugin = staged.join("plugin");

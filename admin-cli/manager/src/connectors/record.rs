@@ -2,11 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::secrets::Redactor;
 use super::spec::{Setup, Target, WorkerSetup};
 use crate::error::{Result, ensure};
 use crate::process::now_ms;
 use crate::resource::{Meta, resource, trim_history};
+use crate::secrets::Redactor;
 use crate::status::TaskStatus;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

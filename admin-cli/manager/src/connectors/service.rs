@@ -8,15 +8,14 @@ use super::connect_client::{ConnectClient, REQUEST_TIMEOUT};
 use super::plugin::{self, ContentType, Plugins};
 use super::record::{Connector, Worker};
 use super::spec::WorkerSetup;
-use super::worker::{self, Environment, IAM_JARS, JARS};
+use super::worker::{self, Environment, JARS};
 use super::worker_configuration::WorkerConfiguration;
 use crate::clusters::Clusters;
-use crate::data_dir::first_key;
 use crate::error::{Error, Result};
-use crate::http;
 use crate::java::{self, Java, Repository};
 use crate::process::{Process, Status};
 use crate::store::Store;
+use crate::{http, iam};
 
 pub struct Connectors {
     pub plugins: Arc<Plugins>,
@@ -122,7 +121,7 @@ impl Connectors {
         let (java, uses_iam) = (Java::find().await.map_err(unavailable)?, connector.target.uses_iam());
         let plugin_path = self.plugin_path(connector, setup).await?;
         let (repository, mut jars) = (Repository::from_env().map_err(unavailable)?, Vec::new());
-        for lock in [JARS].into_iter().chain(uses_iam.then_some(IAM_JARS)) {
+        for lock in [JARS].into_iter().chain(uses_iam.then_some(iam::JARS)) {
             jars.extend(repository.fetch(lock, |_, _| {}).await.map_err(unavailable)?);
         }
         Ok(Environment {
@@ -130,7 +129,7 @@ impl Connectors {
             jars,
             plugin_path,
             ca_file: self.clusters.ca_file(connector.target.bootstrap_servers()),
-            access_key: uses_iam.then(|| first_key(&self.keys)).transpose()?,
+            credentials: uses_iam.then(|| iam::credentials(&self.keys)).transpose()?,
         })
     }
 }

@@ -1,19 +1,18 @@
 //! The files and the command line of a Kafka Connect worker.
 
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use super::record::{Connector, Worker};
-use super::secrets::PROVIDER;
 use crate::error::Result;
-use crate::files;
 use crate::java::class_path;
 use crate::process::Launch;
+use crate::secrets::PROVIDER;
 use crate::settings::Settings;
+use crate::{files, iam};
 
 /// The lock file of Kafka Connect's jars.
 pub const JARS: &str = include_str!("../../connect/jars.lock");
-/// The lock file of the jars that IAM authentication adds.
-pub const IAM_JARS: &str = include_str!("../../connect/iam/jars.lock");
 const DEFAULTS: &[u8] = include_bytes!("../../connect/worker.properties");
 const LOGGING: &str = include_str!("../../connect/log4j2.properties");
 const JAAS: &str = r#"KafkaConnect {
@@ -32,8 +31,8 @@ pub struct Environment {
     pub plugin_path: Vec<PathBuf>,
     /// The CA of a managed cluster.
     pub ca_file: Option<PathBuf>,
-    /// The id and secret of the key for IAM authentication.
-    pub access_key: Option<(String, String)>,
+    /// The variables for IAM authentication.
+    pub credentials: Option<[(OsString, OsString); 2]>,
 }
 
 /// Writes a worker's files into `dir`, which is its working directory.
@@ -55,10 +54,9 @@ pub fn launch(connector: &Connector, worker: &Worker, environment: Environment, 
     // AWS's libraries would otherwise let a plugin use the role of the machine.
     launch.env =
         vec![("CLASSPATH".into(), class_path(&environment.jars)), ("AWS_EC2_METADATA_DISABLED".into(), "true".into())];
-    if let Some((id, secret)) = environment.access_key {
-        let region = connector.meta.arn.split(':').nth(3).unwrap_or_default().to_owned();
-        let variables = [("AWS_ACCESS_KEY_ID", id), ("AWS_SECRET_ACCESS_KEY", secret), ("AWS_REGION", region)];
-        launch.env.extend(variables.map(|(name, value)| (name.into(), value.into())));
+    if let Some(credentials) = environment.credentials {
+        let region = connector.meta.arn.split(':').nth(3).unwrap_or_default();
+        launch.env.extend(credentials.into_iter().chain([("AWS_REGION".into(), region.into())]));
     }
     Ok(launch)
 }
@@ -100,14 +98,10 @@ fn security(connector: &Connector, given: &Settings, environment: &Environment) 
     }
     if connector.target.uses_iam() {
         settings.set("security.protocol", "SASL_SSL");
-        settings.set("sasl.mechanism", "AWS_MSK_IAM");
-        settings.set("sasl.jaas.config", "software.amazon.msk.auth.iam.IAMLoginModule required;");
-        settings.set("sasl.client.callback.handler.class", "software.amazon.msk.auth.iam.IAMClientCallbackHandler");
+        iam::SETTINGS.into_iter().for_each(|(key, value)| settings.set(key, value));
     }
-    let has_truststore = given.0.keys().any(|key| key.starts_with("ssl.truststore."));
-    if let Some(file) = environment.ca_file.as_ref().filter(|_| !has_truststore) {
-        settings.set("ssl.truststore.type", "PEM");
-        settings.set("ssl.truststore.location", file.display());
+    if let Some(file) = &environment.ca_file {
+        settings.trust_by_default(file, given);
     }
     settings.0.extend(given.0.clone().into_iter().filter(|(key, _)| is_security_setting(key)));
     settings

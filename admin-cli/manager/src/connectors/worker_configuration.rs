@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::secrets::PROVIDER;
 use crate::error::{Result, ensure};
 use crate::resource::{Meta, resource};
+use crate::secrets::PROVIDER;
 use crate::settings::Settings;
 
 /// The settings through which the manager starts and reaches workers. An entry that ends with a dot is a prefix.

@@ -44,9 +44,11 @@ pub fn tail(path: &Path, from: u64, lines: usize) -> Result<Vec<String>> {
     Ok(whole[whole.len().saturating_sub(lines)..].iter().map(|line| (*line).to_owned()).collect())
 }
 
-/// The line that most likely says why a process exited: the last one outside a Java stack trace.
+/// The line that most likely says why a process exited: the last one that is no Java stack frame or usage hint.
 pub fn cause(lines: &[String]) -> Option<String> {
-    let line = lines.iter().rev().find(|line| !line.is_empty() && !line.starts_with('\t'))?;
+    let is_cause =
+        |line: &&String| !line.is_empty() && !line.starts_with('\t') && !line.contains("'docker run --help'");
+    let line = lines.iter().rev().find(is_cause)?;
     Some(line.trim().trim_start_matches("Caused by: ").chars().take(MAX_CAUSE_CHARS).collect())
 }
 
@@ -70,8 +72,10 @@ mod tests {
     }
 
     #[test]
-    fn the_cause_skips_stack_frames() {
+    fn the_cause_skips_stack_frames_and_hints() {
         let lines = ["java.lang.Error: a", "\tat A", "Caused by: java.io.IOException: b", "\tat B", "\t... 3 more", ""];
         assert_eq!(cause(&lines.map(str::to_owned)).unwrap(), "java.io.IOException: b");
+        let lines = ["docker: no such image", "See 'docker run --help'."];
+        assert_eq!(cause(&lines.map(str::to_owned)).unwrap(), "docker: no such image");
     }
 }

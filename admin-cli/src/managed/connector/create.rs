@@ -3,6 +3,7 @@
 use clap::Args;
 use millrace_manager::client::Method;
 use millrace_manager::connectors::JARS;
+use millrace_manager::iam;
 use millrace_manager::java::{self, Java, Repository};
 use millrace_manager::settings::Settings;
 use millrace_manager::status::{ClusterStatus, ConnectorStatus};
@@ -12,8 +13,9 @@ use super::input::SetupOptions;
 use super::show::{GIVEN, tasks};
 use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::Error;
+use crate::managed::download::{IAM_LIBRARY, download_progress};
 use crate::managed::session::{Change, Changed, ManagerOptions, Session};
-use crate::output::{Progress, Summary};
+use crate::output::Summary;
 use crate::terminal::DryRun;
 
 const CLUSTER: &[&str] = &[GIVEN[0]];
@@ -61,11 +63,12 @@ impl Subcommand for Create {
         let (configuration, plugins) = (self.setup.configuration(Settings::default())?, self.setup.plugins()?);
         // Connected first, so that a manager that is started for the look-up below stays.
         let session = self.manager.connect::<ConnectorStatus>().await?;
+        let worker_settings = self.setup.worker_settings()?.unwrap_or_default();
         let mut target = match &self.cluster {
-            Some(name) => managed(&self.manager.connect().await?.status(name).await?)?,
+            Some(name) => managed(&self.manager.connect().await?.status(name).await?, &worker_settings)?,
             None => connected(cx, self.only.dry_run).await?,
         };
-        target.settings.0.extend(self.setup.worker_settings()?.unwrap_or_default().0);
+        target.settings.0.extend(worker_settings.0);
         let body = json!({
             "connectorName": self.name,
             "connectorConfiguration": configuration,
@@ -89,13 +92,21 @@ impl Subcommand for Create {
         if self.only.dry_run {
             return Ok(checked);
         }
-        fetch_connect(self.offline).await.map_err(|error| Error::failed(error.cause, error.remedy))?;
+        fetch_connect(self.offline, target.authentication == "IAM")
+            .await
+            .map_err(|error| Error::failed(error.cause, error.remedy))?;
         session.change(cx, request(false), "created", tasks).await
     }
 }
 
-/// The first listener that needs no further settings.
-fn managed(cluster: &ClusterStatus) -> Result<Target, Error> {
+/// The SCRAM listener if the workers have a password, or else the first listener that needs no further settings.
+fn managed(cluster: &ClusterStatus, worker: &Settings) -> Result<Target, Error> {
+    if let Some(servers) = cluster.bootstrap_scram.clone().filter(|_| worker.get("sasl.jaas.config").is_some()) {
+        let mut settings = Settings::default();
+        settings.set("security.protocol", "SASL_SSL");
+        settings.set("sasl.mechanism", "SCRAM-SHA-512");
+        return Ok(Target { servers, encryption: "TLS", authentication: "NONE", settings });
+    }
     let choices = [
         (&cluster.bootstrap_plaintext, "PLAINTEXT", "NONE"),
         (&cluster.bootstrap_iam, "TLS", "IAM"),
@@ -104,7 +115,7 @@ fn managed(cluster: &ClusterStatus) -> Result<Target, Error> {
     let target = choices.into_iter().find_map(|(servers, encryption, authentication)| {
         Some(Target { servers: servers.clone()?, encryption, authentication, settings: Settings::default() })
     });
-    let remedy = "Pass a user's client settings with --bootstrap-server and --command-config, instead of --cluster.";
+    let remedy = "Pass --worker-config with a file that has the user's sasl.jaas.config.";
     let mut target =
         target.ok_or_else(|| Error::usage(format!("cluster {} needs a SCRAM user", cluster.name), remedy))?;
     if (target.encryption, target.authentication) == ("TLS", "NONE") {
@@ -120,22 +131,23 @@ async fn connected(cx: &mut Cx, dry_run: bool) -> Result<Target, Error> {
         cx.cluster().await?;
     }
     let mut settings = Settings(cx.access().java_settings()?);
+    if iam::is_used(&settings.0) {
+        let remedy = "Name a managed cluster with --cluster, or use SCRAM or client certificates.";
+        return Err(Error::usage("workers cannot use this command's IAM credentials", remedy));
+    }
     let servers = settings.0.remove("bootstrap.servers").unwrap_or_default();
     let uses_tls = settings.get("security.protocol").is_some_and(|protocol| protocol.ends_with("SSL"));
     Ok(Target { servers, encryption: if uses_tls { "TLS" } else { "PLAINTEXT" }, authentication: "NONE", settings })
 }
 
 /// Fills the cache that the manager reads, with a progress bar.
-async fn fetch_connect(offline: bool) -> Result<(), java::Error> {
+async fn fetch_connect(offline: bool, uses_iam: bool) -> Result<(), java::Error> {
     Java::find().await?;
-    let progress = std::sync::Mutex::new(Progress::bytes(0));
-    let advance = |done, total| {
-        if let Ok(mut progress) = progress.lock() {
-            progress.note("Kafka Connect ".to_owned(), total);
-            progress.at(done);
-        }
-    };
-    Repository::from_env()?.offline(offline).fetch(JARS, advance).await.map(drop)
+    let repository = Repository::from_env()?.offline(offline);
+    for (what, lock) in [("Kafka Connect", JARS)].into_iter().chain(uses_iam.then_some((IAM_LIBRARY, iam::JARS))) {
+        repository.fetch(lock, download_progress(what, &repository)).await?;
+    }
+    Ok(())
 }
 
 /// Change a connector's configuration, plugins or workers.

@@ -124,12 +124,12 @@ class Application:
     def stop(self, **fields):
         assert self.settle("stop_application", "READY", **fields) is None
 
-    def update(self, sql=None, **update):
+    def update(self, sql=None, status="RUNNING", **update):
         if sql:
             update["ApplicationCodeConfigurationUpdate"] = {"CodeContentUpdate": {"TextContentUpdate": sql}}
         version = self.detail()["ApplicationVersionId"]
         fields = {"CurrentApplicationVersionId": version, "ApplicationConfigurationUpdate": update}
-        return self.settle("update_application", "RUNNING", **fields)
+        return self.settle("update_application", status, **fields)
 
     def snapshot(self, name):
         return self.call("describe_application_snapshot", SnapshotName=name)["SnapshotDetails"]

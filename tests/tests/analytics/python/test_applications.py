@@ -233,3 +233,36 @@ def requests():
             manager.client("kinesisanalyticsv2", {**manager.key, "SecretAccessKey": "wrong"}).list_applications()
         detail = api.describe_application(ApplicationName="a")["ApplicationDetail"]
         assert (detail["ApplicationStatus"], detail["ApplicationVersionId"]) == ("READY", 2)
+
+
+def requests_without_effect():
+    with Manager() as manager:
+        api = manager.client("kinesisanalyticsv2")
+        required = {"ApplicationName": "c", "RuntimeEnvironment": "FLINK-2_2", "ServiceExecutionRole": ROLE}
+        for field, values in [
+            ("ParallelismConfiguration", {"Parallelism": 4}),
+            ("CheckpointConfiguration", {"ConfigurationType": "DEFAULT", "CheckpointInterval": 1000}),
+            ("MonitoringConfiguration", {"ConfigurationType": "DEFAULT", "LogLevel": "DEBUG"}),
+        ]:
+            configuration = {"FlinkApplicationConfiguration": {field: values}}
+            with fails("InvalidArgumentException", f"{field} needs the ConfigurationType CUSTOM"):
+                api.create_application(ApplicationConfiguration=configuration, **required)
+        api.create_application(**required)
+        for part, restore in [("SnapshotName", {"SnapshotName": "s"}), ("SnapshotArn", {"SnapshotArn": "arn:s"})]:
+            restore = {"ApplicationRestoreType": "RESTORE_FROM_LATEST_SNAPSHOT", **restore}
+            with fails("InvalidArgumentException", part):
+                api.start_application(ApplicationName="c", RunConfiguration={"ApplicationRestoreConfiguration": restore})
+
+
+def requests_with_secrets():
+    with Manager() as manager:
+        api = manager.client("kinesisanalyticsv2")
+        required = {"ApplicationName": "d", "RuntimeEnvironment": "FLINK-2_2", "ServiceExecutionRole": ROLE}
+
+        def create(properties):
+            configuration = {"EnvironmentProperties": groups(db=properties)}
+            return api.create_application(ApplicationConfiguration=configuration, **required)
+
+        with fails("InvalidArgumentException", "password is masked"):
+            create({"password": "********"})
+        assert "hush" not in str(create({"url": "jdbc:postgresql://db/x?password=hush", "api.key": "hush"}))

@@ -4,10 +4,11 @@ import json
 
 import boto3
 from test_analytics_support import PATIENCE, ROLE, Application, Broker, produce
-from test_support import HOME, Manager, millrace, wait_for
+from test_support import HOME, Manager, kill, millrace, wait_for
 
 ENDPOINT = "127.0.0.1:4566"
 SQL = "CREATE TABLE doubled (n BIGINT); INSERT INTO doubled SELECT 2 * n FROM numbers"
+DIRECT_PUT = "CREATE TABLE copies WITH ('connector' = 'firehose', 'delivery-stream' = 'direct') AS SELECT n FROM numbers"
 
 
 def client(service):
@@ -39,6 +40,23 @@ def streams():
         application.delete()
 
 
+def create_delivery_stream(name, **source):
+    destination = {
+        "RoleARN": ROLE,
+        "BucketARN": "arn:aws:s3:::archive",
+        "BufferingHints": {"SizeInMBs": 1, "IntervalInSeconds": 0},
+        "ProcessingConfiguration": {"Enabled": True, "Processors": [{"Type": "AppendDelimiterToRecord"}]},
+    }
+    client("firehose").create_delivery_stream(
+        DeliveryStreamName=name, ExtendedS3DestinationConfiguration=destination, **source
+    )
+
+
+def delivered(name):
+    objects = (path for path in HOME.glob(f"buckets/archive/**/{name}-*") if "#" not in path.name)
+    return sorted(json.loads(line)["n"] for path in objects for line in path.read_text().splitlines())
+
+
 def firehose():
     with (
         Broker("--override", f"aws.listeners={ENDPOINT}", "--override", "aws.s3.directory=buckets"),
@@ -47,29 +65,26 @@ def firehose():
         produce("numbers", [{"n": n} for n in range(20)])
         millrace("topic", "create", "doubled")
         authentication = {"RoleARN": ROLE, "Connectivity": "PRIVATE"}
-        delimiter = {"Enabled": True, "Processors": [{"Type": "AppendDelimiterToRecord"}]}
-        client("firehose").create_delivery_stream(
-            DeliveryStreamName="archive",
-            DeliveryStreamType="MSKAsSource",
-            MSKSourceConfiguration={
-                "MSKClusterARN": "arn:any",
-                "TopicName": "doubled",
-                "AuthenticationConfiguration": authentication,
-            },
-            ExtendedS3DestinationConfiguration={
-                "RoleARN": ROLE,
-                "BucketARN": "arn:aws:s3:::archive",
-                "BufferingHints": {"SizeInMBs": 1, "IntervalInSeconds": 0},
-                "ProcessingConfiguration": delimiter,
-            },
-        )
-        application = Application(manager, "double", {"TextContent": SQL})
+        source = {"MSKClusterARN": "arn:any", "TopicName": "doubled", "AuthenticationConfiguration": authentication}
+        create_delivery_stream("sourced", DeliveryStreamType="MSKAsSource", MSKSourceConfiguration=source)
+        # Its name starts with the other one's, and it must get nothing.
+        create_delivery_stream("direct.other")
+        application = Application(manager, "double", {"TextContent": f"{SQL}; {DIRECT_PUT}"})
+        assert "no DirectPut delivery stream direct" in application.start("READY")
+        create_delivery_stream("direct")
         assert application.start() is None
 
-        def delivered():
-            objects = (path for path in HOME.glob("buckets/archive/**/archive-*") if "#" not in path.name)
-            return sorted(json.loads(line)["n"] for path in objects for line in path.read_text().splitlines())
+        def check(count):
+            wait_for("the delivery", lambda: min(map(len, map(delivered, ("sourced", "direct")))) >= count, PATIENCE)
+            assert delivered("sourced") == list(range(0, 2 * count, 2))
+            assert delivered("direct") == list(range(count))
 
-        wait_for("the delivery", lambda: len(delivered()) >= 20, PATIENCE)
-        assert delivered() == list(range(0, 40, 2))
+        check(20)
+        produce("numbers", [{"n": n} for n in range(20, 40)])
+        kill(application.pid())
+        produce("numbers", [{"n": n} for n in range(40, 60)])
+        check(60)
+        client("firehose").put_record(DeliveryStreamName="direct", Record={"Data": b'{"n": 60}'})
+        wait_for("the delivery", lambda: delivered("direct") == list(range(61)))
+        assert delivered("direct.other") == []
         application.delete()

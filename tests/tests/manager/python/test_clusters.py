@@ -1,6 +1,9 @@
 """Clusters from creation to deletion."""
 
 import json
+import os
+import re
+import shutil
 import socket
 import subprocess
 from collections import Counter
@@ -135,6 +138,37 @@ def commands():
     refused("--yes", "cluster", "delete", "demo")
     millrace("cluster", "delete", "demo", "--yes")
     refused("does not exist", "cluster", "scale", "demo", "2")
+
+
+def failed_creation_without_docker():
+    """The manager that the first command starts has this PATH."""
+    (HOME / "bin").mkdir()
+    (HOME / "bin/millrace").symlink_to(shutil.which("millrace"))
+    create = "cluster", "create", "boxed", "-n", "1", "--docker-image", "millrace:none"
+    refused("docker: not found", *create, env={"PATH": str(HOME / "bin")})
+    millrace("cluster", "delete", "boxed", "--yes")
+
+
+def helm_values():
+    with Manager() as manager:
+        configuration = manager.kafka.create_configuration(Name="c", ServerProperties=b"log.retention.ms=604800000")
+        fields = {"ConfigurationInfo": {"Arn": configuration["Arn"], "Revision": 1}, "EnhancedMonitoring": "PER_BROKER"}
+        arn = manager.create("far", brokers=2, instance="kafka.m5.large", volume=30, **fields)
+        (HOME / "values.yaml").write_text(millrace("cluster", "export", "far"))
+        manager.delete(arn)
+
+    def render(role):
+        command = [os.environ["HELM"], "template", "far", os.environ["CHART"], "-f", "values.yaml"]
+        text = subprocess.check_output([*command, "--show-only", f"templates/{role}.yaml"], text=True)
+        return text, dict(re.findall(r'name: (KAFKA_\w+)\s+value: "(.*)"', text))
+
+    text, variables = render("brokers")
+    assert "replicas: 2\n" in text and "storage: 30Gi\n" in text and text.count("memory: 8Gi\n") == 2, text
+    expected = {"MEMORY_LIMIT": 1 << 30, "METRICS_LEVEL": "PER_BROKER", "LOG_RETENTION_MS": 604800000}
+    expected |= {"DEFAULT_REPLICATION_FACTOR": 2, "MIN_INSYNC_REPLICAS": 1}
+    assert all(variables[f"KAFKA_{name}"] == str(value) for name, value in expected.items()), variables
+    text, variables = render("controllers")
+    assert "replicas: 1\n" in text and "KAFKA_MEMORY_LIMIT" not in variables, text
 
 
 def failed_creation():

@@ -2,8 +2,10 @@
 
 import base64
 import json
+import os
 import urllib.error
 import urllib.request
+from pathlib import Path
 
 from test_support import DATA, HOME, ON, Manager, admin, fails, lines, millrace, refused, status, wait_for
 
@@ -166,23 +168,47 @@ def failures():
         manager.delete(cluster)
 
 
-def secured():
+def secured_by_iam():
     with Manager() as manager:
-        auth = {"Sasl": {"Scram": ON, "Iam": ON}}
-        cluster = manager.create("safe", brokers=1, ClientAuthentication=auth, EncryptionInfo={})
+        cluster = manager.create("safe", brokers=1, ClientAuthentication={"Sasl": {"Iam": ON}}, EncryptionInfo={})
+        millrace(*admin("safe"), "topic", "create", "t")
+        (HOME / "in.txt").write_text("one\n")
+        create = "connector", "create", "iam", "--cluster", "safe", "-c", "connector.class=FileStreamSource"
+        create += "-c", "topic=t", "-c", f"file={HOME}/in.txt"
+        # This cache has Kafka Connect, but not the library for IAM.
+        (HOME / "cache/jars").mkdir(parents=True)
+        for jars in Path(os.environ["MILLRACE_CACHE"], "jars").iterdir():
+            if not list(jars.glob("aws-msk-iam-auth-*")):
+                (HOME / "cache/jars" / jars.name).symlink_to(jars)
+        refused("offline", *create, "--offline", env={"MILLRACE_CACHE": "cache", "MILLRACE_MAVEN_REPOSITORY": "empty"})
+        millrace(*create)
+        wait_for("the record", lambda: millrace(*admin("safe"), "consume", "t") == "one\n")
+        millrace("connector", "delete", "iam", "--yes")
+        manager.delete(cluster)
+
+
+def secured_by_scram():
+    with Manager() as manager:
+        cluster = manager.create("safe", brokers=1, ClientAuthentication={"Sasl": {"Scram": ON}}, EncryptionInfo={})
         (HOME / "password").write_text("wonderland")
         millrace(*admin("safe"), "user", "create", "alice", "--password-file", "password")
         millrace(*admin("safe"), "topic", "create", "t")
-        (HOME / "in.txt").write_text("one\n")
-        source = "-c", "connector.class=FileStreamSource", "-c", "topic=t", "-c", f"file={HOME}/in.txt"
-        millrace("connector", "create", "iam", "--cluster", "safe", *source)
+        millrace(*admin("safe"), "produce", "t", stdin="one\n")
+
+        def sink(name):
+            settings = "connector.class=FileStreamSink", "topics=t", f"file={HOME}/{name}.txt"
+            return "connector", "create", name, *(f"--config={one}" for one in settings)
+
+        refused("--worker-config", *sink("managed"), "--cluster", "safe")
+        login = 'org.apache.kafka.common.security.scram.ScramLoginModule required username="alice" password="wonderland";'
+        (HOME / "worker.properties").write_text(f"sasl.jaas.config={login}")
+        millrace(*sink("managed"), "--cluster", "safe", "--worker-config", "worker.properties")
+
         scram = ["security.protocol=SASL_SSL", "sasl.mechanism=SCRAM-SHA-512", "sasl.username=alice"]
         scram += ["sasl.password=wonderland", f"ssl.ca.location={DATA}/clusters/safe/ca.pem"]
         (HOME / "client.properties").write_text("\n".join(scram))
-        client = "-b", manager.bootstrap(cluster, "SaslScram"), "--command-config", "client.properties"
-        sink = "-c", "connector.class=FileStreamSink", "-c", "topics=t", "-c", f"file={HOME}/out.txt"
-        millrace(*client, "connector", "create", "scram", *sink)
-        wait_for("the record", lambda: lines(HOME / "out.txt") == ["one"])
-        for name in ("iam", "scram"):
+        millrace("-b", manager.bootstrap(cluster, "SaslScram"), "--command-config", "client.properties", *sink("given"))
+        for name in ("managed", "given"):
+            wait_for("the record", lambda name=name: lines(HOME / f"{name}.txt") == ["one"])
             millrace("connector", "delete", name, "--yes")
         manager.delete(cluster)

@@ -1,12 +1,13 @@
 """The driver contract on a Docker engine of the test's own, with an image of the broker under test."""
 
+import json
 import os
 import re
 import shutil
 import subprocess
 
 import test_clusters
-from test_support import HOME, wait_for
+from test_support import DATA, HOME, kill, millrace, pids, wait_for
 
 IMAGE = "millrace:test"
 
@@ -28,6 +29,17 @@ def import_image():
     assert imported.returncode == 0, imported.stderr
 
 
+def stale_container():
+    """A container outlives a killed `docker run`, and must not answer the health checks of its successor."""
+    millrace("cluster", "create", "one", "-n", "1", "--docker-image", IMAGE)
+    container, pid = docker("ps", "--quiet").stdout.strip(), pids("one")[1]
+    process = DATA / "clusters/one/broker-1/process.json"
+    kill(pid)
+    wait_for("a second start", lambda: (json.loads(process.read_text())["identity"] or {"pid": pid})["pid"] != pid)
+    assert container not in docker("ps", "--quiet").stdout
+    millrace("cluster", "delete", "one", "--yes")
+
+
 def contract():
     os.environ["DOCKER_HOST"] = f"unix://{HOME}/docker.sock"
     (HOME / "daemon.json").write_text("{}")
@@ -41,6 +53,7 @@ def contract():
         wait_for("the Docker engine", lambda: docker("info").returncode == 0 or engine.poll() is not None)
         import_image()
         test_clusters.driver_contract(IMAGE)
+        stale_container()
         assert docker("ps", "--all", "--quiet").stdout == ""
     finally:
         engine.terminate()

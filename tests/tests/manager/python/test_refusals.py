@@ -4,13 +4,14 @@ import base64
 import hashlib
 import io
 import json
+import subprocess
 import threading
 import zipfile
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 from botocore import UNSIGNED, xform_name
 from botocore.exceptions import ClientError
-from test_support import DATA, HOME, OFF, ON, Manager, fails, provisioned, wait_for
+from test_support import DATA, HOME, OFF, ON, Manager, fails, millrace, provisioned, refused, wait_for
 
 
 def error_codes(client):
@@ -175,3 +176,15 @@ def test_plugins_from_s3_and_files():
         for plugin in manager.connect.list_custom_plugins()["customPlugins"]:
             manager.connect.delete_custom_plugin(customPluginArn=plugin["customPluginArn"])
         wait_for("the deletions", lambda: not list((DATA / "custom-plugins").iterdir()))
+
+
+def test_tls():
+    subject = ["-subj", "/CN=manager", "-addext", "subjectAltName=IP:127.0.0.1"]
+    request = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", "key.pem", "-out", "ca.pem"]
+    subprocess.run([*request, *subject], check=True, capture_output=True)
+    refused("ca.pem", "manager", "--listen", "127.0.0.1:0", "--tls-keystore", "ca.pem")
+    (HOME / "manager.pem").write_text((HOME / "key.pem").read_text() + (HOME / "ca.pem").read_text())
+    with Manager("--tls-keystore", "manager.pem") as manager:
+        assert manager.url.startswith("https://")
+        assert manager.client("kafka", verify="ca.pem").list_clusters()["ClusterInfoList"] == []
+        assert millrace("cluster", "list", "-o", "json") == "[]\n"

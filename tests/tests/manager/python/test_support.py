@@ -35,7 +35,7 @@ class Manager:
             self.process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log, text=True, env=self.env)
         words = self.process.stdout.readline().split()
         self.url, self.key_file = words[1].rstrip(","), Path(words[-1])
-        self.listen = self.url.removeprefix("http://")
+        self.listen = self.url.partition("://")[2]
 
     def kill(self):
         self.process.kill()
@@ -47,12 +47,13 @@ class Manager:
     def __exit__(self, *_):
         self.kill()
 
-    def client(self, service, key=None, **config):
+    def client(self, service, key=None, verify=None, **config):
         """A client that neither validates nor retries, so that the test sees each response of the manager."""
         key = key or self.key
         return boto3.client(
             service,
             endpoint_url=self.url,
+            verify=verify,
             region_name="eu-west-1",
             aws_access_key_id=key["AccessKeyId"],
             aws_secret_access_key=key["SecretAccessKey"],

@@ -14,7 +14,7 @@ use crate::analytics::session::{Event, Session};
 use crate::analytics::spec::{Code, JARS, jar_file};
 use crate::error::Context;
 use crate::files;
-use crate::source::Source;
+use crate::source::{MAX_FILE_BYTES, Source};
 
 const MAX_SQL_CHARS: usize = 102_400;
 const MAX_MANIFEST_BYTES: u64 = 1 << 20;
@@ -82,7 +82,7 @@ impl CodeConfiguration {
         let staged = staged.context("failed to store the jar").map_err(aws_error)?;
         let (file, mut bytes) = (staged.path().join(STAGED), blob.0.len() as u64);
         if let Some(source) = &source {
-            bytes = source.copy_to(&file).await.map_err(aws_error)?.bytes;
+            bytes = source.copy_to(&file, MAX_FILE_BYTES).await.map_err(aws_error)?.bytes;
         }
         let is_uploaded = source.is_none();
         let check = move || {

@@ -6,9 +6,10 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use super::code::CodeConfiguration;
-use super::describe::MASK;
-use super::request::{one_of, refuse};
-use crate::analytics::spec::{Checkpoints, Monitoring, Properties, Spec};
+use super::request::{aws_error, one_of, refuse};
+use crate::analytics::spec::{Checkpoints, Monitoring, Spec};
+use crate::secrets;
+use crate::settings::Settings;
 
 const RUNTIMES: [&str; 2] = ["FLINK-2_2", "SQL-1_0"];
 /// The slots of the embedded cluster.
@@ -111,7 +112,7 @@ struct Environment {
 #[serde(rename_all = "PascalCase")]
 struct Group {
     property_group_id: String,
-    property_map: Properties,
+    property_map: Settings,
 }
 
 #[derive(Deserialize)]
@@ -134,9 +135,20 @@ pub fn runtime(value: String) -> Result<String, Error> {
     one_of("RuntimeEnvironment", value, &RUNTIMES)
 }
 
-/// As in AWS, values count only with the type CUSTOM.
-fn is_custom(given: Option<Type>, was_custom: bool) -> bool {
-    given.map_or(was_custom, |given| given == Type::Custom)
+/// `None` selects the defaults. As in AWS, values count only with the type CUSTOM, so others are refused without it.
+fn custom<T: PartialEq>(
+    field: &str,
+    given: Option<Type>,
+    old: Option<T>,
+    (new, default): (T, T),
+) -> Result<Option<T>, Error> {
+    if given.map_or(old.is_some(), |given| given == Type::Custom) {
+        return Ok(Some(new));
+    }
+    match new == default || Some(new) == old {
+        true => Ok(None),
+        false => Err(Error::invalid_argument(format!("{field} needs the ConfigurationType CUSTOM for these values."))),
+    }
 }
 
 impl Configuration {
@@ -180,7 +192,12 @@ impl Flink {
                 )?,
                 min_pause_ms: validate::number("minPauseBetweenCheckpoints", min_pause_ms, 0..=MAX_CHECKPOINT_MS)?,
             };
-            spec.checkpoints = is_custom(input.configuration_type, spec.checkpoints.is_some()).then_some(new);
+            spec.checkpoints = custom(
+                "CheckpointConfiguration",
+                input.configuration_type,
+                spec.checkpoints,
+                (new, Checkpoints::default()),
+            )?;
         }
         if let Some(input) = self.monitoring_configuration {
             let old = spec.monitoring.clone().unwrap_or_default();
@@ -197,7 +214,12 @@ impl Flink {
                     &metrics_levels,
                 )?,
             };
-            spec.monitoring = is_custom(input.configuration_type, spec.monitoring.is_some()).then_some(new);
+            spec.monitoring = custom(
+                "MonitoringConfiguration",
+                input.configuration_type,
+                spec.monitoring.take(),
+                (new, Monitoring::default()),
+            )?;
         }
         if let Some(input) = self.parallelism_configuration {
             refuse(
@@ -210,7 +232,8 @@ impl Flink {
                 input.parallelism.or(spec.parallelism).unwrap_or(1),
                 1..=MAX_PARALLELISM,
             )?;
-            spec.parallelism = is_custom(input.configuration_type, spec.parallelism.is_some()).then_some(new);
+            spec.parallelism =
+                custom("ParallelismConfiguration", input.configuration_type, spec.parallelism, (new, 1))?;
         }
         Ok(())
     }
@@ -221,17 +244,15 @@ impl Environment {
     fn apply(self, spec: &mut Spec) -> Result<(), Error> {
         validate::length("propertyGroups", self.property_groups.len(), 0..=MAX_GROUPS)?;
         let old = std::mem::take(&mut spec.groups);
-        for Group { property_group_id: id, property_map: mut properties } in self.property_groups {
+        for Group { property_group_id: id, property_map: properties } in self.property_groups {
             validate::name("propertyGroupId", &id, MAX_GROUP_ID_CHARS)?;
-            validate::length("propertyMap", properties.len(), 1..=MAX_GROUP_PROPERTIES)?;
-            for (key, value) in &mut properties {
+            validate::length("propertyMap", properties.0.len(), 1..=MAX_GROUP_PROPERTIES)?;
+            for (key, value) in &properties.0 {
                 validate::length("propertyMap.key", key.len(), 1..=MAX_PROPERTY_BYTES)?;
                 validate::length("propertyMap.value", value.len(), 0..=MAX_PROPERTY_BYTES)?;
-                if let Some(secret) = old.get(&id).and_then(|group| group.get(key)).filter(|_| *value == MASK) {
-                    value.clone_from(secret);
-                }
             }
-            spec.groups.entry(id).or_default().extend(properties);
+            let properties = secrets::unmask(properties, old.get(&id).unwrap_or(&Settings::default()));
+            spec.groups.entry(id).or_default().0.extend(properties.map_err(aws_error)?.0);
         }
         Ok(())
     }

@@ -1,15 +1,12 @@
 //! An application as `ApplicationDetail`.
 
 use millrace_aws::Call;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::request::{arn, timestamp};
 use crate::analytics::application::{Application, Restore};
 use crate::analytics::spec::{Code, Spec};
-
-/// Stands for the value of a secret property.
-pub const MASK: &str = "********";
-const SECRET_WORDS: [&str; 6] = ["password", "secret", "jaas", "token", "credential", "keystore.key"];
+use crate::secrets::mask;
 
 /// Changes whenever the version does.
 pub fn conditional_token(application: &Application) -> String {
@@ -91,12 +88,5 @@ fn flink(spec: &Spec) -> Value {
 }
 
 fn groups(spec: &Spec) -> Vec<Value> {
-    let shown = |(key, value): (&String, &String)| {
-        let is_secret = SECRET_WORDS.iter().any(|word| key.to_ascii_lowercase().contains(word));
-        (key.clone(), Value::from(if is_secret { MASK } else { value }))
-    };
-    let groups = spec.groups.iter();
-    groups
-        .map(|(id, map)| json!({"PropertyGroupId": id, "PropertyMap": Map::from_iter(map.iter().map(shown))}))
-        .collect()
+    spec.groups.iter().map(|(id, group)| json!({"PropertyGroupId": id, "PropertyMap": mask(group)})).collect()
 }

@@ -40,6 +40,7 @@ struct FlinkRun {
 struct RestoreInput {
     application_restore_type: RestoreType,
     snapshot_name: Option<String>,
+    snapshot_arn: Option<IgnoredAny>,
 }
 
 #[derive(Deserialize)]
@@ -52,19 +53,24 @@ enum RestoreType {
     Custom,
 }
 
+impl RestoreInput {
+    fn read(self) -> Result<Restore, Error> {
+        refuse(self.snapshot_arn.is_some(), "SnapshotArn", "give a SnapshotName of this application")?;
+        match (self.application_restore_type, self.snapshot_name.filter(|name| !name.is_empty())) {
+            (RestoreType::Custom, name) => validate::required("snapshotName", name).map(Restore::Named),
+            (_, Some(_)) => Err(Error::invalid_argument("SnapshotName needs the type RESTORE_FROM_CUSTOM_SNAPSHOT.")),
+            (RestoreType::Skip, None) => Ok(Restore::Skip),
+            (RestoreType::Latest, None) => Ok(Restore::Latest),
+        }
+    }
+}
+
 impl RunConfiguration {
     /// The snapshot to start from, and whether state without an operator may be dropped.
     pub fn read(self) -> Result<(Restore, bool), Error> {
         let has_positions = self.sql_run_configurations.is_some_and(|list| !list.is_empty());
         refuse(has_positions, "SqlRunConfigurations", "set the table option scan.startup.mode")?;
-        let restore = match self.application_restore_configuration {
-            None => Restore::Latest,
-            Some(input) => match input.application_restore_type {
-                RestoreType::Skip => Restore::Skip,
-                RestoreType::Latest => Restore::Latest,
-                RestoreType::Custom => Restore::Named(validate::required("snapshotName", input.snapshot_name)?),
-            },
-        };
+        let restore = self.application_restore_configuration.map_or(Ok(Restore::Latest), RestoreInput::read)?;
         Ok((restore, self.flink_run_configuration.and_then(|flink| flink.allow_non_restored_state).unwrap_or(false)))
     }
 }

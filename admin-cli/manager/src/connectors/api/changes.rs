@@ -8,12 +8,12 @@ use serde_json::{Map, Value, json};
 use crate::connectors::record::{Connector, Kind};
 use crate::connectors::service::Connectors;
 use crate::connectors::spec::{Capacity, MAX_PLUGINS, PluginReference, Setup, Target, WorkerConfigurationReference};
-use crate::connectors::{secrets, worker_configuration};
+use crate::connectors::worker_configuration;
 use crate::error::{Error, Result, ensure};
 use crate::resource::Meta;
-use crate::rest;
 use crate::settings::Settings;
 use crate::source::Source;
+use crate::{rest, secrets};
 
 /// The fields that CreateConnector and UpdateConnector share.
 #[derive(Deserialize)]

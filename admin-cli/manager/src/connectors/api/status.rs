@@ -4,10 +4,10 @@ use millrace_aws::Call;
 use serde_json::{Value, json};
 
 use crate::connectors::record::Connector;
-use crate::connectors::secrets::mask;
 use crate::connectors::service::Connectors;
 use crate::error::{Result, ensure};
 use crate::rest;
+use crate::secrets::mask;
 use crate::status::{ConnectorStatus, WorkerStatus};
 
 /// All connectors, or the one that the parameter `name` names.

@@ -4,11 +4,11 @@ use millrace_aws::Call;
 use serde_json::{Value, json};
 
 use crate::connectors::record::{Connector, Operation};
-use crate::connectors::secrets::mask;
 use crate::connectors::service::Connectors;
 use crate::connectors::spec::Setup;
 use crate::error::{Error, Result};
 use crate::rest::{self, merge, time};
+use crate::secrets::mask;
 
 pub fn describe(connectors: &Connectors, call: &mut Call) -> Result<Value> {
     let connector = connectors.store.find(call.label("arn"))?;

@@ -6,12 +6,12 @@ use millrace_metadata::text::decode;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::connectors::secrets::mask;
 use crate::connectors::service::Connectors;
 use crate::connectors::worker_configuration::{self, WorkerConfiguration};
 use crate::error::Result;
 use crate::resource::Meta;
 use crate::rest::{self, time};
+use crate::secrets::mask;
 use crate::settings::Settings;
 
 #[derive(Deserialize)]
