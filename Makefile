@@ -120,6 +120,7 @@ upgrade: deps
 
 FUZZ_SECONDS ?= 15
 FUZZ_TARGETS ?= request produce batch filter txn_state txn_rows group_records share_state telemetry login keys jaas journal \
+  reference_table \
   operator_text aws_request firehose_prefix firehose_kpl firehose_records agent_config agent_records
 
 fuzz: build-deps
