@@ -251,7 +251,9 @@ def requests_without_effect():
         for part, restore in [("SnapshotName", {"SnapshotName": "s"}), ("SnapshotArn", {"SnapshotArn": "arn:s"})]:
             restore = {"ApplicationRestoreType": "RESTORE_FROM_LATEST_SNAPSHOT", **restore}
             with fails("InvalidArgumentException", part):
-                api.start_application(ApplicationName="c", RunConfiguration={"ApplicationRestoreConfiguration": restore})
+                api.start_application(
+                    ApplicationName="c", RunConfiguration={"ApplicationRestoreConfiguration": restore}
+                )
 
 
 def requests_with_secrets():

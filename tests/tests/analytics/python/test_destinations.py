@@ -8,7 +8,9 @@ from test_support import HOME, Manager, kill, millrace, wait_for
 
 ENDPOINT = "127.0.0.1:4566"
 SQL = "CREATE TABLE doubled (n BIGINT); INSERT INTO doubled SELECT 2 * n FROM numbers"
-DIRECT_PUT = "CREATE TABLE copies WITH ('connector' = 'firehose', 'delivery-stream' = 'direct') AS SELECT n FROM numbers"
+DIRECT_PUT = (
+    "CREATE TABLE copies WITH ('connector' = 'firehose', 'delivery-stream' = 'direct') AS SELECT n FROM numbers"
+)
 
 
 def client(service):

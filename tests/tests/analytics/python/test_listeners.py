@@ -42,7 +42,9 @@ def scram():
         arn, servers = create(manager, "Scram")
         (HOME / "password").write_text(PASSWORD)
         millrace(*admin("safe"), "user", "create", "alice", "--password-file", "password")
-        login = f'org.apache.kafka.common.security.scram.ScramLoginModule required username="alice" password="{PASSWORD}";'
+        login = (
+            f'org.apache.kafka.common.security.scram.ScramLoginModule required username="alice" password="{PASSWORD}";'
+        )
         kafka = {"bootstrap.servers": servers, "sasl.jaas.config": login}
 
         # Flink quotes the name in its error.

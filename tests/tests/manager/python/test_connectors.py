@@ -200,7 +200,9 @@ def secured_by_scram():
             return "connector", "create", name, *(f"--config={one}" for one in settings)
 
         refused("--worker-config", *sink("managed"), "--cluster", "safe")
-        login = 'org.apache.kafka.common.security.scram.ScramLoginModule required username="alice" password="wonderland";'
+        login = (
+            'org.apache.kafka.common.security.scram.ScramLoginModule required username="alice" password="wonderland";'
+        )
         (HOME / "worker.properties").write_text(f"sasl.jaas.config={login}")
         millrace(*sink("managed"), "--cluster", "safe", "--worker-config", "worker.properties")
 
