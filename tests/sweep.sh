@@ -29,7 +29,7 @@ for dir in "${MILLRACE_TEST_DIR:-${TMPDIR:-/tmp}}"/millrace-test-*; do
   done
   # The path of its data stands in the command line of a broker.
   for broker in $(pgrep -f -- "$dir/"); do kill -9 "$broker"; done
-  for mount in $(awk -v dir="$dir/" 'index($2, dir) == 1 { print $2 }' /proc/mounts); do umount -l "$mount"; done
+  awk -v dir="$dir/" 'index($2, dir) == 1 { print $2 }' /proc/mounts | xargs -r -n1 umount -l
   rm -rf "$dir"
 done
 
