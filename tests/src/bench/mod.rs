@@ -16,6 +16,7 @@ pub mod growth;
 pub mod kinesis;
 pub mod latency;
 pub mod load;
+pub mod manager;
 pub mod operations;
 pub mod plot;
 pub mod report;

@@ -9,7 +9,7 @@ use millrace_tests::bench::scenarios::{Bench, MEMORY, Row};
 use millrace_tests::bench::{Options, Variant, disk, plot};
 use millrace_tests::bench::{
     acls_and_quotas, agent, authentication, cluster, compaction, console, consumer_groups, firehose, growth, kinesis,
-    operations, scenarios, share_groups, transactions, video,
+    manager, operations, scenarios, share_groups, transactions, video,
 };
 
 /// Measures Millrace and Apache Kafka alternately on this machine, and prints a Markdown table.
@@ -48,6 +48,7 @@ fn rows() -> impl Iterator<Item = &'static Row> {
         .chain(&acls_and_quotas::ROWS)
         .chain(&operations::ROWS)
         .chain(&agent::ROWS)
+        .chain(&manager::ROWS)
         .chain(&compaction::ROWS)
         .chain(&console::ROWS)
         .chain(&growth::ROWS)
