@@ -131,6 +131,9 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
     let topic = cx.params.required("name")?;
     let (partition, offset) = (cx.params.number("partition")?.unwrap_or(0), cx.params.number("offset")?.unwrap_or(0));
     cx.client.topics(&[topic.to_owned()]).await?;
+    if !(0..cx.client.partition_count(topic).unwrap_or(0)).contains(&partition) {
+        return Err(millrace_client::Error::UnknownPartition { topic: topic.into(), partition }.into());
+    }
     let _permit = cx.scans.acquire().await;
     let fetched = fetch(&cx.client, (topic, partition), offset, 1).await?;
     let Some(record) = fetched.records.into_iter().find(|record| record.offset == offset) else {

@@ -2,6 +2,7 @@
 //!
 //! What a step returns from a partition is contiguous, so the cursor neither repeats nor skips a record.
 
+use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -18,12 +19,14 @@ use super::format::{Format, Shown, show};
 pub const PAGE_RECORDS: usize = 50;
 const SEARCH_STEP: Duration = Duration::from_millis(750);
 const LISTING_STEP: Duration = Duration::from_secs(10);
+/// A backward search's fetches grow with the bytes scanned, so that a small window reads little beyond its end.
 const MIN_FETCH_BYTES: usize = 64 << 10;
 const MAX_FETCH_BYTES: usize = 1 << 20;
-/// Sizes the fetches of a search, so that a small window does not read far beyond its end.
-const ASSUMED_RECORD_BYTES: usize = 1024;
-/// Kafka reads only forwards, so newest-first reads windows. A window doubles until it has this size.
-const WINDOW_BYTES: usize = 8 << 20;
+/// Kafka reads only forwards, so newest-first reads windows. They grow until they have this size.
+const WINDOW_BYTES: usize = 4 << 20;
+const MAX_WINDOW_GROWTH: usize = 16;
+/// An unfinished window is wasted work, so it may exceed the step's time by this much.
+const WINDOW_GRACE: Duration = Duration::from_secs(2);
 const MAX_WINDOW_OFFSETS: i64 = 1 << 32;
 
 /// How much of a record is shown.
@@ -95,6 +98,8 @@ struct Partition {
     capacity: usize,
     /// Offsets of the next window.
     window: i64,
+    /// In this step.
+    scanned_bytes: usize,
     has_failed: bool,
 }
 
@@ -123,15 +128,25 @@ impl Scan<'_> {
     pub async fn step(&self, cursor: Cursor) -> Result<Step, Error> {
         let deadline = Instant::now() + if self.search.is_some() { SEARCH_STEP } else { LISTING_STEP };
         let capacity = (4 * PAGE_RECORDS / cursor.0.len().max(1)).clamp(2, PAGE_RECORDS);
-        let window = capacity as i64;
-        let partition =
-            |(index, unread)| Partition { index, unread, queue: VecDeque::new(), capacity, window, has_failed: false };
+        let partition = |(index, unread)| Partition {
+            index,
+            unread,
+            queue: VecDeque::new(),
+            capacity,
+            window: capacity as i64,
+            scanned_bytes: 0,
+            has_failed: false,
+        };
         let (mut partitions, mut step) = (Vec::from_iter(cursor.0.into_iter().map(partition)), Step::default());
+        if self.search.is_some() {
+            // A step may not reach every partition, so the next one starts with those that are furthest behind.
+            partitions.sort_by_key(|one| Reverse(one.unread.end - one.unread.start));
+        }
         while step.rows.len() < PAGE_RECORDS {
             while partitions.iter().any(Partition::needs_records) && Instant::now() < deadline {
                 for partition in partitions.iter_mut().filter(|one| one.needs_records() && Instant::now() < deadline) {
                     match self.fill(partition, deadline).await {
-                        Ok(bytes) => step.scanned_bytes += bytes,
+                        Ok(()) => {}
                         Err(error) if error.exit() == Exit::NotPermitted => return Err(error),
                         Err(_) => partition.has_failed = true,
                     }
@@ -143,7 +158,8 @@ impl Scan<'_> {
             let Some(row) = next.and_then(VecDeque::pop_front) else { break };
             step.rows.push(row);
         }
-        for Partition { index, mut unread, queue, has_failed, .. } in partitions {
+        for Partition { index, mut unread, queue, scanned_bytes, has_failed, .. } in partitions {
+            step.scanned_bytes += scanned_bytes;
             match queue.front() {
                 Some(next) if self.newest_first => unread.end = next.offset + 1,
                 Some(next) => unread.start = next.offset,
@@ -155,54 +171,65 @@ impl Scan<'_> {
         Ok(step)
     }
 
-    /// Returns the bytes scanned.
-    async fn fill(&self, partition: &mut Partition, deadline: Instant) -> Result<usize, Error> {
+    /// One partition's turn.
+    async fn fill(&self, partition: &mut Partition, deadline: Instant) -> Result<(), Error> {
         if self.newest_first {
-            return self.read_window(partition, deadline).await;
+            // Windows start small in every step, so a turn continues until they have grown.
+            let enough = partition.scanned_bytes + MAX_FETCH_BYTES;
+            loop {
+                self.read_window(partition, deadline + WINDOW_GRACE).await?;
+                if !partition.needs_records() || partition.scanned_bytes >= enough || Instant::now() >= deadline {
+                    return Ok(());
+                }
+            }
         }
-        let (matches, next, bytes) = self.read(partition.index, partition.unread.clone()).await?;
+        let (matches, next) = self.read(partition, partition.unread.clone()).await?;
         partition.unread.start = matches.get(partition.capacity).map_or(next, |record| record.offset);
         partition.queue.extend(matches.iter().take(partition.capacity).map(|record| self.row(partition.index, record)));
-        Ok(bytes)
+        Ok(())
     }
 
-    async fn read_window(&self, partition: &mut Partition, deadline: Instant) -> Result<usize, Error> {
+    async fn read_window(&self, partition: &mut Partition, deadline: Instant) -> Result<(), Error> {
         let Range { start, end } = partition.unread;
         let first = start.max(end - partition.window);
-        let (mut from, mut scanned, mut newest) = (first, 0, VecDeque::new());
+        let (mut from, before, mut newest) = (first, partition.scanned_bytes, VecDeque::new());
         while from < end {
             // A first window is always completed, so that every step makes progress.
             if partition.window > partition.capacity as i64 && Instant::now() > deadline {
-                return Ok(0);
+                return Ok(());
             }
-            let (matches, next, bytes) = self.read(partition.index, from..end).await?;
+            let (matches, next) = self.read(partition, from..end).await?;
             for record in &matches[matches.len().saturating_sub(partition.capacity)..] {
                 newest.push_front(self.row(partition.index, record));
             }
             newest.truncate(partition.capacity);
-            (from, scanned) = (next, scanned + bytes);
+            from = next;
         }
         let is_full = newest.len() == partition.capacity;
         partition.unread.end = newest.back().filter(|_| is_full).map_or(first, |oldest| oldest.offset);
-        if !is_full && scanned < WINDOW_BYTES {
-            partition.window = MAX_WINDOW_OFFSETS.min(partition.window * 2);
+        if !is_full {
+            let growth = (WINDOW_BYTES / (partition.scanned_bytes - before).max(1)).clamp(1, MAX_WINDOW_GROWTH);
+            partition.window = MAX_WINDOW_OFFSETS.min(partition.window * growth as i64);
         }
         partition.queue = newest;
-        Ok(scanned)
+        Ok(())
     }
 
-    /// One fetch. Returns the matches in `range`, the next offset and the bytes scanned.
-    async fn read(&self, partition: i32, range: Range<i64>) -> Result<(Vec<Record>, i64, usize), Error> {
-        let offsets = usize::try_from(range.end - range.start).ok().filter(|_| self.search.is_some()).unwrap_or(0);
-        let max_bytes = offsets.saturating_mul(ASSUMED_RECORD_BYTES).clamp(MIN_FETCH_BYTES, MAX_FETCH_BYTES);
+    /// One fetch. Returns the matches in `range`, and the next offset.
+    async fn read(&self, partition: &mut Partition, range: Range<i64>) -> Result<(Vec<Record>, i64), Error> {
+        let max_bytes = match self.search {
+            Some(_) if self.newest_first => partition.scanned_bytes.clamp(MIN_FETCH_BYTES, MAX_FETCH_BYTES),
+            Some(_) => MAX_FETCH_BYTES,
+            None => MIN_FETCH_BYTES,
+        };
         let Fetched { mut records, next_offset, .. } =
-            fetch(self.client, (self.topic, partition), range.start, max_bytes).await?;
+            fetch(self.client, (self.topic, partition.index), range.start, max_bytes).await?;
         records.truncate(records.partition_point(|record| record.offset < range.end));
-        let bytes = records.iter().map(estimated_size).sum();
+        partition.scanned_bytes += records.iter().map(estimated_size).sum::<usize>();
         records.retain(|record| self.matches(record));
         // An empty response means that no committed record follows.
         let next = if next_offset > range.start { next_offset.min(range.end) } else { range.end };
-        Ok((records, next, bytes))
+        Ok((records, next))
     }
 
     fn matches(&self, record: &Record) -> bool {
