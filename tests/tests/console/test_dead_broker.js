@@ -52,6 +52,7 @@ async function aLostQuorumAndThenTheConsolesOwnBroker(first) {
   await ui.go("./");
   await ui.see("There is no active controller", "#nodes");
   await ui.see("A majority of the controllers must be running", "#health");
+  assert.doesNotMatch(await ui.page.locator("#nodes").innerText(), /needs Describe/, "an outage is not a missing right");
   await ui.shot("lost-quorum");
   await control("kill", survivor);
   await ui.see("The broker does not respond");

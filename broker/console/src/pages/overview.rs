@@ -2,7 +2,7 @@
 
 use millrace_admin::brokers::cluster;
 use millrace_admin::doctor::diagnose;
-use millrace_admin::error::Error;
+use millrace_admin::error::{Error, Exit};
 use millrace_admin::operations::operations;
 use millrace_admin::quorum::controllers;
 use millrace_client::name_of;
@@ -65,6 +65,7 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
     let (quorum, operations) = futures::join!(controllers(&cx.client), operations(&cx.client, None));
     let running = operations.iter().flatten().filter(|operation| !operation.is_over());
     let running = running.map(|operation| json!({ "what": operation.what(), "status": operation }));
+    let failure = |error: Option<&Error>| error.filter(|error| error.exit() != Exit::NotPermitted).map(Error::what);
     let topics = &cluster.metadata.topics;
     let own = || topics.iter().filter(|topic| !is_internal(name_of(topic)));
     let partitions = || topics.iter().flat_map(|topic| &topic.partitions);
@@ -77,6 +78,8 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
             "partitions": own().map(|topic| topic.partitions.len()).sum::<usize>(),
             "offline": partitions().filter(|one| one.leader_id.0 < 0).count(),
             "under_replicated": partitions().filter(|one| one.leader_id.0 >= 0 && one.isr_nodes.len() < one.replica_nodes.len()).count(),
+            "quorum_failure": failure(quorum.as_ref().err()),
+            "operations_failure": failure(operations.as_ref().err()),
             "quorum": quorum.ok().flatten(),
             "operations": operations.is_ok().then(|| Vec::from_iter(running)),
         }),
