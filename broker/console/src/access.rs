@@ -2,13 +2,19 @@
 
 use std::net::IpAddr;
 
+use axum::http::Version;
 use axum::http::header::{HOST, ORIGIN};
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
 
 use crate::host::{Authentication, Options, Peer};
 
-const FORWARDING_HEADERS: [&str; 4] = ["forwarded", "x-forwarded-for", "x-forwarded-host", "x-real-ip"];
+/// A proxy on this machine also connects from loopback. By default nginx adds no header, but it uses HTTP/1.0, which no
+/// browser does.
+fn is_forwarded(request: &Parts) -> bool {
+    let is_added = |name: &str| name.starts_with("x-forwarded-") || ["forwarded", "via", "x-real-ip"].contains(&name);
+    request.version == Version::HTTP_10 || request.headers.keys().any(|name| is_added(name.as_str()))
+}
 
 /// # Errors
 /// The reason for refusing the request, with the remedy.
@@ -17,18 +23,17 @@ pub fn check(options: &Options, request: &Parts, peer: Peer) -> Result<(), &'sta
     let authority = header(HOST.as_str()).and_then(|host| host.parse::<Authority>().ok());
     let host = authority.as_ref().map(|authority| authority.host().to_ascii_lowercase()).unwrap_or_default();
     let is_local = peer.address.ip().to_canonical().is_loopback();
-    let is_forwarded = FORWARDING_HEADERS.iter().any(|name| request.headers.contains_key(*name));
     let address = host.trim_matches(['[', ']']).parse::<IpAddr>().ok();
     let names_loopback = host == "localhost" || address.is_some_and(|address| address.is_loopback());
     match options.authentication {
-        Authentication::Loopback if !is_local || is_forwarded || !names_loopback => Err(
-            "The cluster authenticates nobody, so the console serves only browsers on the broker's machine, at localhost. Use an SSH tunnel, or add a SASL listener.",
+        Authentication::Loopback if !is_local || is_forwarded(request) || !names_loopback => Err(
+            "The cluster authenticates nobody, so the console serves only browsers on the broker's machine, at localhost, without a proxy. Use an SSH tunnel, or add a SASL listener.",
         ),
         Authentication::Unavailable => Err(
-            "The console cannot sign users in with client certificates. Add a SASL listener, or name another listener in console.listener.name.",
+            "The console cannot sign users in with client certificates. Add a SASL listener that requests none, or name a listener in console.listener.name.",
         ),
         Authentication::Sasl { allow_without_tls: false, .. } if !is_local && !peer.is_tls => Err(
-            "Passwords must not cross the network unencrypted. Set listener.name.console.ssl.keystore.location and use https, or set allow.sasl.without.tls=true on a trusted network.",
+            "Passwords must not cross the network unencrypted. Set listener.name.console.ssl.keystore.location and use https, or use an SSH tunnel.",
         ),
         // A foreign name that resolves to this broker would let its owner's scripts read the pages.
         _ if !names_loopback && address.is_none() && !options.hosts.contains(&host) => {

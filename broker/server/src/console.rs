@@ -20,6 +20,9 @@ use millrace_net::{Adopted, Server};
 use millrace_security::sasl::Mechanism;
 use millrace_security::tls::{NodeAuth, client_config};
 use millrace_video::{StreamSummary, Video};
+use tokio_rustls::rustls::SignatureScheme;
+use tokio_rustls::rustls::client::{ResolvesClientCert, Resumption};
+use tokio_rustls::rustls::sign::CertifiedKey;
 
 const CLIENT_ID: &str = "millrace-console";
 /// Shorter than a client's usual timeouts, because a person waits for the page.
@@ -36,6 +39,15 @@ pub fn open(broker: &Arc<Broker>, server: &Arc<Server<Dispatcher>>, video: Optio
     let image = broker.image();
     let advertised = image.broker(broker.node_id).into_iter().flat_map(|own| own.endpoints.iter());
     let advertised = advertised.map(|endpoint| endpoint.host.to_ascii_lowercase());
+    let is_anonymous = matches!(authentication, Authentication::Loopback);
+    // Kafka clients cannot read video, so an open Kafka listener does not imply that video is public.
+    let video = match video {
+        None => Err("This broker serves no video, because aws.listeners is empty."),
+        Some(_) if is_anonymous && config.aws.access_keys.is_some() && config.console.listener.is_none() => {
+            Err("Video needs an access key. To play it here, add a SASL listener or set console.listener.name.")
+        }
+        Some(video) => Ok(video),
+    };
     let options = Options {
         node_id: broker.node_id,
         path: config.console.path.clone(),
@@ -43,8 +55,8 @@ pub fn open(broker: &Arc<Broker>, server: &Arc<Server<Dispatcher>>, video: Optio
         hosts: advertised.chain(config.console.allowed_hosts.iter().cloned()).collect(),
         authentication,
     };
-    let host =
-        LocalHost { broker: broker.clone(), server: server.clone(), video, listener: listener.name.as_str().into() };
+    let listener = listener.name.as_str().into();
+    let host = LocalHost { broker: broker.clone(), server: server.clone(), video, listener, is_anonymous };
     Some(Console::new(options, Box::new(host)))
 }
 
@@ -57,17 +69,21 @@ fn choose_listener<'a>(broker: &Broker, config: &'a BrokerConfig) -> Option<(&'a
     let listener = match &config.console.listener {
         Some(name) => config.listeners.iter().find(|listener| listener.name == *name),
         None => with_sasl()
-            .min_by_key(|listener| listener.name == config.inter_broker_listener)
+            .min_by_key(|listener| (listener.name == config.inter_broker_listener, wants_certificate(listener)))
             .or_else(|| config.listeners.iter().find(wants_certificate))
             .or(config.listeners.first()),
     }?;
     let authentication = match config.sasl.listeners.get(&listener.name) {
+        // Only the operator may decide that a password is enough where Kafka clients also need a certificate.
+        Some(_) if wants_certificate(&listener) && config.console.listener.is_none() => Authentication::Unavailable,
         Some(sasl) => {
             // The console authorizes streams by their topics, which would bypass the AWS actions of IAM policies.
             let is_iam =
                 |mechanism: &Mechanism| *mechanism == Mechanism::OauthBearer && config.sasl.access_keys.is_some();
             let mechanisms = sasl.mechanisms.iter().copied().filter(|mechanism| !is_iam(mechanism)).collect();
-            Authentication::Sasl { mechanisms, allow_without_tls: config.sasl.allow_without_tls }
+            // The container image sets the flag even if every listener has TLS.
+            let allow_without_tls = config.sasl.allow_without_tls && !listener.protocol.has_tls();
+            Authentication::Sasl { mechanisms, allow_without_tls }
         }
         None if listener.protocol.has_sasl() || wants_certificate(&listener) => Authentication::Unavailable,
         None => Authentication::Loopback,
@@ -79,9 +95,11 @@ fn choose_listener<'a>(broker: &Broker, config: &'a BrokerConfig) -> Option<(&'a
 struct LocalHost {
     broker: Arc<Broker>,
     server: Arc<Server<Dispatcher>>,
-    /// `None` without `aws.listeners`.
-    video: Option<Arc<Video>>,
+    /// Or the reason why the console has none.
+    video: Result<Arc<Video>, &'static str>,
     listener: Arc<str>,
+    /// Whether connections skip SASL.
+    is_anonymous: bool,
 }
 
 impl LocalHost {
@@ -132,7 +150,7 @@ impl Host for LocalHost {
 
     fn latest_clip<'a>(&'a self, stream: &'a str, seconds: u32) -> BoxFuture<'a, Result<Clip, String>> {
         Box::pin(async move {
-            let video = self.video.as_ref().ok_or("This broker serves no video, because aws.listeners is empty.")?;
+            let video = self.video.clone()?;
             let media = video.latest_clip(stream, seconds).await.map_err(|error| error.message)?;
             Ok(media.map_err(|error| error.message).boxed())
         })
@@ -158,18 +176,35 @@ impl UserConnector {
         Box::new(client)
     }
 
-    /// The listener uses SASL or requests no certificate, so the broker's own never becomes the user's principal.
+    /// Without SASL, a certificate would become the user's principal on a broker that requests one, so none is sent.
     async fn connect_remotely(&self, address: &str) -> io::Result<Box<dyn Stream>> {
         let stream = TcpConnector.connect(address).await?;
-        let LocalHost { broker, listener, .. } = &self.host;
+        let LocalHost { broker, listener, is_anonymous, .. } = &self.host;
         let config = broker.config.current();
         let (Some(tls), Some(settings)) = (broker.tls.get(listener), config.tls.get(&**listener)) else {
             return Ok(stream);
         };
-        let tls =
+        let mut tls =
             tls.context().client().cloned().map_or_else(|| client_config(settings), Ok).map_err(io::Error::other)?;
+        if *is_anonymous {
+            let tls = Arc::make_mut(&mut tls);
+            (tls.client_auth_cert_resolver, tls.resumption) = (Arc::new(NoCertificate), Resumption::disabled());
+        }
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         Ok(Box::new(millrace_client::tls::secure(&tls, host, stream).await.map_err(io::Error::other)?))
+    }
+}
+
+#[derive(Debug)]
+struct NoCertificate;
+
+impl ResolvesClientCert for NoCertificate {
+    fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        None
+    }
+
+    fn has_certs(&self) -> bool {
+        false
     }
 }
 

@@ -9,7 +9,7 @@ use super::load::PARTITIONS;
 use super::report::median;
 use super::scenarios::{Bench, Row, TOPIC};
 use super::{MIB, Variant};
-use crate::harness::{Broker, Peer, free_port, http_get, playwright, proc, repo_root};
+use crate::harness::{Broker, Peer, console_get, free_port, http_get, playwright, proc, repo_root};
 use crate::raw::Conn;
 
 /// Row names for the command line.
@@ -74,7 +74,7 @@ impl Bench {
         for start in ["newest", "oldest"] {
             let (begin, mut next) = (Instant::now(), format!("records?name={TOPIC}&start={start}&q=no-such-text"));
             loop {
-                let (status, page) = http_get(port, &format!("/console/{next}"), "text/html")?;
+                let (status, page) = console_get(port, &next)?;
                 ensure!(status == 200, "status {status}: {page}");
                 let Some((_, link)) = page.split_once(r#"id="next" href=""#) else {
                     ensure!(page.contains("to the end"), "the search stopped early: {page}");

@@ -27,7 +27,7 @@ pub use seaweedfs::SeaweedFs;
 pub use spec::{Dir, Peer, Spec};
 
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::PathBuf;
 
 /// The cache for downloads and builds: jars, virtual environments and client crates. `MILLRACE_CACHE` overrides it.
@@ -61,14 +61,26 @@ pub fn http_put(port: u16, path: &str, body: &str) -> anyhow::Result<(u16, Strin
     http(port, &format!("PUT {path}"), "*/*", body)
 }
 
+/// Requests a page of the web console on a local port, in HTTP/1.1 as a browser does. Returns the status and body.
+pub fn console_get(port: u16, page: &str) -> anyhow::Result<(u16, String)> {
+    let line = format!("GET /console/{page} HTTP/1.1");
+    http_exchange((Ipv4Addr::LOCALHOST, port).into(), &line, "", "").map(|(status, _, page)| (status, page))
+}
+
 fn http(port: u16, what: &str, accept: &str, body: &str) -> anyhow::Result<(u16, String)> {
-    let mut stream = TcpStream::connect(("127.0.0.1", port))?;
     // HTTP/1.0 avoids chunked responses.
-    let length = body.len();
-    write!(stream, "{what} HTTP/1.0\r\nhost: localhost\r\naccept: {accept}\r\ncontent-length: {length}\r\n\r\n{body}")?;
+    let (line, headers) = (format!("{what} HTTP/1.0"), format!("accept: {accept}\r\n"));
+    http_exchange((Ipv4Addr::LOCALHOST, port).into(), &line, &headers, body).map(|(status, _, page)| (status, page))
+}
+
+/// Sends one request, whose `headers` each end with CRLF. Returns the status, the head and the undecoded body.
+pub fn http_exchange(to: SocketAddr, line: &str, headers: &str, body: &str) -> anyhow::Result<(u16, String, String)> {
+    let (mut stream, length) = (TcpStream::connect(to)?, body.len());
+    let fixed = format!("host: localhost\r\nconnection: close\r\ncontent-length: {length}\r\n");
+    stream.write_all(format!("{line}\r\n{fixed}{headers}\r\n{body}").as_bytes())?;
     let mut response = String::new();
     stream.read_to_string(&mut response)?;
     let (head, page) = response.split_once("\r\n\r\n").unwrap_or((&response, ""));
     let status = head.split(' ').nth(1).unwrap_or_default().parse()?;
-    Ok((status, page.to_owned()))
+    Ok((status, head.to_owned(), page.to_owned()))
 }

@@ -2,6 +2,6 @@
 
 mod firehose;
 pub mod fixture;
-mod kinesis;
+pub mod kinesis;
 mod sdks;
 mod video;

@@ -1,6 +1,9 @@
 //! The web console in Chromium. The steps are in the JavaScript files beside this one. The tests that start
 //! with `all_` are in the full tier.
 
+mod access;
+mod search;
+
 use std::path::Path;
 use std::time::Duration;
 
@@ -8,7 +11,9 @@ use anyhow::Result;
 use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, GroupId, ShareGroupHeartbeatRequest, TopicName};
 use millrace_tests::certs::Authority;
 use millrace_tests::cluster::share_consumer::ShareConsumer;
-use millrace_tests::harness::{Broker, Peer, Spec, free_port, http_get, playwright, proc, repo_root, require};
+use millrace_tests::harness::{
+    Broker, Peer, Spec, console_get, free_port, http_get, playwright, proc, repo_root, require,
+};
 use millrace_wire::messages::StreamsGroupHeartbeatRequest;
 use millrace_wire::messages::streams_group_heartbeat_request::{Subtopology, Topology};
 
@@ -86,7 +91,7 @@ fn all_video_and_rights_to_streams() -> Result<()> {
     *spec = spec.clone().set("authorizer.class.name", AUTHORIZER).set("allow.everyone.if.no.acl.found", "true");
     aws.cluster.restart(1)?;
     proc::wait_for("the console", Duration::from_secs(60), || {
-        Ok((http_get(aws.ports[0].1, "/console/", "*/*")?.0 == 200).then_some(()))
+        Ok((console_get(aws.ports[0].1, "")?.0 == 200).then_some(()))
     })?;
     browse(&mut aws, &modules, "test_stream_rights.js")
 }
@@ -151,7 +156,7 @@ fn a_cluster_with_client_certificates_has_no_open_console() -> Result<()> {
         let spec = if listener.is_empty() { spec } else { spec.set("console.listener.name", listener) };
         let broker = Broker::start(&spec)?;
         let (status, page) = proc::wait_for("the console", Duration::from_secs(60), || {
-            Ok(Some(http_get(http, "/console/topics", "*/*")?).filter(|(status, _)| *status != 503))
+            Ok(Some(console_get(http, "topics")?).filter(|(status, _)| *status != 503))
         })?;
         assert_eq!(status, expected, "{listener}: {page}");
         broker.kill9()?;
