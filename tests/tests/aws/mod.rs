@@ -2,7 +2,7 @@
 
 mod firehose;
 pub mod fixture;
-mod kinesis;
+pub mod kinesis;
 mod kinesis_memory;
 mod sdks;
 mod video;
