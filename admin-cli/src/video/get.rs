@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use clap::Args;
-use millrace_video::matroska::{Cluster, Header};
+use millrace_video::matroska::{Cluster, Header, write_cluster};
 
 use super::RECORDED;
 use super::fragments::Range;
@@ -47,7 +47,7 @@ impl Muxer {
                 eprintln!("millrace: the tracks change, so a new Matroska segment begins; many players stop there");
             }
             *self = Muxer { header: Some(cluster.header.clone()), ..Muxer::default() };
-            bytes.extend_from_slice(&cluster.header.bytes);
+            bytes = cluster.header.without_duration();
         } else if cluster.timestamp_ns <= self.previous_ns {
             // Another upload has restarted its timestamps.
             self.shift_ns = self.end_ns - cluster.frames.iter().map(|frame| frame.timestamp_ns).min().unwrap_or(0);
@@ -55,7 +55,7 @@ impl Muxer {
         let frame_ns = |track: usize| cluster.header.tracks[track].fixed_frame_ns().unwrap_or(cluster.header.scale_ns);
         let ends = cluster.frames.iter().map(|frame| frame.timestamp_ns + frame_ns(frame.track) + self.shift_ns);
         (self.previous_ns, self.end_ns) = (cluster.timestamp_ns, ends.fold(self.end_ns, i64::max));
-        cluster.write(self.shift_ns, &mut bytes);
+        write_cluster(cluster.header.scale_ns, cluster.timestamp_ns, &cluster.blocks, self.shift_ns, &mut bytes);
         bytes
     }
 }

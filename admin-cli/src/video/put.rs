@@ -94,7 +94,11 @@ impl Input {
             let is_open = complete.into_iter().all(|fragment| send(fragment.into()));
             is_open.then_some(()).ok_or_else(|| "the broker closed the connection".to_owned())
         };
-        let parsed = self.parse(source, |event| forward(regrouper.add(event).map_err(describe)?));
+        let parsed = self.parse(source, |event| {
+            let mut complete = Vec::new();
+            let added = regrouper.add(event, &mut complete);
+            forward(complete).and(added.map_err(describe))
+        });
         forward(Vec::from_iter(regrouper.finish())).and(parsed)?;
         if fragments > 0 { Ok(fragments) } else { Err("the input has no media".to_owned()) }
     }
@@ -224,9 +228,11 @@ impl Subcommand for Put {
             cx.set_interrupt_message("The fragments that were complete are stored.");
             let response = self.upload(&endpoint, source, input.clone()).await?;
             let acknowledged = follow_acks(response, &input, total, &mut sent).await;
-            acknowledged.map_err(|why| {
-                Error::failed(visible(why), format!("The first {} fragments are stored.", sent.fragments))
-            })?;
+            let stored = match sent.fragments {
+                0 => String::new(),
+                count => format!("The first {count} fragments are stored."),
+            };
+            acknowledged.map_err(|why| Error::failed(visible(why), stored))?;
         }
         sent.bytes = input.bytes.load(Ordering::Relaxed);
         let verb = if sent.dry_run { "would be stored" } else { "stored" };

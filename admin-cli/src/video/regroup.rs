@@ -4,7 +4,9 @@
 
 use std::sync::Arc;
 
-use millrace_video::matroska::{Cluster, ClusterCollector, Event, Frame, Header, MediaError};
+use millrace_video::matroska::{
+    BlockElement, Cluster, ClusterCollector, ErrorId, Event, Header, MediaError, write_cluster,
+};
 
 /// A keyframe that follows a fragment's start more closely stays in it.
 const MIN_SPAN_NS: i64 = 500_000_000;
@@ -19,56 +21,72 @@ pub struct Regrouper {
     /// The Tags elements since the open fragment began. They precede the next one.
     tags: Vec<u8>,
     open: Option<Fragment>,
+    /// The first cluster's timestamp. It becomes 0.
+    origin_ns: Option<i64>,
 }
 
 struct Fragment {
     /// The header, if it has changed, and tags.
     prefix: Vec<u8>,
-    cluster: Cluster,
-    frame_bytes: usize,
+    header: Arc<Header>,
+    timestamp_ns: i64,
+    blocks: Vec<BlockElement>,
+    block_bytes: usize,
 }
 
 impl Fragment {
-    fn accepts(&self, header: &Arc<Header>, frame: &Frame) -> bool {
-        let span_ns = (frame.timestamp_ns - self.cluster.timestamp_ns).abs();
-        let starts_fragment = frame.is_keyframe && frame.track == header.main_track() && span_ns >= MIN_SPAN_NS;
-        // A block's timestamp is 16 bits, relative to its cluster's.
-        let fits = span_ns <= MAX_SPAN_NS.min(i64::from(i16::MAX) * header.scale_ns);
-        fits && !starts_fragment
-            && Arc::ptr_eq(header, &self.cluster.header)
-            && self.frame_bytes + frame.data.len() <= MAX_BYTES
+    /// A block's timestamp is 16 bits, relative to its cluster's.
+    fn reaches(&self, block: &BlockElement) -> bool {
+        (block.timestamp_ns - self.timestamp_ns).abs() <= MAX_SPAN_NS.min(i64::from(i16::MAX) * self.header.scale_ns)
+    }
+
+    fn accepts(&self, header: &Arc<Header>, block: &BlockElement) -> bool {
+        let span_ns = (block.timestamp_ns - self.timestamp_ns).abs();
+        let starts_fragment = block.is_keyframe && block.track == header.main_track() && span_ns >= MIN_SPAN_NS;
+        !starts_fragment
+            && self.reaches(block)
+            && Arc::ptr_eq(header, &self.header)
+            && self.block_bytes + block.bytes.len() <= MAX_BYTES
     }
 }
 
 impl Regrouper {
-    /// Returns the fragments that `event` completes.
-    pub fn add(&mut self, event: Event) -> Result<Vec<Vec<u8>>, MediaError> {
+    /// Appends the fragments that `event` completes to `complete`.
+    pub fn add(&mut self, event: Event, complete: &mut Vec<Vec<u8>>) -> Result<(), MediaError> {
         if let Event::Tags(element) = &event {
             self.tags.extend_from_slice(element);
         }
-        let Some(Cluster { header, frames, .. }) = self.collector.add(event)? else { return Ok(Vec::new()) };
-        Ok(frames.into_iter().filter_map(|frame| self.add_frame(&header, frame)).collect())
+        let Some(Cluster { header, timestamp_ns, blocks, .. }) = self.collector.add(event)? else { return Ok(()) };
+        let origin_ns = *self.origin_ns.get_or_insert(timestamp_ns);
+        for block in blocks {
+            let mut open = match self.open.take_if(|open| open.accepts(&header, &block)) {
+                Some(open) => open,
+                None => {
+                    complete.extend(self.finish());
+                    self.start(&header, block.timestamp_ns.max(origin_ns))
+                }
+            };
+            if !open.reaches(&block) {
+                let why = "The timecode went back to before the start of the input.";
+                return Err(ErrorId::FragmentTimecodeLesserThanPrevious.because(why));
+            }
+            open.block_bytes += block.bytes.len();
+            open.blocks.push(block);
+            self.open = Some(open);
+        }
+        Ok(())
     }
 
-    fn add_frame(&mut self, header: &Arc<Header>, frame: Frame) -> Option<Vec<u8>> {
-        if let Some(open) = self.open.as_mut().filter(|open| open.accepts(header, &frame)) {
-            open.frame_bytes += frame.data.len();
-            open.cluster.frames.push(frame);
-            return None;
-        }
+    fn start(&mut self, header: &Arc<Header>, timestamp_ns: i64) -> Fragment {
         let is_same = self.header.replace(header.clone()).is_some_and(|old| Arc::ptr_eq(&old, header));
         let prefix = [if is_same { &[][..] } else { &header.bytes }, &std::mem::take(&mut self.tags)].concat();
-        let (timestamp_ns, frame_bytes) = (frame.timestamp_ns.max(0), frame.data.len());
-        let (complete, cluster) =
-            (self.finish(), Cluster { header: header.clone(), timestamp_ns, frames: vec![frame] });
-        self.open = Some(Fragment { prefix, cluster, frame_bytes });
-        complete
+        Fragment { prefix, header: header.clone(), timestamp_ns, blocks: Vec::new(), block_bytes: 0 }
     }
 
     /// Returns the open fragment.
     pub fn finish(&mut self) -> Option<Vec<u8>> {
-        let Fragment { prefix: mut bytes, cluster, .. } = self.open.take()?;
-        cluster.write(0, &mut bytes);
+        let Fragment { prefix: mut bytes, header, timestamp_ns, blocks, .. } = self.open.take()?;
+        write_cluster(header.scale_ns, timestamp_ns, &blocks, -self.origin_ns?, &mut bytes);
         Some(bytes)
     }
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::ingest::{Action, Ingest};
 use crate::keys::MasterKeys;
-use crate::matroska::{Cluster, ClusterCollector, Parser, sample, write_tags};
+use crate::matroska::{Cluster, ClusterCollector, Parser, sample, write_cluster, write_tags};
 use crate::mp4;
 
 pub fn seeds() -> Vec<Vec<u8>> {
@@ -47,8 +47,8 @@ pub fn check(input: &[u8]) {
         let _ = mp4::init_segment(&cluster.header, Some(1));
         let _ = mp4::media_segment(&cluster, 1, -cluster.timestamp_ns);
         let (mut parser, mut collector, mut rewritten) =
-            (Parser::default(), ClusterCollector::default(), cluster.header.bytes.to_vec());
-        cluster.write(0, &mut rewritten);
+            (Parser::default(), ClusterCollector::default(), cluster.header.without_duration());
+        write_cluster(cluster.header.scale_ns, cluster.timestamp_ns, &cluster.blocks, 0, &mut rewritten);
         parser.push(&rewritten);
         let again = std::iter::from_fn(|| parser.next_event().ok()?).find_map(|event| collector.add(event).ok()?);
         let data = |cluster: Cluster| Vec::from_iter(cluster.frames.into_iter().map(|frame| frame.data));

@@ -46,6 +46,33 @@ def test_clusters_without_keyframes_or_audio():
     assert pictures(clip["Payload"].read()) == pictures(video("get", "pieces")) == pictures(recording())
 
 
+def packets(name):
+    """The time, duration and side data of each packet, and the duration of the file."""
+    entries = "packet=stream_index,pts,duration,size:packet_side_data:format=duration"
+    found = json.loads(
+        subprocess.check_output(["ffprobe", "-v", "error", "-show_entries", entries, "-of", "json", name])
+    )
+    return found["packets"], found["format"].get("duration")
+
+
+def test_durations_padding_and_alpha_channels_survive():
+    Path("text.srt").write_text("1\n00:00:00,200 --> 00:00:01,700\nhello\n")
+    sources = "-f lavfi -i testsrc2=size=32x32:duration=2 -f lavfi -i sine=duration=2 -i text.srt"
+    codecs = "-c:v libvpx -pix_fmt yuva420p -auto-alt-ref 0 -g 20 -c:a libopus -c:s webvtt"
+    ffmpeg(*f"{sources} {codecs} groups.webm".split())
+    video("put", "groups", "groups.webm", "--create")
+    video("get", "groups", "copy.webm")
+    assert packets("copy.webm") == (packets("groups.webm")[0], None)
+
+
+def test_start_is_the_time_of_the_first_cluster():
+    ffmpeg("-i", "-", "-c", "copy", "-output_ts_offset", "3600", "late.mkv", stdin=recording())
+    video("put", "late", "late.mkv", "--create", "--start", "@1700000000000")
+    assert listed("late")[0]["ProducerTimestamp"].timestamp() == 1_700_000_000
+    error = video("put", "late", "-", stdin=Path("late.mkv").read_bytes() + recording(), code=1)
+    assert "error 4004" in error and "first 4 fragments are stored" in error
+
+
 def test_follow_prints_new_frames():
     video("put", "followed", "-", "--create", stdin=HEADER + CLUSTERS[0])
     with subprocess.Popen(

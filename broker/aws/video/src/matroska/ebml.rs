@@ -15,15 +15,17 @@ pub const INFO: u32 = 0x1549_A966;
 pub const TRACKS: u32 = 0x1654_AE6B;
 pub const TAGS: u32 = 0x1254_C367;
 pub const CLUSTER: u32 = 0x1F43_B675;
+pub const DURATION: u32 = 0x4489;
+pub const CRC_32: u32 = 0xBF;
 pub const TIMESTAMP: u32 = 0xE7;
 pub const SIMPLE_BLOCK: u32 = 0xA3;
 pub const BLOCK_GROUP: u32 = 0xA0;
 pub const BLOCK: u32 = 0xA1;
 pub const REFERENCE_BLOCK: u32 = 0xFB;
 /// SeekHead, Cues, Chapters, Attachments, Void and CRC-32.
-pub const IGNORED_IN_SEGMENT: [u32; 6] = [0x114D_9B74, 0x1C53_BB6B, 0x1043_A770, 0x1941_A469, 0xEC, 0xBF];
+pub const IGNORED_IN_SEGMENT: [u32; 6] = [0x114D_9B74, 0x1C53_BB6B, 0x1043_A770, 0x1941_A469, 0xEC, CRC_32];
 /// Position, PrevSize, SilentTracks, Void and CRC-32.
-pub const IGNORED_IN_CLUSTER: [u32; 5] = [0xA7, 0xAB, 0x5854, 0xEC, 0xBF];
+pub const IGNORED_IN_CLUSTER: [u32; 5] = [0xA7, 0xAB, 0x5854, 0xEC, CRC_32];
 /// A Segment of unknown size.
 pub const SEGMENT_START: [u8; 12] = [0x18, 0x53, 0x80, 0x67, 0x01, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF, 0xFF];
 const MAX_DEPTH: usize = 16;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ebml_iterable::tools::Vint;
 
+use super::blocks::BlockElement;
 use super::ebml;
 use super::error::{MediaError, invalid};
 use super::header::{Header, Track};
@@ -31,6 +31,8 @@ pub struct Cluster {
     pub timestamp_ns: i64,
     /// In decoding order.
     pub frames: Vec<Frame>,
+    /// The elements that contain the frames.
+    pub blocks: Vec<BlockElement>,
 }
 
 impl Cluster {
@@ -46,20 +48,6 @@ impl Cluster {
             }
         }
         collector.into_cluster(Some(bytes.slice(cluster_start.min(bytes.len())..)))
-    }
-
-    /// Appends a Cluster element with one SimpleBlock for each frame, `shift_ns` later than this cluster.
-    pub fn write(&self, shift_ns: i64, output: &mut Vec<u8>) {
-        let timestamp = self.timestamp_ns.saturating_add(shift_ns).max(0) / self.header.scale_ns;
-        let mut body = ebml::write(ebml::TIMESTAMP, &timestamp.to_be_bytes());
-        for frame in &self.frames {
-            let ticks = (frame.timestamp_ns - self.timestamp_ns) / self.header.scale_ns;
-            let [high, low] = i16::try_from(ticks).unwrap_or(i16::MAX).to_be_bytes();
-            let track = self.header.tracks[frame.track].number.as_vint().unwrap_or_default();
-            let head = [high, low, u8::from(frame.is_keyframe) << 7];
-            body.extend(ebml::write(ebml::SIMPLE_BLOCK, &[&track[..], &head, &frame.data].concat()));
-        }
-        output.extend(ebml::write(ebml::CLUSTER, &body));
     }
 }
 
@@ -89,11 +77,15 @@ impl ClusterCollector {
     /// `data` replaces the collected data.
     fn into_cluster(self, data: Option<Bytes>) -> Result<Cluster, MediaError> {
         let header = self.header.ok_or_else(|| invalid("there is no Cluster"))?;
-        let (data, mut frames) = (data.unwrap_or_else(|| self.data.into()), Vec::new());
+        let (data, mut frames, mut blocks) = (data.unwrap_or_else(|| self.data.into()), Vec::new(), Vec::new());
         for block in &self.blocks {
             frames.extend(block.split(&header, &data)?);
+            let Block { track, timestamp_ns, is_keyframe, .. } = *block;
+            let bytes = data.get(block.element.clone()).ok_or_else(|| invalid("a block exceeds its Cluster"))?;
+            let (bytes, timestamp_at) = (data.slice_ref(bytes), block.timestamp_at - block.element.start);
+            blocks.push(BlockElement { track, timestamp_ns, is_keyframe, bytes, timestamp_at });
         }
-        Ok(Cluster { header, timestamp_ns: self.timestamp_ns, frames })
+        Ok(Cluster { header, timestamp_ns: self.timestamp_ns, frames, blocks })
     }
 }
 

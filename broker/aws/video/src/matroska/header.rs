@@ -1,9 +1,11 @@
 //! The elements that precede the clusters.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use webm_iterable::matroska_spec::{Master, MatroskaSpec as Element};
 
-use super::ebml::{self, SEGMENT_START};
+use super::ebml::{self, Head, SEGMENT_START};
 use super::error::{ErrorId, MediaError, invalid};
 
 const MAX_TRACKS: usize = 3;
@@ -17,6 +19,8 @@ const MAX_FRAME_NS: i64 = 20_000_000_000;
 pub struct Header {
     /// The EBML header, the start of a Segment of unknown size, Info and Tracks.
     pub bytes: Bytes,
+    /// Where Info lies in `bytes`.
+    info: Range<usize>,
     /// The unit of timestamps.
     pub scale_ns: i64,
     pub tracks: Vec<Track>,
@@ -54,11 +58,27 @@ impl Header {
         if !(1..=MAX_SCALE_NS).contains(&scale_ns) {
             return Err(invalid("TimestampScale is not between 1 ns and 1 s"));
         }
+        let info_start = ebml.len() + SEGMENT_START.len();
         Ok(Header {
             bytes: [ebml, &SEGMENT_START, info, tracks].concat().into(),
+            info: info_start..info_start + info.len(),
             scale_ns,
             tracks: read_tracks(tracks)?,
         })
+    }
+
+    /// [`Header::bytes`] for other clusters than those of the original file, whose Duration would be wrong.
+    pub fn without_duration(&self) -> Vec<u8> {
+        let (info, mut kept) = (&self.bytes[self.info.clone()], Vec::new());
+        let mut children = Head::read(info).ok().flatten().map_or(&[][..], |head| &info[head.len..]);
+        while let Ok(Some(Head { id, size: Some(size), len })) = Head::read(children)
+            && let Some(child) = children.split_off(..len + size as usize)
+        {
+            if !matches!(id, ebml::DURATION | ebml::CRC_32) {
+                kept.extend_from_slice(child);
+            }
+        }
+        [&self.bytes[..self.info.start], &ebml::write(ebml::INFO, &kept), &self.bytes[self.info.end..]].concat()
     }
 
     /// The index of the first video track, or else of the first track.

@@ -1,5 +1,6 @@
 //! Matroska (RFC 9559) as PutMedia and GetMedia use it: a header, then tags and clusters. A cluster is a fragment.
 
+mod blocks;
 mod ebml;
 mod error;
 mod frames;
@@ -7,6 +8,7 @@ mod header;
 mod parser;
 mod tags;
 
+pub use self::blocks::{BlockElement, write_cluster};
 pub use self::error::{ErrorId, MediaError};
 pub use self::frames::{Cluster, ClusterCollector, Frame};
 pub use self::header::{Header, Track};

@@ -42,7 +42,10 @@ pub struct Block {
     pub frames: usize,
     /// The two lacing bits of the flags.
     pub(super) lacing: u8,
-    /// The lace sizes and the frames, relative to the start of the cluster.
+    /// The SimpleBlock or BlockGroup. This position and the next two are relative to the start of the cluster.
+    pub(super) element: Range<usize>,
+    pub(super) timestamp_at: usize,
+    /// The lace sizes and the frames.
     pub(super) data: Range<usize>,
 }
 
@@ -57,6 +60,7 @@ struct OpenCluster {
 }
 
 struct OpenGroup {
+    start: u64,
     end: u64,
     block: Option<Block>,
     has_reference: bool,
@@ -122,11 +126,12 @@ impl Parser {
             });
         }
         let Some(cluster) = &mut self.cluster else { return self.segment_child() };
-        if let Some(OpenGroup { block, has_reference, .. }) =
+        if let Some(OpenGroup { start, end, block, has_reference }) =
             cluster.group.take_if(|group| group.end == cluster.position)
         {
             let block = block.ok_or_else(|| invalid("a BlockGroup has no Block"))?;
-            return Ok(Step::Event(Event::Block(Block { is_keyframe: !has_reference, ..block })));
+            let element = start as usize..end as usize;
+            return Ok(Step::Event(Event::Block(Block { is_keyframe: !has_reference, element, ..block })));
         }
         if cluster.end != Some(cluster.position) {
             let Some(head) = Head::read(&self.input)? else { return Ok(Step::NeedInput) };
@@ -234,15 +239,16 @@ impl OpenCluster {
         }
         let end = within_limit(start + size)?;
         let Some(body) = body.get(..size.min(MAX_BLOCK_HEAD_BYTES) as usize) else { return Ok(Step::NeedInput) };
-        self.position = end;
-        let block = is_block.then(|| self.block(body, start as usize..end as usize)).transpose()?;
+        let element = std::mem::replace(&mut self.position, end);
+        let block = is_block.then(|| self.block(body, element as usize, start as usize..end as usize)).transpose()?;
         match (&mut self.group, block) {
             (None, Some(block)) => return Ok(Step::Event(Event::Block(block))),
             (Some(group), Some(block)) => group.block = Some(block),
             (Some(group), None) => group.has_reference |= head.id == ebml::REFERENCE_BLOCK,
             (None, None) if head.id == ebml::TIMESTAMP => return self.timestamp(body),
             (None, None) if head.id == ebml::BLOCK_GROUP => {
-                (self.position, self.group) = (start, Some(OpenGroup { end, block: None, has_reference: false }));
+                self.position = start;
+                self.group = Some(OpenGroup { start: element, end, block: None, has_reference: false });
             }
             (None, None) => {}
         }
@@ -262,8 +268,8 @@ impl OpenCluster {
         Ok(Step::Event(Event::Timestamp(ns)))
     }
 
-    /// `head` is the start of the block's body, which lies at `body`.
-    fn block(&mut self, head: &[u8], body: Range<usize>) -> Result<Block, MediaError> {
+    /// `head` is the start of the block's body, which lies at `body`. The element begins at `element`.
+    fn block(&mut self, head: &[u8], element: usize, body: Range<usize>) -> Result<Block, MediaError> {
         let short = || invalid("a block is shorter than its header");
         let (number, number_len) = ebml::vint(head)?.ok_or_else(short)?;
         let (&[high, low, flags], rest) = head[number_len..].split_first_chunk().ok_or_else(short)?;
@@ -283,6 +289,8 @@ impl OpenCluster {
             is_keyframe: flags & 0x80 != 0,
             frames,
             lacing,
+            element: element..body.end,
+            timestamp_at: body.start + number_len,
             data: body.start + number_len + 3 + usize::from(lacing != 0)..body.end,
         })
     }

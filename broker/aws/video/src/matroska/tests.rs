@@ -50,6 +50,16 @@ fn laced_blocks_are_split_into_frames() {
 }
 
 #[test]
+fn blocks_keep_their_frames_and_times_in_another_cluster() {
+    let header = sample::header();
+    let read = |cluster: &[u8]| Cluster::read(&[&header, cluster].concat().into(), header.len()).unwrap();
+    let (original, mut moved) = (read(&sample::cluster(9, true)), Vec::new());
+    write_cluster(original.header.scale_ns, 30_000_000, &original.blocks, 0, &mut moved);
+    let moved = read(&moved);
+    assert_eq!((moved.timestamp_ns, moved.blocks.len(), moved.frames), (30_000_000, 5, original.frames));
+}
+
+#[test]
 fn tags_round_trip() {
     let tags = read_tags(&write_tags(&[("A", "1".to_owned()), ("B", String::new())])).unwrap();
     assert_eq!(tags, [("AWS_KINESISVIDEO_A".into(), "1".into()), ("AWS_KINESISVIDEO_B".into(), String::new())]);
