@@ -144,6 +144,15 @@ def test_images_are_the_displayed_frames():
     assert images("noise", 0, 0, Format="PNG") == ["MEDIA_ERROR"]
 
 
+def test_images_of_an_open_gop():
+    create("open")
+    options = "-c:v libx265 -x265-params log-level=none:scenecut=0:b-adapt=0:bframes=3 -g 24 -pix_fmt yuv420p"
+    ffmpeg(*f"-f lavfi -i testsrc2=size=64x64:duration=2 {options} open.mkv".split())
+    put("open", Path("open.mkv").read_bytes())
+    expected = hashes("open.mkv", "-pix_fmt", "rgb24", "-fps_mode", "passthrough")[1]
+    assert pictures(b"".join(images("open", 0.1, 1.95, Format="PNG", SamplingInterval=200))) == expected[2::5]
+
+
 def expiry_before():
     for stream, hours in (("short", 1), ("long", 3)):
         create(stream, hours)

@@ -120,8 +120,9 @@ impl Page<'_> {
         }));
     }
 
-    /// For each time, the timestamp of the frame of `entry` that is then displayed.
-    async fn frames_at(&self, entry: &Entry, times_ms: &[i64]) -> Result<Option<Vec<i64>>, Error> {
+    /// For each time, the timestamp of the frame of `entry` that is then displayed. True if one of them is displayed
+    /// before the first frame in decoding order.
+    async fn frames_at(&self, entry: &Entry, times_ms: &[i64]) -> Result<Option<(Vec<i64>, bool)>, Error> {
         let Ok(cluster) = Cluster::read(&self.video.load(&self.stream, entry).await?, entry.cluster_start) else {
             return Ok(None);
         };
@@ -131,7 +132,9 @@ impl Page<'_> {
             let at_ns = cluster.timestamp_ns + (at_ms - entry.time_ms(self.clock)) * NS_PER_MS;
             timestamps.clone().filter(|ns| *ns <= at_ns).max().or_else(|| timestamps.clone().min())
         };
-        Ok(times_ms.iter().map(displayed).collect())
+        let frames: Option<Vec<i64>> = times_ms.iter().map(displayed).collect();
+        let is_leading = times_ms.first().and_then(displayed) < timestamps.clone().next();
+        Ok(frames.map(|frames| (frames, is_leading)))
     }
 
     /// Adds the images at `times_ms`, which lie in the last of `entries`. False if the page is full.
@@ -140,12 +143,14 @@ impl Page<'_> {
             self.fail(times_ms, "NO_MEDIA");
             return Ok(true);
         };
-        let run = entries.iter().rev().take_while(|earlier| earlier.discontinuities == entry.discontinuities);
-        let keyframe = { run }.position(|earlier| earlier.starts_with_keyframe).unwrap_or(0);
-        let Some(frames) = self.frames_at(entry, times_ms).await? else {
+        let Some((frames, is_leading)) = self.frames_at(entry, times_ms).await? else {
             self.fail(times_ms, "MEDIA_ERROR");
             return Ok(true);
         };
+        // In an open GOP, leading frames refer to the previous fragment.
+        let run = entries.iter().rev().take_while(|earlier| earlier.discontinuities == entry.discontinuities);
+        let keyframe = run.enumerate().skip(usize::from(is_leading)).find(|(_, earlier)| earlier.starts_with_keyframe);
+        let keyframe = keyframe.map_or(0, |(distance, _)| distance);
         let mut distinct = frames.clone();
         distinct.dedup();
         let input = matroska(self.stream.clone(), entries[entries.len() - 1 - keyframe..].to_vec());
