@@ -1,5 +1,6 @@
 //! Finds fragments by time and by number.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use millrace_aws::{Error, Timestamp};
@@ -57,17 +58,28 @@ pub fn no_fragments() -> Error {
 impl Storage {
     /// The first `limit` matching entries in the order of arrival, from offset `from` on.
     pub async fn select(&self, selector: Selector, from: Option<i64>, limit: usize) -> Result<Vec<Entry>, Error> {
-        let mut offset = match (from, selector.clock) {
+        let offset = match (from, selector.clock) {
             (Some(offset), _) => offset,
             (None, Clock::ServerTimestamp) => self.offset_at(selector.start_ms).await?,
             (None, Clock::ProducerTimestamp) => self.offset_at(0).await?,
         };
-        let mut found = Vec::new();
+        self.select_within(selector, offset..i64::MAX, limit).await
+    }
+
+    /// As [`Storage::select`], among the entries at `offsets`.
+    pub async fn select_within(
+        &self,
+        selector: Selector,
+        offsets: Range<i64>,
+        limit: usize,
+    ) -> Result<Vec<Entry>, Error> {
+        let (mut offset, mut found) = (offsets.start, Vec::new());
+        let is_selected = |entry: &Entry| entry.offset < offsets.end && selector.matches(entry);
         loop {
             let page = self.page(offset, Duration::ZERO).await?;
             let is_done = page.is_last || page.entries.last().is_some_and(|entry| selector.is_far_beyond(entry));
-            found.extend(page.entries.into_iter().filter(|entry| selector.matches(entry)).take(limit - found.len()));
-            if is_done || found.len() == limit {
+            found.extend(page.entries.into_iter().filter(is_selected).take(limit - found.len()));
+            if is_done || page.next_offset >= offsets.end || found.len() == limit {
                 return Ok(found);
             }
             offset = page.next_offset;

@@ -70,6 +70,13 @@ def test_uploads_join_into_one_timeline():
         clip("joined")
 
 
+def test_a_resent_fragment_plays_once():
+    create("resent")
+    put("resent", HEADER + b"".join(CLUSTERS[:2]))
+    put("resent", HEADER + b"".join(CLUSTERS[1:]))
+    assert pictures(clip("resent")) == pictures(hls_url("resent")) == pictures(recording())
+
+
 def test_live_playback_follows_the_upload():
     create("live")
     with fails("ResourceNotFoundException"):

@@ -4,12 +4,14 @@
 //! token = stream name "~" base64url(the session in CBOR, encrypted with the stream's data key)
 //! ```
 
+use std::collections::BTreeMap;
+
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use millrace_aws::{Encoding, Error, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::index::Entry;
+use crate::index::{Clock, Entry};
 use crate::search::Selector;
 use crate::service::{OpenStream, Video};
 use crate::storage::Storage;
@@ -89,8 +91,12 @@ impl Session {
                 (self.first.max(end - self.max_fragments as i64), end)
             }
         };
-        let mut entries = storage.select(self.selector, Some(from), self.max_fragments).await?;
-        entries.retain(|entry| entry.offset < end);
+        let mut entries = storage.select_within(self.selector, from..end, self.max_fragments).await?;
+        // Of the fragments that a producer has sent again, the last remains. A live playlist cannot withdraw one.
+        if (self.mode, self.selector.clock) == (PlaybackMode::OnDemand, Clock::ProducerTimestamp) {
+            let last = BTreeMap::from_iter(entries.iter().map(|entry| (entry.producer_ms, entry.offset)));
+            entries.retain(|entry| last[&entry.producer_ms] == entry.offset);
+        }
         let is_final = match self.mode {
             PlaybackMode::Live => false,
             PlaybackMode::LiveReplay => storage.entry(end).await?.is_some_and(|next| self.is_after_end(&next)),
