@@ -25,6 +25,8 @@ use crate::stream::{View, acl_topic};
 const BYTES_PER_CONNECTION: usize = 1 << 20;
 /// Whole fragments, for MP4 and images, may use `memory.limit` divided by this.
 const FRAGMENT_MEMORY_DIVISOR: usize = 4;
+/// Fragments above this size share three quarters of that memory.
+const LARGE_FRAGMENT_BYTES: usize = 4 << 20;
 const MEMORY_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A response body that is produced as it is read.
@@ -47,7 +49,9 @@ pub struct Video {
     /// Cancelled when the broker shuts down.
     pub(crate) stop: CancellationToken,
     connections: Arc<Semaphore>,
-    fragment_memory: Arc<Semaphore>,
+    fragment_memory: Budget,
+    /// A large fragment waits here first, so that it does not delay small ones in the queue of `fragment_memory`.
+    large_fragment_memory: Budget,
 }
 
 #[derive(Debug, Clone, Serialize)]
@@ -72,8 +76,31 @@ pub(crate) struct OpenStream {
     pub cipher: Arc<Cipher>,
 }
 
+struct Budget {
+    free: Arc<Semaphore>,
+    total_bytes: usize,
+}
+
+impl Budget {
+    fn new(total_bytes: usize) -> Budget {
+        Budget { free: Arc::new(Semaphore::new(total_bytes)), total_bytes }
+    }
+
+    /// A request for more than the budget gets all of it.
+    async fn reserve(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Error> {
+        let permit =
+            self.free.clone().acquire_many_owned(u32::try_from(bytes.min(self.total_bytes)).unwrap_or(u32::MAX));
+        timeout(MEMORY_TIMEOUT, permit).await.ok().and_then(Result::ok).ok_or_else(|| {
+            Error::new(
+                "ClientLimitExceededException",
+                "Other requests hold the memory for fragments; retry, or raise memory.limit.",
+            )
+        })
+    }
+}
+
 /// Returns its memory once the last slice of it is dropped.
-struct Reserved(Vec<u8>, #[expect(dead_code, reason = "held until dropped")] OwnedSemaphorePermit);
+struct Reserved(Vec<u8>, #[expect(dead_code, reason = "held until dropped")] [OwnedSemaphorePermit; 2]);
 
 impl AsRef<[u8]> for Reserved {
     fn as_ref(&self) -> &[u8] {
@@ -89,7 +116,8 @@ impl Video {
             keys: RwLock::new(settings.key_file.as_deref().map(MasterKeys::load).transpose()?.unwrap_or_default()),
             decoder: Decoder::new(settings.ffmpeg.clone()),
             connections: Arc::new(Semaphore::new(settings.memory_limit / BYTES_PER_CONNECTION)),
-            fragment_memory: Arc::new(Semaphore::new(settings.memory_limit / FRAGMENT_MEMORY_DIVISOR)),
+            fragment_memory: Budget::new(settings.memory_limit / FRAGMENT_MEMORY_DIVISOR),
+            large_fragment_memory: Budget::new(settings.memory_limit / FRAGMENT_MEMORY_DIVISOR / 4 * 3),
             cluster,
             settings,
             stop,
@@ -133,19 +161,14 @@ impl Video {
 
     /// Reads a whole fragment. A task must drop one fragment before it loads the next.
     pub(crate) async fn load(&self, stream: &OpenStream, entry: &Entry) -> Result<Bytes, Error> {
-        let bytes = entry.bytes.min(self.settings.memory_limit / FRAGMENT_MEMORY_DIVISOR);
-        let permit = self.fragment_memory.clone().acquire_many_owned(u32::try_from(bytes).unwrap_or(u32::MAX));
-        let permit = timeout(MEMORY_TIMEOUT, permit).await.ok().and_then(Result::ok).ok_or_else(|| {
-            Error::new(
-                "ClientLimitExceededException",
-                "Other requests hold the memory for fragments; retry, or raise memory.limit.",
-            )
-        })?;
+        let large_bytes = if entry.bytes > LARGE_FRAGMENT_BYTES { entry.bytes } else { 0 };
+        let permits =
+            [self.large_fragment_memory.reserve(large_bytes).await?, self.fragment_memory.reserve(entry.bytes).await?];
         let mut data = Vec::with_capacity(entry.bytes);
         for index in 0..entry.chunks.len() {
             data.extend_from_slice(&stream.chunk(entry, index).await?);
         }
-        Ok(Bytes::from_owner(Reserved(data, permit)))
+        Ok(Bytes::from_owner(Reserved(data, permits)))
     }
 }
 

@@ -1,8 +1,10 @@
 """GetClip, HLS and GetImages, read by ffmpeg."""
 
 import base64
+import http.client
 import re
 import urllib.error
+import urllib.parse
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -119,6 +121,18 @@ def test_a_session_reads_only_its_range():
         url.split("?")[0],
     ):
         assert fetch(forged)[0] == 403
+
+
+def test_a_stalled_player_of_a_large_fragment_does_not_block_small_ones():
+    create("large")
+    put("large", HEADER + cluster(0, (1, 0, bytes(33 << 20)), (2, 0, b"sound")))
+    url = hls_url("large").replace("getHLSMasterPlaylist.m3u8", "getMP4MediaFragment.mp4") + "&Index=0"
+    waiting = http.client.HTTPConnection(urllib.parse.urlsplit(url).netloc)
+    with urllib.request.urlopen(url):
+        waiting.request("GET", url)
+        assert clip("libx264") == clip("libx264")
+    assert waiting.getresponse().status == 200
+    waiting.close()
 
 
 def test_media_that_mp4_cannot_hold():
