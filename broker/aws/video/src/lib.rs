@@ -19,6 +19,7 @@ mod search;
 mod service;
 mod storage;
 mod stream;
+mod time_ranges;
 mod writer;
 
 pub use api::API;

@@ -20,6 +20,7 @@ use crate::index::Entry;
 use crate::keys::MasterKeys;
 use crate::storage::Storage;
 use crate::stream::{View, acl_topic};
+use crate::time_ranges::TimeRanges;
 
 /// A broker allows one media connection for this much of `memory.limit`. A connection holds one chunk and its copies.
 const BYTES_PER_CONNECTION: usize = 1 << 20;
@@ -48,6 +49,7 @@ pub struct Video {
     pub(crate) decoder: Decoder,
     /// Cancelled when the broker shuts down.
     pub(crate) stop: CancellationToken,
+    time_ranges: Arc<TimeRanges>,
     connections: Arc<Semaphore>,
     fragment_memory: Budget,
     /// A large fragment waits here first, so that it does not delay small ones in the queue of `fragment_memory`.
@@ -115,6 +117,7 @@ impl Video {
         Ok(Arc::new(Video {
             keys: RwLock::new(settings.key_file.as_deref().map(MasterKeys::load).transpose()?.unwrap_or_default()),
             decoder: Decoder::new(settings.ffmpeg.clone()),
+            time_ranges: Arc::default(),
             connections: Arc::new(Semaphore::new(settings.memory_limit / BYTES_PER_CONNECTION)),
             fragment_memory: Budget::new(settings.memory_limit / FRAGMENT_MEMORY_DIVISOR),
             large_fragment_memory: Budget::new(settings.memory_limit / FRAGMENT_MEMORY_DIVISOR / 4 * 3),
@@ -141,7 +144,7 @@ impl Video {
     }
 
     pub(crate) fn storage(&self, view: View) -> Storage {
-        Storage { view: Arc::new(view), cluster: self.cluster.clone() }
+        Storage { view: Arc::new(view), cluster: self.cluster.clone(), time_ranges: self.time_ranges.clone() }
     }
 
     pub(crate) fn open(&self, view: View) -> Result<OpenStream, Error> {

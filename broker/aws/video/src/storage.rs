@@ -13,6 +13,7 @@ use millrace_records::BatchBuilder;
 use crate::cipher::Cipher;
 use crate::index::Entry;
 use crate::stream::{View, not_found};
+use crate::time_ranges::TimeRanges;
 
 pub const PARTITIONS: i32 = 2;
 const MEDIA_PARTITION: i32 = 0;
@@ -26,6 +27,7 @@ const PAGE_BYTES: usize = 128 << 10;
 pub struct Storage {
     pub view: Arc<View>,
     pub cluster: Cluster,
+    pub time_ranges: Arc<TimeRanges>,
 }
 
 /// Consecutive entries, without those that have expired.
