@@ -29,6 +29,10 @@ pub struct DataKey {
 #[derive(Default)]
 pub struct MasterKeys(Vec<(String, Cipher)>);
 
+fn without_comment(line: &str) -> &str {
+    line.split_once('#').map_or(line, |(before, _)| before).trim()
+}
+
 impl MasterKeys {
     pub fn load(path: &Path) -> Result<MasterKeys, String> {
         let read = || {
@@ -49,10 +53,12 @@ impl MasterKeys {
     pub fn parse(bytes: &[u8]) -> Result<MasterKeys, String> {
         const FORM: &str = "write ID=KEY, with a KEY from `openssl rand -base64 32`";
         let (text, mut keys) = (millrace_metadata::text::decode(bytes), MasterKeys::default());
-        let lines =
-            (1..).zip(text.lines()).flat_map(|(number, line)| line.split('\r').map(move |line| (number, line.trim())));
-        for (number, line) in lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')) {
-            let (id, key) = line.split_once('=').map_or(("", ""), |(id, key)| (id.trim(), key.trim()));
+        let lines = (1..)
+            .zip(text.lines())
+            .flat_map(|(number, line)| line.split('\r').map(move |line| (number, without_comment(line))));
+        for (number, line) in lines.filter(|(_, line)| !line.is_empty()) {
+            let (id, key) =
+                line.split_once('=').map_or(("", ""), |(id, key)| (id.trim(), key.trim().trim_matches(['"', '\''])));
             let cipher = STANDARD.decode(key).ok().and_then(|key| Cipher::new(&key));
             let Some(cipher) = cipher.filter(|_| validate::name("id", id, MAX_ID_LEN).is_ok()) else {
                 return Err(format!("line {number} is not an id and {KEY_BYTES} bytes in base64; {FORM}"));
@@ -105,7 +111,11 @@ mod tests {
     #[test]
     fn files_are_read_as_editors_save_them() {
         for end in ["\n", "\r\n", "\r"] {
-            let text = format!("\u{feff}# keys{end}{end} {} {end}{}", line("new ", 2), line("old", 1));
+            let text = format!(
+                "\u{feff}# keys{end}{end} {} # current{end}{}\"",
+                line("new ", 2),
+                line("old", 1).replacen('=', "=\"", 1)
+            );
             let utf16 = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
             for bytes in [text.as_bytes(), &utf16] {
                 let keys = MasterKeys::parse(bytes).unwrap();

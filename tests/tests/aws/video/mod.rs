@@ -39,7 +39,10 @@ fn clips_playlists_and_images_show_the_frames() -> Result<()> {
 #[test]
 fn commands_work_without_a_key_file() -> Result<()> {
     require::program("ffmpeg");
-    Aws::start(1, |plan, _| Ok(plan.set("aws.video.ffmpeg.path", "/missing/ffmpeg")))?.python("test_video_cli", "test_")
+    let mut aws = Aws::start(1, |plan, _| Ok(plan.set("aws.video.ffmpeg.path", "/missing/ffmpeg")))?;
+    aws.python("test_video_cli", "test_")?;
+    assert!(aws.cluster.log_texts().contains("is not encrypted; set aws.video.keys.location"));
+    Ok(())
 }
 
 #[test]

@@ -128,6 +128,9 @@ pub async fn create(video: Arc<Video>, mut call: Call) -> Result<Response, Error
         Err(ClusterError::Conflict) => return Err(Error::in_use(format!("Stream {name} already exists."))),
         result => result?,
     }
+    if stream.data_key.master_key_id.is_none() {
+        tracing::warn!(stream = name, "the data key of a new video stream is not encrypted; set {}", keys::SETTING);
+    }
     let arn = call.location.arn(SERVICE, resource(name, created_ms));
     call.reply(&json!({"StreamARN": arn}))
 }
