@@ -92,8 +92,13 @@ impl Endpoint {
                 .map_err(|_| Error::usage("an AWS_* variable contains a control character", ""))?;
         }
         let sent = self.http.post(url).headers(headers).body(body).send().await;
-        let response =
-            sent.map_err(|error| Error::Unreachable { servers: self.url.to_string(), reason: cause(&error) })?;
+        let response = sent.map_err(|error| Error::Handshake {
+            server: self.url.to_string(),
+            why: cause(&error),
+            remedy: "Check that --endpoint-url or AWS_ENDPOINT_URL is an address of a broker's aws.listeners."
+                .to_owned(),
+            exit: Exit::Unreachable,
+        })?;
         let status = response.status();
         if status.is_success() {
             return Ok(response);

@@ -94,6 +94,7 @@ def test_bad_input_says_what_was_stored():
 
 
 def test_missing_prerequisites_are_named():
+    assert "aws.listeners" in video("frames", "trip", "--endpoint-url", "http://127.0.0.1:1", code=3)
     with fails("InvalidArgumentException", "aws.video.keys.location"):
         client(CONTROL).create_stream(StreamName="secret", KmsKeyId="k")
     assert "KmsKeyId" not in client(CONTROL).describe_stream(StreamName="trip")["StreamInfo"]
