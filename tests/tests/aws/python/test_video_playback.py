@@ -1,8 +1,10 @@
 """GetClip, HLS and GetImages, read by ffmpeg."""
 
 import base64
+import http.client
 import re
 import urllib.error
+import urllib.parse
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -70,6 +72,13 @@ def test_uploads_join_into_one_timeline():
         clip("joined")
 
 
+def test_a_resent_fragment_plays_once():
+    create("resent")
+    put("resent", HEADER + b"".join(CLUSTERS[:2]))
+    put("resent", HEADER + b"".join(CLUSTERS[1:]))
+    assert pictures(clip("resent")) == pictures(hls_url("resent")) == pictures(recording())
+
+
 def test_live_playback_follows_the_upload():
     create("live")
     with fails("ResourceNotFoundException"):
@@ -114,6 +123,18 @@ def test_a_session_reads_only_its_range():
         assert fetch(forged)[0] == 403
 
 
+def test_a_stalled_player_of_a_large_fragment_does_not_block_small_ones():
+    create("large")
+    put("large", HEADER + cluster(0, (1, 0, bytes(33 << 20)), (2, 0, b"sound")))
+    url = hls_url("large").replace("getHLSMasterPlaylist.m3u8", "getMP4MediaFragment.mp4") + "&Index=0"
+    waiting = http.client.HTTPConnection(urllib.parse.urlsplit(url).netloc)
+    with urllib.request.urlopen(url):
+        waiting.request("GET", url)
+        assert clip("libx264") == clip("libx264")
+    assert waiting.getresponse().status == 200
+    waiting.close()
+
+
 def test_media_that_mp4_cannot_hold():
     create("vp8")
     put("vp8", HEADER.replace(b"V_MPEG4/ISO/AVC", b"V_VP8".ljust(15, b"\0")) + CLUSTERS[0])
@@ -142,6 +163,15 @@ def test_images_are_the_displayed_frames():
     create("noise")
     put("noise", HEADER + cluster(0, (1, 0, b"not H.264"), (2, 0, b"not AAC")))
     assert images("noise", 0, 0, Format="PNG") == ["MEDIA_ERROR"]
+
+
+def test_images_of_an_open_gop():
+    create("open")
+    options = "-c:v libx265 -x265-params log-level=none:scenecut=0:b-adapt=0:bframes=3 -g 24 -pix_fmt yuv420p"
+    ffmpeg(*f"-f lavfi -i testsrc2=size=64x64:duration=2 {options} open.mkv".split())
+    put("open", Path("open.mkv").read_bytes())
+    expected = hashes("open.mkv", "-pix_fmt", "rgb24", "-fps_mode", "passthrough")[1]
+    assert pictures(b"".join(images("open", 0.1, 1.95, Format="PNG", SamplingInterval=200))) == expected[2::5]
 
 
 def expiry_before():
