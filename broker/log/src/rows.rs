@@ -175,7 +175,11 @@ pub fn get_transactions(rows: &dyn Kv, plog: PlogId) -> Result<Transactions, Sto
     }
     rows.scan(&key(ABORTED, plog), &key(ABORTED, plog + 1), &mut |key, value| {
         match (split_key(key), &decode_numbers(value)[..]) {
-            (Some((_, marker_offset)), &[producer_id, first_offset]) => {
+            (Some((_, marker_offset)), &[producer_id, first_offset])
+                if key == numbered_key(ABORTED, plog, marker_offset)
+                    && (0..i64::MAX).contains(&marker_offset)
+                    && (-1..=marker_offset).contains(&first_offset) =>
+            {
                 all.add_aborted(CompletedTxn { producer_id, first_offset, marker_offset, committed: false });
             }
             _ => damaged = true,
@@ -331,6 +335,19 @@ pub fn put_next_plog(out: &mut KvBatch, next: PlogId) {
 mod tests {
     use super::*;
     use millrace_kv::MemoryKv;
+
+    #[test]
+    fn an_aborted_transaction_with_impossible_offsets_is_damage() {
+        for (first_offset, marker_offset, is_valid) in
+            [(1, 3, true), (1, -3, false), (4, 3, false), (i64::MIN, 3, false)]
+        {
+            let (rows, mut out) = (MemoryKv::default(), KvBatch::default());
+            put_marker_spans(&mut out, 5, &MarkerSpans([(3, 1)].into()));
+            put_aborted(&mut out, 5, CompletedTxn { producer_id: 7, first_offset, marker_offset, committed: false });
+            rows.write(out, true).unwrap();
+            assert_eq!(get_transactions(&rows, 5).is_ok(), is_valid, "{first_offset} to {marker_offset}");
+        }
+    }
 
     #[test]
     fn rows_round_trip_and_are_grouped_by_log() {
