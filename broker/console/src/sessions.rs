@@ -130,6 +130,21 @@ mod tests {
     use super::*;
 
     #[test]
+    fn idle_and_old_sessions_end() {
+        let (sessions, now) = (Sessions::default(), Instant::now());
+        let ago = |time| now.checked_sub(time).unwrap();
+        for (id, created, used) in
+            [("new", now, now), ("idle", now, ago(IDLE_TIMEOUT)), ("old", ago(MAX_LIFETIME), now)]
+        {
+            let session = Session { created, used: used.into(), ..Session::new(None, ClientConfig::new("")) };
+            sessions.insert(id, session).unwrap();
+            assert_eq!(sessions.get(id).is_some(), id == "new", "{id}");
+        }
+        sessions.expire();
+        assert_eq!(sessions.0.lock().len(), 1);
+    }
+
+    #[test]
     fn one_user_cannot_take_every_session() {
         let sessions = Sessions::default();
         let add = |id: usize, user: &str| {
