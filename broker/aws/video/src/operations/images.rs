@@ -24,6 +24,8 @@ const MAX_PAGE_IMAGES: usize = 25;
 const MAX_PAGE_BYTES: usize = 12 << 20;
 /// How far before its first timestamp a page looks for a keyframe.
 const LOOKBACK_MS: i64 = 40_000;
+/// How far before its fragment's timecode a leading frame may be displayed.
+const LOOKAHEAD_MS: i64 = 5000;
 const MAX_PAGE_FRAGMENTS: usize = 20_000;
 
 #[derive(Deserialize, PartialEq)]
@@ -194,7 +196,8 @@ pub async fn get_images(video: Arc<Video>, mut call: Call) -> Result<Response, E
     let stream = video.open(input.stream.authorize(&video, &call, Operation::Read).await?)?;
     stream.storage.view.require_retention()?;
     let (clock, format, (times_ms, next_ms)) = (input.image_selector_type, input.image_format()?, input.timestamps()?);
-    let (start_ms, end_ms) = (times_ms.first().map_or(0, |at| at - LOOKBACK_MS), times_ms.last().copied().unwrap_or(0));
+    let start_ms = times_ms.first().map_or(0, |at| at - LOOKBACK_MS);
+    let end_ms = times_ms.last().map_or(0, |at| at.saturating_add(LOOKAHEAD_MS));
     let (slot, selector) = (video.decoder.slot().await?, Selector { clock, start_ms, end_ms });
     let entries = selector.ordered(stream.storage.select(selector, None, MAX_PAGE_FRAGMENTS).await?);
     // The entries up to the one that contains a time, or none.
