@@ -21,7 +21,7 @@ pub struct Regrouper {
     /// The Tags elements since the open fragment began. They precede the next one.
     tags: Vec<u8>,
     open: Option<Fragment>,
-    /// The first cluster's timestamp. It becomes 0.
+    /// The earliest timestamp in the first cluster with a frame. It becomes 0.
     origin_ns: Option<i64>,
 }
 
@@ -56,8 +56,9 @@ impl Regrouper {
         if let Event::Tags(element) = &event {
             self.tags.extend_from_slice(element);
         }
-        let Some(Cluster { header, timestamp_ns, blocks, .. }) = self.collector.add(event)? else { return Ok(()) };
-        let origin_ns = *self.origin_ns.get_or_insert(timestamp_ns);
+        let Some(Cluster { header, blocks, .. }) = self.collector.add(event)? else { return Ok(()) };
+        let Some(earliest_ns) = blocks.iter().map(|block| block.timestamp_ns).min() else { return Ok(()) };
+        let origin_ns = *self.origin_ns.get_or_insert(earliest_ns.max(0));
         for block in blocks {
             let mut open = match self.open.take_if(|open| open.accepts(&header, &block)) {
                 Some(open) => open,

@@ -65,10 +65,11 @@ def test_durations_padding_and_alpha_channels_survive():
     assert packets("copy.webm") == (packets("groups.webm")[0], None)
 
 
-def test_start_is_the_time_of_the_first_cluster():
+def test_start_is_the_time_of_the_first_frame():
     ffmpeg("-i", "-", "-c", "copy", "-output_ts_offset", "3600", "late.mkv", stdin=recording())
     video("put", "late", "late.mkv", "--create", "--start", "@1700000000000")
-    assert listed("late")[0]["ProducerTimestamp"].timestamp() == 1_700_000_000
+    frames = map(json.loads, video("frames", "late", "-o", "json").splitlines())
+    assert min(frame["timestamp"] for frame in frames) == 1_700_000_000_000
     error = video("put", "late", "-", stdin=Path("late.mkv").read_bytes() + recording(), code=1)
     assert "error 4004" in error and "first 4 fragments are stored" in error
 
