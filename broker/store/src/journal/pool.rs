@@ -24,7 +24,7 @@ const RECLAIM_DELAY: Duration = Duration::from_secs(1);
 
 /// The ingester's next task.
 pub(crate) enum Next {
-    Segment(Segment),
+    Segment(Box<Segment>),
     /// Check for disk space to reclaim.
     Reclaim,
     Stop,
@@ -265,7 +265,7 @@ impl Pool {
             }
             if let Some(segment) = state.sealed.pop_front() {
                 state.ingesting = true;
-                return Next::Segment(segment);
+                return Next::Segment(Box::new(segment));
             }
             match [deadline, state.reclaim_at].into_iter().flatten().min() {
                 Some(due) if due <= Instant::now() => {

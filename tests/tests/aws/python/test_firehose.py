@@ -285,6 +285,8 @@ def test_a_kafka_source_starts_at_its_end_or_at_a_time():
     assert millrace("produce", "orders", stdin="old\n").returncode == 0
     with fails(INVALID, "stream orders does not exist"):
         create("orders", stream_source("orders"))
+    with fails(INVALID, "video stream's topic"):
+        create("video", kafka_source("__video.door.0"))
     create("latest", kafka_source("orders"), **processors(**NEWLINES))
     create(
         "replay", kafka_source("orders", ReadFromTimestamp=datetime(2020, 1, 1, tzinfo=UTC)), **processors(**NEWLINES)

@@ -3,6 +3,7 @@
 use millrace_aws::cluster::{ClusterError, put};
 use millrace_aws::{Call, Error, Location, validate};
 use millrace_metadata::command::DocumentChange;
+use millrace_metadata::document::VIDEO_TOPIC_PREFIX;
 use millrace_security::{Operation, ResourceKind};
 use serde::Deserialize;
 use serde_json::Value;
@@ -55,6 +56,11 @@ pub fn authorize_source<'a>(call: &Call, kind: SourceKind, members: &'a Value) -
         }
         SourceKind::Kafka => {
             let name = members.text("TopicName");
+            if name.starts_with(VIDEO_TOPIC_PREFIX) {
+                return Err(Error::invalid_argument(
+                    "A video stream's topic cannot be a source. Read it with GetMedia.",
+                ));
+            }
             call.authorize_topic(Operation::Read, name).map(|()| Some(name))
         }
     }
