@@ -12,14 +12,13 @@ use rocksdb::{
 };
 
 use super::page_cache;
+use crate::disk::directory::VERIFY_MARK;
 use crate::options::DATA_BLOCK;
 use crate::schema::FileId;
 use crate::stats::EngineStats;
 
 pub(crate) const META: &str = "meta";
 pub(crate) const ROWS: &str = "rows";
-/// A file beside `db` that makes the next open verify all of `meta` and `rows`.
-pub(crate) const VERIFY_MARK: &str = "VERIFY";
 const STATE_CACHE: usize = 16 << 20;
 /// Cache for recently read data blocks, in bytes. Blocks pinned by responses in flight are additional.
 const DATA_CACHE: usize = 4 << 20;

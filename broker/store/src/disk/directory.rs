@@ -7,8 +7,8 @@ use std::path::Path;
 use millrace_kv::{StoreError, corrupt, refused};
 use rustix::fs::{FlockOperation, flock};
 
-use crate::db::engine::VERIFY_MARK;
-
+/// A file beside `db` that makes the next open verify all of `meta` and `rows`.
+pub(crate) const VERIFY_MARK: &str = "VERIFY";
 pub(crate) const SNAPSHOT_DIR: &str = "snapshot";
 
 /// The format of a new store.
