@@ -41,7 +41,10 @@ impl MetadataApplier {
     async fn apply(&self, image: Arc<Image>) {
         let before = self.images.borrow().clone();
         self.config.update(&image);
-        self.authorizer.follow(image.acls());
+        let (added, removed) = image.acls().diff(before.acls());
+        if !added.is_empty() || !removed.is_empty() {
+            self.authorizer.follow(image.acls());
+        }
         self.scram.update(image.scram());
         if !Arc::ptr_eq(before.delegation_tokens(), image.delegation_tokens()) {
             self.tokens.update(image.delegation_tokens());
