@@ -34,6 +34,11 @@ impl Ledger {
         cluster.create_topic(TOPIC, PARTITIONS, cluster.brokers().len() as i16, &[("retention.ms", "-1")])?;
         ledger.write_large(&mut cluster)?;
         ledger.write_small(&mut cluster)?;
+        // The offline tools take topic names from this list, which a broker writes in the background.
+        cluster.wait("the topic in each partition list", TIMEOUT, |cluster| {
+            let list = |id| std::fs::read_to_string(cluster.spec(id).data_dir().join("store/PARTITIONS"));
+            Ok(cluster.brokers().into_iter().all(|id| list(id).is_ok_and(|list| list.contains(TOPIC))).then_some(()))
+        })?;
         Ok((cluster, ledger))
     }
 

@@ -27,13 +27,20 @@ fn shuffled(count: usize) -> (Vec<Damage>, StdRng) {
 }
 
 /// Whether the node serves everything. Otherwise it has exited, or reports damage.
-fn start_alone(cluster: &mut Cluster, ledger: &Ledger) -> Result<bool> {
+fn start_alone(cluster: &mut Cluster, ledger: &Ledger, damage: Damage) -> Result<bool> {
     let dir = cluster.spec(1).data_dir();
     // RocksDB rotates its info log at each open.
     let files = || -> Result<Vec<_>> {
         let is_data = |name: &str| [".seg", ".sst", ".log"].iter().any(|end| name.ends_with(end));
         Ok(checksums(&dir)?.into_iter().filter(|(path, _)| is_data(&path.display().to_string())).collect())
     };
+    // A start opens an intact store, which ingests its journal and deletes temporary files. Its records must stay.
+    let records = |cluster: &Cluster| -> Result<Value> {
+        // The exit code also reports the damaged metadata log.
+        let (_, report, _) = millrace(cluster, &["storage", "verify", &data(cluster, 1), "-o", "json"])?;
+        Ok(serde_json::from_str::<Value>(&report)?["partitions"].take())
+    };
+    let intact_records = (!damage.dir.starts_with("store")).then(|| records(cluster)).transpose()?;
     let before = files()?;
     cluster.spawn(1)?;
     let outcome = cluster.wait("records, or a report of damage", TIMEOUT, |cluster| {
@@ -49,6 +56,11 @@ fn start_alone(cluster: &mut Cluster, ledger: &Ledger) -> Result<bool> {
         return cluster.kill9(1).map(|()| served);
     }
     ensure!(log.contains("backup") || log.contains("docs/recovery.md"), "no remedy in {log}");
+    if let Some(before) = intact_records {
+        let after = records(cluster)?;
+        ensure!(before.is_array() && after == before, "the failed start changed {before} to {after}");
+        return Ok(false);
+    }
     // An intact metadata log may grow.
     let (after, is_store) = (files()?, |path: &std::path::Path| path.starts_with(dir.join("store")));
     let changed: Vec<_> = before.iter().filter(|file| is_store(&file.0) && !after.contains(file)).collect();
@@ -101,7 +113,7 @@ fn one_node(end: End, count: usize) -> Result<()> {
     for damage in damages {
         replace_dir(&intact, &dir)?;
         let Some(done) = damage.inflict(&dir, &earlier, &mut rng)? else { continue };
-        let served = start_alone(&mut cluster, &ledger).context(done.clone())?;
+        let served = start_alone(&mut cluster, &ledger, damage).context(done.clone())?;
         eprintln!("{done}: {}", if served { "harmless" } else { "detected" });
         if !served {
             detected += 1;
