@@ -216,10 +216,14 @@ impl Pool {
         match self.files.create_write_once(self.limit) {
             Ok(file) => self.state.lock().next_write_once = Some(file),
             Err(error) => {
-                // The committer takes a recycled segment instead, whose creation reports other errors.
+                // The committer takes a recycled segment instead.
                 self.state.lock().write_once_requested = false;
-                if error.kind() == std::io::ErrorKind::Unsupported {
-                    self.disable_write_once(&error);
+                match error.kind() {
+                    std::io::ErrorKind::StorageFull => {}
+                    std::io::ErrorKind::Unsupported => self.disable_write_once(&error),
+                    _ => {
+                        tracing::warn!(dir = %self.files.dir.display(), %error, "failed to create a write-once segment")
+                    }
                 }
             }
         }
