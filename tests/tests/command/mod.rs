@@ -3,7 +3,7 @@
 
 mod chapter;
 mod connection_errors;
-mod conventions;
+pub mod conventions;
 mod copy;
 mod doctor;
 mod drain;

@@ -9,6 +9,7 @@ use millrace_tests::raw::{Conn, FetchPart};
 use rustix::process::Signal;
 
 use super::{TIMEOUT, produce, start, value};
+use crate::command::conventions::Cli;
 
 const REQUESTS: usize = 200;
 
@@ -90,8 +91,8 @@ fn http_connections_are_limited_per_address() {
     broker.stop().unwrap();
 }
 
-#[test]
-fn a_controller_without_a_quorum_is_not_reported_as_active() {
+/// Kills two of three nodes, and checks every report of the third.
+fn a_lone_controller_reports_no_active_one(was_active: bool) {
     let ports = [0; 3].map(|_| free_port().unwrap());
     let mut plan = Plan::combined(Peer::Millrace, 3);
     let ids = plan.prepare().unwrap().ids();
@@ -99,16 +100,40 @@ fn a_controller_without_a_quorum_is_not_reported_as_active() {
         plan = plan.set_on(*id, "http.listeners", &format!("127.0.0.1:{port}"));
     }
     let mut cluster = Cluster::start(&plan).unwrap();
-    let leads = |port: u16| metrics(port).is_ok_and(|page| value(&page, "millrace_active_controllers") == Some(1.0));
+    let gauge = |port: u16, name: &str| metrics(port).ok().and_then(|page| value(&page, name));
+    let leads = |port: u16| gauge(port, "millrace_active_controllers") == Some(1.0);
     let active = proc::wait_for("a controller", TIMEOUT, || Ok(ports.iter().position(|port| leads(*port)))).unwrap();
-    let others: Vec<i32> = ids.iter().copied().filter(|id| *id != ids[active]).collect();
+    let survivor = if was_active { active } else { (active + 1) % 3 };
+    let (id, port) = (ids[survivor], ports[survivor]);
+    // The active controller dies last, so that no other is elected.
+    let mut others: Vec<i32> = ids.iter().copied().filter(|other| *other != id).collect();
+    others.sort_by_key(|other| *other == ids[active]);
     others.iter().for_each(|id| cluster.kill9(*id).unwrap());
-    proc::wait_for("the quorum's loss", TIMEOUT, || Ok((!leads(ports[active])).then_some(()))).unwrap();
-    let warned = |cluster: &mut Cluster| {
-        Ok(cluster.log_text(ids[active]).contains("lost contact with the quorum majority").then_some(()))
-    };
-    cluster.wait("a warning", TIMEOUT, warned).unwrap();
+
+    let is_lost = || Ok((!leads(port) && gauge(port, "millrace_quorum_leader") == Some(-1.0)).then_some(()));
+    proc::wait_for("the quorum's loss", TIMEOUT, is_lost).unwrap();
+    let home = tempfile::tempdir().unwrap();
+    let cli = Cli { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", cluster.spec(id).addr())] };
+    let (code, out, err) = cli.run("cluster controllers");
+    assert!(code == 1 && err.contains("no active controller"), "{code} {out}{err}");
+    if was_active {
+        let warned =
+            |cluster: &mut Cluster| Ok(cluster.log_text(id).contains("lost contact with the quorum").then_some(()));
+        cluster.wait("a warning", TIMEOUT, warned).unwrap();
+    }
+
     cluster.start_node(others[0]).unwrap();
-    let any = || Ok(ports.iter().any(|port| leads(*port)).then_some(()));
-    proc::wait_for("an active controller", TIMEOUT, any).unwrap();
+    let active = proc::wait_for("a controller", TIMEOUT, || Ok(ports.iter().position(|port| leads(*port)))).unwrap();
+    let is_known = || Ok((gauge(port, "millrace_quorum_leader") == Some(f64::from(ids[active]))).then_some(()));
+    proc::wait_for("the new controller's id", TIMEOUT, is_known).unwrap();
+}
+
+#[test]
+fn a_controller_without_a_quorum_is_not_reported_as_active() {
+    a_lone_controller_reports_no_active_one(true);
+}
+
+#[test]
+fn a_dead_controller_is_not_reported_as_active() {
+    a_lone_controller_reports_no_active_one(false);
 }

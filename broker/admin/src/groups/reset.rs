@@ -96,7 +96,7 @@ impl Plan {
         }
         if keys.is_empty() {
             let what = format!("group {group} has no matching committed offsets");
-            return Err(Error::failed(what, "Use --topic to set an offset for every partition of a topic."));
+            return Err(Error::failed(what, "Name a topic to set an offset for each of its partitions."));
         }
         let targets = target.offsets(client, &metadata, &keys, &before).await?;
         let moved = targets.into_iter().map(|((topic, partition), offset)| {
@@ -196,7 +196,7 @@ impl Target {
             };
             let Some(target) = target else {
                 let what = format!("{}-{} has no committed offset to shift", key.0, key.1);
-                return Err(Error::failed(what, "Use --to-earliest, --to-latest, --to-time or --to-offset."));
+                return Err(Error::failed(what, "Reset it to the earliest or latest offset, to a time, or to a given offset."));
             };
             targets.insert(key.clone(), target);
         }

@@ -23,7 +23,7 @@ use crate::quorum::describe::QuorumInfo;
 use crate::quorum::identity::Identity;
 use crate::quorum::membership::MembershipManager;
 use crate::quorum::voter_change::{Change, Kind, NewVoter, VoterId};
-use crate::raft::leadership::{hand_over, leader_term_with_quorum, wait_for_failure};
+use crate::raft::leadership::{hand_over, leader_term, leader_term_with_quorum, wait_for_failure};
 use crate::raft::peer_activity::PeerActivity;
 use crate::raft::{Peer, Raft};
 
@@ -68,9 +68,11 @@ impl Controller {
         self.active.submit(command).await
     }
 
-    /// This node's view of the quorum.
+    /// This node's view of the quorum. It has no leader if this node leads without a majority.
     pub fn quorum(&self) -> QuorumInfo {
-        describe_quorum(&self.raft, &self.images, &self.activity, &self.liveness)
+        let quorum = describe_quorum(&self.raft, &self.images, &self.activity, &self.liveness);
+        let lacks_majority = leader_term(&self.raft).is_some() && !self.is_active();
+        QuorumInfo { leader: quorum.leader.filter(|_| !lacks_majority), ..quorum }
     }
 
     /// The listener addresses of the voters and observing controllers, by ascending id. A configured address overrides

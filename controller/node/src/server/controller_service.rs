@@ -11,7 +11,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::leader::observers::describe_quorum;
 use crate::quorum::describe::quorum_to_pb;
-use crate::raft::leadership::leader_term;
+use crate::raft::leadership::leader_term_with_quorum;
 use crate::server::{Services, malformed};
 use crate::transport::peer_identity::PeerIdentity;
 use crate::transport::rpc::stream;
@@ -62,7 +62,7 @@ impl ControllerService for Services {
 
     async fn quorum(&self, request: Request<pb::Blank>) -> Result<Response<pb::QuorumReply>, Status> {
         let pb::Blank {} = self.accept(request)?;
-        let reply = match leader_term(&self.raft) {
+        let reply = match leader_term_with_quorum(&self.raft, self.lease) {
             Some(_) => {
                 quorum_to_pb(&describe_quorum(&self.raft, &self.images, &self.activity, &self.heartbeats.liveness))
             }
