@@ -59,6 +59,10 @@ pub fn node(cluster: &Cluster, node: &Node, dir: &Path, keys: &Path) -> Result<S
     listeners.extend(is_controller.then(|| format!("CONTROLLER://{INTERNAL_HOST}:{}", node.controller_port)));
     for listener in spec.listeners() {
         let (name, protocol) = add_listener(&mut settings, spec, listener, (dir, keys));
+        // By default the nodes' certificates would close the console, although no client needs one.
+        if !spec.client_authentication.any() {
+            settings.set("console.listener.name", name);
+        }
         protocols.push(format!("{name}:{protocol}"));
         listeners.push(format!("{name}://{}:{}", cluster.host, node.port(listener)));
     }

@@ -121,7 +121,7 @@ impl Authentication {
         self.sasl.as_ref().and_then(|sasl| sasl.iam.as_ref()).is_some_and(|iam| iam.enabled)
     }
 
-    fn any(&self) -> bool {
+    pub fn any(&self) -> bool {
         self.mutual_tls() || self.scram() || self.iam()
     }
 

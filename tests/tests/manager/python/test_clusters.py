@@ -7,6 +7,7 @@ import shutil
 import socket
 import subprocess
 from collections import Counter
+from urllib.request import urlopen
 
 from test_support import (
     DATA,
@@ -123,6 +124,9 @@ def commands():
     refused("multiple of", "cluster", "create", "demo", "--racks", "a,b")
     created = json.loads(millrace("cluster", "create", "demo", "-n", "2", "--racks", "a,b", "-o", "json"))["status"]
     assert created["state"] == "ACTIVE" and len(created["bootstrap_plaintext"].split(",")) == 2
+    millrace("-b", created["bootstrap_plaintext"], "topic", "create", "visible")
+    console = f"http://{created['brokers'][0]['http_address']}/console/topics"
+    wait_for("the topic in the console", lambda: b">visible</a>" in urlopen(console).read())
     refused("already exists", "cluster", "create", "demo")
     millrace("cluster", "scale", "demo", "4")
     assert Counter(broker["rack"] for broker in status("cluster", "demo")["brokers"]) == {"a": 2, "b": 2}
