@@ -42,7 +42,7 @@ pub struct Report {
 #[serde(rename_all = "snake_case")]
 enum State {
     Ok,
-    /// Everything is available, but redundancy is reduced.
+    /// Every partition has a leader, but redundancy is reduced. `acks=all` fails below `min.insync.replicas`.
     Degraded,
     /// Some partitions are unavailable.
     Unavailable,
@@ -54,7 +54,7 @@ impl Render for Report {
     fn page(&self, page: &mut Page) {
         let state = match self.state {
             State::Ok => Cell::good("ok"),
-            State::Degraded => Cell::warning("degraded: everything can be used, and the next failure may hurt"),
+            State::Degraded => Cell::warning("degraded: every partition has a leader, but redundancy is reduced"),
             State::Unavailable => Cell::bad("unavailable: some partitions cannot serve requests"),
             State::NoController => Cell::bad(NO_LEADER),
         };

@@ -49,6 +49,16 @@ fn commands_that_would_lose_data_by_mistake_are_refused() -> anyhow::Result<()> 
 }
 
 #[test]
+fn a_rejected_record_is_reported_with_its_cause() -> anyhow::Result<()> {
+    let broker = Broker::start(&Spec::new(Peer::Millrace)?)?;
+    let run = |line: &str| shell(broker.spec.dir.path(), &broker.addr(), line);
+    run("millrace topic create t --config cleanup.policy=compact");
+    let refused = run("! echo keyless | millrace produce t 2>&1");
+    assert!(refused.contains("a compacted topic does not accept a record without key"), "{refused}");
+    broker.stop().map(drop)
+}
+
+#[test]
 fn records_round_trip_with_kcat_in_every_codec() -> anyhow::Result<()> {
     let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
     let home = tempfile::tempdir()?;

@@ -196,7 +196,10 @@ impl Target {
             };
             let Some(target) = target else {
                 let what = format!("{}-{} has no committed offset to shift", key.0, key.1);
-                return Err(Error::failed(what, "Reset it to the earliest or latest offset, to a time, or to a given offset."));
+                return Err(Error::failed(
+                    what,
+                    "Reset it to the earliest or latest offset, to a time, or to a given offset.",
+                ));
             };
             targets.insert(key.clone(), target);
         }

@@ -138,7 +138,7 @@ impl Call {
         let (operation, kind, name) = acl;
         let missing = match self.authorizer.uses_acls(self.subject()) {
             true => format!("no ACL allows {operation:?} on {kind:?} {name}"),
-            false => "the user's policy does not allow it".to_owned(),
+            false => "no IAM policy allows it".to_owned(),
         };
         let user = &self.principal;
         Err(Error::access_denied(format!(

@@ -64,7 +64,9 @@ impl BrokerClient {
             // A duplicate was written by an earlier attempt.
             let code = Some(partition.error_code).filter(|code| *code != ErrorCode::DuplicateSequenceNumber.code());
             let resource = format!("partition {topic}-{}", partition.index);
-            let checked = check(&resource, code.unwrap_or(0), partition.error_message.as_deref());
+            // The partition's own message only says that some record is invalid.
+            let cause = partition.record_errors.iter().find_map(|record| record.batch_index_error_message.as_deref());
+            let checked = check(&resource, code.unwrap_or(0), cause.or(partition.error_message.as_deref()));
             (partition.index, checked.map(|()| partition.base_offset))
         });
         Ok(results.collect())

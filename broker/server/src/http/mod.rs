@@ -103,7 +103,7 @@ impl HttpServer {
                 }
                 Err(why) if config.http_explicit => return Err(HttpBindError { address: address.clone(), why }),
                 Err(why) => tracing::warn!(
-                    "health checks and metrics are disabled: cannot listen on {address}: {why}; set another address in http.listeners, or leave it empty"
+                    "health checks, metrics and the console are disabled: cannot listen on {address}: {why}; set another address in http.listeners, or leave it empty"
                 ),
             }
         }

@@ -47,6 +47,19 @@ impl Program {
             Program::Controller => "millrace-controller",
         }
     }
+
+    fn command(self) -> clap::Command {
+        let command = Args::command().name(self.name());
+        match self {
+            Program::Broker => command,
+            Program::Controller => command
+                .about(
+                    "A controller-only node. It takes the settings of millrace-broker, and listens on localhost:9093",
+                )
+                .long_about(None)
+                .after_help("Example:\n  millrace-controller controller.properties"),
+        }
+    }
 }
 
 /// The defaults of `millrace-controller`.
@@ -58,7 +71,7 @@ const CONTROLLER_DEFAULTS: [(&str, &str); 3] = [
 
 /// Parses the arguments, runs the program and exits the process.
 pub fn main(program: Program) -> ! {
-    let matches = Args::command().name(program.name()).get_matches();
+    let matches = program.command().get_matches();
     let args = Args::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     // Resolve the path now: it is lost if the binary is replaced while it runs.
     let path = std::env::current_exe();
