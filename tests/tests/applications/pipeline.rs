@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::Path;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
@@ -61,9 +61,17 @@ impl Input {
                     let record = BaseRecord::to(name).partition(n as i32 % PARTITIONS).timestamp(*start_ms + n as i64);
                     producer.send(record.key(&key).payload(&value)).map_err(|(error, _)| error)?;
                 }
-                Ok(producer.flush(TIMEOUT)?)
+                producer.poll(Duration::ZERO);
+                Ok(())
             }
             Input::Lines(file) => Ok(numbers.try_for_each(|n| writeln!(file, "{n}"))?),
+        }
+    }
+
+    fn flush(&self) -> Result<()> {
+        match self {
+            Input::Topic { producer, .. } => Ok(producer.flush(TIMEOUT)?),
+            Input::Lines(_) => Ok(()),
         }
     }
 }
@@ -110,6 +118,11 @@ impl Pipeline {
     }
 
     pub fn feed(&mut self, count: usize) -> Result<()> {
+        self.send(count)?;
+        self.input.flush()
+    }
+
+    fn send(&mut self, count: usize) -> Result<()> {
         self.fed += count;
         self.input.write(self.fed - count..self.fed)
     }
@@ -145,14 +158,17 @@ impl Pipeline {
     pub fn catch_up(&mut self, application: &mut Process) -> Result<()> {
         self.feed(500)?;
         let mut expected = Vec::from_iter((0..self.fed).flat_map(self.model));
-        let mut found = self.wait("the output", application, |cluster| {
+        let mut count = 0;
+        let found = self.wait("the output", application, |cluster| {
             let mut records = Vec::new();
             for partition in cluster.leaders(OUTPUT)? {
                 records.extend(read_committed(cluster, OUTPUT, partition.index)?);
             }
             let records = Vec::from_iter(records.into_iter().map(|(key, value)| (key, value.unwrap_or_default())));
-            Ok((records.len() >= expected.len()).then_some(records))
-        })?;
+            count = records.len();
+            Ok((count >= expected.len()).then_some(records))
+        });
+        let mut found = found.with_context(|| format!("{count} of {} records are committed", expected.len()))?;
         for records in [&mut expected, &mut found] {
             records.sort_by(|a, b| a.0.cmp(&b.0));
         }
@@ -208,7 +224,8 @@ impl Pipeline {
     fn feed_until_transaction_is_open(&mut self, application: &mut Process) -> Result<()> {
         let open = proc::wait_for("an open transaction", TIMEOUT, || {
             ensure!(!application.has_exited()?, "the application exited");
-            self.feed(10)?;
+            // A flush takes 100 ms, and MirrorMaker's transactions end sooner.
+            self.send(PARTITIONS as usize)?;
             Ok(self.has_open_transaction()?.then_some(()))
         });
         open.with_context(|| self.log_tail())

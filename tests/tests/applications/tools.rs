@@ -14,9 +14,11 @@ fn all_copier_and_broker_kills_leave_an_exact_copy() -> Result<()> {
     let (mut cluster, dir) = (start(3)?, tempfile::tempdir()?);
     ["in", "out"].iter().try_for_each(|topic| cluster.create_topic(topic, 1, 3, &[]))?;
     let (log, bootstrap) = (dir.path().join(LOG), cluster.bootstrap());
+    // A new copier waits up to a minute for stable offsets before it fences the old one, so the old one's
+    // transaction must time out sooner.
     let line = format!(
         "--broker-list {bootstrap} --input-topic in --input-partition 0 --output-topic out --consumer-group copier \
-         --transactional-id copier --transaction-size 50 --enable-random-aborts"
+         --transactional-id copier --transaction-size 50 --transaction-timeout 20000 --enable-random-aborts"
     );
     let java = Java::new(&kafka_jars()?, dir.path());
     let copier = || java.start("org.apache.kafka.tools.TransactionalMessageCopier", &Vec::from_iter(line.split(' ')));

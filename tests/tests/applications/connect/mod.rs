@@ -58,9 +58,10 @@ fn source_is_exactly_once_and_sink_resumes(nodes: i32) -> Result<()> {
     let (java, sink_file) = (Java::new(&jars, dir.path()), dir.path().join("sink.txt"));
     let input = Input::Lines(File::create(dir.path().join("source.txt"))?);
     let mut pipeline = Pipeline::new(cluster, dir, input, |n| vec![(String::new(), n.to_string())]);
+    // After a full batch, the connector holds the lines that it has already read until the file grows.
     let source = json!({
         "connector.class": "FileStreamSource", "file": "source.txt", "topic": OUTPUT,
-        "exactly.once.support": "required", "transaction.boundary": "interval",
+        "exactly.once.support": "required", "transaction.boundary": "interval", "batch.size": i32::MAX,
     });
     let sink = json!({"connector.class": "FileStreamSink", "file": "sink.txt", "topics": OUTPUT});
     let start = || java.start("org.apache.kafka.connect.cli.ConnectDistributed", &["worker.properties"]);
