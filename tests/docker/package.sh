@@ -42,7 +42,7 @@ agent() {
   on sh -c 'echo "$0" > /etc/millrace/agent.json' \
     '{"flows": [{"filePattern": "/var/log/app.log", "topic": "orders", "initialPosition": "START_OF_FILE"}]}'
   on systemctl enable --now millrace-agent
-  wait_for 30 has_line logged
+  wait_for 30 has_line logged || { on journalctl -u millrace-agent -t millrace -o cat; false; }
   on test -s /var/lib/millrace-agent/agent-checkpoints
   on rm /etc/millrace/agent.json
   on systemctl stop millrace-agent
