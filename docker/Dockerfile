@@ -19,7 +19,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
     cargo build --release --locked -p millrace-broker -p millrace-cli \
  && mkdir -p /programs \
  && cp target/release/millrace-broker target/release/millrace /programs/ \
- && strip -g /programs/millrace-broker \
+ && strip -g -w -N 'GCC_except_table*' -N 'anon.*' /programs/millrace-broker \
  && strip /programs/millrace
 
 FROM scratch AS prebuilt

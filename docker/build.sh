@@ -16,7 +16,7 @@ fi
 rm -rf target/docker
 mkdir -p target/docker
 # The names of its functions stay: /debug/pprof shows them.
-strip -g -o target/docker/millrace-broker "${MILLRACE_BIN:-target/release}"/millrace-broker
+strip -g -w -N 'GCC_except_table*' -N 'anon.*' -o target/docker/millrace-broker "${MILLRACE_BIN:-target/release}"/millrace-broker
 strip -o target/docker/millrace "${MILLRACE_BIN:-target/release}"/millrace
 log=$(mktemp); trap 'rm -f "$log"' EXIT
 DOCKER_BUILDKIT=1 docker build -f docker/Dockerfile --build-arg PROGRAMS=prebuilt --build-arg "BASE=$base" -t "$name" . \
