@@ -62,25 +62,6 @@ impl Groups {
         });
         Groups { coordinator, now_ms, waits: Vec::new(), heartbeats: Vec::new() }
     }
-
-    /// Loads and unloads partitions to match replica leadership, as the broker does after each image.
-    pub fn follow(&self, manager: &ReplicaManager, partitions: i32) {
-        self.coordinator.set_partitions(partitions);
-        let leads = |index: i32| {
-            let partition = manager.partition(OFFSETS_TOPIC, index).ok()?;
-            partition.is_leader().then(|| partition.leader_epoch())
-        };
-        for (index, _) in self.coordinator.leader_epochs() {
-            if leads(index).is_none() {
-                self.coordinator.on_resignation(index);
-            }
-        }
-        for index in 0..partitions {
-            if let Some(epoch) = leads(index) {
-                self.coordinator.on_election(index, epoch);
-            }
-        }
-    }
 }
 
 /// The transaction coordinator with its clock and unfinished work.

@@ -167,9 +167,10 @@ impl Process {
         self.manager.apply(&image, &config);
         let count = |topic| image.topic(topic).map_or(0, |topic| topic.partitions.len() as i32);
         self.groups.coordinator.follow_metadata(image.clone());
-        self.groups.follow(&self.manager, count(OFFSETS_TOPIC));
-        let led_since = |index| self.manager.partition(TRANSACTION_STATE, index).ok()?.led_since();
-        self.transactions.coordinator.follow_leadership(count(TRANSACTION_STATE), led_since);
+        let manager = &self.manager;
+        let led_since = |topic| move |index| manager.partition(topic, index).ok()?.led_since();
+        self.groups.coordinator.follow_leadership(count(OFFSETS_TOPIC), led_since(OFFSETS_TOPIC));
+        self.transactions.coordinator.follow_leadership(count(TRANSACTION_STATE), led_since(TRANSACTION_STATE));
         self.image = image;
     }
 }
