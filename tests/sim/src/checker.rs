@@ -301,6 +301,13 @@ impl Checker {
         self.histories.get(tp).is_some_and(|t| t.loss_allowed)
     }
 
+    /// Whether the faults have left the partition without an eligible replica.
+    pub fn needs_unclean_election(&self, tp: &Tp) -> bool {
+        let partition = self.image.topic_by_id(&tp.0).and_then(|topic| topic.partition(tp.1));
+        partition.is_some_and(|partition| partition.isr.is_empty() && partition.elr.is_empty())
+            && (self.is_loss_allowed(tp) || self.disks_lost)
+    }
+
     /// The final check, after all faults have ended: all replicas are in sync and equal, without duplicates.
     pub fn recovered(&self, nodes: &[Node]) -> Checked {
         for topic in self.image.topics_by_id() {
@@ -315,9 +322,7 @@ impl Checker {
 
     fn settled(&self, nodes: &[Node], tp: Tp, partition: &PartitionImage) -> Checked {
         let fail = |text: String| Err(Violation::new("the cluster recovers", format!("{tp:?}: {text}")));
-        let lost = partition.isr.is_empty() && partition.elr.is_empty();
-        if lost && (self.is_loss_allowed(&tp) || self.disks_lost) {
-            // No eligible replica is left, so only a manual unclean election could help.
+        if self.needs_unclean_election(&tp) {
             return Ok(());
         }
         let all_in_sync = partition.replicas.iter().all(|r| partition.isr.contains(r));

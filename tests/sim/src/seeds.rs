@@ -14,7 +14,8 @@ use crate::run::{Failure, Stats, run, run_plan, shrink};
 const SEEDS: u64 = 200;
 
 /// Regression seeds.
-const REGRESSION_SEEDS: &[u64] = &[67, 106, 832, 2177, 2213, 3658, 4497, 20_601, 28_179, 2_000_000_273];
+const REGRESSION_SEEDS: &[u64] =
+    &[67, 106, 832, 2177, 2213, 3658, 4497, 20_601, 28_179, 2_000_000_273, 2_000_000_932, 2_000_000_977];
 
 fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|v| v.parse().unwrap_or_else(|_| panic!("{name} is not a number: {v}")))

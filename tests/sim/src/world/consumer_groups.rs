@@ -184,7 +184,8 @@ impl World {
         let image = self.controller.image();
         for group in BTreeSet::from_iter(members(&self.clients).map(|member| &member.group)) {
             let index = self.offsets_partition(group);
-            if image.topic_id(OFFSETS_TOPIC).is_some_and(|topic| self.check.is_loss_allowed(&(topic, index))) {
+            let is_lost = |tp| self.check.is_loss_allowed(&tp) || self.check.needs_unclean_election(&tp);
+            if image.topic_id(OFFSETS_TOPIC).is_some_and(|topic| is_lost((topic, index))) {
                 continue;
             }
             let leader = image.partition(OFFSETS_TOPIC, index).map(|partition| partition.leader);

@@ -107,12 +107,8 @@ impl World {
             return;
         }
         process.groups.now_ms.store(now_ms, Ordering::Relaxed);
-        let led = process.groups.coordinator.leader_epochs();
-        let manager = process.manager.clone();
-        let ends = || -> i64 {
-            led.iter().filter_map(|(p, _)| manager.partition(OFFSETS_TOPIC, *p).ok()).map(|p| p.log_end_offset()).sum()
-        };
-        let before = ends();
+        let led = process.groups.coordinator.leader_epochs().into_iter();
+        let led = Vec::from_iter(led.filter_map(|(index, _)| process.manager.partition(OFFSETS_TOPIC, index).ok()));
         let (mut waits, mut done) = (std::mem::take(&mut process.groups.waits), Vec::new());
         self.run_tasks();
         waits.retain_mut(|(call, partition, wait)| {
@@ -131,7 +127,8 @@ impl World {
             let lost = topic.is_some_and(|topic| self.check.is_loss_allowed(&(topic, partition)));
             self.respond(call, Response::Group { lost, result });
         }
-        if ends() != before {
+        // All brokers share one runtime, so the append may have happened during another broker's turn.
+        if led.iter().any(|p| p.durable_end_offset() < p.log_end_offset() && p.failure().is_none()) {
             self.schedule_sync(id);
         }
     }
