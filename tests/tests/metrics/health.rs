@@ -91,7 +91,7 @@ fn http_connections_are_limited_per_address() {
     broker.stop().unwrap();
 }
 
-/// Kills two of three nodes, and checks every report of the third.
+/// Kills two of three nodes, and checks the third's metrics and the commands that ask it.
 fn a_lone_controller_reports_no_active_one(was_active: bool) {
     let ports = [0; 3].map(|_| free_port().unwrap());
     let mut plan = Plan::combined(Peer::Millrace, 3);
@@ -114,11 +114,15 @@ fn a_lone_controller_reports_no_active_one(was_active: bool) {
     proc::wait_for("the quorum's loss", TIMEOUT, is_lost).unwrap();
     let home = tempfile::tempdir().unwrap();
     let cli = Cli { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", cluster.spec(id).addr())] };
-    let (code, out, err) = cli.run("cluster controllers");
-    assert!(code == 1 && err.contains("no active controller"), "{code} {out}{err}");
+    for (args, expected) in [("cluster controllers", 1), ("cluster status", 6), ("doctor", 6)] {
+        let (code, out, err) = cli.run(args);
+        let output = out + &err;
+        assert!(code == expected && output.contains("no active controller"), "{args}: {code} {output}");
+    }
     if was_active {
-        let warned =
-            |cluster: &mut Cluster| Ok(cluster.log_text(id).contains("lost contact with the quorum").then_some(()));
+        let warned = |cluster: &mut Cluster| {
+            Ok(cluster.log_text(id).contains("lost contact with the quorum majority").then_some(()))
+        };
         cluster.wait("a warning", TIMEOUT, warned).unwrap();
     }
 
