@@ -19,6 +19,7 @@ pub const ROWS: [Row; 3] = [
     ("firehose-100", |bench, variant| bench.firehose(variant, MANY)),
 ];
 
+const BUCKET: &str = "bench";
 const ROLE: &str = "arn:aws:iam::000000000000:role/bench";
 const TIMEOUT: Duration = Duration::from_secs(900);
 
@@ -49,6 +50,7 @@ impl Bench {
             spec.set("aws.listeners", &format!("127.0.0.1:{aws}")).set("http.listeners", &format!("127.0.0.1:{http}"));
         let server = (!case.local).then(|| SeaweedFs::start(&conda_package("seaweedfs")?)).transpose()?;
         if let Some(server) = &server {
+            server.upload_probe(BUCKET)?;
             spec = spec.set("aws.s3.endpoint", &server.url);
         }
         let broker = Broker::start(&spec)?;
@@ -82,7 +84,7 @@ fn request(index: u64, buffer_mib: u32) -> Value {
         },
         "ExtendedS3DestinationConfiguration": {
             "RoleARN": ROLE,
-            "BucketARN": "arn:aws:s3:::bench",
+            "BucketARN": format!("arn:aws:s3:::{BUCKET}"),
             "BufferingHints": { "SizeInMBs": buffer_mib, "IntervalInSeconds": 0 },
         },
     })

@@ -13,6 +13,8 @@ pub struct Report {
     values: BTreeMap<(String, Variant), Vec<f64>>,
     /// Measurements disturbed by other processes.
     pub noisy: Vec<String>,
+    /// Rows that ended with an error.
+    pub failed: Vec<String>,
     /// See [`super::disk::synced_rate`]. One per round of the first row.
     pub disk_rates: Vec<f64>,
 }
@@ -48,6 +50,9 @@ impl Report {
         for line in &self.noisy {
             out += &format!("\n\nNoisy: {line}");
         }
+        for line in &self.failed {
+            out += &format!("\n\nFailed: {line}");
+        }
         out
     }
 
@@ -69,7 +74,7 @@ impl Report {
             .iter()
             .map(|((row, v), x)| json!({ "row": row, "broker": v.name(), "median": median(x), "values": x }))
             .collect();
-        json!({ "rows": rows, "noisy": self.noisy, "disk_mb_per_s": self.disk_rates })
+        json!({ "rows": rows, "noisy": self.noisy, "failed": self.failed, "disk_mb_per_s": self.disk_rates })
     }
 }
 

@@ -190,8 +190,10 @@ impl Bench {
     fn latency(&mut self, variant: Variant) -> anyhow::Result<()> {
         let length = Duration::from_secs_f64((30.0 * self.options.scale).max(3.0));
         let broker = self.start_with_topic(variant)?;
-        let meter = Meter::start(&broker)?;
         let routes = Route::to_one(broker.port(), PARTITIONS);
+        // Without a warm-up, Kafka's p99 measures its JIT compiler.
+        latency::open_loop(&routes, TOPIC, 2_000, length / 3, &self.options)?;
+        let meter = Meter::start(&broker)?;
         let done = latency::open_loop(&routes, TOPIC, 2_000, length, &self.options)?;
         let used = meter.stop()?;
         self.flag_noise("latency", variant, &used);

@@ -3,7 +3,7 @@
 use anyhow::Context;
 
 use super::Options;
-use crate::harness::kafka_tool;
+use crate::harness::perf_tool;
 
 /// In a pinned run, the tool uses the client's core.
 fn wrapper(options: &Options) -> &'static [&'static str] {
@@ -33,7 +33,7 @@ pub fn producer_performance(
         "linger.ms=5",
         "batch.size=131072",
     ];
-    let text = kafka_tool(wrapper(options), "org.apache.kafka.tools.ProducerPerformance", &[flags, &args].concat())?;
+    let text = perf_tool(wrapper(options), "org.apache.kafka.tools.ProducerPerformance", &[flags, &args].concat())?;
     let last = text.lines().rfind(|l| l.contains("records/sec")).context("no summary of ProducerPerformance")?;
     let per_second = last.split(',').find(|part| part.contains("records/sec")).context("no rate")?;
     let rate: f64 = per_second.trim().split(' ').next().context("no rate")?.parse()?;
@@ -44,7 +44,7 @@ pub fn producer_performance(
 pub fn consumer_performance(options: &Options, addr: &str, topic: &str, records: u64) -> anyhow::Result<f64> {
     let args =
         ["--bootstrap-server", addr, "--topic", topic, "--num-records", &records.to_string(), "--timeout", "60000"];
-    let text = kafka_tool(wrapper(options), "org.apache.kafka.tools.ConsumerPerformance", &args)?;
+    let text = perf_tool(wrapper(options), "org.apache.kafka.tools.ConsumerPerformance", &args)?;
     let last = text.lines().rfind(|l| !l.trim().is_empty()).context("no summary of ConsumerPerformance")?;
     let mib: f64 = last.split(',').nth(3).context("no rate")?.trim().parse()?;
     Ok(mib * 1024.0 * 1024.0 / 1e6)

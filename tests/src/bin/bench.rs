@@ -93,6 +93,7 @@ fn main() -> anyhow::Result<()> {
     if let Some(path) = args.json {
         std::fs::write(path, serde_json::to_string_pretty(&bench.report.json())?)?;
     }
+    anyhow::ensure!(bench.report.failed.is_empty(), "some rows failed; their errors follow the table");
     Ok(())
 }
 
@@ -108,7 +109,7 @@ fn run(options: Options) -> anyhow::Result<Bench> {
             for variant in &options.variants {
                 eprintln!("--- {name}, {}, {} of {}", variant.name(), repeat + 1, options.repeats);
                 if let Err(e) = measure(&mut bench, *variant) {
-                    bench.report.noisy.push(format!("{name} on {} failed: {e:#}", variant.name()));
+                    bench.report.failed.push(format!("{name} on {}: {e:#}", variant.name()));
                     eprintln!("{name} on {} failed: {e:#}", variant.name());
                 }
             }

@@ -29,6 +29,8 @@ const JVM_FLAGS: [&str; 6] = [
     "-XX:+ExplicitGCInvokesConcurrent",
     "-XX:MaxInlineLevel=15",
 ];
+/// Short-lived tools do not benefit from the optimizing JIT compiler.
+const FAST_START: [&str; 2] = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
 const LOG4J: &str = "rootLogger.level=INFO
 rootLogger.appenderRef.stdout.ref=STDOUT
 appender.console.type=Console
@@ -117,18 +119,27 @@ fn download(pom: &str, folder: &str, marker: &str) -> anyhow::Result<PathBuf> {
 
 /// Runs one of Kafka's command line tools under the prefix `wrapper`, and returns its output.
 pub fn tool<S: AsRef<str>>(wrapper: &[&str], class: &str, args: &[S]) -> anyhow::Result<String> {
-    run(wrapper, &format!("{}/*", jars()?.display()), class, args)
+    run(wrapper, &FAST_START, &format!("{}/*", jars()?.display()), class, args)
 }
 
 /// Like [`tool`], with the Amazon MSK IAM library on the class path.
 pub fn msk_tool<S: AsRef<str>>(wrapper: &[&str], class: &str, args: &[S]) -> anyhow::Result<String> {
-    run(wrapper, &format!("{}/*:{}/*", jars()?.display(), msk_jars()?.display()), class, args)
+    run(wrapper, &FAST_START, &format!("{}/*:{}/*", jars()?.display(), msk_jars()?.display()), class, args)
 }
 
-fn run<S: AsRef<str>>(wrapper: &[&str], classes: &str, class: &str, args: &[S]) -> anyhow::Result<String> {
-    // Short-lived tools do not benefit from the optimizing JIT compiler.
-    let java = ["java", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", classes, class];
-    let mut words = [wrapper, &java].concat();
+/// Like [`tool`], with the JVM flags of Kafka's scripts, for a tool whose speed is measured.
+pub fn perf_tool<S: AsRef<str>>(wrapper: &[&str], class: &str, args: &[S]) -> anyhow::Result<String> {
+    run(wrapper, &JVM_FLAGS, &format!("{}/*", jars()?.display()), class, args)
+}
+
+fn run<S: AsRef<str>>(
+    wrapper: &[&str],
+    flags: &[&str],
+    classes: &str,
+    class: &str,
+    args: &[S],
+) -> anyhow::Result<String> {
+    let mut words = [wrapper, &["java", "-Xmx512m"], flags, &["-cp", classes, class]].concat();
     words.extend(args.iter().map(AsRef::as_ref));
     let out = Command::new(words[0]).args(&words[1..]).stdin(Stdio::null()).output().context("java")?;
     anyhow::ensure!(out.status.success(), "{class}: {}", String::from_utf8_lossy(&[out.stderr, out.stdout].concat()));

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use serde_json::json;
 
-use super::{Dir, free_port, http_get, proc};
+use super::{Dir, free_port, proc, require};
 
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -41,11 +41,22 @@ impl SeaweedFs {
         let log = File::create(dir.path().join("log"))?;
         let child = command.stdout(log.try_clone()?).stderr(log).spawn()?;
         let mut server = SeaweedFs { url: format!("http://127.0.0.1:{port}"), child, dir };
+        // `/healthz` succeeds many seconds before the master can assign a volume. Uploads fail or wait until then.
         proc::wait_for("SeaweedFS", START_TIMEOUT, || {
             ensure!(server.child.try_wait()?.is_none(), "{}", fs::read_to_string(server.dir.path().join("log"))?);
-            Ok(http_get(port, "/healthz", "*/*").ok().filter(|(status, _)| *status == 200))
+            Ok(server.upload_probe("probe").ok())
         })?;
         Ok(server)
+    }
+
+    /// Uploads a small object. A bucket's first upload creates the bucket and its volumes.
+    pub fn upload_probe(&self, bucket: &str) -> Result<()> {
+        let mut curl = require::command("curl");
+        curl.args(["-fsS", "--noproxy", "*", "--max-time", "60", "--aws-sigv4", "aws:amz:us-east-1:s3"]);
+        curl.args(["-u", "dummy:dummy", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "-T"]);
+        let output = curl.arg(self.dir.path().join("s3.json")).arg(format!("{}/{bucket}/probe", self.url)).output()?;
+        ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        Ok(())
     }
 }
 
