@@ -1,13 +1,17 @@
 //! Metadata backups: an image encoded as the records of one Raft entry, which bootstraps a new quorum.
 
-use millrace_metadata::{Image, IncarnationId, Record};
+use millrace_metadata::{ApiError, ErrorCode, Image, IncarnationId, Record};
 use millrace_rpc::{decode, encode, pb, record_from_pb, record_to_pb};
 use millrace_state::snapshot_records;
 
 use crate::error::StartError;
+use crate::transport::rpc::ENTRY_BYTES_MAX;
 
 /// Encodes `image` for [`crate::ControllerOptions::restored`].
-pub fn export_metadata(image: &Image) -> Vec<u8> {
+///
+/// # Errors
+/// `POLICY_VIOLATION` if the image exceeds one Raft entry, so that a quorum could not restore it.
+pub fn export_metadata(image: &Image) -> Result<Vec<u8>, ApiError> {
     let records = snapshot_records(image).map(|mut record| {
         // The new log begins at index 0, and restored stores carry the zero incarnation.
         if let Record::RegisterBroker { registration, index, shutdown_at, .. } = &mut record {
@@ -18,7 +22,16 @@ pub fn export_metadata(image: &Image) -> Vec<u8> {
         }
         record_to_pb(&record)
     });
-    encode(&pb::Records { records: records.collect() })
+    let encoded = encode(&pb::Records { records: records.collect() });
+    if encoded.len() > ENTRY_BYTES_MAX {
+        let why = format!(
+            "The metadata takes {} bytes; the limit of a backup is {ENTRY_BYTES_MAX}. Delete unused topics, streams or \
+             ACLs, or stop all nodes and copy their directories.",
+            encoded.len()
+        );
+        return Err(ApiError::new(ErrorCode::PolicyViolation, why));
+    }
+    Ok(encoded)
 }
 
 pub fn import_metadata(bytes: &[u8]) -> Result<Vec<Record>, StartError> {

@@ -167,7 +167,8 @@ const LITERAL: i8 = 3;
 const READ: i8 = 3;
 const ALLOW: i8 = 3;
 
-fn create_acls(conn: &mut Conn, topics: &[String]) -> Result<()> {
+/// Lets one user read each of the topics.
+pub fn create_acls(conn: &mut Conn, topics: &[String]) -> Result<()> {
     let acl = AclCreation::default()
         .with_resource_type(TOPIC_RESOURCE)
         .with_resource_pattern_type(LITERAL)

@@ -4,6 +4,7 @@ use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Result;
+use millrace_tests::bench::growth::create_acls;
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::raw::{ProducePart, sample_batch};
 
@@ -97,6 +98,20 @@ fn a_damaged_or_incomplete_backup_is_refused_before_anything_is_written() -> Res
     fs::remove_file(backup.join("backup.json"))?;
     assert!(millrace(&cluster, &restore)?.2.contains("backup.json"));
     assert!(!target.exists());
+    Ok(())
+}
+
+#[test]
+fn metadata_that_exceeds_one_raft_entry_is_refused() -> Result<()> {
+    let plan = plan(1)?.set("authorizer.class.name", AUTHORIZER).set("super.users", "User:ANONYMOUS");
+    let cluster = Cluster::start(&plan)?;
+    let names = Vec::from_iter((0..2_000).map(|number| format!("{number:030000}")));
+    let mut conn = cluster.connect_long_timeout(1)?;
+    names.chunks(50).try_for_each(|names| create_acls(&mut conn, names))?;
+    let backup = scratch(&cluster, 1, "backup");
+    let (code, _, why) = millrace(&cluster, &["backup", "create", backup.to_str().unwrap()])?;
+    assert!(code != 0 && why.contains("the limit of a backup is 58720256"), "{code} {why}");
+    assert!(!backup.join("backup.json").exists());
     Ok(())
 }
 

@@ -32,7 +32,7 @@ fn run_blocking(broker: &Broker, request: &BackupRequest) -> Result<BackupRespon
             response.error_message = broker.storage.check().err();
         }
         backup_action::ADD_METADATA => {
-            files = broker.backups.add(request.snapshot, "metadata", export_metadata(&broker.image()).into())?;
+            files = broker.backups.add(request.snapshot, "metadata", export_metadata(&broker.image())?.into())?;
         }
         backup_action::READ => {
             response.data = broker.backups.read(request.snapshot, &request.file, request.position.cast_unsigned())?;

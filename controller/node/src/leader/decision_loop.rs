@@ -27,7 +27,7 @@ use crate::quorum::feature_support::FeatureSupport;
 use crate::raft::leadership::{has_lease, leader_term, propose};
 use crate::raft::peer_activity::PeerActivity;
 use crate::raft::{Raft, RaftId, controller_id};
-use crate::transport::rpc::MESSAGE_MAX;
+use crate::transport::rpc::ENTRY_BYTES_MAX;
 
 /// Capacity of the command queue; further senders wait.
 const COMMANDS_MAX: usize = 1024;
@@ -35,8 +35,6 @@ const COMMANDS_MAX: usize = 1024;
 const BATCH_COMMANDS_MAX: usize = 256;
 /// Encoded bytes after which a batch takes no further command.
 const BATCH_BYTES: usize = 1 << 20;
-/// Maximum entry size. Raft cannot split an entry, and may send it with up to 4 MiB of other entries.
-const ENTRY_BYTES_MAX: usize = MESSAGE_MAX - (8 << 20);
 /// If the loop wakes later than this, broker silence may be due to the controller's own stall.
 const STALL_MS: i64 = 1000;
 

@@ -12,6 +12,8 @@ use crate::raft::RaftId;
 /// Maximum gRPC message size. An append carries up to 4 MiB of entries plus one more, and one entry may hold all
 /// partitions of a request.
 pub const MESSAGE_MAX: usize = 64 << 20;
+/// Maximum entry size. Raft cannot split an entry, and may send it with up to 4 MiB of other entries.
+pub const ENTRY_BYTES_MAX: usize = MESSAGE_MAX - (8 << 20);
 /// Headers that name the target cluster and node, so that a node that took over the address rejects the request.
 pub const CLUSTER_KEY: &str = "millrace-cluster";
 pub const NODE_KEY: &str = "millrace-node";
