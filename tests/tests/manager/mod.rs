@@ -27,6 +27,11 @@ fn invalid_and_unauthorized_requests_change_nothing() -> Result<()> {
 }
 
 #[test]
+fn several_brokers_cannot_share_aws_listeners() -> Result<()> {
+    Machine::isolated()?.python("refusals", "aws_listeners")
+}
+
+#[test]
 fn each_listener_admits_only_its_own_clients() -> Result<()> {
     Machine::isolated()?.python("clusters", "listeners")
 }

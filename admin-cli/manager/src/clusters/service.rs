@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use millrace_metadata::config::revision;
+
 use super::admin::Admin;
 use super::configuration::Configuration;
 use super::driver::{Broker, Driver, SETTINGS_FILE};
@@ -105,13 +107,26 @@ impl Clusters {
     pub(super) fn create(&self, meta: Meta, driver: Driver, spec: Spec, dry_run: bool) -> Result<Cluster> {
         self.store.check_new(&meta.name)?;
         driver.check()?;
-        spec.configuration_info.as_ref().map(|info| self.revision(info)).transpose()?;
+        self.check_configuration(&spec)?;
         let cluster = Cluster::new(meta, (driver, self.placement.host.clone()), spec.with_defaults(), self.ports())?;
         if !dry_run {
             let Cluster { meta, host, .. } = &cluster;
             self.store.create_with(&meta.name, cluster.clone(), |dir| certificates::generate(dir, meta.id(), host))?;
         }
         Ok(cluster)
+    }
+
+    /// Checks that the specification's revision exists, and that all its brokers can start with it.
+    pub(super) fn check_configuration(&self, spec: &Spec) -> Result<()> {
+        let Some(info) = &spec.configuration_info else { return Ok(()) };
+        let (name, properties) = self.revision(info)?;
+        let brokers = spec.number_of_broker_nodes;
+        ensure!(
+            brokers <= 1 || revision::parts(&properties).at_start.get("aws.listeners").is_none_or(String::is_empty),
+            "configuration {name} sets aws.listeners, and {brokers} brokers on one machine cannot share a port; \
+             use one broker, or a revision without aws.listeners"
+        );
+        Ok(())
     }
 
     /// The name and properties of a configuration's revision.

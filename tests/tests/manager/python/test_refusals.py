@@ -81,6 +81,23 @@ def test_fields_that_cannot_be_honoured():
         assert not list((DATA / "clusters").iterdir())
 
 
+def aws_listeners():
+    with Manager() as manager:
+        created = manager.kafka.create_configuration(Name="aws", ServerProperties=b"aws.listeners=127.0.0.1:4567")
+        info = {"ConfigurationInfo": {"Arn": created["Arn"], "Revision": 1}}
+        iam = {"ClientAuthentication": {"Sasl": {"Iam": ON}}, "EncryptionInfo": {}}
+        with fails("BadRequestException", "3 brokers on one machine"):
+            manager.kafka.create_cluster(ClusterName="three", **provisioned(**iam, **info))
+        one, two = manager.create("one", brokers=1, **iam, **info), manager.create("two", brokers=2, **iam)
+        with fails("BadRequestException", "2 brokers on one machine"):
+            manager.begin("update_broker_count", one, TargetNumberOfBrokerNodes=2)
+        with fails("BadRequestException", "2 brokers on one machine"):
+            manager.begin("update_cluster_configuration", two, **info)
+        for arn in (one, two):
+            assert manager.cluster(arn)["State"] == "ACTIVE"
+            manager.delete(arn)
+
+
 def test_configurations_and_tags():
     with Manager() as manager:
         kafka = manager.kafka

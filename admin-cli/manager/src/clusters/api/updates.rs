@@ -98,7 +98,6 @@ pub fn storage(clusters: &Clusters, call: &mut Call) -> Result<Value> {
 
 pub fn configuration(clusters: &Clusters, call: &mut Call) -> Result<Value> {
     let input: Configuration = rest::input(call)?;
-    clusters.revision(&input.configuration_info)?;
     update(clusters, call, &input.current_version, |spec| {
         spec.configuration_info = Some(input.configuration_info);
         Ok(Kind::UpdateClusterConfiguration)
@@ -161,6 +160,7 @@ fn update(
         cluster.meta.check_version(version)?;
         let mut target = cluster.spec.clone();
         let kind = edit(&mut target)?;
+        clusters.check_configuration(&target)?;
         ensure!(
             target != cluster.spec,
             "the request changes nothing: cluster {} has these settings",
