@@ -35,9 +35,16 @@ async function load(url, options = {}) {
   return page;
 }
 
-/** @param {string} message Empty hides the notice. */
-function reportOffline(message) {
-  Object.assign(byId("offline"), { textContent: message, hidden: !message });
+/** @type {Map<string, string>} The latest error by source, so that one source's success does not hide another's. */
+const errors = new Map();
+
+/**
+ * @param {string} message Empty clears the source's error.
+ * @param {string} [source]
+ */
+function reportOffline(message, source = "") {
+  const shown = [...errors.set(source, message).values()].find(Boolean) ?? "";
+  Object.assign(byId("offline"), { textContent: shown, hidden: !shown });
 }
 
 /** @param {HTMLFormElement} form Keeps its input if the server refuses it. */
@@ -79,12 +86,14 @@ async function refresh(url, parts) {
     try {
       const page = isDue ? await load(url) : undefined;
       for (const part of page ? parts : []) {
-        const isInUse = part.contains(document.activeElement) || getSelection().containsNode(part, true);
+        // A click leaves a collapsed selection.
+        const isSelected = !getSelection().isCollapsed && getSelection().containsNode(part, true);
+        const isInUse = isSelected || part.contains(document.activeElement);
         if (!isInUse) part.replaceChildren(...page.getElementById(part.id).childNodes);
-        reportOffline("");
+        reportOffline("", url);
       }
     } catch (error) {
-      reportOffline(error.message);
+      reportOffline(error.message, url);
     }
     await sleep(1000 * Number(parts[0].dataset.every));
   }
@@ -96,10 +105,12 @@ let scans = 0;
 
 /** @param {number} id */
 function setScan(id) {
+  const hasFocus = byId("scan").contains(document.activeElement);
   currentScan = id;
   byId("stop").hidden = !id;
   byId("next")?.toggleAttribute("hidden", Boolean(id));
   byId("scan").ariaBusy = String(Boolean(id));
+  if (hasFocus) byId(id ? "stop" : "next")?.focus({ preventScroll: true });
 }
 
 /** @param {number} wanted Follows the link to the next records until the table has this many rows. */

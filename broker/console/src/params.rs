@@ -3,6 +3,7 @@
 use std::str::FromStr;
 
 use millrace_admin::error::Error;
+use millrace_admin::timestamp::moment;
 use serde_json::{Map, Value};
 
 /// Kafka's limit for a string in a request.
@@ -33,9 +34,24 @@ impl Params {
         }
     }
 
+    /// Also accepts the thousands separators that the pages show.
     pub fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, Error> {
-        let parse = |text: &str| text.trim().parse().map_err(|_| invalid(name, "must be a whole number in range"));
-        self.get(name).map(parse).transpose()
+        let Some(text) = self.get(name).map(str::trim) else { return Ok(None) };
+        let is_grouped = text.split(',').skip(1).all(|group| group.len() == 3);
+        let number = text.replace(',', "").parse().ok().filter(|_| is_grouped);
+        number.map(Some).ok_or_else(|| invalid(name, "must be a whole number in range"))
+    }
+
+    /// Epoch milliseconds. Also accepts the UTC times that the pages show, such as `2026-01-31 12:00:00.000`.
+    pub fn time(&self, name: &str) -> Result<i64, Error> {
+        let text = self.required(name)?.trim();
+        let as_shown = |_| moment(&format!("{}Z", text.trim_end_matches(" UTC").replacen(' ', "T", 1)));
+        Ok(moment(text).or_else(as_shown).map_err(|why| invalid(name, why))?.max(0))
+    }
+
+    /// For new names: a pasted space is invisible, and would make an ACL or a quota match nobody.
+    pub fn trimmed(&self) -> Params {
+        Params(self.0.iter().map(|(key, value)| (key.clone(), value.trim().to_owned())).collect())
     }
 
     /// The non-empty lines of a text area.

@@ -39,6 +39,16 @@ impl Reply {
         let values = json!({ "status": status.as_u16(), "error": { "what": what, "remedy": remedy } });
         Reply::Page { status, template: "error.html", values }
     }
+
+    /// Shows invalid input or a missing permission in `template`, so that its form and tabs stay usable.
+    pub fn error_in(template: &'static str, error: Error) -> Reply {
+        match Reply::from(error) {
+            Reply::Page { status: status @ (StatusCode::BAD_REQUEST | StatusCode::FORBIDDEN), values, .. } => {
+                Reply::Page { status, template, values }
+            }
+            other => other,
+        }
+    }
 }
 
 impl From<Error> for Reply {

@@ -28,8 +28,7 @@ impl Table {
     pub fn new(mut rows: Vec<Value>, params: &Params, default_sort: &str) -> Result<Table, Error> {
         let all = rows.len();
         if let Some(wanted) = params.get("q").map(str::to_lowercase) {
-            let matches = |cell: &Value| cell.as_str().is_some_and(|text| text.to_lowercase().contains(&wanted));
-            rows.retain(|row| row.as_object().is_some_and(|row| row.values().any(matches)));
+            rows.retain(|row| row.as_object().is_some_and(|row| row.values().any(|cell| contains(cell, &wanted))));
         }
         let sort = params.get("sort").unwrap_or(default_sort);
         match sort.strip_prefix('-') {
@@ -40,6 +39,15 @@ impl Table {
         let page = params.number("page")?.unwrap_or(1_usize).clamp(1, pages);
         let rows = rows.into_iter().skip((page - 1) * ROWS_PER_PAGE).take(ROWS_PER_PAGE).collect();
         Ok(Table { rows, all, matching, page, pages, sort: sort.to_owned() })
+    }
+}
+
+/// `wanted` is in lower case.
+fn contains(cell: &Value, wanted: &str) -> bool {
+    match cell {
+        Value::String(text) => text.to_lowercase().contains(wanted),
+        Value::Array(items) => items.iter().any(|item| contains(item, wanted)),
+        _ => false,
     }
 }
 

@@ -44,6 +44,11 @@ fn topics_and_records_on_an_open_node() -> Result<()> {
 }
 
 #[test]
+fn refreshes_and_copied_input_on_an_open_node() -> Result<()> {
+    on_an_open_cluster(1, "test_refresh.js")
+}
+
+#[test]
 fn all_groups_streams_and_plots_on_an_open_node() -> Result<()> {
     on_an_open_cluster(1, "test_activity.js")
 }

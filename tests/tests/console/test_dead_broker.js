@@ -34,7 +34,10 @@ async function aDeadBroker(ui) {
   await ui.go("records?name=single");
   await ui.see(`Cannot read partition ${lost}`);
   assert.equal((await ui.rows()).length, 2);
+  await ui.see("Read 2 of 2 offsets.");
   await ui.shot("dead-broker-records");
+  await ui.go(`records?name=single&start=live&partition=${lost}`);
+  await ui.page.waitForResponse(/cursor=/);
   assert.equal(await ui.go("groups"), 200);
 }
 

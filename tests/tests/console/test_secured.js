@@ -46,16 +46,17 @@ async function usersAndQuotas({ admin }) {
   await admin.go("users");
   await admin.dialog("Create user", { name: "admin", password: "other" });
   await admin.refused("Create", "already exists");
-  await admin.fill({ name: "ann" });
+  await admin.fill({ name: "ann " });
   await admin.confirm("Create");
   await admin.dialog("Change password", { password: "ann-secret" }, admin.row("ann"));
   await admin.confirm("Save");
   await admin.shot("users");
   await admin.go("quotas");
-  await admin.dialog("Set quota", { user: "ann", "client-id": "<default>", value: "10MiB" });
+  await admin.dialog("Set quota", { user: " ann", "client-id": "<default>", value: "10MiB" });
   await admin.confirm("Save");
   assert.deepEqual((await admin.rows())[0].slice(0, 5), ["ann", "<default>", "–", "producer_byte_rate", "10 MiB/s"]);
   assert.match(millrace(["quota", "list"]), /10485760/);
+  assert.doesNotMatch(millrace(["quota", "list", "-o", "json"]), / ann/);
   await admin.shot("quotas");
   await admin.dialog("Delete", {}, admin.row("ann"));
   await admin.confirm("Delete");
@@ -95,7 +96,7 @@ async function aUserWithoutRights({ ann }) {
 async function aclsTakeEffect({ admin, ann }) {
   await admin.go("acls");
   for (const [operation, name, pattern] of [["Read", "ord", "Prefixed"], ["Describe", "salaries", "Literal"]]) {
-    await admin.dialog("Create ACL", { principal: "User:ann", operation, name, pattern });
+    await admin.dialog("Create ACL", { principal: "User:ann ", operation, name: ` ${name}`, pattern });
     await admin.confirm("Create");
   }
   await admin.shot("acls");
@@ -109,6 +110,13 @@ async function aclsTakeEffect({ admin, ann }) {
   for (const page of ["records?name=salaries", "record?name=salaries&partition=0&offset=0&download=value"]) {
     assert.equal(await ann.go(page), 403, page);
   }
+  await ann.go("topics");
+  for (const link of ["salaries", "Settings"]) {
+    await ann.follow("link", link);
+    await ann.see("AUTHORIZATION_FAILED");
+  }
+  await ann.follow("link", "Partitions");
+  assert.equal((await ann.rows()).length, 6);
   await admin.dialog("Delete", {}, admin.row("prefix"));
   await admin.confirm("Delete");
   assert.equal((await admin.rows()).length, 1);

@@ -32,7 +32,7 @@ async function createAndAlter(ui) {
   await ui.dialog("Create topic", { name: "orders", partitions: "2", settings: "retention.mss=7d" });
   await ui.refused("Create", "Did you mean retention.ms?");
   await ui.shot("create-topic");
-  await ui.fill({ settings: "retention.ms=30d" });
+  await ui.fill({ settings: "retention.ms = 30d" });
   await ui.confirm("Create");
   await ui.dialog("Add partitions", { partitions: "3" });
   await ui.confirm("Add");
@@ -49,6 +49,8 @@ async function createAndAlter(ui) {
   await ui.dialog("Edit", { unset: true }, retention);
   await ui.confirm("Save");
   assert.match(await retention.innerText(), /604800000\s+default/);
+  await ui.dialog("Edit", { value: "compact" }, ui.row(/^\s*cleanup\.policy/));
+  await ui.refused("Save", "can delete records");
 }
 
 async function recordsStayTextAndNumbersExact(ui) {
@@ -192,6 +194,10 @@ async function deletionNeedsTheName(ui) {
   await ui.confirm("Delete");
   await ui.see("Deleted.");
   assert.ok(!topics().includes("orders"));
+  millrace(["group", "reset-offsets", "billing", "--topic", "events", "--to-earliest", "--yes"]);
+  await ui.go("topic?name=__consumer_offsets");
+  await ui.dialog("Delete topic", { confirm: "__consumer_offsets" });
+  await ui.refused("Delete", "the state of all groups");
 }
 
 run(() => open(BASE), [

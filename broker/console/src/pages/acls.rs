@@ -55,7 +55,7 @@ fn acl(form: &Params) -> Result<Acl, Error> {
 }
 
 pub async fn create(cx: &Cx<'_>) -> Result<Reply, Error> {
-    let acl = acl(cx.params)?;
+    let acl = acl(&cx.params.trimmed())?;
     if acl.operation != Operation::All && !acl.kind.operations().contains(&acl.operation) {
         let valid = Vec::from_iter(acl.kind.operations().iter().map(|operation| operation.name())).join(", ");
         return Err(invalid("operation", format!("must be All or one of {valid} for this resource type")));

@@ -3,7 +3,6 @@
 use millrace_admin::error::{Error, check};
 use millrace_admin::groups::reset::{Plan, Target, TopicSelection};
 use millrace_admin::groups::{self, Listing, OFFSETS_TOPIC, leaderless_partitions, positions};
-use millrace_admin::timestamp::moment;
 use millrace_client::{Broker, Client};
 use millrace_metadata::ErrorCode;
 use serde_json::json;
@@ -81,7 +80,7 @@ fn target(params: &Params) -> Result<Target, Error> {
     Ok(match params.required("to")? {
         "earliest" => Target::Earliest,
         "latest" => Target::Latest,
-        "time" => Target::Time(moment(params.required("value")?.trim()).map_err(|why| invalid("value", why))?.max(0)),
+        "time" => Target::Time(params.time("value")?),
         "offset" => Target::Offset(number()?),
         "shift" => Target::Shift(number()?),
         _ => return Err(invalid("to", "must be earliest, latest, time, offset or shift")),

@@ -30,8 +30,8 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
 
 /// Sets a quota, or with the field `unset` removes it.
 pub async fn alter(cx: &Cx<'_>) -> Result<Reply, Error> {
-    let part =
-        |kind: &str| cx.params.get(kind).map(|name| (kind.to_owned(), (name != DEFAULT).then(|| name.to_owned())));
+    let names = if cx.params.get("new").is_some() { &cx.params.trimmed() } else { cx.params };
+    let part = |kind: &str| names.get(kind).map(|name| (kind.to_owned(), (name != DEFAULT).then(|| name.to_owned())));
     let entity = QuotaEntity::from_parts([USER, CLIENT_ID, IP].into_iter().filter_map(part))
         .map_err(|why| Error::usage(why, "Enter a user, a client id, both, or an IP address."))?;
     let key = cx.params.required("key")?;

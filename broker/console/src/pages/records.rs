@@ -2,8 +2,7 @@
 
 use memchr::memmem::Finder;
 use millrace_admin::error::Error;
-use millrace_admin::timestamp::moment;
-use millrace_client::admin::offsets::EARLIEST;
+use millrace_client::admin::offsets::{EARLIEST, LATEST};
 use millrace_client::{Offsets, Record};
 use serde_json::json;
 
@@ -35,15 +34,25 @@ impl Start {
             "newest" => Start::Newest,
             "oldest" => Start::Offset(0),
             "offset" => Start::Offset(cx.params.number("at")?.unwrap_or(0)),
-            "time" => Start::Time(moment(cx.params.required("at")?.trim()).map_err(|why| invalid("at", why))?.max(0)),
+            "time" => Start::Time(cx.params.time("at")?),
             "live" => Start::Live,
             _ => return Err(invalid("start", "must be newest, oldest, offset, time or live")),
         })
     }
 }
 
-/// The offsets to read, the number of partitions, and the chosen partitions that report no offsets.
-async fn select(cx: &Cx<'_>, topic: &str, start: Start) -> Result<(Cursor, i32, Vec<i32>), Error> {
+/// What one step reads.
+struct Selection {
+    cursor: Cursor,
+    /// Of the whole topic.
+    partitions: i32,
+    /// The chosen partitions that report no offsets.
+    unavailable: Vec<i32>,
+    /// Offsets above the last stable offsets, which are unreadable until a transaction ends.
+    unstable: i64,
+}
+
+async fn select(cx: &Cx<'_>, topic: &str, start: Start) -> Result<Selection, Error> {
     let metadata = cx.client.topics(&[topic.to_owned()]).await?;
     let count = cx.client.partition_count(topic).unwrap_or(0);
     let chosen = match cx.params.number::<i32>("partition")? {
@@ -61,6 +70,8 @@ async fn select(cx: &Cx<'_>, topic: &str, start: Start) -> Result<(Cursor, i32, 
         cx.params.get("cursor").map(|text| Cursor::parse(text).ok_or_else(|| invalid("cursor", "is malformed")));
     let given = given.transpose()?;
     let begins = cx.client.list_offsets(&metadata, |_, index| chosen.contains(&index), EARLIEST).await?;
+    // Before the last stable offsets, so that records that arrive in between do not count as unstable.
+    let high_watermarks = cx.client.list_offsets(&metadata, |_, index| chosen.contains(&index), LATEST).await?;
     let ends = cx.client.last_stable_offsets(&metadata).await?;
     let at_time = match (start, &given) {
         (Start::Time(time), None) => {
@@ -68,17 +79,22 @@ async fn select(cx: &Cx<'_>, topic: &str, start: Start) -> Result<(Cursor, i32, 
         }
         _ => Offsets::new(),
     };
-    let (mut cursor, mut unavailable) = (Cursor::default(), Vec::new());
+    let (mut cursor, mut unavailable, mut unstable) = (Cursor::default(), Vec::new(), 0);
     for partition in chosen {
         let key = (topic.to_owned(), partition);
         let earlier = given.as_ref().map(|given| given.0.get(&partition).cloned());
         let (Some(&begin), Some(&end)) = (begins.get(&key), ends.get(&key)) else {
             unavailable.push(partition);
-            cursor.0.extend(earlier.flatten().map(|range| (partition, range)));
+            // A live listing starts at the partition's end once that is known.
+            let kept = earlier.unwrap_or((start == Start::Live).then_some(i64::MAX..i64::MAX));
+            cursor.0.extend(kept.map(|range| (partition, range)));
             continue;
         };
+        unstable += high_watermarks.get(&key).map_or(0, |high_watermark| (high_watermark - end).max(0));
         let range = match (start, earlier) {
-            (Start::Live, earlier) => earlier.flatten().map_or(end, |range| range.start)..end,
+            (Start::Live, None) => end..end,
+            // A partition that the cursor lacks was added since the listing began.
+            (Start::Live, Some(range)) => range.map_or(begin, |range| range.start)..end,
             (_, Some(range)) => range.unwrap_or(end..end),
             (Start::Newest, None) => begin..end,
             (Start::Offset(offset), None) => offset..end,
@@ -88,12 +104,17 @@ async fn select(cx: &Cx<'_>, topic: &str, start: Start) -> Result<(Cursor, i32, 
         let from = range.start.max(begin).min(end);
         cursor.0.insert(partition, from..range.end.clamp(from, end));
     }
-    Ok((cursor, count, unavailable))
+    Ok(Selection { cursor, partitions: count, unavailable, unstable })
 }
 
 pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
-    let (topic, start) = (cx.params.required("name")?, Start::of(cx)?);
-    let (cursor, partitions, mut unavailable) = select(cx, topic, start).await?;
+    let page = list_step(cx, cx.params.required("name")?).await;
+    Ok(page.unwrap_or_else(|error| Reply::error_in("records.html", error)))
+}
+
+async fn list_step(cx: &Cx<'_>, topic: &str) -> Result<Reply, Error> {
+    let start = Start::of(cx)?;
+    let Selection { cursor, partitions, mut unavailable, unstable } = select(cx, topic, start).await?;
     let scan = Scan {
         client: &cx.client,
         topic,
@@ -108,9 +129,12 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     unavailable.dedup();
     let total = cx.params.number::<i64>("total")?.unwrap_or(0).max(cursor.remaining());
     let can_continue = step.rest.0.keys().any(|partition| !unavailable.contains(partition));
-    let next = match start {
-        Start::Live => Some(Cursor(cursor.0.iter().map(|(index, range)| (*index, range.end..range.end)).collect())),
-        _ => can_continue.then(|| step.rest.clone()),
+    let (next, skipped) = match start {
+        Start::Live => {
+            let (next, skipped) = cursor.follow(&step.rest, &unavailable);
+            (Some(next), skipped.saturating_add(cx.params.number("skipped")?.unwrap_or(0)))
+        }
+        _ => (can_continue.then(|| step.rest.clone()), 0),
     };
     Reply::page(
         "records.html",
@@ -119,6 +143,8 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
             "page_records": PAGE_RECORDS,
             "partitions": partitions,
             "unavailable": unavailable,
+            "unstable": unstable,
+            "skipped": skipped,
             "total": total,
             "remaining": step.rest.remaining(),
             "scanned_bytes": step.scanned_bytes,

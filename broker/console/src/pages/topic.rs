@@ -14,6 +14,9 @@ use crate::params::invalid;
 use crate::reply::{Reply, problem};
 use crate::table::Table;
 
+const POLICY_LOSS: &str = "A new cleanup.policy can delete records: compact keeps only the latest of each key, and \
+                           delete applies the retention limits.";
+
 pub async fn partitions(cx: &Cx<'_>) -> Result<Reply, Error> {
     let name = cx.params.required("name")?;
     let metadata = cx.client.topics(&[name.to_owned()]).await?;
@@ -30,7 +33,7 @@ pub async fn partitions(cx: &Cx<'_>) -> Result<Reply, Error> {
         row["partition"] = partition.partition_index.into();
         row["leader"] = partition.leader_id.0.into();
         row["replicas"] = json!(Vec::from_iter(replicas));
-        row["rate"] = rate(partition.partition_index).into();
+        row["rate"] = rate(partition.partition_index).filter(|_| partition.leader_id.0 >= 0).into();
         row
     });
     Reply::page(
@@ -59,7 +62,10 @@ pub async fn consumers(cx: &Cx<'_>) -> Result<Reply, Error> {
 
 pub async fn settings(cx: &Cx<'_>) -> Result<Reply, Error> {
     let topic = ConfigResource::new(ResourceKind::Topic, cx.params.required("name")?);
-    let mut settings = config_sources::settings(&cx.client, &topic, &[]).await?;
+    let mut settings = match config_sources::settings(&cx.client, &topic, &[]).await {
+        Ok(settings) => settings,
+        Err(error) => return Ok(Reply::error_in("topic_settings.html", error)),
+    };
     settings.sort_by_key(|setting| setting.source != Source::DynamicTopicConfig);
     let rows = settings.iter().map(|setting| {
         json!({
@@ -87,8 +93,9 @@ pub async fn alter(cx: &Cx<'_>) -> Result<Reply, Error> {
     }
     let alteration = Alteration { topic, partitions, changes: &changes };
     alteration.apply(&cx.client, true).await?;
+    let by_policy = (cx.params.get("key") == Some("cleanup.policy")).then(|| POLICY_LOSS.to_owned());
     if cx.params.get("accept_loss").is_none()
-        && let Some(loss) = alteration.losses(&cx.client).await?.pop()
+        && let Some(loss) = alteration.losses(&cx.client).await?.pop().or(by_policy)
     {
         return Err(Error::failed(loss, "Tick \"Allow deleting records\" to continue."));
     }

@@ -8,7 +8,7 @@ use millrace_admin::error::{Error, check};
 use millrace_admin::topics::{Extents, Listed, recent};
 use millrace_client::admin::topics::NewTopic;
 use millrace_client::name_of;
-use millrace_metadata::ResourceKind;
+use millrace_metadata::{ResourceKind, names};
 use serde_json::json;
 
 use crate::context::Cx;
@@ -61,8 +61,9 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
 }
 
 pub async fn create(cx: &Cx<'_>) -> Result<Reply, Error> {
-    let configs =
-        cx.params.lines("settings").map(|line| setting_with_unit(line).map_err(|why| invalid("settings", why)));
+    // As in a properties file, spaces may surround the equals sign.
+    let lines = cx.params.lines("settings").map(|line| Vec::from_iter(line.splitn(2, '=').map(str::trim)).join("="));
+    let configs = lines.map(|line| setting_with_unit(&line).map_err(|why| invalid("settings", why)));
     let topic = NewTopic {
         name: cx.params.required("name")?.trim().to_owned(),
         partitions: cx.params.number("partitions")?,
@@ -77,6 +78,10 @@ pub async fn create(cx: &Cx<'_>) -> Result<Reply, Error> {
 
 pub async fn delete(cx: &Cx<'_>) -> Result<Reply, Error> {
     let name = cx.params.required("name")?;
+    if names::is_internal(name) {
+        let what = format!("{name} holds the state of all groups or transactions, so the console does not delete it.");
+        return Err(Error::failed(what, "Delete single groups instead, or use `millrace topic delete`."));
+    }
     if cx.params.get("confirm") != Some(name) {
         return Err(Error::usage("The name does not match.", "Type the topic's name to delete it."));
     }

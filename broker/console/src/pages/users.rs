@@ -23,8 +23,9 @@ async fn existing(cx: &Cx<'_>, name: &str) -> Result<ScramCredentials, Error> {
 
 /// With the field `new`, creates the user.
 pub async fn set_password(cx: &Cx<'_>) -> Result<Reply, Error> {
-    let (name, password) = (cx.params.required("name")?, Secret::new(cx.params.required("password")?));
-    let (before, is_new) = (existing(cx, name).await?, cx.params.get("new").is_some());
+    let (name, is_new) = (cx.params.required("name")?, cx.params.get("new").is_some());
+    let name = if is_new { name.trim() } else { name };
+    let (password, before) = (Secret::new(cx.params.required("password")?), existing(cx, name).await?);
     if is_new != before.is_empty() {
         let what = format!("user {name} {}", if is_new { "already exists" } else { "does not exist" });
         return Err(Error::failed(what, "Reload the list of users."));

@@ -23,11 +23,38 @@ impl Cursor {
     pub fn remaining(&self) -> i64 {
         self.0.values().map(|range| range.end - range.start).fold(0, i64::saturating_add)
     }
+
+    /// Where a live listing continues after a step that left `rest` unread, and how many offsets it skips.
+    /// An unavailable partition keeps its position, unless the step has listed some of its records.
+    pub fn follow(&self, rest: &Cursor, unavailable: &[i32]) -> (Cursor, i64) {
+        let (mut next, mut skipped) = (Cursor::default(), rest.clone());
+        for (partition, range) in &self.0 {
+            let mut from = range.end;
+            if unavailable.contains(partition) && rest.0.get(partition) == Some(range) {
+                skipped.0.remove(partition);
+                from = range.start;
+            }
+            next.0.insert(*partition, from..from);
+        }
+        (next, skipped.remaining())
+    }
 }
 
 impl fmt::Display for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let entries = self.0.iter().map(|(partition, range)| format!("{partition}.{}.{}", range.start, range.end));
         f.write_str(&Vec::from_iter(entries).join("_"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_live_listing_retries_or_counts_every_unread_offset() {
+        let [cursor, rest] = ["0.0.9_1.0.9_2.0.9_3.0.9", "1.0.4_2.0.9_3.0.2"].map(|text| Cursor::parse(text).unwrap());
+        let (next, skipped) = cursor.follow(&rest, &[2, 3]);
+        assert_eq!((next.to_string().as_str(), skipped), ("0.9.9_1.9.9_2.0.0_3.9.9", 6));
     }
 }
