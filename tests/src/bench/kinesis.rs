@@ -69,14 +69,20 @@ fn create(client: &Kinesis, shards: usize) -> Result<Value> {
 }
 
 impl Bench {
-    /// A broker that checks signatures.
+    /// A broker that checks signatures, and has a master key for video.
     pub(super) fn with_aws_listener(&self, port: u16) -> Result<Broker> {
-        let spec = self.options.spec(Variant::Millrace)?;
-        let keys = spec.dir.path().join("keys.json");
+        let mut spec = self.options.spec(Variant::Millrace)?;
         let key = json!({"UserName": "bench", "AccessKeyId": "dummy", "SecretAccessKey": "dummy"});
-        fs::write(&keys, json!({"AccessKeys": [key]}).to_string())?;
-        fs::set_permissions(&keys, fs::Permissions::from_mode(0o600))?;
-        let spec = spec.set("sasl.aws.msk.iam.keys.location", &keys.to_string_lossy());
+        let files = [
+            ("sasl.aws.msk.iam.keys.location", json!({"AccessKeys": [key]}).to_string()),
+            ("aws.video.keys.location", format!("bench={}QUI=", "QUJD".repeat(10))),
+        ];
+        for (setting, text) in files {
+            let path = spec.dir.path().join(setting);
+            fs::write(&path, text)?;
+            fs::set_permissions(&path, fs::Permissions::from_mode(0o600))?;
+            spec = spec.set(setting, &path.to_string_lossy());
+        }
         Broker::start(&spec.set("aws.listeners", &format!("127.0.0.1:{port}")))
     }
 

@@ -125,6 +125,12 @@ impl Bench {
         broker.stop()?;
         drop_caches()?;
         let broker = Broker::start(&spec)?;
+        // Kafka answers Metadata before it leads its partitions again.
+        let mut conn = Conn::open(broker.port())?;
+        for partition in 0..PARTITIONS {
+            let is_led = || Ok((conn.list_offset(TOPIC, partition, -1)?.0 == 0).then_some(()));
+            proc::wait_for("a leader after the restart", Duration::from_secs(120), is_led)?;
+        }
         drop_caches()?;
         self.consume("consume cold", (&broker, &Endpoint::from(&broker)), variant)?;
         broker.stop().map(|_| ())
