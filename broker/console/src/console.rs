@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Body, to_bytes};
-use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, COOKIE, LOCATION, ORIGIN, SET_COOKIE};
+use axum::http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE, COOKIE, LOCATION, ORIGIN, SET_COOKIE};
 use axum::http::request::Parts;
 use axum::http::{HeaderName, HeaderValue, Method, Request, StatusCode};
 use axum::response::{IntoResponse, Response};
@@ -35,7 +35,7 @@ const ANONYMOUS: &str = "";
 /// Sent by `console.js` with a form, to get the redirect's target without following it.
 const SCRIPT_HEADER: &str = "x-console-script";
 
-const HEADERS: [(&str, &str); 7] = [
+const HEADERS: [(&str, &str); 6] = [
     (
         "content-security-policy",
         "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; media-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
@@ -44,7 +44,6 @@ const HEADERS: [(&str, &str); 7] = [
     ("referrer-policy", "same-origin"),
     ("cross-origin-resource-policy", "same-origin"),
     ("cross-origin-opener-policy", "same-origin"),
-    ("cache-control", "no-store"),
     // Idle browsers must not hold the connections that health checks need.
     ("connection", "close"),
 ];
@@ -87,6 +86,7 @@ impl Console {
         };
         let headers = HEADERS.map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
         response.headers_mut().extend(headers);
+        response.headers_mut().entry(CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
         response
     }
 
@@ -95,7 +95,10 @@ impl Console {
             return (StatusCode::SEE_OTHER, [(LOCATION, format!("{}/", self.options.path))]).into_response();
         };
         if let Some((content_type, text)) = files::asset(page) {
-            return ([(CONTENT_TYPE, content_type)], text).into_response();
+            let is_current =
+                request.uri.query() == Some(files::ASSET_VERSION.as_str()) && files::source_directory().is_none();
+            let caching = is_current.then_some([(CACHE_CONTROL, "max-age=31536000, immutable")]);
+            return (caching, [(CONTENT_TYPE, content_type)], text).into_response();
         }
         match (page, &self.options.authentication) {
             ("sign-in", Authentication::Sasl { mechanisms, .. }) => {

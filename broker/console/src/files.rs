@@ -1,6 +1,8 @@
 //! The embedded templates and assets.
 
 use std::borrow::Cow;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::sync::LazyLock;
 
 macro_rules! embed {
     ($directory:literal: $($name:literal)*) => {
@@ -11,6 +13,10 @@ macro_rules! embed {
 type Files = &'static [(&'static str, &'static str)];
 
 const ASSETS: Files = embed!("assets": "console.css" "console.js" "icon.svg" "theme.js");
+
+/// The query string of every asset's URL. It changes with their contents, so browsers may cache them.
+pub static ASSET_VERSION: LazyLock<String> =
+    LazyLock::new(|| format!("{:x}", BuildHasherDefault::<DefaultHasher>::new().hash_one(ASSETS)));
 
 pub const TEMPLATES: Files = embed!("templates":
     "acls.html" "delivery_streams.html" "error.html" "group.html" "groups.html" "health.html" "layout.html"

@@ -27,6 +27,7 @@ fn environment() -> Environment<'static> {
     environment.add_filter("duration", move |ms: Option<i64>| or_unknown(ms.map(duration)));
     environment.add_filter("time", move |ms: Option<i64>| or_unknown(ms.filter(|ms| *ms >= 0).map(time)));
     environment.add_filter("with", with);
+    environment.add_filter("asset", |name: &str| format!("{name}?{}", *files::ASSET_VERSION));
     environment
 }
 

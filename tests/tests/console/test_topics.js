@@ -162,6 +162,14 @@ async function listsSortFilterAndPage(ui) {
   await ui.page.keyboard.type("/ORD");
   await Promise.all([ui.page.waitForEvent("load"), ui.page.keyboard.press("Enter")]);
   assert.deepEqual((await ui.rows()).map((row) => row[0]), ["orders"]);
+  await ui.go("topics?q=logs");
+  assert.match((await ui.rows())[0].slice(3, 5).join(" "), /^60,002 [\d.]+ MiB$/);
+}
+
+async function onlyCurrentAssetsAreCached(ui) {
+  const caching = async (url) => (await request(BASE + url)).headers["cache-control"];
+  assert.match(await caching(await ui.page.locator("link[rel=stylesheet]").getAttribute("href")), /immutable/);
+  for (const url of ["console.css?other", "topics", "record?name=logs&download=value"]) assert.equal(await caching(url), "no-store", url);
 }
 
 async function themeIsRemembered(ui) {
@@ -203,5 +211,5 @@ async function deletionNeedsTheName(ui) {
 run(() => open(BASE), [
   emptyPagesCreateNothing, createAndAlter, recordsStayTextAndNumbersExact, pagingNeitherSkipsNorRepeats,
   searchCoversEveryPartition, liveRecordsAppear, listsSortFilterAndPage, themeIsRemembered, foreignRequestsAreRefused,
-  deletionNeedsTheName,
+  onlyCurrentAssetsAreCached, deletionNeedsTheName,
 ]);

@@ -7,9 +7,9 @@ use millrace_admin::configs::setting_with_unit;
 use millrace_admin::error::{Error, check};
 use millrace_admin::topics::{Extents, Listed, recent};
 use millrace_client::admin::topics::NewTopic;
-use millrace_client::name_of;
+use millrace_client::{Client, name_of};
 use millrace_metadata::{ResourceKind, names};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::context::Cx;
 use crate::lag;
@@ -30,7 +30,10 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     let shows_internal = cx.params.get("internal").is_some();
     metadata.topics.retain(|topic| shows_internal || !is_internal(name_of(topic)));
     metadata.topics.sort_by(|a, b| name_of(a).cmp(name_of(b)));
-    let (extents, lags) = futures::join!(Extents::fetch(&cx.client, &metadata), lag::fetch(&cx.client));
+    let sorts_by_extent = matches!(cx.params.get("sort"), Some("records" | "-records" | "bytes" | "-bytes"));
+    let extents =
+        async { if sorts_by_extent { Extents::fetch(&cx.client, &metadata).await } else { Ok(Extents::default()) } };
+    let (extents, lags) = futures::join!(extents, lag::fetch(&cx.client));
     let (extents, lags) = (extents?, lags?);
     let mut readers: HashMap<&str, (usize, Option<i64>)> = HashMap::new();
     for (topic, lag) in lags.groups.iter().flat_map(|group| &group.topics) {
@@ -47,17 +50,30 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
         })
     });
     let mut table = Table::new(rows.collect(), cx.params, "name")?;
-    // A lookup by timestamp may read the disk, so only the visible topics get a rate.
-    let visible = Vec::from_iter(table.rows.iter().filter_map(|row| row["name"].as_str().map(str::to_owned)));
-    metadata.topics.retain(|topic| visible.iter().any(|name| name == name_of(topic)));
-    if let Ok(recent) = recent(&cx.client, &metadata, RATE_SECONDS * 1000).await {
-        for (row, name) in table.rows.iter_mut().zip(visible) {
-            let own = recent.range((name.clone(), 0)..=(name, i32::MAX));
-            row["rate"] =
-                (own.map(|(_, range)| range.end - range.start).sum::<i64>() as f64 / RATE_SECONDS as f64).into();
-        }
-    }
+    complete(&cx.client, &mut table.rows, sorts_by_extent.then_some(extents)).await?;
     Reply::page("topics.html", json!({ "table": table }))
+}
+
+/// Adds the columns that are too costly to query for every topic to the visible rows.
+async fn complete(client: &Client, rows: &mut [Value], extents: Option<Extents>) -> Result<(), Error> {
+    let mut rows: HashMap<_, _> =
+        rows.iter_mut().filter_map(|row| Some((row["name"].as_str()?.to_owned(), row))).collect();
+    let metadata = client.metadata(Some(&Vec::from_iter(rows.keys().cloned()))).await?;
+    let extents = match extents {
+        Some(extents) => extents,
+        None => Extents::fetch(client, &metadata).await?,
+    };
+    let recent = recent(client, &metadata, RATE_SECONDS * 1000).await.ok();
+    for topic in &metadata.topics {
+        let Listed { name, records, bytes, .. } = Listed::new(topic, &extents);
+        let Some(row) = rows.remove(&name) else { continue };
+        let own = recent.as_ref().map(|recent| recent.range((name.clone(), 0)..=(name, i32::MAX)));
+        let written = own.map(|own| own.map(|(_, range)| range.end - range.start).sum::<i64>());
+        row["rate"] = written.map(|count| count as f64 / RATE_SECONDS as f64).into();
+        row["records"] = records.into();
+        row["bytes"] = bytes.into();
+    }
+    Ok(())
 }
 
 pub async fn create(cx: &Cx<'_>) -> Result<Reply, Error> {
