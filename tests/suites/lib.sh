@@ -34,12 +34,22 @@ kgo_ready() {
     local from
     from=$(cd "$CACHE" && fetch go mod download -json github.com/twmb/franz-go@$KGO_VERSION | sed -n 's/.*"Dir": "\(.*\)".*/\1/p') && cp -r "$from" "$KGO.part" && chmod -R u+w "$KGO.part" && mv "$KGO.part" "$KGO" || return 1
   fi
+  # This test polls until it has seen as many topics as it wants, and counts __consumer_offsets among them. Whenever
+  # that topic arrives early, it stops one topic short. Count only the wanted topics; the assertions are unchanged.
+  local file=$KGO/pkg/kgo/consumer_test.go wanted='slices.Contains(want, ft.Topic)'
+  if ! grep -qF "$wanted" "$file"; then
+    rm -f "$KGO/kgo.test"
+    sed -i "/^func Test848RegexBrokerResolves/,/^}/s/if len(ft.Records()) > 0/& \&\& $wanted/" "$file"
+  fi
   [ -x "$KGO/kgo.test" ] || (cd "$KGO/pkg/kgo" && fetch go test -c -o "$KGO/kgo.test" . >&2)
 }
 
-# Turns what `go test -v` prints into lines.
+# Turns what `go test -v` prints into lines. A failure comes with the test's first messages.
 kgo_lines() {
-  tee -a "${RAW_LOG:-/dev/null}" | awk '/^ *--- (PASS|FAIL|SKIP): / { r = tolower($2); sub(":", "", r); print "kgo." $3 "\t" r "\t" }'
+  tee -a "${RAW_LOG:-/dev/null}" | awk '
+    /^=== (RUN|CONT|NAME) / { name = $3 }
+    /^ +[a-z0-9_]+\.go:[0-9]+: / && length(why[name]) < 500 { $1 = $1; why[name] = why[name] " " $0 }
+    /^ *--- (PASS|FAIL|SKIP): / { r = tolower($2); sub(":", "", r); print "kgo." $3 "\t" r "\t" (r == "fail" ? $4 why[$3] : "") }'
 }
 
 # crate NAME VERSION: a copy of a published crate with its tests, in the cache folder.
