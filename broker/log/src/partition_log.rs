@@ -359,6 +359,16 @@ impl PartitionLog {
         Ok(self.state(&mut inner)?.epochs.epoch_of(offset).unwrap_or(batch::NO_LEADER_EPOCH))
     }
 
+    /// The log start offset and its epoch, for a leader at epoch `current`; `None` if the state is not loaded.
+    pub fn try_start_and_epoch(&self, current: i32) -> Option<(i64, i32)> {
+        self.try_state(|state, end| {
+            // An empty log starts in the epoch of its leader.
+            state.epochs.begin(current, end);
+            let start = self.log_start();
+            (start, state.epochs.epoch_of(start).unwrap_or(batch::NO_LEADER_EPOCH))
+        })
+    }
+
     /// Epoch of the last batch, `None` if the log never had one.
     pub fn latest_epoch(&self) -> Result<Option<i32>, StoreError> {
         let mut inner = self.inner.lock();

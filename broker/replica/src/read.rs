@@ -351,16 +351,7 @@ impl Partition {
                 return Ok(Some(ListedOffset { timestamp: -1, offset: limit, leader_epoch }));
             }
             OffsetSpec::LatestTiered => return Ok(None),
-            OffsetSpec::Earliest | OffsetSpec::EarliestLocal => {
-                let current = self.led_epoch();
-                return run_blocking(move || {
-                    // An empty log starts in the epoch of its leader.
-                    log.assign_epoch(current)?;
-                    let offset = log.log_start();
-                    Ok(Some(ListedOffset { timestamp: -1, offset, leader_epoch: log.epoch_of(offset)? }))
-                })
-                .await;
-            }
+            OffsetSpec::Earliest | OffsetSpec::EarliestLocal => return self.earliest_offset().await.map(Some),
             OffsetSpec::MaxTimestamp => run_blocking(move || Ok(log.max_timestamp()?)).await?,
             OffsetSpec::Timestamp(target) => run_blocking(move || Ok(log.offset_for_timestamp(target)?)).await?,
         };
@@ -371,6 +362,18 @@ impl Partition {
             _ if behind => Err(ReadError::OffsetNotAvailable),
             _ => Ok(None),
         }
+    }
+
+    /// Changes threads only to load the log's state, because a request can name thousands of partitions.
+    async fn earliest_offset(&self) -> Result<ListedOffset, ReadError> {
+        let start = || self.log().try_start_and_epoch(self.led_epoch());
+        if start().is_none() {
+            let log = self.log().clone();
+            run_blocking(move || Ok(log.load()?)).await?;
+        }
+        // A truncation can discard the state again. Clients retry.
+        let (offset, leader_epoch) = start().ok_or(ReadError::OffsetNotAvailable)?;
+        Ok(ListedOffset { timestamp: -1, offset, leader_epoch })
     }
 
     /// The active producers, sorted by id.
