@@ -77,6 +77,22 @@ function openDialog(button) {
 }
 
 /**
+ * Replaces a part's content, unless the user is selecting text or filling in a form there. Keeps the keyboard focus.
+ * @param {HTMLElement} part
+ * @param {HTMLElement} fresh
+ */
+function update(part, fresh) {
+  const focused = document.activeElement;
+  // A click leaves a collapsed selection.
+  const isSelected = !getSelection().isCollapsed && getSelection().containsNode(part, true);
+  if (isSelected || part.contains(focused.closest("form")) || part.isEqualNode(fresh)) return;
+  const equals = () => [...part.querySelectorAll(focused.localName)].filter((one) => one.isEqualNode(focused));
+  const index = equals().indexOf(focused);
+  part.replaceChildren(...fresh.childNodes);
+  equals()[index]?.focus({ preventScroll: true });
+}
+
+/**
  * Reloads the parts of the page that come from one URL, while the tab is visible.
  * @param {string} url
  * @param {HTMLElement[]} parts
@@ -86,10 +102,7 @@ async function refresh(url, parts) {
     try {
       const page = isDue ? await load(url) : undefined;
       for (const part of page ? parts : []) {
-        // A click leaves a collapsed selection.
-        const isSelected = !getSelection().isCollapsed && getSelection().containsNode(part, true);
-        const isInUse = isSelected || part.contains(document.activeElement);
-        if (!isInUse) part.replaceChildren(...page.getElementById(part.id).childNodes);
+        update(part, page.getElementById(part.id));
         reportOffline("", url);
       }
     } catch (error) {

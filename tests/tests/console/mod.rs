@@ -106,6 +106,19 @@ fn all_dead_brokers() -> Result<()> {
     on_an_open_cluster(3, "test_dead_broker.js")
 }
 
+#[test]
+fn all_pages_with_an_offline_partition() -> Result<()> {
+    require::program("kcat");
+    let modules = playwright()?;
+    let mut aws = Aws::start(3, |plan, _| {
+        Ok(plan
+            .set("default.replication.factor", "1")
+            .set("aws.replication.factor", "1")
+            .set("min.insync.replicas", "1"))
+    })?;
+    browse(&mut aws, &modules, "test_offline_partition.js")
+}
+
 /// Node 1 has a certificate for the console, node 2 is read-only under another path, and node 3 has no console. The
 /// test itself administers the cluster through the plaintext listener.
 #[test]

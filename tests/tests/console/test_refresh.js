@@ -18,6 +18,15 @@ async function aClickDoesNotStopTheRefresh(ui) {
   await eventually(async () => assert.equal(await clicked.evaluate((element) => element.isConnected), false));
 }
 
+async function aRefreshKeepsTheFocusOnALink(ui) {
+  await ui.go("group?name=billing");
+  const link = ui.page.locator("#group").getByRole("link", { name: "events" });
+  await link.focus();
+  kcat(["-P", "-t", "events"], lines(33, (n) => `later ${n}`));
+  await ui.see("1,334", "#group");
+  assert.ok(await link.evaluate((element) => element.matches(":focus")));
+}
+
 async function anErrorOutlastsOtherRefreshes(ui) {
   await ui.page.route("**/health", (route) => route.fulfill({ status: 503, body: "no health" }));
   await ui.go("./");
@@ -73,13 +82,19 @@ async function aLeadingLineBreakIsShown(ui) {
 }
 
 async function anOpenTransactionIsNamed(ui) {
+  kcat(["-P", "-t", "payments"], lines(60, (n) => `early payment ${n}`));
   const producer = background("kcat", ["-b", BROKERS, "-P", "-t", "payments", "-X", "transactional.id=checkout"]);
   producer.stdin.write(lines(1000, (n) => `payment ${n}`));
   await eventually(async () => {
     await ui.go("records?name=payments&q=payment");
-    assert.match(await ui.page.locator("#scan").innerText(), /0 of 0 offsets\.\s+[\d,]+ offsets wait for an open transaction/);
+    assert.match(await ui.page.locator("#scan").innerText(), /50 of 60 offsets\.\s+[\d,]+ offsets wait for an open transaction/);
   });
   await ui.shot("open-transaction");
+  producer.stdin.end();
+  await eventually(() => assert.match(kcat(["-C", "-e", "-t", "payments"]).toString(), /payment 999/));
+  await ui.page.getByRole("link", { name: "Continue" }).click();
+  await ui.see("Searched 60 of 60");
+  assert.match(await ui.page.locator("#scan").innerText(), /60 offsets\.\s+[\d,]+ offsets were omitted/);
 }
 
 async function groupsAreFoundByTopicAndResetWithoutUnusedFields(ui) {
@@ -96,5 +111,5 @@ async function groupsAreFoundByTopicAndResetWithoutUnusedFields(ui) {
 run(setUp, [
   aClickDoesNotStopTheRefresh, anErrorOutlastsOtherRefreshes, liveCountsSkippedOffsetsAndReadsNewPartitions,
   loadMoreKeepsTheFocus, formsAcceptWhatPagesShow, aLeadingLineBreakIsShown, anOpenTransactionIsNamed,
-  groupsAreFoundByTopicAndResetWithoutUnusedFields,
+  groupsAreFoundByTopicAndResetWithoutUnusedFields, aRefreshKeepsTheFocusOnALink,
 ]);

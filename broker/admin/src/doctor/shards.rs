@@ -44,10 +44,10 @@ pub async fn check(client: &Client, streams: &BTreeMap<String, Vec<Shard>>) -> R
     let mut findings = Vec::new();
     for (stream, shards) in streams {
         let received = |shard: &Shard| {
-            let range = recent.get(&(stream.clone(), shard.partition));
-            (range.map_or(0, |range| range.end - shard.first_offset.max(range.start)), shard.id)
+            let range = recent.get(&(stream.clone(), shard.partition))?;
+            Some(((range.end - shard.first_offset.max(range.start)).max(0), shard.id))
         };
-        findings.extend(hot(stream, shards.iter().map(received).collect()));
+        findings.extend(hot(stream, shards.iter().filter_map(received).collect()));
     }
     Ok(findings)
 }

@@ -54,7 +54,7 @@ impl Extents {
     }
 }
 
-/// The offsets of the last `window_ms`, by record timestamp. Omits a partition that has no such records.
+/// The offsets of the last `window_ms`, by record timestamp. Omits a partition that reports no offsets.
 pub async fn recent(
     client: &Client,
     metadata: &MetadataResponse,
@@ -62,7 +62,8 @@ pub async fn recent(
 ) -> Result<BTreeMap<TopicPartition, Range<i64>>, Error> {
     let starts = client.list_offsets(metadata, |_, _| true, now_ms() - window_ms).await?;
     let ends = client.list_offsets(metadata, |_, _| true, LATEST).await?;
-    let range =
-        |(key, start): (TopicPartition, i64)| ends.get(&key).filter(|_| start >= 0).map(|end| (key, start..*end));
+    let range = |(key, start): (TopicPartition, i64)| {
+        ends.get(&key).map(|&end| (key, if start < 0 { end..end } else { start..end }))
+    };
     Ok(starts.into_iter().filter_map(range).collect())
 }

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::context::Cx;
 use crate::params::invalid;
-use crate::records::cursor::Cursor;
+use crate::records::cursor::{Cursor, PENDING};
 use crate::records::format::Format;
 use crate::records::scan::{Limits, PAGE_RECORDS, Row, Scan, fetch};
 use crate::reply::Reply;
@@ -42,13 +42,16 @@ impl Start {
 }
 
 /// What one step reads.
+#[derive(Default)]
 struct Selection {
     cursor: Cursor,
     /// Of the whole topic.
     partitions: i32,
     /// The chosen partitions that report no offsets.
     unavailable: Vec<i32>,
-    /// Offsets above the last stable offsets, which are unreadable until a transaction ends.
+    /// Offsets of the partitions whose ranges this step sets.
+    added: i64,
+    /// Their offsets above the last stable offsets, which are unreadable until a transaction ends.
     unstable: i64,
 }
 
@@ -66,45 +69,52 @@ async fn select(cx: &Cx<'_>, topic: &str, start: Start) -> Result<Selection, Err
         let what = format!("The console reads up to {MAX_PARTITIONS} partitions at once, and the topic has {count}.");
         return Err(Error::usage(what, "Choose one on the Partitions tab."));
     }
-    let given =
-        cx.params.get("cursor").map(|text| Cursor::parse(text).ok_or_else(|| invalid("cursor", "is malformed")));
-    let given = given.transpose()?;
+    let given = match cx.params.get("cursor") {
+        Some(text) => Cursor::parse(text).ok_or_else(|| invalid("cursor", "is malformed"))?,
+        None => Cursor(chosen.clone().map(|partition| (partition, PENDING)).collect()),
+    };
     let begins = cx.client.list_offsets(&metadata, |_, index| chosen.contains(&index), EARLIEST).await?;
     // Before the last stable offsets, so that records that arrive in between do not count as unstable.
     let high_watermarks = cx.client.list_offsets(&metadata, |_, index| chosen.contains(&index), LATEST).await?;
     let ends = cx.client.last_stable_offsets(&metadata).await?;
-    let at_time = match (start, &given) {
-        (Start::Time(time), None) => {
-            cx.client.list_offsets(&metadata, |_, index| chosen.contains(&index), time).await?
-        }
+    let is_pending = |index| chosen.contains(&index) && given.0.get(&index) == Some(&PENDING);
+    let at_time = match start {
+        Start::Time(time) => cx.client.list_offsets(&metadata, |_, index| is_pending(index), time).await?,
         _ => Offsets::new(),
     };
-    let (mut cursor, mut unavailable, mut unstable) = (Cursor::default(), Vec::new(), 0);
+    let mut selection = Selection { partitions: count, ..Selection::default() };
     for partition in chosen {
-        let key = (topic.to_owned(), partition);
-        let earlier = given.as_ref().map(|given| given.0.get(&partition).cloned());
-        let (Some(&begin), Some(&end)) = (begins.get(&key), ends.get(&key)) else {
-            unavailable.push(partition);
-            // A live listing starts at the partition's end once that is known.
-            let kept = earlier.unwrap_or((start == Start::Live).then_some(i64::MAX..i64::MAX));
-            cursor.0.extend(kept.map(|range| (partition, range)));
+        // The cursor lacks a partition that is finished, or was added since the listing began.
+        let Some(earlier) = given.0.get(&partition).cloned().or((start == Start::Live).then_some(0..0)) else {
             continue;
         };
-        unstable += high_watermarks.get(&key).map_or(0, |high_watermark| (high_watermark - end).max(0));
-        let range = match (start, earlier) {
-            (Start::Live, None) => end..end,
-            // A partition that the cursor lacks was added since the listing began.
-            (Start::Live, Some(range)) => range.map_or(begin, |range| range.start)..end,
-            (_, Some(range)) => range.unwrap_or(end..end),
-            (Start::Newest, None) => begin..end,
-            (Start::Offset(offset), None) => offset..end,
-            (Start::Time(_), None) => at_time.get(&key).copied().filter(|offset| *offset >= 0).unwrap_or(end)..end,
+        let key = (topic.to_owned(), partition);
+        let is_new = earlier == PENDING;
+        let resolve = || {
+            let (begin, end, high_watermark) = (*begins.get(&key)?, *ends.get(&key)?, *high_watermarks.get(&key)?);
+            let range = match start {
+                Start::Live => earlier.start..end,
+                _ if !is_new => earlier.clone(),
+                Start::Newest => begin..end,
+                Start::Offset(offset) => offset..end,
+                Start::Time(_) => Some(*at_time.get(&key)?).filter(|offset| *offset >= 0).unwrap_or(end)..end,
+            };
+            // Retention may have advanced since the previous step.
+            let from = range.start.max(begin).min(end);
+            Some((from..range.end.clamp(from, end), (high_watermark - end).max(0)))
         };
-        // Retention may have advanced since the previous step.
-        let from = range.start.max(begin).min(end);
-        cursor.0.insert(partition, from..range.end.clamp(from, end));
+        let Some((range, unstable)) = resolve() else {
+            selection.unavailable.push(partition);
+            selection.cursor.0.insert(partition, earlier);
+            continue;
+        };
+        if is_new || start == Start::Live {
+            selection.added += range.end - range.start;
+            selection.unstable += unstable;
+        }
+        selection.cursor.0.insert(partition, range);
     }
-    Ok(Selection { cursor, partitions: count, unavailable, unstable })
+    Ok(selection)
 }
 
 pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
@@ -114,7 +124,7 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
 
 async fn list_step(cx: &Cx<'_>, topic: &str) -> Result<Reply, Error> {
     let start = Start::of(cx)?;
-    let Selection { cursor, partitions, mut unavailable, unstable } = select(cx, topic, start).await?;
+    let Selection { cursor, partitions, mut unavailable, added, unstable } = select(cx, topic, start).await?;
     let scan = Scan {
         client: &cx.client,
         topic,
@@ -123,11 +133,13 @@ async fn list_step(cx: &Cx<'_>, topic: &str) -> Result<Reply, Error> {
         format: Format::named(cx.params.get("format")),
     };
     let _permit = cx.scans.acquire().await;
-    let step = scan.step(cursor.clone()).await?;
+    let mut step = scan.step(cursor.clone()).await?;
+    step.rest.0.extend(cursor.pending().map(|partition| (partition, PENDING)));
     unavailable.extend(&step.unavailable);
     unavailable.sort_unstable();
     unavailable.dedup();
-    let total = cx.params.number::<i64>("total")?.unwrap_or(0).max(cursor.remaining());
+    let total = cx.params.number::<i64>("total")?.unwrap_or(0).saturating_add(added).max(cursor.remaining());
+    let unstable = unstable.saturating_add(cx.params.number("unstable")?.unwrap_or(0));
     let can_continue = step.rest.0.keys().any(|partition| !unavailable.contains(partition));
     let (next, skipped) = match start {
         Start::Live => {

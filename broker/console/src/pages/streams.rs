@@ -69,10 +69,11 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
     let recent = recent(&cx.client, &metadata, SHARD_WINDOW_MINUTES * 60_000).await?;
     let received = |shard: &Shard| {
         let range = shard.partition.and_then(|partition| recent.get(&(name.to_owned(), partition)));
-        range.map_or(0, |range| (range.end - shard.first_offset.max(range.start)).max(0))
+        range.map(|range| (range.end - shard.first_offset.max(range.start)).max(0))
     };
     let open = stream.open_shards();
-    let total = open.iter().map(|shard| received(shard)).sum();
+    let known = Vec::from_iter(open.iter().filter_map(|shard| received(shard)));
+    let total = known.iter().sum();
     let percent = |key: u128| key as f64 / u128::MAX as f64 * 100.0;
     let shards = Vec::from_iter(open.iter().map(|shard| {
         json!({
@@ -84,13 +85,13 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
             "start": percent(shard.low),
             "width": percent(shard.high.saturating_sub(shard.low)),
             "records": received(shard),
-            "is_hot": is_hot_shard(received(shard), total, open.len()),
+            "is_hot": received(shard).is_some_and(|records| is_hot_shard(records, total, known.len())),
         })
     }));
     Reply::page(
         "stream.html",
         json!({
-            "total": total,
+            "total": (known.len() == open.len()).then_some(total),
             "minutes": SHARD_WINDOW_MINUTES,
             "closed": stream.shards.len() - open.len(),
             "table": Table::new(shards.clone(), cx.params, "start")?,

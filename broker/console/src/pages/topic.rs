@@ -24,8 +24,8 @@ pub async fn partitions(cx: &Cx<'_>) -> Result<Reply, Error> {
     let extents = Extents::fetch(&cx.client, &metadata).await?;
     let recent = recent(&cx.client, &metadata, RATE_SECONDS * 1000).await.ok();
     let rate = |partition: i32| {
-        let range = recent.as_ref()?.get(&(name.to_owned(), partition));
-        Some(range.map_or(0, |range| range.end - range.start) as f64 / RATE_SECONDS as f64)
+        let range = recent.as_ref()?.get(&(name.to_owned(), partition))?;
+        Some((range.end - range.start) as f64 / RATE_SECONDS as f64)
     };
     let rows = topic.partitions.iter().map(|partition| {
         let mut row = json!(extents.of(name, partition));
@@ -33,7 +33,7 @@ pub async fn partitions(cx: &Cx<'_>) -> Result<Reply, Error> {
         row["partition"] = partition.partition_index.into();
         row["leader"] = partition.leader_id.0.into();
         row["replicas"] = json!(Vec::from_iter(replicas));
-        row["rate"] = rate(partition.partition_index).filter(|_| partition.leader_id.0 >= 0).into();
+        row["rate"] = rate(partition.partition_index).into();
         row
     });
     Reply::page(

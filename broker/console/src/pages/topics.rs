@@ -63,12 +63,12 @@ async fn complete(client: &Client, rows: &mut [Value], extents: Option<Extents>)
         Some(extents) => extents,
         None => Extents::fetch(client, &metadata).await?,
     };
-    let recent = recent(client, &metadata, RATE_SECONDS * 1000).await.ok();
+    let recent = recent(client, &metadata, RATE_SECONDS * 1000).await.unwrap_or_default();
     for topic in &metadata.topics {
         let Listed { name, records, bytes, .. } = Listed::new(topic, &extents);
         let Some(row) = rows.remove(&name) else { continue };
-        let own = recent.as_ref().map(|recent| recent.range((name.clone(), 0)..=(name, i32::MAX)));
-        let written = own.map(|own| own.map(|(_, range)| range.end - range.start).sum::<i64>());
+        let own = topic.partitions.iter().map(|partition| recent.get(&(name.clone(), partition.partition_index)));
+        let written = own.map(|range| range.map(|range| range.end - range.start)).sum::<Option<i64>>();
         row["rate"] = written.map(|count| count as f64 / RATE_SECONDS as f64).into();
         row["records"] = records.into();
         row["bytes"] = bytes.into();

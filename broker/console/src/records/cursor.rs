@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 
+/// Stands for the range of a partition that has reported no offsets since the listing began.
+pub const PENDING: Range<i64> = i64::MAX..i64::MAX;
+
 /// By partition. Is written as `partition.from.to`, joined by `_`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Cursor(pub BTreeMap<i32, Range<i64>>);
@@ -17,6 +20,10 @@ impl Cursor {
             (0 <= from && from <= to).then_some((partition, from..to))
         };
         text.split('_').map(entry).collect::<Option<_>>().map(Cursor)
+    }
+
+    pub fn pending(&self) -> impl Iterator<Item = i32> {
+        self.0.iter().filter(|(_, range)| **range == PENDING).map(|(partition, _)| *partition)
     }
 
     /// The number of offsets.
