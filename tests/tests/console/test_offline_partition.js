@@ -38,6 +38,8 @@ async function listingsIncludeThePartitionWhenItReturns({ ui, lost }) {
     await ui.see(`Cannot read partition ${lost}`);
     paused.push(await ui.page.locator("#next").getAttribute("href"));
   }
+  await ui.go("records?name=logs&start=live");
+  const live = await ui.page.locator("#next").getAttribute("href");
   await control("start", 3);
   await eventually(async () => {
     await ui.go("records?name=logs");
@@ -52,6 +54,9 @@ async function listingsIncludeThePartitionWhenItReturns({ ui, lost }) {
     assert.equal((await ui.rows()).filter((row) => row[1] === String(lost)).length, 70, url);
     await ui.see("210 of 210 offsets");
   }
+  kcat(["-P", "-t", "logs", "-p", String(lost)], "after the return\n");
+  await ui.go(live);
+  assert.deepEqual((await ui.rows()).map((row) => row[4]), ["after the return"]);
 }
 
 run(setUp, [ratesAreUnknown, listingsIncludeThePartitionWhenItReturns]);

@@ -87,14 +87,17 @@ async function anOpenTransactionIsNamed(ui) {
   producer.stdin.write(lines(1000, (n) => `payment ${n}`));
   await eventually(async () => {
     await ui.go("records?name=payments&q=payment");
-    assert.match(await ui.page.locator("#scan").innerText(), /50 of 60 offsets\.\s+[\d,]+ offsets wait for an open transaction/);
+    assert.match(await ui.page.locator("#scan").innerText(), /50 of 60 offsets\.\s+[\d,]+ offsets omitted/);
   });
   await ui.shot("open-transaction");
+  for (const start of ["offset&at=5000", "time&at=2100-01-01T00:00:00Z"]) {
+    assert.match(await (await ui.page.request.get(`records?name=payments&start=${start}`)).text(), /0 of 0 offsets, to the end/);
+  }
   producer.stdin.end();
   await eventually(() => assert.match(kcat(["-C", "-e", "-t", "payments"]).toString(), /payment 999/));
   await ui.page.getByRole("link", { name: "Continue" }).click();
   await ui.see("Searched 60 of 60");
-  assert.match(await ui.page.locator("#scan").innerText(), /60 offsets\.\s+[\d,]+ offsets were omitted/);
+  assert.match(await ui.page.locator("#scan").innerText(), /60 offsets\.\s+[\d,]+ offsets omitted/);
 }
 
 async function groupsAreFoundByTopicAndResetWithoutUnusedFields(ui) {

@@ -2,6 +2,7 @@
 
 use memchr::memmem::Finder;
 use millrace_admin::error::Error;
+use millrace_admin::timestamp::now_ms;
 use millrace_client::admin::offsets::{EARLIEST, LATEST};
 use millrace_client::{Offsets, Record};
 use serde_json::json;
@@ -78,9 +79,11 @@ async fn select(cx: &Cx<'_>, topic: &str, start: Start) -> Result<Selection, Err
     let high_watermarks = cx.client.list_offsets(&metadata, |_, index| chosen.contains(&index), LATEST).await?;
     let ends = cx.client.last_stable_offsets(&metadata).await?;
     let is_pending = |index| chosen.contains(&index) && given.0.get(&index) == Some(&PENDING);
-    let at_time = match start {
-        Start::Time(time) => cx.client.list_offsets(&metadata, |_, index| is_pending(index), time).await?,
-        _ => Offsets::new(),
+    // A live listing reads a partition that returns from the time at which the listing began.
+    let time = if let Start::Time(time) = start { Some(time) } else { cx.params.number("since")? };
+    let at_time = match time {
+        Some(time) => cx.client.list_offsets(&metadata, |_, index| is_pending(index), time).await?,
+        None => Offsets::new(),
     };
     let mut selection = Selection { partitions: count, ..Selection::default() };
     for partition in chosen {
@@ -93,15 +96,18 @@ async fn select(cx: &Cx<'_>, topic: &str, start: Start) -> Result<Selection, Err
         let resolve = || {
             let (begin, end, high_watermark) = (*begins.get(&key)?, *ends.get(&key)?, *high_watermarks.get(&key)?);
             let range = match start {
-                Start::Live => earlier.start..end,
+                Start::Live if !is_new => earlier.start..end,
+                Start::Live if time.is_none() => end..end,
                 _ if !is_new => earlier.clone(),
                 Start::Newest => begin..end,
                 Start::Offset(offset) => offset..end,
-                Start::Time(_) => Some(*at_time.get(&key)?).filter(|offset| *offset >= 0).unwrap_or(end)..end,
+                Start::Time(_) | Start::Live => {
+                    Some(*at_time.get(&key)?).filter(|offset| *offset >= 0).unwrap_or(high_watermark)..end
+                }
             };
             // Retention may have advanced since the previous step.
             let from = range.start.max(begin).min(end);
-            Some((from..range.end.clamp(from, end), (high_watermark - end).max(0)))
+            Some((from..range.end.clamp(from, end), (high_watermark - end.max(range.start)).max(0)))
         };
         let Some((range, unstable)) = resolve() else {
             selection.unavailable.push(partition);
@@ -124,6 +130,7 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
 
 async fn list_step(cx: &Cx<'_>, topic: &str) -> Result<Reply, Error> {
     let start = Start::of(cx)?;
+    let since = (start == Start::Live).then_some(cx.params.number("since")?.unwrap_or_else(now_ms));
     let Selection { cursor, partitions, mut unavailable, added, unstable } = select(cx, topic, start).await?;
     let scan = Scan {
         client: &cx.client,
@@ -157,6 +164,7 @@ async fn list_step(cx: &Cx<'_>, topic: &str) -> Result<Reply, Error> {
             "unavailable": unavailable,
             "unstable": unstable,
             "skipped": skipped,
+            "since": since,
             "total": total,
             "remaining": step.rest.remaining(),
             "scanned_bytes": step.scanned_bytes,
