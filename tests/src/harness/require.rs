@@ -16,6 +16,8 @@ use super::spec::Peer;
 const SKIP_MARKER: &str = "MILLRACE-SKIP: ";
 /// Set in a test process that has its own network namespace.
 const ISOLATED: &str = "MILLRACE_LOOPBACK_ONLY";
+/// Set in a test process that has its own tmpfs.
+const OWN_DISK: &str = "MILLRACE_EMPTY_DISK";
 /// Bit numbers in `CapEff`, from capabilities(7).
 const CAP_NET_ADMIN: u32 = 12;
 const CAP_SYS_ADMIN: u32 = 21;
@@ -61,16 +63,33 @@ pub fn loopback_only() {
     if env::var_os(ISOLATED).is_some() {
         return;
     }
-    assert_own_process();
     program("ip");
+    restart_in_namespace("net", "ip link set lo up", &[(ISOLATED, "1"), ("AWS_EC2_METADATA_DISABLED", "true")]);
+}
+
+/// Restarts the test with its directories on a private tmpfs. `millrace doctor` and the drain of a directory depend on
+/// the percentage of free disk space, which a test cannot control on the host. Call it first.
+pub fn empty_disk() {
+    if env::var_os(OWN_DISK).is_some() {
+        return;
+    }
+    program("mount");
+    let mount = "mount -t tmpfs -o size=16g tmpfs /dev/shm";
+    restart_in_namespace("mount", mount, &[(OWN_DISK, "1"), ("MILLRACE_TEST_DIR", "/dev/shm")]);
+}
+
+/// `kind` is an option of unshare(1). The shell command `setup` runs in the new namespace before the test.
+fn restart_in_namespace(kind: &str, setup: &str, variables: &[(&str, &str)]) -> ! {
+    assert_own_process();
     let unshare = || {
         let mut unshare = command("unshare");
-        let flags = if rustix::process::geteuid().is_root() { "-n" } else { "-rn" };
-        unshare.args([flags, "sh", "-c", r#"ip link set lo up && exec "$@""#, "sh"]);
+        unshare.args((!rustix::process::geteuid().is_root()).then_some("--map-root-user"));
+        unshare.args([&format!("--{kind}"), "sh", "-c", &format!(r#"{setup} && exec "$@""#), "sh"]);
         unshare
     };
-    that(unshare().arg("true").status().is_ok_and(|status| status.success()), "a network namespace");
-    let error = unshare().args(env::args_os()).env(ISOLATED, "1").env("AWS_EC2_METADATA_DISABLED", "true").exec();
+    let is_allowed = unshare().arg("true").status().is_ok_and(|status| status.success());
+    that(is_allowed, &format!("permission to run `unshare --{kind}`"));
+    let error = unshare().args(env::args_os()).envs(variables.iter().copied()).exec();
     panic!("failed to run unshare: {error}");
 }
 

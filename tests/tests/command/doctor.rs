@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::{Broker, Peer, Spec, free_port};
+use millrace_tests::harness::{Broker, Peer, Spec, free_port, require};
 use serde_json::Value;
 
 use crate::command::conventions::Cli;
@@ -40,6 +40,7 @@ fn assert_finding(found: &(i32, Vec<String>), severity: &str, what: &str) {
 
 #[test]
 fn each_cluster_fault_is_reported() -> anyhow::Result<()> {
+    require::empty_disk();
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3))?;
     let home = tempfile::tempdir()?;
     cluster.create_topic("sound", 3, 3, &[("min.insync.replicas", "2")])?;
@@ -102,6 +103,7 @@ fn loss_of_the_controller_quorum_is_reported() -> anyhow::Result<()> {
 
 #[test]
 fn a_lost_quorum_is_reported_before_its_effects() -> anyhow::Result<()> {
+    require::empty_disk();
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3))?;
     cluster.create_topic("alone", 3, 1, &[])?;
     let (home, address) = (tempfile::tempdir()?, cluster.spec(3).addr());
@@ -181,6 +183,7 @@ fn wrong_advertised_addresses_are_reported() -> anyhow::Result<()> {
 /// Skew is also reported for a node that is not the active controller.
 #[test]
 fn clock_skew_of_a_broker_is_reported() -> anyhow::Result<()> {
+    require::empty_disk();
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3).clocks())?;
     let home = tempfile::tempdir()?;
     let address = cluster.bootstrap();
@@ -196,6 +199,7 @@ fn clock_skew_of_a_broker_is_reported() -> anyhow::Result<()> {
 /// The caller may lack access to ACLs. Only a caller that can read them knows whether everyone does.
 #[test]
 fn missing_permission_to_alter_acls_is_reported() -> anyhow::Result<()> {
+    require::empty_disk();
     for (open, expected) in [("true", None), ("false", Some("neither describe nor alter ACLs"))] {
         let spec = Spec::new(Peer::Millrace)?
             .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
@@ -211,6 +215,7 @@ fn missing_permission_to_alter_acls_is_reported() -> anyhow::Result<()> {
 
 #[test]
 fn an_expiring_certificate_is_reported() -> anyhow::Result<()> {
+    require::empty_disk();
     let at = Secured::start()?;
     let lines = crate::command::user("SASL_SSL", "PLAIN", ("paul", "p=a,ul")) + &at.trust();
     let (healthy, text) = millrace(at.dir(), &at.both, &lines, &["doctor"]);

@@ -1,7 +1,7 @@
 //! Drains a data directory, then its whole broker, under load.
 
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::Peer;
+use millrace_tests::harness::{Peer, require};
 use millrace_tests::raw::{Batch, ProducePart};
 use serde_json::Value;
 
@@ -41,6 +41,7 @@ fn an_added_directory_receives_new_partitions() -> anyhow::Result<()> {
 
 #[test]
 fn a_directory_and_then_its_broker_are_drained() -> anyhow::Result<()> {
+    require::empty_disk();
     let mut cluster = Plan::combined(Peer::Millrace, 3).prepare()?;
     let home = cluster.spec(LEAVING).dir.path().to_owned();
     let (first, second) = (home.join("a").display().to_string(), home.join("b").display().to_string());
