@@ -108,6 +108,14 @@ impl BreakableDisk {
         &self.path
     }
 
+    /// Allocates a file that leaves `percent` of the disk free until it is dropped. The file takes no space on the host.
+    pub fn leave_free(&self, percent: u64) -> anyhow::Result<fs::File> {
+        let (volume, filler) = (rustix::fs::statvfs(&self.path)?, tempfile::tempfile_in(&self.path)?);
+        let blocks = volume.f_bavail - volume.f_blocks * percent / 100;
+        rustix::fs::fallocate(&filler, rustix::fs::FallocateFlags::empty(), 0, blocks * volume.f_frsize)?;
+        Ok(filler)
+    }
+
     /// Issues `EXT4_IOC_SHUTDOWN` through Python, because std has no ioctl.
     pub fn fail(&self) -> anyhow::Result<()> {
         const SCRIPT: &str = "import fcntl, os, struct, sys\n\

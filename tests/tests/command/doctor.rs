@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::{Broker, Peer, Spec, free_port, require};
+use millrace_tests::cluster::{BreakableDisk, Cluster, Plan};
+use millrace_tests::harness::{Broker, Peer, Spec, free_port, proc, require};
+use millrace_tests::raw::Conn;
 use serde_json::Value;
 
 use crate::command::conventions::Cli;
@@ -76,6 +77,42 @@ fn each_cluster_fault_is_reported() -> anyhow::Result<()> {
         Ok(doctor(home.path(), &address).1.contains("controller 3 is ").then_some(()))
     })?;
     Ok(())
+}
+
+#[test]
+fn low_disk_space_suggests_only_a_retention_that_frees_space() -> anyhow::Result<()> {
+    let spec = Spec::new(Peer::Millrace)?;
+    let disk = BreakableDisk::mount(&spec.dir.path().join("disk"), 32 << 10)?;
+    let _filler = disk.leave_free(8)?;
+    let data = disk.path().join("data").display().to_string();
+    let broker = Broker::start(&spec.clone().set("log.dirs", &data))?;
+    let cli = Cli { home: spec.dir.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
+    let mut conn = Conn::open(broker.port())?;
+    for (topic, kib, config) in [
+        ("__internal", 64, ("retention.ms", "-1")),
+        ("hourly", 32, ("retention.ms", "3600000")),
+        ("compacted", 16, ("cleanup.policy", "compact")),
+        ("unlimited", 8, ("retention.ms", "-1")),
+        ("weekly", 4, ("cleanup.policy", "compact,delete")),
+    ] {
+        conn.create_and_wait(topic, 1, &[config])?;
+        std::fs::write(spec.dir.path().join("record"), "x".repeat(kib << 10))?;
+        let (code, _, err) = cli.run(&format!("produce {topic} record --key k"));
+        assert_eq!(code, 0, "{err}");
+    }
+    let finding = || serde_json::from_str::<Value>(&cli.run("doctor -o json").1).unwrap()["findings"][0].take();
+    for topic in ["unlimited", "weekly"] {
+        let command = format!("topic alter {topic} --config retention.ms=86400000");
+        assert_eq!(finding()["command"], format!("millrace {command}"));
+        let (code, _, err) = cli.run(&format!("{command} --yes"));
+        assert_eq!(code, 0, "{err}");
+        let is_applied =
+            || Ok(cli.run(&format!("topic describe {topic} -o json")).1.contains("86400000").then_some(()));
+        proc::wait_for("the new retention", TIMEOUT, is_applied)?;
+    }
+    let last = finding();
+    assert!(last["command"].is_null() && last["remedy"].as_str().unwrap().ends_with('.'), "{last}");
+    broker.stop().map(|_| ())
 }
 
 /// Brokers keep serving without a quorum, and report no problem themselves.

@@ -1,5 +1,7 @@
 //! Checks for reported faults, failed data directories, and disks that are full or filling up.
 
+use std::collections::BTreeSet;
+
 use millrace_client::admin::log_dirs::LogDir;
 use millrace_client::{Broker, Client};
 
@@ -15,6 +17,7 @@ const SOON_HOURS: i64 = 7 * 24;
 /// The same thresholds for free disk space, in percent.
 const URGENT_PERCENT: i64 = 5;
 const SOON_PERCENT: i64 = 10;
+const REMEDY: &str = "Add disk space, move replicas away, or shorten retention";
 
 pub async fn check(client: &Client, cluster: &Cluster, brokers: &[Broker]) -> Result<Vec<Finding>, Error> {
     let (mut dirs, mut findings) = (Vec::new(), Vec::new());
@@ -30,11 +33,33 @@ pub async fn check(client: &Client, cluster: &Cluster, brokers: &[Broker]) -> Re
         Err(_) if !findings.is_empty() => return Ok(findings),
         growth => growth?,
     };
-    findings.extend(dirs.iter().filter_map(|dir| evaluate(dir, &growth)));
+    // Only a directory with a finding needs the configs of its topics.
+    dirs.retain(|dir| evaluate(dir, &growth, &BTreeSet::new()).is_some());
+    // Without the configs, a finding lacks only its command.
+    let topics = topics_with_long_retention(client, &dirs).await.unwrap_or_default();
+    findings.extend(dirs.iter().filter_map(|dir| evaluate(dir, &growth, &topics)));
     Ok(findings)
 }
 
-fn evaluate(dir: &LogDir, growth: &Growth) -> Option<Finding> {
+/// The topics in `dirs` that a retention of one day would shrink. Excludes internal topics: those of a delivery stream,
+/// for example, hold undelivered records.
+async fn topics_with_long_retention(client: &Client, dirs: &[LogDir]) -> Result<BTreeSet<String>, Error> {
+    let held = BTreeSet::from_iter(dirs.iter().flat_map(|dir| &dir.replicas).map(|held| &held.partition.0));
+    let names = Vec::from_iter(held.into_iter().filter(|name| !name.starts_with("__")).cloned());
+    if names.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+    let policies = client.topic_config(&names, "cleanup.policy").await?;
+    let mut retentions = client.topic_config(&names, "retention.ms").await?;
+    retentions.retain(|topic, ms| {
+        let deletes = policies.get(topic).is_some_and(|policy| policy.contains("delete"));
+        deletes && ms.parse().is_ok_and(|ms: i64| !(0..=DAY_MS).contains(&ms))
+    });
+    Ok(retentions.into_keys().collect())
+}
+
+/// The finding's command names one of `topics`.
+fn evaluate(dir: &LogDir, growth: &Growth, topics: &BTreeSet<String>) -> Option<Finding> {
     let place = format!("{} of broker {}", dir.path, dir.broker);
     if let Some(error) = dir.error {
         let what = format!("data directory {place} failed ({error}); its replicas are offline");
@@ -46,7 +71,6 @@ fn evaluate(dir: &LogDir, growth: &Growth) -> Option<Finding> {
     }
     let (total, free) = (dir.total_bytes.filter(|total| *total > 0)?, dir.free_bytes?);
     let percent = free.saturating_mul(100) / total;
-    let gains: Vec<(i64, &String)> = dir.replicas.iter().map(|held| (growth.of(held), &held.partition.0)).collect();
     let hours = growth.hours_left(dir);
     let severity = match (percent, hours.unwrap_or(i64::MAX)) {
         (..URGENT_PERCENT, _) | (_, ..URGENT_HOURS) => Severity::Problem,
@@ -56,13 +80,12 @@ fn evaluate(dir: &LogDir, growth: &Growth) -> Option<Finding> {
     let forecast = hours.map(|hours| format!(", and full in about {hours} h at the rate of the last day"));
     let size = indicatif::BinaryBytes(u64::try_from(free).unwrap_or(0));
     let what = format!("{percent} % ({size}) of the disk is free under {place}{}", forecast.unwrap_or_default());
-    // If nothing grows, point at the largest topic.
-    let largest = dir.replicas.iter().max_by_key(|held| held.bytes).map(|held| &held.partition.0);
-    let topic = gains.iter().max().filter(|(gain, _)| *gain > 0).map(|(_, topic)| *topic).or(largest);
-    let finding = Finding::new(severity, what, "Add disk space, move replicas away, or shorten retention:");
-    Some(match topic {
-        Some(topic) => finding.command(format!("millrace topic alter {topic} --config retention.ms={DAY_MS}")),
-        None => finding,
+    // The fastest growing topic, or the largest if none grows.
+    let candidates = dir.replicas.iter().filter(|held| held.bytes > 0 && topics.contains(&held.partition.0));
+    Some(match candidates.max_by_key(|held| (growth.of(held), held.bytes)).map(|held| &held.partition.0) {
+        Some(topic) => Finding::new(severity, what, format!("{REMEDY}:"))
+            .command(format!("millrace topic alter {topic} --config retention.ms={DAY_MS}")),
+        None => Finding::new(severity, what, format!("{REMEDY}.")),
     })
 }
 
@@ -88,7 +111,7 @@ mod tests {
     #[test]
     fn reports_a_disk_before_it_is_full() {
         let severity = |free, growth: i64| {
-            evaluate(&dir(free), &Growth::from(BTreeMap::from([(("orders".to_owned(), 0), growth)])))
+            evaluate(&dir(free), &Growth::from(BTreeMap::from([(("orders".to_owned(), 0), growth)])), &BTreeSet::new())
                 .map(|finding| finding.severity)
         };
         assert_eq!(severity(50_000, 0), None);
