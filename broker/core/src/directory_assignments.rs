@@ -9,7 +9,7 @@ use millrace_controller::ControllerLink;
 use millrace_log::PartitionKey;
 use millrace_metadata::command::{Command, DirAssignment, Reply};
 use millrace_metadata::{DirId, Image, NodeId, TopicId, diff};
-use millrace_replica::{Partition, ReplicaManager};
+use millrace_replica::{DRAIN_RESERVE_PERCENT, Partition, ReplicaManager};
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -88,7 +88,9 @@ impl DirectoryAssignments {
         let has_space = self.replicas.move_out_of_drained_dirs().await;
         if self.had_space && !has_space {
             tracing::warn!(
-                "cannot drain a log directory: the broker's other directories lack the space for its replicas"
+                "cannot drain a log directory: no other directory of the broker can take the next replica and \
+                 keep {DRAIN_RESERVE_PERCENT} % of its disk free; free some space to continue, or run \
+                 `millrace operation cancel`"
             );
         }
         self.had_space = has_space;

@@ -29,7 +29,7 @@ pub use fetcher::{Fetcher, ReplicaFetch, ReplicaFetchPartition, ReplicaFetched, 
 pub use fetcher_manager::FetcherManager;
 pub use follower::{FollowError, FollowerEnd, LeaderData};
 pub use isr::ReadReplica;
-pub use log_dirs::{DirReport, ReplicaReport};
+pub use log_dirs::{DRAIN_RESERVE_PERCENT, DirReport, ReplicaReport};
 pub use maintenance::MaintenanceOptions;
 pub use manager::{ReplicaManager, ReplicaOptions};
 pub use millrace_log::{

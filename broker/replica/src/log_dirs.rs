@@ -19,8 +19,8 @@ use crate::partition::Partition;
 const MAX_THROTTLE_SLEEP: Duration = Duration::from_millis(100);
 /// Draining starts new moves only up to this many running or queued ones.
 const MAX_DRAIN_MOVES: usize = 20;
-/// Draining leaves this fraction (1/n) of a target disk free.
-const RESERVE_DIVISOR: u64 = 20;
+/// Draining leaves this percentage of a target disk free.
+pub const DRAIN_RESERVE_PERCENT: u64 = 5;
 
 /// A log directory in DescribeLogDirs.
 #[derive(Debug, Clone)]
@@ -148,7 +148,7 @@ impl ReplicaManager {
     fn plan_drain(&self) -> (Vec<DrainMove>, bool) {
         let mut targets: Vec<(u64, &Arc<LogDir>)> = Vec::new();
         for dir in self.dirs().iter().filter(|dir| !dir.is_drained()) {
-            let free = dir.usage().map(|usage| usage.free.saturating_sub(usage.total / RESERVE_DIVISOR));
+            let free = dir.usage().map(|usage| usage.free.saturating_sub(usage.total / 100 * DRAIN_RESERVE_PERCENT));
             targets.extend(free.ok().map(|free| (free, dir)));
         }
         let running: BTreeSet<PartitionKey> = self.moves().running.lock().keys().copied().collect();

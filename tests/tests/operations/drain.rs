@@ -1,8 +1,8 @@
 //! Drains a data directory, then its whole broker, under load.
 
-use millrace_tests::cluster::{Cluster, Plan};
+use millrace_tests::cluster::{BreakableDisk, Cluster, Plan};
 use millrace_tests::harness::{Peer, require};
-use millrace_tests::raw::{Batch, ProducePart};
+use millrace_tests::raw::{Batch, ProducePart, sample_batch};
 use serde_json::Value;
 
 use super::background_producer::BackgroundProducer;
@@ -37,6 +37,34 @@ fn an_added_directory_receives_new_partitions() -> anyhow::Result<()> {
     cluster.wait_in_sync("later", TIMEOUT)?;
     assert_eq!(held(&cluster)?, [4, 4], "the empty directory must be preferred");
     Ok(())
+}
+
+#[test]
+fn a_directory_drain_waits_for_space() -> anyhow::Result<()> {
+    let mut cluster = Plan::combined(Peer::Millrace, 3).prepare()?;
+    let home = cluster.spec(LEAVING).dir.path().to_owned();
+    let disk = BreakableDisk::mount(&home.join("b"), 32 << 10)?;
+    let [source, target] = [home.join("a"), disk.path().join("data")].map(|path| path.display().to_string());
+    *cluster.spec_mut(LEAVING)? = cluster.spec(LEAVING).clone().set("log.dirs", &format!("{source},{target}"));
+    (1..=3).try_for_each(|id| cluster.spawn(id))?;
+    cluster.wait_formed(TIMEOUT)?;
+    cluster.create_topic(TOPIC, 2, 3, &[])?;
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+    let batch = sample_batch(1024, 1024);
+    for (partition, view) in (0..).zip(cluster.leaders(TOPIC)?) {
+        let part = ProducePart { topic: TOPIC, partition, batch: &batch };
+        cluster.wait("a write", TIMEOUT, |cluster| {
+            Ok((cluster.connect(view.leader)?.produce(&part, -1)?.error == 0).then_some(()))
+        })?;
+    }
+    let filler = disk.leave_free(3)?;
+    millrace(&cluster, &["broker", "drain", &LEAVING.to_string(), "--directory", &source, "--no-wait"])?;
+    cluster.wait("a warning with the limit", TIMEOUT, |cluster| {
+        Ok(cluster.log_text(LEAVING).contains("keep 5 % of its disk free").then_some(()))
+    })?;
+    assert_eq!(held(&cluster)?, [1, 1]);
+    drop(filler);
+    cluster.wait("the move", TIMEOUT, |cluster| Ok((held(cluster)? == [0, 2]).then_some(())))
 }
 
 #[test]
