@@ -1,12 +1,11 @@
 //! Describes log directories and moves replicas between them (KIP-112, KIP-113).
 
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
-use millrace_log::{LogCopy, LogDir, PartitionKey};
+use millrace_log::{LogCopy, LogDir};
 use millrace_store::StoreError;
 
 use crate::dir_moves::{MAX_COPIES, Move};
@@ -19,7 +18,7 @@ use crate::partition::Partition;
 const MAX_THROTTLE_SLEEP: Duration = Duration::from_millis(100);
 /// Draining starts new moves only up to this many running or queued ones.
 const MAX_DRAIN_MOVES: usize = 20;
-/// Draining leaves this percentage of a target disk free.
+/// A drain starts a move only if the replica's size leaves this percentage of the target disk free.
 pub const DRAIN_RESERVE_PERCENT: u64 = 5;
 
 /// A log directory in DescribeLogDirs.
@@ -146,22 +145,26 @@ impl ReplicaManager {
     }
 
     fn plan_drain(&self) -> (Vec<DrainMove>, bool) {
+        let running = self.moves().running.lock().clone();
         let mut targets: Vec<(u64, &Arc<LogDir>)> = Vec::new();
         for dir in self.dirs().iter().filter(|dir| !dir.is_drained()) {
-            let free = dir.usage().map(|usage| usage.free.saturating_sub(usage.total / 100 * DRAIN_RESERVE_PERCENT));
-            targets.extend(free.ok().map(|free| (free, dir)));
+            // Read before the free space, so that a move that ends in between is not missed.
+            let incoming = running.values().filter(|job| Arc::ptr_eq(&job.dir, dir));
+            let incoming: u64 = incoming.map(|job| job.partition.size_bytes()).sum();
+            let Ok(usage) = dir.usage() else { continue };
+            targets.push((usage.free.saturating_sub(usage.total / 100 * DRAIN_RESERVE_PERCENT + incoming), dir));
         }
-        let running: BTreeSet<PartitionKey> = self.moves().running.lock().keys().copied().collect();
         // A failed replica stays, because its copy would appear healthy.
         let must_move =
-            |p: &Arc<Partition>| p.log_dir().is_drained() && p.failure().is_none() && !running.contains(&p.key());
+            |p: &Arc<Partition>| p.log_dir().is_drained() && p.failure().is_none() && !running.contains_key(&p.key());
         let mut moves = Vec::new();
         let limit = MAX_DRAIN_MOVES.saturating_sub(running.len());
         for partition in self.partitions().into_iter().filter(must_move).take(limit) {
             let bytes = partition.size_bytes();
             let Some((free, dir)) = targets.iter_mut().max_by_key(|(free, _)| *free) else { return (moves, false) };
             if *free < bytes {
-                return (moves, false);
+                // The copied part of a running move counts twice, so the replica may fit once that move ends.
+                return (moves, !running.is_empty());
             }
             *free -= bytes;
             moves.push((partition, dir.clone()));

@@ -175,6 +175,32 @@ async fn moves_are_throttled_and_a_new_rate_applies_immediately() {
     moved(&broker.manager, "t", 0, &path(0)).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_drain_reserves_space_for_running_moves() {
+    const REPLICA_BYTES: u64 = 8 << 20;
+    let mut broker = TestBroker::new(2);
+    broker.create("t", 1, 4);
+    let manager = &broker.manager;
+    let remaining = || Vec::from_iter(manager.partitions().into_iter().filter(|p| dir_of(p) == path(0)));
+    for p in remaining() {
+        while p.size_bytes() < REPLICA_BYTES {
+            append(&p, 1000);
+        }
+    }
+    broker.commit();
+    // One of the two replicas fits.
+    broker.stores[1].set_disk_bytes(REPLICA_BYTES * 7 / 4);
+    manager.dirs()[0].set_drained(true);
+    let limit = |move_rate| manager.set_replication(ReplicationSettings { move_rate, ..manager.replication() });
+    limit(Some(10));
+    manager.move_out_of_drained_dirs().await;
+    manager.move_out_of_drained_dirs().await;
+    limit(None);
+    let blocked = async { while manager.move_out_of_drained_dirs().await && !remaining().is_empty() {} };
+    tokio::time::timeout(LONG, blocked).await.unwrap();
+    assert_eq!(remaining().len(), 1);
+}
+
 #[tokio::test]
 async fn invalid_moves_are_rejected() {
     let mut broker = TestBroker::new(2);

@@ -87,6 +87,8 @@ struct State {
     /// The error that stopped the store.
     stopped: Option<StoreError>,
     full: bool,
+    /// The disk size that `usage` reports; 1 TiB if unset.
+    disk_bytes: Option<u64>,
     fail_next_sync: bool,
 }
 
@@ -208,6 +210,11 @@ impl MemoryStore {
     pub fn set_full(&self, full: bool) {
         self.shared.state.lock().full = full;
     }
+
+    /// Sets the disk size that `usage` reports. It does not limit appends.
+    pub fn set_disk_bytes(&self, bytes: u64) {
+        self.shared.state.lock().disk_bytes = Some(bytes);
+    }
 }
 
 impl Shared {
@@ -317,7 +324,8 @@ impl LogStore for MemoryStore {
     fn usage(&self) -> Usage {
         let state = self.shared.state.lock();
         let used = state.logs.values().map(Image::bytes).sum();
-        Usage { total: 1 << 40, free: (1 << 40) - used, used_by_store: used, tail_memory: used }
+        let total = state.disk_bytes.unwrap_or(1 << 40);
+        Usage { total, free: total.saturating_sub(used), used_by_store: used, tail_memory: used }
     }
 
     fn stats(&self) -> StoreStats {
