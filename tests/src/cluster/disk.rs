@@ -100,7 +100,7 @@ impl BreakableDisk {
 
     fn mount_new(&self) -> anyhow::Result<bool> {
         let run = |command: &mut Command| command.status().is_ok_and(|status| status.success());
-        Ok(run(Command::new("mkfs.ext4").args(["-q", "-F"]).arg(&self.file))
+        Ok(run(Command::new("mkfs.ext4").args(["-q", "-F", "-J", "size=4"]).arg(&self.file))
             && run(Command::new("mount").args(["-o", "loop"]).arg(&self.file).arg(&self.path)))
     }
 

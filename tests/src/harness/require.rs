@@ -10,14 +10,12 @@ use std::{env, fs};
 use rustix::process::Signal;
 
 use super::proc;
-use super::spec::Peer;
+use super::spec::{Dir, Peer};
 
 /// `tests/runner/results.py` looks for this prefix in a test's output.
 const SKIP_MARKER: &str = "MILLRACE-SKIP: ";
 /// Set in a test process that has its own network namespace.
 const ISOLATED: &str = "MILLRACE_LOOPBACK_ONLY";
-/// Set in a test process that has its own tmpfs.
-const OWN_DISK: &str = "MILLRACE_EMPTY_DISK";
 /// Bit numbers in `CapEff`, from capabilities(7).
 const CAP_NET_ADMIN: u32 = 12;
 const CAP_SYS_ADMIN: u32 = 21;
@@ -67,15 +65,18 @@ pub fn loopback_only() {
     restart_in_namespace("net", "ip link set lo up", &[(ISOLATED, "1"), ("AWS_EC2_METADATA_DISABLED", "true")]);
 }
 
-/// Restarts the test with its directories on a private tmpfs. `millrace doctor` and the drain of a directory depend on
-/// the percentage of free disk space, which a test cannot control on the host. Call it first.
-pub fn empty_disk() {
-    if env::var_os(OWN_DISK).is_some() {
-        return;
+/// Restarts the test with its directories on a private tmpfs if less than a quarter of the disk is free. `millrace doctor`
+/// and the drain of a directory depend on that ratio. Call it first.
+pub fn free_disk_space() -> anyhow::Result<()> {
+    let dir = Dir::temp()?;
+    let volume = rustix::fs::statvfs(dir.path())?;
+    if volume.f_bavail >= volume.f_blocks / 4 {
+        return Ok(());
     }
     program("mount");
-    let mount = "mount -t tmpfs -o size=16g tmpfs /dev/shm";
-    restart_in_namespace("mount", mount, &[(OWN_DISK, "1"), ("MILLRACE_TEST_DIR", "/dev/shm")]);
+    // `tests/sweep.sh` removes the mount point.
+    let mount = r#"mount -t tmpfs -o size=16g tmpfs "$MILLRACE_TEST_DIR""#;
+    restart_in_namespace("mount", mount, &[("MILLRACE_TEST_DIR", &dir.path().to_string_lossy())])
 }
 
 /// `kind` is an option of unshare(1). The shell command `setup` runs in the new namespace before the test.
@@ -83,13 +84,14 @@ fn restart_in_namespace(kind: &str, setup: &str, variables: &[(&str, &str)]) -> 
     assert_own_process();
     let unshare = || {
         let mut unshare = command("unshare");
+        unshare.envs(variables.iter().copied());
         unshare.args((!rustix::process::geteuid().is_root()).then_some("--map-root-user"));
         unshare.args([&format!("--{kind}"), "sh", "-c", &format!(r#"{setup} && exec "$@""#), "sh"]);
         unshare
     };
     let is_allowed = unshare().arg("true").status().is_ok_and(|status| status.success());
     that(is_allowed, &format!("permission to run `unshare --{kind}`"));
-    let error = unshare().args(env::args_os()).envs(variables.iter().copied()).exec();
+    let error = unshare().args(env::args_os()).exec();
     panic!("failed to run unshare: {error}");
 }
 

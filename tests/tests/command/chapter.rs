@@ -103,7 +103,7 @@ fn documented_upgrade_and_rollout_commands_work() -> anyhow::Result<()> {
 
 #[test]
 fn documented_broker_commands_work() -> anyhow::Result<()> {
-    require::empty_disk();
+    require::free_disk_space()?;
     let scripted = scripted_commands()?;
     let mut documented = BTreeSet::new();
     for name in PAGES {

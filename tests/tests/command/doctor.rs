@@ -41,7 +41,7 @@ fn assert_finding(found: &(i32, Vec<String>), severity: &str, what: &str) {
 
 #[test]
 fn each_cluster_fault_is_reported() -> anyhow::Result<()> {
-    require::empty_disk();
+    require::free_disk_space()?;
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3))?;
     let home = tempfile::tempdir()?;
     cluster.create_topic("sound", 3, 3, &[("min.insync.replicas", "2")])?;
@@ -80,7 +80,7 @@ fn each_cluster_fault_is_reported() -> anyhow::Result<()> {
 }
 
 #[test]
-fn low_disk_space_suggests_only_a_retention_that_frees_space() -> anyhow::Result<()> {
+fn low_disk_space_names_the_largest_topic_with_a_long_retention() -> anyhow::Result<()> {
     let spec = Spec::new(Peer::Millrace)?;
     let disk = BreakableDisk::mount(&spec.dir.path().join("disk"), 32 << 10)?;
     let _filler = disk.leave_free(8)?;
@@ -88,17 +88,20 @@ fn low_disk_space_suggests_only_a_retention_that_frees_space() -> anyhow::Result
     let broker = Broker::start(&spec.clone().set("log.dirs", &data))?;
     let cli = Cli { home: spec.dir.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
     let mut conn = Conn::open(broker.port())?;
-    for (topic, kib, config) in [
-        ("__internal", 64, ("retention.ms", "-1")),
-        ("hourly", 32, ("retention.ms", "3600000")),
-        ("compacted", 16, ("cleanup.policy", "compact")),
-        ("unlimited", 8, ("retention.ms", "-1")),
-        ("weekly", 4, ("cleanup.policy", "compact,delete")),
+    for (topic, partitions, bytes, config) in [
+        ("__internal", 1, 64_000, ("retention.ms", "-1")),
+        ("hourly", 1, 32_000, ("retention.ms", "3600000")),
+        ("compacted", 1, 16_000, ("cleanup.policy", "compact")),
+        ("unlimited", 3, 4_000, ("retention.ms", "-1")),
+        ("weekly", 1, 8_000, ("cleanup.policy", "compact,delete")),
+        ("tiny", 1, 10, ("retention.ms", "-1")),
     ] {
-        conn.create_and_wait(topic, 1, &[config])?;
-        std::fs::write(spec.dir.path().join("record"), "x".repeat(kib << 10))?;
-        let (code, _, err) = cli.run(&format!("produce {topic} record --key k"));
-        assert_eq!(code, 0, "{err}");
+        conn.create_and_wait(topic, partitions, &[config])?;
+        std::fs::write(spec.dir.path().join("record"), "x".repeat(bytes))?;
+        for partition in 0..partitions {
+            let (code, _, err) = cli.run(&format!("produce {topic} record --key k --partition {partition}"));
+            assert_eq!(code, 0, "{err}");
+        }
     }
     let finding = || serde_json::from_str::<Value>(&cli.run("doctor -o json").1).unwrap()["findings"][0].take();
     for topic in ["unlimited", "weekly"] {
@@ -140,7 +143,7 @@ fn loss_of_the_controller_quorum_is_reported() -> anyhow::Result<()> {
 
 #[test]
 fn a_lost_quorum_is_reported_before_its_effects() -> anyhow::Result<()> {
-    require::empty_disk();
+    require::free_disk_space()?;
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3))?;
     cluster.create_topic("alone", 3, 1, &[])?;
     let (home, address) = (tempfile::tempdir()?, cluster.spec(3).addr());
@@ -220,7 +223,7 @@ fn wrong_advertised_addresses_are_reported() -> anyhow::Result<()> {
 /// Skew is also reported for a node that is not the active controller.
 #[test]
 fn clock_skew_of_a_broker_is_reported() -> anyhow::Result<()> {
-    require::empty_disk();
+    require::free_disk_space()?;
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3).clocks())?;
     let home = tempfile::tempdir()?;
     let address = cluster.bootstrap();
@@ -236,7 +239,7 @@ fn clock_skew_of_a_broker_is_reported() -> anyhow::Result<()> {
 /// The caller may lack access to ACLs. Only a caller that can read them knows whether everyone does.
 #[test]
 fn missing_permission_to_alter_acls_is_reported() -> anyhow::Result<()> {
-    require::empty_disk();
+    require::free_disk_space()?;
     for (open, expected) in [("true", None), ("false", Some("neither describe nor alter ACLs"))] {
         let spec = Spec::new(Peer::Millrace)?
             .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
@@ -252,7 +255,7 @@ fn missing_permission_to_alter_acls_is_reported() -> anyhow::Result<()> {
 
 #[test]
 fn an_expiring_certificate_is_reported() -> anyhow::Result<()> {
-    require::empty_disk();
+    require::free_disk_space()?;
     let at = Secured::start()?;
     let lines = crate::command::user("SASL_SSL", "PLAIN", ("paul", "p=a,ul")) + &at.trust();
     let (healthy, text) = millrace(at.dir(), &at.both, &lines, &["doctor"]);

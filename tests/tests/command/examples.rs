@@ -116,7 +116,7 @@ fn run_example(cluster: &mut Cluster, example: &Example) -> anyhow::Result<()> {
 
 #[test]
 fn every_example_works() -> anyhow::Result<()> {
-    require::empty_disk();
+    require::free_disk_space()?;
     let examples = examples()?;
     assert!(examples.len() > 20, "only {} examples are listed", examples.len());
     let mut failed = Vec::new();
@@ -167,7 +167,7 @@ fn the_examples_for_a_cluster_work_on_apache_kafka() -> anyhow::Result<()> {
 /// All single-node examples share one node.
 #[test]
 fn the_examples_for_one_node_work_on_apache_kafka() -> anyhow::Result<()> {
-    require::empty_disk();
+    require::free_disk_space()?;
     let mut cluster = stage(Peer::Kafka, "node")?;
     let mut failed = Vec::new();
     for example in examples()?.iter().filter(|example| example.on == "node") {

@@ -45,7 +45,7 @@ pub fn covers(verb: &str) -> bool {
 
 #[test]
 fn cluster_output_matches_the_golden_files() -> anyhow::Result<()> {
-    require::empty_disk();
+    require::free_disk_space()?;
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3).controller(4))?;
     let home = tempfile::tempdir()?;
     let cli = Cli { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", cluster.bootstrap())] };

@@ -69,7 +69,7 @@ fn a_directory_drain_waits_for_space() -> anyhow::Result<()> {
 
 #[test]
 fn a_directory_and_then_its_broker_are_drained() -> anyhow::Result<()> {
-    require::empty_disk();
+    require::free_disk_space()?;
     let mut cluster = Plan::combined(Peer::Millrace, 3).prepare()?;
     let home = cluster.spec(LEAVING).dir.path().to_owned();
     let (first, second) = (home.join("a").display().to_string(), home.join("b").display().to_string());

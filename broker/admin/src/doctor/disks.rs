@@ -1,6 +1,6 @@
 //! Checks for reported faults, failed data directories, and disks that are full or filling up.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_client::admin::log_dirs::LogDir;
 use millrace_client::{Broker, Client};
@@ -17,6 +17,8 @@ const SOON_HOURS: i64 = 7 * 24;
 /// The same thresholds for free disk space, in percent.
 const URGENT_PERCENT: i64 = 5;
 const SOON_PERCENT: i64 = 10;
+/// A remedy names only a topic with more than this share of a directory's data.
+const MIN_TOPIC_PERCENT: i128 = 1;
 const REMEDY: &str = "Add disk space, move replicas away, or shorten retention";
 
 pub async fn check(client: &Client, cluster: &Cluster, brokers: &[Broker]) -> Result<Vec<Finding>, Error> {
@@ -41,7 +43,7 @@ pub async fn check(client: &Client, cluster: &Cluster, brokers: &[Broker]) -> Re
     Ok(findings)
 }
 
-/// The topics in `dirs` that a retention of one day would shrink. Excludes internal topics: those of a delivery stream,
+/// The topics in `dirs` whose retention is longer than one day. Excludes internal topics: those of a delivery stream,
 /// for example, hold undelivered records.
 async fn topics_with_long_retention(client: &Client, dirs: &[LogDir]) -> Result<BTreeSet<String>, Error> {
     let held = BTreeSet::from_iter(dirs.iter().flat_map(|dir| &dir.replicas).map(|held| &held.partition.0));
@@ -80,19 +82,28 @@ fn evaluate(dir: &LogDir, growth: &Growth, topics: &BTreeSet<String>) -> Option<
     let forecast = hours.map(|hours| format!(", and full in about {hours} h at the rate of the last day"));
     let size = indicatif::BinaryBytes(u64::try_from(free).unwrap_or(0));
     let what = format!("{percent} % ({size}) of the disk is free under {place}{}", forecast.unwrap_or_default());
-    // The fastest growing topic, or the largest if none grows.
-    let candidates = dir.replicas.iter().filter(|held| held.bytes > 0 && topics.contains(&held.partition.0));
-    Some(match candidates.max_by_key(|held| (growth.of(held), held.bytes)).map(|held| &held.partition.0) {
+    Some(match topic_to_shorten(dir, growth, topics) {
         Some(topic) => Finding::new(severity, what, format!("{REMEDY}:"))
             .command(format!("millrace topic alter {topic} --config retention.ms={DAY_MS}")),
         None => Finding::new(severity, what, format!("{REMEDY}.")),
     })
 }
 
+/// The one of `topics` that grows fastest in `dir`, or the largest if none grows.
+fn topic_to_shorten<'a>(dir: &'a LogDir, growth: &Growth, topics: &BTreeSet<String>) -> Option<&'a String> {
+    let mut sums: BTreeMap<&String, (i128, i128)> = BTreeMap::new();
+    for held in &dir.replicas {
+        let (gain, bytes) = sums.entry(&held.partition.0).or_default();
+        *gain += i128::from(growth.of(held));
+        *bytes += i128::from(held.bytes);
+    }
+    let total: i128 = sums.values().map(|(_, bytes)| bytes).sum();
+    sums.retain(|topic, (_, bytes)| topics.contains(*topic) && *bytes * 100 > total * MIN_TOPIC_PERCENT);
+    sums.into_iter().max_by_key(|(_, sum)| *sum).map(|(topic, _)| topic)
+}
+
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use super::*;
     use millrace_client::admin::log_dirs::ReplicaInfo;
 
