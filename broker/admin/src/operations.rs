@@ -1,7 +1,7 @@
 //! Long-running operations that the cluster executes itself. Apache Kafka has none.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use indicatif::HumanDuration;
 use millrace_client::{Broker, Client};
@@ -17,6 +17,7 @@ use crate::timestamp::now_ms;
 
 /// The kind of operation that rolls out a configuration.
 const APPLY: &str = "apply";
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Clone, Serialize)]
 pub struct Operation {
@@ -187,7 +188,25 @@ pub async fn alter(client: &Client, request: &AlterOperationsRequest) -> Result<
         _ => format!("operation {}", request.number),
     };
     check(&subject, response.error_code, response.error_message.as_deref())?;
+    if request.directory.is_some() && request.action == operation_action::DRAIN && !request.validate_only {
+        wait_until_known(client, response.id).await?;
+    }
     Ok(response.id)
+}
+
+/// Waits until the client's broker knows an operation that another broker has submitted.
+async fn wait_until_known(client: &Client, id: i64) -> Result<(), Error> {
+    let begun = Instant::now();
+    // The next request handles any error.
+    while describe(client, None).await.is_ok_and(|known| known.operations.iter().all(|operation| operation.id < id)) {
+        if begun.elapsed() > client.config().request_timeout {
+            let what =
+                format!("operation {id} was submitted, but the connected broker's metadata does not have it yet");
+            return Err(Error::failed(what, format!("Run `millrace operation describe {id}` against another broker.")));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
 }
 
 /// Finds a broker among the running ones.

@@ -35,6 +35,8 @@ pub struct DirectoryAssignments {
     verified: Option<Arc<Image>>,
     /// Whether the last drain attempt found enough space in the other directories.
     had_space: bool,
+    /// The operation of the last drain attempt. Each one gets its own warning.
+    operation: Option<i64>,
 }
 
 impl DirectoryAssignments {
@@ -48,6 +50,7 @@ impl DirectoryAssignments {
             epoch: broker.epoch.clone(),
             verified: None,
             had_space: true,
+            operation: None,
         }
     }
 
@@ -85,15 +88,17 @@ impl DirectoryAssignments {
         if !self.replicas.dirs().iter().any(|dir| dir.is_drained()) {
             return;
         }
+        let operation = self.images.borrow().operations().open().map(|operation| operation.id);
         let has_space = self.replicas.move_out_of_drained_dirs().await;
-        if self.had_space && !has_space {
+        if !has_space && (self.had_space || self.operation != operation) {
             tracing::warn!(
+                operation,
                 "cannot drain a log directory: no other directory of the broker can take the next replica and \
                  keep {DRAIN_RESERVE_PERCENT} % of its disk free; free some space to continue, or run \
-                 `millrace operation cancel`"
+                 `millrace operation cancel <ID>`"
             );
         }
-        self.had_space = has_space;
+        (self.had_space, self.operation) = (has_space, operation);
     }
 
     /// The local replicas of the topics that have changed since the verified image.

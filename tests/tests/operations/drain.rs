@@ -1,7 +1,9 @@
 //! Drains a data directory, then its whole broker, under load.
 
-use millrace_tests::cluster::{BreakableDisk, Cluster, Plan};
-use millrace_tests::harness::{Peer, require};
+use std::process::Command;
+
+use millrace_tests::cluster::{BreakableDisk, Cluster, Plan, Plane};
+use millrace_tests::harness::{Peer, program, require};
 use millrace_tests::raw::{Batch, ProducePart, sample_batch};
 use serde_json::Value;
 
@@ -58,13 +60,44 @@ fn a_directory_drain_waits_for_space() -> anyhow::Result<()> {
         })?;
     }
     let filler = disk.leave_free(3)?;
-    millrace(&cluster, &["broker", "drain", &LEAVING.to_string(), "--directory", &source, "--no-wait"])?;
-    cluster.wait("a warning with the limit", TIMEOUT, |cluster| {
-        Ok(cluster.log_text(LEAVING).contains("keep 5 % of its disk free").then_some(()))
-    })?;
+    let drain = |cluster: &mut Cluster, operation: i64| {
+        millrace(cluster, &["broker", "drain", &LEAVING.to_string(), "--directory", &source, "--no-wait"])?;
+        let is_warning = |line: &str| line.contains("keep 5 % of") && line.contains(&format!("operation={operation}"));
+        cluster
+            .wait("a warning", TIMEOUT, |cluster| Ok(cluster.log_text(LEAVING).lines().any(is_warning).then_some(())))
+    };
+    drain(&mut cluster, 1)?;
+    millrace(&cluster, &["operation", "cancel", "1"])?;
+    drain(&mut cluster, 2)?;
     assert_eq!(held(&cluster)?, [1, 1]);
     drop(filler);
     cluster.wait("the move", TIMEOUT, |cluster| Ok((held(cluster)? == [0, 2]).then_some(())))
+}
+
+/// The command submits the drain to the directory's broker, and reads its state from the bootstrap server.
+#[test]
+fn a_directory_is_drained_through_a_lagging_broker() -> anyhow::Result<()> {
+    let mut cluster = Plan::split(Peer::Millrace, 2, 1).namespaces().prepare()?;
+    let home = cluster.spec(2).dir.path().to_owned();
+    let dirs = ["a", "b"].map(|name| home.join(name).display().to_string());
+    *cluster.spec_mut(2)? = cluster.spec(2).clone().set("log.dirs", &dirs.join(","));
+    cluster.ids().into_iter().try_for_each(|id| cluster.spawn(id))?;
+    cluster.wait_formed(TIMEOUT)?;
+    let [lagging, owner] = [1, 2].map(|id| cluster.spec(id).addr());
+    let run = |address: &str, args: &[&str]| {
+        Command::new(program("millrace")).args(["--timeout", "60", "-b", address]).args(args).output()
+    };
+    cluster.cut(cluster.controllers()[0], 1, Plane::All)?;
+    std::thread::scope(|scope| {
+        let drain = scope.spawn(|| run(&lagging, &["broker", "drain", "2", "--directory", &dirs[1]]));
+        cluster.wait("the operation", TIMEOUT, |_| {
+            Ok(run(&owner, &["operation", "describe", "1"])?.status.success().then_some(()))
+        })?;
+        cluster.heal()?;
+        let output = drain.join().unwrap()?;
+        assert!(output.status.success(), "{output:?}");
+        Ok(())
+    })
 }
 
 #[test]
