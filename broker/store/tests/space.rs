@@ -1,10 +1,10 @@
 //! Space amplification and automatic reclamation.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -108,44 +108,45 @@ fn a_class_with_little_data_has_few_files() {
     assert_eq!(bases(&*little.0, 0), (0..300).collect::<Vec<_>>());
 }
 
-/// The number of links in `files/`, and how many of them are their file's last link.
-fn links(s: &OnDisk) -> (usize, usize) {
-    let entries: Vec<_> = fs::read_dir(s.path().join("files")).unwrap().map(Result::unwrap).collect();
-    // A link removed meanwhile does not count.
-    let only = entries.iter().filter(|e| e.metadata().is_ok_and(|m| m.nlink() == 1));
-    (entries.len(), only.count())
+/// The hard links to the data files.
+fn links(s: &OnDisk) -> BTreeSet<PathBuf> {
+    fs::read_dir(s.path().join("files")).unwrap().map(|e| e.unwrap().path()).collect()
+}
+
+fn wait_for_links(s: &OnDisk, expected: &BTreeSet<PathBuf>) {
+    wait(&format!("{expected:?}"), || links(s) == *expected, || format!("{:?}", links(s)));
 }
 
 #[test]
 fn a_removed_file_is_deleted_after_its_last_reader() {
     let mut s = OnDisk::new();
-    let [(deleted, _), (kept, _)] = [1, 2].map(|id| {
+    // A log's number of files varies with the sizes of its commit groups.
+    let [(deleted, of_deleted), (kept, all)] = [1, 2].map(|id| {
         let log = open(&s, id, DAY);
         fill(std::slice::from_ref(&log), 200, BATCH);
         // So that they share no file.
         s.get().roll().unwrap();
-        log
+        (log.0, links(&s))
     });
-    let (all, only) = links(&s);
-    assert!(all > 10 && only == 0, "{all} links, {only} of them orphaned");
-    let first = fs::read_dir(s.path().join("files")).unwrap().map(|e| e.unwrap().path()).min().unwrap();
+    assert!(all.len() > 10 && all.iter().all(|link| fs::metadata(link).unwrap().nlink() > 1), "{all:?}");
+    let of_kept = &all - &of_deleted;
+    let first = of_deleted.first().unwrap();
     // Simulates the link that RocksDB keeps during a read.
     let reader = s.path().join("reader");
-    fs::hard_link(&first, &reader).unwrap();
-    deleted.delete().unwrap();
+    fs::hard_link(first, &reader).unwrap();
     let size = fs::metadata(&reader).unwrap().len();
-    wait("half of the links", || links(&s).0 <= all / 2 + 2, || format!("{:?} of {all}", links(&s)));
+    deleted.delete().unwrap();
+    wait_for_links(&s, &of_kept.iter().chain([first]).cloned().collect());
     let read = fs::metadata(&reader).unwrap();
     assert_eq!((read.nlink(), read.len()), (2, size));
     fs::remove_file(reader).unwrap();
-    wait("the last one", || !first.exists(), || format!("{:?}", links(&s)));
+    wait_for_links(&s, &of_kept);
     // The next start deletes what a crash left.
     drop((deleted, kept));
     s.crash();
-    fs::write(&first, [0; BATCH]).unwrap();
-    let before = links(&s).0;
+    fs::write(first, [0; BATCH]).unwrap();
     s.reopen();
-    wait("the rest", || links(&s).0 == before - 1, || format!("{:?}", links(&s)));
+    wait_for_links(&s, &of_kept);
     let (kept, _) = open(&s, 2, DAY);
     assert_eq!(bases(&*kept, 0), (0..200).collect::<Vec<_>>());
 }
