@@ -109,7 +109,9 @@ impl Core {
     /// Free bytes minus the reserve and the tail, which must still fit into RocksDB. Also updates the limit that
     /// appends check.
     pub(crate) fn refresh_available(&self) -> u64 {
-        let free = self.free().saturating_sub(self.options.reserve_bytes);
+        // The first segment is not recycled, so the journal still needs space for one that is.
+        let segment = if self.pool.disk_bytes() == 0 { self.options.segment_bytes } else { 0 };
+        let free = self.free().saturating_sub(self.options.reserve_bytes + segment);
         self.pool.files.set_tail_limit(free);
         free.saturating_sub(self.stats.tail.load(Ordering::Relaxed))
     }

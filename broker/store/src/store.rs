@@ -101,6 +101,8 @@ impl RocksLogStore {
         let previous_run = journal.incarnation;
         let committer = restore::journal(&core, &engine, journal)?;
         let registration = RegistrationMark::open(&core.path, previous_run, committer.incarnation)?;
+        // Appends can arrive before the ingester first measures the free space.
+        core.refresh_available();
         let ingest_core = core.clone();
         let running = Running {
             committer: spawn(&core, "store-commit", move || committer.run())?,

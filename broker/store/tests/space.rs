@@ -82,8 +82,8 @@ fn data_that_expires_in_write_order_is_never_merged() {
     const KEPT: i64 = 200;
     let s = OnDisk::new();
     let logs: Vec<_> = (0..5).map(|id| open(&s, id, DAY)).collect();
-    for _ in 0..20 {
-        fill(&logs, 100, BATCH);
+    for _ in 0..40 {
+        fill(&logs, 50, BATCH);
         logs.iter().for_each(|(log, _)| log.set_log_start((log.bounds().end - KEPT).max(0)).unwrap());
     }
     s.get().roll().unwrap();
@@ -173,11 +173,12 @@ fn merges_wait_for_further_deletions() {
 /// Simulates a disk of this size that holds only the store.
 struct SmallDisk {
     size: AtomicU64,
+    io: FaultyIo,
 }
 
 impl SmallDisk {
     fn new(size: u64) -> Arc<SmallDisk> {
-        Arc::new(SmallDisk { size: AtomicU64::new(size) })
+        Arc::new(SmallDisk { size: AtomicU64::new(size), io: FaultyIo::new() })
     }
 }
 
@@ -202,10 +203,10 @@ fn file_sizes(dir: &Path, files: &mut HashMap<u64, u64>) {
 
 impl JournalIo for SmallDisk {
     fn create(&self, path: &Path, size: u64, how: SegmentIo<'_>) -> io::Result<Box<dyn JournalFile>> {
-        DiskIo.create(path, size, how)
+        self.io.create(path, size, how)
     }
     fn open(&self, path: &Path) -> io::Result<Box<dyn JournalFile>> {
-        DiskIo.open(path)
+        self.io.open(path)
     }
     fn space(&self, path: &Path) -> io::Result<(u64, u64)> {
         let root = if path.ends_with("journal") { path.parent().unwrap() } else { path };
@@ -241,6 +242,21 @@ fn deleting_a_log_on_a_full_disk_unblocks_other_logs() {
         || format!("{:?}", kept.bounds()),
     );
     assert_eq!(bases(&*kept, 0), (0..kept.bounds().end).collect::<Vec<_>>());
+}
+
+#[test]
+fn batches_accepted_during_the_first_write_leave_space_for_a_segment() {
+    const DISK: u64 = 4 << 20;
+    let disk = SmallDisk::new(DISK);
+    let s = OnDisk::with(StoreOptions { io: disk.clone(), ..StoreOptions::small() });
+    let (log, recorder) = open(&s, 1, DAY);
+    disk.io.faults.hold_writes(true);
+    log.append(batch(0, 1, BATCH)).unwrap();
+    wait("the first write", || disk.io.faults.writes() > 0, String::new);
+    while log.bounds().bytes < DISK && log.append(batch(log.bounds().end, 1, BATCH)).is_ok() {}
+    disk.io.faults.hold_writes(false);
+    assert!((DISK / 4..DISK).contains(&log.bounds().bytes), "{:?}", log.bounds());
+    recorder.wait_durable(log.bounds().end);
 }
 
 #[test]

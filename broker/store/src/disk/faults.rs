@@ -19,6 +19,7 @@ pub struct Faults {
     /// A failing write leaves this many of its bytes on the disk (rounded down to blocks).
     torn_bytes: AtomicU64,
     full: AtomicBool,
+    writes: AtomicU64,
     syncs: AtomicU64,
     held: Mutex<bool>,
     released: Condvar,
@@ -52,6 +53,11 @@ impl Faults {
         self.writes_left.store(-1, Ordering::SeqCst);
         self.syncs_left.store(-1, Ordering::SeqCst);
         self.full.store(false, Ordering::SeqCst);
+    }
+
+    /// The number of writes that have started.
+    pub fn writes(&self) -> u64 {
+        self.writes.load(Ordering::SeqCst)
     }
 
     /// The number of successful syncs.
@@ -115,6 +121,7 @@ impl JournalFile for FaultyFile {
     }
 
     fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<()> {
+        self.faults.writes.fetch_add(1, Ordering::SeqCst);
         self.faults.released.wait_while(&mut self.faults.held.lock(), |held| *held);
         if spend(&self.faults.writes_left) {
             return self.file.write_at(bytes, position);
