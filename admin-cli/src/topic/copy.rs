@@ -15,6 +15,7 @@ use millrace_wire::kp::messages::MetadataResponse;
 use serde::Serialize;
 use uuid::Uuid;
 
+use super::copy_ends::committed_ends;
 use super::copy_settings::CopySettings;
 use super::offset_map::{Checkpoint, OffsetMap};
 use crate::command::{Cx, Example, Subcommand, example};
@@ -261,11 +262,9 @@ impl Copy {
 
     /// The destination's partition count, and the records each partition received after the checkpoint.
     async fn written(&self, client: &Client, mark: &Checkpoint) -> Result<(i32, BTreeMap<i32, i64>), Error> {
-        let copy = client.topics(std::slice::from_ref(&self.to)).await?;
-        let partitions = copy.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>();
         let since = |(to, end)| (to, end - mark.copy.get(&to).copied().unwrap_or(0));
-        let ends = by_partition(client.list_offsets(&copy, |_, _| true, LATEST).await?);
-        Ok((i32::try_from(partitions).unwrap_or(i32::MAX), ends.into_iter().map(since).collect()))
+        let ends = by_partition(committed_ends(client, &self.to).await?);
+        Ok((i32::try_from(ends.len()).unwrap_or(i32::MAX), ends.into_iter().map(since).collect()))
     }
 
     /// The remaining work up to these offsets, if any.

@@ -2,6 +2,7 @@
 
 mod alter;
 mod copy;
+mod copy_ends;
 mod copy_settings;
 mod create;
 mod delete;

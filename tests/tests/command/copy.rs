@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::Stdio;
 use std::time::Duration;
 
+use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::proc::wait_for;
 use millrace_tests::harness::{Broker, Peer, Spec};
 use serde_json::{Value, json};
@@ -110,4 +111,34 @@ fn timestamps_are_preserved_despite_the_topics_timestamp_settings() -> anyhow::R
 
 fn ends(records: &str) -> usize {
     records.lines().count()
+}
+
+#[test]
+fn a_resumed_copy_does_not_repeat_uncommitted_records() -> anyhow::Result<()> {
+    // The paused follower stays in the ISR, so the high watermark stops.
+    let plan = Plan::split(Peer::Millrace, 2, 1)
+        .set("replica.lag.time.max.ms", "600000")
+        .set("broker.session.timeout.ms", "600000")
+        .set("broker.heartbeat.interval.ms", "500");
+    let mut cluster = Cluster::start(&plan)?;
+    let (home, address) = (tempfile::tempdir()?, cluster.addr(1).to_string());
+    let run = |line: &str| shell(home.path(), &address, line);
+    run("millrace topic create t --partitions 1 --replication-factor 1; millrace topic copy t u");
+    for replicas in ["t 0 --replicas 1", "u 0 --replicas 1", "u 0 --replicas 1,2"] {
+        run(&format!("millrace reassign start {replicas}"));
+    }
+    run("millrace topic alter u --config min.insync.replicas=2; seq 3 | millrace produce t");
+    cluster.pause(2)?;
+    let mut killed = command(home.path(), &address, "exec millrace topic copy t u").spawn()?;
+    cluster.wait("the append", TIMEOUT, |cluster| Ok((cluster.connect(1)?.log_bytes("u")? > 0).then_some(())))?;
+    killed.kill()?;
+    killed.wait()?;
+    let refused = run("! millrace topic copy t u 2>&1");
+    cluster.resume(2)?;
+    cluster.wait("the commit", TIMEOUT, |cluster| {
+        Ok((cluster.connect(1)?.list_offset("u", 0, -1)?.1 > 0).then_some(()))
+    })?;
+    assert_eq!(run("millrace topic copy t u >&2; millrace consume u"), "1\n2\n3\n");
+    assert!(refused.contains("partition u-0 is unavailable or has uncommitted records"), "{refused}");
+    Ok(())
 }

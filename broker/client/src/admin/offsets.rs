@@ -20,6 +20,10 @@ pub const LATEST: i64 = -1;
 /// For the record with the highest timestamp (KIP-734).
 pub const MAX_TIMESTAMP: i64 = -3;
 
+/// The replica ids of a consumer, and of a tool that also sees records above the high watermark.
+const CONSUMER: i32 = -1;
+const DEBUGGING: i32 = -2;
+
 /// Timestamps of a batch, in ms since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BatchTimestamps {
@@ -47,12 +51,20 @@ impl Client {
         filter: impl Fn(&str, i32) -> bool,
         timestamp: i64,
     ) -> Result<BTreeMap<TopicPartition, (i64, i64)>, Error> {
-        self.query_offsets(metadata, filter, (timestamp, IsolationLevel::ReadUncommitted)).await
+        self.query_offsets(metadata, filter, (CONSUMER, timestamp, IsolationLevel::ReadUncommitted)).await
     }
 
     /// The first offset of the oldest open transaction, or else the high watermark.
     pub async fn last_stable_offsets(&self, metadata: &MetadataResponse) -> Result<Offsets, Error> {
-        let found = self.query_offsets(metadata, |_, _| true, (LATEST, IsolationLevel::ReadCommitted)).await?;
+        let found =
+            self.query_offsets(metadata, |_, _| true, (CONSUMER, LATEST, IsolationLevel::ReadCommitted)).await?;
+        Ok(found.into_iter().map(|(key, (offset, _))| (key, offset)).collect())
+    }
+
+    /// The leaders' log end offsets, which include the records above the high watermark.
+    pub async fn log_end_offsets(&self, metadata: &MetadataResponse) -> Result<Offsets, Error> {
+        let found =
+            self.query_offsets(metadata, |_, _| true, (DEBUGGING, LATEST, IsolationLevel::ReadUncommitted)).await?;
         Ok(found.into_iter().map(|(key, (offset, _))| (key, offset)).collect())
     }
 
@@ -60,7 +72,7 @@ impl Client {
         &self,
         metadata: &MetadataResponse,
         filter: impl Fn(&str, i32) -> bool,
-        (timestamp, isolation): (i64, IsolationLevel),
+        (replica_id, timestamp, isolation): (i32, i64, IsolationLevel),
     ) -> Result<BTreeMap<TopicPartition, (i64, i64)>, Error> {
         let mut by_leader: BTreeMap<i32, Vec<ListOffsetsTopic>> = BTreeMap::new();
         for topic in &metadata.topics {
@@ -82,7 +94,7 @@ impl Client {
         for broker in &metadata.brokers {
             let Some(topics) = by_leader.remove(&broker.node_id.0) else { continue };
             let request = ListOffsetsRequest::default()
-                .with_replica_id(BrokerId(-1))
+                .with_replica_id(BrokerId(replica_id))
                 .with_isolation_level(isolation as i8)
                 .with_topics(topics);
             let response = self.broker(&Broker::from(broker)).send(&request).await?;
@@ -117,7 +129,7 @@ impl Client {
                     .with_partition_max_bytes(1);
                 let topic = FetchTopic::default().with_topic(topic_name(&key.0)).with_partitions(vec![entry]);
                 let request = FetchRequest::default()
-                    .with_replica_id(BrokerId(-1))
+                    .with_replica_id(BrokerId(CONSUMER))
                     .with_max_bytes(1)
                     .with_min_bytes(0)
                     .with_topics(vec![topic]);
