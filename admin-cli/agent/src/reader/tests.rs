@@ -252,3 +252,17 @@ fn unreadable_files_are_reported_and_do_not_stop_the_others() {
     assert_eq!(scene.reader.metrics.count(Problem::Read), 3);
     assert_eq!(scene.reader.tracker.files.iter().filter(|tail| tail.content.is_some()).count(), 32);
 }
+
+#[test]
+fn a_file_that_is_compressed_during_a_listing_is_not_repeated() {
+    let [mut scene, _] = scenes("log", "");
+    scene.append("log.1", "a\n");
+    assert_eq!(scene.read(), "a\n");
+    let mut listed = scene.reader.tracker.list();
+    scene.compress("log.1");
+    scene.remove("log.1");
+    scene.rename("log.1.gz", "log.2.gz");
+    listed.extend(scene.reader.tracker.list());
+    scene.reader.tracker.scan_listing(listed, Initial::Start);
+    assert_eq!(scene.read(), "");
+}

@@ -108,9 +108,11 @@ impl FilePattern {
 }
 
 impl Listed {
-    pub fn update_stamp(&mut self) {
+    /// Returns whether the file is still at its path.
+    pub fn update_stamp(&mut self) -> bool {
         let metadata = fs::metadata(&self.path).ok().filter(|metadata| Identity::of(metadata) == self.identity);
-        self.stamp = metadata.map_or(self.stamp, |metadata| Stamp::of(&metadata));
+        self.stamp = metadata.as_ref().map_or(self.stamp, Stamp::of);
+        metadata.is_some()
     }
 
     /// File times are coarse, so a rotated file and its successor can have the same.

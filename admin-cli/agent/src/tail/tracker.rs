@@ -66,10 +66,21 @@ impl Tracker {
     }
 
     pub fn scan(&mut self, initial: Initial) {
-        let (mut new, truncated) = self.match_known(initial);
+        let listed = self.list();
+        self.scan_listing(listed, initial);
+    }
+
+    pub fn list(&mut self) -> Vec<Listed> {
+        self.pattern.list(&self.exclude, |path, error| self.errors.push((path.to_owned(), error)))
+    }
+
+    /// A listing is not atomic: files can be rotated between its entries.
+    pub fn scan_listing(&mut self, listed: Vec<Listed>, initial: Initial) {
+        let (mut new, truncated) = self.match_known(listed, initial);
         if truncated {
             // Only a listing made after the truncation is sure to have the copy, which must be read first.
-            (new, _) = self.match_known(initial);
+            let listed = self.list();
+            (new, _) = self.match_known(listed, initial);
         }
         let mut sources = Vec::from_iter((0..self.files.len()).filter(|i| self.files[*i].presence != Presence::Listed));
         new.retain(|file| !self.failures.contains_key(&file.path));
@@ -84,8 +95,7 @@ impl Tracker {
     }
 
     /// Updates the known files from a new listing. Returns the others, and whether a known file was truncated.
-    fn match_known(&mut self, initial: Initial) -> (Vec<Listed>, bool) {
-        let listed = self.pattern.list(&self.exclude, |path, error| self.errors.push((path.to_owned(), error)));
+    fn match_known(&mut self, listed: Vec<Listed>, initial: Initial) -> (Vec<Listed>, bool) {
         // After a restart, a truncated file has two positions. The later one counts; the other waits for its copy.
         self.files.sort_by_key(|tail| (!tail.is_lost(), tail.id));
         let known: HashMap<Identity, usize> = (self.files.iter().enumerate())
@@ -101,7 +111,8 @@ impl Tracker {
         self.failures.retain(|_, at| at.elapsed() < RETRY_AFTER);
 
         if listed.iter().any(|file| file.rotated && !known.contains_key(&file.identity)) {
-            listed.iter_mut().for_each(Listed::update_stamp);
+            // The new file may be the compressed form of a known one that was deleted during the listing.
+            listed.retain_mut(|file| file.update_stamp() || !known.contains_key(&file.identity));
         }
         let (mut missing, mut new, mut truncated) = (BTreeSet::from_iter(known.values().copied()), Vec::new(), false);
         for file in listed {
