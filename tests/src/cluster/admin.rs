@@ -231,6 +231,15 @@ impl Cluster {
         self.brokers().into_iter().map(|id| format!("\nbroker {id}:{}", view(id))).collect()
     }
 
+    /// Waits until every healthy broker reaches the active controller. Before that, a change has an unknown outcome.
+    pub fn wait_controller_reachable(&mut self, timeout: std::time::Duration) -> anyhow::Result<()> {
+        self.wait("an active controller for every broker", timeout, |cluster| {
+            let quorum = |id| cluster.connect(id)?.quorum();
+            let mut brokers = cluster.brokers().into_iter().filter(|id| cluster.is_healthy(*id));
+            Ok(brokers.all(|id| quorum(id).is_ok_and(|quorum| cluster.is_healthy(quorum.leader))).then_some(()))
+        })
+    }
+
     /// Waits until a healthy broker reports an active controller.
     pub fn active_controller(&self) -> anyhow::Result<i32> {
         self.on_any_broker(|conn| {

@@ -57,9 +57,23 @@ fn a_lost_controller_is_replaced() -> anyhow::Result<()> {
     // The new voter is needed for this majority of two out of three.
     cluster.kill9(101)?;
     producer.wait_for_acks(&mut cluster, 100)?;
+    cluster.wait_controller_reachable(TIMEOUT)?;
     cluster.create_topic("another", 1, 3, &[])?;
     producer.check(&cluster, TOPIC)?;
     assert_eq!(cluster.logged_errors(), Vec::<String>::new());
+    Ok(())
+}
+
+#[test]
+fn a_change_waits_for_a_controller_that_refuses_connections() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(&Plan::split(Peer::Millrace, 1, 1))?;
+    let mut conn = cluster.connect_long_timeout(1)?;
+    cluster.kill9(101)?;
+    // This makes the broker notice that its connection is closed.
+    assert!(conn.quorum().is_err());
+    let change = std::thread::spawn(move || conn.create_topic(TOPIC, 1, &[]));
+    cluster.start_node(101)?;
+    assert_eq!(change.join().unwrap()?, 0);
     Ok(())
 }
 
