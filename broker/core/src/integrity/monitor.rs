@@ -18,6 +18,8 @@ use crate::storage::{Fault, FaultKind, layout, partition_list};
 const INTERVAL: Duration = Duration::from_millis(500);
 /// Writing the partition lists takes at most 1/50 of the time.
 const LIST_INTERVAL_FACTOR: u32 = 50;
+/// The exception: one stalled write must not leave the lists outdated for minutes.
+const MAX_LIST_INTERVAL: Duration = Duration::from_secs(30);
 /// Partitions reported per kind of fault.
 const MAX_PARTITIONS: usize = 100;
 
@@ -85,7 +87,7 @@ impl StorageMonitor {
         if self.listed.is_none_or(|(listed, due)| listed != changes && Instant::now() >= due) {
             let begin = Instant::now();
             write_partition_lists(&self.broker);
-            self.listed = Some((changes, begin + begin.elapsed() * LIST_INTERVAL_FACTOR));
+            self.listed = Some((changes, begin + (begin.elapsed() * LIST_INTERVAL_FACTOR).min(MAX_LIST_INTERVAL)));
         }
         self.set_aside.retain(|path| path.exists());
         let remedy = "Check the disk. Delete this directory once no partition is under-replicated or offline.";
