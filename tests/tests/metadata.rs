@@ -128,10 +128,14 @@ fn a_full_metadata_disk_blocks_only_metadata_changes() -> anyhow::Result<()> {
         .expect_log("no space left");
     // Metadata requests must not create topics.
     let spec = spec.set("auto.create.topics.enable", "false");
-    let broker = Broker::start(&spec)?;
+    // A blocked change also delays heartbeats.
+    let long_session =
+        spec.clone().set("broker.session.timeout.ms", "600000").set("broker.heartbeat.interval.ms", "500");
+    let broker = Broker::start(&long_session)?;
     let mut conn = Conn::open(spec.port)?;
     conn.create_and_wait(TOPIC, 1, &[])?;
     assert_eq!(conn.coordinator(GROUP)?, 0);
+    proc::wait_for("the group coordinator", TIMEOUT, || Ok((conn.committed(GROUP, TOPIC, 0)?.0 == 0).then_some(())))?;
     let changes = |name: &'static str, port| std::thread::spawn(move || Conn::open(port)?.create_topic(name, 1, &[]));
     let waits = |times: usize| {
         let waiting = || Ok((broker.log_text().matches("waiting for disk space").count() == times).then_some(()));

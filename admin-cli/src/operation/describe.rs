@@ -12,9 +12,11 @@ use crate::error::Error;
 use crate::output::{Cell, Page, Render};
 use crate::timestamp::second;
 
-/// Example set-up: a running or finished operation.
-const STARTED: &[&str] =
-    &["millrace configuration create small -c num.partitions=3", "millrace configuration apply small --no-wait"];
+/// Example set-up: a running or finished operation that restarts no broker.
+const STARTED: &[&str] = &[
+    "millrace configuration create small -c metrics.level=PER_BROKER",
+    "millrace configuration apply small --no-wait",
+];
 
 /// Show an operation's progress per broker, and what it is waiting for.
 #[derive(Debug, Args)]

@@ -18,4 +18,7 @@ command_group! {
 }
 
 /// Example set-up: one committed transaction.
-const COMMITTED: &[&str] = &["echo paid | kcat -P -t orders -X transactional.id=checkout"];
+const COMMITTED: &[&str] = &[
+    "echo paid | kcat -P -t orders -X transactional.id=checkout",
+    "timeout 60 bash -c 'until [[ $(millrace txn describe checkout) == *CompleteCommit* ]]; do :; done'",
+];

@@ -61,7 +61,7 @@ mod tests {
     use super::*;
     use futures::FutureExt;
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn waits_for_the_election_until_the_timeout() {
         let suspects = SuspectLeaders::default();
         let (sender, images) = watch::channel(Arc::new(Image::at(1, 1)));

@@ -23,7 +23,11 @@ fn read_files(root: &Path) -> Files {
             if path.is_dir() {
                 dirs.push(path);
             } else if !path.ends_with("LOCK") {
-                files.insert(path.strip_prefix(root).unwrap().to_owned(), fs::read(&path).unwrap());
+                match fs::read(&path) {
+                    // An open RocksDB deletes obsolete files in the background.
+                    Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+                    bytes => _ = files.insert(path.strip_prefix(root).unwrap().to_owned(), bytes.unwrap()),
+                }
             }
         }
     }

@@ -271,7 +271,7 @@ fn a_full_disk_refuses_appends_keeps_reads_and_recovers() {
         }
         std::thread::sleep(Duration::from_millis(1));
     }
-    assert!(s.store().is_full() && s.get().stats().full);
+    wait_until(|| s.store().is_full() && s.get().stats().full);
     assert_eq!(bases(&*log, 0).len() as i64, accepted, "consumers still read");
     let mut rows = KvBatch::default();
     rows.put("k", "v");

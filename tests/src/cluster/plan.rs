@@ -138,6 +138,11 @@ impl Plan {
         self
     }
 
+    /// Keeps the active controller through a stall of the machine, for tests that expect no election.
+    pub fn stable_controller(self) -> Plan {
+        self.set("controller.quorum.fetch.timeout.ms", "10000")
+    }
+
     /// A setting of one node.
     #[must_use]
     pub fn set_on(mut self, id: i32, key: &str, value: &str) -> Plan {

@@ -34,7 +34,10 @@ const REFUSED: [&str; 8] = [
 #[test]
 fn dry_runs_change_nothing_and_fail_like_real_runs() -> anyhow::Result<()> {
     // Leaders move only on request.
-    let plan = Plan::combined(Peer::Millrace, 3).controller(4).set("auto.leader.rebalance.enable", "false");
+    let plan = Plan::combined(Peer::Millrace, 3)
+        .controller(4)
+        .stable_controller()
+        .set("auto.leader.rebalance.enable", "false");
     let mut cluster = Cluster::start(&plan)?;
     cluster.wait_observer(4, TIMEOUT)?;
     let home = tempfile::tempdir()?;

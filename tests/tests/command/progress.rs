@@ -1,5 +1,7 @@
 //! Progress display of a reassignment: in a narrow terminal, after Ctrl-C, and when followed again.
 
+use std::time::Duration;
+
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::Peer;
 use regex::Regex;
@@ -10,6 +12,7 @@ use crate::command::records::shell;
 use crate::command::terminal::CTRL_C;
 
 const COLUMNS: u16 = 60;
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// All lines that the screen showed, including overwritten ones, without escape sequences or the echo of Ctrl-C.
 fn lines(screen: &str) -> Vec<String> {
@@ -25,8 +28,8 @@ fn a_reassignment_continues_after_ctrl_c_and_can_be_followed_again() -> anyhow::
     let run = |line: &str| shell(home.path(), &cluster.bootstrap(), line);
     run("millrace topic create orders --partitions 1 --replication-factor 1 --config retention.ms=-1");
     run("millrace reassign start orders 0 --replicas 1");
-    // Eight seconds of data at the throttled rate.
-    run("head -c 6000000 /dev/urandom | base64 | millrace produce orders");
+    // Twelve seconds of data at the throttled rate.
+    run("head -c 9000000 /dev/urandom | base64 | millrace produce orders");
     let moves = "reassign start orders 0 --replicas 2 --throttle 1";
     let (code, screen) = cli.in_terminal_of_width(COLUMNS, moves, &[("s left", CTRL_C)]);
     assert_eq!(code, 130, "{screen}");
@@ -34,14 +37,17 @@ fn a_reassignment_continues_after_ctrl_c_and_can_be_followed_again() -> anyhow::
     let bar = Regex::new(r"^\d+ %, \d+s left *$")?;
     assert!(shown.iter().any(|line| bar.is_match(line)), "{shown:#?}");
     assert!(screen.contains("millrace: interrupted") && screen.contains("Operation 2 continues"), "{screen}");
-    let output = cli.json("operation describe 2");
+    // There is an estimate only if a batch arrives while the command measures the rate.
+    let estimate =
+        |_: &mut Cluster| Ok(Some(cli.json("operation describe 2")).filter(|o| o["expected_end_ms"].is_i64()));
+    let output = cluster.wait("an estimate", TIMEOUT, estimate)?;
     assert_eq!(
         (&output["state"], &output["steps"][0]["state"]),
         (&json!("running"), &json!("0 of 1 replica(s) in place"))
     );
     // With one partition, only the byte count gives an estimate.
     let left = output["left_bytes"].as_u64().unwrap_or(0);
-    assert!((1..9_000_000).contains(&left) && output["expected_end_ms"].is_i64(), "{output}");
+    assert!((1..14_000_000).contains(&left), "{output}");
     // Only the target broker knows the remaining bytes.
     cluster.kill9(2)?;
     let output = cli.json("operation describe 2");

@@ -192,13 +192,14 @@ fn a_leader_kill_loses_and_duplicates_nothing() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3))?;
     cluster.create_topic("t", 1, 3, &[("min.insync.replicas", "2")])?;
     let home = tempfile::tempdir()?;
-    // A slow pipe produces many batches.
-    let line = format!(
-        "for at in $(seq 0 1000 {}); do seq $((at + 1)) $((at + 1000)); sleep 0.05; done | millrace produce t",
-        COUNT - 1000
-    );
-    let writing =
-        command(home.path(), &cluster.bootstrap(), &line).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+    // A slow pipe produces many batches. The last one follows the kill, when stdin closes.
+    let (last, batch) = (COUNT - 1000, "seq $((at + 1)) $((at + 1000)); sleep 0.05");
+    let line = format!("for at in $(seq 0 1000 {last}); do ((at < {last})) || cat; {batch}; done | millrace produce t");
+    let writing = command(home.path(), &cluster.bootstrap(), &line)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()?;
     let bootstrap = cluster.bootstrap();
     cluster.wait("the first records", TIMEOUT, |_| {
         Ok((!shell(home.path(), &bootstrap, "millrace consume t -n 1").is_empty()).then_some(()))

@@ -125,7 +125,9 @@ async function searchCoversEveryPartition(ui) {
   kcat(["-P", "-t", "logs", "-p", "2", "-k", "needle"], `${"large ".repeat(150_000)}\n`);
   for (const start of ["newest", "oldest"]) {
     await ui.go(`records?name=logs&q=needle&start=${start}`);
-    await ui.page.getByRole("link", { name: "Continue" }).click();
+    // If the first step times out with less than a page, the second can reach the end.
+    await ui.page.locator('#scan[aria-busy="false"]').waitFor();
+    if (await ui.page.locator("#next").count()) await ui.page.getByRole("link", { name: "Continue" }).click();
     await ui.see("Searched 60,002 of 60,002 offsets");
     const found = await positions(ui);
     assert.deepEqual([found.length, new Set(found).size], [77, 77]);

@@ -70,6 +70,7 @@ fn clients_discover_every_controller_and_follow_a_failover() -> Result<()> {
     let endpoints: Vec<_> = found.brokers.iter().map(|n| (n.broker_id.0, format!("{}:{}", &*n.host, n.port))).collect();
     assert_eq!(endpoints, [1, 2, 3].map(|id| (id, address(&cluster, id).to_string())));
     cluster.kill9(lost)?;
+    cluster.wait_controller_reachable(TIMEOUT)?;
     let mut conn = connect(&cluster, survivor)?;
     let active = cluster.wait("another active controller", TIMEOUT, |_| {
         Ok(Some(discover(&mut conn)?.controller_id.0).filter(|id| ![lost, -1].contains(id)))

@@ -9,7 +9,7 @@ use super::{AUTHORIZER, TIMEOUT, address, assert_contains, connect, discover, to
 #[test]
 fn tools_work_through_a_follower_while_no_broker_is_up() -> Result<()> {
     kafka_jars()?;
-    let plan = Plan::split(Peer::from_env(), 1, 2).set("authorizer.class.name", AUTHORIZER);
+    let plan = Plan::split(Peer::from_env(), 1, 2).stable_controller().set("authorizer.class.name", AUTHORIZER);
     let mut cluster = Cluster::start(&plan.set("super.users", "User:ANONYMOUS"))?;
     let active = cluster.active_controller()?;
     let follower = if active == 101 { 102 } else { 101 };

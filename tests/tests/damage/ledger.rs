@@ -51,7 +51,11 @@ impl Ledger {
         };
         self.write(cluster, LARGE_RECORDS, LARGE_BYTES)?;
         cluster.wait("an SST on every broker", TIMEOUT, |cluster| {
-            let has_sst = |id| sst_bytes(cluster, id).is_ok_and(|bytes| bytes > 4 << 20);
+            // RocksDB links an SST into its directory before it commits the ingestion.
+            let ingesting =
+                |id| std::fs::read_dir(cluster.spec(id).data_dir().join("store/ingest")).map(Iterator::count);
+            let has_sst =
+                |id| sst_bytes(cluster, id).is_ok_and(|bytes| bytes > 4 << 20) && matches!(ingesting(id), Ok(0));
             Ok(cluster.brokers().into_iter().all(has_sst).then_some(()))
         })
     }

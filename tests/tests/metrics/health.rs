@@ -41,7 +41,10 @@ fn readiness_follows_the_broker_lifecycle() {
     cluster.wait("silence of the controllers", TIMEOUT, is_alone).unwrap();
     assert_eq!((response("/readyz"), response("/startedz")), (200, 200));
     cluster.resume(controller).unwrap();
-    // Controlled shutdown hangs, because the controller does not respond.
+    // Controlled shutdown waits for a silent controller only after a recent heartbeat, and if another broker is live.
+    cluster.restart(1).unwrap();
+    cluster.wait_in_sync("t", TIMEOUT).unwrap();
+    wait("/readyz", 200);
     cluster.pause(controller).unwrap();
     proc::signal(cluster.pid(1).unwrap(), Signal::TERM).unwrap();
     wait("/readyz", 503);

@@ -57,7 +57,12 @@ fn copy(cluster: &mut Cluster) -> anyhow::Result<Duration> {
             Ok((view.replicas == replicas && view.isr.len() == replicas.len()).then_some(()))
         })?;
     }
-    Ok(begin.elapsed())
+    let took = begin.elapsed();
+    // A lagging broker would keep its log for the next copy.
+    cluster.wait("the replica's deletion", TIMEOUT, |cluster| {
+        Ok((cluster.connect(TARGET)?.log_bytes(TOPIC)? == 0).then_some(()))
+    })?;
+    Ok(took)
 }
 
 /// A cluster with one unreplicated partition, and that partition's size in bytes.

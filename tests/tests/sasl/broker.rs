@@ -117,11 +117,11 @@ fn users_are_created_authenticated_and_deleted() -> anyhow::Result<()> {
     broker.stop().map(|_| ())
 }
 
-/// Runs a Java producer for a few seconds. Fails if a record is lost.
+/// Runs a Java producer for a few seconds, on the topic with its user's name. Fails if a record is lost.
 fn produce(spec: &Spec, port: u16, who: (&str, &str, &str)) -> anyhow::Result<String> {
     let config = java_config(spec, who.0, who.1, who.2)?.display().to_string();
     let address = format!("127.0.0.1:{port}");
-    let args = ["--bootstrap-server", &address, "--command-config", &config, "--topic", "load"];
+    let args = ["--bootstrap-server", &address, "--command-config", &config, "--topic", who.1];
     let rate = ["--max-messages", "3000", "--throughput", "500"];
     kafka_tool(&[], "org.apache.kafka.tools.VerifiableProducer", &[&args[..], &rate].concat())
 }
@@ -130,7 +130,9 @@ fn produce(spec: &Spec, port: u16, who: (&str, &str, &str)) -> anyhow::Result<St
 fn password_changes_and_reauthentication_do_not_disturb_producers() -> anyhow::Result<()> {
     let (spec, port) = spec()?;
     let broker = Broker::start(&spec)?;
-    Conn::open(spec.port)?.create_and_wait("load", 1, &[])?;
+    for topic in ["alice", "bob"] {
+        Conn::open(spec.port)?.create_and_wait(topic, 1, &[])?;
+    }
     let add = |name, config| users(&broker, &["--alter", "--entity-name", name, "--add-config", config]);
     add("alice", "SCRAM-SHA-512=[password=old]")?;
     add("bob", "SCRAM-SHA-256=[password=builder]")?;
@@ -140,7 +142,7 @@ fn password_changes_and_reauthentication_do_not_disturb_producers() -> anyhow::R
         let renewing = scope.spawn(|| produce(&spec, port, ("SCRAM-SHA-256", "bob", "builder")));
         let staying = scope.spawn(|| produce(&spec, port, ("SCRAM-SHA-512", "alice", "old")));
         proc::wait_for("records", Duration::from_secs(60), || {
-            let end = Conn::open(spec.port)?.list_offset("load", 0, -1)?.1;
+            let end = Conn::open(spec.port)?.list_offset("alice", 0, -1)?.1;
             Ok((end > 500).then_some(()))
         })?;
         add("alice", "SCRAM-SHA-512=[password=new]")?;

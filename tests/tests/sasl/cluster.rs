@@ -19,7 +19,7 @@ fn prepare() -> anyhow::Result<(Cluster, u16)> {
         .set("inter.broker.listener.name", "INTERNAL")
         .set("listener.name.internal.sasl.enabled.mechanisms", "SCRAM-SHA-512")
         .set("listener.name.internal.scram-sha-512.sasl.jaas.config", &jaas)
-        .set("listener.name.internal.connections.max.reauth.ms", "2000")
+        .set("listener.name.internal.connections.max.reauth.ms", "6000")
         .set("sasl.mechanism.inter.broker.protocol", "SCRAM-SHA-512")
         .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
         .set("super.users", "User:ANONYMOUS;User:broker")
@@ -47,7 +47,7 @@ fn brokers_authenticate_to_each_other() -> anyhow::Result<()> {
     // Each write needs both followers, whose sessions expire meanwhile.
     let begin = std::time::Instant::now();
     let mut written = 0;
-    while begin.elapsed() < Duration::from_secs(6) || (written <= 10 && begin.elapsed() < TIMEOUT) {
+    while begin.elapsed() < Duration::from_secs(13) || (written <= 10 && begin.elapsed() < TIMEOUT) {
         let batch = sample_batch(100, 100);
         for id in cluster.brokers() {
             let part = ProducePart { topic: "t", partition: 0, batch: &batch };

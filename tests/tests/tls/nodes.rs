@@ -148,7 +148,7 @@ fn expect_rejection(cluster: &mut Cluster, id: i32, why: &str) {
 #[test]
 fn nodes_without_a_matching_certificate_are_rejected() {
     let (mut cluster, authority) =
-        prepare(&Plan::combined(Peer::Millrace, 3).separate_addresses().broker(8).controller(9));
+        prepare(&Plan::combined(Peer::Millrace, 3).separate_addresses().broker(8).controller(9).stable_controller());
     for id in 1..=3 {
         cluster.spawn(id).unwrap();
     }

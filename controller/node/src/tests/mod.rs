@@ -232,5 +232,6 @@ async fn a_single_voter_leads_without_waiting_for_an_election_timeout() {
         let controller = Controller::start(options.clone()).await.unwrap();
         assert!(process::write_marker(&controller, round).await, "{round}");
         controller.shutdown().await;
+        storage::wait_until_closed(&options.dir);
     }
 }

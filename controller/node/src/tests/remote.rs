@@ -83,6 +83,7 @@ async fn watcher_fails_over_to_another_controller() {
     let epoch = register(&link, 1).await;
     let session = attend(&link, epoch).await;
     create(&link, "a").await;
+    until(&mut controllers[0].images(), |image| image.topic("a").is_some()).await;
     assert_eq!(*link.images().borrow().topic("a").unwrap(), *controllers[0].images().borrow().topic("a").unwrap());
     // The link watches this controller first, and it may be the leader.
     controllers.remove(0).shutdown().await;

@@ -130,7 +130,7 @@ async fn recover(dir: &Path) -> Option<(Option<Vote>, u64)> {
 }
 
 /// The writer thread closes the store after the log is dropped; until then it cannot be reopened.
-fn wait_until_closed(dir: &Path) {
+pub(super) fn wait_until_closed(dir: &Path) {
     let deadline = Instant::now() + Duration::from_secs(30);
     while let Err(error) = KvStore::open(dir) {
         assert!(Instant::now() < deadline, "still open: {error}");

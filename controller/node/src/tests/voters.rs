@@ -164,7 +164,9 @@ fn a_voter_that_lost_its_disk_gets_its_vote_back() {
         (quorum.voters.len() == 3 && quorum.voters.iter().any(|v| v.dir == new)).then_some(())
     };
     wait_for("its vote", has_vote);
-    assert!(has_marker(&processes[lost], "before") && has_marker(&processes[lost], "meanwhile"));
+    for marker in ["before", "meanwhile"] {
+        wait_for(marker, || has_marker(&processes[lost], marker).then_some(()));
+    }
     // Its vote counts, so the quorum survives the loss of another voter.
     let other = 3 - at - lost;
     processes[other].kill();

@@ -328,6 +328,8 @@ def test_records_that_expire_during_an_outage_are_reported():
     assert millrace("produce", "short", stdin="a\nb\nc\n").returncode == 0
     wait_for("the outage", lambda: last_error("short"))
     delete_records(b"short", 2)
+    errors = stat("errors_total", "short")
+    wait_for("the end of an attempt that has read all records", lambda: stat("errors_total", "short") > errors)
     Path("buckets/short").unlink()
     settle("short", 1)
     assert lines(objects("short")) == [b"c"] and "RecordsExpired" in last_error("short")

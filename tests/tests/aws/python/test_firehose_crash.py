@@ -143,8 +143,7 @@ def cluster_a_killed_or_paused_owner_is_replaced():
         s3.interrupt(
             lambda others=others: writer.send(others[0]), lambda fault=fault, former=former: control(fault, former)
         )
-        owner("moving", others)
-        writer.verify(lambda: s3.objects("moving"), others[0])
+        writer.verify(lambda: s3.objects("moving"), owner("moving", others))
         control(repair, former)
         wait_for("the former owner to yield", lambda former=former: stat("failing", "moving", former) is None)
         writer.verify(lambda: s3.objects("moving"), others[1])
