@@ -2,7 +2,7 @@
 
 use std::time::UNIX_EPOCH;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use bytes::{Buf, BytesMut};
 use millrace_security::sasl::{AwsCredentials, Secret};
 use millrace_security::sigv4;
@@ -42,6 +42,18 @@ impl Kinesis {
     pub fn call(&self, operation: &str, input: &Value) -> Result<Value> {
         let body = self.runtime.block_on(async { anyhow::Ok(self.send(operation, input).await?.bytes().await?) })?;
         Ok(if body.is_empty() { Value::Null } else { serde_json::from_slice(&body)? })
+    }
+
+    /// Calls SubscribeToShard, and stops reading after `bytes`. The subscription lasts until the result is dropped.
+    pub fn subscribe_and_stall(self, input: &Value, bytes: usize) -> Result<(Response, Kinesis)> {
+        let response = self.runtime.block_on(async {
+            let (mut response, mut read) = (self.send("SubscribeToShard", input).await?, 0);
+            while read < bytes {
+                read += response.chunk().await?.context("the subscription ended")?.len();
+            }
+            anyhow::Ok(response)
+        })?;
+        Ok((response, self))
     }
 
     /// Calls SubscribeToShard, and passes each event to `on_event` until it returns false.

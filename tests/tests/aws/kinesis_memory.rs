@@ -1,7 +1,6 @@
 //! The memory that Kinesis readers take.
 
 use std::io::Write;
-use std::sync::mpsc;
 
 use anyhow::{Context, Result};
 use millrace_tests::harness::proc;
@@ -92,14 +91,8 @@ fn subscribers_get_small_events_while_there_is_no_memory() -> Result<()> {
         anyhow::Ok(json!({"ConsumerARN": arn, "ShardId": SHARD, "StartingPosition": position}))
     };
     let (stalled, live, port) = (subscription("stalled")?, subscription("live")?, aws.ports[0].0);
-    let ((has_stalled, wait_for_stall), (resume, wait_for_resume)) = (mpsc::channel(), mpsc::channel::<()>());
-    let stalled = std::thread::spawn(move || {
-        Kinesis::new(port)?.subscribe(&stalled, |event| {
-            let count = keys(&event).count();
-            count == 0 || (has_stalled.send(count).is_ok() && wait_for_resume.recv().is_ok())
-        })
-    });
-    assert!(wait_for_stall.recv()? > 100);
+    // It stops within its first event, which is larger than the socket buffers.
+    let _stalled = Kinesis::new(port)?.subscribe_and_stall(&stalled, 4096)?;
     let (mut read, mut small_events) = (Vec::new(), 0);
     client.subscribe(&live, |event| {
         small_events += usize::from((1..5).contains(&keys(&event).count()));
@@ -107,6 +100,5 @@ fn subscribers_get_small_events_while_there_is_no_memory() -> Result<()> {
         small_events < 10 && read.len() < RECORDS
     })?;
     assert_eq!((small_events, &read), (10, &Vec::from_iter(0..read.len())));
-    drop(resume);
-    stalled.join().unwrap()
+    Ok(())
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::proc::wait_for;
 use millrace_tests::harness::{Broker, Peer, Spec};
+use millrace_tests::raw::Conn;
 use serde_json::{Value, json};
 
 use crate::command::records::{command, shell};
@@ -31,14 +32,17 @@ fn a_killed_copy_resumes_and_copies_each_record_once() -> anyhow::Result<()> {
         "{planned}"
     );
     assert_eq!(run("test -e t-u.offsets || millrace topic list -o name"), "t\n");
+    // A consumer is too slow here: the copy could finish while it reads.
+    let mut conn = Conn::open(broker.port())?;
+    let mut copied =
+        || (0..5).map(|partition| Ok(conn.list_offset("u", partition, -1)?.1.max(0))).sum::<anyhow::Result<i64>>();
     let mut interrupted = 0;
     for _ in 0..3 {
-        let before = ends(&run("test -e t-u.offsets && millrace consume u -o json || true"));
+        let before = copied()?;
         let mut child = command(home.path(), &address, copying).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
         wait_for("some records to be copied", TIMEOUT, || {
             let done = child.try_wait()?.is_some();
-            let more = command(home.path(), &address, "millrace consume u -o json").output()?;
-            Ok((done || ends(&String::from_utf8(more.stdout)?) > before).then_some(()))
+            Ok((done || copied()? > before).then_some(()))
         })?;
         interrupted += usize::from(child.try_wait()?.is_none());
         child.kill()?;
