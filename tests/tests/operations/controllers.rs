@@ -65,19 +65,6 @@ fn a_lost_controller_is_replaced() -> anyhow::Result<()> {
 }
 
 #[test]
-fn a_change_waits_for_a_controller_that_refuses_connections() -> anyhow::Result<()> {
-    let mut cluster = Cluster::start(&Plan::split(Peer::Millrace, 1, 1))?;
-    let mut conn = cluster.connect_long_timeout(1)?;
-    cluster.kill9(101)?;
-    // This makes the broker notice that its connection is closed.
-    assert!(conn.quorum().is_err());
-    let change = std::thread::spawn(move || conn.create_topic(TOPIC, 1, &[]));
-    cluster.start_node(101)?;
-    assert_eq!(change.join().unwrap()?, 0);
-    Ok(())
-}
-
-#[test]
 fn add_controller_promotes_an_observer_to_voter() -> anyhow::Result<()> {
     let mut cluster = Plan::split(Peer::Millrace, 1, 1).controller(NEW).prepare()?;
     [101, 1].iter().try_for_each(|id| cluster.spawn(*id))?;

@@ -1,6 +1,5 @@
 //! Finds the active controller and sends it commands, retrying when that is safe.
 
-use std::error::Error;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -12,8 +11,8 @@ use millrace_rpc::{command_to_pb, error_from_pb, pb, reply_from_pb};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use tonic::Code;
 use tonic::transport::Channel;
-use tonic::{Code, ConnectError, Status};
 
 use crate::client::heartbeat::HeartbeatSession;
 use crate::leader::decision_loop::DecisionHandle;
@@ -69,15 +68,6 @@ fn connection_lost(what: impl std::fmt::Display) -> ApiError {
         "The active controller was lost before it responded; the change may or may not have been applied ({what})."
     );
     ApiError::new(ErrorCode::RequestTimedOut, text)
-}
-
-fn not_connected(cause: &str) -> ApiError {
-    ApiError::new(ErrorCode::RequestTimedOut, format!("The active controller cannot be reached ({cause})."))
-}
-
-/// Whether no connection could be opened, so that the request was not sent.
-fn is_connect_error(status: &Status) -> bool {
-    std::iter::successors(status.source(), |&error| error.source()).any(|error| error.is::<ConnectError>())
 }
 
 impl ActiveController {
@@ -151,7 +141,6 @@ impl ActiveController {
             Ok(Ok(response)) => self.handle_response(response.into_inner()).await,
             // Rejected before execution: the address now belongs to another node.
             Ok(Err(status)) if status.code() == Code::PermissionDenied => Attempt::NotExecuted(not_controller()),
-            Ok(Err(status)) if is_connect_error(&status) => Attempt::NotExecuted(not_connected(status.message())),
             Ok(Err(status)) => Attempt::Unknown(connection_lost(status.message())),
             Err(_) => Attempt::Unknown(connection_lost("the request timed out")),
         }
