@@ -301,8 +301,9 @@ def rates_throttle_writes_and_reads():
     result = throttled("slow")
     failed = [record["ErrorCode"] for record in result["Records"] if "SequenceNumber" not in record]
     assert failed == ["ProvisionedThroughputExceededException"] * result["FailedRecordCount"]
-    position = iterator("slow")
-    assert 127 <= len(data(position)) == 500 - len(failed) < 400
+    assert 127 <= len(data(iterator("slow"))) == 500 - len(failed) < 400
+    # Empty reads exceed five per second even on a busy machine.
+    position = iterator("slow", kind="LATEST")
     with fails("ProvisionedThroughputExceededException", shard(0)):
         for _ in range(100):
             data(position)
