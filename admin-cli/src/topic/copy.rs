@@ -126,7 +126,8 @@ impl Subcommand for Copy {
                 true => (self.partitions_of(&source), BTreeMap::new()),
                 false => self.written(client, &mark).await?,
             };
-            let left = self.rest(&mark, &begins, &ends).1 - written.values().sum::<i64>();
+            let interrupted = self.rest(&mark, &begins, &mark.until).1;
+            let left = self.rest(&mark, &begins, &ends).1 - written.values().sum::<i64>().min(interrupted);
             let records = u64::try_from(left).unwrap_or(0);
             return Ok(Copied { topic: self.topic, to: self.to, dry_run: true, records, partitions, offset_map: path });
         }
@@ -280,11 +281,15 @@ impl Copy {
         if total == 0 {
             return Ok(None);
         }
+        let (partitions, mut written) = self.written(client, &mark).await?;
         if mark.until != until {
+            // The previous run is complete, so the records after its checkpoint are another producer's.
+            for (partition, records) in std::mem::take(&mut written) {
+                *mark.copy.entry(partition).or_default() += records.max(0);
+            }
             mark.until = until;
             map.mark(mark.clone())?;
         }
-        let (partitions, written) = self.written(client, &mark).await?;
         Ok(Some(CopyJob {
             same: i32::try_from(wanted.len()) == Ok(partitions),
             queues: wanted.iter().map(|part| (part.partition.clone(), VecDeque::new())).collect(),

@@ -146,3 +146,15 @@ fn a_resumed_copy_does_not_repeat_uncommitted_records() -> anyhow::Result<()> {
     assert!(refused.contains("partition u-0 is unavailable or has uncommitted records"), "{refused}");
     Ok(())
 }
+
+#[test]
+fn records_produced_to_a_complete_copy_do_not_count_as_copied() -> anyhow::Result<()> {
+    let broker = Broker::start(&Spec::new(Peer::from_env())?)?;
+    let run = |line: &str| shell(broker.spec.dir.path(), &broker.addr(), line);
+    run("millrace topic create t --partitions 1; echo old | millrace produce t; millrace topic copy t u");
+    run("echo other | millrace produce u; echo new | millrace produce t");
+    let planned = run("millrace topic copy t u --dry-run");
+    assert_eq!(run("millrace topic copy t u >&2; millrace consume u"), "old\nother\nnew\n");
+    assert!(planned.starts_with("1 record(s)"), "{planned}");
+    Ok(())
+}
