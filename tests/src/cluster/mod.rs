@@ -380,6 +380,14 @@ impl Cluster {
     pub fn free_disks(&mut self) -> anyhow::Result<()> {
         self.nodes.values().filter_map(|node| node.disk.as_ref()).try_for_each(Ramdisk::free)?;
         self.fail_if_dead()?;
+        // A node exits some seconds after it logs one of these errors.
+        let is_stopping = |log: String| log.contains("the controller is stopping") || log.contains("storage failed");
+        for process in self.nodes.values_mut().filter(|node| node.may_exit).filter_map(|node| node.process.as_mut()) {
+            if is_stopping(process.log_text()) {
+                let exited = || Ok((!process.is_running()).then_some(()));
+                proc::wait_for("the exit of a node whose disk was full", Duration::from_secs(60), exited)?;
+            }
+        }
         self.reap()?;
         self.nodes.values_mut().for_each(|node| node.may_exit = false);
         Ok(())
