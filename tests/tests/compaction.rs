@@ -114,6 +114,19 @@ fn run_passes(cluster: &mut Cluster) -> Result<()> {
 }
 
 #[test]
+fn an_idle_topic_keeps_a_final_tombstone() -> Result<()> {
+    let mut cluster = start_with(1)?;
+    for (key, value) in [("a", Some("1")), ("b", Some("1")), ("c", None), ("b", None)] {
+        put(&cluster, key, value)?;
+    }
+    cluster.wait("only the last tombstone to remain", TIMEOUT, |cluster| {
+        let records = read_committed(cluster, "t", 0)?;
+        ensure!(records.last() == Some(&("b".to_owned(), None)), "{records:?}");
+        Ok((records.len() == 2).then_some(()))
+    })
+}
+
+#[test]
 fn a_stopped_replica_misses_no_tombstone() -> Result<()> {
     let mut cluster = start_with(2)?;
     let [leader, follower, _] = cluster.brokers()[..] else { unreachable!() };

@@ -96,7 +96,7 @@ impl Worker {
             let cap =
                 if is_internal(partition.topic()) { (partition.size_bytes() / 2).clamp(min, max) } else { u64::MAX };
             match partition.log().plan_cleaning(
-                (partition.high_watermark(), self.may_expire(&partition)),
+                broker.replicas.cleaning_bounds(&partition),
                 cap,
                 self.broker.clock.now_ms(),
             ) {
@@ -109,7 +109,7 @@ impl Worker {
         stats.backlog_bytes.store(due.iter().map(|(_, plan)| plan.dirty_bytes).sum(), Ordering::Relaxed);
         let mut has_more = false;
         for (partition, mut plan) in due {
-            plan.may_expire &= self.may_expire(&partition);
+            plan.expiry_offset = plan.expiry_offset.min(broker.replicas.cleaning_bounds(&partition).expiry_offset);
             if self.stop.load(Ordering::Acquire) {
                 break;
             }
@@ -137,18 +137,13 @@ impl Worker {
         let mut throttle = |bytes: u64| {
             let seconds = bytes as f64 / self.broker.config.current().cleaner.bytes_per_second.max(1) as f64;
             due += Duration::from_secs_f64(seconds);
-            self.sleep_until(due) && (!plan.may_expire || self.may_expire(partition))
+            self.sleep_until(due) && plan.expiry_offset <= self.broker.replicas.cleaning_bounds(partition).expiry_offset
         };
         partition.log().clean(
             plan,
             (self.broker.config.current().cleaner.key_map_bytes as usize, self.broker.clock.now_ms()),
             &mut throttle,
         )
-    }
-
-    /// A copy that misses a tombstone keeps the deleted key, and one that misses a marker keeps aborted records.
-    fn may_expire(&self, partition: &Partition) -> bool {
-        partition.is_fully_replicated() && !self.broker.replicas.is_moving(partition)
     }
 
     /// The next round tries again. Only the first failure in a row is logged.

@@ -14,6 +14,7 @@ use crate::config::retention_class;
 use crate::dir::{DirSetup, LogDir};
 use crate::partition_log::{LogLocation, PartitionLog};
 use crate::rows::{self, Assignment, Role};
+use crate::state::LogState;
 
 /// Generations reserved per metadata index; more than the number of times a log is ever moved.
 const GENERATIONS_PER_INDEX: u64 = 1 << 20;
@@ -241,7 +242,7 @@ impl LogManager {
         observer: Arc<dyn Observer>,
     ) -> Result<(), StoreError> {
         let mut from = None;
-        log.replace(at, |location| {
+        log.replace(LogState::default(), |location| {
             let current = self.slot(key).filter(|slot| slot.is(location)).ok_or(StoreError::Closed)?;
             let generation = current.generation + 1;
             let ids = self.allocate(&location.dir, std::iter::once(key), Role::Current, generation)?;

@@ -12,7 +12,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use crate::config::retention_class;
 use crate::dir::LogDir;
-use crate::epochs::EpochEnd;
+use crate::epochs::{EpochEnd, Epochs};
 use crate::error::{AppendError, LogError};
 pub use crate::location::LogLocation;
 use crate::producer::{AppendDecision, TxnGuard};
@@ -337,13 +337,6 @@ impl PartitionLog {
         self.location.load().plog.index(from, limit)
     }
 
-    /// The end offset of `epoch` in this log; may block on disk to load the state.
-    pub fn end_offset_for_epoch(&self, epoch: i32) -> Result<EpochEnd, StoreError> {
-        let mut inner = self.inner.lock();
-        let end = inner.end;
-        Ok(self.state(&mut inner)?.epochs.end_offset_for(epoch, end))
-    }
-
     /// As [`PartitionLog::end_offset_for_epoch`] for a leader at epoch `current`; `None` if the state is not loaded.
     pub fn try_end_offset_for_epoch(&self, current: i32, epoch: i32) -> Option<EpochEnd> {
         let mut inner = self.inner.lock();
@@ -351,28 +344,6 @@ impl PartitionLog {
         let epochs = &mut inner.state.as_mut()?.epochs;
         epochs.begin(current, end);
         Some(epochs.end_offset_for(epoch, end))
-    }
-
-    /// The epoch that wrote `offset`; −1 if unknown.
-    pub fn epoch_of(&self, offset: i64) -> Result<i32, StoreError> {
-        let mut inner = self.inner.lock();
-        Ok(self.state(&mut inner)?.epochs.epoch_of(offset).unwrap_or(batch::NO_LEADER_EPOCH))
-    }
-
-    /// The log start offset and its epoch, for a leader at epoch `current`; `None` if the state is not loaded.
-    pub fn try_start_and_epoch(&self, current: i32) -> Option<(i64, i32)> {
-        self.try_state(|state, end| {
-            // An empty log starts in the epoch of its leader.
-            state.epochs.begin(current, end);
-            let start = self.log_start();
-            (start, state.epochs.epoch_of(start).unwrap_or(batch::NO_LEADER_EPOCH))
-        })
-    }
-
-    /// Epoch of the last batch, `None` if the log never had one.
-    pub fn latest_epoch(&self) -> Result<Option<i32>, StoreError> {
-        let mut inner = self.inner.lock();
-        Ok(self.state(&mut inner)?.epochs.latest())
     }
 
     /// Log end offset and the epoch of the last batch, −1 if there never was one. Drops epochs in which this replica
@@ -391,16 +362,6 @@ impl PartitionLog {
         Ok((end, epochs.latest().unwrap_or(batch::NO_LEADER_EPOCH)))
     }
 
-    /// Starts a new leader epoch at the log end offset. Not persisted: an epoch without batches starts at the log end
-    /// offset again after a restart. Ignores an epoch that is not newer than the log's, because the caller is then
-    /// stale.
-    pub fn assign_epoch(&self, epoch: i32) -> Result<(), StoreError> {
-        let mut inner = self.inner.lock();
-        let end = inner.end;
-        self.state(&mut inner)?.epochs.begin(epoch, end);
-        Ok(())
-    }
-
     /// Runs `read` on the state and the log end offset; `None` if the state is not loaded.
     pub(crate) fn try_state<T>(&self, read: impl FnOnce(&mut LogState, i64) -> T) -> Option<T> {
         let Inner { end, state, .. } = &mut *self.inner.lock();
@@ -413,6 +374,13 @@ impl PartitionLog {
     /// Runs `change` on the state under the partition lock; may block on disk to load the state.
     pub(crate) fn with_state<T>(&self, change: impl FnOnce(&mut LogState) -> T) -> Result<T, StoreError> {
         self.state(&mut self.inner.lock()).map(change)
+    }
+
+    /// As [`PartitionLog::with_state`], for the leader epochs and the log end offset.
+    pub(crate) fn with_epochs<T>(&self, change: impl FnOnce(&mut Epochs, i64) -> T) -> Result<T, StoreError> {
+        let mut inner = self.inner.lock();
+        let end = inner.end;
+        Ok(change(&mut self.state(&mut inner)?.epochs, end))
     }
 
     /// Advances the log start offset; ignores lower values. Records below it are never served again.
@@ -498,19 +466,19 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Blocks appends and switches to the empty log that `change` creates, starting at offset `at`.
+    /// Blocks appends and switches to the log that `change` returns, which is in the same directory.
     pub(crate) fn replace(
         &self,
-        at: i64,
+        state: LogState,
         change: impl FnOnce(&LogLocation) -> Result<Arc<dyn Plog>, StoreError>,
     ) -> Result<(), StoreError> {
         let mut inner = self.inner.lock();
         let location = self.location.load_full();
         let plog = change(&location)?;
         plog.set_copy(location.plog.is_copy());
-        inner.end = at;
-        inner.truncated_to = inner.truncated_to.min(at);
-        inner.state = Some(Box::default());
+        inner.end = plog.bounds().end;
+        inner.truncated_to = inner.truncated_to.min(plog.bounds().log_start);
+        inner.state = Some(Box::new(state));
         let truncations = AtomicU64::new(location.truncations() + 1);
         self.location.store(Arc::new(LogLocation { dir: location.dir.clone(), plog, truncations }));
         Ok(())

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use millrace_log::cleaner::CleaningBounds;
 use millrace_log::manager::NoopObserver;
 use millrace_log::{DirSetup, LeaderAppend, LogDerive, LogManager, LogRequest, Origin, PartitionLog};
 use millrace_metadata::config::{CleanupPolicy, TopicConfig};
@@ -123,6 +124,7 @@ fn the_cleaner_waits_for_the_minimum_compaction_lag() {
         ..TopicConfig::default()
     }));
     replica.append(0, &[NONE; 3]);
-    let is_due = |now_ms| replica.log.plan_cleaning((3, true), u64::MAX, now_ms).unwrap().is_some();
+    let is_due =
+        |now_ms| replica.log.plan_cleaning(CleaningBounds::unreplicated(3), u64::MAX, now_ms).unwrap().is_some();
     assert_eq!([10_000, 10_999, 11_001].map(is_due), [false, false, true]);
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use millrace_log::cleaner::CleanError;
+use millrace_log::cleaner::{CleanError, CleaningBounds};
 use millrace_log::manager::NoopObserver;
 use millrace_log::{DirSetup, LeaderAppend, LogDerive, LogManager, LogRequest, Origin, PartitionLog};
 use millrace_metadata::config::{CleanupPolicy, TopicConfig};
@@ -63,7 +63,9 @@ impl Replica {
     /// Runs one pass if it is due, and stops it after `steps` reads and writes. Returns whether more work is due.
     fn clean(&self, map_bytes: usize, mut steps: usize, now_ms: i64) -> bool {
         self.store.sync().unwrap();
-        let Some(plan) = self.log.plan_cleaning((self.log.end(), true), u64::MAX, now_ms).unwrap() else {
+        let Some(plan) =
+            self.log.plan_cleaning(CleaningBounds::unreplicated(self.log.end()), u64::MAX, now_ms).unwrap()
+        else {
             return false;
         };
         let mut throttle = |_| steps.checked_sub(1).map(|left| steps = left).is_some();
@@ -346,4 +348,35 @@ fn a_marker_voids_a_verification_also_after_a_truncation() {
     let cx = LeaderAppend { origin: Origin::Client, api_version: 11, now_ms: 1, leader_epoch: 2, after_gap: false };
     let appended = replica.log.append_as_leader(replica.log.check(batch.finish(), cx).unwrap().guarded(guard), cx);
     assert!(matches!(appended, Err(millrace_log::AppendError::InvalidTxnState { .. })), "{appended:?}");
+}
+
+#[test]
+fn the_last_record_stays_until_another_follows() {
+    let dir = tempfile::tempdir().unwrap();
+    let replica = Replica::open(&dir, config());
+    for (key, value) in [("a", Some("1")), ("b", Some("1")), ("b", None)] {
+        replica.put(0, key, value);
+    }
+    assert_eq!(replica.offsets_after_cleaning(1_000), [0, 2]);
+    assert!(!replica.clean(1 << 20, usize::MAX, 9_000));
+
+    replica.put(0, "c", Some("1"));
+    assert_eq!(replica.offsets_after_cleaning(9_000), [0, 2, 3]);
+    assert_eq!(replica.offsets_after_cleaning(9_100), [0, 3]);
+}
+
+#[test]
+fn a_log_is_cleaned_as_far_as_another_replica_waits_for() {
+    let dir = tempfile::tempdir().unwrap();
+    let replica = Replica::open(&dir, TopicConfig { segment_ms: TopicConfig::default().segment_ms, ..config() });
+    for _ in 0..4 {
+        replica.put(0, "a", Some("1"));
+    }
+    assert_eq!(replica.offsets_after_cleaning(0), [0, 1, 2, 3]);
+
+    let bounds = CleaningBounds { high_watermark: 4, expiry_offset: 0, awaited_clean_end: 3 };
+    let plan = replica.log.plan_cleaning(bounds, u64::MAX, 0).unwrap().unwrap();
+    replica.log.clean(plan, (1 << 20, 0), &mut |_| true).unwrap();
+    assert_eq!(replica.offsets_after_cleaning(0), [2, 3]);
+    assert!(replica.log.plan_cleaning(bounds, u64::MAX, 0).unwrap().is_none());
 }

@@ -12,13 +12,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use millrace_log::{EpochEnd, PartitionKey};
-use millrace_metadata::{ErrorCode, NodeId, TopicId};
+use millrace_log::PartitionKey;
+use millrace_metadata::{ErrorCode, NodeId};
+use millrace_store::PlogId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::follower::{FollowError, FollowerEnd, LeaderData};
+use crate::fetch_messages::{ReplicaFetch, ReplicaFetchPartition, ReplicaFetched};
+use crate::fetch_mode::{FetchMode, Outcome};
+use crate::follower::{FollowError, FollowerEnd};
 use crate::partition::Partition;
 use crate::shared::Shared;
 
@@ -31,52 +33,6 @@ const WARN_EVERY: u32 = 30;
 
 /// How long a partition with a stalled disk may delay the fetcher's other partitions.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// A Fetch request to the leader.
-#[derive(Debug, Clone, Default)]
-pub struct ReplicaFetch {
-    /// Partitions whose position changed since the last request, or all of them.
-    pub partitions: Vec<ReplicaFetchPartition>,
-    /// Partitions to remove from the fetch session.
-    pub forgotten: Vec<PartitionKey>,
-}
-
-/// The fetch position of one partition.
-#[derive(Debug, Clone)]
-pub struct ReplicaFetchPartition {
-    pub topic_id: TopicId,
-    pub topic: Arc<str>,
-    pub index: i32,
-    pub offset: i64,
-    /// −1 in an empty log.
-    pub last_fetched_epoch: i32,
-    pub leader_epoch: i32,
-    pub log_start: i64,
-    pub max_bytes: usize,
-    /// The high watermark, sent only after refusing to truncate below it.
-    pub committed: Option<i64>,
-}
-
-/// The leader's Fetch response.
-#[derive(Debug, Clone, Default)]
-pub struct ReplicaFetched {
-    /// Only the partitions with changes or errors.
-    pub partitions: Vec<ReplicaFetchedPartition>,
-}
-
-/// The leader's response for one partition.
-#[derive(Debug, Clone)]
-pub struct ReplicaFetchedPartition {
-    pub topic_id: TopicId,
-    pub index: i32,
-    pub error: ErrorCode,
-    pub high_watermark: i64,
-    /// Also set with OFFSET_OUT_OF_RANGE if the leader reports it; otherwise −1.
-    pub log_start: i64,
-    pub diverging: Option<EpochEnd>,
-    /// Consecutive whole batches.
-    pub records: Bytes,
-}
 
 /// One fetch session with one leader broker.
 pub struct Fetcher {
@@ -113,6 +69,9 @@ struct FetchState {
     paused_until: Option<i64>,
     failures: u32,
     committed: Option<i64>,
+    mode: FetchMode,
+    /// A log that must be copied again.
+    damaged: Option<PlogId>,
 }
 
 impl Inner {
@@ -225,7 +184,7 @@ impl Fetcher {
     }
 
     /// Follows `partition` at `leader_epoch` from `end` on.
-    pub(crate) fn assign(&self, partition: Arc<Partition>, leader_epoch: i32, end: FollowerEnd) {
+    pub(crate) fn assign(&self, partition: Arc<Partition>, leader_epoch: i32, end: FollowerEnd, mode: FetchMode) {
         let key = partition.key();
         let mut inner = self.inner.lock();
         inner.remove(&key);
@@ -242,12 +201,24 @@ impl Fetcher {
             paused_until: None,
             failures: 0,
             committed: None,
+            mode,
+            damaged: None,
         };
         inner.following.insert(key, following);
         inner.due.insert(key);
         inner.unsynced.push(key);
         drop(inner);
         self.assigned.notify_one();
+    }
+
+    /// Copies the partition again with the next request, unless `log` has been replaced by then.
+    pub(crate) fn recopy(&self, key: PartitionKey, log: PlogId) {
+        let mut inner = self.inner.lock();
+        let Some(following) = inner.following.get_mut(&key) else { return };
+        if following.damaged.replace(log) != Some(log) && following.paused_until.is_none() {
+            inner.due.insert(key);
+            self.assigned.notify_one();
+        }
     }
 
     pub(crate) fn unassign(&self, key: &PartitionKey) {
@@ -319,6 +290,11 @@ impl Fetcher {
                 inner.unsynced.push(key);
                 continue;
             }
+            if let (FetchMode::Append, Some(log)) = (&following.mode, following.damaged)
+                && log == following.partition.log().location().plog.id()
+            {
+                following.mode = FetchMode::Probe;
+            }
             following.in_session = true;
             request.partitions.push(following.fetch_position(key, max_bytes));
         }
@@ -361,32 +337,50 @@ impl Fetcher {
         self.assigned.notified().await;
     }
 
-    /// Applies a response. Blocks on disk only for a diverging epoch or OFFSET_OUT_OF_RANGE.
+    /// Whether [`Fetcher::response`] may block on disk. Plain appends do not.
+    pub fn may_block(&self, fetched: &ReplicaFetched) -> bool {
+        let inner = self.inner.lock();
+        fetched.partitions.iter().any(|response| {
+            let following = inner.following.get(&(response.topic_id, response.index));
+            let is_copying = following.is_some_and(|following| !matches!(following.mode, FetchMode::Append));
+            is_copying || response.error != ErrorCode::None || response.diverging.is_some()
+        })
+    }
+
+    /// Applies a response.
     pub fn response(&self, now_ms: i64, fetched: ReplicaFetched) {
         self.shared.advance_clock(now_ms);
         for response in fetched.partitions {
             let key = (response.topic_id, response.index);
-            let Some((partition, leader_epoch)) = self.partition_in_session(&key) else {
+            let Some((partition, leader_epoch, mut mode)) = self.partition_in_session(&key) else {
                 continue;
             };
-            let outcome = apply_response(&partition, leader_epoch, response);
-            self.record_outcome(now_ms, key, leader_epoch, outcome);
+            let outcome = mode.apply(&partition, leader_epoch, response);
+            self.record_outcome(now_ms, key, leader_epoch, mode, outcome);
         }
     }
 
-    /// The partition and its leader epoch, if its current assignment is in the leader's session.
-    fn partition_in_session(&self, key: &PartitionKey) -> Option<(Arc<Partition>, i32)> {
+    /// The partition, its leader epoch and its mode, if its current assignment is in the leader's session.
+    fn partition_in_session(&self, key: &PartitionKey) -> Option<(Arc<Partition>, i32, FetchMode)> {
         let inner = self.inner.lock();
         let following = inner.following.get(key).filter(|following| following.in_session)?;
-        Some((following.partition.clone(), following.leader_epoch))
+        Some((following.partition.clone(), following.leader_epoch, following.mode.clone()))
     }
 
-    fn record_outcome(&self, now_ms: i64, key: PartitionKey, leader_epoch: i32, outcome: Result<Outcome, FollowError>) {
+    fn record_outcome(
+        &self,
+        now_ms: i64,
+        key: PartitionKey,
+        leader_epoch: i32,
+        mode: FetchMode,
+        outcome: Result<Outcome, FollowError>,
+    ) {
         let max_backoff_ms = self.shared.settings().fetch_backoff_ms;
         let mut inner = self.inner.lock();
         let Some(following) = inner.following.get_mut(&key).filter(|f| f.leader_epoch == leader_epoch) else {
             return;
         };
+        following.mode = mode;
         match outcome {
             Ok(Outcome::Idle) => following.failures = 0,
             Ok(Outcome::Moved(end)) => {
@@ -432,7 +426,7 @@ impl FetchState {
     }
 
     fn fetch_position(&self, key: PartitionKey, max_bytes: usize) -> ReplicaFetchPartition {
-        ReplicaFetchPartition {
+        self.mode.position(ReplicaFetchPartition {
             topic_id: key.0,
             topic: self.partition.topic().clone(),
             index: key.1,
@@ -442,45 +436,8 @@ impl FetchState {
             log_start: self.partition.log_start_offset(),
             max_bytes,
             committed: self.committed,
-        }
+        })
     }
-}
-
-/// The effect of a response on a partition.
-enum Outcome {
-    /// The fetch position is unchanged.
-    Idle,
-    Moved(FollowerEnd),
-    /// Retry after a backoff.
-    Retry(ErrorCode),
-}
-
-fn apply_response(
-    partition: &Partition,
-    leader_epoch: i32,
-    response: ReplicaFetchedPartition,
-) -> Result<Outcome, FollowError> {
-    let moved = match (response.error, response.diverging) {
-        (ErrorCode::None, Some(end)) => partition.truncate_to_divergence(end, response.log_start, leader_epoch)?,
-        (ErrorCode::None, None) => {
-            let no_records = response.records.is_empty();
-            let before = partition.log_start_offset();
-            let (high_watermark, log_start) = (response.high_watermark, response.log_start);
-            let data = LeaderData { records: response.records, high_watermark, log_start };
-            let end = partition.append_as_follower(data, leader_epoch)?;
-            if no_records {
-                // Report a new log start offset to the leader.
-                let log_start_moved = partition.log_start_offset() != before;
-                return if log_start_moved { Ok(Outcome::Moved(partition.follower_end()?)) } else { Ok(Outcome::Idle) };
-            }
-            end
-        }
-        (ErrorCode::OffsetOutOfRange, _) if response.log_start > partition.log_end_offset() => {
-            partition.truncate_fully_and_start_at(response.log_start, leader_epoch)?
-        }
-        (error, _) => return Ok(Outcome::Retry(error)),
-    };
-    Ok(Outcome::Moved(moved))
 }
 
 impl std::fmt::Debug for Fetcher {

@@ -5,10 +5,13 @@ use std::sync::Arc;
 
 use millrace_log::PartitionKey;
 use millrace_metadata::NodeId;
+use millrace_store::{PlogId, StoreError};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use crate::fetch_mode::FetchMode;
 use crate::fetcher::Fetcher;
+use crate::follower::FollowerEnd;
 use crate::partition::Partition;
 use crate::shared::Shared;
 
@@ -71,8 +74,9 @@ impl FetcherManager {
             return;
         }
         self.stop(&key);
-        let end = match partition.follower_end() {
-            Ok(end) => end,
+        let (end, mode) = match starting_point(partition) {
+            Ok(Some(start)) => start,
+            Ok(None) => return,
             Err(error) => {
                 tracing::error!(topic = %partition.topic(), partition = key.1, %error, "failed to start fetching the partition");
                 return;
@@ -85,9 +89,21 @@ impl FetcherManager {
         table.assigned.insert(key, next);
         let added = table.fetchers.len() > before;
         drop(table);
-        fetcher.assign(partition.clone(), leader_epoch, end);
+        fetcher.assign(partition.clone(), leader_epoch, end, mode);
         if added {
             self.added.notify_one();
+        }
+    }
+
+    /// Copies the partition again from its leader, because its log `damaged` cannot be repaired in place. Does nothing
+    /// while the replica is in the ISR or has no leader, so repeat the call until the log is replaced.
+    pub fn recopy(&self, partition: &Partition, damaged: PlogId) {
+        let table = self.table.lock();
+        if let Some(assigned) = table.assigned.get(&partition.key())
+            && let Some(fetcher) = table.fetchers.get(&assigned.fetcher())
+            && partition.is_out_of_sync(self.shared.node_id)
+        {
+            fetcher.recopy(partition.key(), damaged);
         }
     }
 
@@ -109,4 +125,15 @@ impl FetcherManager {
         let fetchers = u32::try_from(self.shared.settings().fetchers_per_leader.max(1)).unwrap_or(1);
         topic.wrapping_mul(31).wrapping_add(key.1.cast_unsigned()) % fetchers
     }
+}
+
+/// `None` if the replica must not fetch: it is about to replace a leader that would make it truncate.
+fn starting_point(partition: &Partition) -> Result<Option<(FollowerEnd, FetchMode)>, StoreError> {
+    if partition.supersedes_leader(&partition.shared().image())? {
+        return Ok(None);
+    }
+
+    let end = partition.follower_end()?;
+    let mode = if partition.can_resume_at(end.offset)? { FetchMode::Append } else { FetchMode::Probe };
+    Ok(Some((end, mode)))
 }

@@ -1,6 +1,8 @@
 //! Follower operations: appends the leader's batches and truncates a diverging suffix (KIP-101, KIP-279;
 //! `ReplicaFetcherThread.scala`, `AbstractFetcherThread.scala`).
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use millrace_log::{AppendError, EpochEnd, FollowerAppended, Origin};
 use millrace_metadata::names::is_internal;
@@ -51,7 +53,7 @@ pub enum FollowError {
 
 impl Partition {
     /// Fails unless another broker leads at `epoch`.
-    fn check_following(&self, state: &PartitionState, epoch: i32) -> Result<(), FollowError> {
+    pub(crate) fn check_following(&self, state: &PartitionState, epoch: i32) -> Result<(), FollowError> {
         if let Some(error) = self.progress().failure() {
             return Err(FollowError::Storage(error));
         }
@@ -75,7 +77,7 @@ impl Partition {
         let mut end = FollowerEnd { offset: self.log().end(), epoch: -1, bytes: 0 };
         let mut stopped = None;
         if !data.records.is_empty() {
-            let origin = if is_internal(self.topic()) { Origin::Coordinator } else { Origin::Client };
+            let origin = self.origin();
             let mut appended = self.log().replicate(data.records.clone(), leader_epoch, origin)?;
             if let Some(base) = self.straddling_batch_base(&appended) {
                 self.recreate(base)?;
@@ -100,6 +102,11 @@ impl Partition {
         }
     }
 
+    /// Who writes this partition's batches.
+    pub(crate) fn origin(&self) -> Origin {
+        if is_internal(self.topic()) { Origin::Coordinator } else { Origin::Client }
+    }
+
     /// The base offset of a batch that was rejected because this empty log starts inside it, as the leader's log does
     /// (`Partition.appendRecordsToFollowerOrFutureReplica`).
     fn straddling_batch_base(&self, appended: &FollowerAppended) -> Option<i64> {
@@ -117,10 +124,15 @@ impl Partition {
     fn recreate(&self, at: i64) -> Result<(), StoreError> {
         let observer = LogObserver::new(self.progress().clone(), self.log_dir(), false);
         self.shared().logs.recreate(self.key(), self.log(), at, observer.clone())?;
+        self.after_replacement(observer, at)
+    }
+
+    /// Tracks a new log, whose records from offset `from` on may differ from the old one's.
+    pub(crate) fn after_replacement(&self, observer: Arc<LogObserver>, from: i64) -> Result<(), StoreError> {
         self.set_observer(observer);
         // After this sync the committer reports nothing more about the old log.
         self.log_dir().store()?.sync()?;
-        self.progress().truncated(at);
+        self.progress().truncated(from);
         self.progress().durable(self.log().bounds().durable_end);
         Ok(())
     }
@@ -136,20 +148,14 @@ impl Partition {
     ) -> Result<FollowerEnd, FollowError> {
         let state = self.locked_state();
         self.check_following(&state, leader_epoch)?;
-        let (log_start, end) = (self.log_start_offset(), self.log().end());
-        let local = self.log().end_offset_for_epoch(leader.epoch)?;
-        let to = match local {
-            EpochEnd::UNKNOWN => leader.end.min(end),
-            local if local.epoch == leader.epoch => local.end.min(leader.end).min(end),
-            local => local.end.min(end),
-        };
-        let (topic, partition) = (self.topic(), self.index());
+        let to = self.divergence_offset(&state, leader)?;
+
+        let log_start = self.log_start_offset();
+        let end = self.log().end();
+        let topic = self.topic();
+        let partition = self.index();
         let high_watermark = self.high_watermark();
         if to < high_watermark {
-            if high_watermark > log_start && self.log().epoch_of(high_watermark - 1)? >= state.unclean_epoch {
-                self.shared().conflicts.record(self.key(), leader_epoch, Side::Follower, to..high_watermark);
-                return Err(FollowError::LeaderLacksCommitted { from: to, to: high_watermark - 1 });
-            }
             tracing::warn!(%topic, partition, to, high_watermark, "truncating committed records after an unclean election");
         } else if to < end {
             tracing::info!(%topic, partition, from = end, to, leader_epoch, "truncating records that diverge from the leader");
@@ -162,6 +168,25 @@ impl Partition {
             self.after_truncation();
         }
         Ok(self.follower_end()?)
+    }
+
+    /// The offset from which this log is known to differ from the leader's. Fails if the leader lacks committed records.
+    pub(crate) fn divergence_offset(&self, state: &PartitionState, leader: EpochEnd) -> Result<i64, FollowError> {
+        let end = self.log().end();
+        let to = match self.log().end_offset_for_epoch(leader.epoch)? {
+            EpochEnd::UNKNOWN => leader.end.min(end),
+            local if local.epoch == leader.epoch => local.end.min(leader.end).min(end),
+            local => local.end.min(end),
+        };
+
+        let high_watermark = self.high_watermark();
+        if high_watermark > to.max(self.log_start_offset())
+            && self.log().epoch_of(high_watermark - 1)? >= state.unclean_epoch
+        {
+            self.shared().conflicts.record(self.key(), state.leader_epoch, Side::Follower, to..high_watermark);
+            return Err(FollowError::LeaderLacksCommitted { from: to, to: high_watermark - 1 });
+        }
+        Ok(to)
     }
 
     /// Discards the log and resumes at `log_start`, if the log of the leader of `leader_epoch` starts beyond its end.

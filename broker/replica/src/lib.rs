@@ -3,33 +3,42 @@
 
 mod alter_partition;
 mod change_feed;
+mod cleaning;
 mod conflicts;
 mod dir_moves;
+mod election_reports;
 mod error;
+mod fetch_messages;
+mod fetch_mode;
 mod fetcher;
 mod fetcher_manager;
 mod follower;
 mod high_watermark;
 mod isr;
 mod log_dirs;
+mod log_validity;
 mod maintenance;
 mod manager;
 mod partition;
 mod purgatory;
 mod read;
 mod reconcile;
+mod recopy;
 mod shared;
 mod state;
 mod topic_stats;
 
 pub use change_feed::{ChangeFeed, Subscriber};
 pub use conflicts::{Conflict, Side};
+pub use election_reports::{ELECTION_WAIT_MS, ElectionReports};
 pub use error::{AppendError, CommitError, DeleteRecordsError, MoveError, PartitionError, ReadError};
-pub use fetcher::{Fetcher, ReplicaFetch, ReplicaFetchPartition, ReplicaFetched, ReplicaFetchedPartition};
+pub use fetch_messages::{ReplicaFetch, ReplicaFetchPartition, ReplicaFetched, ReplicaFetchedPartition};
+pub use fetcher::Fetcher;
 pub use fetcher_manager::FetcherManager;
 pub use follower::{FollowError, FollowerEnd, LeaderData};
 pub use isr::ReadReplica;
 pub use log_dirs::{DRAIN_RESERVE_PERCENT, DirReport, ReplicaReport};
+pub use log_validity::can_repair_with;
 pub use maintenance::MaintenanceOptions;
 pub use manager::{ReplicaManager, ReplicaOptions};
 pub use millrace_log::{

@@ -147,9 +147,9 @@ impl ReplicaManager {
         };
         let delayed = async {
             sleep_ms(options().initial_delay_ms).await;
-            futures::join!(retention, expiry, checkpoints);
+            futures::join!(retention, expiry);
         };
-        futures::join!(eviction, delayed);
+        futures::join!(eviction, checkpoints, delayed);
     }
 }
 

@@ -110,6 +110,11 @@ impl ReplicaManager {
         self.moves.running.lock().contains_key(&partition.key())
     }
 
+    /// The image that all partitions reflect. Waits for a running [`ReplicaManager::apply`].
+    pub(crate) fn applied_image(&self) -> Arc<Image> {
+        self.applied.lock().clone().unwrap_or_default()
+    }
+
     pub(crate) fn moves(&self) -> &Moves {
         &self.moves
     }
@@ -176,7 +181,7 @@ impl ReplicaManager {
     /// also deletes the logs of topics that were deleted while the broker was down.
     pub fn apply(&self, image: &Arc<Image>, configs: Configs<'_>) {
         let mut applied = self.applied.lock();
-        let brokers_changed = self.shared.set_brokers(image);
+        let brokers_changed = self.shared.set_image(image);
         for dir in self.dirs() {
             dir.set_drained(image.drained().contains(&ReplicaLocation { broker: self.node_id, dir: Some(dir.id()) }));
             dir.set_stores_append_times(image.level(MILLRACE_VERSION) >= APPEND_TIMES);

@@ -44,6 +44,8 @@ pub struct Partition {
     log: Arc<PartitionLog>,
     progress: Arc<Progress>,
     leading: AtomicBool,
+    /// The replica has been in the ISR since the broker started, so its log is not an older copy.
+    was_in_sync: AtomicBool,
     leader_epoch: AtomicI32,
     /// The first epoch of this broker's uninterrupted leadership. The epoch can also increase without a leader change.
     led_since: AtomicI32,
@@ -99,6 +101,7 @@ impl Partition {
             progress: open.progress,
             observer: ArcSwap::new(open.observer),
             leading: AtomicBool::new(false),
+            was_in_sync: AtomicBool::new(false),
             leader_epoch: AtomicI32::new(-1),
             led_since: AtomicI32::new(-1),
             state: RwLock::new(PartitionState::none()),
@@ -144,7 +147,14 @@ impl Partition {
             self.progress.step_down(role);
         }
         self.log.set_out_of_sync(role == Role::Following && !next.isr.contains(&self.shared.node_id));
+        if next.isr.contains(&self.shared.node_id) && self.shared.may_lead() {
+            self.was_in_sync.store(true, Ordering::Relaxed);
+        }
         *state = next;
+    }
+
+    pub(crate) fn was_in_sync(&self) -> bool {
+        self.was_in_sync.load(Ordering::Relaxed)
     }
 
     /// Whether `replica` is outside the ISR; false if the state is locked.

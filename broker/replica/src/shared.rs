@@ -79,6 +79,8 @@ pub(crate) struct Shared {
     pub logs: LogManager,
     settings: RwLock<ReplicationSettings>,
     brokers: RwLock<Arc<Brokers>>,
+    /// The image that is applied, or being applied.
+    image: RwLock<Arc<Image>>,
     /// This broker's epoch, −1 until it has registered.
     broker_epoch: AtomicI64,
     /// The latest monotonic time passed to any call, in ms.
@@ -94,6 +96,7 @@ impl Shared {
             logs,
             settings: RwLock::default(),
             brokers: RwLock::default(),
+            image: RwLock::default(),
             broker_epoch: AtomicI64::new(-1),
             now_ms: AtomicI64::new(0),
             isr: IsrQueue::default(),
@@ -113,8 +116,14 @@ impl Shared {
         self.brokers.read().clone()
     }
 
-    /// Updates the broker registrations; true if they changed.
-    pub(crate) fn set_brokers(&self, image: &Image) -> bool {
+    pub(crate) fn image(&self) -> Arc<Image> {
+        self.image.read().clone()
+    }
+
+    /// Returns whether the broker registrations changed.
+    pub(crate) fn set_image(&self, image: &Arc<Image>) -> bool {
+        *self.image.write() = image.clone();
+
         let next = Brokers::of(image);
         let mut brokers = self.brokers.write();
         let changed = **brokers != next;

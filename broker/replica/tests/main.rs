@@ -10,4 +10,5 @@ mod failover;
 mod fetchers;
 mod on_disk;
 mod partition;
+mod recopy;
 mod replication;

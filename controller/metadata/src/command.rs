@@ -11,6 +11,7 @@ use crate::named_config::ConfigurationCommand;
 use crate::operation::OperationCommand;
 use crate::quota::QuotaChange;
 use crate::record::{BrokerRegistration, ConfigResource, ControllerRegistration, Nodes};
+use crate::replica_logs::LogReport;
 use crate::scram::ScramCredential;
 
 /// A topic to create.
@@ -239,6 +240,11 @@ pub enum Command {
         broker_epoch: i64,
         dirs: Vec<DirAssignment>,
     },
+    ReportLogs {
+        broker: NodeId,
+        broker_epoch: i64,
+        reports: Vec<LogReport>,
+    },
     RegisterController(ControllerRegistration),
     CreateAcls {
         acls: Vec<Acl>,
@@ -334,6 +340,7 @@ pub enum Reply {
     FenceBroker(Result<(), ApiError>),
     AlterPartition(Result<PerPartition<IsrState>, ApiError>),
     AssignReplicasToDirs(Result<PerPartition<()>, ApiError>),
+    ReportLogs(Result<(), ApiError>),
     RegisterController(Result<(), ApiError>),
     CreateAcls(Vec<Result<(), ApiError>>),
     /// The ACLs that each filter deleted.

@@ -46,6 +46,8 @@ pub const DOCUMENTS: i16 = 7;
 pub const VIDEO_STREAMS: i16 = 8;
 /// The [`MILLRACE_VERSION`] level that lets journal segments become data files (store format 2).
 pub const WRITE_ONCE: i16 = 9;
+/// The [`MILLRACE_VERSION`] level at which replicas report their logs, for elections and for tombstone expiry.
+pub const LOG_REPORTS: i16 = 10;
 
 /// Kafka's feature for consumer groups (KIP-848). Earlier versions would ignore their records.
 pub const GROUP_VERSION: &str = "group.version";
@@ -62,7 +64,7 @@ pub const TABLE: &[Feature] = &[
     Feature { name: ELIGIBLE_LEADER_REPLICAS, min: 0, max: 1, default: 1 },
     Feature { name: GROUP_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: METADATA_VERSION, min: 7, max: 30, default: 30 },
-    Feature { name: MILLRACE_VERSION, min: 0, max: WRITE_ONCE, default: WRITE_ONCE },
+    Feature { name: MILLRACE_VERSION, min: 0, max: LOG_REPORTS, default: LOG_REPORTS },
     Feature { name: SHARE_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: STREAMS_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: TRANSACTION_VERSION, min: 0, max: 2, default: 2 },
@@ -154,6 +156,7 @@ pub fn required_level(record: &Record) -> Option<(&'static str, i16)> {
         | Record::RemoveOperation { .. }
         | Record::Drained { .. } => Some((MILLRACE_VERSION, CONFIGURATIONS)),
         Record::Document(_) | Record::RemoveDocument { .. } => Some((MILLRACE_VERSION, DOCUMENTS)),
+        Record::ReplicaLogs { .. } => Some((MILLRACE_VERSION, LOG_REPORTS)),
         Record::Partition { partition, .. } if !partition.elr.is_empty() => Some((ELIGIBLE_LEADER_REPLICAS, 1)),
         Record::PartitionChange { delta, .. } if non_empty(&delta.elr) || non_empty(&delta.last_known_elr) => {
             Some((ELIGIBLE_LEADER_REPLICAS, 1))

@@ -15,11 +15,13 @@ use crate::ids::{DirId, IncarnationId, NodeId, TopicId};
 use crate::limits::DELETED_TOPICS_KEPT;
 use crate::named_config::{Configurations, RevisionId};
 use crate::operation::{Operations, ReplicaLocation};
+use crate::partition::PartitionDelta;
 pub use crate::partition::PartitionImage;
 use crate::quota::{ClientQuota, Quotas};
 use crate::record::{
     BrokerRegistration, ConfigResource, ControllerRegistration, Endpoint, FeatureRange, Record, ResourceKind,
 };
+use crate::replica_logs::ReplicaLogs;
 use crate::scram::ScramUsers;
 use crate::tracked_map::TrackedMap;
 
@@ -111,6 +113,8 @@ pub struct Image {
     operations: Arc<Operations>,
     drained: Arc<BTreeSet<ReplicaLocation>>,
     documents: Documents,
+    /// Has no entry for a partition without reports.
+    replica_logs: RedBlackTreeMapSync<(TopicId, i32), ReplicaLogs>,
     deleted_topics: QueueSync<TopicId>,
 }
 
@@ -290,6 +294,15 @@ impl Image {
         &self.documents
     }
 
+    pub fn replica_logs(&self, key: (TopicId, i32)) -> &ReplicaLogs {
+        self.replica_logs.get(&key).unwrap_or(ReplicaLogs::NONE)
+    }
+
+    /// The partitions that have reports.
+    pub fn all_replica_logs(&self) -> impl Iterator<Item = (&(TopicId, i32), &ReplicaLogs)> {
+        self.replica_logs.iter()
+    }
+
     /// Applies one record. This cannot fail: a record that refers to an unknown entity changes nothing.
     pub fn apply(&mut self, record: &Record) {
         match record {
@@ -322,18 +335,8 @@ impl Image {
             }
             Record::Topic { name, id } => self.add_topic(name, *id),
             Record::Partition { topic, index, partition } => self.add_partition(topic, *index, partition),
-            Record::PartitionChange { topic, index, delta } => {
-                if let Some(topic) = self.topics.get_mut(topic)
-                    && topic.partition(*index).is_some()
-                {
-                    let partition = &mut Arc::make_mut(topic).partitions[*index as usize];
-                    if let Some(replicas) = &delta.replicas {
-                        count_replicas(&mut self.replica_counts, &partition.replicas, -1);
-                        count_replicas(&mut self.replica_counts, replicas, 1);
-                    }
-                    partition.change(delta);
-                }
-            }
+            Record::PartitionChange { topic, index, delta } => self.change_partition(*topic, *index, delta),
+            Record::ReplicaLogs { topic, index, logs } => self.set_replica_logs((*topic, *index), (**logs).clone()),
             Record::RemoveTopic { id } => self.remove_topic(id),
             Record::Config(c) => self.set_config(&c.resource, &c.key, c.value.as_deref()),
             Record::FeatureLevel { name, level } => {
@@ -376,6 +379,29 @@ impl Image {
             Record::Drained { location, drained: false } => _ = Arc::make_mut(&mut self.drained).remove(location),
             Record::Document(document) => self.set_document(document),
             Record::RemoveDocument { key } => self.documents.remove(key),
+        }
+    }
+
+    fn change_partition(&mut self, id: TopicId, index: i32, delta: &PartitionDelta) {
+        let Some(topic) = self.topics.get_mut(&id).filter(|topic| topic.partition(index).is_some()) else { return };
+        let partition = &mut Arc::make_mut(topic).partitions[index as usize];
+        if let Some(replicas) = &delta.replicas {
+            count_replicas(&mut self.replica_counts, &partition.replicas, -1);
+            count_replicas(&mut self.replica_counts, replicas, 1);
+        }
+        partition.change(delta);
+
+        if let Some(mut logs) = self.replica_logs.get(&(id, index)).cloned() {
+            logs.follow(partition, delta.leader.is_some());
+            self.set_replica_logs((id, index), logs);
+        }
+    }
+
+    fn set_replica_logs(&mut self, key: (TopicId, i32), logs: ReplicaLogs) {
+        if logs == *ReplicaLogs::NONE {
+            self.replica_logs.remove_mut(&key);
+        } else if self.partition_by_id(key).is_some() {
+            self.replica_logs.insert_mut(key, logs);
         }
     }
 
@@ -423,6 +449,9 @@ impl Image {
         if let Some(topic) = self.topics.get(id).cloned() {
             self.partition_count -= topic.partitions.len();
             topic.partitions.iter().for_each(|p| count_replicas(&mut self.replica_counts, &p.replicas, -1));
+            for (index, _) in (0..).zip(&topic.partitions) {
+                self.replica_logs.remove_mut(&(*id, index));
+            }
             self.topics.remove(id);
             self.names.remove_mut(&*topic.name);
             self.configs.remove(&ConfigResource::topic(&*topic.name));

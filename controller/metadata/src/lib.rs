@@ -24,6 +24,7 @@ mod operation_progress;
 pub mod partition;
 pub mod quota;
 pub mod record;
+pub mod replica_logs;
 pub mod scram;
 pub mod text;
 mod tracked_map;

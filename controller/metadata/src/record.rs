@@ -14,6 +14,7 @@ use crate::operation::{Operation, ReplicaLocation};
 use crate::partition::PartitionImage;
 pub use crate::partition::{Dirs, PartitionDelta};
 use crate::quota::ClientQuota;
+use crate::replica_logs::ReplicaLogs;
 use crate::scram::{Decoy, ScramMechanism, ScramUser};
 
 numbered! {
@@ -210,6 +211,12 @@ pub enum Record {
     /// Deletes a document that owns no topic.
     RemoveDocument {
         key: String,
+    },
+    /// Replaces the reports about a partition's logs. Changes no epoch.
+    ReplicaLogs {
+        topic: TopicId,
+        index: i32,
+        logs: Box<ReplicaLogs>,
     },
 }
 

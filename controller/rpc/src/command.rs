@@ -42,6 +42,7 @@ oneof! {
         <=> AlterPartition(pb::AlterPartition { broker: Some(BrokerEpoch { broker, epoch: broker_epoch }), changes }),
     AssignReplicasToDirs { broker, broker_epoch, dirs }
         <=> AssignDirs(pb::AssignDirs { broker: Some(BrokerEpoch { broker, epoch: broker_epoch }), dirs }),
+    ReportLogs { broker, broker_epoch, reports } <=> ReportLogs(pb::ReportLogs { broker, broker_epoch, reports }),
     RegisterController(registration) <=> RegisterController(registration),
     CreateAcls { acls } <=> CreateAcls(pb::Acls { acls }),
     DeleteAcls { filters } <=> DeleteAcls(pb::AclFilters { filters }),

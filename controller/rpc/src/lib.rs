@@ -11,6 +11,7 @@ mod ids;
 mod operation;
 mod quota;
 mod record;
+mod replica_logs;
 mod reply;
 #[cfg(test)]
 mod samples;

@@ -80,6 +80,7 @@ oneof! {
     Drained { location, drained } <=> Drained(pb::Drained { holder: location, drained }),
     Document(document) <=> Document(document),
     RemoveDocument { key } <=> RemoveDocument(key),
+    ReplicaLogs { topic, index, logs } <=> ReplicaLogs(pb::PartitionLogs { topic, index, logs }),
     ;
     to_pb {
         Record::PartitionChange { topic, index, delta } => {

@@ -44,6 +44,7 @@ oneof! {
     FenceBroker(result) <=> FenceBroker(result),
     AlterPartition(result) <=> AlterPartition(result),
     AssignReplicasToDirs(result) <=> AssignDirs(result),
+    ReportLogs(result) <=> ReportLogs(result),
     RegisterController(result) <=> RegisterController(result),
     CreateAcls(each) <=> CreateAcls(pb::Outcomes { each }),
     DeleteAcls(filters) <=> DeleteAcls(pb::RemovedAcls { filters }),

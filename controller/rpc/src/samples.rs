@@ -9,6 +9,9 @@ use millrace_metadata::operation::{
     Operation, OperationAction, OperationCommand, OperationKind, OperationState, Placement, RebalanceLimits,
     ReplicaLocation, Step, StepState,
 };
+use millrace_metadata::replica_logs::{
+    Candidate, CleanerProgress, LogComparison, LogPosition, LogReport, LogStatus, LogSummary, ReplicaLogs,
+};
 use millrace_metadata::{Command, DirId, Record};
 
 fn revision(number: i32) -> RevisionId {
@@ -83,6 +86,7 @@ pub fn records() -> Vec<Record> {
             shards: [Some(4), None].map(|id| OpenShard { id, first_offset: 9 }).into(),
         })),
         Record::RemoveDocument { key: "k".into() },
+        replica_logs(),
     ];
     operations.chain(others).collect()
 }
@@ -128,5 +132,32 @@ pub fn commands() -> impl Iterator<Item = Command> {
         create_topic: Some(NewTopic::new("t", 2, 3)),
         layout: Some(Layout { partitions: 3, shards: Vec::new(), fenced: vec![0, 1] }),
     };
-    configurations.into_iter().chain(operations).chain([Command::AlterDocuments { changes: vec![change] }])
+    configurations
+        .into_iter()
+        .chain(operations)
+        .chain([Command::AlterDocuments { changes: vec![change] }, report_logs()])
+}
+
+fn log_summary() -> LogSummary {
+    LogSummary { epochs: vec![LogPosition { epoch: 1, end: 2 }], last: LogPosition { epoch: -1, end: 3 } }
+}
+
+fn replica_logs() -> Record {
+    let candidates = vec![Candidate { node: 1, broker_epoch: 2, log: log_summary(), has_waited: true }];
+    let logs = ReplicaLogs {
+        comparison: Some(LogComparison { since_epoch: 3, candidates, elected: Some(log_summary()) }),
+        cleaners: vec![CleanerProgress { node: 4, clean_end: 5, is_waiting: true }],
+        expiry_offset: 6,
+    };
+    Record::ReplicaLogs { topic: millrace_metadata::TopicId([7; 16]), index: 8, logs: Box::new(logs) }
+}
+
+fn report_logs() -> Command {
+    let topic = millrace_metadata::TopicId([7; 16]);
+    let statuses = [
+        LogStatus::End { log: log_summary(), has_waited: true },
+        LogStatus::Cleaned { clean_end: 5, is_waiting: true },
+    ];
+    let reports = statuses.map(|status| LogReport { topic, partition: 3, leader_epoch: 4, status }).into();
+    Command::ReportLogs { broker: 1, broker_epoch: 2, reports }
 }

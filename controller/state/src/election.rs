@@ -46,7 +46,7 @@ fn elect_one(
     if done {
         return Err(ErrorCode::ElectionNotNeeded.into());
     }
-    let election = if unclean { Election::Unclean } else { Election::Preferred };
+    let election = if unclean { Election::Forced } else { Election::Preferred };
     let change = ChangeBuilder::new(draft, (topic, *index), defaults).map(|c| c.election(election));
     let unavailable =
         if unclean { ErrorCode::EligibleLeadersNotAvailable } else { ErrorCode::PreferredLeaderNotAvailable };

@@ -14,6 +14,8 @@ mod draft;
 mod election;
 mod features;
 mod log_dirs;
+mod log_election;
+mod log_reports;
 mod named_configs;
 mod operations;
 mod partition_change;
@@ -140,6 +142,9 @@ pub fn decide_into(draft: &mut Draft, command: &Command, cx: &mut Cx<'_>) -> Rep
         }
         Command::AssignReplicasToDirs { broker, broker_epoch, dirs } => {
             Reply::AssignReplicasToDirs(log_dirs::assign(draft, *broker, *broker_epoch, dirs, cx.defaults))
+        }
+        Command::ReportLogs { broker, broker_epoch, reports } => {
+            Reply::ReportLogs(log_reports::report(draft, *broker, *broker_epoch, reports, cx.defaults))
         }
         Command::RegisterController(registration) => Reply::RegisterController(features::register(draft, registration)),
         Command::CreateAcls { acls } => Reply::CreateAcls(acls::create(draft, acls)),

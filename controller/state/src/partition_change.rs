@@ -1,12 +1,14 @@
 //! Builds partition change records: reassignment completion, ELR, leader election and epochs (`PartitionChangeBuilder`,
 //! KIP-966).
 
+use millrace_metadata::features::{LOG_REPORTS, MILLRACE_VERSION};
 use millrace_metadata::operation::ReplicaLocation;
 use millrace_metadata::record::{Dirs, Nodes, PartitionDelta};
 use millrace_metadata::{DirId, Image, NO_NODE, NodeId, PartitionImage, Record, TopicImage};
 
 use crate::Defaults;
 use crate::draft::{Draft, elr_enabled, min_isr, unclean_allowed};
+use crate::log_election::{Elected, LogElection};
 use crate::placement::default_dir;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,6 +19,8 @@ pub(crate) enum Election {
     Online,
     /// Like `Online`, but falls back to any active replica, which can lose records.
     Unclean,
+    /// Like `Unclean`, at an operator's request: waits for no report.
+    Forced,
 }
 
 /// The target state of a partition. [`ChangeBuilder::build`] derives the leader, ELR and epochs from it.
@@ -40,11 +44,6 @@ pub(crate) struct ChangeBuilder<'a> {
     unclean_shutdown: Option<NodeId>,
     /// A replica whose disk is lost.
     lost: Option<NodeId>,
-}
-
-struct Elected {
-    node: NodeId,
-    unclean: bool,
 }
 
 impl<'a> ChangeBuilder<'a> {
@@ -225,11 +224,68 @@ impl<'a> ChangeBuilder<'a> {
         candidates.copied().find(|node| self.can_lead(*node) && filter(*node))
     }
 
+    fn is_drained(&self, node: NodeId) -> bool {
+        self.image.drained().contains(&ReplicaLocation { broker: node, dir: None })
+    }
+
     fn choose(&self) -> Elected {
+        let by_metadata = self.choose_by_metadata();
+        if !self.elr_enabled || self.replicas.len() == 1 || self.image.level(MILLRACE_VERSION) < LOG_REPORTS {
+            return by_metadata;
+        }
+        let is_comparing = self.image.replica_logs((self.topic.id, self.index)).comparison.is_some();
+        if by_metadata.node == NO_NODE || !(self.isr.is_empty() || is_comparing) {
+            return by_metadata;
+        }
+
+        let target = PartitionImage { elr: self.elr.clone(), ..self.partition.clone() };
+        let mut election = self.log_election(&target);
+        if !self.isr.is_empty() {
+            return election.successor().filter(|_| !self.elr.is_empty()).unwrap_or(by_metadata);
+        }
+        if self.election == Election::Forced {
+            election.awaits_running = false;
+            election.awaits_stopped = false;
+            let by_logs = if by_metadata.unclean { election.among_all() } else { election.among_eligible(true) };
+            return by_logs.unwrap_or(by_metadata);
+        }
+
+        let allows_unclean = self.election == Election::Unclean;
+        let by_logs = if !by_metadata.unclean {
+            election.among_eligible(allows_unclean)
+        } else if allows_unclean {
+            election.among_all().filter(|_| !election.awaits_running)
+        } else {
+            election.with_last_leader(by_metadata.node)
+        };
+        by_logs.unwrap_or(Elected { node: NO_NODE, unclean: false })
+    }
+
+    fn log_election<'b>(&'b self, partition: &'b PartitionImage) -> LogElection<'b> {
+        let logs = self.image.replica_logs((self.topic.id, self.index));
+        let mut election =
+            LogElection { partition, logs, candidates: Vec::new(), awaits_running: false, awaits_stopped: false };
+
+        for broker in self.replicas.iter().filter_map(|node| self.image.broker(*node)) {
+            election.awaits_stopped |= !broker.is_active();
+            if !self.acceptable(broker.id) {
+                continue;
+            }
+            match logs.comparison.as_ref().and_then(|comparison| comparison.candidate(broker.id)) {
+                Some(candidate) if candidate.broker_epoch == broker.epoch => election.candidates.push(candidate),
+                _ => election.awaits_running = true,
+            }
+        }
+
+        election.candidates.sort_by_key(|candidate| (self.is_full(candidate.node), self.is_drained(candidate.node)));
+        election
+    }
+
+    /// Kafka's election, which trusts ISR and ELR membership.
+    fn choose_by_metadata(&self) -> Elected {
         let clean = |node| Elected { node, unclean: false };
         // Avoid full disks, which reject writes, and drained brokers, which clients would soon have to leave.
-        let drained = |node| self.image.drained().contains(&ReplicaLocation { broker: node, dir: None });
-        let suitable = |node| !self.is_full(node) && !drained(node);
+        let suitable = |node| !self.is_full(node) && !self.is_drained(node);
         if let Some(node) = self
             .first_candidate(suitable)
             .or_else(|| self.first_candidate(|node| !self.is_full(node)))
@@ -248,7 +304,7 @@ impl<'a> ChangeBuilder<'a> {
         {
             return Elected { node: last, unclean: true };
         }
-        if self.election == Election::Unclean
+        if matches!(self.election, Election::Unclean | Election::Forced)
             && let Some(node) = self.replicas.iter().find(|r| self.acceptable(**r))
         {
             return Elected { node: *node, unclean: true };
@@ -261,7 +317,9 @@ impl<'a> ChangeBuilder<'a> {
         if elected.node == self.partition.leader {
             return;
         }
-        if self.elr.contains(&elected.node) {
+        if elected.node != NO_NODE && !elected.unclean && !self.isr.contains(&elected.node) {
+            // A leader that yields to a more complete log stays eligible, as do its followers.
+            self.elr.extend(self.isr.iter().copied());
             self.isr = Nodes::from_slice(&[elected.node]);
             self.elr.retain(|r| *r != elected.node);
         }

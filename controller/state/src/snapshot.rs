@@ -24,6 +24,7 @@ pub fn records(image: &Image) -> impl Iterator<Item = Record> + '_ {
         .chain(brokers(image))
         .chain(image.deleted_topics().map(|id| Record::RemoveTopic { id: *id }))
         .chain(topics(image))
+        .chain(replica_logs(image))
         .chain(configs(image))
         .chain(image.acls().iter().map(|acl| Record::Acl(Box::new((**acl).clone()))))
         .chain(image.scram().decoy.map(|decoy| Record::ScramDecoy(Box::new(decoy))))
@@ -34,6 +35,11 @@ pub fn records(image: &Image) -> impl Iterator<Item = Record> + '_ {
         .chain(image.operations().iter().map(|operation| Record::Operation(Box::new((**operation).clone()))))
         .chain(image.drained().iter().map(|holder| Record::Drained { location: *holder, drained: true }))
         .chain(image.documents().under("").map(|document| Record::Document(Box::new((**document).clone()))))
+}
+
+fn replica_logs(image: &Image) -> impl Iterator<Item = Record> + '_ {
+    let all = image.all_replica_logs();
+    all.map(|(&(topic, index), logs)| Record::ReplicaLogs { topic, index, logs: Box::new(logs.clone()) })
 }
 
 fn configurations(image: &Image) -> impl Iterator<Item = Record> + '_ {

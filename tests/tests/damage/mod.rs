@@ -2,6 +2,7 @@
 
 mod backup;
 mod file_systems;
+mod histories;
 mod ledger;
 mod matrix;
 mod remedies;

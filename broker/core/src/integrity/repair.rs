@@ -1,4 +1,5 @@
-//! Repairs damaged batches: the replica leaves the ISR, copies them from another replica, and rejoins.
+//! Repairs damaged batches: the replica leaves the ISR, copies them from another replica, and rejoins. If no
+//! replica has the same batches, as after compaction, it copies the whole partition again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -102,6 +103,13 @@ impl Repairs {
                 match repair(broker, extent, &sources).await {
                     Outcome::Repaired => {}
                     Outcome::NoCopy => attempts.no_copy = true,
+                    Outcome::Recopy => {
+                        attempts.no_copy = false;
+                        if let Ok(partition) = broker.replicas.partition_by_id(&key.0, key.1) {
+                            broker.replicas.fetchers().recopy(&partition, extent.damage.log);
+                        }
+                        break;
+                    }
                     Outcome::TryAgain => break,
                 }
             }
@@ -113,14 +121,22 @@ impl Repairs {
 enum Outcome {
     Repaired,
     NoCopy,
+    /// Another replica is intact at these offsets, but has other batches.
+    Recopy,
     TryAgain,
 }
 
 async fn repair(broker: &Broker, DamagedExtent { dir, key, damage }: &DamagedExtent, sources: &[NodeId]) -> Outcome {
-    let (mut copies, mut outcome) = (Vec::<Bytes>::new(), Outcome::NoCopy);
+    let mut copies = Vec::<Bytes>::new();
+    let mut outcome = Outcome::NoCopy;
+    let mut has_intact_source = false;
+
     for source in sources {
         match fetch_copies(broker, *source, *key, &damage.batches).await {
-            Ok(more) => copies.extend(more),
+            Ok(more) => {
+                has_intact_source |= more.is_intact;
+                copies.extend(more.batches);
+            }
             Err(error) => {
                 tracing::debug!(source, %error, "failed to fetch copies of damaged batches");
                 outcome = Outcome::TryAgain;
@@ -139,5 +155,6 @@ async fn repair(broker: &Broker, DamagedExtent { dir, key, damage }: &DamagedExt
             _ => return Outcome::TryAgain,
         }
     }
-    outcome
+
+    if has_intact_source { Outcome::Recopy } else { outcome }
 }

@@ -223,13 +223,12 @@ impl FetchTask {
         }
     }
 
-    /// Appends do not block on the disk, but truncation and error handling do.
     fn apply(&self, fetched: ReplicaFetched) {
-        let may_block = |p: &ReplicaFetchedPartition| p.error != ErrorCode::None || p.diverging.is_some();
         let now = self.replication.clock.monotonic_ms();
-        match fetched.partitions.iter().any(may_block) {
-            true => tokio::task::block_in_place(|| self.fetcher.response(now, fetched)),
-            false => self.fetcher.response(now, fetched),
+        if self.fetcher.may_block(&fetched) {
+            tokio::task::block_in_place(|| self.fetcher.response(now, fetched));
+        } else {
+            self.fetcher.response(now, fetched);
         }
     }
 

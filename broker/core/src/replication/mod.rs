@@ -5,6 +5,7 @@ mod fetch_session;
 mod fetcher;
 mod isr;
 mod leader_connection;
+mod log_reports;
 mod remote_offsets;
 mod repair_fetch;
 
@@ -28,7 +29,7 @@ use crate::suspect_leaders::SuspectLeaders;
 use crate::throttle::Throttles;
 
 pub use remote_offsets::{OffsetInfo, OffsetLookup, RemoteOffsets};
-pub use repair_fetch::fetch_copies;
+pub use repair_fetch::{Copies, fetch_copies};
 
 /// Lower bound on the interval between checks for lagging followers.
 const MIN_TICK_MS: u64 = 100;
@@ -87,6 +88,7 @@ impl Replication {
     pub async fn run(self) {
         let mut tasks = JoinSet::new();
         tasks.spawn(isr::run(self.clone()));
+        tasks.spawn(log_reports::run(self.clone()));
         tasks.spawn(check_follower_lag(self.clone()));
         tasks.spawn(apply_config_changes(self.clone()));
         let mut started = BTreeSet::new();

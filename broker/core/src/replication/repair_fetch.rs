@@ -5,7 +5,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use millrace_log::PartitionKey;
 use millrace_metadata::NodeId;
-use millrace_records::{BatchHeader, BatchView, LOG_OVERHEAD};
+use millrace_records::{BatchView, LOG_OVERHEAD};
+use millrace_replica::can_repair_with;
 use millrace_store::BatchMeta;
 use millrace_wire::follower_fetch::{FollowedPartition, FollowerFetchRequest, REPAIR_REPLICA_ID};
 
@@ -13,8 +14,15 @@ use super::leader_connection::{Address, ConnectionError, LeaderConnection, Socke
 use crate::Broker;
 
 const MAX_BYTES: i32 = 1 << 20;
-/// The size of a transaction marker, without and with a delete horizon.
-const MARKER_BYTES: std::ops::RangeInclusive<u32> = 78..=87;
+
+/// What a replica has at the damaged offsets.
+#[derive(Default)]
+pub struct Copies {
+    /// Batches that can replace damaged ones.
+    pub batches: Vec<Bytes>,
+    /// The replica could read all of these offsets, although compaction may have changed or removed their batches.
+    pub is_intact: bool,
+}
 
 /// Fetches the copies of `damaged` that broker `source` can serve, and verifies their checksums.
 ///
@@ -25,24 +33,16 @@ pub async fn fetch_copies(
     source: NodeId,
     (topic, index): PartitionKey,
     damaged: &[BatchMeta],
-) -> Result<Vec<Bytes>, ConnectionError> {
+) -> Result<Copies, ConnectionError> {
     let config = broker.config.current();
     let address = Address::of(&broker.image(), source, &config.inter_broker_listener);
     let address = address.ok_or_else(|| std::io::Error::other("the broker has no inter-broker listener"))?;
     let options = SocketOptions::of(&config, &broker.tls);
     let mut connection =
         LeaderConnection::connect(&address, format!("broker-{}-repair", broker.node_id), options).await?;
-    let local = broker.replicas.partition_by_id(&topic, index).ok().filter(|p| p.log().config().cleanup_policy.compact);
-    let retention_ms = local.as_ref().map(|partition| partition.log().config().delete_retention_ms);
-    let clean_end =
-        tokio::task::spawn_blocking(move || local?.log().clean_end().ok()).await.ok().flatten().unwrap_or(0);
-    // The source may have removed a tombstone or a marker whose earlier records this replica still has.
-    let may_be_emptied = |batch: &BatchMeta| {
-        let is_recent = |retention_ms| broker.clock.now_ms().saturating_sub(batch.max_timestamp) < retention_ms;
-        let may_be_marker = batch.base_offset == batch.last_offset && MARKER_BYTES.contains(&batch.size);
-        retention_ms.is_some_and(is_recent) || (batch.last_offset < clean_end && !may_be_marker)
-    };
-    let (mut copies, mut next_offset) = (Vec::new(), 0);
+
+    let mut copies = Copies { batches: Vec::new(), is_intact: true };
+    let mut next_offset = 0;
     for batch in damaged {
         if batch.last_offset < next_offset {
             continue;
@@ -72,19 +72,13 @@ pub async fn fetch_copies(
         connection.send(&request).await?;
         let mut records =
             connection.receive(Duration::ZERO).await?.partitions.pop().map(|p| p.records).unwrap_or_default();
-        // Compaction has removed the batch from the source, so an empty one may replace it.
-        if may_be_emptied(batch) && BatchView::new(&records).is_some_and(|next| next.base_offset() > batch.last_offset)
-        {
-            let (base_offset, leader_epoch) = (batch.base_offset, batch.leader_epoch);
-            let last_offset_delta = (batch.last_offset - base_offset) as i32;
-            let header = BatchHeader { base_offset, leader_epoch, last_offset_delta, ..BatchHeader::new(0, -1) };
-            copies.push(header.encode(&[]).freeze());
-            continue;
-        }
         while let Some((copy, last_offset)) = split_batch(&mut records) {
             next_offset = last_offset + 1;
-            copies.extend(damaged.iter().any(|batch| batch.last_offset == last_offset).then_some(copy));
+            if damaged.iter().any(|batch| can_repair_with(batch, &copy)) {
+                copies.batches.push(copy);
+            }
         }
+        copies.is_intact &= batch.last_offset < next_offset;
     }
     Ok(copies)
 }

@@ -52,8 +52,10 @@ pub struct BatchFilter {
     pub aborted: Aborted,
     pub producers: HashMap<i64, LastWrite>,
     pub now_ms: i64,
-    /// See `CleaningPlan::may_expire`.
-    pub may_expire: bool,
+    /// See `CleaningPlan::last_offset`.
+    pub last_offset: i64,
+    /// See `CleaningBounds::expiry_offset`.
+    pub expiry_offset: i64,
     pub delete_retention_ms: i64,
     pub max_message_bytes: usize,
     pub progress: Progress,
@@ -131,7 +133,7 @@ impl BatchFilter {
         }
         match batch.delete_horizon() {
             // A follower can copy a marker that already has a horizon. It stays until a pass has removed the data.
-            Some(horizon) if self.is_expired(horizon) && data.is_none() => {
+            Some(_) if self.is_expired(batch) && data.is_none() => {
                 self.progress.removed_markers.push(batch.base_offset());
                 Ok(None)
             }
@@ -149,15 +151,16 @@ impl BatchFilter {
     /// `None` if no record remains.
     fn records(&mut self, batch: BatchView<'_>, bytes: &Bytes) -> Result<Option<Bytes>, DecodeError> {
         let unpacked = unpack(batch, self.max_message_bytes)?;
-        let tombstones_expired = batch.delete_horizon().is_some_and(|horizon| self.is_expired(horizon));
+        let tombstones_expired = self.is_expired(batch);
         let mut has_tombstone = false;
         self.progress.keep.clear();
         self.keys.hash(unpacked.records(), &mut self.progress.records)?;
         for record in &self.progress.records {
             let offset = batch.base_offset() + i64::from(record.offset_delta);
             let is_latest = || record.key.is_some_and(|key| self.keys.get(key).is_none_or(|latest| latest <= offset));
-            let keep = offset >= self.until || (is_latest() && (!record.is_tombstone || !tombstones_expired));
-            has_tombstone |= keep && record.is_tombstone;
+            let is_exempt = offset >= self.until.min(self.last_offset);
+            let keep = is_exempt || (is_latest() && (!record.is_tombstone || !tombstones_expired));
+            has_tombstone |= keep && record.is_tombstone && !is_exempt;
             self.progress.keep.push(keep);
         }
         // A tombstone's retention starts once every earlier value of its key is gone.
@@ -173,8 +176,8 @@ impl BatchFilter {
         })
     }
 
-    fn is_expired(&self, horizon_ms: i64) -> bool {
-        self.may_expire && horizon_ms <= self.now_ms
+    fn is_expired(&self, batch: BatchView<'_>) -> bool {
+        batch.last_offset() < self.expiry_offset && batch.delete_horizon().is_some_and(|horizon| horizon <= self.now_ms)
     }
 
     /// Returns the batch's delete horizon, or the one that it must get.

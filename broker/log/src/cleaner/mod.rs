@@ -12,7 +12,7 @@ use bytes::Bytes;
 use millrace_records::{BatchView, DecodeError};
 use millrace_store::{Batch, BatchMeta, KvBatch, ReadSpec, StoreError};
 
-pub use plan::CleaningPlan;
+pub use plan::{CleaningBounds, CleaningPlan};
 
 use crate::partition_log::{LogLocation, PartitionLog, stored_batch};
 use crate::rows;
@@ -93,7 +93,8 @@ impl PartitionLog {
             aborted: Aborted::new(self.aborted_txns(0, plan.until).ok_or(CleanError::Interrupted)?),
             producers,
             now_ms,
-            may_expire: plan.may_expire,
+            last_offset: plan.last_offset,
+            expiry_offset: plan.expiry_offset,
             delete_retention_ms: config.delete_retention_ms,
             max_message_bytes: usize::try_from(config.max_message_bytes).unwrap_or(0),
             progress: Progress::default(),

@@ -41,14 +41,34 @@ impl Checkpoint {
     }
 }
 
+/// What replication allows and requires of the cleaner.
+#[derive(Debug, Clone, Copy)]
+pub struct CleaningBounds {
+    pub high_watermark: i64,
+    /// Tombstones and markers from this offset on stay, because another replica may still need them.
+    pub expiry_offset: i64,
+    /// Another replica waits until this one has cleaned up to this offset, whatever the dirty ratio.
+    pub awaited_clean_end: i64,
+}
+
+impl CleaningBounds {
+    /// For a log that no other replica depends on.
+    pub fn unreplicated(high_watermark: i64) -> CleaningBounds {
+        CleaningBounds { high_watermark, expiry_offset: i64::MAX, awaited_clean_end: 0 }
+    }
+}
+
 /// A pass that is due.
 #[derive(Debug, Clone, Copy)]
 pub struct CleaningPlan {
     pub(super) checkpoint: Checkpoint,
     /// Records from this offset on stay untouched.
     pub(super) until: i64,
-    /// Whether the pass may remove tombstones and markers. A replica that has yet to copy them must not miss them.
-    pub may_expire: bool,
+    /// The last record that consumers can read. It always stays: clients expect the log to end with a record, because
+    /// Kafka never cleans its active segment.
+    pub(super) last_offset: i64,
+    /// See [`CleaningBounds::expiry_offset`].
+    pub expiry_offset: i64,
     /// Bytes that the pass cleans for the first time.
     pub dirty_bytes: u64,
     pub dirty_ratio: f64,
@@ -58,7 +78,7 @@ impl PartitionLog {
     /// `None` if the log is not compacted or not due. `max_segment_bytes` caps `segment.bytes`. Blocks on disk.
     pub fn plan_cleaning(
         &self,
-        (high_watermark, may_expire): (i64, bool),
+        replication: CleaningBounds,
         max_segment_bytes: u64,
         now_ms: i64,
     ) -> Result<Option<CleaningPlan>, StoreError> {
@@ -87,13 +107,22 @@ impl PartitionLog {
         if checkpoint != stored {
             checkpoint.store(&location)?;
         }
-        let has_expired_tombstones = may_expire && checkpoint.next_horizon_ms <= now_ms;
-        if checkpoint.active_start <= checkpoint.clean_end && !has_expired_tombstones {
+
+        let CleaningBounds { high_watermark, expiry_offset, awaited_clean_end } = replication;
+        let has_expired_tombstones = checkpoint.next_horizon_ms <= now_ms && expiry_offset >= checkpoint.clean_end;
+        let mut required_end = checkpoint.clean_end;
+        if awaited_clean_end > required_end {
+            // The other replica's offset may lie in a gap or inside a batch of this log.
+            required_end =
+                self.index(awaited_clean_end - 1, 1)?.pop().map_or(required_end, |last| last.last_offset + 1);
+        }
+        let cleanable_end = checkpoint.active_start.max(required_end);
+        if cleanable_end <= checkpoint.clean_end && !has_expired_tombstones {
             return Ok(None);
         }
         self.load()?;
         let stable = self.last_stable_offset(high_watermark.min(bounds.durable_end)).unwrap_or(bounds.log_start);
-        let mut until = checkpoint.active_start.max(checkpoint.clean_end).min(stable);
+        let mut until = cleanable_end.min(stable);
         if config.min_compaction_lag_ms > 0 {
             let newest_ms = now_ms.saturating_sub(config.min_compaction_lag_ms);
             // Without append times, batches without timestamps count as old.
@@ -101,20 +130,31 @@ impl PartitionLog {
                 || Ok(self.append_times(stable, now_ms)?.map_or(i64::MAX, |times| times.end_before(newest_ms)));
             until = self.first_newer(checkpoint.clean_end..until, newest_ms, old_end)?;
         }
-        let dirty_bytes = self.bytes_between(checkpoint.clean_end, until)?;
+        let mut dirty_bytes = self.bytes_between(checkpoint.clean_end, until)?;
         let dirty_ratio = dirty_bytes as f64 / self.bytes_between(bounds.log_start, until)?.max(1) as f64;
         let is_dirty =
             dirty_bytes > 0 && (dirty_ratio >= config.min_cleanable_dirty_ratio || is_overdue(checkpoint.clean_end)?);
+
+        if !is_dirty {
+            // Leave the rest of the dirty range alone: new horizons would cause the next pass.
+            until = until.min(required_end);
+            dirty_bytes = self.bytes_between(checkpoint.clean_end, until)?;
+        }
+
         // After a restart the high watermark may still be below what was cleaned.
-        let is_due = (is_dirty || has_expired_tombstones) && until >= checkpoint.clean_end;
-        // A pass that is due only for its horizons leaves the dirty range alone. New horizons would cause the next pass.
-        let (until, dirty_bytes) = if is_dirty { (until, dirty_bytes) } else { (checkpoint.clean_end, 0) };
-        Ok(is_due.then_some(CleaningPlan { checkpoint, until, may_expire, dirty_bytes, dirty_ratio }))
+        let is_due = (dirty_bytes > 0 || has_expired_tombstones) && until >= checkpoint.clean_end;
+        let last_offset = stable - 1;
+        Ok(is_due.then_some(CleaningPlan { checkpoint, until, last_offset, expiry_offset, dirty_bytes, dirty_ratio }))
     }
 
-    /// The offset below which each key occurs once. Blocks on disk.
+    /// The offset below which each key occurs once; 0 if the log was never cleaned. Blocks on disk.
     pub fn clean_end(&self) -> Result<i64, StoreError> {
         Ok(Checkpoint::load(&self.location())?.clean_end)
+    }
+
+    /// Whether a tombstone or marker has passed `delete.retention.ms`. Blocks on disk.
+    pub fn has_expired_horizon(&self, now_ms: i64) -> Result<bool, StoreError> {
+        Ok(Checkpoint::load(&self.location())?.next_horizon_ms <= now_ms)
     }
 
     /// Bytes of the batches that end in `[from, until)`.

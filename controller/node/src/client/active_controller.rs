@@ -229,6 +229,7 @@ fn is_idempotent(command: &Command) -> bool {
         | Command::CreateAcls { .. }
         | Command::AlterClientQuotas { .. }
         | Command::AlterDocuments { .. }
+        | Command::ReportLogs { .. }
         | Command::AssignReplicasToDirs { .. } => true,
         Command::DeleteTopics { .. }
         | Command::ElectLeaders { .. }

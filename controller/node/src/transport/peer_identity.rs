@@ -64,6 +64,7 @@ impl PeerIdentity {
             Command::BrokerHeartbeat(beat) => beat.broker,
             Command::AllocateProducerIds { broker, .. }
             | Command::AlterPartition { broker, .. }
+            | Command::ReportLogs { broker, .. }
             | Command::AssignReplicasToDirs { broker, .. } => *broker,
             Command::Configuration { command: ConfigurationCommand::Report(report), .. } => report.broker,
             Command::FenceBroker { .. } => {

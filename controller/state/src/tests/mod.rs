@@ -6,6 +6,7 @@ mod configs;
 mod documents;
 mod drain;
 mod features;
+mod log_reports;
 mod model;
 mod operations;
 mod partitions;
@@ -36,6 +37,8 @@ pub(crate) struct Cluster {
     pub quorum: Vec<QuorumMember>,
     /// The records committed since the log was last cleared.
     pub log: Vec<Record>,
+    /// Running brokers report empty logs after each command.
+    pub has_empty_logs: bool,
 }
 
 impl Cluster {
@@ -56,6 +59,7 @@ impl Cluster {
             rng: StdRng::seed_from_u64(3),
             quorum: Vec::new(),
             log: Vec::new(),
+            has_empty_logs: true,
         }
     }
 
@@ -75,6 +79,13 @@ impl Cluster {
     pub fn run(&mut self, command: &Command) -> Reply {
         let (records, reply) = self.decide(command);
         self.commit_records(records);
+
+        if self.has_empty_logs {
+            for report in log_reports::empty_log_reports(&self.image) {
+                let (records, _) = self.decide(&report);
+                self.commit_records(records);
+            }
+        }
         reply
     }
 

@@ -1,0 +1,50 @@
+//! Looks up the leader epochs of a log. Unless a method says otherwise, it may block on disk to load the state.
+
+use millrace_records::batch::NO_LEADER_EPOCH;
+use millrace_store::StoreError;
+
+use crate::epochs::EpochEnd;
+use crate::partition_log::PartitionLog;
+
+impl PartitionLog {
+    /// The end offset of `epoch` in this log.
+    pub fn end_offset_for_epoch(&self, epoch: i32) -> Result<EpochEnd, StoreError> {
+        self.with_epochs(|epochs, end| epochs.end_offset_for(epoch, end))
+    }
+
+    /// The ends of the last `limit` epochs below `before`, ascending.
+    pub fn epoch_ends(&self, before: i32, limit: usize) -> Result<Vec<EpochEnd>, StoreError> {
+        self.with_epochs(|epochs, end| {
+            let count = epochs.entries().partition_point(|entry| entry.epoch < before);
+            let entries = &epochs.entries()[count.saturating_sub(limit)..count];
+            entries.iter().map(|entry| epochs.end_offset_for(entry.epoch, end)).collect()
+        })
+    }
+
+    /// The epoch that wrote `offset`; −1 if unknown.
+    pub fn epoch_of(&self, offset: i64) -> Result<i32, StoreError> {
+        self.with_epochs(|epochs, _| epochs.epoch_of(offset).unwrap_or(NO_LEADER_EPOCH))
+    }
+
+    /// The log start offset and its epoch, for a leader at epoch `current`; `None` if the state is not loaded.
+    pub fn try_start_and_epoch(&self, current: i32) -> Option<(i64, i32)> {
+        self.try_state(|state, end| {
+            // An empty log starts in the epoch of its leader.
+            state.epochs.begin(current, end);
+            let start = self.log_start();
+            (start, state.epochs.epoch_of(start).unwrap_or(NO_LEADER_EPOCH))
+        })
+    }
+
+    /// Epoch of the last batch, `None` if the log never had one.
+    pub fn latest_epoch(&self) -> Result<Option<i32>, StoreError> {
+        self.with_epochs(|epochs, _| epochs.latest())
+    }
+
+    /// Starts a new leader epoch at the log end offset. Not persisted: an epoch without batches starts at the log end
+    /// offset again after a restart. Ignores an epoch that is not newer than the log's, because the caller is then
+    /// stale.
+    pub fn assign_epoch(&self, epoch: i32) -> Result<(), StoreError> {
+        self.with_epochs(|epochs, end| epochs.begin(epoch, end)).map(drop)
+    }
+}

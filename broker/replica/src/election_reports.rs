@@ -1,0 +1,88 @@
+//! Reports where the local logs end while their partitions have no ISR, so that the most complete log is elected.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use millrace_log::PartitionKey;
+use millrace_metadata::features::{LOG_REPORTS, MILLRACE_VERSION};
+use millrace_metadata::replica_logs::{Candidate, LogReport, LogStatus};
+use millrace_metadata::{Image, diff};
+
+use crate::manager::ReplicaManager;
+use crate::partition::Partition;
+
+/// How long a restarted replica waits for the other replicas before it leads without comparing logs with them.
+pub const ELECTION_WAIT_MS: i64 = 10_000;
+
+/// The elections that concern one run of a broker.
+#[derive(Default)]
+pub struct ElectionReports {
+    image: Arc<Image>,
+    /// The partitions whose logs are being compared, and since when, in monotonic ms.
+    open: BTreeMap<PartitionKey, i64>,
+}
+
+impl ElectionReports {
+    /// Whether only a new image can make a report due.
+    pub fn is_idle(&self) -> bool {
+        self.open.is_empty()
+    }
+
+    /// The reports that the metadata lacks. `now_ms` is monotonic. Blocks on disk.
+    pub fn due(&mut self, replicas: &ReplicaManager, now_ms: i64) -> Vec<LogReport> {
+        let image = replicas.applied_image();
+        if image.level(MILLRACE_VERSION) < LOG_REPORTS {
+            return Vec::new();
+        }
+
+        let is_open = |key: &PartitionKey| {
+            let Some(known) = image.partition_by_id(*key) else { return false };
+            let is_shared = known.replicas.len() > 1 && known.replicas.contains(&replicas.node_id());
+            is_shared && (known.isr.is_empty() || image.replica_logs(*key).comparison.is_some())
+        };
+        self.open.retain(|key, _| is_open(key));
+        let changes = diff::topics(&self.image, &image);
+        for topic in changes.created.iter().chain(changes.changed.iter().map(|(_, now)| now)) {
+            for key in (0..).zip(&topic.partitions).map(|(index, _)| (topic.id, index)).filter(is_open) {
+                self.open.entry(key).or_insert(now_ms);
+            }
+        }
+        self.image = image.clone();
+
+        let mut reports = Vec::new();
+        for ((topic, index), since_ms) in &self.open {
+            let Ok(partition) = replicas.partition_by_id(topic, *index) else { continue };
+            let has_waited = partition.was_in_sync() || now_ms - since_ms >= ELECTION_WAIT_MS;
+            reports.extend(report(&partition, &image, has_waited));
+        }
+        reports
+    }
+}
+
+/// Also `None` if the log is unreadable: such a replica must not lead.
+fn report(partition: &Partition, image: &Image, has_waited: bool) -> Option<LogReport> {
+    // The lock keeps the replica from becoming leader while its epochs are read.
+    let state = partition.locked_state();
+    let known = image.partition_by_id(partition.key()).filter(|known| known.leader_epoch == state.leader_epoch)?;
+    if known.has_leader() && !partition.supersedes_leader(image).ok()? {
+        return None;
+    }
+
+    let node = partition.shared().node_id;
+    let broker = image.broker(node).filter(|broker| broker.is_active())?;
+    let comparison = image.replica_logs(partition.key()).comparison.as_ref();
+    let log = partition.log_summary(comparison.map_or(known.leader_epoch, |open| open.since_epoch)).ok()?;
+
+    let candidate = Candidate { node, broker_epoch: broker.epoch, log, has_waited };
+    // A report that has not replaced the leader is repeated, because the broker may have been fenced at the time.
+    if !known.has_leader() && comparison.and_then(|open| open.candidate(node)) == Some(&candidate) {
+        return None;
+    }
+
+    Some(LogReport {
+        topic: partition.topic_id(),
+        partition: partition.index(),
+        leader_epoch: known.leader_epoch,
+        status: LogStatus::End { log: candidate.log, has_waited },
+    })
+}

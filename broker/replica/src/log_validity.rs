@@ -1,0 +1,76 @@
+//! Decides whether a replica may join its log with the batches of another replica.
+//!
+//! Equal offsets and epochs prove equal records only without compaction. A cleaner removes a record because of a later
+//! one, so the prefix of one log and the suffix of another can lack a key's value, or its tombstone.
+
+use millrace_metadata::replica_logs::{LogPosition, LogSummary, SUMMARY_EPOCHS_MAX};
+use millrace_metadata::{DirId, Image};
+use millrace_records::BatchView;
+use millrace_store::{BatchMeta, StoreError};
+
+use crate::partition::Partition;
+
+impl Partition {
+    /// Whether the local records below `offset` may be followed by the leader's from there on. Blocks on disk.
+    pub(crate) fn can_resume_at(&self, offset: i64) -> Result<bool, StoreError> {
+        let bounds = self.log().bounds();
+        if bounds.log_start == bounds.end || !self.is_compacted() {
+            return Ok(true);
+        }
+
+        let image = self.shared().image();
+        let Some(known) = image.partition_by_id(self.key()) else { return Ok(true) };
+
+        // The leader may have removed the tombstones and markers that the prefix needs.
+        let misses_tombstones = offset < image.replica_logs(self.key()).expiry_offset;
+        // The suffix may have the only value of a key that was removed from the prefix.
+        let loses_values = offset < bounds.end && offset < self.log().clean_end()?;
+        // So may the records that an unclean election discarded, even if only another replica had them.
+        let predates_unclean_election =
+            !known.isr.contains(&self.shared().node_id) && self.log().epoch_of(bounds.end - 1)? < known.unclean_epoch();
+
+        Ok(!(misses_tombstones || loses_values || predates_unclean_election))
+    }
+
+    /// Also true if the topic was compacted before its `cleanup.policy` changed.
+    fn is_compacted(&self) -> bool {
+        self.log().config().cleanup_policy.compact
+            || !self.shared().image().replica_logs(self.key()).cleaners.is_empty()
+    }
+
+    /// Whether this follower missed the election after the ISR was empty, and has a more complete log than the winner.
+    /// Blocks on disk.
+    pub(crate) fn supersedes_leader(&self, image: &Image) -> Result<bool, StoreError> {
+        let Some(comparison) = &image.replica_logs(self.key()).comparison else { return Ok(false) };
+        let Some(elected) = &comparison.elected else { return Ok(false) };
+        let Some(known) = image.partition_by_id(self.key()) else { return Ok(false) };
+
+        let node = self.shared().node_id;
+        if known.isr.contains(&node) || known.dir_of(node) == Some(DirId::LOST) {
+            return Ok(false);
+        }
+        Ok(self.log_summary(comparison.since_epoch)?.supersedes(elected, node, known))
+    }
+
+    /// Blocks on disk unless the log is empty.
+    pub(crate) fn log_summary(&self, since_epoch: i32) -> Result<LogSummary, StoreError> {
+        let (end, epoch) = self.log().end_and_last_epoch()?;
+        let ends = if end == 0 { Vec::new() } else { self.log().epoch_ends(since_epoch, SUMMARY_EPOCHS_MAX)? };
+
+        let epochs = ends.iter().map(|found| LogPosition { epoch: found.epoch, end: found.end }).collect();
+        Ok(LogSummary { epochs, last: LogPosition { epoch, end } })
+    }
+}
+
+/// Whether another replica's batch `copy` has the same records as the local batch `damaged`.
+pub fn can_repair_with(damaged: &BatchMeta, copy: &[u8]) -> bool {
+    let Some(batch) = BatchView::new(copy) else { return false };
+    let is_same_batch = batch.base_offset() == damaged.base_offset
+        && batch.last_offset() == damaged.last_offset
+        && batch.leader_epoch() == damaged.leader_epoch;
+
+    // Cleaners remove superseded records in the same order, so the size shows whether they removed the same ones.
+    // That no longer holds once a tombstone may have expired.
+    let has_all_records = i64::from(batch.count()) == batch.last_offset() - batch.base_offset() + 1;
+    is_same_batch && copy.len() == damaged.size as usize && (has_all_records || !batch.has_delete_horizon())
+}

@@ -1,0 +1,26 @@
+//! Converts the reports about replica logs to and from protobuf.
+
+use millrace_metadata::replica_logs::{
+    Candidate, CleanerProgress, LogComparison, LogPosition, LogReport, LogStatus, LogSummary, ReplicaLogs,
+};
+
+use crate::convert::{Convert, message, oneof, required};
+use crate::pb::log_report::Status;
+use crate::{DecodeError, pb};
+
+message!(LogPosition { epoch, end } <=> LogPosition);
+required!(LogPosition, LogPosition, "log position");
+message!(LogSummary { epochs, last } <=> LogSummary);
+required!(LogSummary, LogSummary, "log summary");
+message!(Candidate { node, broker_epoch, log, has_waited } <=> LogCandidate);
+message!(LogComparison { since_epoch, candidates, elected } <=> LogComparison);
+message!(CleanerProgress { node, clean_end, is_waiting } <=> CleanerProgress);
+message!(ReplicaLogs { comparison, cleaners, expiry_offset } <=> ReplicaLogs);
+required!(ReplicaLogs, ReplicaLogs, "replica logs");
+
+message!(LogReport { topic, partition, leader_epoch, status } <=> LogReport);
+oneof! {
+    LogStatus <=> Status, "log status";
+    End { log, has_waited } <=> End(pb::LogEndReport { log, has_waited }),
+    Cleaned { clean_end, is_waiting } <=> Cleaned(pb::CleanerReport { clean_end, is_waiting }),
+}

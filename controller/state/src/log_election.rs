@@ -1,0 +1,68 @@
+//! Elects the most complete log after the ISR was empty. ELR membership alone is no proof, because a replica may have
+//! been restored from an older copy since.
+
+use millrace_metadata::replica_logs::{Candidate, ReplicaLogs};
+use millrace_metadata::{NodeId, PartitionImage};
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Elected {
+    pub node: NodeId,
+    pub unclean: bool,
+}
+
+pub(crate) struct LogElection<'a> {
+    pub partition: &'a PartitionImage,
+    pub logs: &'a ReplicaLogs,
+    /// The replicas that can lead and have reported. Of equal logs the first wins.
+    pub candidates: Vec<&'a Candidate>,
+    /// A running replica has yet to report.
+    pub awaits_running: bool,
+    /// A replica's broker is down.
+    pub awaits_stopped: bool,
+}
+
+impl<'a> LogElection<'a> {
+    /// Elects the most complete ELR member, or a log that contains it.
+    pub fn among_eligible(&self, allows_unclean: bool) -> Option<Elected> {
+        let is_eligible = |candidate: &Candidate| self.partition.elr.contains(&candidate.node);
+        let eligible = self.most_complete(is_eligible)?;
+        let is_waiting = self.awaits_running || self.awaits_stopped;
+        if is_waiting && !self.candidates.iter().any(|candidate| is_eligible(candidate) && candidate.has_waited) {
+            return None;
+        }
+
+        let longer = self.most_complete(|other| other.log.supersedes(&eligible.log, other.node, self.partition));
+        let winner = longer.unwrap_or(eligible);
+
+        // Every replica once reached the expiry offset, so a shorter log is an older copy.
+        let unclean = winner.log.last.end < self.logs.expiry_offset;
+        if unclean && is_waiting && !allows_unclean {
+            return None;
+        }
+        Some(Elected { node: winner.node, unclean })
+    }
+
+    /// Elects the most complete log although none is known to have all committed records.
+    pub fn among_all(&self) -> Option<Elected> {
+        self.most_complete(|_| true).map(|winner| Elected { node: winner.node, unclean: true })
+    }
+
+    /// As [`LogElection::among_all`], once the last known leader has waited for the other replicas.
+    pub fn with_last_leader(&self, node: NodeId) -> Option<Elected> {
+        let last_leader = self.candidates.iter().find(|candidate| candidate.node == node)?;
+        let is_waiting = (self.awaits_running || self.awaits_stopped) && !last_leader.has_waited;
+        self.among_all().filter(|_| !is_waiting)
+    }
+
+    /// A replica that returned after the election with a more complete log than the leader's.
+    pub fn successor(&self) -> Option<Elected> {
+        let elected = self.logs.comparison.as_ref()?.elected.as_ref()?;
+        let winner = self.most_complete(|other| other.log.supersedes(elected, other.node, self.partition))?;
+        Some(Elected { node: winner.node, unclean: false })
+    }
+
+    fn most_complete(&self, filter: impl Fn(&Candidate) -> bool) -> Option<&'a Candidate> {
+        let candidates = self.candidates.iter().rev().copied().filter(|candidate| filter(candidate));
+        candidates.max_by_key(|candidate| candidate.log.rank())
+    }
+}
