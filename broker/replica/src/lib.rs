@@ -24,7 +24,9 @@ mod purgatory;
 mod read;
 mod reconcile;
 mod recopy;
+mod repair;
 mod shared;
+mod stale_leaders;
 mod state;
 mod topic_stats;
 
@@ -38,7 +40,6 @@ pub use fetcher_manager::FetcherManager;
 pub use follower::{FollowError, FollowerEnd, LeaderData};
 pub use isr::ReadReplica;
 pub use log_dirs::{DRAIN_RESERVE_PERCENT, DirReport, ReplicaReport};
-pub use log_validity::can_repair_with;
 pub use maintenance::MaintenanceOptions;
 pub use manager::{ReplicaManager, ReplicaOptions};
 pub use millrace_log::{
@@ -47,7 +48,9 @@ pub use millrace_log::{
 pub use partition::{AppendCx, Partition, ProducerInfo};
 pub use purgatory::{Accepted, Acknowledgement, DelayedFetch};
 pub use read::{FetchData, FetchSpec, Isolation, ListedOffset, OffsetQuery, OffsetSpec, Reader};
+pub use repair::{DamagedExtent, RepairAttempt, RepairFetch, Repairs};
 pub use shared::ReplicationSettings;
+pub use stale_leaders::StaleLeaders;
 pub use state::PartitionState;
 pub use topic_stats::{HostedTopic, Traffic};
 

@@ -63,7 +63,7 @@ impl Partition {
 }
 
 /// Whether another replica's batch `copy` has the same records as the local batch `damaged`.
-pub fn can_repair_with(damaged: &BatchMeta, copy: &[u8]) -> bool {
+pub(crate) fn can_repair_with(damaged: &BatchMeta, copy: &[u8]) -> bool {
     let Some(batch) = BatchView::new(copy) else { return false };
     let is_same_batch = batch.base_offset() == damaged.base_offset
         && batch.last_offset() == damaged.last_offset

@@ -81,6 +81,11 @@ fn wait_for_isr(cluster: &mut Cluster, replicas: &[i32]) -> Result<()> {
     })
 }
 
+fn enable_cleaner(cluster: &mut Cluster, id: i32) -> Result<()> {
+    *cluster.spec_mut(id)? = cluster.spec(id).clone().set(BACKOFF, "50");
+    cluster.restart(id)
+}
+
 fn snapshot(cluster: &mut Cluster, id: i32) -> Result<()> {
     cluster.pause(id)?;
     replace_dir(&cluster.spec(id).data_dir(), &scratch(cluster, id, "snapshot"))?;
@@ -250,7 +255,9 @@ fn damage_in_a_batch_that_the_other_replicas_removed_is_repaired() -> Result<()>
 #[test]
 fn a_repair_from_an_uncleaned_replica_revives_no_deleted_key() -> Result<()> {
     let mut cluster = start(&plan().set_on(2, BACKOFF, NEVER), &[1, 2], "compact", "1")?;
-    put(&cluster, &[("j", Some("searchable")), ("k", Some("1"))])?;
+    // Large enough for a block of its own, so that the tombstone's batch stays intact.
+    let value = format!("searchable{}", " ".repeat(70_000));
+    put(&cluster, &[("j", Some(&value)), ("k", Some("1"))])?;
     put(&cluster, &[("k", None), ("z", Some("1"))])?;
     cluster.wait("the value to be removed", TIMEOUT, |cluster| {
         Ok((read_committed(cluster, TOPIC, 0)?.len() < 4).then_some(()))
@@ -258,7 +265,10 @@ fn a_repair_from_an_uncleaned_replica_revives_no_deleted_key() -> Result<()> {
 
     cluster.stop(1)?;
     damage_and_start(&mut cluster, 1, "searchable")?;
-    expect_everywhere(&mut cluster, &[("j", "searchable"), ("z", "1")])
+    enable_cleaner(&mut cluster, 2)?;
+    lead(&mut cluster, TOPIC, 1)?;
+    wait_for_keys(&mut cluster, &["j", "z"])?;
+    expect_everywhere(&mut cluster, &[("j", &value), ("z", "1")])
 }
 
 #[test]
@@ -272,7 +282,6 @@ fn a_tombstone_stays_until_the_slowest_replica_has_cleaned() -> Result<()> {
         wait_for_keys(&mut cluster, &["k", "z"])?;
     }
 
-    *cluster.spec_mut(2)? = cluster.spec(2).clone().set(BACKOFF, "50");
-    cluster.restart(2)?;
+    enable_cleaner(&mut cluster, 2)?;
     wait_for_keys(&mut cluster, &["z"])
 }

@@ -3,4 +3,3 @@
 pub mod monitor;
 mod repair;
 pub mod scrub;
-mod stale_leaders;

@@ -6,12 +6,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use millrace_log::PartitionKey;
-use millrace_replica::{Conflict, Side};
+use millrace_replica::{Conflict, Repairs, Side, StaleLeaders};
 use millrace_store::StoreError;
 use tokio::sync::watch;
 
-use super::repair::{self, Repairs, partition_name};
-use super::stale_leaders::StaleLeaders;
+use super::repair::{self, partition_name};
 use crate::Broker;
 use crate::storage::{Fault, FaultKind, layout, partition_list};
 
@@ -39,25 +38,34 @@ impl StorageMonitor {
 
     /// Runs until it is dropped. `withdrawn` receives the replicas that must neither lead nor be in the ISR.
     pub async fn run(mut self, withdrawn: watch::Sender<BTreeSet<PartitionKey>>) {
-        let (broker, mut repairs) = (self.broker.clone(), Repairs::default());
+        let broker = self.broker.clone();
+        let replicas = &broker.replicas;
+        let mut repairs = Repairs::default();
         let mut stale_leaders = StaleLeaders::default();
+
         loop {
-            let (mut faults, found, empty);
-            let inspect = move || (self.inspect(), repair::find(&self.broker), self.empty_replacements(), self);
-            let Ok(inspected) = tokio::task::spawn_blocking(inspect).await else { return };
-            (faults, found, empty, self) = inspected;
-            let (damaged, mut leaving) = repairs.assess(&broker, &found);
-            leaving.extend(empty);
-            let conflicts = broker.replicas.conflicts();
-            leaving.extend(conflicts.iter().filter(|c| c.side == Side::Leader).map(|c| c.partition));
-            stale_leaders.update(&broker);
-            leaving.extend(stale_leaders.withdrawn());
+            let (mut faults, empty) = tokio::task::block_in_place(|| {
+                repairs.update(replicas, broker.clock.monotonic_ms());
+                (self.inspect(), self.empty_replacements())
+            });
+            stale_leaders.update(replicas, broker.clock.monotonic_ms());
+
+            let conflicts = replicas.conflicts();
             faults.extend(conflicts.iter().take(MAX_PARTITIONS).filter_map(|conflict| diverged(&broker, conflict)));
-            faults.extend(damaged);
+            faults.extend(repair::faults(&repairs, &broker.image()));
             broker.storage.report(faults);
+
+            let mut leaving = repairs.withdrawn();
+            leaving.extend(empty);
+            leaving.extend(stale_leaders.withdrawn(replicas));
             withdrawn.send_if_modified(|before| std::mem::replace(before, leaving.clone()) != leaving);
-            stale_leaders.elect(&broker).await;
-            repairs.run(&broker, &found, &leaving).await;
+
+            if let Some(election) = stale_leaders.election(replicas)
+                && let Err(error) = broker.controller.submit(election).await
+            {
+                tracing::warn!(%error, "failed to request an election");
+            }
+            repair::run(&broker, &mut repairs).await;
             tokio::time::sleep(INTERVAL).await;
         }
     }

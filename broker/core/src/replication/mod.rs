@@ -29,7 +29,7 @@ use crate::suspect_leaders::SuspectLeaders;
 use crate::throttle::Throttles;
 
 pub use remote_offsets::{OffsetInfo, OffsetLookup, RemoteOffsets};
-pub use repair_fetch::{Copies, fetch_copies};
+pub use repair_fetch::fetch_copies;
 
 /// Lower bound on the interval between checks for lagging followers.
 const MIN_TICK_MS: u64 = 100;

@@ -4,31 +4,31 @@
 //! not take turns. Once all have resigned, the follower with the records requests the election that only it can win.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
 use millrace_log::PartitionKey;
 use millrace_metadata::{Command, DirId, Image, NodeId, PartitionImage};
-use millrace_replica::Side;
 
-use crate::Broker;
+use crate::conflicts::Side;
+use crate::manager::ReplicaManager;
 
 /// How long a conflict counts after it was last recorded.
-const HOLD: Duration = Duration::from_secs(10);
-/// The same for a stale replica while its partition has no leader. It far exceeds [`HOLD`], so that no stale replica
+const HOLD_MS: i64 = 10_000;
+/// The same for a stale replica while its partition has no leader. It far exceeds [`HOLD_MS`], so that no stale replica
 /// becomes electable between the follower's check and the election.
-const LEADERLESS_HOLD: Duration = Duration::from_secs(90);
+const LEADERLESS_HOLD_MS: i64 = 90_000;
 
-/// This broker's recent conflicts, with the time of the last one per partition.
+/// This broker's recent conflicts, with the monotonic time of the last one per partition.
 #[derive(Default)]
-pub struct StaleLeaders(BTreeMap<PartitionKey, (Side, Instant)>);
+pub struct StaleLeaders(BTreeMap<PartitionKey, (Side, i64)>);
 
 impl StaleLeaders {
-    pub fn update(&mut self, broker: &Broker) {
-        let (image, now) = (broker.image(), Instant::now());
-        self.0.extend(broker.replicas.take_new_conflicts().into_iter().map(|(key, side)| (key, (side, now))));
-        self.0.retain(|key, (side, recorded)| {
+    pub fn update(&mut self, replicas: &ReplicaManager, now_ms: i64) {
+        self.0.extend(replicas.take_new_conflicts().into_iter().map(|(key, side)| (key, (side, now_ms))));
+
+        let image = replicas.shared().image();
+        self.0.retain(|key, (side, recorded_ms)| {
             let leaderless = image.partition_by_id(*key).is_some_and(|partition| !partition.has_leader());
-            now - *recorded < if leaderless && *side == Side::Leader { LEADERLESS_HOLD } else { HOLD }
+            now_ms - *recorded_ms < if leaderless && *side == Side::Leader { LEADERLESS_HOLD_MS } else { HOLD_MS }
         });
     }
 
@@ -37,23 +37,22 @@ impl StaleLeaders {
     }
 
     /// Local replicas that must neither lead nor be in the ISR.
-    pub fn withdrawn(&self) -> impl Iterator<Item = PartitionKey> {
-        self.on(Side::Leader)
+    pub fn withdrawn(&self, replicas: &ReplicaManager) -> Vec<PartitionKey> {
+        let unresolved = replicas.conflicts().into_iter().filter(|conflict| conflict.side == Side::Leader);
+        self.on(Side::Leader).chain(unresolved.map(|conflict| conflict.partition)).collect()
     }
 
-    /// Requests an election for each partition of which this broker has the only replica that is not withdrawn.
-    pub async fn elect(&self, broker: &Broker) {
-        let image = broker.image();
+    /// The election for the partitions of which this broker has the only replica that is not withdrawn.
+    pub fn election(&self, replicas: &ReplicaManager) -> Option<Command> {
+        let image = replicas.shared().image();
         let partitions: Vec<_> =
-            self.on(Side::Follower).filter_map(|key| electable(&image, key, broker.node_id)).collect();
+            self.on(Side::Follower).filter_map(|key| electable(&image, key, replicas.node_id())).collect();
         if partitions.is_empty() {
-            return;
+            return None;
         }
+
         tracing::warn!(?partitions, "every other replica lacks committed records; requesting the leadership");
-        let command = Command::ElectLeaders { unclean: true, partitions: Some(partitions) };
-        if let Err(error) = broker.controller.submit(command).await {
-            tracing::warn!(%error, "failed to request an election");
-        }
+        Some(Command::ElectLeaders { unclean: true, partitions: Some(partitions) })
     }
 }
 

@@ -1,0 +1,119 @@
+//! Repairs damaged batches: the replica leaves the ISR, copies them from another replica, and rejoins. If no replica
+//! has the same batches, as after compaction, it copies the whole partition again. The caller does the network I/O.
+
+mod attempt;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use millrace_log::PartitionKey;
+use millrace_metadata::{DirId, NodeId};
+
+use self::attempt::Outcome;
+pub use self::attempt::{DamagedExtent, RepairAttempt, RepairFetch};
+use crate::manager::ReplicaManager;
+
+/// How long a repair waits for the leadership to move.
+const WITHDRAW_TIMEOUT_MS: i64 = 3_000;
+const RETRY_BACKOFF_MS: i64 = 3_000;
+
+struct PartitionRepair {
+    extents: Vec<DamagedExtent>,
+    first_seen_ms: i64,
+    next_ms: i64,
+    /// Every other replica responded without the records, so leaving the ISR gains nothing.
+    has_no_copy: bool,
+    is_withdrawn: bool,
+}
+
+/// The repairs of one broker. All times are monotonic.
+#[derive(Default)]
+pub struct Repairs(BTreeMap<PartitionKey, PartitionRepair>);
+
+impl Repairs {
+    /// Collects the damage in all online directories. Blocks briefly.
+    pub fn update(&mut self, replicas: &ReplicaManager, now_ms: i64) {
+        let image = replicas.shared().image();
+        let mut previous = std::mem::take(&mut self.0);
+
+        for (key, extents) in find_damage(replicas) {
+            let Some(known) = image.partition_by_id(key) else { continue };
+            let before = previous.remove(&key);
+            let has_no_copy = known.replicas.len() == 1 || before.as_ref().is_some_and(|repair| repair.has_no_copy);
+            let repair = PartitionRepair {
+                extents,
+                first_seen_ms: before.as_ref().map_or(now_ms, |repair| repair.first_seen_ms),
+                next_ms: before.as_ref().map_or(now_ms, |repair| repair.next_ms),
+                has_no_copy,
+                is_withdrawn: !has_no_copy && known.isr.iter().any(|replica| *replica != replicas.node_id()),
+            };
+            self.0.insert(key, repair);
+        }
+    }
+
+    pub fn extents(&self) -> impl Iterator<Item = &DamagedExtent> {
+        self.0.values().flat_map(|repair| &repair.extents)
+    }
+
+    /// Whether no other replica has the partition's damaged records.
+    pub fn is_unrepairable(&self, key: PartitionKey) -> bool {
+        self.0.get(&key).is_some_and(|repair| repair.has_no_copy)
+    }
+
+    /// The replicas that must leave the ISR, because another member may be intact.
+    pub fn withdrawn(&self) -> BTreeSet<PartitionKey> {
+        self.0.iter().filter(|(_, repair)| repair.is_withdrawn).map(|(key, _)| *key).collect()
+    }
+
+    /// The attempts that are due. Run each, and pass it to [`Repairs::finish`].
+    pub fn due(&self, replicas: &ReplicaManager, now_ms: i64) -> Vec<RepairAttempt> {
+        let image = replicas.shared().image();
+        let node = replicas.node_id();
+
+        let mut attempts = Vec::new();
+        for (key, repair) in &self.0 {
+            let Some(known) = image.partition_by_id(*key) else { continue };
+            let is_leaving = repair.is_withdrawn && known.dir_of(node) != Some(DirId::LOST);
+            if now_ms < repair.next_ms || (is_leaving && now_ms - repair.first_seen_ms < WITHDRAW_TIMEOUT_MS) {
+                continue;
+            }
+
+            let mut sources: Vec<NodeId> = known.replicas.iter().copied().filter(|id| *id != node).collect();
+            sources.sort_by_key(|id| !known.isr.contains(id));
+            attempts.push(RepairAttempt::new(*key, repair.extents.clone(), sources));
+        }
+        attempts
+    }
+
+    pub fn finish(&mut self, replicas: &ReplicaManager, attempt: &RepairAttempt, now_ms: i64) {
+        let (topic, index) = attempt.key;
+        let Some(repair) = self.0.get_mut(&attempt.key) else { return };
+        repair.next_ms = now_ms + RETRY_BACKOFF_MS;
+        repair.has_no_copy = attempt.outcome == Outcome::NoCopy;
+
+        if let Outcome::Recopy(log) = attempt.outcome
+            && let Ok(partition) = replicas.partition_by_id(&topic, index)
+        {
+            replicas.fetchers().recopy(&partition, log);
+        }
+    }
+}
+
+fn find_damage(replicas: &ReplicaManager) -> BTreeMap<PartitionKey, Vec<DamagedExtent>> {
+    let mut found: BTreeMap<PartitionKey, Vec<DamagedExtent>> = BTreeMap::new();
+    for dir in replicas.dirs().iter().filter(|dir| !dir.is_offline()) {
+        let Some(files) = dir.files().filter(|files| !files.damage().is_empty()) else { continue };
+        let local = replicas.logs().slots().into_iter().filter(|(_, slot)| Arc::ptr_eq(&slot.dir, dir));
+        let keys: BTreeMap<_, _> = local.map(|(key, slot)| (slot.plog, key)).collect();
+
+        for damage in files.damage() {
+            // The repair succeeds if the batches were deleted, or the failure was transient.
+            if files.repair(&damage, &[]).is_err()
+                && let Some(&key) = keys.get(&damage.log)
+            {
+                found.entry(key).or_default().push(DamagedExtent { dir: dir.clone(), key, damage });
+            }
+        }
+    }
+    found
+}
