@@ -34,6 +34,9 @@ mod quotas;
 mod replication;
 mod sasl;
 mod share_groups;
+// Release builds cannot inject a panic.
+#[cfg(debug_assertions)]
+mod supervision;
 mod tls;
 mod topics;
 mod transactions;

@@ -17,15 +17,16 @@ const CRATES: &[(&str, &str)] = &[
     ("controller/metadata", ""),
     ("controller/state", "metadata"),
     ("controller/kv", ""),
+    ("controller/tasks", ""),
     ("controller/rpc", "metadata"),
-    ("controller/node", "metadata state kv rpc"),
+    ("controller/node", "tasks metadata state kv rpc"),
     ("broker/records", ""),
     ("broker/schema", ""),
     ("broker/wire", "schema"),
     ("broker/store", "kv"),
     ("broker/log", "metadata store records"),
-    ("broker/replica", "metadata store records log"),
-    ("broker/coordinator", "metadata records schema"),
+    ("broker/replica", "tasks metadata store records log"),
+    ("broker/coordinator", "tasks metadata records schema"),
     ("broker/groups", "metadata records schema coordinator"),
     ("broker/transactions", "metadata records coordinator"),
     ("broker/share", "metadata records schema coordinator"),
@@ -35,11 +36,11 @@ const CRATES: &[(&str, &str)] = &[
     ("broker/console", "metadata security client admin"),
     ("broker/connect", "client"),
     ("broker/config", "metadata controller security"),
-    ("broker/net", "wire security client config"),
+    ("broker/net", "tasks wire security client config"),
     (
         "broker/core",
-        "metadata controller records wire store log replica coordinator groups transactions share security client config \
-         net",
+        "tasks metadata controller records wire store log replica coordinator groups transactions share security client \
+         config net",
     ),
     (
         "broker/api",
@@ -47,11 +48,11 @@ const CRATES: &[(&str, &str)] = &[
     ),
     ("broker/aws/protocol", "metadata records wire security client"),
     ("broker/aws/kinesis", "metadata records wire security client aws"),
-    ("broker/aws/firehose", "metadata records wire security client aws kinesis"),
+    ("broker/aws/firehose", "tasks metadata records wire security client aws kinesis"),
     ("broker/aws/video", "metadata records wire security client aws"),
     (
         "broker/server",
-        "metadata state kv controller records wire store log replica coordinator groups transactions share security \
+        "tasks metadata state kv controller records wire store log replica coordinator groups transactions share security \
          client admin console config net core api aws kinesis firehose video",
     ),
     ("admin-cli/agent", "metadata records wire security client admin"),

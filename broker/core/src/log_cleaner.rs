@@ -12,6 +12,7 @@ use millrace_log::cleaner::{CleanError, Cleaned, CleaningPlan};
 use millrace_metadata::names::is_internal;
 use millrace_replica::Partition;
 use millrace_store::StoreError;
+use millrace_tasks::critical_thread;
 
 use crate::Broker;
 
@@ -39,7 +40,8 @@ impl Cleaner {
     pub fn start(broker: Arc<Broker>) -> std::io::Result<Cleaner> {
         let stop = Arc::new(AtomicBool::new(false));
         let worker = Worker { broker, stop: stop.clone(), failing: BTreeSet::new() };
-        let thread = std::thread::Builder::new().name("log-cleaner".into()).spawn(move || worker.run())?;
+        let body = move || critical_thread("log-cleaner", || worker.run());
+        let thread = std::thread::Builder::new().name("log-cleaner".into()).spawn(body)?;
         Ok(Cleaner { stop, thread: Some(thread) })
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use millrace_log::{LogCopy, LogDir};
 use millrace_store::StoreError;
+use millrace_tasks::critical_thread;
 
 use crate::dir_moves::{MAX_COPIES, Move};
 use crate::error::{MoveError, PartitionError};
@@ -119,7 +120,7 @@ impl ReplicaManager {
         tokio::spawn(async move {
             let permit = manager.moves().permits.clone().acquire_owned().await;
             let worker = tokio::task::spawn_blocking(move || {
-                manager.run_move(&next);
+                critical_thread("log-dir-move", || manager.run_move(&next));
                 drop(permit);
             });
             // The thread has already logged any panic.

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use millrace_log::PartitionKey;
 use millrace_replica::{Conflict, Repairs, Side, StaleLeaders};
 use millrace_store::StoreError;
+use millrace_tasks::blocking;
 use tokio::sync::watch;
 
 use super::repair::{self, partition_name};
@@ -44,10 +45,13 @@ impl StorageMonitor {
         let mut stale_leaders = StaleLeaders::default();
 
         loop {
-            let (mut faults, empty) = tokio::task::block_in_place(|| {
-                repairs.update(replicas, broker.clock.monotonic_ms());
-                (self.inspect(), self.empty_replacements())
-            });
+            let mut faults;
+            let empty;
+            (faults, empty, self, repairs) = blocking(move || {
+                repairs.update(&self.broker.replicas, self.broker.clock.monotonic_ms());
+                (self.inspect(), self.empty_replacements(), self, repairs)
+            })
+            .await;
             stale_leaders.update(replicas, broker.clock.monotonic_ms());
 
             let conflicts = replicas.conflicts();

@@ -33,7 +33,7 @@ pub const LOGGERS: &[(&str, &[&str])] = &[
     ("millrace_broker::login", &["millrace_api::authentication"]),
     ("millrace_broker::metrics", &["millrace_core::metrics"]),
     ("millrace_broker::net", &["millrace_net"]),
-    ("millrace_broker::run", &["millrace_core::integrity", "millrace_core::logging"]),
+    ("millrace_broker::run", &["millrace_core::integrity", "millrace_core::logging", "millrace_tasks"]),
     ("millrace_broker::storage", &["millrace_core::storage"]),
     ("millrace_broker::tls", &["millrace_core::security::controller_tls", "millrace_net::tls"]),
     ("millrace_broker::token_keys", &["millrace_core::security::jwks"]),

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use millrace_metadata::replica_logs::LogReport;
 use millrace_metadata::{Command, Reply};
 use millrace_replica::ElectionReports;
-use tokio::task::block_in_place;
+use millrace_tasks::blocking;
 use tokio::time::sleep;
 
 use super::Replication;
@@ -16,21 +16,17 @@ const BATCH_DELAY: Duration = Duration::from_millis(20);
 /// Checks run at least this often, so that election waits end and a lower cleaner backoff applies.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Reports until the future is dropped.
-pub async fn run(replication: Replication) {
-    tokio::select! {
-        () = report_log_ends(&replication) => {}
-        () = report_cleaning(&replication) => {}
-    }
-}
-
-async fn report_log_ends(replication: &Replication) {
+/// Reports after each metadata change, and while an election waits.
+pub async fn report_log_ends(replication: Replication) {
     let mut elections = ElectionReports::default();
     let mut applied = replication.served.clone();
     loop {
         applied.mark_unchanged();
-        let reports = block_in_place(|| elections.due(&replication.replicas, replication.clock.monotonic_ms()));
-        send(replication, &reports).await;
+        let replicas = replication.replicas.clone();
+        let now_ms = replication.clock.monotonic_ms();
+        let reports;
+        (reports, elections) = blocking(move || (elections.due(&replicas, now_ms), elections)).await;
+        send(&replication, &reports).await;
 
         sleep(BATCH_DELAY).await;
         tokio::select! {
@@ -41,7 +37,7 @@ async fn report_log_ends(replication: &Replication) {
 }
 
 /// Reports once per round of the cleaner.
-async fn report_cleaning(replication: &Replication) {
+pub async fn report_cleaning(replication: Replication) {
     let mut reported = Instant::now();
     loop {
         let backoff = Duration::from_millis(replication.settings().cleaner.backoff_ms);
@@ -50,8 +46,10 @@ async fn report_cleaning(replication: &Replication) {
             continue;
         }
 
-        let reports = block_in_place(|| replication.replicas.cleaner_reports(replication.clock.now_ms()));
-        send(replication, &reports).await;
+        let replicas = replication.replicas.clone();
+        let now_ms = replication.clock.now_ms();
+        let reports = blocking(move || replicas.cleaner_reports(now_ms)).await;
+        send(&replication, &reports).await;
         reported = Instant::now();
     }
 }

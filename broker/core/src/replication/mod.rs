@@ -18,6 +18,7 @@ use millrace_controller::ControllerLink;
 use millrace_metadata::{Image, NodeId};
 use millrace_net::tls::TlsListeners;
 use millrace_replica::{ReplicaManager, ReplicationSettings};
+use millrace_tasks::{blocking, critical, restarting};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -87,16 +88,19 @@ impl Replication {
     /// Runs the fetchers and maintains the ISRs until the future is dropped.
     pub async fn run(self) {
         let mut tasks = JoinSet::new();
-        tasks.spawn(isr::run(self.clone()));
-        tasks.spawn(log_reports::run(self.clone()));
-        tasks.spawn(check_follower_lag(self.clone()));
-        tasks.spawn(apply_config_changes(self.clone()));
+        tasks.spawn(critical("isr-updates", isr::run(self.clone())));
+        tasks.spawn(critical("election-reports", log_reports::report_log_ends(self.clone())));
+        tasks.spawn(restarting("cleaner-reports", self.clone(), log_reports::report_cleaning));
+        tasks.spawn(restarting("follower-lag", self.clone(), check_follower_lag));
+        tasks.spawn(restarting("replication-settings", self.clone(), apply_config_changes));
         let mut started = BTreeSet::new();
         loop {
             // The list is sorted, so a new fetcher may precede running ones.
             for fetcher in self.replicas.fetchers().all() {
                 if started.insert((fetcher.leader(), fetcher.id())) {
-                    tasks.spawn(fetcher::run(self.clone(), fetcher));
+                    // A restarted fetcher opens a new session, and so fetches every partition from its log end.
+                    let fetch = move |replication| fetcher::run(replication, fetcher.clone());
+                    tasks.spawn(restarting("replica-fetcher", self.clone(), fetch));
                 }
             }
             self.replicas.fetchers().added().await;
@@ -125,8 +129,8 @@ async fn apply_config_changes(replication: Replication) {
     while changes.changed().await.is_ok() {
         let config = changes.borrow_and_update().clone();
         let replicas = replication.replicas.clone();
-        // This may block on the disk. The panic hook has already reported any panic.
-        drop(tokio::task::spawn_blocking(move || configure(&replicas, &config)).await);
+        // This may block on the disk.
+        blocking(move || configure(&replicas, &config)).await;
     }
 }
 

@@ -1,12 +1,13 @@
 //! Starts the tasks of share sessions and share partitions. None runs while this broker has neither.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use millrace_metadata::ErrorCode;
 use millrace_net::Conn;
 use millrace_replica::Partition;
 use millrace_share::{SessionKey, ShareKey};
+use millrace_tasks::{critical, restarting};
 use tokio::time::Instant;
 
 use super::task;
@@ -54,7 +55,7 @@ pub fn host(broker: &Arc<Broker>, key: ShareKey, replica: Arc<Partition>) -> Res
     let previous = state.partitions.insert(key, hosted.clone());
     previous.iter().filter(|previous| !previous.is_led()).for_each(|old| old.close(ErrorCode::NotLeaderOrFollower));
     start_sweeper(broker, &mut state);
-    tokio::spawn(run(broker.clone(), hosted.clone(), previous));
+    tokio::spawn(critical("share-partition", run(broker.clone(), hosted.clone(), previous)));
     Ok(hosted)
 }
 
@@ -79,13 +80,14 @@ async fn run(broker: Arc<Broker>, hosted: Arc<Hosted>, mut previous: Option<Arc<
 
 fn start_sweeper(broker: &Arc<Broker>, state: &mut State) {
     if !std::mem::replace(&mut state.has_sweeper, true) {
-        let broker = Arc::downgrade(broker);
-        tokio::spawn(async move {
-            tokio::time::sleep(SWEEP_INTERVAL).await;
-            while broker.upgrade().is_some_and(|broker| sweep(&broker)) {
-                tokio::time::sleep(SWEEP_INTERVAL).await;
-            }
-        });
+        tokio::spawn(restarting("share-sweeper", Arc::downgrade(broker), run_sweeper));
+    }
+}
+
+async fn run_sweeper(broker: Weak<Broker>) {
+    tokio::time::sleep(SWEEP_INTERVAL).await;
+    while broker.upgrade().is_some_and(|broker| sweep(&broker)) {
+        tokio::time::sleep(SWEEP_INTERVAL).await;
     }
 }
 

@@ -15,6 +15,7 @@ use millrace_kinesis::Kinesis;
 use millrace_net::Server;
 use millrace_security::iam::AccessKeys;
 use millrace_security::tls::NodeAuth;
+use millrace_tasks::{critical, restarting};
 use millrace_video::Video;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
@@ -67,14 +68,14 @@ impl AwsListeners {
         let events = usize::try_from(config.memory_limit / EVENT_MEMORY_DIVISOR).unwrap_or(usize::MAX);
         let kinesis =
             Kinesis::new(cluster.clone(), move || live.current().aws.kinesis_rate_limits, events, stop.clone());
-        tasks.spawn(kinesis.clone().maintain());
+        tasks.spawn(restarting("kinesis-maintenance", kinesis.clone(), Kinesis::maintain));
         let settings = firehose::settings(&config, access.location(None).region);
         let firehose = settings.and_then(|settings| Firehose::new(cluster.clone(), settings));
         let firehose = firehose.map_err(|why| StartError::part("Firehose", why))?;
-        tasks.spawn(millrace_firehose::supervise(firehose.clone()));
+        tasks.spawn(restarting("firehose-supervisor", firehose.clone(), millrace_firehose::supervise));
         let video = Video::new(cluster, video_settings(&config), stop.clone());
         let video = video.map_err(|why| StartError::part("video streams", why))?;
-        tasks.spawn(millrace_video::rotate_keys(video.clone()));
+        tasks.spawn(restarting("video-key-rotation", video.clone(), millrace_video::rotate_keys));
         let mut services = vec![millrace_kinesis::API.serve(&kinesis), millrace_firehose::API.serve(&firehose)];
         services.push(millrace_video::API.serve(&video));
         let memory = usize::try_from(config.memory_limit).unwrap_or(usize::MAX) / MEMORY_DIVISOR;
@@ -85,7 +86,8 @@ impl AwsListeners {
         for listener in self.0 {
             let address = listener.local_addr().map(|address| address.to_string()).unwrap_or_default();
             tracing::info!(address, tls = tls.is_some(), "serving the AWS APIs");
-            listeners.spawn(millrace_aws::serve(listener, endpoint.clone(), tls.clone(), stop.clone()));
+            let serve = millrace_aws::serve(listener, endpoint.clone(), tls.clone(), stop.clone());
+            listeners.spawn(critical("aws-listener", serve));
         }
         Ok(Some(AwsServer { services: AwsSources { kinesis, firehose }, video, listeners, tasks, stop }))
     }

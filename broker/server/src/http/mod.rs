@@ -31,6 +31,7 @@ use millrace_config::BrokerConfig;
 use millrace_console::Console;
 use millrace_core::logging::Loggers;
 use millrace_net::tls::ListenerTls;
+use millrace_tasks::critical;
 use tokio::task::JoinSet;
 
 use crate::metrics::{Scraper, Scrapes};
@@ -99,7 +100,7 @@ impl HttpServer {
                         console_url = console_url.or(listener.local_addr().ok().map(|at| url(at, tls.is_some(), path)));
                     }
                     let serve = axum::serve(listener, router.into_make_service_with_connect_info::<PeerAddr>());
-                    servers.spawn(async move { drop(serve.await) });
+                    servers.spawn(critical("http-listener", async move { drop(serve.await) }));
                 }
                 Err(why) if config.http_explicit => return Err(HttpBindError { address: address.clone(), why }),
                 Err(why) => tracing::warn!(

@@ -26,6 +26,7 @@ const LIMIT: Series = Series::gauge("millrace_memory_limit_bytes", "The value of
 const ALLOCATED: Series = Series::gauge("millrace_memory_allocated_bytes", "Memory allocated by the process.");
 const RESIDENT: Series =
     Series::gauge("millrace_memory_resident_bytes", "Resident memory held by the allocator.").at(Level::PerBroker);
+const PANICS: Series = Series::counter("millrace_panics_total", "Panics in any task or thread. Each one is a bug.");
 
 const READ: Series = Series::foreign("kafka.server", "KafkaServer", "linux-disk-read-bytes");
 const WRITTEN: Series = Series::foreign("kafka.server", "KafkaServer", "linux-disk-write-bytes");
@@ -52,6 +53,7 @@ impl Process {
     pub fn collect(&mut self, page: &mut Page<'_>, memory_limit: u64) {
         page.foreign(self.kernel.collect().into_iter().map(with_exact_cpu).collect());
         page.one(&CPUS, std::thread::available_parallelism().map_or(1, NonZero::get));
+        page.one(&PANICS, millrace_tasks::panic_count());
         page.one(&LIMIT, memory_limit);
         if let Ok(runtime) = Handle::try_current() {
             page.one(&IDLE, self.idle(&runtime));

@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use millrace_tasks::blocking;
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 
 const FILE: &str = "ballast";
@@ -28,8 +29,7 @@ pub fn release(dir: &Path) {
 /// Creates the file in each directory as soon as enough space is free. Runs until dropped.
 pub async fn keep(mut dirs: Vec<PathBuf>) {
     while !dirs.is_empty() {
-        let missing = tokio::task::spawn_blocking(|| dirs.into_iter().filter(|dir| !create(dir)).collect());
-        dirs = missing.await.unwrap_or_default();
+        dirs = blocking(|| dirs.into_iter().filter(|dir| !create(dir)).collect()).await;
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
 }

@@ -8,7 +8,7 @@ use millrace_config::LiveConfig;
 use millrace_controller::{Controller, ControllerLink};
 use millrace_core::logging::Loggers;
 use millrace_metadata::Image;
-use millrace_net::tls;
+use millrace_tasks::restarting;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -53,19 +53,20 @@ pub async fn start(
     let options = options::controller_options(config, &claimed, transport);
     // Reload certificates while waiting for the quorum too: a bad certificate may be what blocks it.
     let mut tasks = JoinSet::new();
-    tasks.spawn(tls::watch(tls.clone(), live.clone()));
+    tasks.spawn(options::reload_certificates(tls.clone(), live.clone()));
     let controller = tokio::spawn(Controller::start(options)).await.map_err(|error| part(&error))?;
     let controller = controller.map_err(|error| part(&error))?;
     let link = Arc::new(ControllerLink::local(controller));
     let data = claimed.format(link.cluster_id())?;
     let clients = clients.serve((live.clone(), options::net_options(config)), link.clone(), loggers);
-    tasks.spawn(ballast::keep(data.paths()));
-    tasks.spawn(follow_settings(live.clone(), link.images()));
+    tasks.spawn(restarting("ballast", data.paths(), ballast::keep));
+    let images = link.images();
+    tasks.spawn(restarting("controller-settings", live.clone(), move |live| follow_settings(live, images.clone())));
     let sources = NodeSources { tls, metadata_dir: data.metadata_path() };
     http.serve_metrics(Scraper::new(live.clone(), link.clone(), sources, None));
     let identity = Identity::of(config.node_id, link.cluster_id());
     let export = Export { identity, config: live, scrapes: http.scrapes().clone(), tracer: Arc::default() };
-    tasks.spawn(export.run());
+    tasks.spawn(restarting("telemetry-export", export, Export::run));
     // The state of other controllers never makes this one unready: restarting it would not help.
     http.readiness().begin(Arc::new(|| ready(Ok(())).boxed()));
     Ok(ControllerNode { link, clients, http, data, address, _tasks: tasks })

@@ -13,6 +13,7 @@ use millrace_core::node::ControllerState;
 use millrace_core::security::controller_auth::ControllerLogin;
 use millrace_net::tls::ListenerTls;
 use millrace_net::{Adopted, NetOptions, Server};
+use millrace_tasks::critical;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
@@ -52,7 +53,7 @@ impl ClientQueue {
         loggers: Arc<Loggers>,
     ) -> ControllerClients {
         let (stop, mut stopped) = oneshot::channel();
-        let task = tokio::spawn(async move {
+        let serve = async move {
             let first = tokio::select! {
                 Some(first) = self.connections.recv() => first,
                 _ = &mut stopped => return,
@@ -67,8 +68,8 @@ impl ClientQueue {
                 _ = stopped => {}
             }
             server.shutdown().await;
-        });
-        ControllerClients { stop, task }
+        };
+        ControllerClients { stop, task: tokio::spawn(critical("controller-clients", serve)) }
     }
 
     async fn forward(&mut self, first: ClientConnection, server: &Server<ControllerDispatcher>, listener: Arc<str>) {

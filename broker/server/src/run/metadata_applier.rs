@@ -9,6 +9,7 @@ use millrace_replica::ReplicaManager;
 use millrace_security::Authorizer;
 use millrace_security::quota::Quotas;
 use millrace_security::sasl::{DelegationTokenCache, ScramCredentialCache};
+use millrace_tasks::blocking;
 use tokio::sync::watch;
 
 use super::coordinators::Coordinators;
@@ -53,13 +54,11 @@ impl MetadataApplier {
             self.quotas.update(image.quotas());
         }
         let (replicas, config, target) = (self.replicas.clone(), self.config.clone(), image.clone());
-        let applied = tokio::task::spawn_blocking(move || {
+        let applied = blocking(move || {
             let settings = |topic: &str| Arc::new(config.topic_config(&target, topic));
             replicas.apply(&target, &settings);
         });
-        if let Err(error) = applied.await {
-            tracing::error!(%error, index = image.index, "failed to apply the metadata to the partitions");
-        }
+        applied.await;
         self.coordinators.follow(&self.config, &self.replicas, &before, &image);
         self.images.send_replace(image.clone());
         self.applied_index.send_replace(image.index);

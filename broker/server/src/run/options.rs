@@ -18,11 +18,13 @@ use millrace_metadata::config::TopicConfig;
 use millrace_metadata::record::BrokerRegistration;
 use millrace_metadata::scram::ScramUser;
 use millrace_metadata::{IncarnationId, features};
+use millrace_net::tls::{self, TlsListeners};
 use millrace_net::{BoundListener, ConnLimits, NetOptions, Server, Timeouts};
 use millrace_replica::{LogDir, MaintenanceOptions};
 use millrace_security::iam::AccessKeys;
 use millrace_security::sasl::{SaslConfig, ScramCredentialCache};
 use millrace_state::Defaults;
+use millrace_tasks::restarting;
 
 use super::endpoints::{self, ControllerTransport};
 use super::file_limit;
@@ -107,6 +109,11 @@ pub async fn follow_settings(live: Arc<LiveConfig>, server: Arc<Server<Dispatche
         let config = changes.borrow_and_update().clone();
         server.set_limits(conn_limits(&config));
     }
+}
+
+/// Reloads changed certificates until dropped.
+pub async fn reload_certificates(listeners: Arc<TlsListeners>, live: Arc<LiveConfig>) {
+    restarting("certificate-reload", live, move |live| tls::watch(listeners.clone(), live)).await;
 }
 
 pub fn controller_options(

@@ -10,6 +10,7 @@ use clap::{CommandFactory, FromArgMatches};
 use millrace_config::{ConfigError, Container, LiveConfig, Settings, check_report, print, utf8_variables};
 use millrace_core::logging::{Loggers, ROOT, format_line};
 use millrace_store::{allocator_options, end_process};
+use millrace_tasks::{critical_failure, install_panic_hook};
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::args::Args;
@@ -158,6 +159,7 @@ fn run(program: Program, mut args: Args) -> Result<Exit, StartError> {
         return Ok(Exit::Stopped);
     }
     let loggers = Arc::new(install_log(&settings, &variables));
+    install_panic_hook();
     tracing::debug!(options = allocator_options(), "allocator");
     file_limit::raise_limit();
     copy.record_start()?;
@@ -184,7 +186,7 @@ fn kafka_ready_line(node_id: i32) -> String {
     )
 }
 
-/// Runs the node on a new runtime until it stops.
+/// Runs the node on a new runtime until it stops, or a critical task panics.
 fn run_node(node: impl Future<Output = Result<Exit, StartError>>) -> Result<Exit, StartError> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
@@ -192,7 +194,14 @@ fn run_node(node: impl Future<Output = Result<Exit, StartError>>) -> Result<Exit
         .max_blocking_threads(BLOCKING_THREADS)
         .build()
         .map_err(|error| StartError::part("threads", error))?;
-    let result = runtime.block_on(node);
+    let result = runtime.block_on(async {
+        // A graceful shutdown could wait for the dead task, or mark half-changed state as clean.
+        tokio::select! {
+            biased;
+            panic = critical_failure() => Err(StartError::part("background task", panic)),
+            result = node => result,
+        }
+    });
     // All durable state is on disk by now, so blocked threads need not be joined.
     runtime.shutdown_background();
     result

@@ -35,12 +35,13 @@ use millrace_core::{Broker, LeaderLease};
 use millrace_groups::GroupCoordinator;
 use millrace_metadata::Image;
 use millrace_metadata::record::BrokerRegistration;
-use millrace_net::tls::{self, TlsListeners};
+use millrace_net::tls::TlsListeners;
 use millrace_net::{BoundListener, NetOptions, ResponseMemory, Server};
 use millrace_replica::{ReplicaManager, ReplicaOptions};
 use millrace_security::Authorizer;
 use millrace_security::quota::Quotas;
 use millrace_security::sasl::{DelegationTokenCache, Mechanism, ScramCredentialCache};
+use millrace_tasks::{critical, restarting};
 use millrace_transactions::ProducerIds;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
@@ -90,6 +91,20 @@ pub struct Running {
 
 /// Background tasks, aborted on drop, including when startup is cancelled.
 struct Tasks(Vec<JoinHandle<()>>);
+
+impl Tasks {
+    fn critical(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        self.0.push(tokio::spawn(critical(name, task)));
+    }
+
+    fn restarting<S, F>(&mut self, name: &'static str, state: S, task: impl Fn(S) -> F + Send + 'static)
+    where
+        S: Clone + Send + 'static,
+        F: Future<Output = ()> + Send + 'static,
+    {
+        self.0.push(tokio::spawn(restarting(name, state, task)));
+    }
+}
 
 impl Drop for Tasks {
     fn drop(&mut self) {
@@ -162,7 +177,7 @@ pub async fn start(
     let claimed =
         identity::claim(identity::configured_dirs(&config), config.node_id, cluster_id.as_deref(), &mut rand::random)?;
     // Reload certificates while waiting for the controllers too: a bad certificate may be what blocks the connection.
-    let mut certificates = Tasks(vec![tokio::spawn(tls::watch(tls.clone(), live.clone()))]);
+    let mut certificates = Tasks(vec![tokio::spawn(options::reload_certificates(tls.clone(), live.clone()))]);
     let (mut base, data, recorder) = within(deadline, open_components(live, claimed, transport)).await?;
     (base.deadline, base.tls, base.keys) = (deadline, tls, keys);
     let clients = clients.serve((base.live.clone(), net.clone()), base.controller.clone(), loggers.clone());
@@ -279,7 +294,9 @@ async fn serve(
     let registration = options::registration(&config, base.replicas.dirs(), &bound, recorder.incarnation);
     let (lifecycle, mut handle) = lifecycle(&base, registration, (applied_rx.clone(), lease));
     within(base.deadline, lifecycle.register(!base.clean)).await?;
-    let mut tasks = Tasks(vec![tokio::spawn(applier.run(base.controller.images())), tokio::spawn(lifecycle.run())]);
+    let mut tasks = Tasks(Vec::new());
+    tasks.critical("metadata-applier", applier.run(base.controller.images()));
+    tasks.critical("broker-lifecycle", lifecycle.run());
     handle.wait_until_active(&base.controller, &applied_rx).await;
     if let Some(topics) = flush::topics_with_ignored_settings(config.flush_policy, &metadata.images.borrow()) {
         tracing::warn!("flush.messages and flush.ms of {topics} have no effect, as flush.policy is os");
@@ -287,23 +304,24 @@ async fn serve(
     let addresses = endpoints::display_addresses(&config, &bound);
     let broker = Arc::new(assemble(&base, metadata, handle.epoch.clone(), coordinators, loggers));
     let server = Arc::new(Server::start(bound, net, Arc::new(Dispatcher(broker.clone()))));
-    tasks.0.extend([
-        tokio::spawn(options::maintain(broker.clone())),
-        tokio::spawn(Replication::of(&broker).run()),
-        tokio::spawn(recorder.follow(base.controller.images())),
-        tokio::spawn(marker_sender::run(broker.clone(), marker_tasks)),
-        tokio::spawn(keys.refresh()),
-        tokio::spawn(options::follow_settings(base.live.clone(), server.clone())),
-    ]);
-    tasks.0.extend(storage_tasks(&broker, &data));
-    tasks.0.extend(access_keys.map(|file| tokio::spawn(file.follow())));
+    tasks.restarting("log-maintenance", broker.clone(), options::maintain);
+    tasks.critical("replication", Replication::of(&broker).run());
+    tasks.critical("registration-recorder", recorder.follow(base.controller.images()));
+    tasks.critical("marker-sender", marker_sender::run(broker.clone(), marker_tasks));
+    tasks.critical("token-keys", keys.refresh());
+    let live = base.live.clone();
+    tasks.restarting("connection-limits", server.clone(), move |server| options::follow_settings(live.clone(), server));
+    start_storage_tasks(&mut tasks, &broker, &data);
+    if let Some(file) = access_keys {
+        tasks.critical("access-keys", file.follow());
+    }
     let sources = NodeSources { tls: base.tls.clone(), metadata_dir: data.metadata_path() };
     let aws = aws.serve(&broker, &server, aws_keys)?;
     let services = aws.as_ref().map(|aws| aws.services.clone());
     let serving = BrokerSources { broker: broker.clone(), server: server.clone(), aws: services };
     http.serve_metrics(Scraper::new(base.live.clone(), base.controller.clone(), sources, Some(serving)));
     if let Some(console) = crate::console::open(&broker, &server, aws.as_ref().map(|aws| aws.video.clone())) {
-        tasks.0.push(tokio::spawn(console.clone().expire_sessions()));
+        tasks.restarting("console-sessions", console.clone(), |console| console.expire_sessions());
         http.serve_console(console);
     }
     let export = Export {
@@ -312,12 +330,12 @@ async fn serve(
         scrapes: http.scrapes().clone(),
         tracer: broker.tracer.clone(),
     };
-    tasks.0.push(tokio::spawn(export.run()));
+    tasks.restarting("telemetry-export", export, Export::run);
     let metadata = (base.controller.images(), applied_rx);
     http.readiness()
         .begin(BrokerReadiness::of((config.node_id, &handle), metadata, groups.clone()).check(broker.storage.clone()));
     let (restart, restarting) = watch::channel(false);
-    tasks.0.push(tokio::spawn(revisions::RevisionFollower::new(&broker, restart)?.run()));
+    tasks.critical("configuration-revisions", revisions::RevisionFollower::new(&broker, restart)?.run());
     Ok(Running {
         broker,
         server,
@@ -333,15 +351,16 @@ async fn serve(
     })
 }
 
-fn storage_tasks(broker: &Arc<Broker>, data: &DataDirs) -> Vec<JoinHandle<()>> {
+fn start_storage_tasks(tasks: &mut Tasks, broker: &Arc<Broker>, data: &DataDirs) {
     let (withdraw, withdrawn) = watch::channel(Default::default());
-    let mut tasks = vec![
-        tokio::spawn(DirectoryAssignments::of(broker, withdrawn).run()),
-        tokio::spawn(StorageMonitor::new(broker.clone(), &data.paths()).run(withdraw)),
-        tokio::spawn(ballast::keep(data.paths())),
-    ];
-    tasks.extend(broker.replicas.dirs().iter().map(|dir| tokio::spawn(scrub::scrub(broker.clone(), dir.clone()))));
-    tasks
+    tasks.critical("directory-assignments", DirectoryAssignments::of(broker, withdrawn).run());
+    tasks.critical("storage-monitor", StorageMonitor::new(broker.clone(), &data.paths()).run(withdraw));
+    tasks.restarting("ballast", data.paths(), ballast::keep);
+
+    for dir in broker.replicas.dirs() {
+        let broker = broker.clone();
+        tasks.restarting("scrubber", dir.clone(), move |dir| scrub::scrub(broker.clone(), dir));
+    }
 }
 
 fn lifecycle(

@@ -29,6 +29,7 @@ pub use resource::Identity;
 const TRACE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A node's OTLP exporter.
+#[derive(Clone)]
 pub struct Export {
     pub identity: Identity,
     pub config: Arc<LiveConfig>,

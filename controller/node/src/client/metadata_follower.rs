@@ -11,6 +11,7 @@ use millrace_metadata::features::{Feature, UnknownLevel, unknown_level};
 use millrace_rpc::pb::controller_client::ControllerClient;
 use millrace_rpc::pb::watch_event::Kind;
 use millrace_rpc::{DecodeError, levels_from_pb, pb, records_from_pb};
+use millrace_tasks::critical;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -101,7 +102,7 @@ impl Remote {
             next: 0,
             last_logged: Instant::now(),
         };
-        let task = tokio::spawn(follower.run());
+        let task = tokio::spawn(critical("metadata-follower", follower.run()));
         let ready = image_receiver.wait_for(|image| !image.cluster_id.is_empty());
         let error = tokio::select! {
             error = fatal_errors => error.ok(),

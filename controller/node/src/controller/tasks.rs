@@ -7,6 +7,7 @@ use std::sync::atomic::AtomicBool;
 use millrace_metadata::features::{self, Feature};
 use millrace_metadata::record::ControllerRegistration;
 use millrace_state::Sessions;
+use millrace_tasks::critical;
 use rand::rngs::StdRng;
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
@@ -92,28 +93,28 @@ impl Controller {
             closed,
         };
 
-        controller.spawn(controller.decision_loop(&options, commands, rng, clock).run());
-        controller.spawn(trigger_snapshots(raft.clone(), snapshot_trigger));
-        controller.spawn(publish_leader_info(raft.clone(), leader_sender));
-        controller.spawn(log.alone.clone().track(raft.clone()));
-        controller.spawn(log_quorum_loss(raft.clone(), timing.lease()));
+        controller.spawn("decision-loop", controller.decision_loop(&options, commands, rng, clock).run());
+        controller.spawn("metadata-snapshots", trigger_snapshots(raft.clone(), snapshot_trigger));
+        controller.spawn("leader-info", publish_leader_info(raft.clone(), leader_sender));
+        controller.spawn("single-node-tracker", log.alone.clone().track(raft.clone()));
+        controller.spawn("quorum-loss-log", log_quorum_loss(raft.clone(), timing.lease()));
         if let Some(listener) = &options.listener {
             let listener = listen(listener).map_err(|e| failed(&e))?;
             let (stop, stopping) = watch::channel(());
             let services = controller.services(&options, decisions, recent_entries, log.clone(), stopping.clone());
             let acceptor = Acceptor::new(Arc::clone(&services.authenticator), options.clients.clone());
-            controller.spawn(serve(services, (listener, acceptor), stopping));
+            controller.spawn("controller-listener", serve(services, (listener, acceptor), stopping));
             controller.stop_serving = Some(stop);
         }
         let (error_sender, fatal_error) = oneshot::channel();
-        controller.spawn(controller.joiner(&options, error_sender).run());
-        controller.spawn(registering);
-        controller.spawn(FailureDetector { raft, cluster, leader_info, address_book, log }.run());
+        controller.spawn("quorum-joiner", controller.joiner(&options, error_sender).run());
+        controller.spawn("controller-registration", registering);
+        controller.spawn("failure-detector", FailureDetector { raft, cluster, leader_info, address_book, log }.run());
         Ok((controller, fatal_error))
     }
 
-    fn spawn(&mut self, task: impl Future<Output = ()> + Send + 'static) {
-        self.tasks.push(tokio::spawn(task));
+    fn spawn(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.push(tokio::spawn(critical(name, task)));
     }
 
     fn decision_loop(

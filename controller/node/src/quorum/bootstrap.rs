@@ -13,6 +13,7 @@ use millrace_metadata::features::{Feature, ranges};
 use millrace_rpc::pb::quorum_client::QuorumClient;
 use millrace_rpc::pb::quorum_server::{Quorum as QuorumService, QuorumServer};
 use millrace_rpc::{DecodeError, pb};
+use millrace_tasks::critical;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -83,7 +84,8 @@ pub async fn bootstrap_quorum(
         // On `stop` the server releases the port at once, and finishes the requests in flight.
         let stop = async move { drop(stopped.changed().await) };
         let acceptor = Acceptor::new(options.authenticator(None), options.clients.clone());
-        tokio::spawn(serve_at(router, (listener, acceptor), stop));
+        let serve = serve_at(router, (listener, acceptor), stop);
+        tokio::spawn(critical("bootstrap-listener", async move { drop(serve.await) }));
     }
     let polling = poll_peers(options, identity, &service);
     let result = tokio::select! {

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use millrace_aws::cluster::{delete, parse, put};
 use millrace_metadata::Image;
 use millrace_metadata::command::DocumentChange;
+use millrace_tasks::restarting;
 use serde::Deserialize;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -89,17 +90,25 @@ fn run_workers(
     for (name, delivery) in deliveries.iter_mut() {
         if this.is_none() || delivery.ownership.owner != this || !has_stream(image, name) {
             delivery.worker = None;
-        } else if delivery.worker.as_ref().is_none_or(AbortOnDropHandle::is_finished)
-            && let Ok(Some(progress)) = load(image, PROGRESS, name)
-        {
-            let worker = Worker::new(firehose.clone(), name.clone(), progress);
-            delivery.worker = Some(AbortOnDropHandle::new(tokio::spawn(worker.run())));
+        } else if delivery.worker.as_ref().is_none_or(AbortOnDropHandle::is_finished) {
+            let name = name.clone();
+            let worker = move |firehose| deliver(firehose, name.clone(), this);
+            let task = tokio::spawn(restarting("firehose-delivery", firehose.clone(), worker));
+            delivery.worker = Some(AbortOnDropHandle::new(task));
         }
     }
     firehose.stats.lock().retain(|name, stats| {
         stats.is_owner.store(deliveries.get(name).is_some_and(|it| it.worker.is_some()), Ordering::Relaxed);
         has_stream(image, name)
     });
+}
+
+/// Continues a delivery from its stored progress, unless another broker has taken it over.
+async fn deliver(firehose: Arc<Firehose>, name: String, this: Option<Owner>) {
+    let Ok(Some((progress, version))) = load::<Progress>(&firehose.cluster.image(), PROGRESS, &name) else { return };
+    if progress.owner == this {
+        Worker::new(firehose, name, (progress, version)).run().await;
+    }
 }
 
 fn leftovers(image: &Image, deliveries: &BTreeMap<String, Delivery>) -> Vec<DocumentChange> {

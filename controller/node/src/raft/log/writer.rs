@@ -6,6 +6,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
 use millrace_kv::{Kv, KvBatch, StoreError};
+use millrace_tasks::critical_thread;
 use openraft::storage::IOFlushed;
 use tokio::sync::oneshot;
 
@@ -51,7 +52,7 @@ impl Writer {
         std::thread::Builder::new()
             .name("raft-log".to_owned())
             .stack_size(STACK_BYTES)
-            .spawn(move || run(&*kv, &alone, &queue, written))?;
+            .spawn(move || critical_thread("raft-log", || run(&*kv, &alone, &queue, written)))?;
         Ok(Writer { jobs })
     }
 

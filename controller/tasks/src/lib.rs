@@ -1,0 +1,9 @@
+//! Names and panic policies for a node's long-lived tasks. See `README.md`.
+
+mod hook;
+#[cfg(debug_assertions)]
+mod inject;
+mod policy;
+
+pub use hook::{install_panic_hook, panic_count};
+pub use policy::{TaskPanic, blocking, critical, critical_failure, critical_thread, restarting};
