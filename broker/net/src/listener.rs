@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use millrace_security::sasl::Session;
 use millrace_security::{LogRateLimit, Principal};
+use millrace_tasks::critical;
 use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream};
@@ -205,7 +206,7 @@ impl<S: Service> Server<S> {
             for socket in sockets {
                 let (listener, listener_limiter, tls) = (name.clone(), listener_limiter.clone(), tls.clone());
                 let acceptor = Acceptor { listener, socket, listener_limiter, reserve, tls };
-                tasks.spawn(accept_loop(inner.clone(), tasks.clone(), acceptor));
+                tasks.spawn(critical("kafka-listener", accept_loop(inner.clone(), tasks.clone(), acceptor)));
             }
         }
         Self { inner, tasks }

@@ -19,6 +19,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use millrace_metadata::ErrorCode;
+use millrace_tasks::critical;
 use parking_lot::{Mutex, RwLock};
 use tokio::task::JoinHandle;
 
@@ -80,7 +81,7 @@ impl<S: StateMachine> Runtime<S> {
             partitions: RwLock::default(),
             timers: TimerWakeup::default(),
         });
-        let timer_task = tokio::spawn(timers::run(Arc::downgrade(&shared)));
+        let timer_task = tokio::spawn(critical("coordinator-timers", timers::run(Arc::downgrade(&shared))));
         Runtime { shared, writers: Mutex::default(), timer_task }
     }
 
@@ -113,7 +114,7 @@ impl<S: StateMachine> Runtime<S> {
             if let Some(previous) = previous {
                 drop(previous.await);
             }
-            run.await;
+            critical("coordinator-writer", run).await;
         });
         writers.insert(index, task);
     }

@@ -9,6 +9,7 @@ use futures::future::join_all;
 use millrace_client::inter_broker::{PartitionCodes, write_markers};
 use millrace_metadata::names::TRANSACTION_STATE;
 use millrace_metadata::{ErrorCode, NodeId};
+use millrace_tasks::critical;
 use millrace_transactions::MarkerTask;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::JoinSet;
@@ -31,7 +32,7 @@ pub async fn run(broker: Arc<Broker>, mut tasks: UnboundedReceiver<MarkerTask>) 
     let mut running = JoinSet::new();
     while let Some(task) = tasks.recv().await {
         while running.try_join_next().is_some() {}
-        running.spawn(complete(broker.clone(), task));
+        running.spawn(critical("marker-writer", complete(broker.clone(), task)));
     }
 }
 
