@@ -74,7 +74,6 @@ fn a_recreated_topic_has_none_of_the_old_records() -> anyhow::Result<()> {
         match order {
             "away for both" => {
                 cluster.kill9(away)?;
-                cluster.wait_controller_reachable(TIMEOUT)?;
                 delete(&mut cluster, topic)?;
                 create(&mut cluster, topic)?;
                 fill(&mut cluster, topic, 1)?;
@@ -90,7 +89,6 @@ fn a_recreated_topic_has_none_of_the_old_records() -> anyhow::Result<()> {
             "away for the creation" => {
                 delete(&mut cluster, topic)?;
                 cluster.kill9(away)?;
-                cluster.wait_controller_reachable(TIMEOUT)?;
                 create(&mut cluster, topic)?;
                 fill(&mut cluster, topic, 1)?;
                 cluster.start_node(away)?;

@@ -25,7 +25,7 @@ pub async fn create(broker: &Broker, names: Vec<String>) -> Vec<(String, ErrorCo
         return errors;
     }
     let requested: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
-    match broker.submit_and_apply(Command::CreateTopics { topics, validate_only: false }).await {
+    match broker.submit_once(Command::CreateTopics { topics, validate_only: false }).await {
         Ok(Reply::CreateTopics(results)) => {
             for result in results {
                 match result {

@@ -22,6 +22,7 @@ pub mod security;
 pub mod share;
 pub mod share_partitions;
 pub mod storage;
+mod submit_limits;
 pub mod suspect_leaders;
 pub mod throttle;
 pub mod transactions;

@@ -70,6 +70,14 @@ impl ControllerLink {
         self.active().submit(command).await
     }
 
+    /// As [`ControllerLink::submit`], but retries for `retry_for` instead of 10 s. Zero allows one attempt.
+    ///
+    /// # Errors
+    /// As [`ControllerLink::submit`].
+    pub async fn submit_retrying(&self, command: Command, retry_for: Duration) -> Result<Reply, ApiError> {
+        self.active().submit_retrying(command, retry_for).await
+    }
+
     /// The active controller's view of the quorum.
     ///
     /// # Errors

@@ -231,7 +231,7 @@ impl Cluster {
         self.brokers().into_iter().map(|id| format!("\nbroker {id}:{}", view(id))).collect()
     }
 
-    /// Waits until every healthy broker reaches the active controller. Before that, a change has an unknown outcome.
+    /// Waits until every healthy broker reaches the active controller.
     pub fn wait_controller_reachable(&mut self, timeout: std::time::Duration) -> anyhow::Result<()> {
         self.wait("an active controller for every broker", timeout, |cluster| {
             let quorum = |id| cluster.connect(id)?.quorum();

@@ -1,7 +1,8 @@
 //! Replaces a permanently lost controller under load.
 
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
-use kafka_protocol::messages::{DescribeQuorumRequest, RemoveRaftVoterRequest, TopicName};
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::{DescribeQuorumRequest, MetadataRequest, RemoveRaftVoterRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::Peer;
@@ -57,10 +58,44 @@ fn a_lost_controller_is_replaced() -> anyhow::Result<()> {
     // The new voter is needed for this majority of two out of three.
     cluster.kill9(101)?;
     producer.wait_for_acks(&mut cluster, 100)?;
-    cluster.wait_controller_reachable(TIMEOUT)?;
     cluster.create_topic("another", 1, 3, &[])?;
     producer.check(&cluster, TOPIC)?;
     assert_eq!(cluster.logged_errors(), Vec::<String>::new());
+    Ok(())
+}
+
+#[test]
+fn a_change_waits_for_a_controller_that_refuses_connections() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(&Plan::split(Peer::Millrace, 1, 1))?;
+    let mut conn = cluster.connect_long_timeout(1)?;
+    cluster.kill9(101)?;
+
+    let change = std::thread::spawn(move || conn.create_topic(TOPIC, 1, &[]));
+    cluster.start_node(101)?;
+    assert_eq!(change.join().unwrap()?, 0);
+    Ok(())
+}
+
+#[test]
+fn a_change_waits_for_the_successor_of_a_silent_controller() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(&Plan::split(Peer::Millrace, 1, 3))?;
+    let mut conn = cluster.connect_long_timeout(1)?;
+    cluster.pause(cluster.active_controller()?)?;
+
+    assert_eq!(conn.create_topic(TOPIC, 1, &[])?, 0);
+    Ok(())
+}
+
+#[test]
+fn automatic_creation_does_not_wait_for_a_controller() -> anyhow::Result<()> {
+    const UNKNOWN_TOPIC: i16 = 3;
+    let plan = Plan::split(Peer::Millrace, 1, 1).set("auto.create.topics.enable", "true");
+    let mut cluster = Cluster::start(&plan.set("request.timeout.ms", "3600000"))?;
+    cluster.kill9(101)?;
+
+    let topic = MetadataRequestTopic::default().with_name(Some(TopicName(TOPIC.into())));
+    let request = MetadataRequest::default().with_topics(Some(vec![topic])).with_allow_auto_topic_creation(true);
+    assert_eq!(cluster.connect(1)?.request(9, &request)?.topics[0].error_code, UNKNOWN_TOPIC);
     Ok(())
 }
 

@@ -28,6 +28,7 @@ use crate::metrics::{Metrics, ReplicationMetrics, Tracer};
 use crate::peers::{Lane, Peers};
 use crate::share_partitions::{self, Registry};
 use crate::storage::{Backups, StorageHealth};
+use crate::submit_limits::SubmitLimits;
 use crate::suspect_leaders::SuspectLeaders;
 use crate::throttle::Throttles;
 
@@ -96,16 +97,25 @@ impl Broker {
     /// # Errors
     /// See [`ControllerLink::submit`]. After `REQUEST_TIMED_OUT` the command may still take effect.
     pub async fn submit_within(&self, command: Command, timeout_ms: i32) -> Result<Reply, ApiError> {
+        self.submit_limited(command, SubmitLimits::new(timeout_ms, &self.config)).await
+    }
+
+    /// Fails at once if no controller is reachable. Automatic topic creation must not block a connection that also
+    /// carries records.
+    pub(crate) async fn submit_once(&self, command: Command) -> Result<Reply, ApiError> {
+        let limits = SubmitLimits { retry_for: Duration::ZERO, ..SubmitLimits::new(0, &self.config) };
+        self.submit_limited(command, limits).await
+    }
+
+    async fn submit_limited(&self, command: Command, limits: SubmitLimits) -> Result<Reply, ApiError> {
         let served = async {
-            let reply = self.controller.submit(command).await?;
+            let reply = self.controller.submit_retrying(command, limits.retry_for).await?;
             let index = self.controller.images().borrow().index;
             // The sender is dropped only when the broker shuts down.
             drop(self.applied_index.clone().wait_for(|served| *served >= index).await);
             Ok(reply)
         };
-        let ms = if timeout_ms > 0 { timeout_ms } else { self.config.current().request_timeout_ms };
-        let limit = Duration::from_millis(u64::try_from(ms).unwrap_or_default());
-        match tokio::time::timeout(limit, served).await {
+        match tokio::time::timeout(limits.timeout, served).await {
             Ok(reply) => reply,
             Err(_) => Err(ErrorCode::RequestTimedOut.into()),
         }

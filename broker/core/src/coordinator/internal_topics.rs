@@ -34,7 +34,7 @@ pub async fn ensure(broker: &Broker, name: &str) -> Result<(), ErrorCode> {
         return Err(ErrorCode::CoordinatorNotAvailable);
     }
     let command = Command::CreateTopics { topics: vec![topic], validate_only: false };
-    let failure = match broker.submit_and_apply(command).await {
+    let failure = match broker.submit_once(command).await {
         Ok(Reply::CreateTopics(results)) => results.into_iter().find_map(|result| match result {
             Err((_, error)) if error.code != ErrorCode::TopicAlreadyExists => Some(error),
             Ok(_) | Err(_) => None,

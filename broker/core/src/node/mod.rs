@@ -4,7 +4,6 @@ mod controller;
 
 use std::fmt::Debug;
 use std::sync::Arc;
-use std::time::Duration;
 
 use millrace_config::LiveConfig;
 use millrace_controller::ControllerLink;
@@ -16,6 +15,7 @@ use millrace_security::sasl::DelegationTokenCache;
 use crate::Broker;
 use crate::logging::Loggers;
 use crate::metrics::Metrics;
+use crate::submit_limits::SubmitLimits;
 
 pub use controller::ControllerState;
 
@@ -59,9 +59,9 @@ impl dyn Node {
         if let Some(broker) = self.as_broker() {
             return broker.submit_within(command, timeout_ms).await;
         }
-        let ms = if timeout_ms > 0 { timeout_ms } else { self.config().current().request_timeout_ms };
-        let limit = Duration::from_millis(u64::try_from(ms).unwrap_or_default());
-        let submitted = tokio::time::timeout(limit, self.controller().submit(command));
+        let limits = SubmitLimits::new(timeout_ms, self.config());
+        let submitted = self.controller().submit_retrying(command, limits.retry_for);
+        let submitted = tokio::time::timeout(limits.timeout, submitted);
         submitted.await.unwrap_or_else(|_| Err(ErrorCode::RequestTimedOut.into()))
     }
 }

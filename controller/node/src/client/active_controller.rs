@@ -20,7 +20,7 @@ use crate::quorum::describe::{QuorumInfo, quorum_from_pb};
 use crate::quorum::leader_info::LeaderInfo;
 use crate::raft::{Peer, RaftId};
 use crate::transport::dialer::Dialer;
-use crate::transport::rpc::{MESSAGE_MAX, addressed};
+use crate::transport::rpc::{MESSAGE_MAX, addressed, reason};
 
 /// How long a command waits for a leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -70,6 +70,11 @@ fn connection_lost(what: impl std::fmt::Display) -> ApiError {
     ApiError::new(ErrorCode::RequestTimedOut, text)
 }
 
+fn not_reachable(cause: &str) -> ApiError {
+    let text = format!("The active controller cannot be reached ({cause}); nothing was changed.");
+    ApiError::new(ErrorCode::RequestTimedOut, text)
+}
+
 impl ActiveController {
     pub fn new(
         (cluster, dialer): (Arc<str>, Dialer),
@@ -100,18 +105,25 @@ impl ActiveController {
 
     /// Submits the command and returns once the local image reflects it.
     pub async fn submit(&self, command: Command) -> Result<Reply, ApiError> {
-        let deadline = Instant::now() + LEADER_TIMEOUT;
+        self.submit_retrying(command, LEADER_TIMEOUT).await
+    }
+
+    /// As [`ActiveController::submit`], with no retry after `retry_for`.
+    pub async fn submit_retrying(&self, command: Command, retry_for: Duration) -> Result<Reply, ApiError> {
+        let deadline = Instant::now() + retry_for;
+        // A later attempt must not report that the command was never executed.
+        let mut unknown_outcome = None;
         let mut leader_info = self.leader_info.clone();
         loop {
             leader_info.borrow_and_update();
             let error = match self.attempt(&command).await {
                 Attempt::Completed(result) => return result,
                 Attempt::NotExecuted(error) => error,
-                Attempt::Unknown(error) if is_idempotent(&command) => error,
+                Attempt::Unknown(error) if is_idempotent(&command) => unknown_outcome.insert(error).clone(),
                 Attempt::Unknown(error) => return Err(error),
             };
             if Instant::now() >= deadline {
-                return Err(error);
+                return Err(unknown_outcome.unwrap_or(error));
             }
             if let Ok(Err(_)) = tokio::time::timeout(RETRY_BACKOFF, leader_info.changed()).await {
                 return Err(unknown("the controller is shutting down"));
@@ -132,6 +144,12 @@ impl ActiveController {
         let Some((id, mut client)) = self.client() else {
             return Attempt::NotExecuted(not_controller());
         };
+        if needs_probe(command)
+            && let Err(error) = self.probe(id, &mut client).await
+        {
+            return Attempt::NotExecuted(error);
+        }
+
         let sent = client.submit(addressed(command_to_pb(command), &self.cluster, id));
         let result = tokio::select! {
             result = tokio::time::timeout(RESPONSE_TIMEOUT, sent) => result,
@@ -143,6 +161,22 @@ impl ActiveController {
             Ok(Err(status)) if status.code() == Code::PermissionDenied => Attempt::NotExecuted(not_controller()),
             Ok(Err(status)) => Attempt::Unknown(connection_lost(status.message())),
             Err(_) => Attempt::Unknown(connection_lost("the request timed out")),
+        }
+    }
+
+    /// Checks that controller `id` responds and has a majority. An open connection proves neither.
+    async fn probe(&self, id: RaftId, client: &mut Client) -> Result<(), ApiError> {
+        let sent = client.quorum(addressed(pb::Blank {}, &self.cluster, id));
+        let result = tokio::select! {
+            result = tokio::time::timeout(RESPONSE_TIMEOUT, sent) => result,
+            () = self.deposed(id) => return Err(not_controller()),
+        };
+
+        match result {
+            Ok(Ok(response)) if response.get_ref().error.is_none() => Ok(()),
+            Ok(Ok(_)) => Err(not_controller()),
+            Ok(Err(status)) => Err(not_reachable(&reason(&status))),
+            Err(_) => Err(not_reachable("no response")),
         }
     }
 
@@ -206,6 +240,12 @@ impl ActiveController {
         let leader_index = Arc::clone(&self.leader_index);
         HeartbeatSession::open(client, (&self.cluster, id), self.leader_info.clone(), leader_index).await
     }
+}
+
+/// A command that can be sent only once must not go to a controller that is already dead or partitioned. Partition
+/// leaders resolve an unknown outcome themselves, and save the round trip.
+fn needs_probe(command: &Command) -> bool {
+    !is_idempotent(command) && !matches!(command, Command::AlterPartition { .. })
 }
 
 /// Whether the command can be retried after an unknown outcome.
