@@ -11,7 +11,8 @@ use std::time::Duration;
 
 use millrace_metadata::features::Feature;
 use millrace_metadata::{ApiError, Command, DirId, Image, Reply};
-use tokio::sync::{oneshot, watch};
+use millrace_tasks::blocking;
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::client::active_controller::ActiveController;
@@ -23,12 +24,11 @@ use crate::quorum::describe::QuorumInfo;
 use crate::quorum::identity::Identity;
 use crate::quorum::membership::MembershipManager;
 use crate::quorum::voter_change::{Change, Kind, NewVoter, VoterId};
+use crate::raft::closable_kv::ClosableKv;
 use crate::raft::leadership::{hand_over, leader_term, leader_term_with_quorum, wait_for_failure};
+use crate::raft::log::Log;
 use crate::raft::peer_activity::PeerActivity;
 use crate::raft::{Peer, Raft};
-
-/// How long shutdown waits for the store to close.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A running controller.
 pub struct Controller {
@@ -46,7 +46,8 @@ pub struct Controller {
     unclean_elections: Arc<AtomicU64>,
     lease: Duration,
     configured_addresses: Vec<VoterAddress>,
-    closed: oneshot::Receiver<()>,
+    log: Log,
+    store: Arc<ClosableKv>,
 }
 
 impl Controller {
@@ -138,7 +139,7 @@ impl Controller {
         }
     }
 
-    /// Stops the controller. Every acknowledged change is already durable.
+    /// Stops the controller and closes its store. Every acknowledged change is already durable.
     pub async fn shutdown(mut self) {
         self.hand_over().await;
         drop(self.stop_serving.take());
@@ -151,11 +152,10 @@ impl Controller {
             // A cancellation error is expected.
             drop(task.await);
         }
-        drop(self.raft);
-        // The directory stays locked until the last reference to the store is dropped.
-        if tokio::time::timeout(CLOSE_TIMEOUT, self.closed).await.is_err() {
-            tracing::warn!("the metadata log is still in use after {CLOSE_TIMEOUT:?}");
-        }
+
+        self.log.drain().await;
+        let store = self.store;
+        blocking(move || store.close()).await;
     }
 }
 

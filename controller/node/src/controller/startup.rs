@@ -19,7 +19,7 @@ use crate::quorum::damaged_log::{can_refetch, open_checked, set_aside};
 use crate::quorum::first_leader::{StartMode, propose_initial_records, single_voter, start_quorum, wait_until_ready};
 use crate::quorum::identify::{Address, addresses, identify_all};
 use crate::quorum::identity::Identity;
-use crate::raft::close_notifier::CloseNotifier;
+use crate::raft::closable_kv::ClosableKv;
 use crate::raft::snapshot_trigger::RECORDS_MAX;
 
 impl Controller {
@@ -58,15 +58,15 @@ impl Controller {
             options.cluster_id.get_or_insert_with(|| id.clone());
         }
         let for_open = options.clone();
-        let (kv, closed) = CloseNotifier::wrap(kv);
+        let closable = ClosableKv::new(kv);
+        let kv: Arc<dyn Kv> = closable.clone();
         let store = Arc::clone(&kv);
         let opened = tokio::task::spawn_blocking(move || open(kv, &for_open, snapshot_after)).await;
         let mut opened = opened.map_err(|e| StartError::Raft(e.to_string()))??;
         let mode = discover_quorum(&store, &options, &mut opened).await?;
-        drop(store);
         let others = if options.is_standalone() { Vec::new() } else { addresses(&options) };
         let first = restored.unwrap_or_else(|| initial_records(&opened.identity, &options));
-        let (controller, fatal_error) = Controller::assemble(opened, options, closed).await?;
+        let (controller, fatal_error) = Controller::assemble(opened, options, closable).await?;
         match controller.await_ready(mode, &others, first, fatal_error).await {
             Ok(()) => Ok(controller),
             Err(error) => {

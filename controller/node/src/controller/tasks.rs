@@ -30,6 +30,7 @@ use crate::quorum::identity::Identity;
 use crate::quorum::join::QuorumJoiner;
 use crate::quorum::leader_info::{LeaderInfo, publish_leader_info};
 use crate::quorum::membership::MembershipManager;
+use crate::raft::closable_kv::ClosableKv;
 use crate::raft::config::{Timing, raft_config};
 use crate::raft::leadership::log_quorum_loss;
 use crate::raft::log::Log;
@@ -47,7 +48,7 @@ impl Controller {
     pub(super) async fn assemble(
         opened: Opened,
         options: ControllerOptions,
-        closed: oneshot::Receiver<()>,
+        store: Arc<ClosableKv>,
     ) -> Result<(Controller, oneshot::Receiver<StartError>), StartError> {
         let Opened { identity, log, machine, images, snapshot_trigger, recent_entries, rng } = opened;
         let id = raft_id(identity.node_id, identity.dir);
@@ -90,7 +91,8 @@ impl Controller {
             unclean_elections: Arc::default(),
             lease: timing.lease(),
             configured_addresses: options.configured_addresses(),
-            closed,
+            log: log.clone(),
+            store,
         };
 
         controller.spawn("decision-loop", controller.decision_loop(&options, commands, rng, clock).run());

@@ -1,6 +1,6 @@
 //! The openraft integration: log storage, state machine, snapshots and encodings. Nothing here uses the network.
 
-pub mod close_notifier;
+pub mod closable_kv;
 pub mod codec;
 pub mod config;
 pub mod keys;

@@ -232,6 +232,24 @@ async fn a_single_voter_leads_without_waiting_for_an_election_timeout() {
         let controller = Controller::start(options.clone()).await.unwrap();
         assert!(process::write_marker(&controller, round).await, "{round}");
         controller.shutdown().await;
-        storage::wait_until_closed(&options.dir);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn shutdown_closes_the_store_although_a_peer_stays_connected() {
+    use std::io::{Read, Write};
+
+    let dir = tempfile::tempdir().unwrap();
+    let listener = Arc::new(std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    let address = listener.local_addr().unwrap();
+    let options = ControllerOptions { dir: dir.path().join("metadata"), listener: Some(listener), ..options() };
+    let controller = Controller::start(options.clone()).await.unwrap();
+
+    // The peer stalls within the HTTP/2 preface. The server's first byte proves that gRPC owns the connection.
+    let mut peer = std::net::TcpStream::connect(address).unwrap();
+    peer.write_all(b"PRI * HTTP/2.0").unwrap();
+    peer.read_exact(&mut [0]).unwrap();
+
+    controller.shutdown().await;
+    millrace_kv::KvStore::open(&options.dir).unwrap();
 }

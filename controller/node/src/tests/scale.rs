@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use super::storage::wait_until_closed;
 use super::{create, join, options};
 use crate::{Controller, ControllerOptions};
 
@@ -30,7 +29,6 @@ async fn ten_clients_create_topics_one_after_the_other() {
     assert!(image.index - before < (CLIENTS * TOPICS) as u64, "no entry was shared");
     assert_eq!(image.topic_count(), CLIENTS * TOPICS);
     Arc::into_inner(controller).unwrap().shutdown().await;
-    wait_until_closed(dir.path());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -43,7 +41,6 @@ async fn ten_thousand_partitions() {
         assert!(create(&controller, &[format!("t{n}")], 1000).await);
     }
     controller.shutdown().await;
-    wait_until_closed(dir.path());
     // Each incarnation resigns and regains every leadership: the log grows by 20,000 records and is purged.
     for incarnation in 2..6 {
         let controller = start().await.unwrap();
@@ -52,6 +49,5 @@ async fn ten_thousand_partitions() {
         assert_eq!(image.partition_count(), 10_000);
         assert!(image.topics().all(|t| t.partitions.iter().all(|p| p.leader == 1)));
         controller.shutdown().await;
-        wait_until_closed(dir.path());
     }
 }

@@ -4,7 +4,6 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use millrace_kv::{Kv, KvBatch, KvStore, MemoryKv, StoreError};
 use millrace_metadata::Image;
@@ -16,7 +15,7 @@ use openraft::{RaftLogReader, StorageError};
 use tempfile::TempDir;
 use tokio::sync::{oneshot, watch};
 
-use crate::raft::close_notifier::CloseNotifier;
+use crate::raft::closable_kv::ClosableKv;
 use crate::raft::log::Log;
 use crate::raft::snapshot_trigger::SnapshotTrigger;
 use crate::raft::state_machine::{Outputs, StateMachine};
@@ -40,15 +39,15 @@ impl StoreBuilder<Types, Log, StateMachine> for Memory {
     }
 }
 
-/// Collects a receiver per store, which resolves once the store is closed.
+/// Collects the stores, so that the test can close them.
 #[derive(Clone, Default)]
-struct Disk(Arc<parking_lot::Mutex<Vec<oneshot::Receiver<()>>>>);
+struct Disk(Arc<parking_lot::Mutex<Vec<Arc<ClosableKv>>>>);
 
 impl StoreBuilder<Types, Log, StateMachine, TempDir> for Disk {
     async fn build(&self) -> Result<(TempDir, Log, StateMachine), StorageError<Types>> {
         let dir = tempfile::tempdir().unwrap();
-        let (kv, closed) = CloseNotifier::wrap(Arc::new(KvStore::open(dir.path()).unwrap()));
-        self.0.lock().push(closed);
+        let kv = ClosableKv::new(Arc::new(KvStore::open(dir.path()).unwrap()));
+        self.0.lock().push(kv.clone());
         let (log, machine) = pair(kv);
         Ok((dir, log, machine))
     }
@@ -95,8 +94,9 @@ async fn on_disk() {
     let disk = Disk::default();
     Suite::test_all(disk.clone()).await.unwrap();
     // A writer thread that closes RocksDB while the process exits aborts the process.
-    let stores = std::mem::take(&mut *disk.0.lock());
-    futures::future::join_all(stores).await;
+    for store in disk.0.lock().iter() {
+        store.close();
+    }
 }
 
 fn entry(index: u64) -> Entry {
@@ -118,24 +118,15 @@ fn openraft_flush() -> (IOFlushed<Types>, oneshot::Receiver<std::io::Result<()>>
 
 /// Reopens the log, checks that it has no gaps, and returns its vote and next index. `None` if it cannot be opened.
 async fn recover(dir: &Path) -> Option<(Option<Vote>, u64)> {
-    let mut log = Log::open(Arc::new(KvStore::open(dir).ok()?), None).ok()?;
+    let kv = ClosableKv::new(Arc::new(KvStore::open(dir).ok()?));
+    let mut log = Log::open(kv.clone(), None).ok()?;
     let state = log.get_log_state().await.unwrap();
     let next = state.last_log_id.map_or(0, |id| id.index() + 1);
     let entries = log.try_get_log_entries(0..next).await.unwrap();
     assert!(entries.iter().map(|e| e.log_id.index()).eq(0..next), "the log has a gap");
     let vote = log.read_vote().await.unwrap();
-    drop(log);
-    wait_until_closed(dir);
+    kv.close();
     Some((vote, next))
-}
-
-/// The writer thread closes the store after the log is dropped; until then it cannot be reopened.
-pub(super) fn wait_until_closed(dir: &Path) {
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while let Err(error) = KvStore::open(dir) {
-        assert!(Instant::now() < deadline, "still open: {error}");
-        std::thread::yield_now();
-    }
 }
 
 fn copy(from: &Path, to: &Path) {
@@ -156,7 +147,8 @@ fn newest_wal(dir: &Path) -> std::path::PathBuf {
 async fn torn_tail_loses_no_synced_entry_and_leaves_no_gap() {
     const ENTRIES: u64 = 60;
     let dir = tempfile::tempdir().unwrap();
-    let mut log = Log::open(Arc::new(KvStore::open(dir.path()).unwrap()), None).unwrap();
+    let kv = ClosableKv::new(Arc::new(KvStore::open(dir.path()).unwrap()));
+    let mut log = Log::open(kv.clone(), None).unwrap();
     let vote = Vote { leader_id: LeaderId::new(1, 7), committed: true };
     log.save_vote(&vote).await.unwrap();
     for index in 0..ENTRIES {
@@ -180,8 +172,7 @@ async fn torn_tail_loses_no_synced_entry_and_leaves_no_gap() {
             assert!(next < ENTRIES, "{truncated} bytes lost");
         }
     }
-    drop(log);
-    wait_until_closed(dir.path());
+    kv.close();
 }
 
 const CHILD: &str = "MILLRACE_TEST_RAFT_LOG";

@@ -131,6 +131,11 @@ impl Log {
         Ok(Log { kv, writer, state, alone })
     }
 
+    /// Waits for the queued writes.
+    pub async fn drain(&self) {
+        self.writer.drain().await;
+    }
+
     /// Whether this node has never voted or appended an entry.
     pub fn is_pristine(&self) -> bool {
         let state = self.state.lock();

@@ -24,6 +24,10 @@ pub enum Completion {
     Raft(IOFlushed<Types>),
     Caller(oneshot::Sender<io::Result<()>>),
     Silent,
+    /// As `Silent`. Dropping the job wakes the receiver, whatever the outcome.
+    Dropped {
+        _sender: oneshot::Sender<()>,
+    },
 }
 
 pub struct Job {
@@ -58,6 +62,15 @@ impl Writer {
 
     pub fn submit(&self, job: Job) -> io::Result<()> {
         self.jobs.send(job).map_err(|_| io::Error::other("the metadata log is closed"))
+    }
+
+    /// Returns once the thread has handled all earlier jobs.
+    pub async fn drain(&self) {
+        let (sender, dropped) = oneshot::channel();
+        let done = Completion::Dropped { _sender: sender };
+        if self.submit(Job { batch: KvBatch::default(), durable: false, done, flushed: None }).is_ok() {
+            dropped.await.ok();
+        }
     }
 
     /// Returns once the batch is durable.
@@ -98,7 +111,10 @@ fn run(kv: &dyn Kv, alone: &SingleNode, queue: &Receiver<Job>, mut written: impl
         let mut batch = std::mem::take(&mut deferred);
         let durable = group.iter().any(|job| job.durable);
         group.iter_mut().for_each(|job| batch.ops.append(&mut job.batch.ops));
-        let deferrable = group.iter().all(|job| matches!(job.done, Completion::Silent)).then(|| batch.clone());
+        let deferrable = group
+            .iter()
+            .all(|job| matches!(job.done, Completion::Silent | Completion::Dropped { .. }))
+            .then(|| batch.clone());
         if failure.is_none()
             && let Err(error) = write(kv, alone, batch, durable)
         {
@@ -117,7 +133,7 @@ fn run(kv: &dyn Kv, alone: &SingleNode, queue: &Receiver<Job>, mut written: impl
             match job.done {
                 Completion::Raft(callback) => callback.io_completed(result),
                 Completion::Caller(sender) => drop(sender.send(result)),
-                Completion::Silent => {}
+                Completion::Silent | Completion::Dropped { .. } => {}
             }
         }
     }
