@@ -131,7 +131,8 @@ async function scan(wanted) {
   const [id, rows, isLive] = [++scans, byId("rows"), byId("scan").dataset.mode === "live"];
   setScan(id);
   while (currentScan === id && byId("next") && rows.children.length < wanted) {
-    const page = await load(byId("next").getAttribute("href")).catch((error) => reportOffline(error.message));
+    const limit = isLive ? "" : `&rows=${wanted - rows.children.length}`;
+    const page = await load(byId("next").getAttribute("href") + limit).catch((error) => reportOffline(error.message));
     if (currentScan !== id) return;
     if (page) {
       reportOffline("");

@@ -124,10 +124,11 @@ async function searchCoversEveryPartition(ui) {
   kcat(["-P", "-t", "logs", "-p", "1", "-H", "tag=needle"], "in a header\n");
   kcat(["-P", "-t", "logs", "-p", "2", "-k", "needle"], `${"large ".repeat(150_000)}\n`);
   for (const start of ["newest", "oldest"]) {
-    await ui.go(`records?name=logs&q=needle&start=${start}`);
-    // If the first step times out with less than a page, the second can reach the end.
+    // The first step ends before the page is full, as it does when its time is up.
+    await ui.go(`records?name=logs&q=needle&start=${start}&rows=30`);
     await ui.page.locator('#scan[aria-busy="false"]').waitFor();
-    if (await ui.page.locator("#next").count()) await ui.page.getByRole("link", { name: "Continue" }).click();
+    assert.equal((await positions(ui)).length, 50);
+    await ui.page.getByRole("link", { name: "Continue" }).click();
     await ui.see("Searched 60,002 of 60,002 offsets");
     const found = await positions(ui);
     assert.deepEqual([found.length, new Set(found).size], [77, 77]);

@@ -138,6 +138,7 @@ async fn list_step(cx: &Cx<'_>, topic: &str) -> Result<Reply, Error> {
         newest_first: matches!(start, Start::Newest | Start::Live),
         search: cx.params.get("q").map(Finder::new),
         format: Format::named(cx.params.get("format")),
+        max_rows: cx.params.number::<usize>("rows")?.unwrap_or(PAGE_RECORDS).clamp(1, PAGE_RECORDS),
     };
     let _permit = cx.scans.acquire().await;
     let mut step = scan.step(cursor.clone()).await?;

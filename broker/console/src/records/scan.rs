@@ -78,6 +78,8 @@ pub struct Scan<'a> {
     /// Bytes that the key, the value or a header must contain.
     pub search: Option<Finder<'a>>,
     pub format: Format,
+    /// The rows that the page still lacks. A page that takes several steps then ends at the same record.
+    pub max_rows: usize,
 }
 
 #[derive(Default)]
@@ -142,7 +144,7 @@ impl Scan<'_> {
             // A step may not reach every partition, so the next one starts with those that are furthest behind.
             partitions.sort_by_key(|one| Reverse(one.unread.end - one.unread.start));
         }
-        while step.rows.len() < PAGE_RECORDS {
+        while step.rows.len() < self.max_rows {
             while partitions.iter().any(Partition::needs_records) && Instant::now() < deadline {
                 for partition in partitions.iter_mut().filter(|one| one.needs_records() && Instant::now() < deadline) {
                     match self.fill(partition, deadline).await {
