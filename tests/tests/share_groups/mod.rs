@@ -7,8 +7,11 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
+use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
-use kafka_protocol::messages::{AlterClientQuotasRequest, DescribeShareGroupOffsetsRequest};
+use kafka_protocol::messages::{
+    AlterClientQuotasRequest, CreatePartitionsRequest, DescribeShareGroupOffsetsRequest, TopicName,
+};
 use millrace_tests::cluster::share_consumer::{ACCEPT, Range, ShareConsumer};
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Peer, kafka_tool, repo_root};
@@ -182,5 +185,26 @@ fn the_latest_offset_is_kept_when_the_first_consumer_leaves_at_once() -> Result<
     first.leave()?;
     produce(&mut cluster, 0, 0..3)?;
     assert_eq!(consumer(&cluster, "second")?.fetch(&[], ACCEPT)?, [range(0, 2, 1)]);
+    Ok(())
+}
+
+#[test]
+fn a_partition_that_is_added_later_is_read_from_its_start() -> Result<()> {
+    let mut cluster = start(1, 1, &[])?;
+    configure(&cluster, &[("share.auto.offset.reset", "latest")])?;
+    produce(&mut cluster, 0, 0..10)?;
+    consumer(&cluster, "a")?;
+
+    let topic = CreatePartitionsTopic::default().with_name(TopicName("t".into())).with_count(2).with_assignments(None);
+    let response = cluster.connect(1)?.request(3, &CreatePartitionsRequest::default().with_topics(vec![topic]))?;
+    assert_eq!(response.results[0].error_code, 0);
+    produce(&mut cluster, 1, 0..10)?;
+
+    let acquired = cluster.wait("records of the new partition", TIMEOUT, |cluster| {
+        let mut member = consumer(cluster, "a")?;
+        member.request.max_wait_ms = 500;
+        Ok(Some(member.fetch(&[], ACCEPT)?).filter(|ranges| !ranges.is_empty()))
+    })?;
+    assert_eq!(acquired, [Range { partition: 1, ..range(0, 9, 1) }]);
     Ok(())
 }

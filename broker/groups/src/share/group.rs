@@ -33,8 +33,9 @@ pub struct ShareGroup {
     pub members: BTreeMap<Arc<str>, Member>,
     /// The partitions that have state in the share coordinator. Only they are assigned.
     pub initialized: Assignment,
-    /// The partitions and topics that may have state, which must be deleted with the group.
+    /// The partitions without confirmed state that existed when the group first used their topic.
     pub initializing: Assignment,
+    /// The topics whose state may be partly deleted.
     pub deleting: BTreeSet<TopicId>,
     /// When the state change in progress began, on the monotonic clock.
     pub changing_since_ms: Option<i64>,
@@ -75,11 +76,16 @@ impl ShareGroup {
         targets == self.subscribed_partitions(image).filter(|partition| self.initialized.contains(partition)).collect()
     }
 
+    /// The topics that the group has subscribed to, or has set offsets for.
+    pub fn known_topics(&self) -> BTreeSet<TopicId> {
+        self.initialized.iter().chain(&self.initializing).map(|(topic, _)| *topic).collect()
+    }
+
     /// The partitions that have or may have state.
     pub fn stateful_partitions(&self, image: &Image) -> Assignment {
-        let deleting =
-            self.deleting.iter().filter_map(|id| image.topic_by_id(id)).flat_map(|topic| partitions_of(topic));
-        self.initialized.iter().chain(&self.initializing).copied().chain(deleting).collect()
+        let mut partitions = partitions_of_topics(self.known_topics().union(&self.deleting), image);
+        partitions.extend(self.initialized.iter().chain(&self.initializing));
+        partitions
     }
 
     /// The size of everything that members have sent.
@@ -93,6 +99,11 @@ impl ShareSubscription {
     pub(crate) fn bytes(&self) -> usize {
         self.topics.iter().chain([&self.client_id]).chain(&self.rack_id).map(|text| text.len() + 3).sum()
     }
+}
+
+/// The partitions of those topics that exist.
+pub fn partitions_of_topics<'a>(topics: impl Iterator<Item = &'a TopicId>, image: &Image) -> Assignment {
+    topics.filter_map(|id| image.topic_by_id(id)).flat_map(|topic| partitions_of(topic)).collect()
 }
 
 fn partitions_of(topic: &TopicImage) -> impl Iterator<Item = Partition> {

@@ -5,4 +5,4 @@ mod group;
 pub mod records;
 pub mod types;
 
-pub use group::{Member, ShareGroup};
+pub use group::{Member, ShareGroup, partitions_of_topics};

@@ -9,6 +9,7 @@ use millrace_metadata::{ApiError, ErrorCode, TopicId};
 use super::ShareChange;
 use crate::effects::Waiters;
 use crate::shard::{Shard, storable};
+use crate::share::partitions_of_topics;
 use crate::share::records::ShareKey;
 use crate::share::types::{ChangeKind, StateChange};
 use crate::types::{Assignment, Partition};
@@ -17,6 +18,9 @@ use crate::types::{Assignment, Partition};
 const STATE_EPOCH_ORIGIN_S: i64 = 1_700_000_000;
 /// A change that was not reported within this time no longer blocks the next.
 const CHANGE_TIMEOUT_MS: i64 = 30_000;
+
+/// The start offset that makes the partition's leader apply `share.auto.offset.reset`.
+const AUTO_RESET: i64 = -1;
 
 /// Upper bounds on the bytes that a partition and a topic take in the record, apart from the topic's name.
 const PARTITION_BYTES: usize = 4;
@@ -80,7 +84,10 @@ impl<W: Waiters> Shard<W> {
         group.checked_index = None;
         let confirmed = done.partitions.keys().filter(|partition| !failed.contains(partition));
         if done.kind == ChangeKind::Initialize {
-            group.initialized.extend(confirmed.filter(|partition| group.initializing.remove(partition)));
+            for partition in confirmed {
+                group.initializing.remove(partition);
+                group.initialized.insert(*partition);
+            }
         } else {
             let unfinished = BTreeSet::from_iter(failed.iter().map(|(topic, _)| topic));
             let finished = BTreeSet::from_iter(confirmed.map(|(topic, _)| topic).filter(|t| !unfinished.contains(t)));
@@ -116,13 +123,22 @@ impl ShareChange<'_> {
         if self.is_changing() { Err(busy()) } else { Ok(()) }
     }
 
-    /// Starts to initialize the subscribed partitions that have no state.
+    /// Starts to initialize the subscribed partitions that have no state. One that was added to a known topic starts
+    /// at 0, because all its records are newer than the subscription (KAFKA-20742).
     pub(super) fn initialize_subscribed(&mut self) -> Result<Option<StateChange>, ApiError> {
         if self.is_changing() {
             return Ok(None);
         }
-        let subscribed = self.group.subscribed_partitions(&self.image);
-        let missing = BTreeMap::from_iter(subscribed.filter(|p| !self.group.initialized.contains(p)).map(|p| (p, -1)));
+
+        let known = self.group.known_topics();
+        let mut missing = BTreeMap::new();
+        for partition in self.group.subscribed_partitions(&self.image) {
+            if !self.group.initialized.contains(&partition) {
+                let is_added = known.contains(&partition.0) && !self.group.initializing.contains(&partition);
+                missing.insert(partition, if is_added { 0 } else { AUTO_RESET });
+            }
+        }
+
         if missing.is_empty() {
             self.group.checked_index = Some(self.image.index);
             return Ok(None);
@@ -131,8 +147,11 @@ impl ShareChange<'_> {
     }
 
     fn initialize(&mut self, offsets: BTreeMap<Partition, i64>) -> Result<StateChange, ApiError> {
+        let topics: BTreeSet<TopicId> = offsets.keys().map(|(topic, _)| *topic).collect();
+        let first_used = partitions_of_topics(topics.difference(&self.group.known_topics()), &self.image);
+
         let mut all = self.group.stateful_partitions(&self.image);
-        all.extend(offsets.keys());
+        all.extend(offsets.keys().chain(&first_used));
         let topics = BTreeSet::from_iter(all.iter().filter_map(|(topic, _)| self.image.topic_name(topic)));
         let bytes = all.len() * PARTITION_BYTES + topics.iter().map(|name| name.len() + TOPIC_BYTES).sum::<usize>();
         // A topic can be in two of the record's lists.
@@ -140,7 +159,7 @@ impl ShareChange<'_> {
             let why = "The group's partitions exceed max.message.bytes of __consumer_offsets; use fewer or raise it.";
             return Err(ApiError::new(ErrorCode::InvalidRequest, why));
         }
-        self.group.initializing.extend(offsets.keys().filter(|partition| !self.group.initialized.contains(partition)));
+        self.group.initializing.extend(first_used);
         Ok(self.begin(ChangeKind::Initialize, offsets))
     }
 

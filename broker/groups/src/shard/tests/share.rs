@@ -46,7 +46,7 @@ fn only_partitions_with_state_are_assigned() {
     let mut h = stable();
     (0..2).for_each(|_| add_partition(&h));
     let change = beat(&mut h, "a", 2).unwrap().initialize.unwrap();
-    assert_eq!(change.partitions, BTreeMap::from([((TOPIC, 2), -1), ((TOPIC, 3), -1)]));
+    assert_eq!(change.partitions, BTreeMap::from([((TOPIC, 2), 0), ((TOPIC, 3), 0)]));
     finish(&mut h, &change, &[3]).unwrap();
     h.advance(1_000);
     assert!(beat(&mut h, "a", 2).unwrap().initialize.is_some_and(|retry| retry.partitions.len() == 1));
@@ -125,4 +125,33 @@ fn a_superseded_deletion_does_not_end_the_next_change() {
     assert_eq!(finish(&mut h, &stale, &[]), Err(ErrorCode::NotCoordinator));
     finish(&mut h, &reset, &[]).unwrap();
     assert_eq!(h.shard.share_partitions("g"), partitions(&[0]));
+}
+
+#[test]
+fn a_retry_after_a_failover_tells_added_partitions_from_original_ones() {
+    let mut h = with_topic(2);
+    let change = beat(&mut h, "a", 0).unwrap().initialize.unwrap();
+    finish(&mut h, &change, &[1]).unwrap();
+    add_partition(&h);
+
+    for _ in 0..2 {
+        fail_over(&mut h);
+        let retry = beat(&mut h, "a", 0).unwrap().initialize.unwrap();
+        assert_eq!(retry.partitions, BTreeMap::from([((TOPIC, 1), -1), ((TOPIC, 2), 0)]));
+    }
+
+    fail_over(&mut h);
+    beat(&mut h, "a", -1).unwrap();
+    assert_eq!(delete(&mut h).unwrap().partitions.len(), 3);
+}
+
+#[test]
+fn partitions_that_a_reset_leaves_out_do_not_count_as_added() {
+    let mut h = with_topic(2);
+    let offsets = BTreeMap::from([((TOPIC, 0), 7)]);
+    let reset = h.collect(|shard, now, out| shard.reset_share_offsets("g", offsets, now, &mut out.records)).unwrap();
+    finish(&mut h, &reset, &[]).unwrap();
+
+    let change = beat(&mut h, "a", 0).unwrap().initialize.unwrap();
+    assert_eq!(change.partitions, BTreeMap::from([((TOPIC, 1), -1)]));
 }
