@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use kafka_protocol::messages::{GroupId, OffsetFetchRequest};
 use millrace_tests::cluster::{Cluster, Plan, failover};
 use millrace_tests::harness::Peer;
 use millrace_tests::raw::{ProducePart, sample_batch};
@@ -172,4 +173,31 @@ fn committed_offsets_survive_a_kill_of_all_nodes() -> anyhow::Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3))?;
     cluster.create_topic("crashed", 1, 3, &[])?;
     failover::recover_committed_offset(&mut cluster, "crashed").map(drop)
+}
+
+#[test]
+fn a_coordinator_that_missed_a_deletion_drops_the_offsets() -> anyhow::Result<()> {
+    let plan = Plan::split(Peer::Millrace, 2, 1).set("offsets.topic.replication.factor", "1");
+    let mut cluster = Cluster::start(&plan.set("offsets.topic.num.partitions", "1"))?;
+    let coordinator = cluster.on_any_broker(|conn| conn.coordinator("g"))?;
+    for topic in ["kept", "deleted", "recreated"] {
+        cluster.create_topic(topic, 1, 2, &[])?;
+        cluster.wait("a commit", TIMEOUT, |cluster| {
+            Ok((cluster.connect(coordinator)?.commit("g", topic, 50)? == 0).then_some(()))
+        })?;
+    }
+
+    cluster.stop(coordinator)?;
+    delete(&mut cluster, "deleted")?;
+    delete(&mut cluster, "recreated")?;
+    cluster.create_topic("recreated", 1, 1, &[])?;
+    cluster.start_node(coordinator)?;
+
+    let request = OffsetFetchRequest::default().with_group_id(GroupId("g".into())).with_topics(None);
+    let response = cluster.wait("the loaded group", TIMEOUT, |cluster| {
+        Ok(Some(cluster.connect(coordinator)?.request(7, &request)?).filter(|response| response.error_code == 0))
+    })?;
+    let topics: Vec<&str> = response.topics.iter().map(|topic| topic.name.as_str()).collect();
+    assert_eq!(topics, ["kept"]);
+    Ok(())
 }

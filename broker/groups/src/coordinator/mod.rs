@@ -115,6 +115,14 @@ impl GroupCoordinator {
         }
     }
 
+    /// Removes the offsets of topics that are not in the metadata, by id. It reads every offset.
+    pub fn remove_orphaned_offsets(&self) {
+        for partition in self.inner.runtime.partitions() {
+            // A partition that is still loading does this when it has loaded.
+            let _ = partition.run(|shard, _, out| shard.remove_orphaned_offsets(&mut out.records));
+        }
+    }
+
     /// Resolves when every partition that this broker leads is loaded.
     pub fn loaded(&self) -> impl Future<Output = ()> + Send + 'static {
         self.inner.runtime.loaded()

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use millrace_coordinator::{Now, Records};
-use millrace_metadata::{ErrorCode, TopicId};
+use millrace_metadata::{ErrorCode, Image, TopicId};
 
 use super::{Entry, Group, Shard};
 use crate::classic::{ClassicGroup, State};
@@ -98,7 +98,13 @@ impl<W: Waiters> Shard<W> {
         let mut response = Vec::with_capacity(commit.topics.len());
         for topic in commit.topics {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
+            // The handler may have checked the topic just before its offsets were removed.
+            let is_deleted = is_deleted(&self.images.borrow(), &topic.name, topic.id);
             for CommitPartition { index, offset, leader_epoch, metadata } in topic.partitions {
+                if is_deleted {
+                    partitions.push((index, ErrorCode::UnknownTopicOrPartition));
+                    continue;
+                }
                 if too_large(&metadata) {
                     partitions.push((index, ErrorCode::OffsetMetadataTooLarge));
                     continue;
@@ -253,6 +259,25 @@ impl<W: Waiters> Shard<W> {
         }
     }
 
+    /// Compares every offset with the metadata, and removes those of topics whose deletion this shard did not observe.
+    pub(crate) fn remove_orphaned_offsets(&mut self, records: &mut Records) {
+        let image = self.images.borrow().clone();
+        let mut orphans = Vec::new();
+        for (id, entry) in &self.groups {
+            // A tombstone removes both the committed and the pending offsets of a partition, so the newest decides.
+            let committed = entry.offsets.iter().filter(|(topic, index, _)| !entry.pending.contains(topic, *index));
+            for (topic, index, value) in committed.chain(entry.pending.newest()) {
+                if is_deleted(&image, topic, value.topic_id) {
+                    orphans.push((id.clone(), topic.to_owned(), index));
+                }
+            }
+        }
+
+        for (id, topic, index) in orphans {
+            self.delete_offset(&id, &topic, index, records);
+        }
+    }
+
     /// Removes expired offsets, then groups without members and offsets.
     pub fn expire(&mut self, now: Now, out: &mut Effects<W>) {
         let retention_ms = self.settings.offsets_retention_ms;
@@ -336,6 +361,11 @@ fn fetch_topic(offsets: Option<&Offsets>, topic: &FetchTopic) -> FetchedTopic {
     };
     let partitions = topic.partitions.iter().map(|index| fetched(*index, find(*index))).collect();
     FetchedTopic { name: topic.name.clone(), partitions }
+}
+
+/// Whether the topic is gone, or another has its name. The empty image that precedes the first real one proves nothing.
+fn is_deleted(image: &Image, name: &str, id: TopicId) -> bool {
+    !image.cluster_id.is_empty() && image.topic_id(name).is_none_or(|current| !same_topic(id, current))
 }
 
 /// An unknown (zero) topic id matches any id.

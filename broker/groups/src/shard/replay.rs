@@ -63,9 +63,11 @@ impl<W: Waiters> Shard<W> {
         self.remove_if_unused(id);
     }
 
-    /// Starts the session timers after the last record was replayed.
+    /// Removes the offsets of deleted topics and starts the session timers, after the last record was replayed.
     pub fn loaded(&mut self, now: Now, out: &mut Effects<W>) {
         self.producers.loaded(now);
+        self.remove_orphaned_offsets(&mut out.records);
+
         let ids: Vec<Arc<str>> = self.groups.keys().cloned().collect();
         for id in ids {
             if self.is_share_group(&id) {

@@ -26,6 +26,11 @@ impl PendingOffsets {
         self.0.keys().cloned()
     }
 
+    /// The last offset of each partition.
+    pub fn newest(&self) -> impl Iterator<Item = (&str, i32, &OffsetValue)> {
+        self.0.iter().filter_map(|((topic, index), offsets)| Some((topic.as_str(), *index, &offsets.last()?.1)))
+    }
+
     pub fn contains(&self, topic: &str, partition: i32) -> bool {
         !self.is_empty() && self.0.contains_key(&(topic.to_owned(), partition))
     }

@@ -73,7 +73,10 @@ impl Coordinators {
         }
         let gone = |id| before.topic_name(id).filter(|name| image.topic(name).is_none()).map(str::to_owned);
         let deleted: Vec<String> = removed.iter().filter_map(gone).collect();
-        if !deleted.is_empty() {
+        if deleted.len() < removed.len() {
+            // A name is already in use again, so only the id tells the old offsets from the new.
+            self.groups.remove_orphaned_offsets();
+        } else if !deleted.is_empty() {
             self.groups.topics_deleted(deleted);
         }
     }

@@ -213,3 +213,29 @@ fn requested_retention_time_overrides_the_default() {
     h.expire();
     assert_eq!(h.committed("t"), -1);
 }
+
+#[test]
+fn a_recreated_topic_gets_neither_pending_offsets_nor_late_commits_of_its_predecessor() {
+    use millrace_metadata::Record;
+
+    use super::consumer::{TOPIC, with_topic};
+
+    let mut h = with_topic(1);
+    let mut old = commit("", -1, 50);
+    old.topics[0].id = TOPIC;
+    assert_eq!(h.commit(old.clone()), ErrorCode::None);
+    let value = h.shard.groups["g"].offsets.get("t", 0).unwrap().clone();
+    h.shard.put_pending((7, 0), "g", ("t".into(), 1), value);
+
+    h.images.send_modify(|image| {
+        let image = Arc::make_mut(image);
+        image.apply(&Record::ClusterId { id: "c".into() });
+        image.apply(&Record::RemoveTopic { id: TOPIC });
+        image.apply(&Record::Topic { name: "t".into(), id: TopicId([8; 16]) });
+    });
+    h.collect(|shard, now, out| shard.loaded(now, out));
+
+    assert_eq!(h.shard.unstable("g"), []);
+    assert_eq!(h.commit(old), ErrorCode::UnknownTopicOrPartition);
+    assert_eq!(h.committed("t"), -1);
+}
