@@ -1,6 +1,7 @@
 //! `millrace storage`.
 
 mod dump;
+mod recover_quorum;
 mod repair;
 mod tool;
 mod verify;
@@ -21,5 +22,6 @@ command_group! {
         Verify(verify::Verify),
         Dump(dump::Dump),
         Repair(repair::Repair),
+        RecoverQuorum(recover_quorum::RecoverQuorum),
     }
 }

@@ -25,6 +25,7 @@ pub use error::StartError;
 pub use link::ControllerLink;
 pub use options::{ControllerOptions, PeriodicTaskOptions, VoterAddress};
 pub use quorum::describe::{QuorumInfo, Voter};
+pub use quorum::recovery::{QuorumRecovery, RecoveryError};
 pub use quorum::voter_change::{NewVoter, VoterId};
 pub use transport::dialer::Dialer;
 pub use transport::protocol::{ClientConnection, SniffedStream};

@@ -19,7 +19,7 @@ const CLEAN: [&str; 3] = [
     "millrace group list -o name | xargs -r millrace group delete --yes",
     "millrace user list -o name | xargs -r millrace user delete --yes",
 ];
-/// Prefixes of single-node examples that Apache Kafka does not support, with the reason.
+/// Prefixes of examples that Apache Kafka does not support, with the reason.
 const NOT_IN_KAFKA: [(&str, &str); 4] = [
     ("millrace backup", "it has no snapshots"),
     ("millrace storage", "its data directories have another format"),
@@ -74,9 +74,11 @@ fn begin(plan: &Plan, on: &str) -> anyhow::Result<Cluster> {
     Ok(cluster)
 }
 
-/// Runs a line in a shell that has `millrace` and the cluster's address. `stop 3` stops node 3.
+/// Runs a line in a shell that has `millrace` and the cluster's address. `stop 3` stops node 3, and links its data
+/// directory as `node3`.
 fn run(cluster: &mut Cluster, home: &Path, line: &str) -> anyhow::Result<()> {
     if let Some(node) = line.strip_prefix("stop ") {
+        std::os::unix::fs::symlink(cluster.spec(node.parse()?).data_dir(), home.join(format!("node{node}")))?;
         return cluster.stop(node.parse()?).map(|_| ());
     }
     let line = match cluster.ids().contains(&4) {
@@ -135,6 +137,7 @@ fn the_examples_for_a_cluster_work_on_apache_kafka() -> anyhow::Result<()> {
     let (quorum, mut rest): (Vec<_>, Vec<_>) = all
         .into_iter()
         .filter(|example| example.on != "node")
+        .filter(|example| !NOT_IN_KAFKA.iter().any(|(prefix, _)| example.line.starts_with(prefix)))
         .partition(|example| example.line.contains("-controller"));
     rest.sort_by_key(|example| example.given.iter().any(|line| line.starts_with("stop ")));
     let mut cluster = stage(Peer::Kafka, "cluster")?;

@@ -42,6 +42,9 @@ pub async fn check(client: &Client, cluster: &Cluster, working: &[Broker]) -> Re
     Ok(findings)
 }
 
+const RECOVERY: &str = "If half of them or more have lost their disks, stop one that has not, and run \
+    `millrace storage recover-quorum DIR` on it; see docs/recovery.md.";
+
 /// Puts a lost quorum first, because it causes the other findings, and removes their commands, which need a controller.
 pub fn prioritize_lost_quorum(findings: &mut Vec<Finding>, probes: &[BrokerProbe]) {
     let Some(index) = findings.iter().position(|finding| finding.what == NO_LEADER) else { return };
@@ -50,7 +53,7 @@ pub fn prioritize_lost_quorum(findings: &mut Vec<Finding>, probes: &[BrokerProbe
     let down = probes.iter().filter(|probe| probe.outcome.is_err());
     let down = Vec::from_iter(down.map(|probe| format!("{} ({})", probe.broker.id, probe.broker.address())));
     let nodes = if down.is_empty() { String::new() } else { format!(" Unreachable brokers: {}.", down.join(", ")) };
-    let remedy = format!("{MAJORITY}{nodes} The log of a running broker lists the controllers.");
+    let remedy = format!("{MAJORITY}{nodes} The log of a running broker lists the controllers. {RECOVERY}");
     findings.insert(0, Finding::new(Severity::Problem, NO_LEADER, remedy));
 }
 

@@ -5,8 +5,11 @@ use std::time::Duration;
 use millrace_metadata::features::{CONTROLLERS_REGISTERED, MILLRACE_VERSION};
 use millrace_metadata::record::ControllerRegistration;
 use millrace_metadata::{ApiError, Command, ErrorCode, Image, Reply};
+use openraft::async_runtime::watch::WatchReceiver;
 
 use crate::client::active_controller::ActiveController;
+use crate::quorum::join::is_lost_voter;
+use crate::raft::Raft;
 
 /// Backoff after a registration attempt.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
@@ -17,12 +20,20 @@ fn needs_registration(image: &Image, me: &ControllerRegistration) -> bool {
         && image.controller(me.id).is_none_or(|known| **known != *me)
 }
 
+fn is_voter(raft: &Raft) -> bool {
+    raft.metrics().borrow_watched().membership_config.membership().voter_ids().any(|id| id == *raft.node_id())
+}
+
 /// Keeps this controller's registration up to date until it stops.
-pub async fn keep_registered(active: ActiveController, me: ControllerRegistration) {
+pub async fn keep_registered(active: ActiveController, raft: Raft, me: ControllerRegistration) {
     let mut images = active.images.clone();
     loop {
         let due = needs_registration(&images.borrow_and_update(), &me);
-        if due {
+        let was_lost = is_lost_voter(&images.borrow(), me.id);
+        if was_lost && !is_voter(&raft) {
+            // Registering now would erase the mark that lets this controller become a voter again.
+            tokio::time::sleep(RETRY_BACKOFF).await;
+        } else if due {
             let failure = match active.submit(Command::RegisterController(me.clone())).await {
                 Ok(Reply::RegisterController(done)) => done.err(),
                 Ok(_) => Some(ApiError::from(ErrorCode::UnknownServerError)),

@@ -15,10 +15,11 @@ use crate::controller::tasks::{listen, registration};
 use crate::error::StartError;
 use crate::options::{ControllerOptions, VoterAddress};
 use crate::quorum::bootstrap::bootstrap_quorum;
-use crate::quorum::damaged_log::{can_refetch, open_checked, set_aside};
+use crate::quorum::damaged_log::{can_refetch, open_checked, rename_log, set_aside};
 use crate::quorum::first_leader::{StartMode, propose_initial_records, single_voter, start_quorum, wait_until_ready};
 use crate::quorum::identify::{Address, addresses, identify_all};
 use crate::quorum::identity::Identity;
+use crate::quorum::superseded::find_successor;
 use crate::raft::closable_kv::ClosableKv;
 use crate::raft::snapshot_trigger::RECORDS_MAX;
 
@@ -37,13 +38,24 @@ impl Controller {
             let opened = tokio::task::spawn_blocking(move || open_checked(&options)).await;
             opened.map_err(|e| StartError::Raft(e.to_string()))
         };
-        let kv = match open().await? {
+        let mut kv = match open().await? {
             Err(damage @ StoreError::Corrupt { .. }) if can_refetch(&options) => {
                 set_aside(&options, &damage.into()).await?;
                 open().await??
             }
             opened => opened?,
         };
+
+        if let Some(successor) = find_successor(&kv, &options).await {
+            drop(kv);
+            let kept = rename_log(&options, "superseded")?;
+            tracing::warn!(
+                "controller {successor} belongs to a recovered quorum, which this one now joins; its former log is kept in {}",
+                kept.display()
+            );
+            kv = open().await??;
+        }
+
         Controller::start_on(Arc::new(kv), options, RECORDS_MAX).await
     }
 

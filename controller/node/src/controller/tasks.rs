@@ -75,7 +75,7 @@ impl Controller {
             ActiveController::new(target, leader_info.clone(), images.clone(), Some(decisions.clone()), Arc::default())
         };
         let (clock, features) = (MonotonicClock::new(), options.defaults.features);
-        let registering = keep_registered(new_client(), registration(&identity, features));
+        let registering = keep_registered(new_client(), raft.clone(), registration(&identity, features));
         let mut controller = Controller {
             raft: raft.clone(),
             identity,
@@ -184,6 +184,7 @@ impl Controller {
         QuorumJoiner {
             members: self.members.clone(),
             activity: Arc::clone(&self.activity),
+            log: self.log.clone(),
             me: Peer { controller: self.identity.node_id, dir: self.identity.dir, host, port },
             is_pinned: options.voters.iter().any(|v| v.node_id == options.node_id),
             addresses: addresses(options),

@@ -55,15 +55,21 @@ pub async fn set_aside(options: &ControllerOptions, damage: &StartError) -> Resu
         }
         tokio::time::sleep(RETRY_BACKOFF).await;
     }
-    let mut names = (1..).map(|number: u32| options.dir.with_extension(format!("damaged-{number}")));
-    let kept: PathBuf = names.find(|path| !path.exists()).unwrap_or_default();
-    std::fs::rename(&options.dir, &kept).map_err(|error| StartError::Unreadable {
-        dir: options.dir.display().to_string(),
-        what: format!("failed to rename the damaged directory: {error}"),
-    })?;
+    let kept = rename_log(options, "damaged")?;
     tracing::error!(
         "the metadata log is damaged, so this controller fetches it again. Check the disk, and delete {}",
         kept.display()
     );
     Ok(())
+}
+
+/// Gives the metadata directory the first free extension `reason-N`, and returns its new path.
+pub fn rename_log(options: &ControllerOptions, reason: &str) -> Result<PathBuf, StartError> {
+    let mut names = (1..).map(|number: u32| options.dir.with_extension(format!("{reason}-{number}")));
+    let kept: PathBuf = names.find(|path| !path.exists()).unwrap_or_default();
+    std::fs::rename(&options.dir, &kept).map_err(|error| StartError::Unreadable {
+        dir: options.dir.display().to_string(),
+        what: format!("failed to rename the {reason} directory: {error}"),
+    })?;
+    Ok(kept)
 }

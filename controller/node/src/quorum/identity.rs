@@ -1,5 +1,7 @@
 //! This controller's node id, directory id and cluster id: stored once, and verified at every start.
 
+use std::path::Path;
+
 use millrace_kv::{Kv, KvBatch, StoreError};
 use millrace_metadata::{DirId, NodeId};
 use millrace_rpc::pb;
@@ -44,7 +46,7 @@ pub fn load_or_create(kv: &dyn Kv, options: &ControllerOptions, rng: &mut dyn Rn
 
 /// The stored identity, checked against the configuration.
 pub fn load(kv: &dyn Kv, options: &ControllerOptions) -> Result<Option<Identity>, StartError> {
-    kv.get(keys::IDENTITY)?.map(|bytes| check(decode(&bytes, options)?, options)).transpose()
+    kv.get(keys::IDENTITY)?.map(|bytes| check(decode(&bytes, &options.dir)?, options)).transpose()
 }
 
 fn store(kv: &dyn Kv, identity: &Identity, durable: bool) -> Result<(), StoreError> {
@@ -65,8 +67,8 @@ pub fn adopt(kv: &dyn Kv, identity: &Identity, cluster_id: &str) -> Result<(), S
     store(kv, &Identity { cluster_id: cluster_id.to_owned(), ..identity.clone() }, true)
 }
 
-fn decode(bytes: &[u8], options: &ControllerOptions) -> Result<Identity, StartError> {
-    let unreadable = |e| StartError::Unreadable { dir: options.dir.display().to_string(), what: format!("{e}") };
+pub fn decode(bytes: &[u8], path: &Path) -> Result<Identity, StartError> {
+    let unreadable = |e| StartError::Unreadable { dir: path.display().to_string(), what: format!("{e}") };
     let row: pb::Identity = millrace_rpc::decode(bytes).map_err(unreadable)?;
     let dir = millrace_rpc::dir_id(&row.dir).map_err(unreadable)?;
     Ok(Identity { node_id: row.node_id, dir, cluster_id: row.cluster_id })

@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use millrace_metadata::ApiError;
 use millrace_metadata::features::{Feature, unknown_level};
+use millrace_metadata::{ApiError, DirId, Image, NodeId};
+use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -15,7 +16,9 @@ use crate::error::StartError;
 use crate::quorum::bootstrap::LOG_INTERVAL;
 use crate::quorum::identify::{Address, PeerInfo, identify_all, missing};
 use crate::quorum::membership::MembershipManager;
+use crate::quorum::superseded::successor;
 use crate::quorum::voter_change::{Change, Kind, send};
+use crate::raft::log::Log;
 use crate::raft::peer_activity::PeerActivity;
 use crate::raft::{Membership, Peer, RaftId, raft_id};
 use crate::transport::address_book::AddressBook;
@@ -24,10 +27,16 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Leader silence after which this controller searches for the leader.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// Whether a quorum recovery removed this voter, and it has not returned yet.
+pub fn is_lost_voter(image: &Image, id: NodeId) -> bool {
+    image.controller(id).is_some_and(|registered| registered.dir == DirId::LOST)
+}
+
 /// The background task that maintains this controller's membership.
 pub struct QuorumJoiner {
     pub members: MembershipManager,
     pub activity: Arc<PeerActivity>,
+    pub log: Log,
     /// This controller. The address is empty if no other node connects to it.
     pub me: Peer,
     /// Whether `controller.quorum.voters` sets this address, which then replaces the one in the membership.
@@ -61,6 +70,12 @@ impl QuorumJoiner {
                 next_log_at = Instant::now() + LOG_INTERVAL;
             }
             let leads = leader == Some(self.id());
+            if leads {
+                let round = identify_all(&self.address_book.dialer, &self.silent_members(&membership)).await;
+                if self.stop_if_superseded(&round).await {
+                    return;
+                }
+            }
             match leader {
                 Some(leader) if leads || self.activity.leader_seen_within(SILENCE_TIMEOUT) => {
                     self.maintain(leader, &membership, should_log).await;
@@ -68,6 +83,33 @@ impl QuorumJoiner {
                 Some(_) | None => self.search(&membership, should_log).await,
             }
         }
+    }
+
+    /// The members that do not acknowledge this leader's heartbeats.
+    fn silent_members(&self, membership: &Membership) -> Vec<Address> {
+        let heartbeats = self.members.raft.metrics().borrow_watched().heartbeat.clone().unwrap_or_default();
+        let mut silent = Vec::new();
+        for (id, peer) in membership.nodes().filter(|(id, _)| **id != self.id()) {
+            let acknowledged = heartbeats.get(id).and_then(Option::as_ref);
+            if acknowledged.is_none_or(|at| at.elapsed() > SILENCE_TIMEOUT) {
+                let (host, port) = self.address_book.address_of(peer);
+                silent.push(Address { node: Some(peer.controller), host: host.to_owned(), port });
+            }
+        }
+        silent
+    }
+
+    /// Stops Raft, and with it the node, if a peer belongs to a quorum that has replaced this one.
+    async fn stop_if_superseded(&self, round: &[(Address, Result<PeerInfo, String>)]) -> bool {
+        let (last_term, _) = self.log.last();
+        let Some(successor) = successor(round, &self.members.cluster, last_term) else { return false };
+
+        tracing::error!(
+            "controller {successor} belongs to a recovered quorum that replaces this one, so this node stops; it joins that quorum at its next start, if its settings name that controller"
+        );
+        // An error means that Raft has already stopped.
+        self.members.raft.shutdown().await.ok();
+        true
     }
 
     async fn maintain(&self, leader: RaftId, membership: &Membership, should_log: bool) {
@@ -107,9 +149,10 @@ impl QuorumJoiner {
         let named = self.address_book.static_voters.contains_key(&self.me.controller);
         let previous = membership.voter_ids().filter_map(|id| membership.get_node(&id));
         let previous = previous.into_iter().find(|voter| voter.controller == self.me.controller);
+        let may_join = self.auto_join || is_lost_voter(&self.members.images.borrow(), self.me.controller);
         match previous {
             Some(_) if named => return self.request_change(leader, membership, Kind::Replace(self.me.clone())).await,
-            None if self.auto_join => return self.request_change(leader, membership, Kind::Add(self.me.clone())).await,
+            None if may_join => return self.request_change(leader, membership, Kind::Add(self.me.clone())).await,
             Some(previous) if should_log => tracing::warn!(
                 "controller {} is a voter with directory {}, but this directory is {}: if the old one is lost, remove the voter (kafka-metadata-quorum.sh remove-controller) and add this one (millrace cluster add-controller)",
                 previous.controller,
@@ -157,6 +200,10 @@ impl QuorumJoiner {
         addresses.retain(|address| address.node != Some(self.me.controller));
         let addresses: Vec<Address> = addresses.into_iter().collect();
         let round = identify_all(&self.address_book.dialer, &addresses).await;
+        if self.stop_if_superseded(&round).await {
+            return;
+        }
+
         let peers: Vec<&PeerInfo> =
             round.iter().filter_map(|(_, info)| info.as_ref().ok()).filter(|s| s.id() != me).collect();
         let cluster = Arc::clone(&self.members.cluster);

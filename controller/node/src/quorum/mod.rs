@@ -11,4 +11,6 @@ pub mod identity;
 pub mod join;
 pub mod leader_info;
 pub mod membership;
+pub mod recovery;
+pub mod superseded;
 pub mod voter_change;

@@ -153,7 +153,7 @@ impl Log {
     }
 
     /// Reads entries of `[from, to)` from the store, up to `READ_BYTES`.
-    fn read_disk(kv: &dyn Kv, from: u64, to: u64) -> io::Result<Vec<Entry>> {
+    pub fn read_disk(kv: &dyn Kv, from: u64, to: u64) -> io::Result<Vec<Entry>> {
         let (mut entries, mut bytes, mut bad) = (Vec::new(), 0, None);
         kv.scan(&keys::entry(from), &keys::entry(to), &mut |_, value| {
             bytes += value.len();

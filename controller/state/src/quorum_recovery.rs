@@ -1,0 +1,85 @@
+//! The metadata with which one surviving controller starts a new quorum. Its image may lack the last commits of the
+//! lost majority, so nothing that those could have allocated is used again.
+
+use millrace_metadata::record::Nodes;
+use millrace_metadata::{DirId, Image, NO_NODE, NodeId, PartitionImage, Record};
+
+use crate::draft::elr_enabled;
+use crate::snapshot;
+
+/// The leader epochs and partition epochs that each partition skips.
+const EPOCH_GAP: u16 = 10_000;
+/// The producer ids that the cluster skips.
+const PRODUCER_ID_GAP: i64 = 1 << 32;
+
+/// The snapshot records of the new quorum. The `lost` voters are registered with [`DirId::LOST`], which lets their
+/// replacements become voters.
+pub fn recovered_records(image: &Image, lost: &[NodeId]) -> impl Iterator<Item = Record> {
+    snapshot::records(image).map(move |mut record| {
+        match &mut record {
+            Record::RegisterController(controller) if lost.contains(&controller.id) => controller.dir = DirId::LOST,
+            Record::RegisterBroker { registration, fenced, .. } if lost.contains(&registration.id) => *fenced = true,
+            Record::ProducerIds { next, .. } => *next = next.saturating_add(PRODUCER_ID_GAP),
+            Record::Partition { partition, .. } => {
+                partition.leader_epoch = partition.leader_epoch.saturating_add(EPOCH_GAP.into());
+                partition.partition_epoch = partition.partition_epoch.saturating_add(EPOCH_GAP.into());
+                partition.clean_epochs = partition.clean_epochs.saturating_add(EPOCH_GAP);
+                prefer_survivors(partition, lost, elr_enabled(image));
+            }
+            _ => {}
+        }
+        record
+    })
+}
+
+/// The partitions, as `topic-index`, of which only `lost` nodes are known to have every committed record.
+pub fn partitions_at_risk(image: &Image, lost: &[NodeId]) -> Vec<String> {
+    let mut names = Vec::new();
+    for topic in image.topics() {
+        for (index, partition) in topic.partitions.iter().enumerate() {
+            let is_affected = partition.replicas.iter().any(|node| lost.contains(node));
+            if is_affected && partition.isr.iter().chain(&partition.elr).all(|node| lost.contains(node)) {
+                names.push(format!("{}-{index}", topic.name));
+            }
+        }
+    }
+    names
+}
+
+/// Removes the brokers of lost nodes from the ISR. Otherwise a survivor would leave a full ISR when it restarts, and
+/// only empty replicas would stay eligible.
+fn prefer_survivors(partition: &mut PartitionImage, lost: &[NodeId], has_elr: bool) {
+    let surviving = |nodes: &Nodes| -> Nodes { nodes.iter().copied().filter(|node| !lost.contains(node)).collect() };
+    let replicas = surviving(&partition.replicas);
+    if replicas == partition.replicas {
+        return;
+    }
+
+    // A lost node that returns must follow the new history, even if it has more committed records.
+    if !replicas.is_empty() {
+        partition.clean_epochs = 0;
+    }
+
+    let isr = surviving(&partition.isr);
+    let elr = surviving(&partition.elr);
+    if let Some(first) = isr.first() {
+        if lost.contains(&partition.leader) {
+            partition.leader = *first;
+        }
+        partition.isr = isr;
+        partition.elr = elr;
+        return;
+    }
+
+    partition.leader = NO_NODE;
+    if has_elr {
+        // Without a complete survivor, a lost node leads if it still has its records. Once all have returned empty,
+        // a survivor is the last known leader.
+        let candidates =
+            [&surviving(&partition.last_known_elr), &elr, &replicas, &partition.last_known_elr, &partition.isr];
+        partition.last_known_elr = candidates.into_iter().flatten().take(1).copied().collect();
+        partition.elr =
+            if elr.is_empty() { partition.isr.iter().chain(&partition.elr).copied().collect() } else { elr };
+        partition.isr.clear();
+    }
+}

@@ -1,0 +1,130 @@
+//! `millrace storage recover-quorum`, after a majority of the controllers is lost.
+
+use anyhow::Result;
+use millrace_tests::cluster::{Cluster, Plan};
+use millrace_tests::harness::Peer;
+
+use super::ledger::{Ledger, PARTITIONS, TOPIC};
+use super::{TIMEOUT, UNHEALTHY, data, millrace, plan, small, succeed};
+
+fn start(plan: &Plan) -> Result<(Cluster, Ledger)> {
+    let mut cluster = Cluster::start(plan)?;
+    let mut ledger = Ledger::default();
+    cluster.create_topic(TOPIC, PARTITIONS, cluster.brokers().len() as i16, &[("retention.ms", "-1")])?;
+    ledger.write_small(&mut cluster)?;
+    Ok((cluster, ledger))
+}
+
+fn lose_disks(cluster: &mut Cluster, ids: [i32; 2]) -> Result<()> {
+    for id in ids {
+        cluster.kill9(id)?;
+    }
+    for id in ids {
+        std::fs::remove_dir_all(data(cluster, id))?;
+    }
+    Ok(())
+}
+
+fn recover(cluster: &Cluster, id: i32) -> Result<String> {
+    succeed(cluster, &["storage", "recover-quorum", &data(cluster, id), "--yes"])
+}
+
+/// Waits for three voters and full ISRs, then shows that the cluster no longer depends on the survivor.
+fn assert_healed(cluster: &mut Cluster, ledger: &mut Ledger, survivor: i32) -> Result<()> {
+    cluster.wait("three voters with the same log", TIMEOUT, |cluster| {
+        let voters = cluster.on_any_broker(|conn| conn.quorum())?.voters;
+        Ok((voters.len() == 3 && voters.iter().all(|(_, end)| *end == voters[0].1)).then_some(()))
+    })?;
+    cluster.wait_formed(TIMEOUT)?;
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+    cluster.wait_in_sync("__consumer_offsets", TIMEOUT)?;
+    ledger.wait_served(cluster)?;
+    ledger.write_small(cluster)?;
+
+    cluster.kill9(survivor)?;
+    ledger.wait_served(cluster)?;
+    cluster.create_topic("later", 1, 2, &[])
+}
+
+#[test]
+fn one_intact_node_of_three_restores_the_cluster() -> Result<()> {
+    let (mut cluster, mut ledger) = start(&plan(3)?)?;
+    lose_disks(&mut cluster, [2, 3])?;
+    cluster.wait("doctor to name the command", TIMEOUT, |cluster| {
+        let (code, report, _) = millrace(cluster, &["doctor", "-o", "json"])?;
+        Ok((code == UNHEALTHY && report.contains("millrace storage recover-quorum")).then_some(()))
+    })?;
+    cluster.spawn(2)?;
+    cluster.spawn(3)?;
+
+    let dir = data(&cluster, 1);
+    assert!(recover(&cluster, 1).unwrap_err().to_string().contains("stop it first"));
+    cluster.kill9(1)?;
+    assert!(succeed(&cluster, &["storage", "recover-quorum", &dir]).unwrap_err().to_string().contains("--yes"));
+    assert!(succeed(&cluster, &["storage", "recover-quorum", &dir, "--dry-run"])?.contains("nodes: 2, 3"));
+    assert!(recover(&cluster, 1)?.contains("the only voter of a new quorum"));
+    assert!(recover(&cluster, 1)?.contains("nothing to recover"));
+
+    cluster.spawn(1)?;
+    assert_healed(&mut cluster, &mut ledger, 1)
+}
+
+#[test]
+fn a_survivor_outside_the_isr_leads_once_the_others_return_empty() -> Result<()> {
+    let (mut cluster, mut ledger) = start(&plan(3)?)?;
+    cluster.stop(1)?;
+    lose_disks(&mut cluster, [2, 3])?;
+
+    assert!(recover(&cluster, 1)?.contains("orders-0, which has no surviving in-sync replica"));
+    for id in [1, 2, 3] {
+        cluster.spawn(id)?;
+    }
+    assert_healed(&mut cluster, &mut ledger, 1)
+}
+
+#[test]
+fn running_brokers_follow_a_survivor_that_was_behind() -> Result<()> {
+    let (mut cluster, mut ledger) = start(&small(Plan::split(Peer::Millrace, 3, 3).dynamic()))?;
+    cluster.kill9(101)?;
+    cluster.create_topic("forgotten", 1, 3, &[])?;
+    let (old_producer, _) = cluster.on_any_broker(|conn| conn.init_producer_id())?;
+    lose_disks(&mut cluster, [102, 103])?;
+
+    recover(&cluster, 101)?;
+    for id in [101, 102, 103] {
+        cluster.spawn(id)?;
+    }
+    assert_healed(&mut cluster, &mut ledger, 101)?;
+    for id in cluster.brokers() {
+        assert!(cluster.connect(id)?.init_producer_id()?.0 > old_producer);
+    }
+    Ok(())
+}
+
+#[test]
+fn an_old_majority_that_returns_stops_and_then_joins_the_new_quorum() -> Result<()> {
+    let (mut cluster, mut ledger) = start(&plan(3)?.set("min.insync.replicas", "1"))?;
+    cluster.kill9(1)?;
+    ledger.clone().write_small(&mut cluster)?;
+    cluster.pause(2)?;
+    cluster.pause(3)?;
+
+    recover(&cluster, 1)?;
+    cluster.start_node(1)?;
+    ledger.write_small(&mut cluster)?;
+    ledger.write_small(&mut cluster)?;
+
+    cluster.resume(2)?;
+    cluster.resume(3)?;
+    millrace_tests::harness::proc::wait_for("the old controllers to stop", TIMEOUT, || {
+        cluster.reap()?;
+        Ok((cluster.pid(2).is_none() && cluster.pid(3).is_none()).then_some(()))
+    })?;
+    assert!(cluster.logged_errors().iter().any(|line| line.contains("belongs to a recovered quorum")));
+
+    cluster.spawn(2)?;
+    cluster.spawn(3)?;
+    assert_healed(&mut cluster, &mut ledger, 1)?;
+    assert!(cluster.spec(2).data_dir().join("__cluster_metadata.superseded-1").is_dir());
+    Ok(())
+}
