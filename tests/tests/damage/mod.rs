@@ -4,6 +4,7 @@ mod backup;
 mod file_systems;
 mod histories;
 mod ledger;
+mod lost_quorum;
 mod matrix;
 mod remedies;
 mod reports;

@@ -1,6 +1,7 @@
 //! The part of `millrace storage` that needs RocksDB. It takes a JSON request and prints one JSON object per line.
 
 mod rebuild;
+mod recover_quorum;
 mod survey;
 
 use std::io::{BufWriter, Write};
@@ -33,6 +34,7 @@ struct Request {
 #[derive(Deserialize)]
 #[serde(tag = "action", rename_all = "snake_case")]
 enum Action {
+    RecoverQuorum { commit: bool },
     Verify,
     Dump { topic: Option<String>, partition: Option<i32>, with_data: bool },
     Repair { rebuild: bool, accept_stale: bool, delete_unknown: bool },
@@ -43,6 +45,7 @@ pub fn run(request: &str) -> Result<(), StartError> {
     let claimed = Stopped::claim(&dir)?;
     let mut out = BufWriter::new(std::io::stdout().lock());
     let done = match action {
+        Action::RecoverQuorum { commit } => recover_quorum::run(&dir, commit, &mut out),
         Action::Verify => verify(&dir, &claimed, &mut out),
         Action::Dump { topic, partition, with_data } => dump(&dir, (topic, partition), with_data, &mut out),
         Action::Repair { rebuild, accept_stale, delete_unknown } => {
