@@ -16,7 +16,7 @@ const HEADING: &str = "Output";
 
 /// Administer a Millrace or Apache Kafka cluster.
 #[derive(Debug, Parser)]
-#[command(name = "millrace", version, about, after_help = after_help(), max_term_width = 120)]
+#[command(name = "millrace", version = env!("MILLRACE_VERSION"), about, after_help = after_help(), max_term_width = 120)]
 pub struct Cli {
     #[command(flatten)]
     access: ConnectionOptions,

@@ -11,4 +11,6 @@ mkdir -p "$out/pages"
 target/release/millrace reference --man "$out/pages" > /dev/null
 gzip -9n "$out"/pages/*.1
 for shell in bash zsh fish; do target/release/millrace completion "$shell" > "$out/millrace.$shell"; done
-cargo deb --quiet --no-build -p millrace-broker --output "${1:-$out/}" ${2:+--deb-version "$2"}
+# With a tilde, dpkg sorts 0.3.0~dev before 0.3.0.
+version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | tr - '~')
+cargo deb --quiet --no-build -p millrace-broker --output "${1:-$out/}" --deb-version "${2:-$version-1}"

@@ -6,7 +6,7 @@
 //! | `/livez` | 200 while the process responds, even while it waits for other nodes |
 //! | `/readyz` | 200 while the node is unfenced, has loaded what it leads and has caught up since startup; else 503 with the reason |
 //! | `/startedz` | 200 from joining the cluster until shutdown; for supervisors that replace failed nodes |
-//! | `/version` | name and version |
+//! | `/version` | name, version and commit |
 //! | `/debug/…` | diagnostics, CPU profiles and log levels, for local clients only |
 //! | `/console/…` | the web console, at `console.path` |
 
@@ -147,7 +147,7 @@ fn url(address: SocketAddr, has_tls: bool, path: &str) -> String {
 }
 
 fn router(program: &str, state: HttpState) -> Router {
-    let version = format!("{program} {}\n", env!("CARGO_PKG_VERSION"));
+    let version = format!("{program} {}\n", env!("MILLRACE_VERSION"));
     Router::new()
         .route("/livez", get(|| async { "alive\n" }))
         .route("/version", get(|| async { version }))
