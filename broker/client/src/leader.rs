@@ -1,5 +1,6 @@
 //! Requests for one partition, on a connection to its leader. The caller routes and retries.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -8,6 +9,7 @@ use millrace_records::batch::set_offset_and_epoch;
 use millrace_records::{Batch, Batches, DecodeError, Page, PageLimits};
 use millrace_wire::kp::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use millrace_wire::kp::messages::fetch_request::{FetchPartition, FetchTopic};
+use millrace_wire::kp::messages::fetch_response::PartitionData;
 use millrace_wire::kp::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use millrace_wire::kp::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use millrace_wire::kp::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -17,6 +19,7 @@ use millrace_wire::kp::messages::{
 
 use crate::aborted::AbortedFilter;
 use crate::batch::{Record, estimated_size};
+use crate::client::Client;
 use crate::connection::Connection;
 use crate::error::{Error, check};
 use crate::protocol::{IsolationLevel, LAST_VERSION_WITH_TOPIC_NAMES, topic_name};
@@ -27,6 +30,18 @@ const REPLICATION_TIMEOUT_MS: i32 = 15_000;
 const MIN_PAGE_BYTES: usize = 4 << 20;
 /// Memory for one record of a compressed batch.
 const MAX_RECORD_BYTES: usize = 32 << 20;
+
+/// The [`Leader::epoch`] that every leader accepts.
+pub const ANY_EPOCH: i32 = -1;
+
+impl Client {
+    /// A connection to the partition's leader according to the metadata cache.
+    pub async fn leader_connection(&self, topic: &str, partition: i32) -> Result<Arc<Connection>, Error> {
+        let no_leader = || Error::NoLeader { topic: topic.to_owned(), partitions: vec![partition] };
+        let leader = self.leader(topic, partition).ok_or_else(no_leader)?;
+        self.broker(&leader).connection().await
+    }
+}
 
 /// A partition's leader. Every request but [`Leader::delete_before`] fails unless the leader has `epoch`.
 #[derive(Clone, Copy)]
@@ -94,7 +109,11 @@ impl Leader<'_> {
         })
     }
 
-    pub async fn fetch(self, Read { from, max_bytes, wait }: Read) -> Result<Fetched, Error> {
+    async fn fetch_data(
+        self,
+        Read { from, max_bytes, wait }: Read,
+        isolation: IsolationLevel,
+    ) -> Result<PartitionData, Error> {
         let limit = i32::try_from(max_bytes).unwrap_or(i32::MAX);
         let partition = FetchPartition::default()
             .with_partition(self.partition)
@@ -106,7 +125,7 @@ impl Leader<'_> {
             .with_max_wait_ms(i32::try_from(wait.as_millis()).unwrap_or(i32::MAX))
             .with_min_bytes(1)
             .with_max_bytes(limit)
-            .with_isolation_level(IsolationLevel::ReadCommitted as i8)
+            .with_isolation_level(isolation as i8)
             .with_session_epoch(-1)
             .with_topics(vec![
                 FetchTopic::default().with_topic(topic_name(self.topic)).with_partitions(vec![partition]),
@@ -115,6 +134,19 @@ impl Leader<'_> {
         self.check(response.error_code, None)?;
         let data = only(response.responses.into_iter().flat_map(|topic| topic.partitions))?;
         self.check(data.error_code, None)?;
+        Ok(data)
+    }
+
+    /// The undecoded batches below the high watermark, including markers and aborted batches.
+    pub async fn fetch_batches(self, read: Read) -> Result<Vec<Batch>, Error> {
+        let data = self.fetch_data(read, IsolationLevel::ReadUncommitted).await?;
+        let batches = Batches::new(data.records.unwrap_or_default());
+        batches.map(|batch| batch.map_err(|error| Error::CorruptBatch(error.to_string()))).collect()
+    }
+
+    pub async fn fetch(self, read: Read) -> Result<Fetched, Error> {
+        let Read { from, max_bytes, .. } = read;
+        let data = self.fetch_data(read, IsolationLevel::ReadCommitted).await?;
         let mut aborted = AbortedFilter::new(data.aborted_transactions.unwrap_or_default());
         let mut fetched = Fetched { records: Vec::new(), next_offset: from, end_offset: data.last_stable_offset };
         let mut bytes = 0;

@@ -116,6 +116,27 @@ impl Producer {
         self.client.partition_count(&self.topic).unwrap_or(0)
     }
 
+    /// The sum of [`estimated_size`] that one batch may have.
+    pub fn max_batch_bytes(&self) -> usize {
+        self.max_batch_bytes
+    }
+
+    /// The producer id and epoch; `None` without idempotence.
+    pub fn id(&self) -> Option<(i64, i16)> {
+        self.id
+    }
+
+    /// The base sequence of the partition's next batch.
+    pub fn next_sequence(&self, partition: i32) -> i32 {
+        self.sequences.get(&partition).copied().unwrap_or(0)
+    }
+
+    /// Continues as an earlier producer. A partition that `sequences` omits starts at 0.
+    pub fn resume(&mut self, id: i64, epoch: i16, sequences: BTreeMap<i32, i32>) {
+        self.id = Some((id, epoch));
+        self.sequences = sequences;
+    }
+
     /// Writes records by partition, in order, in batches that fit `max.message.bytes`. Returns the offset of each
     /// partition's first record, or −1 if the broker did not report it.
     ///
@@ -141,11 +162,12 @@ impl Producer {
                 batches.insert(*partition, self.encode(*partition, batch)?);
                 *records = rest;
             }
-            self.deliver(batches, &mut base_offsets).await?;
+            self.deliver(&mut batches, &mut base_offsets).await?;
         }
     }
 
-    fn encode(&mut self, partition: i32, records: &[Record]) -> Result<Bytes, Error> {
+    /// Encodes the partition's next batch for [`Producer::deliver`].
+    pub fn encode(&mut self, partition: i32, records: &[Record]) -> Result<Bytes, Error> {
         let next = self.sequences.entry(partition).or_default();
         let producer = self.id.map(|(id, epoch)| (id, epoch, *next));
         *next = increment_sequence(*next, i32::try_from(records.len()).unwrap_or(i32::MAX));
@@ -153,9 +175,17 @@ impl Producer {
     }
 
     /// Retries the same bytes, and so the same sequence numbers, until every batch is acknowledged.
-    async fn deliver(&self, mut batches: BTreeMap<i32, Bytes>, offsets: &mut BTreeMap<i32, i64>) -> Result<(), Error> {
+    /// Moves each acknowledged partition from `batches` to `offsets`, with its base offset.
+    ///
+    /// # Errors
+    /// As [`Producer::send`]. Deliver the remaining batches again, or drop the producer.
+    pub async fn deliver(
+        &self,
+        batches: &mut BTreeMap<i32, Bytes>,
+        offsets: &mut BTreeMap<i32, i64>,
+    ) -> Result<(), Error> {
         let (config, start, mut warned) = (self.client.config(), Instant::now(), false);
-        while let Some(cause) = self.attempt(&mut batches, offsets).await? {
+        while let Some(cause) = self.attempt(batches, offsets).await? {
             if start.elapsed() > config.delivery_timeout {
                 return Err(cause);
             }
@@ -191,14 +221,18 @@ impl Producer {
             (!leaderless.is_empty()).then(|| Error::NoLeader { topic: topic.clone(), partitions: leaderless });
         let requests: Vec<_> =
             by_leader.values().map(|(leader, batches)| leader.produce(topic, self.acks, batches)).collect();
+        // A failure must not hide the acknowledgements of other partitions.
+        let mut fatal = None;
         for response in join_all(requests).await {
             let results = match response {
                 Ok(results) => results,
-                // Without idempotence a retry could write the batch twice.
-                Err(Error::Request(error)) if self.id.is_none() => return Err(Error::Indeterminate(error)),
-                Err(error @ Error::Handshake { .. }) => return Err(error),
                 Err(error) => {
-                    retriable = Some(error);
+                    match error {
+                        // Without idempotence a retry could write the batch twice.
+                        Error::Request(error) if self.id.is_none() => fatal = Some(Error::Indeterminate(error)),
+                        Error::Handshake { .. } => fatal = fatal.or(Some(error)),
+                        error => retriable = Some(error),
+                    }
                     continue;
                 }
             };
@@ -209,14 +243,18 @@ impl Producer {
                         offsets.entry(partition).or_insert(offset);
                     }
                     Err(error) if error.code().is_some_and(|code| self.can_retry(code)) => retriable = Some(error),
-                    Err(error) => return Err(error),
+                    Err(error) => fatal = fatal.or(Some(error)),
                 }
             }
+        }
+        if let Some(error) = fatal {
+            return Err(error);
         }
         if batches.is_empty() { Ok(None) } else { retriable.map(Some).ok_or(Error::MissingEntry("partition")) }
     }
 
-    fn can_retry(&self, code: ErrorCode) -> bool {
+    /// Whether the same batch may be sent again after this error.
+    pub fn can_retry(&self, code: ErrorCode) -> bool {
         match code {
             ErrorCode::NotEnoughReplicas => true,
             // The leader has appended the batch, so only an idempotent producer may resend it.
