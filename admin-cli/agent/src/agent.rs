@@ -1,6 +1,6 @@
 //! Connects each flow's reader to its sink, and stores the positions that were acknowledged.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, RefCell, RefMut};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -126,12 +126,15 @@ fn start(
         let metrics = FlowMetrics::register(flow, registry).map_err(|error| Error::failed(error.to_string(), ""))?;
         let (index, has_run) = checkpoints.claim(&flow.id(), &ids);
         let mut tracker = Tracker::new(flow.pattern.clone(), path, flow.header_lines, checkpoints.positions(index));
+        if checkpoints.upgrade(index) {
+            tracker.skip_older_archives();
+        }
         tracker.scan(match (has_run, flow.from_start) {
             (true, _) => Initial::Start,
             (false, true) => Initial::StartOfMatching,
             (false, false) => Initial::End,
         });
-        checkpoints.apply(index, std::mem::take(&mut tracker.changes));
+        checkpoints.apply(index, &std::mem::take(&mut tracker.changes));
         let mut reader =
             Reader { flow: Arc::new(flow.clone()), tracker, metrics: Arc::new(metrics), stop: stop.clone() };
         reader.update_metrics();
@@ -158,16 +161,28 @@ async fn send(
         reader.run(&mut Batcher::new(&flow, &mut send), once)
     };
     let thread = std::thread::Builder::new().name("reader".to_owned()).spawn(read).map_err(|error| failed(&error))?;
-    let deliver = async |Batch { records, changes }| {
-        sink.deliver(records, &flow, &metrics, once.then_some(ONCE_ATTEMPTS)).await.map(|()| changes)
+    // The number of the first batch that is not wholly acknowledged. Only its progress may be stored.
+    let oldest = Cell::new(0);
+    let deliver = async |(number, Batch { records, ends, changes }): (usize, Batch)| {
+        let on_progress = |acknowledged: usize| {
+            if let Some(end) = ends[..acknowledged].last().filter(|_| number == oldest.get()) {
+                store.change().apply_until(index, &changes, end);
+            }
+        };
+        let delivered = sink.deliver(records, &flow, &metrics, once.then_some(ONCE_ATTEMPTS), on_progress).await;
+        delivered.map(|()| (changes, ends.last().copied()))
     };
     let in_flight = if matches!(flow.destination, Destination::Topic(_)) { 1 } else { config.requests_in_flight };
     // `buffered` keeps the order, so a position is applied only after every earlier batch.
-    let mut acknowledged = futures::stream::poll_fn(|cx| receiver.poll_recv(cx)).map(deliver).buffered(in_flight);
-    while let Some(changes) = acknowledged.next().await {
-        let changes = changes.map_err(|cause| failed(&cause))?;
-        store.changed.set(store.changed.get() || !changes.is_empty());
-        store.checkpoints.borrow_mut().apply(index, changes);
+    let mut acknowledged =
+        futures::stream::poll_fn(|cx| receiver.poll_recv(cx)).enumerate().map(deliver).buffered(in_flight);
+    while let Some(outcome) = acknowledged.next().await {
+        let (changes, last) = outcome.map_err(|cause| failed(&cause))?;
+        if let Some(end) = &last {
+            store.change().apply_until(index, &changes, end);
+        }
+        store.change().apply(index, &changes[last.map_or(0, |end| end.changes)..]);
+        oldest.set(oldest.get() + 1);
     }
     // The other flows stop too, so that the service manager restarts the agent.
     thread.join().map(drop).map_err(|_| {
@@ -183,6 +198,11 @@ struct Store {
 }
 
 impl Store {
+    fn change(&self) -> RefMut<'_, Checkpoints> {
+        self.changed.set(true);
+        self.checkpoints.borrow_mut()
+    }
+
     /// A failed write does not stop the flows. It only means more duplicates after a crash.
     async fn write_until_closed(&self, file: Arc<CheckpointFile>) -> Result<(), Error> {
         let mut outcome = Ok(());

@@ -2,14 +2,35 @@
 
 use std::time::Instant;
 
+use bytes::Bytes;
+
 use crate::config::Flow;
-use crate::tail::Change;
+use crate::tail::{Change, Cursor};
 
 #[derive(Debug, Default)]
 pub struct Batch {
     pub records: Vec<Vec<u8>>,
+    /// One for each record.
+    pub ends: Vec<RecordEnd>,
     /// They may be stored once this batch and all earlier ones are acknowledged.
     pub changes: Vec<Change>,
+}
+
+/// Where reading continues once a record and all earlier ones are acknowledged.
+#[derive(Debug, Clone, Copy)]
+pub struct RecordEnd {
+    pub file: u64,
+    pub cursor: Cursor,
+    /// How many of the batch's changes precede the record.
+    pub changes: usize,
+}
+
+/// A record that the destination has not acknowledged.
+#[derive(Debug)]
+pub struct Unsent {
+    /// In its batch.
+    pub index: usize,
+    pub data: Bytes,
 }
 
 /// The receiver of the batches is gone, or the agent is stopping.
@@ -30,7 +51,7 @@ impl<'a> Batcher<'a> {
         Batcher { flow, send, batch: Batch::default(), bytes: 0, first_record: None }
     }
 
-    pub fn add_record(&mut self, record: Vec<u8>) -> Result<(), Stopped> {
+    pub fn add_record(&mut self, record: Vec<u8>, file: u64, cursor: Cursor) -> Result<(), Stopped> {
         let aggregate_bytes = self.flow.aggregate_bytes;
         let joins = |last: &Vec<u8>| last.len() + record.len() <= aggregate_bytes;
         let full = self.batch.records.len() >= self.flow.max_batch_records;
@@ -45,11 +66,15 @@ impl<'a> Batcher<'a> {
             Some(last) => last.extend(record),
             None => self.batch.records.push(record),
         }
+        self.batch.ends.truncate(self.batch.records.len() - 1);
+        self.batch.ends.push(RecordEnd { file, cursor, changes: self.batch.changes.len() });
         Ok(())
     }
 
     pub fn add_change(&mut self, change: Change) {
-        self.batch.changes.pop_if(|last| last.0 == change.0);
+        if self.batch.ends.last().is_none_or(|end| end.changes < self.batch.changes.len()) {
+            self.batch.changes.pop_if(|last| last.0 == change.0);
+        }
         self.batch.changes.push(change);
     }
 

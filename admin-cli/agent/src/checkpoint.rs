@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use crc32c::crc32c;
 use serde::{Deserialize, Serialize};
 
+use crate::batch::RecordEnd;
 use crate::error::Error;
 use crate::metrics::log;
 use crate::tail::{Change, Position};
@@ -27,6 +28,9 @@ struct FlowEntry {
     destination: String,
     pattern: String,
     files: BTreeMap<u64, Position>,
+    /// False if release 0.2.0 wrote the entry. It had no positions for rotated files with other names than logrotate's.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    all_names: bool,
 }
 
 /// The content. It keeps the entries of flows that are no longer configured.
@@ -74,7 +78,7 @@ impl Checkpoints {
         }
         let retired = |flow: &&FlowEntry| flow.destination == id.0 && !configured.iter().any(|id| is(flow, id));
         let files = self.flows.iter().rfind(retired).map(|flow| flow.files.clone()).unwrap_or_default();
-        self.flows.push(FlowEntry { destination: id.0.clone(), pattern: id.1.clone(), files });
+        self.flows.push(FlowEntry { destination: id.0.clone(), pattern: id.1.clone(), files, all_names: true });
         (self.flows.len() - 1, self.damaged)
     }
 
@@ -82,12 +86,26 @@ impl Checkpoints {
         self.flows[flow].files.clone()
     }
 
-    pub fn apply(&mut self, flow: usize, changes: Vec<Change>) {
+    /// Returns whether release 0.2.0 wrote the flow's positions, and marks them as current.
+    pub fn upgrade(&mut self, flow: usize) -> bool {
+        !std::mem::replace(&mut self.flows[flow].all_names, true)
+    }
+
+    /// Applies a batch's changes up to one of its records.
+    pub fn apply_until(&mut self, flow: usize, changes: &[Change], end: &RecordEnd) {
+        self.apply(flow, &changes[..end.changes]);
+        if let Some(position) = self.flows[flow].files.get_mut(&end.file) {
+            position.cursor = end.cursor;
+            position.finished = None;
+        }
+    }
+
+    pub fn apply(&mut self, flow: usize, changes: &[Change]) {
         let files = &mut self.flows[flow].files;
         for (id, position) in changes {
             match position {
-                Some(position) => files.insert(id, position),
-                None => files.remove(&id),
+                Some(position) => files.insert(*id, position.clone()),
+                None => files.remove(id),
             };
         }
     }

@@ -19,7 +19,7 @@ pub fn records(flow: &Flow, data: &[u8], step: usize) -> (Vec<Vec<u8>>, FlowMetr
         written = data.len().min(step.saturating_add(written));
         let end = written.min(cursor.offset as usize + parser.chunk_bytes());
         let following = if end == data.len() { Following::Nothing } else { Following::Anything };
-        let emit = |record| {
+        let emit = |record, _: &Cursor, _| {
             records.push(record);
             Ok::<_, Infallible>(())
         };

@@ -23,16 +23,18 @@ pub enum Problem {
     FieldCount,
     Read,
     Send,
+    Disappeared,
 }
 
 /// In the order of [`Problem`].
-const PROBLEMS: [(&str, &str); 6] = [
+const PROBLEMS: [(&str, &str); 7] = [
     ("conversion_errors_total", "Records that could not be converted"),
     ("truncated_records_total", "Records that were cut to the destination's size limit"),
     ("invalid_utf8_records_total", "Converted records in which invalid UTF-8 was replaced"),
     ("field_count_mismatches_total", "Converted CSV rows with more or fewer fields than names"),
     ("read_errors_total", "Failed attempts to list or read a file"),
     ("send_errors_total", "Requests that failed wholly or partly, and were retried"),
+    ("disappeared_files_total", "Followed files that are gone without a rotated form"),
 ];
 
 pub struct FlowMetrics {

@@ -115,6 +115,13 @@ impl Reader {
         for (path, error) in self.tracker.errors.drain(..) {
             self.metrics.report(Problem::Read, || format!("cannot read {}: {error}", path.display()));
         }
+        for path in self.tracker.disappeared.drain(..) {
+            let remedy = "if it was rotated to another name or directory, add that to filePattern";
+            let message = || {
+                format!("{} has disappeared, and lines that were not read yet are not sent; {remedy}", path.display())
+            };
+            self.metrics.report(Problem::Disappeared, message);
+        }
         self.metrics.files.set(self.tracker.files.iter().filter(|tail| !tail.is_lost()).count() as i64);
         self.metrics.unread_bytes.set(self.tracker.files.iter().map(Tail::unread_bytes).sum::<u64>() as i64);
     }
@@ -187,7 +194,11 @@ impl Reading<'_> {
             }
             let last = data.len() < parser.chunk_bytes();
             let following = if last { following } else { Following::Anything };
-            let used = parser.parse(data, &mut cursor, following, |record| batcher.add_record(record))?;
+            let used = parser.parse(data, &mut cursor, following, |record, start, bytes| {
+                let mut end = *start;
+                end.advance(&chunk, bytes);
+                batcher.add_record(record, tail.id, end)
+            })?;
             cursor.advance(&chunk, used);
             tail.move_to(cursor);
             let ended = cursor.state == State::Ended;

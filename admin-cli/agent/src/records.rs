@@ -26,13 +26,13 @@ impl Parser<'_> {
     }
 
     /// Passes on the complete records of `data`, which starts at `cursor`. Updates the cursor's state, and returns the
-    /// number of bytes used. That is not 0 if `data` has `chunk_bytes`.
+    /// number of bytes used. That is not 0 if `data` has `chunk_bytes`. `emit` also gets both as of the record's end.
     pub fn parse<E>(
         &self,
         data: &[u8],
         cursor: &mut Cursor,
         following: Following,
-        mut emit: impl FnMut(Vec<u8>) -> Result<(), E>,
+        mut emit: impl FnMut(Vec<u8>, &Cursor, usize) -> Result<(), E>,
     ) -> Result<usize, E> {
         let mut used = if cursor.offset == 0 && data.starts_with(UTF8_BOM) { UTF8_BOM.len() } else { 0 };
         while used < data.len() && cursor.state != State::Ended {
@@ -67,7 +67,7 @@ impl Parser<'_> {
             if self.flow.footer.as_ref().is_some_and(|footer| footer.is_match(rest[..length].trim_ascii())) {
                 cursor.state = State::Ended;
             } else if let Some(record) = self.record(&rest[..length], cursor.offset + used as u64, cursor.state) {
-                emit(record)?;
+                emit(record, cursor, used + length)?;
             }
             used += length;
         }
@@ -84,7 +84,9 @@ impl Parser<'_> {
     /// `state` is `InLine` if `raw` is only the start of its line.
     fn record(&self, raw: &[u8], offset: u64, state: State) -> Option<Vec<u8>> {
         let place = || format!("{} at byte {offset}", self.path.display());
-        if matches!(self.flow.conversions.first(), Some(Conversion::Csv { .. })) && raw.trim_ascii().is_empty() {
+        // Tabs may separate empty fields.
+        let is_blank = || raw.trim_ascii().is_empty() && !raw.contains(&b'\t');
+        if matches!(self.flow.conversions.first(), Some(Conversion::Csv { .. })) && is_blank() {
             return None;
         }
         let mut record = with_line_feeds(raw);

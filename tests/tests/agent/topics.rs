@@ -1,11 +1,13 @@
 //! Flows to topics: conversions, limits, metrics and failures.
 
+use std::process::Command;
+
 use anyhow::{Result, ensure};
 use millrace_tests::harness::proc::wait_for;
-use millrace_tests::harness::{free_port, metrics, repo_root};
+use millrace_tests::harness::{free_port, metrics, program, repo_root};
 use serde_json::json;
 
-use super::{Host, TIMEOUT, TOPIC, start_cluster, values, wait_for_value};
+use super::{Host, TIMEOUT, TOPIC, merged, start_cluster, values, wait_for_value};
 
 #[test]
 fn flows_convert_count_and_do_not_wait_for_each_other() -> Result<()> {
@@ -76,5 +78,48 @@ fn once_fails_while_the_broker_is_down_and_loses_nothing() -> Result<()> {
     host.configure(json!({"flows": [{"filePattern": "app.log", "kinesisStream": "s"}]}))?;
     let (code, _, log) = host.run(&[])?;
     assert!(code == 2 && log.contains("agent.json: flows[0].kinesisStream needs kinesis.endpoint"), "{log}");
+    Ok(())
+}
+
+#[test]
+fn a_rejected_line_does_not_repeat_the_lines_before_it() -> Result<()> {
+    let mut cluster = start_cluster()?;
+    cluster.create_topic("small", 1, 1, &[("max.message.bytes", "30000")])?;
+    let host = Host::new(&cluster, json!({"topic": "small", "retryMaxBackoffMillis": 10, "maxBufferSizeRecords": 3}))?;
+    let long = "x".repeat(60_000);
+    host.append("app.log", format!("1\n2\n3\n4\n{long}\n5\n"))?;
+    for _ in 0..2 {
+        let (code, _, log) = host.run(&["--once"])?;
+        assert!(code == 1 && log.contains("max.message.bytes"), "{log}");
+        assert_eq!(values(&cluster, "small")?, ["1", "2", "3", "4"]);
+    }
+
+    let agent = host.start()?;
+    let raise = ["-b", &host.bootstrap, "topic", "alter", "small", "-c", "max.message.bytes=100000"];
+    ensure!(Command::new(program("millrace")).args(raise).status()?.success());
+    assert!(wait_for_value(&cluster, "small", "5")? == ["1", "2", "3", "4", &long, "5"]);
+    agent.stop()
+}
+
+#[test]
+fn stray_quotes_neither_drop_nor_merge_rows() -> Result<()> {
+    let mut cluster = start_cluster()?;
+    let texts = ["\"Hello\" she said", "\"red shoes", "hat", "tv 55\""];
+    let cases = [
+        ("tab", "\t", json!({"delimiter": "\\t"}), "\"x\""),
+        ("pipe", "|", json!({"delimiter": "|"}), "x"),
+        ("comma", ",", json!({"quoting": "NONE"}), "\"x\""),
+    ];
+    for (topic, delimiter, settings, last) in cases {
+        cluster.create_topic(topic, 1, 1, &[])?;
+        let option = merged(json!({"optionName": "CSVTOJSON", "customFieldNames": ["id", "text"]}), settings);
+        let host = Host::new(&cluster, json!({"topic": topic, "dataProcessingOptions": [option]}))?;
+        for text in texts.into_iter().chain(["\"x\""]) {
+            host.append("app.log", format!("1{delimiter}{text}\n"))?;
+        }
+        host.once()?;
+        let expected = texts.into_iter().chain([last]).map(|text| json!({"id": "1", "text": text}).to_string());
+        assert_eq!(values(&cluster, topic)?, Vec::from_iter(expected), "{topic}");
+    }
     Ok(())
 }

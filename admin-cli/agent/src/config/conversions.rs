@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::section::Section;
-use crate::convert::{Conversion, Dialect, LOG_FORMATS, LogParser};
+use crate::convert::{Conversion, Dialect, LOG_FORMATS, LogParser, Quoting};
 use crate::json::{Format, Json};
 
 const NAMES: &str = "customFieldNames";
@@ -34,7 +34,9 @@ fn single_line(section: &mut Section) -> Result<Conversion, String> {
 
 fn csv(section: &mut Section) -> Result<Conversion, String> {
     let names = names(section)?.ok_or_else(|| section.error(NAMES, "is missing; list a name for each column"))?;
-    let dialect = Dialect::new(section.text("delimiter")?.as_deref().unwrap_or(","));
+    let quoting =
+        section.choice("quoting", &[("NONE", Quoting::None), ("LINE", Quoting::Line), ("FULL", Quoting::Full)])?;
+    let dialect = Dialect::new(section.text("delimiter")?.as_deref().unwrap_or(","), quoting);
     let dialect = dialect.map_err(|why| section.error("delimiter", why))?;
     Ok(Conversion::Csv { dialect, names, format: format(section)? })
 }

@@ -8,7 +8,7 @@ use millrace_metadata::names::escape_controls;
 use super::conversions;
 use super::endpoint::{Endpoint, Endpoints};
 use super::section::Section;
-use crate::convert::Conversion;
+use crate::convert::{Conversion, Quoting};
 use crate::pattern;
 use crate::split::Splitter;
 use crate::tail::FilePattern;
@@ -121,7 +121,9 @@ impl Flow {
         let conversions = conversions::read(section, ignored)?;
         let splitter = match (regex(section, "multiLineStartPattern", "")?, conversions.first()) {
             (Some(start), _) => Splitter::StartPattern(start),
-            (None, Some(Conversion::Csv { dialect, .. })) => Splitter::Csv(dialect.clone()),
+            (None, Some(Conversion::Csv { dialect, .. })) if dialect.quoting == Quoting::Full => {
+                Splitter::Csv(dialect.clone())
+            }
             (None, _) => Splitter::Lines,
         };
         let terminator = section.text_or_empty("truncatedRecordTerminator")?.unwrap_or_else(|| "\n".to_owned());

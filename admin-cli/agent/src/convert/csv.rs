@@ -15,28 +15,51 @@ pub enum RowError {
     TextAfterQuote,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Quoting {
+    /// Quotes are data, as in the Kinesis Agent.
+    None,
+    /// Each line is a row. Its quotes are data unless all of them are well-formed.
+    Line,
+    /// A quoted field may span lines, and a malformed one is an error.
+    Full,
+}
+
 #[derive(Debug, Clone)]
 pub struct Dialect {
     delimiter: Regex,
+    pub quoting: Quoting,
 }
 
 impl Dialect {
-    /// A single character stands for itself, so `|` needs no backslash.
-    pub fn new(delimiter: &str) -> Result<Dialect, String> {
+    /// A single character stands for itself, so `|` needs no backslash. The delimiter selects the default quoting.
+    pub fn new(delimiter: &str, quoting: Option<Quoting>) -> Result<Dialect, String> {
         let source =
             if delimiter.chars().count() == 1 { regex::escape(delimiter) } else { pattern::translate(delimiter) };
         let delimiter = Regex::new(&source).map_err(|error| pattern::explain(&error))?;
         if delimiter.is_match(b"") {
             return Err("matches the empty string; escape its special characters".to_owned());
         }
-        Ok(Dialect { delimiter })
+        let default = if delimiter.is_match(b",") || delimiter.is_match(b";") {
+            Quoting::Full
+        } else if delimiter.is_match(b"\t") && !delimiter.is_match(b" ") {
+            Quoting::None
+        } else {
+            Quoting::Line
+        };
+        Ok(Dialect { delimiter, quoting: quoting.unwrap_or(default) })
     }
 
     /// The first `count` values of a row, and its number of fields. As in the Kinesis Agent, empty fields at the end of
     /// the row have no value.
     pub fn values<'a>(&self, row: &'a str, count: usize) -> Result<(Vec<Json<'a>>, usize), &'static str> {
         let (mut values, mut present, mut fields) = (Vec::with_capacity(count), 0, 0);
-        let scanned = self.scan(row.as_bytes(), false, |range, quoted| {
+        let quotes = match self.quoting {
+            Quoting::None => false,
+            Quoting::Line => self.check_line(row.as_bytes(), false).is_ok(),
+            Quoting::Full => true,
+        };
+        let scanned = self.scan(row.as_bytes(), quotes, false, |range, quoted| {
             let field = row.get(range).unwrap_or_default();
             fields += 1;
             if values.len() < count {
@@ -52,8 +75,8 @@ impl Dialect {
             }
         });
         scanned.map_err(|error| match error {
-            RowError::UnclosedQuote => "a quoted CSV field has no closing quote",
-            RowError::TextAfterQuote => "a CSV field has text after its closing quote",
+            RowError::UnclosedQuote => "a quoted CSV field has no closing quote (quoting LINE accepts that)",
+            RowError::TextAfterQuote => "a CSV field has text after its closing quote (quoting LINE accepts that)",
         })?;
         values.truncate(present);
         Ok((values, fields))
@@ -64,15 +87,21 @@ impl Dialect {
         match memchr(b'"', line) {
             None if in_quotes => Err(RowError::UnclosedQuote),
             None => Ok(()),
-            Some(_) => self.scan(line, in_quotes, |_, _| {}),
+            Some(_) => self.scan(line, true, in_quotes, |_, _| {}),
         }
     }
 
-    /// Reports the range of each field without its outer quotes, and whether it had them.
-    fn scan(&self, row: &[u8], mut in_quotes: bool, mut field: impl FnMut(Range<usize>, bool)) -> Result<(), RowError> {
+    /// Reports the range of each field without its outer quotes, and whether it had them. Without `quotes`, they are data.
+    fn scan(
+        &self,
+        row: &[u8],
+        quotes: bool,
+        mut in_quotes: bool,
+        mut field: impl FnMut(Range<usize>, bool),
+    ) -> Result<(), RowError> {
         let mut start = 0;
         loop {
-            if !in_quotes && row.get(start) == Some(&b'"') {
+            if quotes && !in_quotes && row.get(start) == Some(&b'"') {
                 (in_quotes, start) = (true, start + 1);
             }
             let close = if std::mem::take(&mut in_quotes) { Some(closing_quote(row, start)?) } else { None };

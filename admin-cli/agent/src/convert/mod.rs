@@ -9,7 +9,7 @@ use time::OffsetDateTime;
 use time::macros::format_description;
 
 use crate::json::{Format, Json};
-pub use csv::{Dialect, RowError};
+pub use csv::{Dialect, Quoting, RowError};
 pub use log::{LOG_FORMATS, LogParser};
 
 #[derive(Debug, Clone)]

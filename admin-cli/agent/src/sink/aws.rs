@@ -6,7 +6,6 @@ use std::time::UNIX_EPOCH;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Method, Uri};
 use millrace_security::sigv4;
@@ -14,6 +13,7 @@ use millrace_security::tls::{TlsSettings, client_config};
 use reqwest::redirect::Policy;
 use serde::Deserialize;
 
+use crate::batch::Unsent;
 use crate::config::Endpoint;
 use crate::error::Error;
 
@@ -87,7 +87,7 @@ impl AwsSink {
     }
 
     /// Sends one request, and removes the records that were acknowledged.
-    pub async fn put(&self, records: &mut Vec<Bytes>, key: impl Fn(&[u8]) -> Option<String>) -> Result<(), String> {
+    pub async fn put(&self, records: &mut Vec<Unsent>, key: impl Fn(&[u8]) -> Option<String>) -> Result<(), String> {
         let body = self.call(self.body(records, key)).await?;
         let response = serde_json::from_slice::<Response>(&body).ok().filter(|it| it.entries.len() == records.len());
         let response =
@@ -101,11 +101,11 @@ impl AwsSink {
     }
 
     /// Base64 and the keys need no escaping, so the body is written directly.
-    fn body(&self, records: &[Bytes], key: impl Fn(&[u8]) -> Option<String>) -> Vec<u8> {
-        let size = self.body_start.len() + records.iter().map(|record| record.len() / 3 * 4 + 80).sum::<usize>();
+    fn body(&self, records: &[Unsent], key: impl Fn(&[u8]) -> Option<String>) -> Vec<u8> {
+        let size = self.body_start.len() + records.iter().map(|record| record.data.len() / 3 * 4 + 80).sum::<usize>();
         let mut body = Vec::with_capacity(size);
         body.extend(self.body_start.as_bytes());
-        for (index, record) in records.iter().enumerate() {
+        for (index, record) in records.iter().map(|record| &record.data).enumerate() {
             body.extend(if index == 0 { r#"{"Data":""# } else { r#",{"Data":""# }.as_bytes());
             let start = body.len();
             body.resize(start + record.len().div_ceil(3) * 4, 0);

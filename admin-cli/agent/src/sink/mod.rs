@@ -3,10 +3,10 @@
 pub mod aws;
 mod topic;
 
-use bytes::Bytes;
 use md5::{Digest, Md5};
 use millrace_client::ClientConfig;
 
+use crate::batch::Unsent;
 use crate::config::{Destination, Flow, PartitionKey};
 use crate::error::Error;
 use crate::metrics::{FlowMetrics, Problem};
@@ -32,37 +32,43 @@ impl Sink {
     }
 
     /// Every failure is retried, because an operator can fix any of them while the lines wait on disk.
+    /// While records remain, `on_progress` gets the number of leading ones that are acknowledged.
     ///
     /// # Errors
     /// The last failure, if `max_attempts` in a row delivered nothing.
     pub async fn deliver(
         &self,
-        records: Vec<Vec<u8>>,
+        mut records: Vec<Vec<u8>>,
         flow: &Flow,
         metrics: &FlowMetrics,
         max_attempts: Option<u32>,
+        on_progress: impl Fn(usize),
     ) -> Result<(), String> {
-        let mut records = Vec::from_iter(records.into_iter().map(Bytes::from));
         if matches!(self, Sink::Topic(_)) {
             records.iter_mut().for_each(|record| record.truncate(record.len() - usize::from(record.ends_with(b"\n"))));
         }
+        let mut records =
+            Vec::from_iter(records.into_iter().enumerate().map(|(index, data)| Unsent { index, data: data.into() }));
         let (mut backoff, mut attempts) = (flow.initial_backoff, 0);
-        let size =
-            |records: &[Bytes]| (records.len() as u64, records.iter().map(|record| record.len() as u64).sum::<u64>());
+        let size = |records: &[Unsent]| {
+            (records.len() as u64, records.iter().map(|record| record.data.len() as u64).sum::<u64>())
+        };
         let key = |record: &[u8]| (flow.partition_key == PartitionKey::Deterministic).then(|| md5_hex(record));
         while !records.is_empty() {
             let before = size(&records);
             let outcome = match self {
                 Sink::Aws(sink) => sink.put(&mut records, key).await,
-                Sink::Topic(sink) => sink.put(&records, key).await.map(|()| records.clear()),
+                Sink::Topic(sink) => sink.put(&mut records, key).await,
             };
             let after = size(&records);
             metrics.sent_records.inc_by(before.0 - after.0);
             metrics.sent_bytes.inc_by(before.1 - after.1);
-            let Err(cause) = outcome else { continue };
-            if after.0 < before.0 {
-                (backoff, attempts) = (flow.initial_backoff, 0);
+            if let Some(first) = records.first().filter(|_| after.0 < before.0) {
+                on_progress(first.index);
+                backoff = flow.initial_backoff;
+                attempts = 0;
             }
+            let Err(cause) = outcome else { continue };
             attempts += 1;
             if max_attempts.is_some_and(|max| attempts >= max) {
                 return Err(cause);

@@ -1,5 +1,6 @@
 //! One tracked file: its position, and the recent cursors that recognize a copy of it.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::io;
 use std::path::PathBuf;
@@ -9,7 +10,7 @@ use crc32c::crc32c;
 use memchr::{memchr_iter, memrchr};
 
 use super::content::Content;
-use super::listing::Listed;
+use super::listing::{Listed, Naming};
 use super::position::{Cursor, Position, Stamp, State, WINDOW};
 use crate::split::Following;
 
@@ -45,6 +46,8 @@ pub struct Tail {
     pub content: Option<Content>,
     /// Its directory has been searched for it under another name.
     pub searched: bool,
+    /// The same for its content, since it was last listed.
+    pub scheme_searched: bool,
     /// Earlier cursors, oldest first.
     history: VecDeque<Cursor>,
 }
@@ -62,6 +65,7 @@ impl Tail {
             waiting: None,
             content: None,
             searched: false,
+            scheme_searched: false,
             history: VecDeque::new(),
         }
     }
@@ -73,7 +77,11 @@ impl Tail {
             self.position.path = file.path.to_string_lossy().into_owned();
         }
         (self.position.identity, self.presence) = (file.identity, Presence::Listed);
-        (self.gzip, self.replaced) = (file.gzip, file.gzip || file.original.is_some());
+        self.position.learned = file.naming == Naming::Learned;
+        self.position.disappeared = false;
+        self.scheme_searched = false;
+        self.gzip = file.gzip;
+        self.replaced = file.gzip || file.original.is_some() || self.position.learned;
         self.observe(file.stamp);
     }
 
@@ -94,6 +102,19 @@ impl Tail {
 
     pub fn is_lost(&self) -> bool {
         matches!(self.presence, Presence::Lost { .. })
+    }
+
+    /// Whether no file is known to have the content any more. A deleted file may still be open.
+    pub fn is_gone(&self) -> bool {
+        match self.presence {
+            Presence::Listed => false,
+            Presence::Unlisted => self.content.as_ref().is_some_and(Content::is_deleted),
+            Presence::Lost { truncated, .. } => !truncated,
+        }
+    }
+
+    pub fn name(&self) -> Cow<'_, str> {
+        self.path.file_name().unwrap_or_default().to_string_lossy()
     }
 
     pub fn is_finished(&self) -> bool {

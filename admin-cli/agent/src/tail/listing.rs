@@ -6,18 +6,30 @@ use std::{fmt, fs, io};
 
 use glob::Pattern;
 
+use super::names::{before_archiving, before_rotation, scheme};
 use super::position::{Identity, Stamp};
 
 const UNSUPPORTED_EXTENSIONS: [&str; 6] = ["bz2", "lz4", "xz", "z", "zip", "zst"];
 const MAX_ALTERNATIVES: usize = 256;
-/// The digits of `YYYYMMDD`.
-const DATE_DIGITS: usize = 8;
 
 #[derive(Debug, Clone)]
 pub struct FilePattern {
     absolute: PathBuf,
     /// One for each alternative in braces.
     names: Vec<Pattern>,
+    /// The [`scheme`] of each name under which a followed file was found.
+    pub schemes: BTreeSet<PathBuf>,
+}
+
+/// Why a file belongs to the flow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Naming {
+    /// Its name matches, perhaps after removing logrotate's suffix.
+    Pattern,
+    /// A logging library rotates a matching file to this name.
+    Archive,
+    /// It has one of [`FilePattern::schemes`].
+    Learned,
 }
 
 #[derive(Debug, Clone)]
@@ -26,6 +38,7 @@ pub struct Listed {
     pub identity: Identity,
     pub stamp: Stamp,
     pub gzip: bool,
+    pub naming: Naming,
     /// The name is that of a rotated file.
     pub rotated: bool,
     /// The name itself matches the pattern, not only its form before rotation.
@@ -40,7 +53,7 @@ impl FilePattern {
         let name = absolute.file_name().filter(|_| !text.ends_with('/')).ok_or("add a file name, such as *.log")?;
         let names = alternatives(&name.to_string_lossy())?;
         let names: Result<_, _> = names.iter().map(|name| Pattern::new(name).map_err(|error| error.msg)).collect();
-        Ok(FilePattern { names: names?, absolute })
+        Ok(FilePattern { names: names?, absolute, schemes: BTreeSet::new() })
     }
 
     /// Lists each regular file once, oldest first. Omits paths that start with `exclude`.
@@ -51,11 +64,14 @@ impl FilePattern {
             }
         };
         let mut files = Vec::new();
-        for directory in self.directories() {
-            let entries = fs::read_dir(&directory).map_err(|error| failed(&directory, error));
+        let own = self.directories();
+        let learned = self.schemes.iter().filter_map(|scheme| scheme.parent().map(Path::to_owned)).collect();
+        for directory in own.union(&learned) {
+            let is_own = own.contains(directory);
+            let entries = fs::read_dir(directory).map_err(|error| failed(directory, error));
             for path in entries.into_iter().flatten().map_while(Result::ok).map(|entry| entry.path()) {
                 if !path.as_os_str().as_encoded_bytes().starts_with(exclude.as_os_str().as_encoded_bytes()) {
-                    files.extend(self.examine(&path).unwrap_or_else(|error| {
+                    files.extend(self.examine(&path, is_own).unwrap_or_else(|error| {
                         failed(&path, error);
                         None
                     }));
@@ -83,26 +99,44 @@ impl FilePattern {
         glob::glob(&text).into_iter().flatten().flatten().filter(|path| path.is_dir()).collect()
     }
 
-    fn examine(&self, path: &Path) -> io::Result<Option<Listed>> {
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let unzipped = name.strip_suffix(".gz");
-        let base = before_rotation(unzipped.unwrap_or(&name));
-        let matches = |name: &str| self.names.iter().any(|pattern| pattern.matches(name));
+    /// Whether the file name itself matches.
+    pub fn matches(&self, name: &str) -> bool {
+        self.names.iter().any(|pattern| pattern.matches(name))
+    }
+
+    /// `is_own` says that the directory matches.
+    fn examine(&self, path: &Path, is_own: bool) -> io::Result<Option<Listed>> {
         let unsupported = |extension| path.extension().is_some_and(|own| own.eq_ignore_ascii_case(extension));
-        if !(matches(unzipped.unwrap_or(&name)) || base.is_some_and(matches))
-            || UNSUPPORTED_EXTENSIONS.into_iter().any(unsupported)
-        {
+        if UNSUPPORTED_EXTENSIONS.into_iter().any(unsupported) {
             return Ok(None);
         }
+
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let unzipped = name.strip_suffix(".gz");
+        let plain = unzipped.unwrap_or(&name);
+        let matches = |name: &str| is_own && self.matches(name);
+        let base = before_rotation(plain);
+        let (naming, base) = if matches(plain) || base.is_some_and(matches) {
+            (Naming::Pattern, base.map(str::to_owned))
+        } else if let Some(base) = before_archiving(plain, unzipped.is_some()).find(|base| matches(base)) {
+            (Naming::Archive, Some(base))
+        } else if !self.schemes.is_empty() && self.schemes.contains(&scheme(path)) {
+            (Naming::Learned, None)
+        } else {
+            return Ok(None);
+        };
+
+        let original = unzipped.or(base.as_deref());
         let metadata = fs::metadata(path)?;
         Ok(metadata.is_file().then(|| Listed {
             path: path.to_owned(),
             identity: Identity::of(&metadata),
             stamp: Stamp::of(&metadata),
             gzip: unzipped.is_some(),
-            rotated: unzipped.or(base).is_some(),
+            naming,
+            rotated: original.is_some() || naming == Naming::Learned,
             matches: unzipped.is_none() && matches(&name),
-            original: unzipped.or(base).map(|name| path.with_file_name(name)),
+            original: original.map(|name| path.with_file_name(name)),
         }))
     }
 }
@@ -127,16 +161,6 @@ impl fmt::Display for FilePattern {
     }
 }
 
-/// Removes a rotation number such as `.1`, or a date such as `-20240131` or `.2024-01-31-09`.
-fn before_rotation(name: &str) -> Option<&str> {
-    let digits = |text: &str| text.bytes().filter(u8::is_ascii_digit).count();
-    let dashed = name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '-' || c == '_').len();
-    let from = if name[..dashed].ends_with('.') { dashed - 1 } else { dashed + name[dashed..].find('-')? };
-    let (base, suffix) = name.split_at(from);
-    let numbered = suffix.starts_with('.') && suffix.len() > 1 && digits(suffix) == suffix.len() - 1;
-    (!base.is_empty() && (numbered || digits(suffix) >= DATE_DIGITS)).then_some(base)
-}
-
 /// Expands `{a,b}`, which Java's patterns have.
 fn alternatives(name: &str) -> Result<Vec<String>, String> {
     let (mut names, mut rest) = (vec![String::new()], name);
@@ -155,16 +179,6 @@ fn alternatives(name: &str) -> Result<Vec<String>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn numbers_and_dates_are_rotation_suffixes() {
-        for name in ["app2.1", "app2.12", "app2-20240131", "app2.2024-01-31", "app2-2024-01-31_09"] {
-            assert_eq!(before_rotation(name), Some("app2"), "{name}");
-        }
-        for name in ["app", "app2", "worker-2", "app.", ".1", "app-20240131.log", "20240131", "app.1-2"] {
-            assert_eq!(before_rotation(name), None, "{name}");
-        }
-    }
 
     #[test]
     fn a_pattern_lists_its_files_and_their_rotated_forms_once() {

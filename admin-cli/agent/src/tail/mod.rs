@@ -3,7 +3,9 @@
 mod content;
 mod file;
 mod listing;
+mod names;
 mod position;
+mod search;
 mod tracker;
 
 pub use file::{Presence, Tail};

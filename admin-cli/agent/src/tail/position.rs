@@ -111,6 +111,19 @@ pub struct Position {
     pub cursor: Cursor,
     /// The file has nothing more to send while it has this stamp.
     pub finished: Option<Stamp>,
+    /// The pattern does not cover `path`. Files with similar names belong to the flow too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub learned: bool,
+    /// The file has been reported as gone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub disappeared: bool,
+}
+
+impl Position {
+    /// A time at which the file was being written. What was last modified earlier cannot be its successor.
+    pub fn written_ns(&self) -> u64 {
+        self.finished.map_or(self.identity.created_ns, |stamp| stamp.modified_ns)
+    }
 }
 
 /// A file's number within its flow, and its new position. `None` forgets the file.

@@ -8,8 +8,10 @@ use std::{fs, io};
 
 use super::content::Content;
 use super::file::{Presence, Tail, cursor_at_end};
-use super::listing::{FilePattern, Listed};
+use super::listing::{FilePattern, Listed, Naming};
+use super::names::{before_rotation, scheme};
 use super::position::{Change, Cursor, Identity, Position, Stamp, State, WINDOW};
+use super::search;
 
 /// How long after its last change a copy waits for its original to be truncated.
 const COPY_GRACE: Duration = Duration::from_secs(10);
@@ -36,11 +38,16 @@ pub struct Tracker {
     exclude: PathBuf,
     header_lines: u32,
     next_id: u64,
+    /// Until a scan completes: files with newly recognized names are not sent if they were last modified before these
+    /// times, because they are older than the files that the flow has followed.
+    archives_since_ns: u64,
+    schemes_since_ns: HashMap<PathBuf, u64>,
     /// Oldest first.
     pub files: Vec<Tail>,
     /// Since the caller last took them.
     pub changes: Vec<Change>,
     pub errors: Vec<(PathBuf, io::Error)>,
+    pub disappeared: Vec<PathBuf>,
     /// Files that failed recently.
     pub failures: HashMap<PathBuf, Instant>,
     /// The last scan postponed a file.
@@ -57,6 +64,9 @@ impl Tracker {
             exclude,
             header_lines,
             next_id,
+            archives_since_ns: 0,
+            schemes_since_ns: HashMap::new(),
+            disappeared: Vec::new(),
             files,
             changes,
             errors,
@@ -65,19 +75,26 @@ impl Tracker {
         }
     }
 
+    /// For positions that were stored before [`Naming::Archive`] was recognized.
+    pub fn skip_older_archives(&mut self) {
+        self.archives_since_ns = self.files.iter().map(|tail| tail.position.written_ns()).max().unwrap_or(0);
+    }
+
     pub fn scan(&mut self, initial: Initial) {
         let listed = self.list();
         self.scan_listing(listed, initial);
     }
 
     pub fn list(&mut self) -> Vec<Listed> {
+        let learned = self.files.iter().filter(|tail| tail.position.learned).map(|tail| scheme(&tail.path));
+        self.pattern.schemes = learned.chain(self.schemes_since_ns.keys().cloned()).collect();
         self.pattern.list(&self.exclude, |path, error| self.errors.push((path.to_owned(), error)))
     }
 
     /// A listing is not atomic: files can be rotated between its entries.
     pub fn scan_listing(&mut self, listed: Vec<Listed>, initial: Initial) {
         let (mut new, truncated) = self.match_known(listed, initial);
-        if truncated {
+        if self.learn_schemes() || truncated {
             // Only a listing made after the truncation is sure to have the copy, which must be read first.
             let listed = self.list();
             (new, _) = self.match_known(listed, initial);
@@ -90,8 +107,53 @@ impl Tracker {
                 break;
             }
         }
+        if !self.postponed {
+            self.archives_since_ns = 0;
+            self.schemes_since_ns.clear();
+            self.report_disappeared();
+        }
         self.retire();
         self.files.sort_by_key(|tail| (tail.stamp().map(|stamp| stamp.modified_ns), !tail.replaced, tail.id));
+    }
+
+    /// Searches once for each matching file that has left the listing. Returns whether more names are recognized now.
+    fn learn_schemes(&mut self) -> bool {
+        let mut wanted = Vec::new();
+        for (index, tail) in self.files.iter_mut().enumerate() {
+            if tail.presence != Presence::Listed && !tail.scheme_searched && !tail.position.disappeared {
+                tail.scheme_searched = true;
+                wanted.extend(self.pattern.matches(&tail.name()).then_some(index));
+            }
+        }
+        if wanted.is_empty() {
+            return false;
+        }
+
+        let listed = self.list();
+        let mut directories = HashMap::new();
+        for tail in wanted.into_iter().map(|index| &self.files[index]) {
+            let directory = tail.path.parent().unwrap_or(Path::new("/"));
+            let candidates = directories.entry(directory).or_insert_with(|| search::candidates(directory, &listed));
+            let found = search::find(tail, candidates).map(|path| scheme(path));
+            if let Some(scheme) = found.filter(|scheme| !self.pattern.schemes.contains(scheme)) {
+                let since = self.schemes_since_ns.entry(scheme).or_insert(u64::MAX);
+                *since = tail.position.written_ns().min(*since);
+            }
+        }
+        !self.schemes_since_ns.is_empty()
+    }
+
+    /// Rotation is expected to delete the rotated files that have been read.
+    fn report_disappeared(&mut self) {
+        for tail in self.files.iter_mut().filter(|tail| !tail.position.disappeared && tail.is_gone()) {
+            let name = tail.name();
+            let is_live = self.pattern.matches(&name) && !name.ends_with(".gz") && before_rotation(&name).is_none();
+            if (is_live || tail.position.finished.is_none()) && !self.failures.contains_key(&tail.path) {
+                tail.position.disappeared = true;
+                self.disappeared.push(tail.path.clone());
+                self.changes.push((tail.id, Some(tail.position.clone())));
+            }
+        }
     }
 
     /// Updates the known files from a new listing. Returns the others, and whether a known file was truncated.
@@ -196,7 +258,14 @@ impl Tracker {
     /// Continues the position of a lost or unlisted file if `file` is its copy, and otherwise makes a new one.
     fn admit(&mut self, file: &Listed, initial: Initial, sources: &mut Vec<usize>) -> io::Result<()> {
         let mut content = Content::open(&file.path, file.identity, file.gzip)?;
-        let skipped = initial == Initial::End || initial == Initial::StartOfMatching && !file.matches;
+        let since_ns = match file.naming {
+            Naming::Pattern => 0,
+            Naming::Archive => self.archives_since_ns,
+            Naming::Learned => self.schemes_since_ns.get(&scheme(&file.path)).copied().unwrap_or(0),
+        };
+        let skipped = file.stamp.modified_ns < since_ns
+            || initial == Initial::End
+            || initial == Initial::StartOfMatching && !file.matches;
         let (mut best, mut head) = (None::<(usize, Cursor)>, None);
         for index in sources.iter().copied().filter(|index| may_be_copy(file, &self.files[*index])) {
             let head = match &mut head {
@@ -222,7 +291,8 @@ impl Tracker {
             };
             let (path, finished) = (file.path.to_string_lossy().into(), (skipped && file.gzip).then_some(file.stamp));
             self.next_id = self.next_id.wrapping_add(1);
-            let position = Position { path, identity: file.identity, cursor, finished };
+            let position =
+                Position { path, identity: file.identity, cursor, finished, learned: false, disappeared: false };
             self.files.push_mut(Tail::new(self.next_id.wrapping_sub(1), position))
         };
         tail.attach(file);

@@ -1,0 +1,71 @@
+//! The names that rotation gives to a file.
+
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+/// The digits of `YYYYMMDD`.
+const DATE_DIGITS: usize = 8;
+
+/// A month or a day, or seconds since 1970. A time or a counter may follow.
+static DATE: LazyLock<Regex> = LazyLock::new(|| {
+    let pattern = r"(?-u)^[._-]?((19|20)\d\d[._-]?[01]\d|\d\d[._-]\d\d[._-]\d\d|\d{10})[\d._:+TZ-]*$";
+    Regex::new(pattern).expect("the pattern is valid")
+});
+
+/// Removes a rotation number such as `.1`, or a date such as `-20240131` or `.2024-01-31-09`.
+pub fn before_rotation(name: &str) -> Option<&str> {
+    let digits = |text: &str| text.bytes().filter(u8::is_ascii_digit).count();
+    let dashed = name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '-' || c == '_').len();
+    let from = if name[..dashed].ends_with('.') { dashed - 1 } else { dashed + name[dashed..].find('-')? };
+    let (base, suffix) = name.split_at(from);
+    let numbered = suffix.starts_with('.') && suffix.len() > 1 && digits(suffix) == suffix.len() - 1;
+    (!base.is_empty() && (numbered || digits(suffix) >= DATE_DIGITS)).then_some(base)
+}
+
+/// The names that a logging library may have rotated to `name`, which is given without `.gz`.
+pub fn before_archiving(name: &str, gzip: bool) -> impl Iterator<Item = String> {
+    let extension = name.rfind('.').filter(|dot| name[dot + 1..].starts_with(|c: char| c.is_ascii_alphabetic()));
+    let (stem, extension) = name.split_at(extension.unwrap_or(name.len()));
+    let backup = [".old", ".bak"].contains(&extension).then(|| stem.to_owned());
+
+    let first = stem.trim_end_matches(|c: char| c.is_ascii_digit() || "._:+TZ-".contains(c)).len().max(1);
+    let stamped = (first..stem.len()).filter_map(move |at| {
+        let (base, stamp) = stem.split_at_checked(at)?;
+        let is_counter = stamp.strip_prefix(['.', '-', '_']).is_some_and(|number| number.parse::<u32>().is_ok());
+        // `worker-2.log` may be another process's log, unlike `worker-2.log.gz` and `worker.log-2`.
+        let is_unambiguous = gzip || extension.is_empty() && base.contains('.');
+        (is_counter && is_unambiguous || DATE.is_match(stamp)).then(|| format!("{base}{extension}"))
+    });
+    stamped.chain(backup)
+}
+
+/// What the files of one rotation scheme have in common: the path without `.gz`, and with 0 for each number in the name.
+pub fn scheme(path: &Path) -> PathBuf {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let mut scheme = String::new();
+    for c in name.trim_end_matches(".gz").chars() {
+        if !c.is_ascii_digit() {
+            scheme.push(c);
+        } else if !scheme.ends_with('0') {
+            scheme.push('0');
+        }
+    }
+    path.with_file_name(scheme)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_and_dates_are_rotation_suffixes() {
+        for name in ["app2.1", "app2.12", "app2-20240131", "app2.2024-01-31", "app2-2024-01-31_09"] {
+            assert_eq!(before_rotation(name), Some("app2"), "{name}");
+        }
+        for name in ["app", "app2", "worker-2", "app.", ".1", "app-20240131.log", "20240131", "app.1-2"] {
+            assert_eq!(before_rotation(name), None, "{name}");
+        }
+    }
+}

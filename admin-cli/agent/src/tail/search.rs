@@ -1,0 +1,51 @@
+//! Finds a followed file that was rotated to a name which the listing does not recognize.
+
+use std::collections::HashSet;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use super::content::Content;
+use super::file::Tail;
+use super::listing::Listed;
+use super::position::{Identity, WINDOW};
+
+const MAX_CANDIDATES: usize = 100_000;
+
+/// The unlisted entries of a directory and of its direct subdirectories.
+pub fn candidates(directory: &Path, listed: &[Listed]) -> Vec<PathBuf> {
+    let entries = |directory: &Path| fs::read_dir(directory).into_iter().flatten().map_while(Result::ok);
+    let subdirectories = entries(directory).filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+    let all = entries(directory).chain(subdirectories.flat_map(|entry| entries(&entry.path())));
+
+    let listed: HashSet<&PathBuf> = listed.iter().map(|file| &file.path).collect();
+    all.map(|entry| entry.path()).filter(|path| !listed.contains(path)).take(MAX_CANDIDATES).collect()
+}
+
+/// The candidate that has the file's content, and a number added to its name.
+pub fn find<'a>(tail: &Tail, candidates: &'a [PathBuf]) -> Option<&'a PathBuf> {
+    let stem = tail.path.file_stem()?.to_string_lossy();
+    let digits = |name: &str| name.bytes().filter(u8::is_ascii_digit).count();
+    let own_digits = digits(&tail.name());
+    candidates.iter().find(|path| {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        // Logback compresses from a temporary file.
+        let is_plausible = name.contains(&*stem) && digits(&name) > own_digits && !name.ends_with(".tmp");
+        is_plausible && has_content(path, name.ends_with(".gz"), tail).unwrap_or(false)
+    })
+}
+
+fn has_content(path: &Path, gzip: bool, tail: &Tail) -> io::Result<bool> {
+    let metadata = fs::metadata(path)?;
+    let identity = Identity::of(&metadata);
+    if identity == tail.position.identity {
+        return Ok(true);
+    }
+    // The live logs of two processes often start alike.
+    if !metadata.is_file() || !gzip && tail.position.cursor.offset < WINDOW {
+        return Ok(false);
+    }
+
+    let mut content = Content::open(path, identity, gzip)?;
+    let head = content.head()?;
+    Ok(tail.cursor_in(&mut content, &head)?.is_some())
+}
