@@ -112,8 +112,8 @@ soak: binaries models
 chaos: deps binaries
 	$(E2E) -E 'test(/^chaos::/)'
 
-# The latest release.
-export PREVIOUS ?= 4b90ad7
+# The releases to upgrade from: 0.1.0 and 0.2.0.
+export PREVIOUS ?= 4b90ad7 8babb661
 
 upgrade: deps
 	@python3 tests/runner full upgrade

@@ -75,9 +75,14 @@ def build() -> list[Result]:
 
 
 def upgrade() -> list[Result]:
-    previous = subprocess.run(["bash", "tests/previous.sh"], stdout=subprocess.PIPE, text=True, check=False)
+    return [result for release in os.environ["PREVIOUS"].split() for result in upgrade_from(release)]
+
+
+def upgrade_from(release: str) -> list[Result]:
+    command = ["env", f"PREVIOUS={release}", "bash", "tests/previous.sh"]
+    previous = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False)
     if previous.returncode:
-        return [failure("build of the previous release", previous.returncode)]
+        return [failure(f"build of release {release}", previous.returncode)]
     os.environ["MILLRACE_PREVIOUS_BROKER"] = previous.stdout.strip()
     return nextest("--workspace", "--ignore-default-filter", "-E", UPGRADE)
 

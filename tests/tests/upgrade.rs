@@ -67,6 +67,8 @@ fn a_rolling_upgrade_under_load_loses_nothing() -> anyhow::Result<()> {
     running.wait_progress(TIMEOUT)?;
     let ids = cluster.ids();
     let before = cluster.connect(ids[0])?.levels()?;
+    cluster.create_topic("t", 2, 3, &[])?;
+    let mut committed = Vec::new();
     // The first node is upgraded, rolled back and upgraded again.
     let steps = [(ids[0], None), (ids[0], Some(&previous)), (ids[0], None), (ids[1], None), (ids[2], None)];
     for (id, binary) in steps {
@@ -78,6 +80,10 @@ fn a_rolling_upgrade_under_load_loses_nothing() -> anyhow::Result<()> {
         cluster.restart(id)?;
         cluster.wait_in_sync(TOPIC, TIMEOUT)?;
         running.wait_progress(TIMEOUT)?;
+        if before.now(FEATURE) >= TRANSACTIONS {
+            transactions::commit(&transactions::producer(&cluster, "id", "60000")?, "during the upgrade")?;
+            committed.push("during the upgrade");
+        }
         let levels = cluster.connect(id)?.levels()?;
         assert_eq!(levels.finalized, before.finalized, "a restart changed the finalized levels");
         if levels.highest(FEATURE) > before.highest(FEATURE) && id != ids[2] {
@@ -101,9 +107,9 @@ fn a_rolling_upgrade_under_load_loses_nothing() -> anyhow::Result<()> {
         })?;
     }
     assert_eq!(write_large_batches(&mut cluster, ids[0], "after")?, "millrace-store 2");
-    cluster.create_topic("t", 2, 3, &[])?;
     transactions::commit(&transactions::producer(&cluster, "id", "60000")?, "after the upgrade")?;
-    transactions::expect(&mut cluster, &["after the upgrade"])?;
+    committed.push("after the upgrade");
+    transactions::expect(&mut cluster, &committed)?;
     if known > before.highest(FEATURE) {
         cluster.stop(ids[0])?;
         cluster.spec_mut(ids[0])?.binary = Some(previous);
@@ -128,7 +134,7 @@ fn a_rolling_upgrade_under_load_loses_nothing() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The previous version did not authorize requests on a plaintext controller listener.
+/// Release 0.1.0 did not authorize requests on a plaintext controller listener.
 #[test]
 fn nodes_without_cluster_action_on_the_controller_listener_keep_working() -> anyhow::Result<()> {
     let plan = Plan::split(Peer::Millrace, 2, 3).binary(&previous()?);

@@ -4,7 +4,7 @@ use std::fs;
 use std::net::TcpListener;
 
 use anyhow::Result;
-use millrace_tests::harness::proc;
+use millrace_tests::harness::{http_get, proc};
 use regex::Regex;
 use rustix::process::Signal;
 
@@ -12,9 +12,10 @@ use super::node::{Node, PASSWORD, TIMEOUT};
 use super::{Lines, check_list, fixtures};
 
 /// Commands that no other command's help lists.
-const ROOTS: [&str; 12] = [
+const ROOTS: [&str; 13] = [
     "kafka-acls.sh",
     "kafka-broker-api-versions.sh",
+    "kafka-cluster.sh",
     "kafka-configs.sh",
     "kafka-console-consumer.sh",
     "kafka-console-producer.sh",
@@ -130,5 +131,18 @@ fn exit_codes_remain() -> Result<()> {
         let output = node.command(line).output()?;
         assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
     }
+    Ok(())
+}
+
+#[test]
+fn programs_report_their_version_and_commit() -> Result<()> {
+    let node = Node::new(&[])?;
+    let _broker = node.start()?;
+    let version = regex::escape(env!("CARGO_PKG_VERSION"));
+    for program in ["millrace", "millrace-broker", "millrace-controller"] {
+        let printed = node.run(&format!("{program} --version"))?;
+        assert!(Regex::new(&format!(r"^{program} {version} \(commit \w{{7,8}}\)\n$"))?.is_match(&printed), "{printed}");
+    }
+    assert_eq!(http_get(node.http_port, "/version", "*/*")?.1, node.run("millrace-broker --version")?);
     Ok(())
 }

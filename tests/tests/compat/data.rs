@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
@@ -20,7 +19,7 @@ use serde_json::{Deserializer, Value, json};
 
 use super::node::Node;
 use super::workload::{self, LEDGER, QUERIES, SEGMENT_RECORDS, TIMESTAMP_MS};
-use super::{fixtures, recording};
+use super::{archive, fixtures, recording};
 
 const THOUSAND_YEARS_MS: &str = "31536000000000";
 /// Nothing expires, and the memory limit is the lowest allowed, for small journal segments.
@@ -68,8 +67,7 @@ fn share_groups_wait_for_their_feature_after_an_upgrade() -> Result<()> {
 /// A node with the directory that belongs to a recording.
 fn unpack(recording: &Path) -> Result<Node> {
     let node = Node::new(SETTINGS)?;
-    fs::write(node.dir().join("data.tar"), zstd::decode_all(fs::File::open(recording.with_extension("tar.zst"))?)?)?;
-    tar(&node, "-xf data.tar --no-same-owner")?;
+    archive::unpack(&recording.with_extension("tar.zst"), node.dir())?;
     Ok(node)
 }
 
@@ -105,14 +103,8 @@ fn record(file: &Path, end: fn(Broker) -> Result<()>) -> Result<()> {
     let rows =
         QUERIES.iter().map(|line| Ok(format!("{line}\t{}\n", query(&node, line)?))).collect::<Result<String>>()?;
     end(broker)?;
-    tar(&node, "-cf data.tar --sort=name --owner=0 --group=0 --numeric-owner --mtime=@1 --exclude=LOG* data")?;
-    fs::write(file.with_extension("tar.zst"), zstd::encode_all(fs::File::open(node.dir().join("data.tar"))?, 12)?)?;
+    archive::pack(node.dir(), "data", &file.with_extension("tar.zst"))?;
     Ok(fs::write(file, rows)?)
-}
-
-fn tar(node: &Node, args: &str) -> Result<()> {
-    ensure!(Command::new("tar").args(args.split(' ')).current_dir(node.dir()).status()?.success(), "tar {args} failed");
-    Ok(())
 }
 
 fn verify(node: &Node, expected: &str, ledger_end: i32) -> Result<()> {
@@ -129,7 +121,7 @@ fn verify(node: &Node, expected: &str, ledger_end: i32) -> Result<()> {
 }
 
 /// Equality, except that objects may have gained fields.
-fn same(recorded: &Value, current: &Value) -> bool {
+pub fn same(recorded: &Value, current: &Value) -> bool {
     match (recorded, current) {
         (Value::Object(old), Value::Object(new)) => {
             old.iter().all(|(key, old)| key == VOLATILE_FIELD || new.get(key).is_some_and(|new| same(old, new)))
@@ -141,12 +133,18 @@ fn same(recorded: &Value, current: &Value) -> bool {
     }
 }
 
-/// Answers `identity`, `partition TOPIC INDEX`, `tokens MECHANISM USER` or a `millrace` command.
-fn query(node: &Node, line: &str) -> Result<Value> {
+/// Answers `identity`, `topics`, `partition TOPIC INDEX`, `tokens MECHANISM USER` or a `millrace` command.
+pub fn query(node: &Node, line: &str) -> Result<Value> {
     match line.split(' ').collect::<Vec<_>>()[..] {
         ["identity"] => {
             let (cluster, features) = (node.cli("cluster describe")?, node.connect()?.levels()?.finalized);
             Ok(json!([cluster["cluster_id"], cluster["controllers"][0]["directory_id"], features]))
+        }
+        // Without the sizes, which grow as the test appends.
+        ["topics"] => {
+            let topics = node.cli("topic list")?;
+            let topics = topics.as_array().context("not a list")?.iter();
+            Ok(topics.map(|topic| json!([topic["name"], topic["id"], topic["partitions"]])).collect())
         }
         ["partition", topic, index] => partition(&mut node.connect()?, topic, index.parse()?),
         ["tokens", mechanism, user] => {
@@ -211,6 +209,6 @@ fn producers(conn: &mut Conn, topic: &str, index: i32) -> Result<Vec<[i64; 4]>> 
     Ok(producers)
 }
 
-fn topic_name(name: &str) -> TopicName {
+pub fn topic_name(name: &str) -> TopicName {
     TopicName(StrBytes::from_string(name.to_owned()))
 }

@@ -1,10 +1,15 @@
 //! Checks the current binaries against the data and interfaces recorded from each release; see `tests/compat/README.md`.
 
+mod agent;
+mod archive;
 mod commands;
 mod data;
+mod features;
 mod interface;
 mod json;
+mod manager;
 mod node;
+mod steps;
 mod workload;
 
 use std::collections::BTreeSet;

@@ -81,7 +81,7 @@ pub const QUERIES: &[&str] = &[
     "quota list",
     "tokens SCRAM-SHA-256 alice",
     "tokens SCRAM-SHA-512 bob",
-    "topic list",
+    "topics",
     "user list",
 ];
 

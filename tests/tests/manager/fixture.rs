@@ -41,6 +41,10 @@ impl Machine {
         self
     }
 
+    pub fn home(&self) -> &Path {
+        self.home.path()
+    }
+
     /// A command in the home directory, with `millrace` on its path and nothing of the user's configuration.
     pub fn command(&self, executable: impl AsRef<Path>) -> Result<Command> {
         let programs = program("millrace").parent().context("no directory")?.canonicalize()?;
