@@ -1,21 +1,21 @@
 //! `millrace topic copy`.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 use clap::Args;
+use millrace_client::Client;
 use millrace_client::admin::offsets::{EARLIEST, LATEST};
 use millrace_client::admin::topics::NewTopic;
-use millrace_client::consumer::{FetchRange, PartitionReader};
-use millrace_client::producer::{Acks, Producer, partition_for_key};
-use millrace_client::{Client, IsolationLevel, Offsets, Record, TopicPartition, estimated_size};
+use millrace_client::producer::{Acks, Producer};
 use millrace_metadata::ErrorCode;
 use millrace_wire::kp::messages::MetadataResponse;
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::copy_ends::committed_ends;
+use super::copy_ends::{by_partition, committed_ends, written_batches};
+use super::copy_job::CopyJob;
+use super::copy_merge::shrunk;
 use super::copy_settings::CopySettings;
 use super::offset_map::{Checkpoint, OffsetMap};
 use crate::command::{Cx, Example, Subcommand, example};
@@ -23,13 +23,6 @@ use crate::error::{Error, check};
 use crate::output::{Page, Progress, Render};
 use crate::records::Codec;
 use crate::terminal::DryRun;
-
-/// Bytes per write, chosen so that a batch fits the default message size limit.
-const MAX_WRITE_BYTES: usize = 900_000;
-/// The maximum buffered records per partition before reading pauses.
-const MAX_BUFFERED_RECORDS: usize = 20_000;
-/// The interval between checkpoints in the offset map.
-const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Copy a topic to a new name, optionally with a different partition count.
 ///
@@ -96,7 +89,7 @@ impl Subcommand for Copy {
 
     async fn run(self, cx: &mut Cx) -> Result<Copied, Error> {
         let path = self.offset_map.clone().unwrap_or_else(|| format!("{}-{}.offsets", self.topic, self.to).into());
-        let mut map = OffsetMap::open(&path)?;
+        let mut map = if self.only.dry_run { OffsetMap::open(&path)? } else { OffsetMap::lock(&path)? };
         if !self.only.dry_run {
             cx.set_interrupt_message("The copy is incomplete. Repeat the command to resume it.");
         }
@@ -117,49 +110,56 @@ impl Subcommand for Copy {
                 "Choose another name, or resume the copy by passing its map with --offset-map.",
             ));
         }
+
+        let mut mark = map.last.clone().unwrap_or(Checkpoint { write_ahead: true, ..Checkpoint::default() });
+        for partition in ends.keys() {
+            mark.source.entry(*partition).or_insert(begins.get(partition).copied().unwrap_or(0));
+        }
         if self.only.dry_run {
-            let mark = map.last.unwrap_or_default();
+            let mut records = offsets_between(&mark.source, &begins, &ends);
+            let mut partitions = self.partitions_of(&source);
             if !is_new {
                 self.verify_topics(client, &source, &mark, &path).await?;
+                let copy_ends = committed_ends(client, &self.to).await?;
+                partitions = i32::try_from(copy_ends.len()).unwrap_or(i32::MAX);
+                records = records.saturating_sub(self.copied_since(client, &mark, &begins, &copy_ends).await?);
             }
-            let (partitions, written) = match is_new {
-                true => (self.partitions_of(&source), BTreeMap::new()),
-                false => self.written(client, &mark).await?,
-            };
-            let interrupted = self.rest(&mark, &begins, &mark.until).1;
-            let left = self.rest(&mark, &begins, &ends).1 - written.values().sum::<i64>().min(interrupted);
-            let records = u64::try_from(left).unwrap_or(0);
             return Ok(Copied { topic: self.topic, to: self.to, dry_run: true, records, partitions, offset_map: path });
         }
-        let begun = match &map.last {
-            Some(mark) => mark.until.clone(),
-            None => {
-                // From here on, an interrupted run can recognize the topic as its copy.
-                map.mark(Checkpoint { source: begins.clone(), until: ends.clone(), ..Checkpoint::default() })?;
-                ends.clone()
-            }
-        };
-        self.create(client, &source, &settings, false).await?;
-        let mark = map.last.clone().unwrap_or_default();
-        let ids = Some(self.verify_topics(client, &source, &mark, &path).await?);
-        if mark.ids != ids {
-            map.mark(Checkpoint { ids, ..mark })?;
+
+        if map.last.is_none() {
+            // From here on, an interrupted run can recognize the topic as its copy.
+            mark.until = ends.clone();
+            map.mark(mark.clone())?;
         }
+        self.create(client, &source, &settings, false).await?;
+        mark.ids = Some(self.verify_topics(client, &source, &mark, &path).await?);
+        let copy_ends = committed_ends(client, &self.to).await?;
+        require_offsets(&self.topic, &mark.source, &high_watermarks)?;
+        require_offsets(&self.to, &mark.copy, &copy_ends)?;
         if !is_new {
             settings.resume(client, &self.to).await?;
         }
-        let mut producer = Producer::new(client, &self.to, Acks::All, self.compression.into()).await?;
-        let mut records = 0;
-        // Finish an interrupted run with its original end offsets. Only the same merge order identifies the copied
-        // records.
-        let blocked =
-            ends.iter().find(|(partition, end)| high_watermarks.get(partition) > Some(end)).map(|(p, end)| (*p, *end));
-        for until in [begun, ends] {
-            let Some(mut work) = self.work(client, &mut map, &begins, until).await? else { continue };
-            records += work.execute(&mut producer, &mut map).await?;
-        }
-        settings.complete(client, &self.to).await?;
+
+        let producer = Producer::new(client, &self.to, Acks::All, self.compression.into()).await?;
         let partitions = producer.partitions();
+        let progress = Progress::items(offsets_between(&mark.source, &begins, &ends), "records");
+        let mut job = CopyJob { client, topic: &self.topic, to: &self.to, producer, map, mark, copied: 0 };
+        if self.resumes_by_count(client, &job.mark, &begins).await? {
+            job.skip_counted(&copy_ends).await?;
+        }
+        job.complete_pending(&copy_ends).await?;
+        // Other producers may have written to the copy.
+        for (partition, end) in copy_ends {
+            if job.mark.copy.get(&partition).copied().unwrap_or(0) < end {
+                job.mark.copy.insert(partition, end);
+            }
+        }
+        job.copy_until(ends.clone(), progress).await?;
+        let records = job.copied;
+        settings.complete(client, &self.to).await?;
+
+        let blocked = ends.iter().find(|(partition, end)| high_watermarks.get(partition) > Some(end));
         if let Some((partition, offset)) = blocked {
             cx.report_error(&Error::failed(
                 format!("the copy stops at offset {offset} of partition {partition}, where an open transaction begins"),
@@ -179,8 +179,16 @@ fn require_leaders(source: &MetadataResponse, ends: &BTreeMap<i32, i64>) -> Resu
     Err(Error::failed(format!("partition {partition} is unavailable"), "Run `millrace doctor` to find the cause."))
 }
 
-fn by_partition(offsets: Offsets) -> BTreeMap<i32, i64> {
-    offsets.into_iter().map(|((_, partition), offset)| (partition, offset)).collect()
+/// Fails if a partition has lost records that the checkpoint covers.
+fn require_offsets(topic: &str, checkpoint: &BTreeMap<i32, i64>, ends: &BTreeMap<i32, i64>) -> Result<(), Error> {
+    let lost = checkpoint.iter().find(|(partition, offset)| ends.get(partition).is_some_and(|end| end < *offset));
+    lost.map_or(Ok(()), |(partition, offset)| Err(shrunk(&(topic.to_owned(), *partition), *offset)))
+}
+
+/// The number of offsets from `from` to `until`, without those below the log start offsets.
+fn offsets_between(from: &BTreeMap<i32, i64>, begins: &BTreeMap<i32, i64>, until: &BTreeMap<i32, i64>) -> u64 {
+    let start = |partition: &i32| from.get(partition).max(begins.get(partition)).copied().unwrap_or(0);
+    until.iter().map(|(partition, end)| u64::try_from(end - start(partition)).unwrap_or(0)).sum()
 }
 
 impl Copy {
@@ -244,142 +252,44 @@ impl Copy {
         Ok(ids)
     }
 
-    /// The source ranges between the checkpoint and these offsets, and their total length.
-    fn rest(
-        &self,
-        mark: &Checkpoint,
-        begins: &BTreeMap<i32, i64>,
-        until: &BTreeMap<i32, i64>,
-    ) -> (Vec<FetchRange>, i64) {
-        let (mut wanted, mut total) = (Vec::new(), 0);
-        for (partition, to) in until {
-            let begin = begins.get(partition).copied().unwrap_or(0);
-            let from = mark.source.get(partition).copied().unwrap_or(begin).max(begin);
-            wanted.push(FetchRange { partition: (self.topic.clone(), *partition), from, to: Some(*to) });
-            total += (to - from).max(0);
-        }
-        (wanted, total)
-    }
-
-    /// The destination's partition count, and the records each partition received after the checkpoint.
-    async fn written(&self, client: &Client, mark: &Checkpoint) -> Result<(i32, BTreeMap<i32, i64>), Error> {
-        let since = |(to, end)| (to, end - mark.copy.get(&to).copied().unwrap_or(0));
-        let ends = by_partition(committed_ends(client, &self.to).await?);
-        Ok((i32::try_from(ends.len()).unwrap_or(i32::MAX), ends.into_iter().map(since).collect()))
-    }
-
-    /// The remaining work up to these offsets, if any.
-    async fn work(
+    /// Estimates how many of the source's remaining records an interrupted run copied after its checkpoint.
+    async fn copied_since(
         &self,
         client: &Client,
-        map: &mut OffsetMap,
+        mark: &Checkpoint,
         begins: &BTreeMap<i32, i64>,
-        until: BTreeMap<i32, i64>,
-    ) -> Result<Option<CopyJob>, Error> {
-        let mut mark = map.last.clone().unwrap_or_default();
-        let (wanted, total) = self.rest(&mark, begins, &until);
-        if total == 0 {
-            return Ok(None);
+        copy_ends: &BTreeMap<i32, i64>,
+    ) -> Result<u64, Error> {
+        if self.resumes_by_count(client, mark, begins).await? {
+            let counted = offsets_between(&mark.copy, &BTreeMap::new(), copy_ends);
+            return Ok(counted.min(offsets_between(&mark.source, begins, &mark.until)));
         }
-        let (partitions, mut written) = self.written(client, &mark).await?;
-        if mark.until != until {
-            // The previous run is complete, so the records after its checkpoint are another producer's.
-            for (partition, records) in std::mem::take(&mut written) {
-                *mark.copy.entry(partition).or_default() += records.max(0);
-            }
-            mark.until = until;
-            map.mark(mark.clone())?;
-        }
-        Ok(Some(CopyJob {
-            same: i32::try_from(wanted.len()) == Ok(partitions),
-            queues: wanted.iter().map(|part| (part.partition.clone(), VecDeque::new())).collect(),
-            reader: PartitionReader::new(client, wanted, IsolationLevel::ReadCommitted),
-            progress: Progress::items(u64::try_from(total).unwrap_or(0), "records"),
-            written,
-            mark,
-        }))
-    }
-}
-
-/// A copy in progress. Merging partitions by their next timestamp is deterministic, which identifies the records copied
-/// between the last checkpoint and an interruption.
-struct CopyJob {
-    reader: PartitionReader,
-    /// Whether the partition counts are equal.
-    same: bool,
-    queues: BTreeMap<TopicPartition, VecDeque<Record>>,
-    mark: Checkpoint,
-    /// Records copied after the checkpoint, by destination partition.
-    written: BTreeMap<i32, i64>,
-    progress: Progress,
-}
-
-impl CopyJob {
-    async fn execute(&mut self, producer: &mut Producer, map: &mut OffsetMap) -> Result<u64, Error> {
-        let (mut copied, mut passed, mut marked) = (0, 0, Instant::now());
-        loop {
-            while self.must_read() {
-                let full = self
-                    .queues
-                    .iter()
-                    .filter(|(_, queue)| queue.len() > MAX_BUFFERED_RECORDS)
-                    .map(|(key, _)| key.clone());
-                self.reader.set_paused(full.collect::<BTreeSet<_>>());
-                let Some(portions) = self.reader.poll().await? else { break };
-                for portion in portions {
-                    self.queues.entry(portion.partition).or_default().extend(portion.records);
-                }
-            }
-            let (chunk, count) = self.merge(producer.partitions());
-            if count == 0 {
-                break;
-            }
-            producer.send(&chunk).await?;
-            copied += chunk.values().map(|records| records.len() as u64).sum::<u64>();
-            passed += count;
-            self.progress.at(passed);
-            if marked.elapsed() > CHECKPOINT_INTERVAL {
-                map.mark(self.mark.clone())?;
-                marked = Instant::now();
-            }
-        }
-        map.mark(self.mark.clone())?;
-        Ok(copied)
+        let Some(pending) = &mark.pending else { return Ok(0) };
+        let batches = written_batches(client, &self.to, mark, copy_ends).await?;
+        let written: u64 = batches.values().map(|offsets| offsets.end.abs_diff(offsets.start)).sum();
+        Ok(written.min(offsets_between(&mark.source, begins, &pending.source)))
     }
 
-    /// Whether some partition's next record has not been fetched yet.
-    fn must_read(&self) -> bool {
-        self.queues.iter().any(|(key, queue)| queue.is_empty() && self.reader.has_more(key))
-    }
-
-    /// Takes records in timestamp order while every partition's next record is known and they fit one write. Returns
-    /// those to write to the destination's `partitions`, and the number taken.
-    fn merge(&mut self, partitions: i32) -> (BTreeMap<i32, Vec<Record>>, u64) {
-        let (mut chunk, mut size, mut count) = (BTreeMap::<i32, Vec<Record>>::new(), 0, 0);
-        while !self.must_read() {
-            let heads = self.queues.iter().filter_map(|(key, queue)| Some((queue.front()?.timestamp, key)));
-            let Some(key) = heads.min().map(|(_, key)| key.clone()) else { break };
-            let Some(queue) = self.queues.get_mut(&key) else { break };
-            let Some(record) =
-                queue.pop_front_if(|record| size == 0 || size + estimated_size(record) <= MAX_WRITE_BYTES)
-            else {
-                break;
-            };
-            let to = match &record.key {
-                Some(of) if !self.same => partition_for_key(of, partitions),
-                _ => key.1 % partitions.max(1),
-            };
-            self.mark.source.insert(key.1, record.offset + 1);
-            *self.mark.copy.entry(to).or_default() += 1;
-            count += 1;
-            let written = self.written.entry(to).or_default();
-            if *written > 0 {
-                *written -= 1;
-                continue;
-            }
-            size += estimated_size(&record);
-            chunk.entry(to).or_default().push(record);
+    /// Whether an earlier release was interrupted, and the source still has all records after its checkpoint.
+    async fn resumes_by_count(
+        &self,
+        client: &Client,
+        mark: &Checkpoint,
+        begins: &BTreeMap<i32, i64>,
+    ) -> Result<bool, Error> {
+        if mark.write_ahead || offsets_between(&mark.source, begins, &mark.until) == 0 {
+            return Ok(false);
         }
-        (chunk, count)
+        let policies = client.topic_config(std::slice::from_ref(&self.topic), "cleanup.policy").await?;
+        let is_compacted = policies.values().any(|policy| policy.contains("compact"));
+        let is_trimmed = mark.source.iter().any(|(partition, offset)| begins.get(partition) > Some(offset));
+        if is_compacted || is_trimmed {
+            eprintln!(
+                "millrace: an earlier release began this copy, and the source is trimmed or compacted; records that \
+                 it copied after its last checkpoint may be repeated"
+            );
+            return Ok(false);
+        }
+        Ok(true)
     }
 }

@@ -3,6 +3,8 @@
 mod alter;
 mod copy;
 mod copy_ends;
+mod copy_job;
+mod copy_merge;
 mod copy_settings;
 mod create;
 mod delete;

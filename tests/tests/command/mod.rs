@@ -5,6 +5,7 @@ mod chapter;
 mod connection_errors;
 pub mod conventions;
 mod copy;
+mod copy_resume;
 mod doctor;
 mod drain;
 mod dry_runs;

@@ -1,0 +1,156 @@
+//! `millrace topic copy` is killed during a write, and the topics change before it resumes.
+
+use std::io::{self, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::process::Child;
+use std::sync::mpsc::{Sender, channel};
+use std::sync::{Arc, Mutex};
+use std::thread;
+use std::time::Duration;
+
+use anyhow::Result;
+use millrace_tests::harness::{Broker, Peer, Spec};
+use millrace_tests::raw::Conn;
+
+use super::records::{command, shell};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+const COPY: &str = "millrace topic copy t u";
+
+/// While it is set, it receives the next Produce request instead of the broker.
+type Interceptor = Arc<Mutex<Option<Sender<Vec<u8>>>>>;
+
+fn relay(mut client: TcpStream, broker: &str, interceptor: &Interceptor) -> Result<()> {
+    let mut server = TcpStream::connect(broker)?;
+    let mut responses = server.try_clone()?;
+    let mut back = client.try_clone()?;
+    thread::spawn(move || io::copy(&mut responses, &mut back));
+    loop {
+        let mut length = [0; 4];
+        client.read_exact(&mut length)?;
+        let mut request = vec![0; u32::from_be_bytes(length) as usize];
+        client.read_exact(&mut request)?;
+
+        let frame = [&length[..], &request].concat();
+        let receiver = interceptor.lock().unwrap().take_if(|_| request.starts_with(&[0, 0]));
+        match receiver {
+            Some(receiver) => receiver.send(frame)?,
+            None => server.write_all(&frame)?,
+        }
+    }
+}
+
+/// A copy of the numbers 1 to 3000 whose first Produce request has not reached the broker.
+struct Stalled {
+    broker: Broker,
+    copy: Child,
+    request: Vec<u8>,
+}
+
+impl Stalled {
+    fn start() -> Result<Stalled> {
+        let proxy = TcpListener::bind("127.0.0.1:0")?;
+        let spec =
+            Spec::new(Peer::Millrace)?.set("advertised.listeners", &format!("PLAINTEXT://{}", proxy.local_addr()?));
+        let interceptor = Interceptor::default();
+        let shared = interceptor.clone();
+        let address = spec.addr();
+        thread::spawn(move || {
+            for client in proxy.incoming().flatten() {
+                let shared = shared.clone();
+                let address = address.clone();
+                thread::spawn(move || relay(client, &address, &shared));
+            }
+        });
+        let broker = Broker::start(&spec)?;
+        shell(spec.dir.path(), &spec.addr(), "millrace topic create t -p 1; seq -f %0700g 3000 | millrace produce t");
+
+        let (sender, receiver) = channel();
+        *interceptor.lock().unwrap() = Some(sender);
+        let copy = command(spec.dir.path(), &spec.addr(), &format!("exec {COPY}")).spawn()?;
+        Ok(Stalled { broker, copy, request: receiver.recv_timeout(TIMEOUT)? })
+    }
+
+    fn run(&self, line: &str) -> String {
+        shell(self.broker.spec.dir.path(), &self.broker.addr(), line)
+    }
+
+    fn kill(&mut self) -> Result<()> {
+        self.copy.kill()?;
+        self.copy.wait()?;
+        Ok(())
+    }
+
+    fn deliver_request(&self) -> Result<()> {
+        let mut conn = Conn::open(self.broker.port())?;
+        conn.send_bytes(&self.request)?;
+        conn.receive().map(drop)
+    }
+
+    fn assert_copied_from(&self, first: u32) {
+        let copied: Vec<u32> = self.run("millrace consume u").lines().filter_map(|line| line.parse().ok()).collect();
+        assert!(copied == Vec::from_iter(first..=3000), "{} records", copied.len());
+    }
+}
+
+#[test]
+fn trimming_copied_records_from_the_source_loses_no_others() -> Result<()> {
+    let mut copy = Stalled::start()?;
+    copy.kill()?;
+    copy.deliver_request()?;
+    copy.run(&format!("millrace topic trim t --before 1000 --yes; {COPY}"));
+    copy.assert_copied_from(1);
+    Ok(())
+}
+
+#[test]
+fn records_of_other_producers_do_not_count_as_copied() -> Result<()> {
+    for arrives in [false, true] {
+        let mut copy = Stalled::start()?;
+        copy.kill()?;
+        copy.run("echo other | millrace produce u");
+        if arrives {
+            copy.deliver_request()?;
+        }
+        copy.run(COPY);
+        copy.assert_copied_from(1);
+    }
+    Ok(())
+}
+
+#[test]
+fn a_late_request_of_the_killed_run_is_fenced() -> Result<()> {
+    for trimmed in [0, 500, 2000] {
+        let mut copy = Stalled::start()?;
+        copy.kill()?;
+        copy.run(&format!("millrace topic trim t --before {trimmed} --yes; {COPY}"));
+        copy.deliver_request()?;
+        copy.assert_copied_from(trimmed + 1);
+    }
+    Ok(())
+}
+
+#[test]
+fn a_second_run_is_refused_while_the_first_is_alive() -> Result<()> {
+    let mut copy = Stalled::start()?;
+    let refused = copy.run(&format!("{COPY} 2>&1 || true"));
+    copy.kill()?;
+    assert!(refused.contains("another `millrace topic copy` is using"), "{refused}");
+    Ok(())
+}
+
+#[test]
+fn the_offset_map_of_an_earlier_release_resumes() -> Result<()> {
+    for trims in [false, true] {
+        let mut copy = Stalled::start()?;
+        copy.kill()?;
+        copy.deliver_request()?;
+        copy.run(r#"echo '{"source":{"0":0},"copy":{},"until":{"0":3000},"ids":null}' > t-u.offsets"#);
+        if trims {
+            copy.run("millrace topic trim t --before $(millrace consume u | wc -l) --yes");
+        }
+        assert_eq!(copy.run(&format!("{COPY} 2>&1")).contains("may be repeated"), trims);
+        copy.assert_copied_from(1);
+    }
+    Ok(())
+}
