@@ -1,11 +1,12 @@
 //! `millrace config set` and `millrace config unset`.
 
 use clap::Args;
+use millrace_admin::config_losses::losses;
 use millrace_metadata::ConfigResource;
 use serde::Serialize;
 
 use super::target::Kind;
-use crate::admin::config_sources::{Source, loss, may_have, settings, subject};
+use crate::admin::config_sources::{Source, may_have, settings, subject};
 use crate::admin::configs::{Changes, alter, setting_with_unit};
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
@@ -148,8 +149,7 @@ async fn change(cx: &mut Cx, of: &ConfigResource, changes: Changes, guard: Destr
     let resource = (of.kind, of.name.as_str());
     // Validate first, to avoid confirming a change that would be rejected.
     alter(client, resource, &changes, true).await?;
-    let lost = |change: &Change| loss(&change.key, change.before.as_deref(), change.value.as_deref());
-    let losses: Vec<String> = reported.iter().filter_map(lost).collect();
+    let losses = if guard.shows_losses() { losses(client, of, &changes).await? } else { Vec::new() };
     if !guard.dry_run() {
         losses.iter().try_for_each(|loss| guard.confirm(loss))?;
         alter(client, resource, &changes, false).await?;

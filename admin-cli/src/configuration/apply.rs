@@ -1,6 +1,7 @@
 //! `millrace configuration apply` and `rollback`.
 
 use clap::Args;
+use millrace_admin::cleanup_policy::inherited_losses;
 use millrace_client::Client;
 use millrace_wire::extensions::{AlterOperationsRequest, operation_action};
 use serde::Serialize;
@@ -65,7 +66,9 @@ impl Applied {
         let in_force = InForce::fetch(client).await?;
         let to = to.map(|wanted| wanted.to_string());
         let new = properties(client, to.as_deref()).await?;
-        let ((changes, restarting), losses) = (in_force.changes(&new), in_force.losses(&new));
+        let (changes, restarting) = in_force.changes(&new);
+        let mut losses = in_force.losses(&new);
+        losses.extend(inherited_losses(client, in_force.added_policies(&new)).await?);
         let brokers = in_force.broker_ids();
         Ok(Applied { from: in_force.revision, to, changes, brokers, operation: None, losses, restarting })
     }

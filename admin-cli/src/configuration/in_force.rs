@@ -1,7 +1,8 @@
 //! The settings that brokers run with, to compare a revision with.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use millrace_admin::cleanup_policy::{self, BROKER_KEY, Policy};
 use millrace_client::Client;
 use millrace_metadata::config::topic;
 use millrace_metadata::{ConfigResource, ResourceKind};
@@ -80,7 +81,29 @@ impl InForce {
         (!found.is_empty()).then(|| found.join(", "))
     }
 
-    /// Describes the data that a change to these properties deletes.
+    /// The cleanup policies that a change to these properties adds on any broker.
+    pub fn added_policies(&self, new: &str) -> BTreeSet<Policy> {
+        let old = settings(&self.properties).remove(BROKER_KEY);
+        let new = settings(new).remove(BROKER_KEY);
+        let mut added = BTreeSet::new();
+        if old.is_none() && new.is_none() {
+            return added;
+        }
+        for all in self.brokers.values() {
+            let current = values(all, BROKER_KEY).next();
+            if current.is_some_and(|value| value.source == Source::DynamicBrokerConfig) {
+                continue;
+            }
+            let own = values(all, BROKER_KEY)
+                .find(|value| value.source == Source::StaticBrokerConfig && !is_from_revision(value));
+            let before = current.map_or(old.as_deref(), |current| current.value.as_deref());
+            let after = new.as_deref().or(own.and_then(|own| own.value.as_deref()));
+            added.extend(cleanup_policy::added(before, after));
+        }
+        added
+    }
+
+    /// Describes the data that the retention of these properties deletes.
     pub fn losses(&self, new: &str) -> Vec<String> {
         let (old, new) = (settings(&self.properties), settings(new));
         let lost = |key: &&str| {
@@ -99,7 +122,7 @@ impl InForce {
                 loss(key, old.as_deref().or(own.as_deref()), new.as_deref().or(own.as_deref()))
             })
         };
-        ["retention.ms", "retention.bytes"].iter().filter_map(lost).collect()
+        cleanup_policy::RETENTION_KEYS.iter().filter_map(lost).collect()
     }
 }
 

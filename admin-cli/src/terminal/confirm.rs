@@ -66,6 +66,11 @@ impl Destructive {
         self.only.dry_run
     }
 
+    /// Whether the user sees the losses, in a prompt or a dry run. Finding them can be slow.
+    pub fn shows_losses(self) -> bool {
+        self.dry_run() || !self.confirmation.is_given()
+    }
+
     /// The verb for the result of a deletion.
     pub fn deleted(self) -> &'static str {
         if self.dry_run() { "would be deleted" } else { "deleted" }

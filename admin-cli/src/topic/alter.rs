@@ -80,9 +80,9 @@ impl Subcommand for Alter {
         let partitions_before = metadata.topics.first().map_or(0, |topic| topic.partitions.len());
         let changes = Changes { set: self.config.clone(), unset: self.delete_config.clone() };
         let alteration = Alteration { topic: &self.topic, partitions: self.partitions, changes: &changes };
-        let losses = alteration.losses(client).await?;
         // Validate everything before changing anything.
         alteration.apply(client, true).await?;
+        let losses = if self.guard.shows_losses() { alteration.losses(client).await? } else { Vec::new() };
         if !self.guard.dry_run() {
             losses.iter().try_for_each(|loss| self.guard.confirm(loss))?;
             alteration.apply(client, false).await?;

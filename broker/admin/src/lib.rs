@@ -2,7 +2,9 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod brokers;
+pub mod cleanup_policy;
 pub mod config_hints;
+pub mod config_losses;
 pub mod config_sources;
 pub mod configs;
 pub mod disk_growth;

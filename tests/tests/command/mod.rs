@@ -2,6 +2,7 @@
 //! the single-broker tests against Apache Kafka.
 
 mod chapter;
+mod cleanup_policy;
 mod connection_errors;
 pub mod conventions;
 mod copy;

@@ -5,7 +5,7 @@ use millrace_metadata::{ConfigResource, ResourceKind};
 use millrace_wire::kp::messages::CreatePartitionsRequest;
 use millrace_wire::kp::messages::create_partitions_request::CreatePartitionsTopic;
 
-use crate::config_sources::{Setting, Source, loss, settings};
+use crate::config_losses::losses;
 use crate::configs::{self, Changes};
 use crate::error::{Error, check};
 
@@ -32,18 +32,7 @@ impl Alteration<'_> {
 
     /// Describes the data that the new settings would delete.
     pub async fn losses(&self, client: &Client) -> Result<Vec<String>, Error> {
-        let changes = self.changes;
-        if changes.is_empty() {
-            return Ok(Vec::new());
-        }
-        let keys: Vec<String> = changes.set.iter().map(|(key, _)| key).chain(&changes.unset).cloned().collect();
-        let topic = ConfigResource::new(ResourceKind::Topic, self.topic);
-        let lost = |setting: &Setting| {
-            let set = changes.set.iter().find(|(key, _)| *key == setting.key).map(|(_, value)| value.clone());
-            let next = set.or_else(|| setting.without(ResourceKind::Topic, Source::DynamicTopicConfig));
-            loss(&setting.key, setting.value.as_deref(), next.as_deref())
-        };
-        Ok(settings(client, &topic, &keys).await?.iter().filter_map(lost).collect())
+        losses(client, &ConfigResource::new(ResourceKind::Topic, self.topic), self.changes).await
     }
 }
 

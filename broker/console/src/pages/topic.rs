@@ -14,9 +14,6 @@ use crate::params::invalid;
 use crate::reply::{Reply, problem};
 use crate::table::Table;
 
-const POLICY_LOSS: &str = "A new cleanup.policy can delete records: compact keeps only the latest of each key, and \
-                           delete applies the retention limits.";
-
 pub async fn partitions(cx: &Cx<'_>) -> Result<Reply, Error> {
     let name = cx.params.required("name")?;
     let metadata = cx.client.topics(&[name.to_owned()]).await?;
@@ -93,9 +90,8 @@ pub async fn alter(cx: &Cx<'_>) -> Result<Reply, Error> {
     }
     let alteration = Alteration { topic, partitions, changes: &changes };
     alteration.apply(&cx.client, true).await?;
-    let by_policy = (cx.params.get("key") == Some("cleanup.policy")).then(|| POLICY_LOSS.to_owned());
     if cx.params.get("accept_loss").is_none()
-        && let Some(loss) = alteration.losses(&cx.client).await?.pop().or(by_policy)
+        && let Some(loss) = alteration.losses(&cx.client).await?.pop()
     {
         return Err(Error::failed(loss, "Tick \"Allow deleting records\" to continue."));
     }
