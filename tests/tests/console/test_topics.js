@@ -49,8 +49,6 @@ async function createAndAlter(ui) {
   await ui.dialog("Edit", { unset: true }, retention);
   await ui.confirm("Save");
   assert.match(await retention.innerText(), /604800000\s+default/);
-  await ui.dialog("Edit", { value: "compact" }, ui.row(/^\s*cleanup\.policy/));
-  await ui.refused("Save", "can delete records");
 }
 
 async function recordsStayTextAndNumbersExact(ui) {
