@@ -10,7 +10,7 @@ use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use crc32c::crc32c;
+use crc_fast::crc32_iscsi;
 use serde::{Deserialize, Serialize};
 
 use crate::batch::RecordEnd;
@@ -113,7 +113,7 @@ impl Checkpoints {
 
 /// Covers the version, so that a damaged digit is not mistaken for a later format.
 fn checksum_of(version: &str, body: &[u8]) -> u32 {
-    crc32c::crc32c_append(crc32c(version.as_bytes()), body)
+    crc32_iscsi(&[version.as_bytes(), body].concat())
 }
 
 /// The file, locked for this process.

@@ -6,7 +6,7 @@ use std::io;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use crc32c::crc32c;
+use crc_fast::crc32_iscsi;
 use memchr::{memchr_iter, memrchr};
 
 use super::content::Content;
@@ -181,7 +181,7 @@ pub fn cursor_at_end(content: &mut Content, size: u64, header_lines: u32) -> io:
     let lines = if start == 0 { memchr_iter(b'\n', &last).count() as u32 } else { header_lines };
     let offset = start + end as u64;
     let window = offset.min(WINDOW);
-    let mut checksum = |from| content.read(from, window as usize).map(|bytes| crc32c(&bytes));
+    let mut checksum = |from| content.read(from, window as usize).map(|bytes| crc32_iscsi(&bytes));
     let (head, tail) = (checksum(0)?, checksum(offset - window)?);
     Ok(Cursor { offset, head, tail, header_lines: header_lines.saturating_sub(lines), state })
 }

@@ -4,7 +4,7 @@ use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use crc32c::crc32c;
+use crc_fast::crc32_iscsi;
 use serde::{Deserialize, Serialize};
 
 /// The bytes that each of a cursor's two checksums covers.
@@ -84,21 +84,21 @@ impl Cursor {
     }
 
     pub fn has_head(&self, file_start: &[u8]) -> bool {
-        file_start.get(..self.window()).is_some_and(|head| crc32c(head) == self.head)
+        file_start.get(..self.window()).is_some_and(|head| crc32_iscsi(head) == self.head)
     }
 
     /// `chunk` starts at the tail window.
     pub fn has_tail(&self, chunk: &[u8]) -> bool {
-        chunk.get(..self.window()).is_some_and(|tail| crc32c(tail) == self.tail)
+        chunk.get(..self.window()).is_some_and(|tail| crc32_iscsi(tail) == self.tail)
     }
 
     /// Moves over `bytes` of `chunk`, which starts at the tail window.
     pub fn advance(&mut self, chunk: &[u8], bytes: usize) {
         let (end, head_is_short) = (self.window() + bytes, self.offset < WINDOW);
         self.offset += bytes as u64;
-        self.tail = crc32c(&chunk[end - self.window()..end]);
+        self.tail = crc32_iscsi(&chunk[end - self.window()..end]);
         if head_is_short {
-            self.head = crc32c(&chunk[..self.window()]);
+            self.head = crc32_iscsi(&chunk[..self.window()]);
         }
     }
 }
