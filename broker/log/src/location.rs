@@ -21,7 +21,8 @@ impl LogLocation {
         LogLocation { dir, plog, truncations: AtomicU64::new(0) }
     }
 
-    pub(crate) fn truncations(&self) -> u64 {
+    /// Increases with every truncation.
+    pub fn truncations(&self) -> u64 {
         self.truncations.load(Ordering::Relaxed)
     }
 }

@@ -1,5 +1,6 @@
 //! Errors of partition operations. Each case maps to one Kafka error code.
 
+use millrace_metadata::{ApiError, ErrorCode, NodeId};
 use millrace_store::StoreError;
 
 /// Why a partition lookup failed.
@@ -112,4 +113,31 @@ pub enum DeleteRecordsError {
     /// KAFKA_STORAGE_ERROR
     #[error(transparent)]
     Storage(#[from] StoreError),
+}
+
+/// Why the snapshots of a backup are not known to be a consistent cut.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum CutError {
+    #[error("Commits resumed before all brokers had their snapshots. Start again, or raise --max-pause-ms.")]
+    PauseEnded,
+    #[error("Logs were moved, truncated or trimmed during the snapshots. Start again.")]
+    LogsChanged,
+    #[error("Broker {broker} joined or left the cluster during the snapshots. Start again.")]
+    BrokerChanged { broker: NodeId },
+    #[error("The leader of {partition} changed to a replica whose snapshot may lack records. Start again.")]
+    ReplicasChanged { partition: String },
+    #[error(transparent)]
+    Storage(#[from] StoreError),
+}
+
+impl From<CutError> for ApiError {
+    fn from(error: CutError) -> ApiError {
+        let code = match error {
+            CutError::PauseEnded => ErrorCode::PolicyViolation,
+            CutError::BrokerChanged { .. } => ErrorCode::BrokerNotAvailable,
+            CutError::LogsChanged | CutError::ReplicasChanged { .. } => ErrorCode::ReplicaNotAvailable,
+            CutError::Storage(_) => ErrorCode::KafkaStorageError,
+        };
+        ApiError::new(code, error.to_string())
+    }
 }

@@ -62,6 +62,8 @@ pub(crate) struct Progress {
 #[derive(Debug, Default)]
 struct State {
     role: Role,
+    /// A backup is taking its snapshots.
+    is_paused: bool,
     /// The effective `min.insync.replicas`.
     min_isr: usize,
     failure: Option<Box<StoreError>>,
@@ -74,6 +76,11 @@ struct State {
 impl State {
     fn queues(&mut self) -> &mut Queues {
         self.queues.get_or_insert_default()
+    }
+
+    /// Whether the high watermark and all acknowledgements wait. Followers keep confirming what they have stored.
+    fn is_paused_leader(&self) -> bool {
+        self.is_paused && self.role == Role::Leading
     }
 
     /// Size of the committed ISR.
@@ -192,6 +199,16 @@ impl Progress {
         completions.run();
     }
 
+    pub(crate) fn set_paused(&self, is_paused: bool) {
+        let mut completions = Completions::default();
+        let mut state = self.state.lock();
+        state.is_paused = is_paused;
+        self.complete_written(&mut state, &mut completions);
+        self.advance(&mut state, &mut completions);
+        drop(state);
+        completions.run();
+    }
+
     /// Gives up leadership and fails all waits with `NotLeader`.
     pub(crate) fn step_down(&self, role: Role) {
         self.fail_waits(CommitError::NotLeader, |state| {
@@ -265,12 +282,18 @@ impl Progress {
             return;
         }
         self.durable.store(end, Ordering::Release);
-        if let Some(queues) = &mut state.queues {
-            Queues::complete_up_to(&mut queues.written, end, &mut completions);
-        }
+        self.complete_written(&mut state, &mut completions);
         self.advance(&mut state, &mut completions);
         drop(state);
         completions.run();
+    }
+
+    fn complete_written(&self, state: &mut State, completions: &mut Completions) {
+        if !state.is_paused_leader()
+            && let Some(queues) = &mut state.queues
+        {
+            Queues::complete_up_to(&mut queues.written, self.durable_end(), completions);
+        }
     }
 
     /// The log was durably truncated to `end`.
@@ -370,7 +393,7 @@ impl Progress {
     /// Advances the high watermark to the smallest durable end offset in the ISR. It does not advance while the ISR is
     /// smaller than `min.insync.replicas` (KIP-966).
     fn advance(&self, state: &mut State, completions: &mut Completions) {
-        if state.role != Role::Leading || state.isr_size() < state.min_isr {
+        if state.role != Role::Leading || state.is_paused || state.isr_size() < state.min_isr {
             return;
         }
         let durable_end = self.durable_end();
@@ -444,6 +467,7 @@ impl Progress {
             AckLevel::Written | AckLevel::Committed if state.role != Role::Leading => {
                 return Err(CommitError::NotLeader);
             }
+            AckLevel::Written if state.is_paused => self.high_watermark(),
             AckLevel::Written | AckLevel::Stored => self.durable_end(),
             AckLevel::Committed => self.high_watermark(),
         };

@@ -2,8 +2,10 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod alter_partition;
+mod backup_cut;
 mod change_feed;
 mod cleaning;
+mod commit_pause;
 mod conflicts;
 mod dir_moves;
 mod election_reports;
@@ -30,10 +32,11 @@ mod stale_leaders;
 mod state;
 mod topic_stats;
 
+pub use backup_cut::BackupCut;
 pub use change_feed::{ChangeFeed, Subscriber};
 pub use conflicts::{Conflict, Side};
 pub use election_reports::{ELECTION_WAIT_MS, ElectionReports};
-pub use error::{AppendError, CommitError, DeleteRecordsError, MoveError, PartitionError, ReadError};
+pub use error::{AppendError, CommitError, CutError, DeleteRecordsError, MoveError, PartitionError, ReadError};
 pub use fetch_messages::{ReplicaFetch, ReplicaFetchPartition, ReplicaFetched, ReplicaFetchedPartition};
 pub use fetcher::Fetcher;
 pub use fetcher_manager::FetcherManager;

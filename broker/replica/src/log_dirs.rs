@@ -227,6 +227,11 @@ impl ReplicaManager {
                 }
             }
         }
+
+        // A switch of directories would make a backup repeat its snapshots.
+        while self.are_commits_paused() {
+            std::thread::sleep(MAX_THROTTLE_SLEEP);
+        }
         copy.finish(self.logs(), || partition.set_observer(observer)).map(|()| true)
     }
 

@@ -43,6 +43,10 @@ impl ReplicaManager {
     pub fn apply_retention(&self, now_ms: i64) -> usize {
         let mut shortened = 0;
         for partition in self.partitions().iter().filter(|p| p.failure().is_none()) {
+            if self.are_commits_paused() {
+                // A new log start offset would make the backup repeat its snapshots. The next check continues.
+                break;
+            }
             let (log, high_watermark) = (partition.log(), partition.high_watermark());
             let applied = match partition.is_leader() {
                 true => log.apply_retention(high_watermark, now_ms),

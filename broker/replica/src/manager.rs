@@ -44,6 +44,15 @@ pub struct ReplicaManager {
     moves: Moves,
     /// Logs whose partitions the first image neither contained nor listed as deleted.
     unknown: Mutex<Vec<PartitionKey>>,
+    /// Locked before `table`.
+    commit_pause: Mutex<Option<CommitPause>>,
+}
+
+/// See [`ReplicaManager::pause_commits`].
+pub(crate) struct CommitPause {
+    pub id: i64,
+    /// The replicas at the start of the pause.
+    pub partitions: Vec<Arc<Partition>>,
 }
 
 #[derive(Default)]
@@ -85,6 +94,7 @@ impl ReplicaManager {
             leadership_deferred: AtomicBool::new(false),
             moves: Moves::default(),
             unknown: Mutex::default(),
+            commit_pause: Mutex::default(),
         }
     }
 
@@ -117,6 +127,29 @@ impl ReplicaManager {
 
     pub(crate) fn moves(&self) -> &Moves {
         &self.moves
+    }
+
+    pub(crate) fn commit_pause(&self) -> &Mutex<Option<CommitPause>> {
+        &self.commit_pause
+    }
+
+    pub(crate) fn are_commits_paused(&self) -> bool {
+        self.commit_pause.lock().is_some()
+    }
+
+    /// The caller holds the lock of `commit_pause`.
+    pub(crate) fn set_commits_paused(&self, is_paused: bool) {
+        for partition in self.partitions() {
+            partition.progress().set_paused(is_paused);
+        }
+    }
+
+    /// Extends a pause to new partitions, before they can lead.
+    fn pause_new_partitions(&self) {
+        let pause = self.commit_pause.lock();
+        if pause.is_some() {
+            self.set_commits_paused(true);
+        }
     }
 
     pub fn logs(&self) -> &LogManager {
@@ -206,6 +239,7 @@ impl ReplicaManager {
             self.remove_reassigned(topic);
         }
         let opened = self.open_missing(&topics, first, image.index, configs);
+        self.pause_new_partitions();
         // A new min.insync.replicas must take effect together with the ISR of the same image, never with an older one.
         let reconfigured = self.apply_configs(&before, image, configs);
         for topic in &topics {

@@ -1,6 +1,7 @@
 //! Integration tests of replication.
 #![allow(clippy::unwrap_used)]
 
+mod backup;
 mod cluster;
 mod common;
 mod concurrency;
