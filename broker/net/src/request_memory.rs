@@ -16,6 +16,11 @@ use crate::options::{KIB, SMALL_FRAME_BYTES};
 /// Frames above this size use the pool for large frames.
 const NORMAL_FRAME_BYTES: usize = 2 * KIB * KIB;
 
+/// A Produce request with a record is larger. The requests that end a backup's pause of commits are not, so they never
+/// wait for the producers that wait for them.
+const TINY_FRAME_BYTES: usize = 80;
+const TINY_POOL_BYTES: usize = 16 * KIB * KIB;
+
 /// Pool size for frames of at most [`SMALL_FRAME_BYTES`].
 const SMALL_POOL_BYTES: usize = 16 * KIB * KIB;
 
@@ -28,6 +33,7 @@ const UNIT: usize = KIB;
 /// The memory pools that all connections share.
 #[derive(Debug)]
 pub struct RequestMemory {
+    tiny: Arc<Pool>,
     small: Arc<Pool>,
     normal: Arc<Pool>,
     large: Arc<Pool>,
@@ -66,6 +72,7 @@ impl RequestMemory {
     /// Provides `bytes` for frames above 16 KiB, plus memory for one frame of `max_request` bytes.
     pub fn new(bytes: usize, max_request: usize) -> Self {
         Self {
+            tiny: Pool::new(TINY_POOL_BYTES),
             small: Pool::new(SMALL_POOL_BYTES),
             normal: Pool::new(bytes.max(NORMAL_FRAME_BYTES)),
             large: Pool::new(max_request.max(NORMAL_FRAME_BYTES)),
@@ -77,6 +84,8 @@ impl RequestMemory {
     pub fn reserve(&self, bytes: usize, authenticated: bool) -> PendingReservation {
         let pool = if !authenticated {
             &self.unauthenticated
+        } else if bytes <= TINY_FRAME_BYTES {
+            &self.tiny
         } else if bytes <= SMALL_FRAME_BYTES {
             &self.small
         } else if bytes <= NORMAL_FRAME_BYTES {
@@ -89,7 +98,7 @@ impl RequestMemory {
 
     /// Approximate number of reserved bytes.
     pub fn used(&self) -> usize {
-        [&self.small, &self.normal, &self.large, &self.unauthenticated]
+        [&self.tiny, &self.small, &self.normal, &self.large, &self.unauthenticated]
             .iter()
             .map(|pool| (pool.units - pool.permits.available_permits()) * UNIT)
             .sum()
