@@ -8,26 +8,34 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use futures::future::join_all;
 use indicatif::BinaryBytes;
-use millrace_client::{Broker, BrokerClient};
-use millrace_wire::extensions::{BackupFile, BackupRequest, BackupResponse, backup_action};
+use millrace_client::{Broker, BrokerClient, Client};
+use millrace_wire::extensions::{
+    BACKUP_PAUSE_MS_DEFAULT, BACKUP_PAUSE_MS_MAX, BackupFile, BackupRequest, BackupResponse, backup_action,
+};
 use serde::Serialize;
 
+use super::cut::{Cut, Members};
 use super::manifest::{self, Entry, FORMAT, METADATA, Manifest, broker_dir, io_error};
-use crate::admin::brokers::{State, cluster};
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::{Error, check};
-use crate::output::{Progress, Summary, report_error};
+use crate::output::{Progress, Summary, list, report_error};
 use crate::terminal::DryRun;
+
+const NAMED_PARTITIONS_MAX: usize = 10;
 
 /// Copy the records, committed offsets, topics, users, ACLs and settings of a running cluster into a directory.
 ///
-/// The backup holds everything that was acknowledged before the command began. It needs ClusterAction on the cluster,
-/// and every broker must be running. It contains all records and password hashes, so only its owner can read it.
-/// The exit code is 6 if a broker reports damaged records.
+/// The backup is one consistent cut with everything that was acknowledged before the command began. Brokers may be down.
+/// It needs ClusterAction on the cluster. It contains all records and password hashes, so only its owner can read it.
+/// The exit code is 6 if the backup was written but may lack records or tear transactions.
 #[derive(Debug, Args)]
 pub struct Create {
     /// A new or empty directory on this machine
     directory: PathBuf,
+    /// How long acknowledgements may wait for the snapshots; the backup fails if they take longer
+    #[arg(long, value_name = "MS", default_value_t = BACKUP_PAUSE_MS_DEFAULT)]
+    #[arg(value_parser = clap::value_parser!(i32).range(1..=i64::from(BACKUP_PAUSE_MS_MAX)))]
+    max_pause_ms: i32,
     #[command(flatten)]
     only: DryRun,
 }
@@ -38,6 +46,10 @@ pub struct Created {
     dry_run: bool,
     cluster_id: String,
     brokers: Vec<i32>,
+    /// The brokers that are down.
+    absent_brokers: Vec<i32>,
+    /// Why the backup may lack records or tear transactions.
+    warnings: Vec<String>,
     /// Null in a dry run.
     bytes: Option<u64>,
 }
@@ -51,44 +63,105 @@ impl Subcommand for Create {
         manifest::check_empty(&self.directory)?;
         let mut stop = cx.stop()?;
         let client = cx.cluster().await?;
-        let cluster = cluster(client).await?;
-        if let Some(fenced) = cluster.brokers.iter().find(|broker| broker.state == State::Fenced) {
-            let what = format!("broker {} is not running, so the backup would be incomplete", fenced.id);
-            return Err(Error::failed(what, "Start it, or unregister it with `millrace broker remove`."));
+        if self.only.dry_run {
+            return tokio::select! {
+                members = check_access(client) => Ok(self.summary(members?, Vec::new(), None)),
+                () = stop.asked() => Err(Error::Interrupted),
+            };
         }
-        let brokers = cluster.brokers.iter().map(|one| Broker { id: one.id, host: one.host.clone(), port: one.port });
-        let mut sources: Vec<Source> =
-            brokers.map(|broker| Source::new(broker.id, client.dedicated(&broker))).collect();
-        let (brokers, dry_run) = (sources.iter().map(|source| source.broker).collect::<Vec<_>>(), self.only.dry_run);
-        let copied = tokio::select! {
-            copied = copy(&mut sources, &self.directory), if !dry_run => copied,
-            () = stop.asked() => Err(Error::Interrupted),
-            () = async {}, if dry_run => Ok(Vec::new()),
+
+        let cut = tokio::select! {
+            cut = Cut::take(client, self.max_pause_ms) => cut?,
+            () = stop.asked() => return Err(Error::Interrupted),
         };
-        // Without a snapshot this only checks the permission.
-        let ended = join_all(sources.iter_mut().map(|source| source.call(backup_action::END, "", 0))).await;
-        let (files, mut bytes) = (copied?, None);
-        for damage in sources.iter().filter_map(|source| source.damage.as_ref()) {
-            report_error(&Error::failed(format!("the backup includes damage: {damage}"), "Keep your earlier backups."));
+        let snapshot = cut.snapshot.unwrap_or(0);
+        let mut sources: Vec<_> =
+            cut.members.running.iter().map(|broker| Source::new(client, broker, snapshot)).collect();
+        let copied = tokio::select! {
+            copied = copy(&mut sources, &self.directory) => copied,
+            () = stop.asked() => Err(Error::Interrupted),
+        };
+        // A broker that misses this releases its snapshot by itself.
+        join_all(sources.iter_mut().map(|source| source.call(backup_action::END, "", 0))).await;
+        let files = copied?;
+
+        let defects = defects(&cut, &sources, &files);
+        for defect in &defects {
+            report_error(defect);
             cx.mark_unhealthy();
         }
-        if dry_run {
-            ended.into_iter().try_for_each(|ended| ended.map(drop))?;
-        } else {
-            bytes = Some(files.iter().map(|file| file.bytes).sum());
-            Manifest { format: FORMAT, cluster_id: cluster.id.clone(), brokers: brokers.clone(), files }
-                .write(&self.directory)?;
-        }
-        let done = bytes.map_or("would be backed up".to_owned(), |bytes| format!("backed up, {}", BinaryBytes(bytes)));
-        let name = self.directory.display().to_string();
-        let line = format!("{name}: {} broker(s) {done}", brokers.len());
-        let value = Created { directory: self.directory, dry_run, cluster_id: cluster.id, brokers, bytes };
-        Ok(Summary { name, line, value })
+
+        let bytes = files.iter().map(|file| file.bytes).sum();
+        let manifest = Manifest {
+            format: FORMAT,
+            cluster_id: cut.members.cluster_id.clone(),
+            brokers: cut.members.running_ids(),
+            absent_brokers: cut.members.absent.clone(),
+            warnings: defects.iter().map(Error::what).collect(),
+            files,
+        };
+        manifest.write(&self.directory)?;
+        Ok(self.summary(cut.members, manifest.warnings, Some(bytes)))
     }
 }
 
+impl Create {
+    fn summary(self, members: Members, warnings: Vec<String>, bytes: Option<u64>) -> Summary<Created> {
+        let name = self.directory.display().to_string();
+        let done = bytes.map_or("would be backed up".to_owned(), |bytes| format!("backed up, {}", BinaryBytes(bytes)));
+        let mut line = format!("{name}: {} broker(s) {done}", members.running.len());
+        if !members.absent.is_empty() {
+            line = format!("{line}; not running: broker {}", list(&members.absent));
+        }
+
+        let value = Created {
+            directory: self.directory,
+            dry_run: self.only.dry_run,
+            brokers: members.running_ids(),
+            cluster_id: members.cluster_id,
+            absent_brokers: members.absent,
+            warnings,
+            bytes,
+        };
+        Summary { name, line, value }
+    }
+}
+
+async fn check_access(client: &Client) -> Result<Members, Error> {
+    let members = Members::list(client).await?;
+    for broker in &members.running {
+        // Without a snapshot this only checks the permission.
+        Source::new(client, broker, 0).call(backup_action::END, "", 0).await?;
+    }
+    Ok(members)
+}
+
+/// Why the backup may lack records or tear transactions.
+fn defects(cut: &Cut, sources: &[Source], files: &[Entry]) -> Vec<Error> {
+    let mut defects = Vec::new();
+    for damage in sources.iter().filter_map(|source| source.damage.as_ref()) {
+        defects.push(Error::failed(format!("the backup includes damage: {damage}"), "Keep your earlier backups."));
+    }
+
+    if !cut.incomplete.is_empty() {
+        let what = format!(
+            "the backup is incomplete: no running broker had all records of {} partition(s), including {}",
+            cut.incomplete.len(),
+            list(cut.incomplete.iter().take(NAMED_PARTITIONS_MAX))
+        );
+        defects.push(Error::failed(what, "Keep your earlier backups. Start the missing brokers, and back up again."));
+    }
+
+    let has_second_dir = files.iter().any(|file| file.path.split('/').nth(1) == Some("1"));
+    if cut.snapshot.is_none() && (sources.len() > 1 || has_second_dir) {
+        let what = "the backup may tear transactions: a broker of release 0.2.0 cannot take part in a consistent cut";
+        defects.push(Error::failed(what, "Upgrade all brokers, or stop all clients during the backup."));
+    }
+    defects
+}
+
 async fn copy(sources: &mut [Source], target: &Path) -> Result<Vec<Entry>, Error> {
-    // At the same moment, so that the replicas of a partition differ as little as possible.
+    // At the same moment, because without a cut each broker takes its snapshot now.
     join_all(sources.iter_mut().map(|source| source.list(backup_action::BEGIN)))
         .await
         .into_iter()
@@ -121,13 +194,19 @@ struct Source {
 }
 
 impl Source {
-    fn new(broker: i32, connection: BrokerClient) -> Source {
-        Source { broker, connection, snapshot: 0, damage: None, left: VecDeque::new(), open: None }
+    fn new(client: &Client, broker: &Broker, snapshot: i64) -> Source {
+        let connection = client.dedicated(broker);
+        Source { broker: broker.id, connection, snapshot, damage: None, left: VecDeque::new(), open: None }
     }
 
     async fn call(&mut self, action: i8, file: &str, position: u64) -> Result<BackupResponse, Error> {
-        let request =
-            BackupRequest { action, snapshot: self.snapshot, file: file.to_owned(), position: position.cast_signed() };
+        let request = BackupRequest {
+            action,
+            snapshot: self.snapshot,
+            file: file.to_owned(),
+            position: position.cast_signed(),
+            ..Default::default()
+        };
         let response = self.connection.send_up_to(0, &request).await?;
         check(&format!("backup of broker {}", self.broker), response.error_code, response.error_message.as_deref())?;
         Ok(response)

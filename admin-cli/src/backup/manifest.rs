@@ -24,6 +24,12 @@ pub struct Manifest {
     pub format: u32,
     pub cluster_id: String,
     pub brokers: Vec<i32>,
+    /// The brokers that were down. They are restored with the metadata alone.
+    #[serde(default)]
+    pub absent_brokers: Vec<i32>,
+    /// Why the backup may lack records or tear transactions.
+    #[serde(default)]
+    pub warnings: Vec<String>,
     pub files: Vec<Entry>,
 }
 

@@ -1,6 +1,7 @@
 //! `millrace backup`.
 
 mod create;
+mod cut;
 mod manifest;
 mod restore;
 

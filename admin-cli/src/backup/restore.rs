@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::manifest::{self, Entry, METADATA, Manifest, broker_dir, io_error};
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Page, Progress, Render, list};
+use crate::output::{Page, Progress, Render, list, report_error};
 use crate::terminal::DryRun;
 
 /// The name under which a controller looks for the metadata.
@@ -22,7 +22,8 @@ const BUFFER_BYTES: usize = 1 << 20;
 /// Fill the empty data directories of a stopped node from a backup.
 ///
 /// To restore a cluster, stop all its nodes, run this for each of them, controllers included, and start them. Run it as
-/// the user that runs the node. Every file's checksum is verified before anything is written.
+/// the user that runs the node. Every file's checksum is verified before anything is written. A broker that was down
+/// during the backup gets only the metadata, and copies its replicas from the others when it starts.
 #[derive(Debug, Args)]
 pub struct Restore {
     /// The directory that `millrace backup create` wrote
@@ -73,10 +74,10 @@ impl Restore {
     fn node(&self, manifest: &Manifest) -> Result<Option<i32>, Error> {
         match (self.node, manifest.brokers.as_slice()) {
             _ if self.controller => Ok(None),
-            (None, [only]) => Ok(Some(*only)),
-            (Some(id), brokers) if brokers.contains(&id) => Ok(Some(id)),
+            (None, [only]) if manifest.absent_brokers.is_empty() => Ok(Some(*only)),
+            (Some(id), brokers) if brokers.contains(&id) || manifest.absent_brokers.contains(&id) => Ok(Some(id)),
             (_, brokers) => Err(Error::usage(
-                format!("the backup has the brokers {}", list(brokers)),
+                format!("the backup has the brokers {}", list(brokers.iter().chain(&manifest.absent_brokers))),
                 "Choose one with --node, or use --controller.",
             )),
         }
@@ -89,7 +90,8 @@ impl Restore {
         };
         let files: Vec<_> = manifest.files.iter().filter_map(of_node).collect();
         let count = files.iter().map(|(_, number, _)| number.saturating_add(1)).max().unwrap_or(1);
-        if count != self.directories.len() {
+        let was_absent = node.is_some_and(|id| manifest.absent_brokers.contains(&id));
+        if !was_absent && count != self.directories.len() {
             let what =
                 format!("the node has {count} data directories, and the command names {}", self.directories.len());
             return Err(Error::usage(what, "Name one for each entry of log.dirs."));
@@ -137,7 +139,11 @@ impl Subcommand for Restore {
                 tokio::task::yield_now().await;
             }
         }
-        targets().filter(|_| !self.only.dry_run).try_for_each(|dir| manifest::sync(dir))?;
+        // A broker that was down gets no files in its other directories, and creates them when it starts.
+        targets().filter(|dir| !self.only.dry_run && dir.exists()).try_for_each(|dir| manifest::sync(dir))?;
+        for warning in &manifest.warnings {
+            report_error(&Error::failed(warning, "Check the restored data, or use another backup."));
+        }
         let (dry_run, directories) = (self.only.dry_run, self.directories.clone());
         Ok(Restored { dry_run, cluster_id: manifest.cluster_id.clone(), node, directories, bytes })
     }

@@ -23,6 +23,7 @@ pub enum Lane {
     Verification,
     Share,
     DeadLetters,
+    Backup,
 }
 
 #[derive(Default)]

@@ -1,6 +1,8 @@
 //! Damaged data directories: a cluster repairs itself, and a single node serves no shortened log.
 
 mod backup;
+mod backup_cut;
+mod backup_load;
 mod file_systems;
 mod histories;
 mod ledger;

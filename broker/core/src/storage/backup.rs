@@ -5,12 +5,13 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use millrace_metadata::{ApiError, ErrorCode, Image};
-use millrace_replica::ReplicaManager;
-use millrace_store::Snapshot;
+use millrace_replica::{LogDir, ReplicaManager};
+use millrace_store::{Snapshot, StoreError};
 use parking_lot::Mutex;
 
 use super::layout::{IDENTITY, STORE};
@@ -28,43 +29,140 @@ enum Content {
     Memory(Bytes),
 }
 
+type Files = BTreeMap<String, (Content, u64)>;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Prepared,
+    Paused,
+    Ready,
+    /// A client copies the files. Until then, another backup may replace the session.
+    Open,
+}
+
 struct Session {
     id: i64,
+    stage: Stage,
     /// Only these can be read, so a client never chooses a path.
-    files: BTreeMap<String, (Content, u64)>,
+    files: Files,
+    /// The metadata of the cut, on its coordinator.
+    image: Option<Arc<Image>>,
     last_used: Instant,
-    _snapshots: Vec<Snapshot>,
+    snapshots: Vec<Snapshot>,
+}
+
+impl Session {
+    fn new(id: i64) -> Session {
+        let last_used = Instant::now();
+        Session { id, stage: Stage::Prepared, files: Files::new(), image: None, last_used, snapshots: Vec::new() }
+    }
+
+    /// A repeated step could hide that the pause was interrupted.
+    fn require(&self, stage: Stage) -> Result<(), ApiError> {
+        if self.stage != stage {
+            return Err(ApiError::new(
+                ErrorCode::PolicyViolation,
+                "A step of the backup is out of order. Start again.",
+            ));
+        }
+        Ok(())
+    }
+
+    fn take_snapshots(&mut self, replicas: &ReplicaManager, image: &Image) -> Result<(), ApiError> {
+        self.snapshots = replicas.stable_snapshot(|| snapshot_dirs(replicas.dirs()))?;
+
+        for (number, dir) in replicas.dirs().iter().enumerate() {
+            list(&dir.path().join(IDENTITY), format!("{number}/{IDENTITY}"), &mut self.files).map_err(storage_error)?;
+
+            let names = partition_list::encode(partition_list::of_dir(replicas, image, dir)).map_err(storage_error)?;
+            let size = names.len() as u64;
+            let name = format!("{number}/{STORE}/{}", partition_list::FILE);
+            self.files.insert(name, (Content::Memory(names.into()), size));
+        }
+        self.stage = Stage::Ready;
+        Ok(())
+    }
+
+    fn open(&mut self) -> Result<Listing, ApiError> {
+        self.require(Stage::Ready)?;
+        for (number, snapshot) in self.snapshots.iter().enumerate() {
+            list(snapshot.path(), format!("{number}/{STORE}"), &mut self.files).map_err(storage_error)?;
+        }
+
+        self.stage = Stage::Open;
+        Ok(self.files.iter().map(|(name, (_, size))| (name.clone(), *size)).collect())
+    }
 }
 
 /// One backup at a time. All methods block on the disk.
 #[derive(Default)]
-pub struct Backups(Mutex<Option<Session>>);
+pub struct Backups {
+    session: Mutex<Option<Session>>,
+    /// Held while this broker coordinates a cut.
+    pub(crate) coordinating: tokio::sync::Mutex<()>,
+}
 
 fn storage_error(error: impl std::fmt::Display) -> ApiError {
     ApiError::new(ErrorCode::KafkaStorageError, error.to_string())
 }
 
 impl Backups {
+    /// Takes and opens a snapshot that is no part of a cut, because another broker is too old for one.
     pub fn begin(&self, replicas: &ReplicaManager, image: &Image) -> Result<(i64, Listing), ApiError> {
-        let mut current = self.0.lock();
-        if current.is_some() {
+        let id = rand::random();
+        self.prepare(id)?;
+        self.with(id, |session| session.take_snapshots(replicas, image))??;
+        Ok((id, self.open(id)?))
+    }
+
+    pub(crate) fn prepare(&self, id: i64) -> Result<(), ApiError> {
+        let mut current = self.session.lock();
+        if current.as_ref().is_some_and(|session| session.stage == Stage::Open || session.id == id) {
             let why = format!("Another backup is running. An abandoned one ends after {} s.", IDLE_TIMEOUT.as_secs());
-            return Err(ApiError::new(ErrorCode::InvalidRequest, why));
+            return Err(ApiError::new(ErrorCode::PolicyViolation, why));
         }
-        let (mut files, mut snapshots) = (BTreeMap::new(), Vec::new());
-        for (number, dir) in replicas.dirs().iter().enumerate() {
-            let store = dir.store().map_err(storage_error)?.files().ok_or(ErrorCode::KafkaStorageError)?;
-            let snapshot = store.snapshot().map_err(storage_error)?;
-            list(&dir.path().join(IDENTITY), format!("{number}/{IDENTITY}"), &mut files).map_err(storage_error)?;
-            list(snapshot.path(), format!("{number}/{STORE}"), &mut files).map_err(storage_error)?;
-            let names = partition_list::encode(partition_list::of_dir(replicas, image, dir)).map_err(storage_error)?;
-            let (name, size) = (format!("{number}/{STORE}/{}", partition_list::FILE), names.len() as u64);
-            files.insert(name, (Content::Memory(names.into()), size));
-            snapshots.push(snapshot);
-        }
-        let (id, listing) = (rand::random(), files.iter().map(|(name, (_, size))| (name.clone(), *size)).collect());
-        *current = Some(Session { id, files, last_used: Instant::now(), _snapshots: snapshots });
-        Ok((id, listing))
+
+        *current = Some(Session::new(id));
+        Ok(())
+    }
+
+    /// Pauses commits for at most `limit`.
+    pub(crate) fn pause(&self, id: i64, replicas: &Arc<ReplicaManager>, limit: Duration) -> Result<(), ApiError> {
+        self.with(id, |session| {
+            session.require(Stage::Prepared)?;
+            session.stage = Stage::Paused;
+            replicas.pause_commits(id);
+
+            resume_after(limit, Arc::downgrade(replicas), id).map_err(|error| {
+                drop(replicas.resume_commits(id));
+                ApiError::new(ErrorCode::UnknownServerError, format!("Failed to start a thread: {error}"))
+            })
+        })?
+    }
+
+    pub(crate) fn snapshot(&self, id: i64, replicas: &ReplicaManager, image: &Image) -> Result<(), ApiError> {
+        self.with(id, |session| {
+            session.require(Stage::Paused)?;
+            session.take_snapshots(replicas, image)
+        })?
+    }
+
+    pub(crate) fn set_image(&self, id: i64, image: Arc<Image>) -> Result<(), ApiError> {
+        self.with(id, |session| session.image = Some(image))
+    }
+
+    /// The metadata of the cut `id`, if this broker coordinated it.
+    pub fn image(&self, id: i64) -> Result<Option<Arc<Image>>, ApiError> {
+        self.with(id, |session| session.image.clone())
+    }
+
+    /// The id of a snapshot that no client has opened yet.
+    pub fn ready(&self) -> Option<i64> {
+        self.session.lock().as_ref().filter(|session| session.stage == Stage::Ready).map(|session| session.id)
+    }
+
+    pub fn open(&self, id: i64) -> Result<Listing, ApiError> {
+        self.with(id, Session::open)?
     }
 
     pub fn add(&self, id: i64, name: &str, bytes: Bytes) -> Result<Listing, ApiError> {
@@ -90,26 +188,49 @@ impl Backups {
     }
 
     pub fn end(&self, id: i64) {
-        self.0.lock().take_if(|session| session.id == id);
+        self.session.lock().take_if(|session| session.id == id);
     }
 
     pub fn end_if_idle(&self) {
-        if let Some(mut current) = self.0.try_lock() {
+        if let Some(mut current) = self.session.try_lock() {
             current.take_if(|session| session.last_used.elapsed() > IDLE_TIMEOUT);
         }
     }
 
     fn with<T>(&self, id: i64, act: impl FnOnce(&mut Session) -> T) -> Result<T, ApiError> {
-        let mut current = self.0.lock();
+        let mut current = self.session.lock();
         let session = current.as_mut().filter(|session| session.id == id).ok_or_else(|| {
-            ApiError::new(ErrorCode::InvalidRequest, "The snapshot has expired, or the broker restarted. Start again.")
+            ApiError::new(
+                ErrorCode::BrokerNotAvailable,
+                "The snapshot has expired, or the broker restarted. Start again.",
+            )
         })?;
         session.last_used = Instant::now();
         Ok(act(session))
     }
 }
 
-fn list(path: &Path, name: String, files: &mut BTreeMap<String, (Content, u64)>) -> io::Result<()> {
+/// Uses a thread, so that the pause also ends while the runtime is overloaded or shutting down.
+fn resume_after(limit: Duration, replicas: Weak<ReplicaManager>, id: i64) -> io::Result<()> {
+    let resume = move || {
+        std::thread::sleep(limit);
+        if replicas.upgrade().is_some_and(|replicas| replicas.resume_commits(id).is_ok()) {
+            tracing::warn!(?limit, "resumed commits, because a backup did not finish its snapshots in time");
+        }
+    };
+    std::thread::Builder::new().name("backup-pause".to_owned()).spawn(resume).map(drop)
+}
+
+/// In parallel, because commits wait.
+fn snapshot_dirs(dirs: &[Arc<LogDir>]) -> Result<Vec<Snapshot>, StoreError> {
+    let snapshot = |dir: &LogDir| dir.store()?.files().ok_or(StoreError::Closed)?.snapshot();
+    std::thread::scope(|scope| {
+        let threads: Vec<_> = dirs.iter().map(|dir| scope.spawn(move || snapshot(dir))).collect();
+        threads.into_iter().map(|thread| thread.join().unwrap_or(Err(StoreError::Closed))).collect()
+    })
+}
+
+fn list(path: &Path, name: String, files: &mut Files) -> io::Result<()> {
     let metadata = path.metadata()?;
     if metadata.is_file() {
         files.insert(name, (Content::File(path.to_owned()), metadata.len()));

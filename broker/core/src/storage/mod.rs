@@ -6,5 +6,5 @@ mod faults;
 pub mod layout;
 pub mod partition_list;
 
-pub use backup::Backups;
+pub use backup::{Backups, Listing};
 pub use faults::{Fault, FaultKind, StorageHealth};

@@ -328,27 +328,44 @@ structure! {
 
 /// Values of [`BackupRequest::action`].
 pub mod backup_action {
-    /// Takes a snapshot of every data directory, and lists its files.
+    /// Lists the files of this broker's snapshot. Without a snapshot id, the snapshot is taken first.
     pub const BEGIN: i8 = 0;
-    /// Adds the cluster's current metadata to the snapshot, and lists that file.
+    /// Adds the cluster's metadata to the snapshot, and lists that file. Send it to the broker that ran `CUT`.
     pub const ADD_METADATA: i8 = 1;
     /// Returns a part of a file.
     pub const READ: i8 = 2;
     /// Releases the snapshot.
     pub const END: i8 = 3;
+    /// Takes the snapshots of all running brokers as one cut. The receiver sends them the following actions in order.
+    pub const CUT: i8 = 4;
+    /// Reserves the broker for this backup, and waits for its followers.
+    pub const PREPARE: i8 = 5;
+    /// Pauses commits.
+    pub const PAUSE: i8 = 6;
+    /// Takes a snapshot of every data directory.
+    pub const SNAPSHOT: i8 = 7;
+    /// Resumes commits. Fails if the pause has already ended.
+    pub const RESUME: i8 = 8;
 }
+
+/// The default of [`BackupRequest::max_pause_ms`].
+pub const BACKUP_PAUSE_MS_DEFAULT: i32 = 5_000;
+/// The largest [`BackupRequest::max_pause_ms`], which is the default request timeout of Kafka's producers.
+pub const BACKUP_PAUSE_MS_MAX: i32 = 30_000;
 
 structure! {
     /// One step of copying a broker's data.
     BackupRequest {
         /// One of [`backup_action`].
         action: i8,
-        /// From the response to `BEGIN`.
+        /// From the response to `CUT` or `BEGIN`.
         snapshot: i64,
         /// For `READ`: a listed file.
         file: String,
-        /// For `READ`: the first byte.
+        /// For `READ`: the first byte. For `SNAPSHOT`: the metadata index that the broker must apply first.
         position: i64,
+        /// For `CUT` and `PAUSE`: after this time, each broker resumes commits by itself.
+        max_pause_ms: i32 as 0 = BACKUP_PAUSE_MS_DEFAULT,
     }
 }
 
@@ -374,5 +391,9 @@ structure! {
         files: Vec<BackupFile>,
         /// For `READ`: at most 1 MiB, and empty at the end of the file.
         data: Bytes,
+        /// For `CUT`: the brokers that have a snapshot, sorted.
+        brokers: Vec<i32> as 0,
+        /// For `CUT`: the partitions, as `topic-index`, of which no snapshot is known to have all committed records.
+        incomplete: Vec<String> as 1,
     }
 }
