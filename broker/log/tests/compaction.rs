@@ -380,3 +380,16 @@ fn a_log_is_cleaned_as_far_as_another_replica_waits_for() {
     assert_eq!(replica.offsets_after_cleaning(0), [2, 3]);
     assert!(replica.log.plan_cleaning(bounds, u64::MAX, 0).unwrap().is_none());
 }
+
+#[test]
+fn the_last_record_of_a_committed_transaction_stays() {
+    let dir = tempfile::tempdir().unwrap();
+    let replica = Replica::open(&dir, config());
+    replica.append(next_batch(&[], &[(1, true), (2, true)], Compression::None, 2), Origin::Client);
+    let marker = Marker { producer_id: 2, producer_epoch: 0, coordinator_epoch: 0, committed: true };
+    replica.append(marker.encode(0), Origin::Coordinator);
+
+    assert_eq!(replica.offsets_after_cleaning(1_000), [0, 1]);
+    assert_eq!(replica.offsets_after_cleaning(9_000), [1]);
+    assert!(!replica.clean(1 << 20, usize::MAX, 9_000));
+}

@@ -14,7 +14,12 @@ impl Partition {
     /// Whether the local records below `offset` may be followed by the leader's from there on. Blocks on disk.
     pub(crate) fn can_resume_at(&self, offset: i64) -> Result<bool, StoreError> {
         let bounds = self.log().bounds();
-        if bounds.log_start == bounds.end || !self.is_compacted() {
+        let clean_end = self.log().clean_end()?;
+        // The removed suffix may have the only value of a key, and the cleaner would skip what replaces it.
+        if offset < clean_end {
+            return Ok(false);
+        }
+        if bounds.log_start == bounds.end || !(clean_end > bounds.log_start || self.is_compacted()) {
             return Ok(true);
         }
 
@@ -23,16 +28,14 @@ impl Partition {
 
         // The leader may have removed the tombstones and markers that the prefix needs.
         let misses_tombstones = offset < image.replica_logs(self.key()).expiry_offset;
-        // The suffix may have the only value of a key that was removed from the prefix.
-        let loses_values = offset < bounds.end && offset < self.log().clean_end()?;
-        // So may the records that an unclean election discarded, even if only another replica had them.
+        // Records that an unclean election discarded may have made this cleaner, or a leader's, remove earlier values.
         let predates_unclean_election =
             !known.isr.contains(&self.shared().node_id) && self.log().epoch_of(bounds.end - 1)? < known.unclean_epoch();
 
-        Ok(!(misses_tombstones || loses_values || predates_unclean_election))
+        Ok(!(misses_tombstones || predates_unclean_election))
     }
 
-    /// Also true if the topic was compacted before its `cleanup.policy` changed.
+    /// Also true if some replica has cleaned its log before `cleanup.policy` changed.
     fn is_compacted(&self) -> bool {
         self.log().config().cleanup_policy.compact
             || !self.shared().image().replica_logs(self.key()).cleaners.is_empty()
@@ -58,7 +61,13 @@ impl Partition {
         let ends = if end == 0 { Vec::new() } else { self.log().epoch_ends(since_epoch, SUMMARY_EPOCHS_MAX)? };
 
         let epochs = ends.iter().map(|found| LogPosition { epoch: found.epoch, end: found.end }).collect();
-        Ok(LogSummary { epochs, last: LogPosition { epoch, end } })
+
+        let high_watermark = self.high_watermark();
+        let mut committed = None;
+        if high_watermark > self.log_start_offset() {
+            committed = Some(LogPosition { epoch: self.log().epoch_of(high_watermark - 1)?, end: high_watermark });
+        }
+        Ok(LogSummary { epochs, last: LogPosition { epoch, end }, committed })
     }
 }
 

@@ -21,6 +21,8 @@ pub struct LogSummary {
     pub epochs: Vec<LogPosition>,
     /// The end of the whole log.
     pub last: LogPosition,
+    /// The high watermark, with the epoch of the record before it.
+    pub committed: Option<LogPosition>,
 }
 
 impl LogSummary {
@@ -32,14 +34,22 @@ impl LogSummary {
     /// Whether this log, of the replica on `node`, should lead instead of the eligible log `other`.
     ///
     /// Outside the ELR a later epoch proves nothing: a leader can commit records of an earlier epoch without writing
-    /// any of its own. Such a log must also contain `other`, and no unclean election may have discarded its end.
+    /// any of its own. Such a log must contain `other`, or have a committed record that `other` lacks. And no unclean
+    /// election may have discarded those records.
     pub fn supersedes(&self, other: &LogSummary, node: NodeId, partition: &PartitionImage) -> bool {
         let Some(last) = self.epochs.last() else { return false };
         if Some(last) <= other.epochs.last() {
             return false;
         }
 
-        partition.elr.contains(&node) || (last.epoch >= partition.unclean_epoch() && self.contains(other))
+        let is_current = |position: &LogPosition| position.epoch >= partition.unclean_epoch();
+        let has_missing_record = self.committed.filter(is_current).is_some_and(|committed| other.lacks(committed));
+        partition.elr.contains(&node) || (is_current(last) && self.contains(other)) || has_missing_record
+    }
+
+    fn lacks(&self, committed: LogPosition) -> bool {
+        // Retention can leave a complete log without epochs.
+        self.last.end < committed.end || self.epochs.last().is_some_and(|last| *last < committed)
     }
 
     fn contains(&self, other: &LogSummary) -> bool {

@@ -10,7 +10,7 @@ use crate::{DecodeError, pb};
 
 message!(LogPosition { epoch, end } <=> LogPosition);
 required!(LogPosition, LogPosition, "log position");
-message!(LogSummary { epochs, last } <=> LogSummary);
+message!(LogSummary { epochs, last, committed } <=> LogSummary);
 required!(LogSummary, LogSummary, "log summary");
 message!(Candidate { node, broker_epoch, log, has_waited } <=> LogCandidate);
 message!(LogComparison { since_epoch, candidates, elected } <=> LogComparison);

@@ -139,7 +139,11 @@ pub fn commands() -> impl Iterator<Item = Command> {
 }
 
 fn log_summary() -> LogSummary {
-    LogSummary { epochs: vec![LogPosition { epoch: 1, end: 2 }], last: LogPosition { epoch: -1, end: 3 } }
+    LogSummary {
+        epochs: vec![LogPosition { epoch: 1, end: 2 }],
+        last: LogPosition { epoch: -1, end: 3 },
+        committed: Some(LogPosition { epoch: 4, end: 5 }),
+    }
 }
 
 fn replica_logs() -> Record {

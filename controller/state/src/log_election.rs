@@ -22,7 +22,7 @@ pub(crate) struct LogElection<'a> {
 }
 
 impl<'a> LogElection<'a> {
-    /// Elects the most complete ELR member, or a log that contains it.
+    /// Elects the most complete ELR member, or a log that supersedes it.
     pub fn among_eligible(&self, allows_unclean: bool) -> Option<Elected> {
         let is_eligible = |candidate: &Candidate| self.partition.elr.contains(&candidate.node);
         let eligible = self.most_complete(is_eligible)?;
@@ -31,15 +31,17 @@ impl<'a> LogElection<'a> {
             return None;
         }
 
-        let longer = self.most_complete(|other| other.log.supersedes(&eligible.log, other.node, self.partition));
-        let winner = longer.unwrap_or(eligible);
+        let mut winner = eligible;
+        while let Some(next) = self.most_complete(|other| other.log.supersedes(&winner.log, other.node, self.partition))
+        {
+            winner = next;
+        }
 
         // Every replica once reached the expiry offset, so a shorter log is an older copy.
-        let unclean = winner.log.last.end < self.logs.expiry_offset;
-        if unclean && is_waiting && !allows_unclean {
-            return None;
+        if winner.log.last.end < self.logs.expiry_offset {
+            return self.among_all().filter(|_| allows_unclean || !is_waiting);
         }
-        Some(Elected { node: winner.node, unclean })
+        Some(Elected { node: winner.node, unclean: false })
     }
 
     /// Elects the most complete log although none is known to have all committed records.

@@ -20,6 +20,8 @@ pub fn recovered_records(image: &Image, lost: &[NodeId]) -> impl Iterator<Item =
             Record::RegisterController(controller) if lost.contains(&controller.id) => controller.dir = DirId::LOST,
             Record::RegisterBroker { registration, fenced, .. } if lost.contains(&registration.id) => *fenced = true,
             Record::ProducerIds { next, .. } => *next = next.saturating_add(PRODUCER_ID_GAP),
+            // The lost majority may have ended the comparison and let records commit.
+            Record::ReplicaLogs { logs, .. } => logs.comparison = None,
             Record::Partition { partition, .. } => {
                 partition.leader_epoch = partition.leader_epoch.saturating_add(EPOCH_GAP.into());
                 partition.partition_epoch = partition.partition_epoch.saturating_add(EPOCH_GAP.into());

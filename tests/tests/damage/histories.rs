@@ -192,12 +192,22 @@ fn the_log_of_an_earlier_assignment_revives_no_deleted_key_or_aborted_record() -
 
 #[test]
 fn an_unclean_election_restores_the_value_that_a_lost_record_replaced() -> Result<()> {
+    elect_an_uncleaned_replica("cleanup.policy=compact")
+}
+
+#[test]
+fn an_unclean_election_restores_that_value_also_after_compaction_was_turned_off() -> Result<()> {
+    elect_an_uncleaned_replica("cleanup.policy=delete")
+}
+
+fn elect_an_uncleaned_replica(later_policy: &str) -> Result<()> {
     let mut cluster = start(&plan(), &[1, 2], "compact", "1")?;
     put(&cluster, &[("j", Some("1"))])?;
     put(&cluster, &[("k", Some("1"))])?;
     cluster.stop(2)?;
     put(&cluster, &[("k", Some("2"))])?;
     wait_for_keys(&mut cluster, &["j", "k"])?;
+    succeed(&cluster, &["topic", "alter", TOPIC, "-c", later_policy, "--yes"])?;
 
     cluster.stop(1)?;
     cluster.start_node(2)?;

@@ -20,7 +20,7 @@ pub fn faults(repairs: &Repairs, image: &Image) -> Vec<Fault> {
         let remedy = if repairs.is_unrepairable(*key) {
             "No other replica has these records. Restore a backup, or stop the broker and run `millrace storage repair DIR` to continue without them."
         } else {
-            "The broker copies these records from another replica as soon as one responds. Check the disk."
+            "The broker copies these records from another replica as soon as one responds. A compacted partition may need free space for a whole copy. Check the disk."
         };
         let fault = Fault::new(FaultKind::Damaged, &damage.file, &damage.cause, remedy);
         faults.push(fault.at(partition_name(image, *key), damage.offsets()));

@@ -2,13 +2,16 @@
 
 use std::ops::Range;
 
-use millrace_store::{BatchMeta, KvBatch, StoreError};
+use millrace_records::BatchView;
+use millrace_store::{BatchMeta, KvBatch, ReadSpec, StoreError};
 
 use crate::partition_log::{LogLocation, PartitionLog};
 use crate::rows;
 
 /// Extents or batches per lookup.
 const CHUNK: usize = 1024;
+/// Offsets that the search for the last record reads.
+const MAX_TRAILING_MARKERS: usize = 64;
 pub(super) const NEVER: i64 = i64::MAX;
 
 /// The cleaner's stored position in one log.
@@ -143,8 +146,24 @@ impl PartitionLog {
 
         // After a restart the high watermark may still be below what was cleaned.
         let is_due = (dirty_bytes > 0 || has_expired_tombstones) && until >= checkpoint.clean_end;
-        let last_offset = stable - 1;
-        Ok(is_due.then_some(CleaningPlan { checkpoint, until, last_offset, expiry_offset, dirty_bytes, dirty_ratio }))
+        if !is_due {
+            return Ok(None);
+        }
+
+        let last_offset = self.last_data_offset(stable)?;
+        Ok(Some(CleaningPlan { checkpoint, until, last_offset, expiry_offset, dirty_bytes, dirty_ratio }))
+    }
+
+    /// The offset below `until` that only transaction markers follow.
+    fn last_data_offset(&self, until: i64) -> Result<i64, StoreError> {
+        let location = self.location();
+        for from in (self.log_start()..until).rev().take(MAX_TRAILING_MARKERS) {
+            let chunk = location.plog.read(ReadSpec { from, until, max_bytes: 1, at_least_one: true, copy: false })?;
+            if !chunk.batches.first().and_then(|bytes| BatchView::new(bytes)).is_some_and(|batch| batch.is_control()) {
+                return Ok(from);
+            }
+        }
+        Ok(until - 1)
     }
 
     /// The offset below which each key occurs once; 0 if the log was never cleaned. Blocks on disk.

@@ -9,7 +9,7 @@ use crate::snapshot_records;
 fn log_end(epochs: &[(i32, i64)], has_waited: bool) -> LogStatus {
     let epochs: Vec<_> = epochs.iter().map(|&(epoch, end)| LogPosition { epoch, end }).collect();
     let last = epochs.last().copied().unwrap_or(LogPosition { epoch: -1, end: 0 });
-    LogStatus::End { log: LogSummary { epochs, last }, has_waited }
+    LogStatus::End { log: LogSummary { epochs, last, committed: None }, has_waited }
 }
 
 /// The reports of running brokers whose logs are all empty.
@@ -152,4 +152,21 @@ fn a_log_below_the_expiry_offset_waits_for_every_replica() {
     assert_eq!([1, 2, 3].map(|id| report(&mut cluster, id, log_end(&[(0, 5)], true))), [NO_NODE, NO_NODE, 1]);
     assert!(cluster.partition("a").recovering);
     assert_eq!(cleaned(&mut cluster, 1, 5), 0);
+}
+
+#[test]
+fn an_older_copy_with_a_diverging_tail_loses_to_a_replica_outside_the_elr() {
+    for (expiry_offset, committed) in [(0, Some(LogPosition { epoch: 1, end: 101 })), (500, None)] {
+        let mut cluster = running();
+        for broker in 1..=3 {
+            cleaned(&mut cluster, broker, expiry_offset);
+        }
+        cluster.set("a", "min.insync.replicas", "1");
+        let mut cluster = stopped(cluster);
+
+        let LogStatus::End { log, has_waited } = log_end(&[(0, 100), (1, 900)], false) else { unreachable!() };
+        report(&mut cluster, 1, log_end(&[(0, 105)], false));
+        report(&mut cluster, 2, LogStatus::End { log: LogSummary { committed, ..log }, has_waited });
+        assert_eq!(report(&mut cluster, 3, log_end(&[(0, 100), (1, 950)], false)), 3);
+    }
 }
