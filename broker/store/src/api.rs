@@ -160,7 +160,7 @@ pub type ScrubPosition = (PlogId, i64);
 
 /// Operations on a store's files. The in-memory store has none.
 pub trait StoreFiles: Send + Sync {
-    /// Unrepaired damage that reads and [`StoreFiles::scrub`] have found. Never blocks.
+    /// Unrepaired damage that reads and [`StoreFiles::scrub`] have found in existing logs. Never blocks.
     fn damage(&self) -> Vec<Damage>;
     /// Rewrites the damaged extent, taking unreadable batches from `copies`, whose checksums the caller has verified.
     /// Succeeds without copies if the batches have been deleted or are readable again.

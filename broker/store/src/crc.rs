@@ -1,8 +1,14 @@
-//! Joins CRC32C checksums without reading the data again. The CRC crates take longer for that than for a 128 KiB batch.
+//! CRC32C arithmetic: joins checksums without reading the data again, and locates a damaged byte.
 //!
 //! A checksum is a polynomial over GF(2) with its lowest term in bit 31. Appending n bytes multiplies it by x^(8n).
 
+use crc_fast::crc32_iscsi;
+
 const POLYNOMIAL: u32 = 0x82f6_3b78;
+/// The longest inputs in which [`correct`] changes a byte, and a single bit. At these lengths it mistakes one in 2,000
+/// larger damages for such an error; at 100 bytes, one in 160,000.
+const MAX_BYTE_CORRECTION_BYTES: usize = 8 << 10;
+const MAX_BIT_CORRECTION_BYTES: usize = 256 << 10;
 
 /// x^(8 · 2^i) at index i.
 const POWERS: [u32; 32] = {
@@ -24,10 +30,47 @@ const fn multiply(mut a: u32, mut b: u32) -> u32 {
     product
 }
 
-/// The checksum of two consecutive byte strings, given theirs and the length of the second.
+/// The checksum of two consecutive byte strings, given theirs and the length of the second. The CRC crates take longer
+/// for this than for a 128 KiB batch.
 pub(crate) fn join(first: u32, second: u32, second_len: u32) -> u32 {
     let powers = POWERS.iter().enumerate().filter(|(bit, _)| (second_len >> bit) & 1 == 1);
     powers.fold(first, |crc, (_, power)| multiply(*power, crc)) ^ second
+}
+
+/// Corrects at most one byte of `bytes` or of their `checksum`, and returns the right checksum. Changes nothing and
+/// returns `None` if the damage is larger.
+pub(crate) fn correct(bytes: &mut [u8], checksum: u32) -> Option<u32> {
+    let computed = crc32_iscsi(bytes);
+    if differing_bytes(&computed.to_le_bytes(), &checksum.to_le_bytes()) <= 1 {
+        return Some(computed);
+    }
+    if bytes.len() > MAX_BIT_CORRECTION_BYTES {
+        return None;
+    }
+
+    // The checksums differ by the error times x^8 for each byte from the damaged one on.
+    let may_change_byte = bytes.len() <= MAX_BYTE_CORRECTION_BYTES;
+    let mut difference = computed ^ checksum;
+    for byte in bytes.iter_mut().rev() {
+        difference = (0..8).fold(difference, |value, _| divide_by_x(value));
+        if let Ok(error) = u8::try_from(difference)
+            && (may_change_byte || error.is_power_of_two())
+        {
+            *byte ^= error;
+            return Some(checksum);
+        }
+    }
+    None
+}
+
+fn divide_by_x(value: u32) -> u32 {
+    let lowest_term = value >> 31;
+    ((value ^ (POLYNOMIAL * lowest_term)) << 1) | lowest_term
+}
+
+/// Compares up to the end of the shorter slice.
+pub(crate) fn differing_bytes(first: &[u8], second: &[u8]) -> usize {
+    first.iter().zip(second).filter(|(a, b)| a != b).count()
 }
 
 #[cfg(test)]

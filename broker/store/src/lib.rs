@@ -37,7 +37,7 @@ pub use exit::end_process;
 pub use memory::{MemoryDisk, MemoryStore};
 #[doc(hidden)]
 pub use offline::fuzz_segment;
-pub use offline::{OfflineStore, StoredBatch, StoredLog};
+pub use offline::{OfflineStore, Salvaged, StoredBatch, StoredLog};
 pub use options::{Expect, StoreOptions};
 pub use stats::{EngineStats, LATENCY_BUCKETS_US, Latency, StoreStats};
 pub use store::{RocksLogStore, open_log_store};

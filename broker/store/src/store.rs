@@ -304,7 +304,8 @@ impl LogStore for RocksLogStore {
 
 impl StoreFiles for RocksLogStore {
     fn damage(&self) -> Vec<Damage> {
-        self.core.damaged.list()
+        let logs = self.core.logs.read();
+        self.core.damaged.list(|log| logs.contains_key(&log))
     }
 
     fn repair(&self, damage: &Damage, copies: &[Bytes]) -> Result<(), StoreError> {

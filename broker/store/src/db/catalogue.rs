@@ -29,7 +29,8 @@ pub(crate) struct Catalogue {
     next_merged: u64,
     /// When a merge first became due.
     pub merge_due_since: Option<Instant>,
-    /// Files that a merge failed to read. They are skipped until the next start.
+    /// Files that a merge failed to read. They are skipped until one of them loses a live batch, which may be the
+    /// damaged one.
     pub unreadable: BTreeSet<(BucketId, u64)>,
 }
 
@@ -197,6 +198,15 @@ impl Changes {
             self.put(engine, CHECKPOINT_KEY, &checkpoint.encode())?;
         }
         engine.write(self.batch, sync)?;
+
+        let has_shrunk = |(id, file): &FileId| {
+            let before = catalogue.buckets.get(id).and_then(|row| row.files.get(file));
+            buckets.get(id).is_some_and(|row| row.files.get(file) != before)
+        };
+        if catalogue.unreadable.iter().any(has_shrunk) {
+            catalogue.unreadable.clear();
+        }
+
         catalogue.summaries.extend(buckets.iter().map(|(id, row)| (*id, Summary::of(row))));
         catalogue.buckets.extend(buckets);
         catalogue.checkpoint = self.checkpoint.unwrap_or(catalogue.checkpoint);

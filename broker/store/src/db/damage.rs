@@ -19,8 +19,11 @@ const MAX_EXTENTS: usize = 256;
 pub(crate) struct DamagedExtents(Mutex<BTreeMap<(PlogId, i64), Damage>>);
 
 impl DamagedExtents {
-    pub(crate) fn list(&self) -> Vec<Damage> {
-        self.0.lock().values().cloned().collect()
+    /// Forgets the damage of logs that no longer exist, and returns the rest.
+    pub(crate) fn list(&self, exists: impl Fn(PlogId) -> bool) -> Vec<Damage> {
+        let mut known = self.0.lock();
+        known.retain(|(log, _), _| exists(*log));
+        known.values().cloned().collect()
     }
 
     pub(crate) fn remove(&self, damage: &Damage) {

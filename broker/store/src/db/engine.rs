@@ -7,8 +7,8 @@ use millrace_kv::rocks::{Db, Visit, base_options, open_failed, read_failed, scan
 use millrace_kv::sync_ledger::SyncLedger;
 use millrace_kv::{KvBatch, KvOp, StoreError, corrupt};
 use rocksdb::{
-    BlockBasedOptions, BoundColumnFamily, Cache, ColumnFamilyDescriptor, DBCompressionType, DBRecoveryMode, ErrorKind,
-    Options, ReadOptions, WriteBatch,
+    BlockBasedOptions, BoundColumnFamily, Cache, ColumnFamilyDescriptor, DBCompressionType, ErrorKind, Options,
+    ReadOptions, WriteBatch,
 };
 
 use super::page_cache;
@@ -40,11 +40,9 @@ pub(crate) enum Access {
     Write(SyncLedger),
     /// Changes no file.
     Read,
-    /// Like `Read`, but skips damaged WAL records and missing files.
-    Salvage,
 }
 
-pub(crate) fn data_options(cache: &Cache) -> Options {
+fn data_options(cache: &Cache) -> Options {
     let mut table = BlockBasedOptions::default();
     table.set_block_size(DATA_BLOCK);
     // The page cache does the caching. This cache exists because RocksDB pins a block only if it is cached, and copies
@@ -52,7 +50,8 @@ pub(crate) fn data_options(cache: &Cache) -> Options {
     table.set_block_cache(cache);
     table.set_block_restart_interval(1);
     table.set_index_block_restart_interval(8);
-    let mut o = Options::default();
+    // See `writer::ingest`. Parsing comes first: it copies `Options` without the references that the setters keep alive.
+    let mut o = Options::default().get_options_from_string("cf_allow_ingest_behind=true").unwrap_or_default();
     o.set_env(&page_cache::ENV);
     o.set_block_based_table_factory(&table);
     o.set_compression_type(DBCompressionType::None);
@@ -84,12 +83,6 @@ impl Engine {
         let ledger = match access {
             Access::Write(ledger) => Some(ledger),
             Access::Read => None,
-            Access::Salvage => {
-                base.set_wal_recovery_mode(DBRecoveryMode::SkipAnyCorruptedRecord);
-                base.set_track_and_verify_wals_in_manifest(false);
-                base.set_paranoid_checks(false);
-                None
-            }
         };
         let cache = Cache::new_lru_cache(STATE_CACHE);
         let blocks = Cache::new_lru_cache(DATA_CACHE);

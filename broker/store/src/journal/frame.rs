@@ -27,18 +27,18 @@ pub(crate) const HEADER: usize = 64;
 pub(crate) const ENTRY: usize = 56;
 /// Groups start at multiples of this in a segment.
 pub(crate) const GROUP_ALIGN: u64 = 64;
-const MAGIC: u32 = u32::from_le_bytes(*b"MRj1");
+pub(crate) const MAGIC: u32 = u32::from_le_bytes(*b"MRj1");
 const VERSION: u32 = 1;
 
 /// Field positions in a Kafka v2 batch. The CRC covers everything after itself.
 const BATCH_LENGTH_AT: usize = 8;
-const BATCH_EPOCH_AT: usize = 12;
+pub(crate) const BATCH_EPOCH_AT: usize = 12;
 const BATCH_MAGIC_AT: usize = 16;
-const BATCH_CRC_AT: usize = 17;
+pub(crate) const BATCH_CRC_AT: usize = 17;
 const BATCH_CRC_FROM: usize = 21;
 const BATCH_LAST_DELTA_AT: usize = 23;
 const BATCH_MAX_TIMESTAMP_AT: usize = 35;
-const BATCH_HEADER: usize = 61;
+pub(crate) const BATCH_HEADER: usize = 61;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
@@ -122,6 +122,17 @@ impl Header {
 }
 
 impl Entry {
+    /// The batch of an `Append` frame.
+    pub(crate) fn batch_meta(&self) -> BatchMeta {
+        BatchMeta {
+            base_offset: self.base,
+            last_offset: self.last,
+            leader_epoch: self.leader_epoch,
+            max_timestamp: self.max_timestamp,
+            size: self.body_len,
+        }
+    }
+
     /// The range of the body of the frame that starts at `*at`. Moves `at` to the next frame.
     pub(crate) fn body_range(&self, at: &mut usize) -> Range<usize> {
         let (prefix, suffix) = if self.in_block { (block::prefix_len(self.body_len), block::SUFFIX) } else { (0, 0) };

@@ -62,7 +62,6 @@ fn commit(
     for (last, row) in &sources {
         changes.bucket(catalogue, row.bucket).release(row.file, row.bytes());
         changes.delete(engine, &ExtentRow::key(log.id, *last))?;
-        catalogue.unreadable.remove(&(row.bucket, row.file));
     }
     if !new.is_empty() {
         let bucket = catalogue.active(engine, &mut changes, log.class(), core.options.bucket_bytes)?;

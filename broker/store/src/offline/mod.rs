@@ -1,75 +1,72 @@
 //! Reads a stopped store, damaged or not, without changing it.
 //!
-//! If RocksDB's rows are intact they say which batches exist. Otherwise the data files are scanned. The journal is
-//! replayed on top, past any damage. Memory: about 64 bytes per batch, plus the journal.
+//! The extent rows say which batches are live; see `live_batches.rs`. The journal is replayed on top, past any damage.
+//! Memory: about 64 bytes per batch, 200 more per batch of a scanned data file, and the journal.
 
+mod batch;
 mod data_files;
+mod database;
+mod group;
 mod journal;
+mod live_batches;
+mod stored;
+mod wal;
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use millrace_kv::rocks::read_failed;
 use millrace_kv::{Kv, KvBatch, StoreError, corrupt};
+use parking_lot::Mutex;
 
-use crate::api::{BatchMeta, PlogId, RetentionClass};
-use crate::db::catalogue::Catalogue;
+use crate::api::{PlogId, RetentionClass};
 use crate::db::damage::read_batch;
-use crate::db::engine::{Access, Engine, ROWS};
-use crate::db::index;
+use crate::db::engine::ROWS;
 use crate::disk::directory;
 use crate::disk::io::ReadOnlyIo;
 use crate::journal::scan;
 use crate::options::{Expect, StoreOptions};
-use crate::recovery::{inspect, restore};
-use crate::schema::{Checkpoint, ExtentRow, FileId};
-use data_files::DataFiles;
-#[doc(hidden)]
-pub use journal::fuzz_segment;
+use crate::recovery::inspect;
+use crate::schema::ExtentRow;
+use data_files::{BatchKey, DataFiles};
+use database::Database;
+use journal::Replay;
+use stored::Source;
+pub use stored::{StoredBatch, StoredLog};
 
-/// A batch that the store holds or should hold.
-#[derive(Debug, Clone)]
-pub struct StoredBatch {
-    pub meta: BatchMeta,
-    source: Source,
+/// The result of reading a batch.
+#[derive(Debug)]
+pub enum Salvaged {
+    Intact(Bytes),
+    /// A running store cannot read the batch, but these bytes match its CRC.
+    Recovered {
+        bytes: Bytes,
+        damage: StoreError,
+    },
+    /// One byte was changed to match the CRC. If the damage was larger, the result can be wrong.
+    Corrected {
+        bytes: Bytes,
+        damage: StoreError,
+    },
+    /// `remains` are the damaged bytes; empty if none were found.
+    Lost {
+        remains: Bytes,
+        damage: StoreError,
+    },
 }
-
-#[derive(Debug, Clone)]
-enum Source {
-    /// Referenced by an extent row.
-    Extent(FileId),
-    /// Found by scanning the data file with this number.
-    Scanned(u64),
-    Journal(Box<Result<Bytes, StoreError>>),
-}
-
-#[derive(Debug, Clone)]
-pub struct StoredLog {
-    pub class: RetentionClass,
-    pub start: i64,
-    /// The highest end that is known.
-    pub end: i64,
-    /// In offset order.
-    pub batches: Vec<StoredBatch>,
-}
-
-impl StoredLog {
-    fn new(class: RetentionClass, start: i64) -> StoredLog {
-        StoredLog { class, start, end: start, batches: Vec::new() }
-    }
-}
-
-type Logs = BTreeMap<PlogId, StoredLog>;
 
 pub struct OfflineStore {
     pub logs: BTreeMap<PlogId, StoredLog>,
-    /// Damage found without reading the batches. If there is any, a gap between offsets is a loss.
+    /// Damage found without reading the batches.
     pub problems: Vec<StoreError>,
-    engine: Option<Engine>,
-    data_files: Option<DataFiles>,
+    /// The end of each log at the checkpoint. `None` if the index is incomplete.
+    indexed_ends: Option<BTreeMap<PlogId, i64>>,
+    has_whole_journal: bool,
+    path: PathBuf,
+    db: Database,
+    data_files: Mutex<DataFiles>,
     _lock: Option<File>,
 }
 
@@ -79,70 +76,142 @@ impl OfflineStore {
     pub fn open(path: &Path) -> Result<OfflineStore, StoreError> {
         let _lock = directory::claim_read_only(path)?;
         let options = StoreOptions { expect: Expect::Intact, io: Arc::new(ReadOnlyIo), ..StoreOptions::default() };
-        let mut store = OfflineStore { logs: Logs::new(), problems: Vec::new(), engine: None, data_files: None, _lock };
-        store.record_damage(directory::check_format(path))?;
-        store.record_damage(inspect::inspect(path, &options))?;
-        store.engine = store.record_damage(inspect::open_existing(path, Access::Salvage, Expect::Intact))?.flatten();
-        let indexed = store.engine.as_ref().map(|engine| read_index(path, engine)).transpose();
-        let (first_segment, end_group) = match store.record_damage(indexed)?.flatten() {
-            Some((logs, checkpoint)) => {
-                store.logs = logs;
-                let scan = scan::scan(path, &options, checkpoint)?;
-                let intact = store.record_damage(scan.loss.map_or(Ok(()), Err))?.is_some();
-                (checkpoint.next_segment, if intact { scan.next_group } else { u64::MAX })
-            }
+        let mut problems = Vec::new();
+        record_damage(&mut problems, directory::check_format(path))?;
+        record_damage(&mut problems, inspect::inspect(path, &options))?;
+
+        let mut files = DataFiles::default();
+        let db = match record_damage(&mut problems, Database::open(path))? {
+            Some(db) => db,
             None => {
-                // Even stale rows give useful log start offsets.
-                store.logs = store.engine.as_ref().and_then(|engine| heads(engine).ok()).unwrap_or_default();
-                let files = store.data_files.insert(DataFiles::open(&path.join("db"))?);
-                (files.scan(&mut store.logs), u64::MAX)
+                files.add_all(path)?;
+                Database::rebuild(path)?
             }
         };
-        journal::replay(&path.join("journal"), (first_segment, end_group), &mut store.logs)?;
-        for log in store.logs.values_mut() {
+        record_damage(&mut problems, db.engine.verify_index(&[0xff]))?;
+
+        let indexed = record_damage(&mut problems, live_batches::from_index(path, &db, &files))?;
+        let indexed_ends = indexed.as_ref().map(|(logs, _)| logs.iter().map(|(id, log)| (*id, log.end)).collect());
+        let (mut logs, replay) = match indexed {
+            Some((logs, checkpoint)) => {
+                let scan = scan::scan(path, &options, checkpoint)?;
+                let end_group = record_damage(&mut problems, scan.loss.map_or(Ok(scan.next_group), Err))?;
+                let first_group = Some(checkpoint.next_group);
+                (logs, Replay { first_segment: checkpoint.next_segment, first_group, end_group })
+            }
+            None => {
+                let what = "part of the index is lost, so records that compaction had removed may return";
+                problems.push(corrupt(&path.join("db"), what));
+                files.add_all(path)?;
+                let (logs, first_segment) = live_batches::from_files(&db.engine, &files);
+                (logs, Replay { first_segment, first_group: None, end_group: None })
+            }
+        };
+
+        let has_whole_journal = replay.apply(path, &mut logs)?;
+        for log in logs.values_mut() {
             log.batches.retain(|batch| batch.meta.last_offset >= log.start);
         }
-        Ok(store)
+
+        let data_files = Mutex::new(files);
+        Ok(OfflineStore { logs, problems, indexed_ends, has_whole_journal, path: path.into(), db, data_files, _lock })
     }
 
-    /// Records damage, and passes other errors on.
-    fn record_damage<T>(&mut self, result: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
-        match result {
-            Err(error @ StoreError::Corrupt { .. }) => {
-                if self.problems.iter().all(|known| known.to_string() != error.to_string()) {
-                    self.problems.push(error);
-                }
-                Ok(None)
-            }
-            other => other.map(Some),
+    /// Whether the rows are current. Otherwise `logs` may have dead batches.
+    pub fn has_whole_index(&self) -> bool {
+        self.indexed_ends.is_some()
+    }
+
+    /// Whether every synced journal frame is known. Otherwise any log may have had batches after its `end`.
+    pub fn has_whole_journal(&self) -> bool {
+        self.has_whole_journal
+    }
+
+    /// The offset below which every batch of the log is listed, so that a gap between offsets is no loss.
+    pub fn listed_until(&self, log: PlogId) -> i64 {
+        match &self.indexed_ends {
+            Some(_) if self.has_whole_journal => i64::MAX,
+            Some(ends) => ends.get(&log).copied().unwrap_or(0),
+            None => 0,
         }
     }
 
-    /// Reads a batch and verifies its checksum.
+    /// Reads a batch and verifies its checksum. Fails if it cannot be recovered.
     pub fn read(&self, log: PlogId, batch: &StoredBatch) -> Result<Bytes, StoreError> {
-        match (&batch.source, &self.engine, &self.data_files) {
-            (Source::Journal(body), ..) => (**body).clone(),
-            (Source::Extent((bucket, file)), Some(engine), _) => {
-                let row = ExtentRow { bucket: *bucket, file: *file, batches: Vec::new() };
-                read_batch(engine, log, &row, &batch.meta).map(Bytes::from).map_err(|error| match error {
-                    StoreError::Corrupt { what, .. } => corrupt(&engine.path_of((*bucket, *file)), what),
-                    other => other,
-                })
+        match self.salvage(log, batch)? {
+            Salvaged::Intact(bytes) | Salvaged::Recovered { bytes, .. } | Salvaged::Corrected { bytes, .. } => {
+                Ok(bytes)
             }
-            (Source::Scanned(file), _, Some(files)) => files.read(*file, log, batch.meta.last_offset),
-            (Source::Extent(_) | Source::Scanned(_), ..) => Err(StoreError::Closed),
+            Salvaged::Lost { damage, .. } => Err(damage),
         }
+    }
+
+    /// Reads a batch, and recovers it if it is damaged.
+    ///
+    /// # Errors
+    /// A file cannot be accessed.
+    pub fn salvage(&self, log: PlogId, batch: &StoredBatch) -> Result<Salvaged, StoreError> {
+        let key = |file| BatchKey { file, log, last_offset: batch.meta.last_offset };
+        let mut files = self.data_files.lock();
+        let (copies, damage) = match &batch.source {
+            Source::Journal(frame) if frame.is_intact => return Ok(Salvaged::Intact(frame.body.clone())),
+            Source::Journal(frame) => {
+                (vec![frame.body.clone()], corrupt(&frame.segment, "the batch fails its checksum"))
+            }
+            Source::Scanned(file) => {
+                (files.copies(key(*file))?, corrupt(&self.path.join("db"), "no data file has an intact copy"))
+            }
+            &Source::Extent((bucket, file)) => {
+                let row = ExtentRow { bucket, file, batches: Vec::new() };
+                let what = match read_batch(&self.db.engine, log, &row, &batch.meta) {
+                    Err(StoreError::Corrupt { what, .. }) => what,
+                    read => return Ok(Salvaged::Intact(read?.into())),
+                };
+                let path = self.db.engine.path_of((bucket, file));
+                files.add(&path)?;
+                (files.copies(key(file))?, corrupt(&path, what))
+            }
+        };
+
+        let class = self.logs.get(&log).map_or(RetentionClass::Forever, |log| log.class);
+        Ok(match batch::recover(batch.meta, class, &copies) {
+            Some(bytes) if matches!(batch.source, Source::Scanned(_)) && copies.contains(&bytes) => {
+                Salvaged::Intact(bytes)
+            }
+            Some(bytes) if batch::is_corrected(&bytes, &copies) => Salvaged::Corrected { bytes, damage },
+            Some(bytes) => Salvaged::Recovered { bytes, damage },
+            None => Salvaged::Lost { remains: copies.into_iter().next().unwrap_or_default(), damage },
+        })
+    }
+}
+
+/// Adds damage to `problems`, and passes other errors on.
+fn record_damage<T>(problems: &mut Vec<StoreError>, result: Result<T, StoreError>) -> Result<Option<T>, StoreError> {
+    match result {
+        Err(error @ StoreError::Corrupt { .. }) => {
+            if problems.iter().all(|known| known.to_string() != error.to_string()) {
+                problems.push(error);
+            }
+            Ok(None)
+        }
+        other => other.map(Some),
     }
 }
 
 /// The logs' rows, as far as they are readable.
 impl Kv for OfflineStore {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        self.engine.as_ref().ok_or(StoreError::Closed)?.get(ROWS, key)
+        // A rebuilt database has lost the order of its files, so only an iterator finds the newest value for certain.
+        let mut found = None;
+        self.scan(key, &[key, &[0]].concat(), &mut |_, value| {
+            found = Some(value.to_vec());
+            false
+        })?;
+        Ok(found)
     }
 
     fn scan(&self, from: &[u8], to: &[u8], visit: &mut dyn FnMut(&[u8], &[u8]) -> bool) -> Result<(), StoreError> {
-        self.engine.as_ref().ok_or(StoreError::Closed)?.scan(ROWS, from, to, &mut |k, v| Ok(visit(k, v)))
+        self.db.engine.scan(ROWS, from, to, &mut |k, v| Ok(visit(k, v)))
     }
 
     fn write(&self, _: KvBatch, _: bool) -> Result<(), StoreError> {
@@ -150,28 +219,15 @@ impl Kv for OfflineStore {
     }
 }
 
-fn heads(engine: &Engine) -> Result<Logs, StoreError> {
-    let logs = restore::load_heads(engine)?.into_iter().map(|(id, log)| {
-        let state = log.state.lock();
-        (id, StoredLog { end: state.end, ..StoredLog::new(log.class(), state.log_start) })
-    });
-    Ok(logs.collect())
-}
-
-/// The logs as of the checkpoint. Fails unless the rows are complete.
-fn read_index(path: &Path, engine: &Engine) -> Result<(Logs, Checkpoint), StoreError> {
-    inspect::check_ledger(path, Some(engine))?;
-    engine.verify_index(&[0xff])?;
-    let catalogue = Catalogue::load(engine)?;
-    let files = engine.db.live_files().map_err(|e| read_failed(engine.path(), &e))?;
-    inspect::check_manifest(engine, &catalogue, &files)?;
-    let mut logs = heads(engine)?;
-    for (id, log) in &mut logs {
-        index::extents(engine, *id, log.start, &mut |_, row| {
-            let source = Source::Extent((row.bucket, row.file));
-            log.batches.extend(row.batches.iter().map(|meta| StoredBatch { meta: *meta, source: source.clone() }));
-            Ok(true)
-        })?;
+/// Parses arbitrary bytes as a journal segment, a data file and a WAL.
+#[doc(hidden)]
+pub fn fuzz_segment(bytes: &[u8]) {
+    for segment in [Bytes::copy_from_slice(bytes), journal::with_valid_header(bytes)] {
+        std::hint::black_box(journal::replay_bytes(&segment));
+        std::hint::black_box(data_files::find_batches(&segment));
     }
-    Ok((logs, catalogue.checkpoint))
+    if let Some(meta) = crate::journal::frame::batch_meta(bytes) {
+        std::hint::black_box(batch::recover(meta, RetentionClass::Compact, &[Bytes::copy_from_slice(bytes)]));
+    }
+    std::hint::black_box((wal::corrected(bytes.to_vec()), millrace_kv::sync_mark::decode(bytes)));
 }

@@ -74,7 +74,7 @@ pub(crate) fn check_ledger(path: &Path, engine: Option<&Engine>) -> Result<Ledge
     ledger.loss().map_or(Ok(ledger), |loss| Err(corrupt(&db, loss)))
 }
 
-fn check_size(engine: &Engine, sst: &LiveFile) -> Result<(), StoreError> {
+pub(crate) fn check_size(engine: &Engine, sst: &LiveFile) -> Result<(), StoreError> {
     let path = engine.path().join(sst.name.trim_start_matches('/'));
     match std::fs::metadata(&path).map(|file| file.len()) {
         Ok(size) if size == sst.size as u64 => Ok(()),

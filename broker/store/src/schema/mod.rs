@@ -12,7 +12,7 @@ mod head;
 pub(crate) use batch::data_key;
 pub(crate) use bucket::{BucketId, BucketRow, FileBytes, FileId, MERGED, UNLISTED};
 pub(crate) use checkpoint::{CHECKPOINT_KEY, Checkpoint};
-pub(crate) use codec::put_varint;
+pub(crate) use codec::{Reader, put_varint};
 pub(crate) use contents::{contents_key, decode_contents, encode_contents};
 pub(crate) use extent::{ExtentRow, log_key};
 pub(crate) use head::{Head, UNCOUNTED};

@@ -18,6 +18,7 @@ pub(crate) const KEY_BYTES: usize = 32;
 pub(crate) const SUFFIX: usize = 8 + TRAILER;
 /// The most bytes that a block with one row adds to its value.
 pub(crate) const MAX_OVERHEAD: usize = prefix_len(u32::MAX) + SUFFIX;
+const CRC_MASK: u32 = 0xa282_ead8;
 
 pub(crate) type InternalKey = [u8; KEY_BYTES];
 
@@ -53,9 +54,13 @@ fn put_row_prefix(out: &mut Vec<u8>, key: &[u8], value_len: usize) {
     out.extend_from_slice(key);
 }
 
-fn masked(crc: u32) -> [u8; 4] {
-    const MASK: u32 = 0xa282_ead8;
-    crc.rotate_right(15).wrapping_add(MASK).to_le_bytes()
+/// The form in which RocksDB stores a CRC32C.
+pub(crate) fn masked(crc: u32) -> [u8; 4] {
+    crc.rotate_right(15).wrapping_add(CRC_MASK).to_le_bytes()
+}
+
+pub(crate) fn unmasked(stored: [u8; 4]) -> u32 {
+    u32::from_le_bytes(stored).wrapping_sub(CRC_MASK).rotate_left(15)
 }
 
 /// A block being built. Rows must arrive in key order.
