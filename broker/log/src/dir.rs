@@ -8,6 +8,9 @@ use millrace_metadata::DirId;
 use millrace_store::{Kv, LogStore, StoreError, StoreFiles, Usage};
 use parking_lot::{Mutex, MutexGuard};
 
+/// Missing directories are listed under this path.
+const MISSING_ROOT: &str = "/missing";
+
 /// A directory as found at startup.
 pub struct DirSetup {
     pub path: PathBuf,
@@ -15,6 +18,14 @@ pub struct DirSetup {
     pub id: DirId,
     /// The opened store. On error the directory is offline until a restart.
     pub store: Result<Arc<dyn LogStore>, StoreError>,
+}
+
+impl DirSetup {
+    /// A directory that the metadata knows and `log.dirs` lacks. `what` tells the operator how to continue.
+    pub fn missing(id: DirId, what: String) -> DirSetup {
+        let path = format!("{MISSING_ROOT}/{id}");
+        DirSetup { path: PathBuf::from(&path), id, store: Err(StoreError::Corrupt { path, what }) }
+    }
 }
 
 /// A log directory. Once offline it stays so until the broker is restarted (KIP-112).
@@ -82,6 +93,11 @@ impl LogDir {
 
     pub fn is_offline(&self) -> bool {
         self.failure.lock().is_some()
+    }
+
+    /// See [`DirSetup::missing`].
+    pub fn is_missing(&self) -> bool {
+        self.store.is_none() && self.path.starts_with(MISSING_ROOT)
     }
 
     /// Takes the directory offline; true if it was online before.

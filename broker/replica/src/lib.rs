@@ -21,6 +21,7 @@ mod log_dirs;
 mod log_validity;
 mod maintenance;
 mod manager;
+mod missing_dirs;
 mod partition;
 mod purgatory;
 mod read;

@@ -17,6 +17,7 @@ use crate::dir_moves::Moves;
 use crate::error::PartitionError;
 use crate::fetcher_manager::FetcherManager;
 use crate::high_watermark::{LogObserver, Progress};
+use crate::missing_dirs::can_copy_again;
 use crate::partition::{OpenLog, Partition};
 use crate::reconcile;
 use crate::shared::Shared;
@@ -316,7 +317,12 @@ impl ReplicaManager {
                 if self.hosts(partition) && known.is_err() {
                     let dir = partition.dir_of(self.node_id).unwrap_or(DirId::ZERO);
                     let preexisting = first || matches!(known, Err(PartitionError::Offline(_)));
-                    requests.push(LogRequest { key: (topic.id, index), dir, preexisting });
+                    let key = (topic.id, index);
+                    if can_copy_again(self.dirs(), partition, self.node_id) {
+                        requests.push(LogRequest { key, dir: DirId::ZERO, preexisting: false });
+                    } else {
+                        requests.push(LogRequest { key, dir, preexisting });
+                    }
                     request_topics.push(*topic);
                 }
             }

@@ -11,7 +11,6 @@ use millrace_controller::ControllerLink;
 use millrace_core::storage::layout;
 use millrace_metadata::{Command, DirId, Image, NodeId, PartitionImage};
 use millrace_replica::DirSetup;
-use millrace_store::StoreError;
 
 use super::StartError;
 use super::identity::{self, DataDir};
@@ -50,7 +49,7 @@ pub fn partitions_at_risk(image: &Image, node: NodeId, intact: &[DirId]) -> Vec<
 }
 
 /// The directories that have unreplicated partitions and are missing, as when a disk is not mounted. They count as
-/// offline, because their partitions would otherwise start again empty.
+/// offline, because those partitions would otherwise start again empty. Their other replicas are copied again.
 pub fn missing_dirs(image: &Image, config: &BrokerConfig, present: &[DataDir]) -> Vec<DirSetup> {
     let former = present.iter().flat_map(|dir| layout::former_ids(&dir.config_dir.path));
     let accepted: Vec<String> = former.chain(config.accepted_lost_dirs.iter().cloned()).collect();
@@ -72,10 +71,18 @@ pub fn missing_dirs(image: &Image, config: &BrokerConfig, present: &[DataDir]) -
             "the directory with the only replica of {} is missing. Mount it and list it in log.dirs, or restore a backup. To continue without those records, start once with accept.lost.log.dirs={id}; see docs/recovery.md",
             abbreviate(&partitions)
         );
-        let path = format!("/missing/{id}");
-        DirSetup { path: PathBuf::from(&path), id, store: Err(StoreError::Corrupt { path, what }) }
+        DirSetup::missing(id, what)
     };
     missing.into_iter().map(offline).collect()
+}
+
+/// Whether `node` is in the ISR or ELR of a replicated partition whose log may be in one of the `missing` directories.
+pub fn is_eligible_in(missing: &[DirSetup], image: &Image, node: NodeId) -> bool {
+    let may_be_missing = |id: DirId| missing.iter().any(|dir| id == dir.id || id == DirId::UNASSIGNED);
+    let partitions = image.topics().flat_map(|topic| topic.partitions.iter());
+    partitions
+        .filter(|partition| partition.replicas.len() > 1 && partition.dir_of(node).is_some_and(may_be_missing))
+        .any(|partition| partition.isr.contains(&node) || partition.elr.contains(&node))
 }
 
 fn abbreviate(partitions: &[String]) -> String {

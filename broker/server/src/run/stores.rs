@@ -78,7 +78,9 @@ pub async fn recover(
     let is_clean = |(dir, attempt): (&DataDir, &Attempt)| {
         attempt.as_ref().is_ok_and(|store| synced || dir.cluster_id.is_none() || store.was_clean())
     };
-    let clean = data.dirs.iter().zip(&attempts).all(is_clean);
+    // An unclean registration removes the broker from the ELRs, after which it may copy its missing replicas again.
+    let lacks_replicas = damaged_store::is_eligible_in(&missing, &image, config.node_id);
+    let clean = !lacks_replicas && data.dirs.iter().zip(&attempts).all(is_clean);
     if attempts.iter().any(|attempt| matches!(attempt, Err(StoreError::Corrupt { .. }))) {
         let intact = data.dirs.iter().zip(&attempts).filter(|(_, attempt)| attempt.is_ok()).map(|(dir, _)| dir.id);
         let at_risk = damaged_store::partitions_at_risk(&image, config.node_id, &intact.collect::<Vec<_>>());
