@@ -24,8 +24,13 @@ const REMEDY: &str = "Add disk space, move replicas away, or shorten retention";
 pub async fn check(client: &Client, cluster: &Cluster, brokers: &[Broker]) -> Result<Vec<Finding>, Error> {
     let (mut dirs, mut findings) = (Vec::new(), Vec::new());
     for broker in brokers {
-        dirs.extend(client.describe_log_dirs(broker).await?);
-        findings.extend(client.broker_faults(broker).await?.into_iter().map(|fault| {
+        let described = client.describe_log_dirs(broker).await?;
+        let faults = client.broker_faults(broker).await?;
+        // The fault of a missing or damaged directory has its own remedy. A new disk would not restore its records.
+        let has_fault = |dir: &LogDir| faults.iter().any(|fault| fault.what.starts_with(&format!("{}: ", dir.path)));
+        dirs.extend(described.into_iter().filter(|dir| dir.error.is_none() || !has_fault(dir)));
+
+        findings.extend(faults.into_iter().map(|fault| {
             let severity = if fault.is_problem { Severity::Problem } else { Severity::Warning };
             Finding::new(severity, format!("broker {}: {}", broker.id, fault.what), fault.remedy)
         }));

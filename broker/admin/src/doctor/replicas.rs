@@ -66,7 +66,7 @@ fn needed(minimum: Option<&String>, replicas: usize) -> Option<usize> {
 fn findings(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
     let mut findings = offline(partitions, brokers);
     findings.extend(behind(partitions, brokers));
-    findings.extend(refused(partitions));
+    findings.extend(refused(partitions, brokers));
     findings.extend(alone(partitions, brokers));
     findings.extend(strict(partitions));
     let holds = |id: &i32| partitions.iter().any(|partition| partition.replicas.contains(id));
@@ -99,7 +99,7 @@ fn offline(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
         let what =
             format!("offline, unavailable for reads and writes: partition {}", named(partitions.iter().copied()));
         if missing.is_empty() {
-            let remedy = "All their brokers are running. Check the broker logs for a failed data directory.";
+            let remedy = "All their brokers are running. Check the broker logs for a failed or missing data directory.";
             return Finding::new(Severity::Problem, what, remedy);
         }
         let electable = topics(partitions.into_iter().filter(|partition| partition.replicas.len() > missing.len()));
@@ -147,7 +147,7 @@ fn behind(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
 }
 
 /// Partitions that reject `acks=all` writes.
-fn refused(partitions: &[Partition]) -> Option<Finding> {
+fn refused(partitions: &[Partition], brokers: &Brokers) -> Option<Finding> {
     let few = |partition: &&Partition| {
         partition.leader >= 0 && partition.minimum.is_some_and(|minimum| partition.in_sync.len() < minimum)
     };
@@ -157,7 +157,11 @@ fn refused(partitions: &[Partition]) -> Option<Finding> {
         "the ISR is smaller than {MIN_IN_SYNC}, so acks=all writes are rejected: partition {}",
         named(few.iter().copied())
     );
-    let remedy = "Restart the missing brokers. To accept writes until then:";
+    let remedy = if few.iter().flat_map(|partition| &partition.replicas).all(|id| brokers.working.contains(id)) {
+        "All their brokers are running, so wait for the replicas to catch up. To accept writes until then:"
+    } else {
+        "Restart the missing brokers. To accept writes until then:"
+    };
     let command = format!("millrace topic alter {} --config {MIN_IN_SYNC}={}", first.topic, first.in_sync.len().max(1));
     Some(Finding::new(Severity::Problem, what, remedy).command(command))
 }
@@ -176,7 +180,12 @@ fn alone(partitions: &[Partition], brokers: &Brokers) -> Option<Finding> {
     let what =
         format!("replication factor 1, so a single broker failure makes the data unavailable: topic {}", some(names));
     if brokers.working.len() < factor || partitions.iter().any(|p| p.replicas.len() == 1 && p.leader < 0) {
-        return Some(Finding::new(Severity::Warning, what, "Start the missing brokers, and then add replicas."));
+        let remedy = if brokers.fenced.is_empty() {
+            "Add replicas once the partitions are online."
+        } else {
+            "Start the missing brokers, and then add replicas."
+        };
+        return Some(Finding::new(Severity::Warning, what, remedy));
     }
     Some(Finding::new(Severity::Warning, what, "Add replicas; existing records are copied to them:").command(command))
 }
