@@ -36,8 +36,10 @@ pub struct Repair {
 #[serde(default)]
 pub struct Repaired {
     dry_run: bool,
-    /// What is lost; empty if there was nothing to do.
+    /// What is lost.
     losses: Vec<String>,
+    /// What is damaged but kept.
+    recovered: Vec<String>,
     /// Where the damaged store is now.
     kept: Option<PathBuf>,
 }
@@ -45,8 +47,10 @@ pub struct Repaired {
 impl Render for Repaired {
     fn page(&self, page: &mut Page) {
         self.losses.iter().for_each(|loss| page.line(format!("lost: {loss}")));
+        self.recovered.iter().for_each(|range| page.line(range));
         match (&self.kept, self.dry_run) {
-            _ if self.losses.is_empty() => page.line("nothing to repair"),
+            _ if self.losses.is_empty() && self.recovered.is_empty() => page.line("nothing to repair"),
+            (_, true) if self.losses.is_empty() => page.line("would be repaired"),
             (_, true) => page.line("would be repaired with this loss"),
             (Some(kept), false) => page.line(format_args!("repaired; the damaged store is kept in {}", kept.display())),
             (None, false) => page.line("repaired"),
@@ -72,7 +76,8 @@ impl Subcommand for Repair {
             cx.report_error(&Error::failed(problem, "This command cannot repair that; see docs/recovery.md."));
         }
         let mut losses = report.losses();
-        let rebuild = !losses.is_empty();
+        let recovered = report.recoverable();
+        let rebuild = !report.damage().is_empty();
         if !report.store_problems.is_empty() {
             losses.push(
                 "records after the last readable one of each partition, whose offsets will be assigned again"
@@ -85,11 +90,17 @@ impl Subcommand for Repair {
         let unknown = report.partitions.iter().filter(|partition| partition.unknown && *delete_unknown);
         losses
             .extend(unknown.map(|one| format!("{}: {}, unknown to the metadata", one.name(), BinaryBytes(one.bytes))));
-        if self.guard.dry_run() || losses.is_empty() {
-            return Ok(Repaired { dry_run: self.guard.dry_run(), losses, kept: None });
+        if self.guard.dry_run() || (losses.is_empty() && !rebuild) {
+            return Ok(Repaired { dry_run: self.guard.dry_run(), losses, recovered, kept: None });
         }
-        self.guard.confirm(&format!("The broker will continue without these:{}", listed(&losses)))?;
+
+        let sections =
+            [("The broker will continue without these:", &losses), ("The repair will keep these:", &recovered)];
+        let sections = sections.into_iter().filter(|(_, lines)| !lines.is_empty());
+        let question: Vec<_> = sections.map(|(title, lines)| format!("{title}{}", listed(lines))).collect();
+        self.guard.confirm(&question.join("\n"))?;
+
         let request = json!({"action": "repair", "rebuild": rebuild, "accept_stale": accept_stale, "delete_unknown": delete_unknown});
-        Ok(Repaired { losses, ..tool::call(&self.directory, request)? })
+        Ok(Repaired { losses, recovered, ..tool::call(&self.directory, request)? })
     }
 }

@@ -11,6 +11,9 @@ use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Cell, Columns, Page, Render, Row};
 
+const CORRECTED: &str =
+    "need a check, because one byte was corrected from the checksum and larger damage can look the same";
+
 /// Read everything in a stopped data directory, and list the damaged files and lost offsets.
 ///
 /// Nothing is changed. The exit code is 6 if there is damage.
@@ -41,11 +44,17 @@ pub struct Partition {
     end_offset: i64,
     /// Of the readable batches.
     pub bytes: u64,
-    lost: Vec<Lost>,
+    lost: Vec<DamagedRange>,
+    /// Batches that a broker cannot read, but `storage repair` keeps.
+    #[serde(default)]
+    recoverable: Vec<DamagedRange>,
+    /// Batches that it keeps with one byte changed, which can be wrong.
+    #[serde(default)]
+    corrected: Vec<DamagedRange>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-struct Lost {
+struct DamagedRange {
     first_offset: i64,
     last_offset: i64,
     cause: String,
@@ -75,7 +84,7 @@ impl Report {
         let mut lines = self.store_problems.clone();
         for partition in &self.partitions {
             let name = partition.name();
-            let line = |lost: &Lost| {
+            let line = |lost: &DamagedRange| {
                 format!("{name}: offsets {}-{} are lost: {}", lost.first_offset, lost.last_offset, lost.cause)
             };
             lines.extend(partition.lost.iter().map(line));
@@ -85,18 +94,38 @@ impl Report {
         }
         lines
     }
+
+    /// One line for each damaged range that a repair keeps.
+    pub fn recoverable(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for partition in &self.partitions {
+            let name = partition.name();
+            for DamagedRange { first_offset, last_offset, cause } in &partition.recoverable {
+                lines.push(format!("{name}: offsets {first_offset}-{last_offset} are recoverable: {cause}"));
+            }
+            for DamagedRange { first_offset, last_offset, cause } in &partition.corrected {
+                lines.push(format!("{name}: offsets {first_offset}-{last_offset} {CORRECTED}: {cause}"));
+            }
+        }
+        lines
+    }
+
+    /// All damage that a rebuild of the store removes.
+    pub fn damage(&self) -> Vec<String> {
+        [self.losses(), self.recoverable()].concat()
+    }
 }
 
 impl Render for Report {
     fn page(&self, page: &mut Page) {
         page.rows(&self.partitions);
         page.gap();
-        let losses = self.losses();
-        losses.iter().chain(&self.other_problems).for_each(|line| page.fields([("DAMAGE", Cell::bad(line))]));
+        let damage = self.damage();
+        damage.iter().chain(&self.other_problems).for_each(|line| page.fields([("DAMAGE", Cell::bad(line))]));
         if !self.store_problems.is_empty() {
             page.line("Records after a partition's END may be lost too.");
         }
-        page.line(match (losses.is_empty(), self.other_problems.is_empty()) {
+        page.line(match (damage.is_empty(), self.other_problems.is_empty()) {
             (true, true) => "no damage found",
             (true, false) => "A node with two or more other controllers repairs its metadata log when it starts. Otherwise restore a backup.",
             (false, _) => "A broker repairs itself when it starts, if other replicas are intact. Otherwise restore a backup, or run `millrace storage repair`.",
@@ -104,7 +133,10 @@ impl Render for Report {
     }
 
     fn names(&self) -> Vec<String> {
-        self.partitions.iter().filter(|partition| !partition.lost.is_empty()).map(Row::name).collect()
+        let is_damaged = |partition: &&Partition| {
+            !partition.lost.is_empty() || !partition.recoverable.is_empty() || !partition.corrected.is_empty()
+        };
+        self.partitions.iter().filter(is_damaged).map(Row::name).collect()
     }
 }
 
@@ -115,7 +147,7 @@ impl Subcommand for Verify {
 
     async fn run(self, cx: &mut Cx) -> Result<Report, Error> {
         let report = Report::of(&self.directory)?;
-        if !(report.losses().is_empty() && report.other_problems.is_empty()) {
+        if !(report.damage().is_empty() && report.other_problems.is_empty()) {
             cx.mark_unhealthy();
         }
         Ok(report)

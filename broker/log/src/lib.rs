@@ -18,6 +18,7 @@ mod producer_cache;
 mod replacement;
 mod retention;
 pub mod rows;
+pub mod salvage;
 pub mod state;
 #[cfg(test)]
 mod testing;

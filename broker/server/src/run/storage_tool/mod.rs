@@ -1,5 +1,6 @@
 //! The part of `millrace storage` that needs RocksDB. It takes a JSON request and prints one JSON object per line.
 
+mod losses;
 mod rebuild;
 mod recover_quorum;
 mod survey;
@@ -14,7 +15,7 @@ use millrace_core::storage::layout::{IDENTITY, STORE};
 use millrace_core::storage::partition_list;
 use millrace_log::{DirSetup, LogDerive, LogManager};
 use millrace_metadata::DirId;
-use millrace_store::{Expect, StoreOptions, forget_registration, open_log_store};
+use millrace_store::{Expect, Salvaged, StoreOptions, forget_registration, open_log_store};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -79,7 +80,12 @@ fn dump(
         }
         matched = true;
         for batch in &log.batches {
-            let (meta, read) = (batch.meta, survey.store.read(*id, batch));
+            let meta = batch.meta;
+            let read = match survey.store.salvage(*id, batch)? {
+                Salvaged::Intact(bytes) | Salvaged::Recovered { bytes, .. } => Ok(bytes),
+                // A dump has only verified records.
+                Salvaged::Corrected { damage, .. } | Salvaged::Lost { damage, .. } => Err(damage),
+            };
             let line = json!({
                 "topic": name, "partition": index, "log_start": log.start, "base_offset": meta.base_offset,
                 "last_offset": meta.last_offset, "leader_epoch": meta.leader_epoch, "max_timestamp": meta.max_timestamp,

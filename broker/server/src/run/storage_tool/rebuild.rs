@@ -7,10 +7,15 @@ use std::sync::Arc;
 
 use millrace_core::storage::layout::{self, STORE};
 use millrace_log::manager::NoopObserver;
+use millrace_log::salvage::TxnRepairs;
 use millrace_log::{LogDerive, rows};
-use millrace_store::{Batch, BatchMeta, KvBatch, LogStore, StoreError, StoreOptions, open_log_store};
+use millrace_store::{
+    Batch, BatchMeta, KvBatch, LogStore, OfflineStore, Plog, Salvaged, StoreError, StoreOptions, StoredLog,
+    open_log_store,
+};
 
 use super::Failure;
+use super::losses::Losses;
 use super::survey::Survey;
 use crate::run::identity::Stopped;
 
@@ -35,30 +40,67 @@ pub fn rebuild(dir: &Path, claimed: &Stopped) -> Result<Option<PathBuf>, Failure
 
 fn copy(survey: &Survey, target: &Path) -> Result<(), StoreError> {
     let store = open_log_store(target, StoreOptions::default(), Arc::new(LogDerive))?;
-    let (mut out, mut unsynced) = (KvBatch::default(), 0);
+    let mut out = KvBatch::default();
+    let mut unsynced = 0;
     for (id, assignment) in &survey.assignments {
         let Some(log) = survey.store.logs.get(id) else { continue };
         let plog = store.open(*id, log.class, Arc::new(NoopObserver))?;
-        let mut first_gap = None;
-        for batch in &log.batches {
-            let Ok(bytes) = survey.store.read(*id, batch) else { continue };
-            let BatchMeta { base_offset, last_offset, leader_epoch, max_timestamp, .. } = batch.meta;
-            let end = plog.bounds().end.max(log.start);
-            first_gap = first_gap.or((base_offset > end).then_some(end));
-            unsynced += bytes.len();
-            plog.append(Batch { base_offset, last_offset, leader_epoch, max_timestamp, bytes })?;
-            if unsynced >= SYNC_BYTES {
-                unsynced = 0;
-                store.sync()?;
-            }
+        if let Some(first_gap) = copy_log(&survey.store, log, &*store, &*plog, &mut unsynced)? {
+            rows::put_first_gap(&mut out, *id, first_gap);
         }
-        plog.set_log_start(log.start)?;
         rows::put_assignment(&mut out, *id, assignment);
         rows::put_next_plog(&mut out, id + 1);
-        first_gap.inspect(|offset| rows::put_first_gap(&mut out, *id, *offset));
+
+        // Without the index, the log may have dead batches again, so the cleaner must start over.
+        if let Ok(Some(checkpoint @ [clean_end, ..])) = rows::get_cleaner(&survey.store, *id)
+            && survey.store.has_whole_index()
+            && clean_end <= plog.bounds().end
+        {
+            rows::put_cleaner(&mut out, *id, checkpoint);
+        }
     }
+
     store.rows().write(out, true)?;
     store.close()
+}
+
+/// Returns the offset of the first gap or recreated marker, from which the copy may differ from other replicas.
+fn copy_log(
+    source: &OfflineStore,
+    log: &StoredLog,
+    store: &dyn LogStore,
+    plog: &dyn Plog,
+    unsynced: &mut usize,
+) -> Result<Option<i64>, StoreError> {
+    let TxnRepairs { markers, dropped } = Losses::of(source, plog.id(), log)?.transactions;
+    let mut first_gap = None;
+
+    for (index, batch) in log.batches.iter().enumerate() {
+        let BatchMeta { base_offset, last_offset, leader_epoch, max_timestamp, .. } = batch.meta;
+        if !dropped.contains_key(&base_offset)
+            && let Salvaged::Intact(bytes) | Salvaged::Recovered { bytes, .. } | Salvaged::Corrected { bytes, .. } =
+                source.salvage(plog.id(), batch)?
+        {
+            let end = plog.bounds().end.max(log.start);
+            first_gap = first_gap.or((base_offset > end).then_some(end));
+            plog.append(Batch { base_offset, last_offset, leader_epoch, max_timestamp, bytes })?;
+        }
+
+        let next_offset = log.batches.get(index + 1).map_or(i64::MAX, |next| next.meta.base_offset);
+        for (offset, marker) in markers.range(base_offset..next_offset) {
+            first_gap.get_or_insert(plog.bounds().end);
+            plog.append(marker.batch(*offset, batch.meta))?;
+        }
+
+        *unsynced += batch.meta.size as usize;
+        if *unsynced >= SYNC_BYTES {
+            *unsynced = 0;
+            store.sync()?;
+        }
+    }
+
+    plog.set_log_start(log.start)?;
+    Ok(first_gap)
 }
 
 /// Gives `path` and everything in it the owner of `dir`, because a repair is often run as root.

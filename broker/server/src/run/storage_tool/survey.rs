@@ -10,6 +10,8 @@ use millrace_log::rows::{self, Assignment, Role};
 use millrace_store::{OfflineStore, PlogId, StoreError, StoredLog};
 use serde::Serialize;
 
+use super::losses::{DamagedRange, Losses};
+
 pub struct Survey {
     pub store: OfflineStore,
     pub assignments: BTreeMap<PlogId, Assignment>,
@@ -35,14 +37,9 @@ struct Partition {
     start_offset: i64,
     end_offset: i64,
     bytes: u64,
-    lost: Vec<Lost>,
-}
-
-#[derive(Serialize)]
-struct Lost {
-    first_offset: i64,
-    last_offset: i64,
-    cause: String,
+    lost: Vec<DamagedRange>,
+    recoverable: Vec<DamagedRange>,
+    corrected: Vec<DamagedRange>,
 }
 
 /// Reads every batch.
@@ -55,7 +52,9 @@ pub fn report(dir: &Path) -> Result<Report, StoreError> {
     if dir.join(STORE).exists() || !has_metadata || layout::had_store(dir) {
         let survey = Survey::open(dir)?;
         report.store_problems.extend(survey.store.problems.iter().map(ToString::to_string));
-        report.partitions.extend(survey.store.logs.iter().map(|(id, log)| survey.describe(*id, log)));
+        for (id, log) in &survey.store.logs {
+            report.partitions.push(survey.describe(*id, log)?);
+        }
         report.partitions.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
     }
     Ok(report)
@@ -89,31 +88,20 @@ impl Survey {
         (name.unwrap_or_else(|| assignment.topic.to_string()), assignment.partition)
     }
 
-    fn describe(&self, id: PlogId, log: &StoredLog) -> Partition {
-        let (mut lost, mut bytes, mut next) = (Vec::<Lost>::new(), 0, log.start);
-        let mut lose = |first_offset: i64, last_offset: i64, cause: String| match lost.last_mut() {
-            _ if first_offset > last_offset => {}
-            Some(last) if last.last_offset + 1 == first_offset => last.last_offset = last_offset,
-            _ => lost.push(Lost { first_offset, last_offset, cause }),
-        };
-        // In a store without problems, a gap remains from an earlier repair.
-        let gap_is_loss = !self.store.problems.is_empty();
-        let missing = || "no file has a readable copy".to_owned();
-        for batch in &log.batches {
-            if gap_is_loss {
-                lose(next, batch.meta.base_offset - 1, missing());
-            }
-            match self.store.read(id, batch) {
-                Ok(read) => bytes += read.len() as u64,
-                Err(error) => lose(batch.meta.base_offset.max(log.start), batch.meta.last_offset, error.to_string()),
-            }
-            next = batch.meta.last_offset + 1;
-        }
-        if gap_is_loss {
-            lose(next, log.end - 1, missing());
-        }
+    fn describe(&self, id: PlogId, log: &StoredLog) -> Result<Partition, StoreError> {
+        let Losses { readable_bytes: bytes, lost, recoverable, corrected, .. } = Losses::of(&self.store, id, log)?;
         let (topic, partition) = self.partition(id);
         let unknown = self.listed.get(&id).is_some_and(|entry| entry.unknown);
-        Partition { topic, partition, unknown, start_offset: log.start, end_offset: log.end, bytes, lost }
+        Ok(Partition {
+            topic,
+            partition,
+            unknown,
+            start_offset: log.start,
+            end_offset: log.end,
+            bytes,
+            lost,
+            recoverable,
+            corrected,
+        })
     }
 }
