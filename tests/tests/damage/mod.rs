@@ -9,7 +9,9 @@ mod ledger;
 mod lost_quorum;
 mod matrix;
 mod remedies;
+mod replaced_disk;
 mod reports;
+mod salvage;
 mod tools;
 
 use std::fs;

@@ -1,0 +1,122 @@
+//! After `millrace storage repair`, transactions keep their outcomes and deleted keys stay deleted.
+
+use std::fs;
+use std::ops::Range;
+
+use anyhow::{Result, ensure};
+use millrace_tests::cluster::Cluster;
+use rdkafka::ClientConfig;
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
+
+use super::ledger::{Ledger, PARTITIONS, TOPIC};
+use super::{TIMEOUT, data, flip, plan, succeed};
+use crate::compaction::read_committed;
+use crate::transactions::producer;
+
+/// The part of a marker that its CRC covers, and the byte with its outcome.
+const MARKER_CONTENTS: Range<usize> = 21..78;
+const MARKER_OUTCOME: Range<usize> = 69..70;
+
+fn start(configs: &[(&str, &str)]) -> Result<Cluster> {
+    let mut cluster = Cluster::start(&plan(1)?.set("transaction.state.log.num.partitions", "1"))?;
+    cluster.create_topic("t", 1, 1, configs)?;
+    Ok(cluster)
+}
+
+fn send(producer: &BaseProducer, key: &str, payload: Option<&str>) -> Result<()> {
+    producer.send(BaseRecord { payload, ..BaseRecord::to("t").key(key) }).map_err(|(error, _)| error)?;
+    Ok(producer.flush(TIMEOUT)?)
+}
+
+fn keys(cluster: &Cluster) -> Result<Vec<String>> {
+    Ok(read_committed(cluster, "t", 0)?.into_iter().map(|(key, _)| key).collect())
+}
+
+/// One producer aborts `a`, commits `b`, aborts `c` and commits `d`. The markers have the odd offsets.
+fn with_transactions() -> Result<Cluster> {
+    let mut cluster = start(&[])?;
+    let producer = producer(&cluster, "id", "600000")?;
+    for (key, commit) in [("a", false), ("b", true), ("c", false), ("d", true)] {
+        producer.begin_transaction()?;
+        send(&producer, key, Some(""))?;
+        if commit { producer.commit_transaction(TIMEOUT)? } else { producer.abort_transaction(TIMEOUT)? }
+    }
+    cluster.wait("the last marker", TIMEOUT, |cluster| Ok((keys(cluster)? == ["b", "d"]).then_some(())))?;
+    Ok(cluster)
+}
+
+fn ingest_journal(cluster: &mut Cluster) -> Result<()> {
+    cluster.create_topic(TOPIC, PARTITIONS, 1, &[("retention.ms", "-1")])?;
+    Ledger::default().write_large(cluster)
+}
+
+/// Flips a bit in each of these bytes of the marker at `offset`.
+fn damage_marker(cluster: &Cluster, dir: &str, offset: i64, damaged: Range<usize>) -> Result<()> {
+    let is_marker = |batch: &[u8]| batch[16] == 2 && batch[21..] == [0, 0x30] && batch[..8] == offset.to_be_bytes();
+    let mut is_found = false;
+    for entry in fs::read_dir(cluster.spec(1).data_dir().join("store").join(dir))? {
+        let path = entry?.path();
+        let mut bytes = fs::read(&path)?;
+        if let Some(at) = bytes.windows(23).position(is_marker) {
+            bytes[at..][damaged.clone()].iter_mut().for_each(|byte| *byte ^= 1);
+            fs::write(path, bytes)?;
+            is_found = true;
+        }
+    }
+    ensure!(is_found, "no marker at offset {offset} in {dir}");
+    Ok(())
+}
+
+fn repair_and_start(cluster: &mut Cluster) -> Result<String> {
+    let report = succeed(cluster, &["storage", "repair", &data(cluster, 1), "--yes"])?;
+    succeed(cluster, &["storage", "verify", &data(cluster, 1)])?;
+    cluster.start_node(1)?;
+    Ok(report)
+}
+
+#[test]
+fn lost_markers_are_recreated_from_the_rows() -> Result<()> {
+    let mut cluster = with_transactions()?;
+    ingest_journal(&mut cluster)?;
+    cluster.kill9(1)?;
+    for offset in [1, 3, 7] {
+        damage_marker(&cluster, "db", offset, MARKER_CONTENTS)?;
+    }
+    fs::remove_file(cluster.spec(1).data_dir().join("store/db/CURRENT"))?;
+
+    let report = repair_and_start(&mut cluster)?;
+    assert_eq!(keys(&cluster)?, ["b", "d"], "{report}");
+    Ok(())
+}
+
+#[test]
+fn a_marker_in_the_journal_is_corrected_or_its_transaction_is_dropped() -> Result<()> {
+    let mut cluster = with_transactions()?;
+    cluster.stop(1)?;
+    damage_marker(&cluster, "journal", 3, MARKER_OUTCOME)?;
+    damage_marker(&cluster, "journal", 5, MARKER_CONTENTS)?;
+
+    let report = repair_and_start(&mut cluster)?;
+    assert_eq!(keys(&cluster)?, ["b", "d"], "{report}");
+    assert!(report.contains("t-0: offsets 4-4 are lost: their transaction"), "{report}");
+    Ok(())
+}
+
+#[test]
+fn a_damaged_tombstone_still_deletes_its_key() -> Result<()> {
+    let mut cluster = start(&[("cleanup.policy", "compact")])?;
+    let producer: BaseProducer = ClientConfig::new().set("bootstrap.servers", cluster.bootstrap()).create()?;
+    send(&producer, "deleted key", Some("value"))?;
+    send(&producer, "deleted key", None)?;
+    ingest_journal(&mut cluster)?;
+    let written = read_committed(&cluster, "t", 0)?;
+    cluster.kill9(1)?;
+    // A null value has the length -1, which is encoded as 1.
+    flip(&cluster.spec(1).data_dir().join("store/db"), "sst", b"deleted key\x01")?;
+
+    let report = repair_and_start(&mut cluster)?;
+    assert_eq!(read_committed(&cluster, "t", 0)?, written, "{report}");
+    assert!(report.contains("t-0: offsets 1-1 need a check"), "{report}");
+    assert!(report.contains("t-0: offsets 0-0 are recoverable") && !report.contains("lost:"), "{report}");
+    Ok(())
+}
