@@ -30,6 +30,7 @@ EXTENSIONS = {
         "faults: crate::extensions::BrokerFaults as 20001",
     ],
     "DescribedGroup": ["last_rebalance: crate::extensions::GroupRebalance as 20000"],
+    "WritableTxnMarker": ["attempt: crate::extensions::MarkerAttempt as 20000"],
 }
 TYPES = {
     **{f"int{bits}": f"i{bits}" for bits in (8, 16, 32, 64)},

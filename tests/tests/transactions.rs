@@ -1,5 +1,9 @@
 //! Transactions through librdkafka and Kafka's Java client.
 
+mod late_requests;
+mod producer_state;
+mod proxy;
+
 use std::time::Duration;
 
 use anyhow::{Result, ensure};

@@ -79,6 +79,9 @@ fn log_append(error: &LogAppendError) -> ProduceError {
         LogAppendError::LargerThanSegment { .. } => ProduceError::new(ErrorCode::RecordListTooLarge),
         LogAppendError::UnsupportedCompression => ProduceError::new(ErrorCode::UnsupportedCompressionType),
         LogAppendError::OutOfOrderSequence { .. } => ProduceError::validated(ErrorCode::OutOfOrderSequenceNumber),
+        LogAppendError::SequenceReused { .. } => {
+            ProduceError { message: Some(error.to_string()), ..ProduceError::validated(ErrorCode::UnknownProducerId) }
+        }
         LogAppendError::InvalidProducerEpoch { .. } => ProduceError::validated(ErrorCode::InvalidProducerEpoch),
         LogAppendError::InvalidTxnState { .. } => ProduceError::validated(ErrorCode::InvalidTxnState),
         LogAppendError::CoordinatorFenced { .. } => ProduceError::validated(ErrorCode::TransactionCoordinatorFenced),

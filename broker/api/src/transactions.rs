@@ -1,8 +1,10 @@
 //! What the handlers of the transaction APIs share.
 
 use millrace_metadata::ErrorCode;
-use millrace_transactions::{Partitions, ProducerEpoch};
+use millrace_transactions::{Partitions, ProducerEpoch, STALE_CONNECTION};
 use millrace_wire::kp::messages::ProducerId;
+
+use crate::Cx;
 
 pub fn producer(id: ProducerId, epoch: i16) -> ProducerEpoch {
     ProducerEpoch { id: id.0, epoch }
@@ -10,6 +12,15 @@ pub fn producer(id: ProducerId, epoch: i16) -> ProducerEpoch {
 
 pub fn one_partition(topic: &str, index: i32) -> Partitions {
     Partitions::from([(topic.to_owned(), [index].into())])
+}
+
+/// Makes a client whose connection was refused as stale retry on a new one. Other errors pass unchanged.
+pub fn reconnect_if_stale(cx: &Cx, error: ErrorCode) -> ErrorCode {
+    if error != STALE_CONNECTION {
+        return error;
+    }
+    cx.conn.redirect();
+    ErrorCode::CoordinatorLoadInProgress
 }
 
 /// Replaces PRODUCER_FENCED in versions below `first_with_fenced`, whose clients do not know it (KIP-588).

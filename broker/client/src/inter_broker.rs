@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use millrace_metadata::ErrorCode;
 use millrace_records::Marker;
+use millrace_wire::extensions::MarkerAttempt;
 use millrace_wire::kp::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
@@ -23,14 +24,26 @@ use crate::protocol::{
 /// The result for each partition of a response.
 pub type PartitionCodes = BTreeMap<TopicPartition, ErrorCode>;
 
-/// Sends WriteTxnMarkers. `partitions` must be grouped by topic.
-///
-/// # Errors
-/// There was no response. The markers may have been written.
+// Former name and signature.
+#[doc(hidden)]
 pub async fn write_markers(
     connection: &Connection,
     (marker, epoch_per_txn): (Marker, bool),
     partitions: &[TopicPartition],
+) -> Result<PartitionCodes, Error> {
+    send_markers(connection, marker, epoch_per_txn, partitions, MarkerAttempt::default()).await
+}
+
+/// Sends WriteTxnMarkers. `partitions` must be grouped by topic.
+///
+/// # Errors
+/// There was no response. The markers may have been written.
+pub async fn send_markers(
+    connection: &Connection,
+    marker: Marker,
+    epoch_per_txn: bool,
+    partitions: &[TopicPartition],
+    attempt: MarkerAttempt,
 ) -> Result<PartitionCodes, Error> {
     let topics = partitions.chunk_by(|a, b| a.0 == b.0).map(|topic| {
         let partition_indexes = topic.iter().map(|(_, index)| *index).collect();
@@ -43,6 +56,7 @@ pub async fn write_markers(
         coordinator_epoch: marker.coordinator_epoch,
         topics: topics.collect(),
         transaction_version: if epoch_per_txn { 2 } else { 1 },
+        attempt,
     };
     let response = connection.send(&WriteTxnMarkersRequest { markers: vec![entry] }).await?;
     let topics = response.markers.iter().flat_map(|marker| &marker.topics);

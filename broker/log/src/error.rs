@@ -41,6 +41,9 @@ pub enum AppendError {
     /// OUT_OF_ORDER_SEQUENCE_NUMBER
     #[error("producer {producer_id}: sequence number {sequence} does not follow {last}")]
     OutOfOrderSequence { producer_id: i64, sequence: i32, last: i32 },
+    /// UNKNOWN_PRODUCER_ID, after which clients abort and continue with a new epoch.
+    #[error("producer {producer_id}: two transactions use sequence number {sequence}; abort the transaction and retry")]
+    SequenceReused { producer_id: i64, sequence: i32 },
     /// INVALID_PRODUCER_EPOCH
     #[error("producer {producer_id}: epoch {epoch} is older than {current}")]
     InvalidProducerEpoch { producer_id: i64, epoch: i16, current: i16 },

@@ -147,6 +147,49 @@ fn an_expired_producer_does_not_return_from_an_outdated_row() {
     assert_eq!(node.log.first_open_txn(), Some(3));
 }
 
+#[test]
+fn a_producer_is_forgotten_when_its_only_batch_is_truncated() {
+    let node = Node::new();
+    node.send(batch((2, 0), 0)).unwrap();
+    node.send(batch((1, 0), 0)).unwrap();
+    node.end_txn((1, 0), true).unwrap();
+    node.ingest();
+
+    node.log.truncate(1).unwrap();
+    assert_eq!(node.log.producers().unwrap(), reference(&node).log.producers().unwrap());
+    assert_eq!(node.send(batch((1, 0), 1)).unwrap(), (1, false));
+}
+
+#[test]
+fn a_batch_is_no_duplicate_of_an_aborted_one_after_a_restart() {
+    let mut node = Node::new();
+    node.send(batch((1, 0), 0)).unwrap();
+    assert_eq!(node.send(batch((1, 0), 0)).unwrap(), (0, true));
+    node.end_txn((1, 0), false).unwrap();
+    node.ingest();
+    node.crash();
+
+    assert!(matches!(node.send(batch((1, 0), 0)), Err(AppendError::SequenceReused { .. })));
+    assert_eq!(node.send(batch((1, 1), 0)).unwrap(), (2, false));
+}
+
+#[test]
+fn a_late_batch_of_an_aborted_transaction_does_not_pass_for_the_next_one() {
+    let node = Node::new();
+    node.end_txn((1, 0), false).unwrap();
+    node.send(batch((1, 0), 0)).unwrap();
+    assert_eq!(node.send(batch((1, 0), 0)).unwrap(), (1, true));
+
+    let mut other = millrace_records::BatchBuilder::new().producer(1, 0, 0).transactional();
+    other.append(TIMESTAMP - 1, None, Some(b"other"));
+    assert!(matches!(node.send(other.finish()), Err(AppendError::SequenceReused { .. })));
+
+    // The next batch on the same connection.
+    let cx =
+        LeaderAppend { origin: Origin::Client, api_version: 11, now_ms: TIMESTAMP, leader_epoch: 0, after_gap: true };
+    assert!(matches!(node.log.append_as_leader(batch((1, 0), 1), cx), Err(AppendError::SequenceReused { .. })));
+}
+
 #[derive(Debug, Clone)]
 enum Op {
     /// Producer, and the distances from its epoch and its next sequence number.

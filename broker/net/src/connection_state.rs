@@ -9,6 +9,7 @@ use millrace_security::sasl::Session;
 use millrace_security::{AclCache, Principal};
 use millrace_wire::Frame;
 use parking_lot::Mutex;
+use tokio::time::Instant;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 
 use crate::sequence_gaps::SequenceGaps;
@@ -19,6 +20,8 @@ use crate::throttle::Mute;
 pub struct Conn {
     /// Sequence number since broker start.
     pub id: u64,
+    /// When the broker began to serve it.
+    pub accepted: Instant,
     /// Name of the listener that accepted it.
     pub listener: Arc<str>,
     /// The broker address that the client connected to.
@@ -85,6 +88,7 @@ impl Conn {
     pub fn unauthenticated(id: u64, listener: Arc<str>, local_addr: SocketAddr, peer_addr: SocketAddr) -> Self {
         Self {
             id,
+            accepted: Instant::now(),
             listener,
             local_addr,
             peer_addr,
@@ -178,8 +182,8 @@ impl Conn {
         self.held.load(Ordering::Acquire)
     }
 
-    /// Closes the connection once it is idle, because leadership has moved. The disconnect makes the client refresh the
-    /// metadata of all partitions at once.
+    /// Closes the connection once it is idle. The disconnect makes the client connect again, and refresh the metadata of
+    /// all partitions at once.
     pub fn redirect(&self) {
         self.redirected.store(true, Ordering::Release);
     }

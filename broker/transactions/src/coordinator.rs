@@ -1,15 +1,17 @@
 //! The public coordinator: maps transactional ids to partitions and runs their shards on the coordinator runtime.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI32, Ordering};
+use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
 use std::time::Duration;
 
-use millrace_coordinator::{Clock, CoordinatorLog, Now, PartitionHandle, Runtime, java_string_hash};
-use millrace_metadata::ErrorCode;
+use millrace_coordinator::{Clock, CoordinatorLog, Marker, Now, PartitionHandle, Runtime, java_string_hash};
+use millrace_metadata::names::TRANSACTION_STATE;
+use millrace_metadata::{ErrorCode, Image, NodeId};
 use tokio::sync::Notify;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
+use crate::markers::{Attempt, MarkerFence, MarkerPlan};
 use crate::shard::{Effects, MarkerTask, Shard, TransactionSettings};
 use crate::transaction::{Partitions, ProducerEpoch, Refusal, Transaction};
 
@@ -23,12 +25,18 @@ type Result<T> = std::result::Result<T, ErrorCode>;
 
 /// The transaction coordinator of this broker. Cheap to clone.
 #[derive(Clone)]
-pub struct TransactionCoordinator(Arc<Inner>);
+pub struct TransactionCoordinator {
+    inner: Arc<Inner>,
+    /// See [`TransactionCoordinator::for_connection`].
+    accepted: Option<Instant>,
+}
 
 struct Inner {
     runtime: Runtime<Shard>,
     partition_count: AtomicI32,
     completed: [Notify; SIGNALS],
+    marker_attempts: AtomicU64,
+    marker_fence: MarkerFence,
 }
 
 impl TransactionCoordinator {
@@ -40,31 +48,55 @@ impl TransactionCoordinator {
         clock: Clock,
     ) -> (TransactionCoordinator, UnboundedReceiver<MarkerTask>) {
         let (markers, tasks) = unbounded_channel();
-        let new_shard = move |settings, epoch| Shard::new(settings, epoch, markers.clone());
+        let new_shard = move |settings, epoch| Shard::new(settings, epoch, markers.clone(), Instant::now());
         let runtime = Runtime::start(Arc::new(settings), log, clock, new_shard);
-        let completed = std::array::from_fn(|_| Notify::new());
-        (TransactionCoordinator(Arc::new(Inner { runtime, partition_count: AtomicI32::new(1), completed })), tasks)
+        let inner = Inner {
+            runtime,
+            partition_count: AtomicI32::new(1),
+            completed: std::array::from_fn(|_| Notify::new()),
+            marker_attempts: AtomicU64::new(0),
+            marker_fence: MarkerFence::new(),
+        };
+        (TransactionCoordinator { inner: Arc::new(inner), accepted: None }, tasks)
+    }
+
+    /// A handle for the requests of a client connection that this broker accepted at the given time. Its `add` and `end`
+    /// refuse a request that may belong to an earlier transaction with [`crate::STALE_CONNECTION`].
+    #[must_use]
+    pub fn for_connection(&self, accepted: Instant) -> TransactionCoordinator {
+        TransactionCoordinator { inner: self.inner.clone(), accepted: Some(accepted) }
+    }
+
+    /// The broker that verifies a producer's writes. `None` if there is none, or if a marker has shown that the one in
+    /// `image` is deposed: it would confirm a transaction that has ended.
+    pub fn verifier(&self, id: &str, producer_id: i64, image: &Image) -> Option<NodeId> {
+        let index = self.partition_for(id);
+        let partition = image.partition(TRANSACTION_STATE, index).filter(|partition| partition.has_leader())?;
+        let is_deposed = self.inner.marker_fence.latest(producer_id, index).is_some_and(|latest| {
+            latest.attempt.metadata_index > image.index && latest.coordinator_epoch > partition.leader_epoch
+        });
+        (!is_deposed).then_some(partition.leader)
     }
 
     /// The partition of `__transaction_state` that stores an id, as in Kafka.
     pub fn partition_for(&self, id: &str) -> i32 {
-        java_string_hash(id).checked_abs().unwrap_or(0) % self.0.partition_count.load(Ordering::Relaxed)
+        java_string_hash(id).checked_abs().unwrap_or(0) % self.inner.partition_count.load(Ordering::Relaxed)
     }
 
     /// See [`Runtime::configure`].
     pub fn configure(&self, settings: TransactionSettings) {
-        self.0.runtime.configure(settings);
+        self.inner.runtime.configure(settings);
     }
 
     /// See [`Runtime::follow_leadership`]. `count` is 0 while the topic does not exist.
     pub fn follow_leadership(&self, count: i32, led_since: impl Fn(i32) -> Option<i32>) {
-        self.0.partition_count.store(count.max(1), Ordering::Relaxed);
-        self.0.runtime.follow_leadership(count, led_since);
+        self.inner.partition_count.store(count.max(1), Ordering::Relaxed);
+        self.inner.runtime.follow_leadership(count, led_since);
     }
 
     /// See [`Runtime::shutdown`].
     pub fn shutdown(&self) {
-        self.0.runtime.shutdown();
+        self.inner.runtime.shutdown();
     }
 
     /// InitProducerId. `new_id` allocates a producer id.
@@ -87,7 +119,13 @@ impl TransactionCoordinator {
         partitions: &Partitions,
         epoch_per_txn: bool,
     ) -> Result<()> {
-        self.write(id, no_id, |shard, _, now, out| shard.add(id, producer, (partitions, epoch_per_txn), now, out)).await
+        let accepted = self.accepted.filter(|_| !epoch_per_txn);
+        self.write(id, no_id, |shard, _, now, out| {
+            shard.on_connection(id, producer, accepted, out, |shard, out| {
+                shard.add(id, producer, (partitions, epoch_per_txn), now, out)
+            })
+        })
+        .await
     }
 
     /// Those of `partitions` that are not in the producer's ongoing transaction.
@@ -112,7 +150,46 @@ impl TransactionCoordinator {
             true => txn.end_and_bump(producer, commit, spare_id),
             false => txn.end(producer, commit),
         };
-        self.write(id, new_id, |shard, spare_id, now, out| shard.change(id, now, out, |txn| end(txn, spare_id))).await
+        let accepted = self.accepted.filter(|_| !epoch_per_txn);
+        self.write(id, new_id, |shard, spare_id, now, out| {
+            shard.on_connection(id, producer, accepted, out, |shard, out| {
+                shard.change(id, now, out, |txn| end(txn, spare_id))
+            })
+        })
+        .await
+    }
+
+    /// Plans the next attempt for the partitions that still lack the task's marker; `None` if the task is obsolete.
+    /// [`TransactionCoordinator::follow_leadership`] must already reflect `image`. Only the response to a partition's
+    /// latest attempt may count as its success.
+    pub fn plan_markers(&self, task: &MarkerTask, image: &Image, unwritten: Vec<(String, i32)>) -> Option<MarkerPlan> {
+        // Numbered before the check, so that every attempt of a task that replaces this one is greater.
+        let attempt = Attempt {
+            coordinator_partition: self.partition_for(&task.transactional_id),
+            metadata_index: image.index,
+            number: self.inner.marker_attempts.fetch_add(1, Ordering::SeqCst),
+        };
+        if !self.is_pending(task) {
+            return None;
+        }
+
+        let own = image.partition(TRANSACTION_STATE, attempt.coordinator_partition);
+        if own.is_none_or(|own| own.leader_epoch < task.marker.coordinator_epoch) {
+            return Some(MarkerPlan { postponed: unwritten, ..MarkerPlan::default() });
+        }
+        Some(MarkerPlan::new(attempt, image, unwritten))
+    }
+
+    /// Runs `append` on the broker that receives a [`crate::MarkerRequest`]. It must give each marker its position in
+    /// the log before it returns, and only under the leadership that the request names.
+    ///
+    /// # Errors
+    /// This broker has received the same or a later attempt, or does not know the coordinator partition.
+    pub fn admit_markers<T>(&self, marker: Marker, attempt: Attempt, append: impl FnOnce() -> T) -> Result<T> {
+        if !(0..self.inner.partition_count.load(Ordering::Relaxed)).contains(&attempt.coordinator_partition) {
+            return Err(ErrorCode::UnknownTopicOrPartition);
+        }
+        self.inner.marker_fence.admit(marker, attempt, append)
     }
 
     /// Whether this broker must go on writing the task's markers.
@@ -140,7 +217,7 @@ impl TransactionCoordinator {
     /// COORDINATOR_LOAD_IN_PROGRESS if a partition had to be skipped.
     pub fn for_each(&self, mut visit: impl FnMut(&Arc<str>, &Transaction)) -> Result<()> {
         let mut result = Ok(());
-        for partition in self.0.runtime.partitions() {
+        for partition in self.inner.runtime.partitions() {
             let visited = partition.run(|shard, _, _| shard.transactions().iter().for_each(|(id, txn)| visit(id, txn)));
             if visited == Err(ErrorCode::CoordinatorLoadInProgress) {
                 result = visited;
@@ -150,11 +227,15 @@ impl TransactionCoordinator {
     }
 
     fn partition(&self, id: &str) -> Result<PartitionHandle<'_, Shard>> {
-        if id.is_empty() { Err(ErrorCode::InvalidRequest) } else { self.0.runtime.partition(self.partition_for(id)) }
+        if id.is_empty() {
+            Err(ErrorCode::InvalidRequest)
+        } else {
+            self.inner.runtime.partition(self.partition_for(id))
+        }
     }
 
     fn completion(&self, id: &str) -> &Notify {
-        &self.0.completed[java_string_hash(id).unsigned_abs() as usize % SIGNALS]
+        &self.inner.completed[java_string_hash(id).unsigned_abs() as usize % SIGNALS]
     }
 
     /// Runs a transition and waits until its records are committed. Repeats it with a spare producer id if it needs

@@ -164,6 +164,10 @@ impl Transaction {
         }
     }
 
+    pub(crate) fn exceeds_timeout(&self, at_ms: i64) -> bool {
+        self.start_ms >= 0 && at_ms.saturating_sub(self.start_ms) > self.timeout_ms.into()
+    }
+
     pub fn contains(&self, topic: &str, index: i32) -> bool {
         self.state == State::Ongoing && self.partitions.get(topic).is_some_and(|indexes| indexes.contains(&index))
     }
@@ -207,10 +211,18 @@ impl Transaction {
             );
         }
         if is_rotated || self.is_bumped_from(producer) {
-            if matches!(self.state, State::Empty | State::Ongoing) {
+            // A commit that has lost the race with the timeout is not the client's mistake (KAFKA-20785).
+            let timed_out = !self.state.is_commit() && self.exceeds_timeout(self.update_ms);
+            if matches!(self.state, State::Empty | State::Ongoing) || (commit && timed_out) {
                 return Err(ErrorCode::ProducerFenced.into());
             }
-            return self.check_retry(commit).map(|()| self.producer);
+            self.check_retry(commit)?;
+
+            // The timeout has used the last epoch.
+            if self.producer.epoch > LAST_CLIENT_EPOCH {
+                self.rotate(spare_id.ok_or(Refusal::NeedsProducerId)?);
+            }
+            return Ok(self.producer);
         }
         self.check_writer(producer)?;
         // An abort needs no ongoing transaction: the client cannot know whether its first write arrived.

@@ -142,7 +142,7 @@ fn a_retried_end_gets_the_original_outcome_after_a_crash() -> Result<()> {
     })
 }
 
-/// KAFKA-17754. Version 1 has no defence.
+/// KAFKA-17754. For version 1, see `transactions::late_requests`.
 #[test]
 fn a_delayed_end_does_not_reach_the_next_transaction() -> Result<()> {
     let cluster = &start(1)?;

@@ -7,7 +7,7 @@ use millrace_metadata::names::CONSUMER_OFFSETS;
 use millrace_security::Operation;
 use millrace_wire::kp::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 
-use crate::transactions::{for_version, one_partition, producer};
+use crate::transactions::{for_version, one_partition, producer, reconnect_if_stale};
 use crate::{Cx, Response};
 
 const PRODUCER_FENCED: i16 = 2;
@@ -23,8 +23,10 @@ async fn add(cx: &Cx, request: &AddOffsetsToTxnRequest) -> Result<(), ErrorCode>
     internal_topics::ensure(&cx.broker, CONSUMER_OFFSETS).await?;
     let partition = one_partition(CONSUMER_OFFSETS, groups.partition_for(&request.group_id));
     coordinator
+        .for_connection(cx.conn.accepted)
         .add(&request.transactional_id, producer(request.producer_id, request.producer_epoch), &partition, false)
         .await
+        .map_err(|error| reconnect_if_stale(cx, error))
 }
 
 pub fn refuse(_: &AddOffsetsToTxnRequest, version: i16, error: ErrorCode) -> AddOffsetsToTxnResponse {

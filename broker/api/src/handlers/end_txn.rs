@@ -4,7 +4,7 @@ use millrace_metadata::ErrorCode;
 use millrace_security::Operation;
 use millrace_wire::kp::messages::{EndTxnRequest, EndTxnResponse, ProducerId};
 
-use crate::transactions::{for_version, producer};
+use crate::transactions::{for_version, producer, reconnect_if_stale};
 use crate::{Cx, Response};
 
 const PRODUCER_FENCED: i16 = 2;
@@ -15,6 +15,7 @@ pub async fn handle(cx: Cx, request: EndTxnRequest) -> Response<EndTxnResponse> 
     let (id, bumps) = (&request.transactional_id, cx.version() >= EPOCH_PER_TXN);
     let ended = async {
         let coordinator = cx.authorize_transactional_id(Operation::Write, id).map_err(|error| error.code)?;
+        let coordinator = coordinator.for_connection(cx.conn.accepted);
         let producer = producer(request.producer_id, request.producer_epoch);
         coordinator.end(id, producer, (request.committed, bumps), || cx.broker.next_producer_id()).await
     };
@@ -23,7 +24,7 @@ pub async fn handle(cx: Cx, request: EndTxnRequest) -> Response<EndTxnResponse> 
             EndTxnResponse::default().with_producer_id(ProducerId(next.id)).with_producer_epoch(next.epoch)
         }
         Ok(_) => EndTxnResponse::default(),
-        Err(error) => refuse(&request, cx.version(), error),
+        Err(error) => refuse(&request, cx.version(), reconnect_if_stale(&cx, error)),
     })
 }
 

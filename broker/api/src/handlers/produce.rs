@@ -199,11 +199,13 @@ impl Appender<'_> {
             }
             Some(_) => Some(state.leader_epoch),
         };
-        let after_gap = place.is_some_and(|place| self.cx.conn.gaps.has_gap_before(place));
         let partition = match self.cx.partition(topic, part.index) {
             Ok(partition) => partition,
             Err(error) => return error.into(),
         };
+        let after_gap = place.is_some_and(|place| {
+            self.cx.conn.gaps.has_gap_before(place) || self.skips_first_batch(&partition, &records)
+        });
         let (acks, api_version, now_ms) = (self.acks, self.cx.version(), self.now_ms);
         let append_cx = AppendCx { acks, origin: Origin::Client, api_version, now_ms, after_gap, leader_epoch };
         if let Some(batch) = BatchView::new(&records).filter(BatchView::is_transactional) {
@@ -225,6 +227,13 @@ impl Appender<'_> {
             self.cx.broker.throttles.catch_up.written(bytes);
         }
         State::from_append(appended, partition, append_cx)
+    }
+
+    /// librdkafka and Millrace's own client are exempt. They continue their sequence in a recreated topic, where a
+    /// refusal would be fatal to them, and they start each connection with their oldest unacknowledged batch.
+    fn skips_first_batch(&self, partition: &Partition, records: &[u8]) -> bool {
+        BatchView::new(records).is_some_and(|batch| partition.log().skips_first_batch(batch, partition.leader_epoch()))
+            && !self.cx.conn.software().is_some_and(|software| software.is_librdkafka() || software.name == "millrace")
     }
 }
 
@@ -398,7 +407,13 @@ impl PartitionAppend {
         };
         // Fails only on shutdown or after a panic, which is already logged.
         if let Ok(appended) = appended {
-            self.state = State::from_append(appended, partition, append_cx);
+            self.state = match appended {
+                // The log cannot rule out a marker since the verification. The client's retry is verified again.
+                Err(AppendError::Log(LogAppendError::InvalidTxnState { .. })) if guard != TxnGuard::None => {
+                    ErrorCode::NotEnoughReplicas.into()
+                }
+                appended => State::from_append(appended, partition, append_cx),
+            };
             self.track_sequence_gap(cx);
         }
     }

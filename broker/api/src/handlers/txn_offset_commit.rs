@@ -6,6 +6,7 @@ use millrace_groups::types::{CommitPartition, CommitTopic, OffsetCommit, TopicRe
 use millrace_metadata::ErrorCode;
 use millrace_metadata::names::CONSUMER_OFFSETS;
 use millrace_security::Operation;
+use millrace_transactions::STALE_CONNECTION;
 use millrace_wire::kp::messages::txn_offset_commit_response::{
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
@@ -13,7 +14,7 @@ use millrace_wire::kp::messages::{TxnOffsetCommitRequest, TxnOffsetCommitRespons
 
 use crate::convert::owned;
 use crate::offset_commits::Plan;
-use crate::transactions::{one_partition, producer, verification_error};
+use crate::transactions::{one_partition, producer, reconnect_if_stale, verification_error};
 use crate::{Cx, Response};
 
 /// First version whose clients retry COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296).
@@ -68,6 +69,10 @@ async fn commit(
     if writer.id < 0 || writer.epoch < 0 {
         return Err(ErrorCode::InvalidProducerIdMapping);
     }
+    if mode == Mode::Verify && !groups.admit_connection(group, writer.id, writer.epoch, cx.conn.accepted)? {
+        return Err(reconnect_if_stale(cx, STALE_CONNECTION));
+    }
+
     let commit = OffsetCommit {
         group_id: group.to_string(),
         generation: request.generation_id,
@@ -77,7 +82,11 @@ async fn commit(
         unknown_group_error: ErrorCode::IllegalGeneration,
         topics,
     };
-    groups.commit_transactional(commit, TxnProducer { id: writer.id, epoch: writer.epoch, verified_at }).await
+    match groups.commit_transactional(commit, TxnProducer { id: writer.id, epoch: writer.epoch, verified_at }).await {
+        // A marker or a reload has voided the verification. The retry is verified again.
+        Err(ErrorCode::InvalidTxnState) => Err(ErrorCode::CoordinatorLoadInProgress),
+        result => result,
+    }
 }
 
 pub fn refuse(request: &TxnOffsetCommitRequest, _version: i16, error: ErrorCode) -> TxnOffsetCommitResponse {

@@ -3,9 +3,11 @@
 
 use futures::future::join_all;
 use millrace_core::transactions::markers;
-use millrace_metadata::{ErrorCode, features};
+use millrace_metadata::{ErrorCode, TopicId, features};
 use millrace_records::Marker;
 use millrace_security::Operation;
+use millrace_transactions::{Attempt, Leadership, MarkerRequest};
+use millrace_wire::extensions::MarkerAttempt;
 use millrace_wire::messages::write_txn_markers_request::WritableTxnMarker;
 use millrace_wire::messages::write_txn_markers_response::*;
 use millrace_wire::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
@@ -35,8 +37,34 @@ async fn write(cx: &Cx, entry: &WritableTxnMarker) -> WritableTxnMarkerResult {
     };
     let partitions =
         entry.topics.iter().flat_map(|t| t.partition_indexes.iter().map(|index| (t.name.to_string(), *index)));
-    let (partitions, epoch_per_txn): (Vec<_>, _) = (partitions.collect(), entry.transaction_version >= 2);
-    result(entry, markers::write(&cx.broker, marker, epoch_per_txn, &partitions).await.into_iter())
+    let partitions: Vec<_> = partitions.collect();
+    let epoch_per_txn = entry.transaction_version >= 2;
+    if entry.attempt.leaderships.is_empty() {
+        return result(entry, markers::write(&cx.broker, marker, epoch_per_txn, &partitions).await.into_iter());
+    }
+
+    let Some(request) = decode_attempt(&entry.attempt, partitions) else {
+        return result(entry, std::iter::repeat(ErrorCode::InvalidRequest));
+    };
+    result(entry, markers::write_attempt(&cx.broker, marker, epoch_per_txn, &request).await.into_iter())
+}
+
+/// `None` unless the partitions are in ascending order, and each has a leadership.
+fn decode_attempt(field: &MarkerAttempt, partitions: Vec<(String, i32)>) -> Option<MarkerRequest> {
+    if partitions.len() != field.leaderships.len() || !partitions.is_sorted_by(|a, b| a < b) {
+        return None;
+    }
+
+    let attempt = Attempt {
+        coordinator_partition: field.coordinator_partition,
+        metadata_index: field.metadata_index.try_into().ok()?,
+        number: field.number.try_into().ok()?,
+    };
+    let leaderships = field
+        .leaderships
+        .iter()
+        .map(|led| Leadership { topic_id: TopicId(led.topic_id), leader_epoch: led.leader_epoch });
+    Some(MarkerRequest { attempt, partitions: partitions.into_iter().zip(leaderships).collect() })
 }
 
 /// `codes` are in request order.

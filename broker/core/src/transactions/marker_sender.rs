@@ -1,16 +1,15 @@
 //! Sends the markers of decided transactions to the partition leaders, until each is committed
 //! (`TransactionMarkerChannelManager.scala`).
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use millrace_client::inter_broker::{PartitionCodes, write_markers};
-use millrace_metadata::names::TRANSACTION_STATE;
+use millrace_client::inter_broker::{PartitionCodes, send_markers};
 use millrace_metadata::{ErrorCode, NodeId};
 use millrace_tasks::critical;
-use millrace_transactions::MarkerTask;
+use millrace_transactions::{MarkerRequest, MarkerTask};
+use millrace_wire::extensions::{MarkerAttempt, MarkerLeadership};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::JoinSet;
 
@@ -38,25 +37,18 @@ pub async fn run(broker: Arc<Broker>, mut tasks: UnboundedReceiver<MarkerTask>) 
 
 async fn complete(broker: Arc<Broker>, task: MarkerTask) {
     let all = task.partitions.iter().flat_map(|(topic, indexes)| indexes.iter().map(|index| (topic.clone(), *index)));
-    let (mut left, mut backoff, mut images): (Partitions, _, _) = (all.collect(), MIN_BACKOFF, broker.images.clone());
-    for attempt in (1..).take_while(|_| broker.transactions.is_pending(&task)) {
-        let mut cause = "the partition has no leader".to_owned();
+    let mut left: Partitions = all.collect();
+    let mut backoff = MIN_BACKOFF;
+    let mut images = broker.images.clone();
+
+    for attempt in 1.. {
+        // The coordinator follows each image before it is published here.
         let image = images.borrow_and_update().clone();
-        let own = image.partition(TRANSACTION_STATE, broker.transactions.partition_for(&task.transactional_id));
-        let is_as_new_as_task = own.is_some_and(|own| own.leader_epoch >= task.marker.coordinator_epoch);
-        let mut by_leader: BTreeMap<NodeId, Partitions> = BTreeMap::new();
-        for (topic, index) in std::mem::take(&mut left) {
-            match image.partition(&topic, index) {
-                Some(partition) if partition.has_leader() => {
-                    by_leader.entry(partition.leader).or_default().push((topic, index))
-                }
-                // The topic was deleted: a coordinator adds only partitions that it knows, and the image that made its
-                // successor the leader is at least as new.
-                None if is_as_new_as_task => {}
-                _ => left.push((topic, index)),
-            }
-        }
-        let sent = by_leader.into_iter().map(|(leader, partitions)| send(&broker, &task, leader, partitions));
+        let Some(plan) = broker.transactions.plan_markers(&task, &image, left) else { return };
+        left = plan.postponed;
+
+        let mut cause = "the partition has no leader".to_owned();
+        let sent = plan.by_leader.iter().map(|(leader, request)| send(&broker, &task, *leader, request));
         for (failed, error) in join_all(sent).await {
             if !failed.is_empty() {
                 cause = error;
@@ -74,14 +66,17 @@ async fn complete(broker: Arc<Broker>, task: MarkerTask) {
 }
 
 /// Returns the partitions that must be tried again, and why the last one failed.
-async fn send(broker: &Broker, task: &MarkerTask, leader: NodeId, mut partitions: Partitions) -> (Partitions, String) {
+async fn send(broker: &Broker, task: &MarkerTask, leader: NodeId, request: &MarkerRequest) -> (Partitions, String) {
+    let mut partitions: Partitions = request.partitions.keys().cloned().collect();
     let sent: Result<PartitionCodes, String> = if leader == broker.node_id {
-        let written = markers::write(broker, task.marker, task.epoch_per_txn, &partitions).await;
+        let written = markers::write_attempt(broker, task.marker, task.epoch_per_txn, request).await;
         Ok(partitions.iter().cloned().zip(written).collect())
     } else {
-        let (marker, partitions) = ((task.marker, task.epoch_per_txn), &partitions);
+        let partitions = &partitions;
         broker
-            .call_peer((leader, Lane::Markers), |peer| async move { write_markers(&peer, marker, partitions).await })
+            .call_peer((leader, Lane::Markers), |peer| async move {
+                send_markers(&peer, task.marker, task.epoch_per_txn, partitions, encode_attempt(request)).await
+            })
             .await
     };
     let codes = match sent {
@@ -94,4 +89,17 @@ async fn send(broker: &Broker, task: &MarkerTask, leader: NodeId, mut partitions
     partitions.retain(|partition| !codes.get(partition).is_some_and(|code| done.contains(code)));
     let code = partitions.last().and_then(|partition| codes.get(partition));
     (partitions, code.map_or("", |code| code.default_message()).to_owned())
+}
+
+fn encode_attempt(request: &MarkerRequest) -> MarkerAttempt {
+    let leaderships = request
+        .partitions
+        .values()
+        .map(|led| MarkerLeadership { topic_id: led.topic_id.0, leader_epoch: led.leader_epoch });
+    MarkerAttempt {
+        coordinator_partition: request.attempt.coordinator_partition,
+        metadata_index: request.attempt.metadata_index.cast_signed(),
+        number: request.attempt.number.cast_signed(),
+        leaderships: leaderships.collect(),
+    }
 }

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use millrace_client::Error;
 use millrace_client::inter_broker::add_partitions;
 use millrace_metadata::ErrorCode;
-use millrace_metadata::names::TRANSACTION_STATE;
 use millrace_transactions::{Partitions, ProducerEpoch};
 
 use crate::Broker;
@@ -55,8 +54,8 @@ pub async fn ask(
     if mode == Mode::Verify && !broker.config.current().transactions.verify_partitions {
         return Ok(Refused::new());
     }
-    let state = broker.image().partition(TRANSACTION_STATE, broker.transactions.partition_for(id)).map(|p| p.leader);
-    let coordinator = state.ok_or(ErrorCode::CoordinatorNotAvailable)?;
+    let coordinator =
+        broker.transactions.verifier(id, producer.id, &broker.image()).ok_or(ErrorCode::CoordinatorNotAvailable)?;
     if coordinator == broker.node_id {
         return ask_local(broker, (id, producer), partitions, mode).await;
     }

@@ -104,6 +104,18 @@ impl GroupCoordinator {
         self.partition(group_id)?.run(|shard, _, _| shard.begin_verification())
     }
 
+    /// Whether a TxnOffsetCommit may use the connection that was accepted at the given time. False if its producer has
+    /// moved to a newer one: the request may then belong to an earlier transaction.
+    pub fn admit_connection(
+        &self,
+        group_id: &str,
+        producer_id: i64,
+        epoch: i16,
+        accepted: tokio::time::Instant,
+    ) -> Result<bool> {
+        self.partition(group_id)?.run(|shard, _, _| shard.admit_connection(producer_id, epoch, accepted))
+    }
+
     /// TxnOffsetCommit, after the transaction coordinator has confirmed that the group belongs to the transaction.
     pub async fn commit_transactional(&self, commit: OffsetCommit, producer: TxnProducer) -> Result<Vec<TopicResult>> {
         let partition = self.partition(&commit.group_id)?.writable()?;

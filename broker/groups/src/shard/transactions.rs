@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use millrace_coordinator::{Marker, Now};
 use millrace_metadata::ErrorCode;
+use tokio::time::Instant;
 
 use super::{Entry, Group, ReplayError, Shard, storable};
 use crate::effects::{Effects, Waiters};
@@ -46,6 +47,8 @@ pub(super) struct Producers {
     by_id: BTreeMap<i64, Producer>,
     /// Increases with each marker, also across reloads.
     marker_clock: i64,
+    /// By producer id: its latest epoch, and the accept time of its newest connection at that epoch.
+    connections: BTreeMap<i64, (i16, Instant)>,
 }
 
 #[derive(Default)]
@@ -69,6 +72,7 @@ impl Producers {
 
     pub fn expire(&mut self, before_ms: i64) {
         self.by_id.retain(|_, producer| !producer.groups.is_empty() || producer.last_marker_ms >= before_ms);
+        self.connections.retain(|id, _| self.by_id.contains_key(id));
     }
 }
 
@@ -76,6 +80,16 @@ impl<W: Waiters> Shard<W> {
     /// The value for [`TxnProducer::verified_at`], taken before the transaction coordinator is asked.
     pub fn begin_verification(&self) -> i64 {
         self.producers.marker_clock
+    }
+
+    /// See `GroupCoordinator::admit_connection`.
+    pub fn admit_connection(&mut self, producer_id: i64, epoch: i16, accepted: Instant) -> bool {
+        let newest = self.producers.connections.entry(producer_id).or_insert((epoch, accepted));
+        *newest = (epoch, accepted).max(*newest);
+
+        // An old epoch gets its own error from the commit.
+        let (newest_epoch, newest_accepted) = *newest;
+        epoch < newest_epoch || accepted == newest_accepted
     }
 
     /// Handles TxnOffsetCommit. The response must wait until the records are committed.

@@ -2,6 +2,7 @@
 //! `ProducerAppendInfo.java`, `ProducerStateEntry.java`, `ProducerStateManager.java` (KIP-98, KIP-360).
 
 mod eviction;
+mod sequences;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -60,6 +61,10 @@ pub struct Producer {
     /// Offset of the last marker since the state was loaded, −1 if there is none. Not stored, so after an eviction it
     /// is an upper bound.
     marker_offset: i64,
+    /// The last marker was an abort, or an eviction has lost its outcome. Not stored.
+    follows_abort: bool,
+    /// The payload checksum of the open transaction's first batch, if it follows an abort. Not stored.
+    first_payload_crc: Option<u32>,
     batches: [BatchMetadata; WINDOW],
     len: u8,
 }
@@ -81,6 +86,8 @@ impl Default for Producer {
             last_timestamp: NO_TIMESTAMP,
             txn_first_offset: -1,
             marker_offset: -1,
+            follows_abort: false,
+            first_payload_crc: None,
             batches: [BatchMetadata::default(); WINDOW],
             len: 0,
         }
@@ -167,6 +174,7 @@ impl Producer {
         self.last_timestamp = batch.max_timestamp();
         if batch.is_transactional() && self.txn_first_offset < 0 {
             self.txn_first_offset = batch.base_offset();
+            self.first_payload_crc = self.follows_abort.then(|| batch.payload_crc());
         }
     }
 
@@ -178,6 +186,7 @@ impl Producer {
         self.coordinator_epoch = marker.coordinator_epoch;
         self.last_timestamp = batch.max_timestamp();
         self.marker_offset = batch.base_offset();
+        self.follows_abort = !marker.committed;
         let open = std::mem::replace(&mut self.txn_first_offset, -1);
         CompletedTxn {
             producer_id: marker.producer_id,
@@ -310,6 +319,9 @@ impl Producers {
         let producer_id = batch.producer_id();
         let known = self.get(producer_id);
         if origin == Origin::Client {
+            if known.is_some_and(|p| p.reuses_sequence(batch, after_gap)) {
+                return Err(AppendError::SequenceReused { producer_id, sequence: batch.base_sequence() });
+            }
             if let Some(retained) = known.and_then(|p| p.duplicate_of(batch)) {
                 return Ok(AppendDecision::Duplicate(retained));
             }
@@ -394,9 +406,12 @@ impl Producers {
     pub(crate) fn truncate(&mut self, to: i64) -> bool {
         self.open.retain(|(first_offset, _)| *first_offset < to);
         let mut lost = false;
-        for producer in self.map.values_mut() {
-            lost |= producer.truncate(to);
-        }
+        self.map.retain(|_, producer| {
+            let is_truncated = producer.truncate(to);
+            lost |= is_truncated;
+            // Without a batch, the state would demand sequence 0, unlike a replica that never knew the producer.
+            !is_truncated || producer.len > 0 || producer.txn_first_offset >= 0
+        });
         lost
     }
 

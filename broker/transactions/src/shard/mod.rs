@@ -1,5 +1,7 @@
 //! The state machine for the transactional ids of one partition of `__transaction_state`. It has no clock or I/O.
 
+mod connections;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,8 +12,11 @@ use millrace_coordinator::{
 };
 use millrace_metadata::ErrorCode;
 use tokio::sync::mpsc::UnboundedSender;
+use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
+use self::connections::Connections;
+pub use self::connections::STALE_CONNECTION;
 use crate::records::{decode_key, decode_value, put_key, put_value};
 use crate::transaction::{Partitions, ProducerEpoch, Refusal, State, Transaction};
 
@@ -44,6 +49,8 @@ pub struct MarkerTask {
     pub partitions: Partitions,
     /// When the outcome was decided. In version 1, consecutive transactions have the same marker.
     decided_ms: i64,
+    /// Identifies the load that released the task. A reload releases its own, also at the same coordinator epoch.
+    load_began: Instant,
 }
 
 /// Each transactional id has at most one task in the channel per load.
@@ -66,6 +73,8 @@ pub struct Shard {
     coordinator_epoch: i32,
     markers: UnboundedSender<MarkerTask>,
     transactions: BTreeMap<Arc<str>, Transaction>,
+    load_began: Instant,
+    connections: Connections,
     /// The next timeout check on the monotonic clock, while any transaction may be ongoing.
     next_check_ms: Option<i64>,
 }
@@ -75,8 +84,17 @@ impl Shard {
         settings: Arc<TransactionSettings>,
         coordinator_epoch: i32,
         markers: UnboundedSender<MarkerTask>,
+        load_began: Instant,
     ) -> Shard {
-        Shard { settings, coordinator_epoch, markers, transactions: BTreeMap::new(), next_check_ms: None }
+        Shard {
+            settings,
+            coordinator_epoch,
+            markers,
+            transactions: BTreeMap::new(),
+            load_began,
+            connections: Connections::default(),
+            next_check_ms: None,
+        }
     }
 
     pub fn transactions(&self) -> &BTreeMap<Arc<str>, Transaction> {
@@ -131,6 +149,34 @@ impl Shard {
         })
     }
 
+    /// Runs AddPartitionsToTxn or EndTxn of a producer that keeps its epoch, unless the request may be late. `accepted`
+    /// is when this broker accepted its connection.
+    pub fn on_connection<T>(
+        &mut self,
+        id: &str,
+        producer: ProducerEpoch,
+        accepted: Option<Instant>,
+        out: &mut Effects,
+        request: impl FnOnce(&mut Shard, &mut Effects) -> Result<T, Refusal>,
+    ) -> Result<T, Refusal> {
+        let Some(accepted) = accepted else { return request(self, out) };
+        self.connections.check(id, producer, accepted)?;
+
+        let result = request(self, out);
+        let Some(txn) = self.transactions.get(id) else { return result };
+        if result.is_ok() && txn.state == State::Ongoing {
+            self.connections.refuse_before(id, producer, accepted);
+        }
+
+        // A deposed coordinator would take the request for a retry, and report the state of an earlier transaction.
+        // The response waits for this record, which only the current coordinator can commit.
+        let reports_state = matches!(result, Ok(_) | Err(Refusal::Error(ErrorCode::InvalidTxnState)));
+        if reports_state && out.records.is_empty() {
+            out.records.put(|key| put_key(key, id), |value| put_value(value, txn));
+        }
+        result
+    }
+
     /// Those of `partitions` that are not in the producer's ongoing transaction.
     pub fn missing(
         &self,
@@ -150,7 +196,8 @@ impl Shard {
     /// Whether `task` still belongs to this coordinator and is not complete.
     pub fn is_pending(&self, task: &MarkerTask) -> bool {
         let txn = self.transactions.get(&task.transactional_id).filter(|txn| txn.state.is_prepared());
-        txn.is_some_and(|txn| self.marker(txn) == task.marker && txn.update_ms == task.decided_ms)
+        task.load_began == self.load_began
+            && txn.is_some_and(|txn| self.marker(txn) == task.marker && txn.update_ms == task.decided_ms)
     }
 
     pub fn markers_written(&mut self, task: &MarkerTask, now: Now, out: &mut Effects) {
@@ -207,6 +254,7 @@ impl Shard {
                 epoch_per_txn: txn.epoch_per_txn,
                 partitions,
                 decided_ms: txn.update_ms,
+                load_began: self.load_began,
             };
             out.responses.push((SendMarkers(task, self.markers.clone()), Release::Committed));
         }
@@ -241,17 +289,21 @@ impl StateMachine for Shard {
     }
 
     fn on_loaded(&mut self, now: Now, out: &mut Effects) {
+        // Any connection from before the load may be older than the one that began the transaction.
+        for (id, txn) in self.transactions.iter().filter(|(_, txn)| txn.state == State::Ongoing) {
+            self.connections.refuse_before(id, txn.producer, self.load_began);
+        }
+
         self.transactions.keys().for_each(|id| self.send_markers(id, out));
         self.next_check_ms = Some(now.monotonic_ms + self.settings.timeout_check_interval_ms);
     }
 
     /// Aborts the transactions that have timed out.
     fn tick(&mut self, now: Now, out: &mut Effects) {
-        let has_timed_out = |txn: &Transaction| now.wall_ms.saturating_sub(txn.start_ms) > txn.timeout_ms.into();
-        for id in self.ids_where(|txn| txn.state == State::Ongoing && has_timed_out(txn)) {
+        for id in self.ids_where(|txn| txn.state == State::Ongoing && txn.exceeds_timeout(now.wall_ms)) {
             info!(transactional_id = ?id, "aborting a transaction that exceeded its timeout");
             let _ = self.change(&id, now, out, |txn| {
-                txn.fence(txn.epoch_per_txn);
+                txn.fence(true);
                 Ok(())
             });
         }
@@ -267,6 +319,7 @@ impl StateMachine for Shard {
         let before_ms = now.wall_ms.saturating_sub(self.settings.expiration_ms);
         for id in self.ids_where(|txn| !txn.state.is_open() && txn.update_ms <= before_ms) {
             self.transactions.remove(&id);
+            self.connections.remove(&id);
             out.records.delete(|key| put_key(key, &id));
         }
     }

@@ -25,7 +25,7 @@ fn shard(coordinator_epoch: i32) -> Shard {
         expiration_interval_ms: 10,
         max_batch_bytes: 1_000,
     };
-    Shard::new(Arc::new(settings), coordinator_epoch, tokio::sync::mpsc::unbounded_channel().0)
+    Shard::new(Arc::new(settings), coordinator_epoch, tokio::sync::mpsc::unbounded_channel().0, Instant::now())
 }
 
 impl Harness {
@@ -186,11 +186,68 @@ fn transactions_time_out_and_idle_ids_expire() {
     assert_eq!(h.tasks, []);
     h.advance(60_000);
     assert!(!h.write_markers()[0].marker.committed);
-    assert_eq!(h.end(producer, true, true), error(ErrorCode::InvalidTxnState));
+    assert_eq!(h.end(producer, true, true), error(ErrorCode::ProducerFenced));
     assert_eq!(h.end(producer, false, true), Ok(ProducerEpoch { epoch: 1, ..producer }));
     h.advance(50_000);
     h.reload();
     assert_eq!(h.add(producer, 0, true), error(ErrorCode::InvalidProducerIdMapping));
+}
+
+#[test]
+fn a_producer_recovers_from_a_timeout_unless_another_took_over() {
+    for epoch in [0, i16::MAX - 1] {
+        for bumps in [false, true] {
+            let mut h = Harness::new();
+            h.init(None).unwrap();
+            let old = h.set_epoch(epoch);
+            h.add(old, 0, bumps).unwrap();
+            h.advance(2_000);
+            assert_eq!(h.end(old, true, bumps), error(ErrorCode::ProducerFenced));
+            h.reload();
+            h.write_markers();
+
+            let next = if bumps { h.end(old, false, true) } else { h.init(Some(old)) }.unwrap();
+            h.add(next, 0, bumps).unwrap();
+
+            h.advance(2_000);
+            h.write_markers();
+            h.init(None).unwrap();
+            assert_eq!(h.init(Some(next)), error(ErrorCode::ProducerFenced));
+        }
+    }
+}
+
+#[test]
+fn a_reload_at_the_same_epoch_replaces_the_marker_task() {
+    let mut h = Harness::new();
+    let producer = h.init(None).unwrap();
+    h.add(producer, 0, false).unwrap();
+    h.end(producer, true, false).unwrap();
+    let replaced = h.tasks[0].clone();
+
+    h.shard.coordinator_epoch -= 1;
+    h.reload();
+    assert_eq!(replaced.marker, h.tasks[0].marker);
+    assert!(!h.shard.is_pending(&replaced));
+}
+
+/// Otherwise a deposed coordinator would acknowledge the commit of a transaction that it has never seen.
+#[test]
+fn a_repeated_end_txn_waits_for_a_new_record() {
+    let mut h = Harness::new();
+    let producer = h.init(None).unwrap();
+    h.add(producer, 0, false).unwrap();
+    h.end(producer, true, false).unwrap();
+    h.write_markers();
+
+    let records = h.log.len();
+    let repeated = h.run(|shard, _, now, out| {
+        shard.on_connection(ID, producer, Some(Instant::now()), out, |shard, out| {
+            shard.change(ID, now, out, |txn| txn.end(producer, true))
+        })
+    });
+    assert_eq!(repeated, Ok(producer));
+    assert_eq!(h.log.len(), records + 1);
 }
 
 proptest! {

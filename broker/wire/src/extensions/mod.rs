@@ -4,8 +4,10 @@
 //! Clients ignore unknown keys in ApiVersions. These keys are far from Kafka's, which end below 100, and from Confluent
 //! Server's, which start at 10000 and which its tools recognize.
 
+mod marker_attempt;
 mod message;
 
+pub use marker_attempt::{MarkerAttempt, MarkerLeadership};
 pub use message::*;
 
 /// Kafka's API keys, with headroom for future ones.

@@ -12,6 +12,7 @@ pub mod write_txn_markers_request {
             topics: Vec<WritableTxnMarkerTopic>,
             coordinator_epoch: i32,
             transaction_version: i8 [2],
+            attempt: crate::extensions::MarkerAttempt as 20000,
         }
         WritableTxnMarkerTopic {
             name: String,
