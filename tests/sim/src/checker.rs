@@ -1,17 +1,15 @@
 //! The checker: observes all nodes at once and reports invariant violations.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use millrace_metadata::{DirId, Image, NodeId, PartitionImage};
-use millrace_records::record::Records;
-use millrace_records::{BatchView, Marker};
+use millrace_metadata::{DirId, Image, NO_NODE, NodeId, PartitionImage};
 use millrace_replica::Partition;
-use millrace_store::ReadSpec;
-use millrace_transactions::ProducerEpoch;
+use millrace_store::{PlogId, ReadSpec};
 
 use crate::invariants::{self, Election, Violation};
 use crate::node::Node;
+use crate::payload::{is_stored_as, records};
 use crate::plan::is_compacted;
 use crate::rpc::{Rec, Tp, is_idempotent};
 
@@ -21,6 +19,7 @@ type Checked = Result<(), Violation>;
 #[derive(Debug, Default)]
 struct Shadow {
     boot: u32,
+    location: Option<(DirId, PlogId)>,
     recs: Vec<Rec>,
     /// Records below this offset were deleted; `recs` holds the committed records in their place.
     log_start: usize,
@@ -46,7 +45,7 @@ pub struct History {
 impl History {
     /// Stands in for a record that was deleted or compacted away.
     fn removed(&self, offset: usize) -> Rec {
-        self.committed.get(offset).copied().unwrap_or(Rec { epoch: -1, value: 0, producer: None, commits: None })
+        self.committed.get(offset).copied().unwrap_or(Rec { epoch: -1, ..Rec::default() })
     }
 }
 
@@ -57,6 +56,8 @@ pub struct Checker {
     /// Brokers whose disk was replaced by this directory, until they report it.
     wiped: BTreeMap<NodeId, DirId>,
     disks_lost: bool,
+    /// Replicas that were replaced by an older copy, until they have all committed records again.
+    stale: BTreeSet<(NodeId, Tp)>,
     /// The latest committed image.
     image: Arc<Image>,
     pub acknowledged: u64,
@@ -65,6 +66,16 @@ pub struct Checker {
 }
 
 impl Checker {
+    /// The checker of a cluster that was restored from a backup, and so has lost all later records.
+    pub fn restored(image: &Arc<Image>, original: &Checker) -> Checker {
+        let lossy = |tp: &Tp| (*tp, History { loss_allowed: true, ..History::default() });
+        Checker {
+            histories: original.histories.keys().map(lossy).collect(),
+            image: image.clone(),
+            ..Checker::default()
+        }
+    }
+
     /// Checks that a broker's own image equals the controller's.
     pub fn same_image(&self, id: NodeId, own: &Image, expected: Option<&Arc<Image>>) -> Checked {
         match expected {
@@ -92,6 +103,9 @@ impl Checker {
                         self.histories.entry(tp).or_default().loss_allowed = true;
                     }
                 }
+                if now.leader != NO_NODE && self.stale.contains(&(now.leader, tp)) {
+                    self.allow_loss_without_complete_member(tp);
+                }
                 self.eligible(tp, now)?;
             }
         }
@@ -105,6 +119,9 @@ impl Checker {
             return Ok(());
         }
         for member in partition.isr.iter().chain(&partition.elr).filter(|m| !self.wiped.contains_key(m)) {
+            if self.stale.contains(&(*member, tp)) {
+                continue;
+            }
             let shadow = self.replicas.entry((*member, tp)).or_default();
             let committed = history.committed.len();
             if shadow.durable < committed {
@@ -139,10 +156,7 @@ impl Checker {
             partition.is_some_and(|p| p.replicas.contains(&node.id))
         };
         self.replicas.retain(|(id, tp), _| *id != node.id || hosted(tp));
-        for partition in process.manager.partitions() {
-            self.observe_replica(node, &partition)?;
-        }
-        Ok(())
+        node.inspect(|| process.manager.partitions().iter().try_for_each(|replica| self.observe_replica(node, replica)))
     }
 
     fn observe_replica(&mut self, node: &Node, partition: &Partition) -> Checked {
@@ -152,6 +166,12 @@ impl Checker {
         let at = |rule, text: String| Err(Violation::new(rule, format!("{tp:?} on {}: {text}", node.id)));
         let bounds = partition.log().bounds();
         let (end, durable) = (bounds.end as usize, bounds.durable_end as usize);
+        let location = partition.log().location();
+        let location = Some((location.dir.id(), location.plog.id()));
+        if shadow.location != location {
+            // The log was moved or is copied again. `eligible` checks that this loses nothing.
+            *shadow = Shadow { location, ..Shadow::default() };
+        }
         if shadow.boot != node.boot {
             // A log that restarted at its leader's log start offset has nothing below it.
             let held = shadow.durable > shadow.log_start;
@@ -162,7 +182,7 @@ impl Checker {
                 );
             }
             let kept = std::mem::take(&mut shadow.recs);
-            *shadow = Shadow { boot: node.boot, leader_epoch: -1, ..Shadow::default() };
+            *shadow = Shadow { boot: node.boot, location, leader_epoch: -1, ..Shadow::default() };
             read_new_records(partition, shadow, end, history).or_else(|text| at("logs can be read", text))?;
             let start = bounds.log_start as usize;
             let has_unknown_gaps = history.loss_allowed && is_compacted(partition.topic());
@@ -183,6 +203,9 @@ impl Checker {
         }
         read_new_records(partition, shadow, end, history).or_else(|text| at("logs match by epoch", text))?;
         shadow.durable = durable;
+        if self.stale.contains(&(node.id, tp)) && shadow.recs[..durable].starts_with(&history.committed) {
+            self.stale.remove(&(node.id, tp));
+        }
         self.watermark(node, partition, tp)?;
         if let Some(now) = self.image.topic_by_id(&tp.0).and_then(|t| t.partition(tp.1)).cloned() {
             self.eligible(tp, &now)?;
@@ -241,25 +264,49 @@ impl Checker {
     }
 
     /// Records that a broker's disk was replaced with an empty one.
-    pub fn wiped(&mut self, id: NodeId, dir: DirId) {
-        self.wiped.insert(id, dir);
+    pub fn wiped(&mut self, id: NodeId, old: DirId, new: DirId) {
+        self.wiped.insert(id, new);
         self.disks_lost = true;
-        self.replicas.retain(|(node, _), _| *node != id);
+        self.replicas.retain(|_, shadow| shadow.location.is_none_or(|(dir, _)| dir != old));
     }
 
+    /// Records that a broker's disks were replaced with an older copy.
+    pub fn rolled_back(&mut self, id: NodeId) {
+        self.stale.extend(self.replicas.extract_if(.., |(node, _), _| *node == id).map(|(key, _)| key));
+        self.allow_lost_records(id);
+    }
+
+    /// Whether the controller relies on records that a broker no longer has.
     pub fn has_unreported_disk_loss(&self) -> bool {
-        !self.wiped.is_empty()
+        !self.wiped.is_empty() || self.stale.iter().any(|(id, tp)| self.members(*tp).any(|member| member == *id))
+    }
+
+    /// The ISR and the ELR.
+    fn members(&self, tp: Tp) -> impl Iterator<Item = NodeId> {
+        self.image
+            .partition_by_id(tp)
+            .into_iter()
+            .flat_map(|partition| partition.isr.iter().chain(&partition.elr))
+            .copied()
+    }
+
+    /// The members of the ISR and the ELR whose disks were not replaced.
+    pub fn complete_members(&self, tp: Tp) -> impl Iterator<Item = NodeId> {
+        self.members(tp).filter(move |id| !self.wiped.contains_key(id) && !self.stale.contains(&(*id, tp)))
     }
 
     /// Allows the loss of records that no broker but `id` is known to have.
     pub fn allow_lost_records(&mut self, id: NodeId) {
-        for topic in self.image.topics_by_id() {
-            for (index, p) in (0..).zip(&topic.partitions) {
-                let held = p.isr.iter().chain(&p.elr).any(|m| !self.wiped.contains_key(m));
-                if !held && p.replicas.contains(&id) {
-                    self.histories.entry((topic.id, index)).or_default().loss_allowed = true;
-                }
+        for topic in self.image.clone().topics_by_id() {
+            for (index, _) in (0..).zip(&topic.partitions).filter(|(_, partition)| partition.replicas.contains(&id)) {
+                self.allow_loss_without_complete_member((topic.id, index));
             }
+        }
+    }
+
+    fn allow_loss_without_complete_member(&mut self, tp: Tp) {
+        if self.complete_members(tp).next().is_none() {
+            self.histories.entry(tp).or_default().loss_allowed = true;
         }
     }
 
@@ -272,7 +319,7 @@ impl Checker {
         }
         for (offset, value) in (base as usize..).zip(values) {
             let found = history.committed.get(offset);
-            if found.is_none_or(|r| r.value != *value) {
+            if found.is_none_or(|r| !is_stored_as(*value, r)) {
                 let text = format!("{tp:?}: {value:x} at {offset} was acknowledged, committed is {found:?}");
                 return Err(Violation::new("acknowledged records are committed", text));
             }
@@ -330,6 +377,9 @@ impl Checker {
             return fail(format!("{partition:?}"));
         }
         let end = self.replicas.get(&(partition.leader, tp)).map_or(0, |s| s.recs.len());
+        if !self.is_loss_allowed(&tp) && self.stale.contains(&(partition.leader, tp)) {
+            return fail(format!("the leader {} lacks committed records", partition.leader));
+        }
         for id in &partition.replicas {
             let Some(process) = &nodes[*id as usize - 1].process else {
                 return fail(format!("broker {id} is down"));
@@ -421,30 +471,4 @@ fn read_new_records(
         }
     }
     Ok(())
-}
-
-/// The offset and content of each record in a batch.
-pub fn records(batch: &[u8]) -> Result<Vec<(i64, Rec)>, String> {
-    let view = BatchView::new(batch).ok_or("not a batch")?;
-    let producer = ProducerEpoch { id: view.producer_id(), epoch: view.producer_epoch() };
-    let (producer, commits) = (view.is_transactional().then_some(producer), Marker::read(view).map(|m| m.committed));
-    let mut out = Vec::new();
-    for record in Records::new(view.payload(), view.count()) {
-        let record = record.map_err(|e| format!("{e:?}"))?;
-        let value = match (record.key, record.value) {
-            (_, Some(value)) if value.len() == 8 => value.iter().fold(0, |v, b| v << 8 | u64::from(*b)),
-            (key, value) => fingerprint(key, value),
-        };
-        out.push((
-            view.base_offset() + i64::from(record.offset_delta),
-            Rec { epoch: view.leader_epoch(), value, producer, commits },
-        ));
-    }
-    Ok(out)
-}
-
-/// Hashes a record that no simulated client produced (FNV-1a, with the top bit cleared).
-fn fingerprint(key: Option<&[u8]>, value: Option<&[u8]>) -> u64 {
-    let bytes = key.unwrap_or(b"-").iter().chain([&0]).chain(value.unwrap_or(b"-"));
-    bytes.fold(0xcbf2_9ce4_8422_2325u64, |h, b| (h ^ u64::from(*b)).wrapping_mul(0x0100_0000_01b3)) & (u64::MAX >> 1)
 }

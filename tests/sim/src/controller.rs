@@ -79,6 +79,13 @@ impl Controller {
         }
     }
 
+    /// Starts a new quorum from the image at `index`.
+    pub fn restore(&mut self, index: u64, now_ms: i64) {
+        self.entries.retain(|entry| entry.image.index <= index);
+        self.down_until = 0;
+        self.elected(now_ms);
+    }
+
     /// Decides a command and commits its records.
     pub fn submit(&mut self, command: &Command, now_ms: i64) -> Reply {
         let mut draft = Draft::new((**self.image()).clone());

@@ -9,7 +9,7 @@ use bytes::{Bytes, BytesMut};
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 use millrace_coordinator::{Bounds, Clock, CoordinatorLog, LogError, Now};
-use millrace_groups::{Dependencies, GroupCoordinator, GroupSettings, OFFSETS_TOPIC};
+use millrace_groups::{Dependencies, GroupCoordinator, GroupSettings, OFFSETS_TOPIC, UuidFactory};
 use millrace_log::Origin;
 use millrace_metadata::ErrorCode;
 use millrace_metadata::names::TRANSACTION_STATE;
@@ -19,6 +19,8 @@ use millrace_replica::{
     Accepted, AppendCx, AppendError, CommitError, FetchSpec, Isolation, Partition, ReadError, Reader, ReplicaManager,
 };
 use millrace_transactions::{MarkerTask, ProducerEpoch, TransactionCoordinator, TransactionSettings};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use crate::ownership::SESSION_TIMEOUT_MS;
@@ -53,12 +55,20 @@ impl Groups {
         let now_ms = Arc::new(AtomicI64::new(now_ms));
         let mut settings = GroupSettings::default();
         (settings.consumer.session_timeout_ms, settings.consumer.assignment_interval_ms) = (SESSION_TIMEOUT_MS, 100);
+        settings.share.session_timeout_ms = SESSION_TIMEOUT_MS;
+        settings.share.assignment_interval_ms = 100;
+        settings.streams.session_timeout_ms = SESSION_TIMEOUT_MS;
+        settings.streams.assignment_interval_ms = 100;
+        settings.streams.initial_delay_ms = 100;
+        settings.min_session_timeout_ms = SESSION_TIMEOUT_MS;
+        settings.initial_rebalance_delay_ms = 100;
+
         let coordinator = GroupCoordinator::start(Dependencies {
             settings: Arc::new(settings),
             partitions: 1,
             log: Arc::new(InternalLog { topic: OFFSETS_TOPIC, manager, now_ms: now_ms.clone() }),
             clock: clock(now_ms.clone()),
-            uuids: Box::new(|| Box::new(|| [7; 16])),
+            uuids: uuids(now_ms.clone()),
         });
         Groups { coordinator, now_ms, waits: Vec::new(), heartbeats: Vec::new() }
     }
@@ -88,6 +98,13 @@ impl Transactions {
         let (coordinator, tasks) = TransactionCoordinator::start(settings, log, clock(now_ms.clone()));
         Transactions { coordinator, now_ms, waits: Vec::new(), tasks, sending: BTreeMap::new() }
     }
+}
+
+fn uuids(now_ms: Arc<AtomicI64>) -> UuidFactory {
+    Box::new(move || {
+        let mut rng = StdRng::seed_from_u64(now_ms.load(Ordering::Relaxed) as u64);
+        Box::new(move || rng.random())
+    })
 }
 
 fn clock(now_ms: Arc<AtomicI64>) -> Clock {

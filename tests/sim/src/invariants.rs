@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use millrace_metadata::config::parse_bool;
 use millrace_metadata::{DirId, Image, NO_NODE, NodeId, PartitionImage, TopicImage};
+use millrace_replica::Partition;
 
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,6 +16,11 @@ pub struct Violation {
 impl Violation {
     pub fn new(rule: &'static str, text: String) -> Violation {
         Violation { rule, text }
+    }
+
+    /// Names the replica.
+    pub fn on(self, broker: NodeId, replica: &Partition) -> Violation {
+        Violation::new(self.rule, format!("{} {:?} on {broker}: {}", replica.topic(), replica.key(), self.text))
     }
 }
 

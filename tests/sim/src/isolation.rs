@@ -18,17 +18,12 @@ pub const REPLICAS: &str = "replicas have the same aborted index";
 
 /// Marks the values of transactions. The rest of the upper half is the transaction's number.
 const TRANSACTIONAL: u64 = IDEMPOTENT | 1 << 62;
-const KEYS: u64 = 5;
 
-pub fn value_of(txn: usize, index: u64) -> u64 {
-    TRANSACTIONAL | (txn as u64) << 32 | index
+pub fn value_of(txn: usize, lower_half: u64) -> u64 {
+    TRANSACTIONAL | (txn as u64) << 32 | lower_half
 }
 
-pub fn key_of(value: u64) -> u8 {
-    (((value >> 32) + (value & 0xff)) % KEYS) as u8
-}
-
-fn txn_of(rec: &Rec) -> Option<usize> {
+pub fn txn_of(rec: &Rec) -> Option<usize> {
     (rec.value & TRANSACTIONAL == TRANSACTIONAL).then_some(((rec.value & !TRANSACTIONAL) >> 32) as usize)
 }
 
@@ -47,6 +42,7 @@ enum Outcome {
 pub struct Outcomes {
     /// By transaction number.
     txns: Vec<(ProducerEpoch, Outcome)>,
+    commits_sent: BTreeSet<usize>,
     /// The client that received each producer id and epoch.
     owners: BTreeMap<(i64, i16), usize>,
 }
@@ -65,12 +61,12 @@ impl Outcomes {
         self.txns.len() - 1
     }
 
-    /// Whether a later transaction has the same producer epoch.
-    pub fn is_superseded(&self, txn: usize) -> bool {
-        self.txns[txn + 1..].iter().any(|(producer, _)| *producer == self.txns[txn].0)
+    pub fn was_commit_sent(&self, txn: usize) -> bool {
+        self.commits_sent.contains(&txn)
     }
 
     pub fn commit_sent(&mut self, txn: usize) {
+        self.commits_sent.insert(txn);
         if let (ProducerEpoch { id, epoch }, outcome @ Outcome::Uncommitted) = &mut self.txns[txn] {
             let is_fenced = self.owners.range((*id, *epoch)..=(*id, i16::MAX)).count() > 1;
             *outcome = if is_fenced { Outcome::Fenced } else { Outcome::Unknown };
@@ -87,8 +83,9 @@ impl Outcomes {
         Ok(())
     }
 
-    pub fn committed(&self) -> usize {
-        self.txns.iter().filter(|(_, outcome)| *outcome == Outcome::Committed).count()
+    /// The transactions whose commit was acknowledged.
+    pub fn committed(&self) -> impl Iterator<Item = usize> {
+        (0..self.txns.len()).filter(|txn| self.txns[*txn].1 == Outcome::Committed)
     }
 
     /// Checks the committed logs of all partitions, once every transaction has ended.
@@ -121,7 +118,7 @@ impl Outcomes {
 }
 
 /// For each offset, whether a `read_committed` consumer must see it; `None` while its transaction is open.
-fn decisions(log: &[Rec]) -> Vec<Option<bool>> {
+pub fn decisions(log: &[Rec]) -> Vec<Option<bool>> {
     let mut next_marker = BTreeMap::new();
     let decide = |rec: &Rec| match (rec.producer, rec.commits) {
         (None, _) => Some(true),
@@ -140,19 +137,17 @@ fn decisions(log: &[Rec]) -> Vec<Option<bool>> {
 pub fn check_read(
     log: &[Rec],
     range: std::ops::Range<i64>,
-    received: &BTreeSet<i64>,
+    received: &BTreeMap<i64, Rec>,
     is_compacted: bool,
 ) -> Result<(), Violation> {
     let decisions = decisions(log);
-    let is_replaced = |at: usize| {
-        (at + 1..log.len()).any(|i| decisions[i] == Some(true) && key_of(log[i].value) == key_of(log[at].value))
-    };
+    let is_replaced = |at: usize| (at + 1..log.len()).any(|i| decisions[i] == Some(true) && log[i].key == log[at].key);
     for offset in range.clone() {
         let at = offset as usize;
-        let rule = match (decisions.get(at).copied().flatten(), received.contains(&offset)) {
+        let rule = match (decisions.get(at).copied().flatten(), received.contains_key(&offset)) {
             (None, _) => DIRTY_READ,
             (Some(false), true) => ABORTED_READ,
-            (Some(true), false) if !(is_compacted && is_replaced(at)) => SKIPPED,
+            (Some(true), false) if !(is_compacted && (log[at].is_tombstone || is_replaced(at))) => SKIPPED,
             _ => continue,
         };
         return Err(Violation::new(rule, format!("{:?} at {offset}, in a read of {range:?}", log.get(at))));

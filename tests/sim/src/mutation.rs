@@ -47,9 +47,6 @@ pub enum Mutation {
     EndsEarly,
     /// A coordinator takes any producer epoch in EndTxn for the current one.
     IgnoresProducerEpoch,
-    /// A late EndTxn or marker of transaction version 1 reaches the producer's next transaction, as it can in Kafka
-    /// (KAFKA-17754).
-    LateVersion1,
     /// A coordinator adds one partition to every member's assignment.
     SharesPartition,
     /// A member reports a revocation before it has stopped consuming.
@@ -69,7 +66,7 @@ pub const CONSUMER_GROUPS: [(Mutation, &str); 4] = [
 ];
 
 /// Each mutation of transactions, and a rule that it must break.
-pub const TRANSACTIONAL: [(Mutation, &str); 10] = [
+pub const TRANSACTIONAL: [(Mutation, &str); 9] = [
     (Mutation::IgnoresStableOffset, isolation::DIRTY_READ),
     (Mutation::OmitsAborted, isolation::ABORTED_READ),
     (Mutation::ListsOldAborted, isolation::SKIPPED),
@@ -79,7 +76,6 @@ pub const TRANSACTIONAL: [(Mutation, &str); 10] = [
     (Mutation::AbortsOneTopic, isolation::TORN),
     (Mutation::EndsEarly, isolation::LOST),
     (Mutation::IgnoresProducerEpoch, isolation::ZOMBIE),
-    (Mutation::LateVersion1, isolation::TORN),
 ];
 
 pub const ALL: [Mutation; 10] = [

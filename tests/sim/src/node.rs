@@ -1,30 +1,35 @@
 //! A simulated broker: its persistent state and its process.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use millrace_groups::OFFSETS_TOPIC;
-use millrace_log::{DirSetup, LogDerive};
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::ids::IncarnationId;
 use millrace_metadata::names::TRANSACTION_STATE;
 use millrace_metadata::record::BrokerRegistration;
 use millrace_metadata::{DirId, Image, NodeId, features};
-use millrace_replica::{CommitError, ReplicaManager, ReplicaOptions, ReplicationSettings};
+use millrace_replica::{CommitError, Partition, ReplicaManager, ReplicaOptions, ReplicationSettings};
 use millrace_state::Defaults;
-use millrace_store::{LogStore, MemoryDisk, MemoryStore};
+use millrace_store::MemoryStore;
 
 use crate::coordinator::{Groups, Transactions};
+use crate::disk::Disk;
 use crate::fetch_session::Session;
 use crate::rpc::{CallId, SessionId, Tp};
 
 /// The state that outlives a broker process.
 pub struct Node {
     pub id: NodeId,
-    pub disk: MemoryDisk,
-    /// The number of disk replacements.
-    pub disks: u8,
+    /// One per log directory.
+    pub disks: Vec<Disk>,
+    /// Replaces `disks` when the process ends.
+    pub snapshot: Option<Vec<Disk>>,
+    /// How many disks the broker has had.
+    disks_used: u8,
+    /// The chance that the cleaner skips a log in a round.
+    pub cleaner_idleness: f64,
     /// The number of process starts.
     pub boot: u32,
     pub process: Option<Process>,
@@ -65,7 +70,9 @@ pub struct Parked {
 }
 
 pub struct Process {
-    pub store: MemoryStore,
+    pub stores: Vec<MemoryStore>,
+    /// Replicas that must neither lead nor be in the ISR.
+    pub withdrawn: BTreeSet<Tp>,
     pub manager: Arc<ReplicaManager>,
     pub groups: Groups,
     pub transactions: Transactions,
@@ -89,40 +96,65 @@ pub struct Process {
 }
 
 impl Node {
-    pub fn new(id: NodeId) -> Node {
-        Node {
+    pub fn new(id: NodeId, dirs: usize) -> Node {
+        let mut node = Node {
             id,
-            disk: MemoryDisk::new(),
-            disks: 0,
+            disks: Vec::new(),
+            snapshot: None,
+            disks_used: 0,
+            cleaner_idleness: 0.0,
             boot: 0,
             process: None,
             paused_until: 0,
             lag_us: 0,
             sync_us: 0,
             held_down: false,
-        }
+        };
+        node.disks = (0..dirs).map(|_| node.new_disk()).collect();
+        node
     }
 
-    pub fn dir_id(&self) -> DirId {
+    pub fn new_disk(&mut self) -> Disk {
         let mut id = [9; 16];
-        (id[0], id[1]) = (self.id as u8, self.disks);
-        DirId(id)
+        id[0] = self.id as u8;
+        id[1] = self.disks_used;
+        self.disks_used += 1;
+        Disk::new(DirId(id))
+    }
+
+    pub fn manager(&self) -> Option<Arc<ReplicaManager>> {
+        Some(self.process.as_ref()?.manager.clone())
+    }
+
+    pub fn replica(&self, tp: Tp) -> Option<Arc<Partition>> {
+        self.manager()?.partition_by_id(&tp.0, tp.1).ok()
+    }
+
+    pub fn disk_of(&self, replica: &Partition) -> &Disk {
+        self.disks.iter().find(|disk| disk.id == replica.dir().0).unwrap()
+    }
+
+    pub fn is_damaged(&self, replica: &Partition) -> bool {
+        self.disk_of(replica).bad_batches.affects(replica.log().location().plog.id())
+    }
+
+    /// Runs a check that reads damaged batches too, without the broker noticing them.
+    pub fn inspect<T>(&self, check: impl FnOnce() -> T) -> T {
+        self.disks.iter().for_each(|disk| disk.bad_batches.bypass(true));
+        let result = check();
+        self.disks.iter().for_each(|disk| disk.bad_batches.bypass(false));
+        result
     }
 
     /// Starts a process on the disk.
     pub fn start(&mut self, settings: ReplicationSettings, now_ms: i64) {
         self.boot += 1;
-        let store = MemoryStore::open_manual(&self.disk, Arc::new(LogDerive));
-        let store = store.expect("the disk is not in use");
-        let dir = DirSetup {
-            path: format!("/{}", self.id).into(),
-            id: self.dir_id(),
-            store: Ok(Arc::new(store.clone()) as Arc<dyn LogStore>),
-        };
-        let manager = Arc::new(ReplicaManager::start(ReplicaOptions { node_id: self.id, dirs: vec![dir] }));
+        let (stores, dirs) = self.disks.iter().map(Disk::open).unzip();
+        let manager = Arc::new(ReplicaManager::start(ReplicaOptions { node_id: self.id, dirs }));
         manager.set_replication(settings);
         self.process = Some(Process {
-            store,
+            stores,
+            withdrawn: BTreeSet::new(),
             groups: Groups::start(manager.clone(), now_ms),
             transactions: Transactions::start(manager.clone(), now_ms),
             manager,
@@ -149,7 +181,7 @@ impl Node {
             incarnation: IncarnationId(incarnation),
             endpoints: Vec::new(),
             rack: None,
-            dirs: vec![self.dir_id()],
+            dirs: self.disks.iter().map(|disk| disk.id).collect(),
             features: features::ranges(features::TABLE),
         }
     }

@@ -43,9 +43,17 @@ pub struct Ownership {
 impl Ownership {
     pub fn heartbeat_arrived(&mut self, member: &str, number: u64) {
         let latest = self.arrived.entry(member.to_owned()).or_default();
-        if number < std::mem::replace(latest, number.max(*latest)) {
+        if number <= std::mem::replace(latest, number.max(*latest)) {
             self.unprotected.insert(member.to_owned());
         }
+    }
+
+    pub fn claim(&mut self, group: &str, epoch: i32, partition: Partition, member: &str) -> Result<(), Violation> {
+        let owner = self.owners.entry((group.to_owned(), epoch, partition)).or_insert_with(|| member.to_owned());
+        if owner == member {
+            return Ok(());
+        }
+        Err(Violation::new(ONE_OWNER, format!("{group}: {owner} and {member} both got {partition:?} in epoch {epoch}")))
     }
 
     fn has_lease(&self, member: &GroupMember, now: u64) -> bool {
@@ -66,11 +74,7 @@ impl Ownership {
             return Err(Violation::new(EPOCHS, format!("{id} went from {sent_epoch} to {epoch}")));
         }
         for partition in &member.assigned {
-            let owner = self.owners.entry((group.clone(), *epoch, *partition)).or_insert_with(|| member.owner().into());
-            if owner != member.owner() {
-                let text = format!("{owner} and {} both got {partition:?} in epoch {epoch}", member.owner());
-                return Err(Violation::new(ONE_OWNER, text));
-            }
+            self.claim(group, *epoch, *partition, member.owner())?;
             let previous = self.last_owners.insert((group.clone(), *partition), id.clone());
             self.handovers += u64::from(previous.is_some_and(|previous| previous != *id));
         }

@@ -9,6 +9,7 @@ use millrace_replica::{ReplicaFetch, ReplicaFetched, TxnGuard};
 use millrace_transactions::ProducerEpoch;
 
 use crate::net::Addr;
+use crate::participant::Participant;
 
 /// Topic id and partition index.
 pub type Tp = (TopicId, i32);
@@ -26,6 +27,7 @@ pub enum Request {
     Command(Box<Command>),
     /// A follower's fetch, with the broker epoch that it claims.
     Fetch {
+        follower: NodeId,
         fetch: ReplicaFetch,
         broker_epoch: i64,
         fetcher: usize,
@@ -55,15 +57,16 @@ pub enum Request {
         number: u64,
         heartbeat: Box<ConsumerHeartbeat>,
     },
+    /// The next request of a member in this state.
+    Participant(Box<Participant>),
     /// A request to the transaction coordinator.
     Txn(Writer, TxnRequest),
     TxnProduce(TxnWrite),
-    /// WriteTxnMarkers, with the time in µs at which it was sent.
+    /// WriteTxnMarkers.
     Marker {
         target: Target,
         marker: Marker,
         epoch_per_txn: bool,
-        sent: u64,
     },
 }
 
@@ -95,6 +98,8 @@ pub enum TxnRequest {
 pub struct TxnWrite {
     pub writer: Writer,
     pub target: Target,
+    /// The id under which the client knows the topic.
+    pub topic_id: TopicId,
     pub batch: BytesMut,
 }
 
@@ -125,6 +130,7 @@ pub enum Response {
         coordinator: Option<NodeId>,
         result: Result<ConsumerHeartbeatResponse, ErrorCode>,
     },
+    Participant(Result<Box<Participant>, ErrorCode>),
     /// The producer's identity from now on.
     Txn(Result<ProducerEpoch, ErrorCode>),
     /// There is no active controller.
@@ -147,10 +153,13 @@ pub enum ClientError {
 }
 
 /// The fields of a stored record that the simulation checks.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Rec {
     pub epoch: i32,
+    /// A hash of the key.
+    pub key: u64,
     pub value: u64,
+    pub is_tombstone: bool,
     /// Set for transactional records and markers.
     pub producer: Option<ProducerEpoch>,
     /// Set for markers: whether the transaction committed.

@@ -7,29 +7,15 @@ use std::rc::Rc;
 use crate::invariants::Violation;
 use crate::mutation::Mutation;
 use crate::plan::{Plan, RECOVERY_MS};
+use crate::rpc::Tp;
+use crate::stats::Stats;
 use crate::trace::Trace;
-use crate::world::{Event, World};
+use crate::world::World;
 
 /// How often recovery is checked, in µs.
 const CHECK_INTERVAL_US: u64 = 250_000;
 /// Maximum replays while shrinking.
 const SHRINK_RUNS_MAX: usize = 60;
-
-/// The counters of a run.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct Stats {
-    pub events: u64,
-    pub acknowledged: u64,
-    pub read: u64,
-    pub elections: u64,
-    /// Transactions whose commit was acknowledged.
-    pub committed: usize,
-    /// Partitions that moved between members of a consumer group, and changes of such a group's coordinator.
-    pub handovers: u64,
-    pub failovers: u64,
-    /// Simulated recovery time, in ms.
-    pub recovery_ms: u64,
-}
 
 /// A violated invariant and the trace that led to it.
 #[derive(Debug, Clone)]
@@ -63,20 +49,7 @@ pub fn run_plan(seed: u64, plan: Plan, mutation: Option<Mutation>, trace: bool) 
     let mut world = World::new(seed, plan, Trace::new(trace), mutation, runtime.clone());
     let result = catch_unwind(AssertUnwindSafe(|| play(&mut world)));
     let violation = match result {
-        Ok(Ok(())) => {
-            let (events, acknowledged, read) = (world.events, world.check.acknowledged, world.check.read);
-            let recovery_ms = (world.now / 1000).saturating_sub(world.plan.faults_ms);
-            return Ok(Stats {
-                events,
-                acknowledged,
-                read,
-                elections: world.check.elections,
-                committed: world.outcomes.committed(),
-                handovers: world.ownership.handovers,
-                failovers: world.ownership.failovers,
-                recovery_ms,
-            });
-        }
+        Ok(Ok(())) => return Ok(world.stats),
         Ok(Err(violation)) => violation,
         Err(panic) => {
             let text = panic.downcast_ref::<String>().cloned();
@@ -89,8 +62,7 @@ pub fn run_plan(seed: u64, plan: Plan, mutation: Option<Mutation>, trace: bool) 
 }
 
 fn play(world: &mut World) -> Result<(), Violation> {
-    world.after(1_000, Event::ControllerTick);
-    (1..=world.plan.brokers).for_each(|id| world.start_node(id));
+    world.start_cluster();
     world.run_until(200_000)?;
     // With a long metadata lag, no broker is unfenced yet, and creating the topics would fail.
     while world.controller.image().live_brokers().next().is_none() {
@@ -103,17 +75,50 @@ fn play(world: &mut World) -> Result<(), Violation> {
     let faults_ms = world.plan.faults_ms;
     world.run_until(faults_ms * 1000)?;
     world.end_faults()?;
-    let end = (faults_ms + RECOVERY_MS) * 1000;
+    recover(world, |world| {
+        world.transactions_ended()?;
+        world.groups_converged()?;
+        world.participants_converged()
+    })?;
+    count(world);
+
+    match world.restore_backup()? {
+        Some(original) => recover(world, |world| world.check_restored(&original)),
+        None => Ok(()),
+    }
+}
+
+/// Runs until all replicas are in sync and equal, and `check` passes.
+fn recover(world: &mut World, check: impl Fn(&World) -> Result<(), Violation>) -> Result<(), Violation> {
+    let end = world.now + RECOVERY_MS * 1000;
     loop {
-        let until = world.now + CHECK_INTERVAL_US;
-        world.run_until(until)?;
-        let recovered = world.check.recovered(&world.nodes).and_then(|()| world.transactions_ended());
-        match recovered.and_then(|()| world.groups_converged()) {
-            Ok(()) => return Ok(()),
-            Err(violation) if world.now >= end => return Err(violation),
-            Err(_) => {}
+        world.run_until(world.now + CHECK_INTERVAL_US)?;
+        world.put_back_files();
+
+        let result =
+            world.check.recovered(&world.nodes).and_then(|()| world.tables_agree()).and_then(|()| check(world));
+        if result.is_ok() || world.now >= end {
+            return result;
         }
     }
+}
+
+fn count(world: &mut World) {
+    world.count_expired();
+    let check = &world.check;
+    let is_excused = |tp: &&Tp| check.is_loss_allowed(tp) || check.needs_unclean_election(tp);
+    world.stats = Stats {
+        acknowledged: check.acknowledged,
+        read: check.read,
+        elections: check.elections,
+        committed: world.outcomes.committed().count() as u64,
+        handovers: world.ownership.handovers,
+        failovers: world.ownership.failovers,
+        partitions: check.histories.len() as u64,
+        excused: check.histories.keys().filter(is_excused).count() as u64,
+        recovery_ms: (world.now / 1000).saturating_sub(world.plan.faults_ms),
+        ..world.stats
+    };
 }
 
 /// Drops the faults that the failure does not need, one at a time, and returns the reduced plan.

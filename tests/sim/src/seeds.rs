@@ -7,11 +7,15 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
-use crate::plan::{CONSUMER_GROUP_SEEDS, Plan, TRANSACTIONAL_SEEDS};
-use crate::run::{Failure, Stats, run, run_plan, shrink};
+use crate::plan::{CONSUMER_GROUP_SEEDS, MIXED_SEEDS, Plan, TRANSACTIONAL_SEEDS};
+use crate::run::{Failure, run, run_plan, shrink};
+use crate::stats::Stats;
 
 /// Seeds of `make test`. `make test-full` runs 4,000 with optimization.
 const SEEDS: u64 = 200;
+
+/// Mixed seeds of `make test`. `make test-full` runs 10,000.
+const MIXED_COUNT: u64 = 40;
 
 /// Regression seeds.
 const REGRESSION_SEEDS: &[u64] =
@@ -23,11 +27,15 @@ fn number(name: &str) -> Option<u64> {
 
 /// Describes how to reproduce the failure.
 fn report(failure: &Failure) -> String {
-    let (plan, smallest) = shrink(failure.seed, failure, None);
+    let (plan, smallest) = if number("SIM_SHRINK") == Some(0) {
+        (Plan::of(failure.seed), Box::new(failure.clone()))
+    } else {
+        shrink(failure.seed, failure, None)
+    };
     let again = run_plan(failure.seed, plan.clone(), None, std::env::var_os("SIM_TRACE").is_some());
     let text = again.map_or_else(|f| f.to_string(), |_| smallest.to_string());
     format!(
-        "{text}\nwith these faults: {:#?}\nbrokers {}, topics {:?}\nagain: SIM_SEED={} SIM_TRACE=1 cargo test --release -p millrace-sim seeds::seeds -- --nocapture",
+        "{text}\nwith these faults: {:?}\nbrokers {}, topics {:?}\nagain: SIM_SEED={} SIM_TRACE=1 cargo test --release -p millrace-sim seeds::seeds -- --nocapture",
         plan.faults, plan.brokers, plan.topics, failure.seed
     )
 }
@@ -59,6 +67,11 @@ fn seeds() {
     run_many(CONSUMER_GROUP_SEEDS, count.div_ceil(4));
 }
 
+#[test]
+fn mixed_seeds() {
+    run_many(MIXED_SEEDS, number("SIM_MIXED_SEEDS").unwrap_or(MIXED_COUNT));
+}
+
 fn run_many(from: u64, count: u64) {
     let (next, failed) = (AtomicU64::new(from), AtomicBool::new(false));
     let found: Mutex<Vec<Box<Failure>>> = Mutex::default();
@@ -76,6 +89,7 @@ fn run_many(from: u64, count: u64) {
                     match run(seed, None, false) {
                         Ok(stats) => add(&mut sum.lock().unwrap(), stats),
                         Err(failure) => {
+                            println!("{:.600}", failure.to_string());
                             failed.store(true, Ordering::Relaxed);
                             found.lock().unwrap().push(failure);
                         }
@@ -88,34 +102,31 @@ fn run_many(from: u64, count: u64) {
     println!("{runs} seeds in {:.1} s: {stats:?}", started.elapsed().as_secs_f64());
     let mut found = found.into_inner().unwrap();
     found.sort_by_key(|f| f.seed);
-    for failure in &found {
-        println!("seed {} at {} ms: {}: {:.400}", failure.seed, failure.at_ms, failure.rule, failure.text);
-    }
     if let Some(first) = found.first() {
-        panic!("{} of {count} seeds failed\n{}", found.len(), report(first));
+        let details = if keep_going { String::new() } else { report(first) };
+        panic!("{} of {count} seeds failed\n{details}", found.len());
     }
-    if from >= CONSUMER_GROUP_SEEDS {
+    if from >= MIXED_SEEDS {
+        assert!(stats.removed_tombstones > runs * 5 && stats.removed_markers > runs * 5, "{stats:?}");
+        assert!(stats.damaged_batches.min(stats.rollbacks).min(stats.restores) >= runs / 20, "{stats:?}");
+        assert!(stats.excused < stats.partitions / 4, "{stats:?}");
+    } else if from >= CONSUMER_GROUP_SEEDS {
         return assert!(stats.handovers > runs * 5 && stats.failovers > runs / 2, "{stats:?}");
     }
     assert!(stats.acknowledged > runs * 20 && stats.read > runs * 10 && stats.elections > runs, "{stats:?}");
-    assert!(from < TRANSACTIONAL_SEEDS || stats.committed as u64 > runs * 5, "{stats:?}");
+    assert!(from < TRANSACTIONAL_SEEDS || stats.committed > runs * 5, "{stats:?}");
 }
 
 fn add(sum: &mut (Stats, u64), stats: Stats) {
     sum.1 += 1;
-    sum.0.events += stats.events;
-    sum.0.acknowledged += stats.acknowledged;
-    sum.0.read += stats.read;
-    sum.0.elections += stats.elections;
-    sum.0.committed += stats.committed;
-    sum.0.handovers += stats.handovers;
-    sum.0.failovers += stats.failovers;
-    sum.0.recovery_ms = sum.0.recovery_ms.max(stats.recovery_ms);
+    sum.0 += stats;
 }
 
 #[test]
 fn runs_are_deterministic() {
-    for seed in (1..6).flat_map(|seed| [seed, TRANSACTIONAL_SEEDS + seed, CONSUMER_GROUP_SEEDS + seed]) {
+    for seed in
+        (1..6).flat_map(|seed| [seed, TRANSACTIONAL_SEEDS + seed, CONSUMER_GROUP_SEEDS + seed, MIXED_SEEDS + seed])
+    {
         let once = run(seed, None, false).map(|s| format!("{s:?}")).map_err(|f| f.to_string());
         let again = run(seed, None, true).map(|s| format!("{s:?}")).map_err(|f| f.to_string());
         match (once, again) {

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use millrace_metadata::TopicId;
 use millrace_records::BatchHeader;
-use millrace_records::record::{Record, put_record};
 
-use crate::isolation::key_of;
+use crate::payload;
 use crate::rpc::{Target, TxnRequest, TxnWrite, Writer};
 
 const TRANSACTIONAL_BIT: i16 = 0x10;
@@ -26,13 +26,7 @@ pub struct TxnProducer {
 }
 
 impl TxnProducer {
-    pub fn write(&self, target: Target, values: &[u64], now_ms: i64) -> TxnWrite {
-        let mut payload = Vec::new();
-        for (offset_delta, value) in (0..).zip(values) {
-            let (key, value) = ([key_of(*value)], value.to_be_bytes());
-            let record = Record { timestamp_delta: 0, offset_delta, key: Some(&key), value: Some(&value) };
-            put_record(&mut payload, record, &[]);
-        }
+    pub fn write(&self, target: Target, topic_id: TopicId, values: &[u64], now_ms: i64) -> TxnWrite {
         let header = BatchHeader {
             attributes: TRANSACTIONAL_BIT,
             producer_id: self.writer.producer.id,
@@ -40,7 +34,7 @@ impl TxnProducer {
             base_sequence: self.sequences.get(&target).copied().unwrap_or(0),
             ..BatchHeader::new(values.len() as i32, now_ms)
         };
-        TxnWrite { writer: self.writer.clone(), target, batch: header.encode(&payload) }
+        TxnWrite { writer: self.writer.clone(), target, topic_id, batch: header.encode(&payload::encode(values)) }
     }
 
     /// Aborts after a failed write. Only a new epoch resets the sequence numbers (KIP-360).

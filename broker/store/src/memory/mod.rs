@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 
-use millrace_kv::{Kv, KvBatch, MemoryKv, StoreError};
+use millrace_kv::{Kv, KvBatch, KvOp, MemoryKv, StoreError};
 use parking_lot::{Condvar, Mutex};
 
 use self::log::{Effect, Image, MemoryPlog, Op};
@@ -22,7 +22,7 @@ pub struct MemoryDisk {
     rows: MemoryKv,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Disk {
     logs: BTreeMap<PlogId, Image>,
     journal: Vec<(PlogId, Op)>,
@@ -33,6 +33,21 @@ struct Disk {
 impl MemoryDisk {
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// An independent disk with this one's synced logs and all its rows, like a snapshot of a volume that is in use.
+    pub fn copy(&self) -> Result<MemoryDisk, StoreError> {
+        let disk = self.state.lock();
+        let mut rows = KvBatch::default();
+        self.rows.scan(&[], &[u8::MAX], &mut |key, value| {
+            rows.ops.push(KvOp::Put(key.to_vec(), value.to_vec()));
+            true
+        })?;
+
+        let copy = MemoryDisk::new();
+        copy.rows.write(rows, true)?;
+        *copy.state.lock() = Disk { locked: false, ..disk.clone() };
+        Ok(copy)
     }
 
     /// Whether the last store on this disk was closed cleanly.

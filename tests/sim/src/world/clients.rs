@@ -6,12 +6,13 @@ use millrace_groups::{OFFSETS_TOPIC, java_string_hash};
 use millrace_metadata::NodeId;
 use millrace_metadata::names::is_internal;
 use millrace_records::BatchHeader;
-use millrace_records::record::{Record, put_record};
 use rand::Rng;
 
 use crate::group_member::GroupMember;
 use crate::invariants::Violation;
 use crate::net::Addr;
+use crate::participant::{GroupType, Participant};
+use crate::payload;
 use crate::rpc::{ClientError, IDEMPOTENT, OffsetRequest, Purpose, Request, Response, Tp};
 use crate::txn_producer::TxnProducer;
 use crate::world::{Event, World};
@@ -35,6 +36,7 @@ pub enum Work {
     Transact(TxnProducer),
     Group(Committer),
     Member(Box<GroupMember>),
+    Participant(Box<Participant>),
 }
 
 /// Commits increasing offsets for a group and fetches them. A commit with an unknown outcome may still arrive at any
@@ -90,22 +92,16 @@ impl Client {
 }
 
 impl Producer {
-    fn fill(&mut self, records: u64) {
+    fn fill(&mut self, records: u64, mut draw: impl FnMut(u64) -> u64) {
         if self.sending.is_empty() {
             let mark = if self.idempotent { IDEMPOTENT } else { 0 };
-            self.sending = (0..records).map(|i| mark | self.number << 32 | (self.generated + i)).collect();
+            self.sending = (0..records).map(|i| mark | self.number << 32 | draw(self.generated + i)).collect();
             self.generated += records;
             self.first_sent_to = None;
         }
     }
 
     fn batch(&self, now_ms: i64) -> BytesMut {
-        let mut payload = Vec::new();
-        for (i, value) in self.sending.iter().enumerate() {
-            let value = value.to_be_bytes();
-            let record = Record { timestamp_delta: 0, offset_delta: i as i32, key: None, value: Some(&value) };
-            put_record(&mut payload, record, &[]);
-        }
         let plain = BatchHeader::new(self.sending.len() as i32, now_ms);
         let fields = match self.idempotent {
             true => {
@@ -113,7 +109,7 @@ impl Producer {
             }
             false => plain,
         };
-        fields.encode(&payload)
+        fields.encode(&payload::encode(&self.sending))
     }
 
     /// Completes the in-flight batch.
@@ -157,6 +153,9 @@ impl World {
         for number in 0..self.plan.transactional_ids {
             self.start_transactional_producer(format!("id-{number}"));
         }
+        for group_type in GroupType::ALL.repeat(self.plan.participants) {
+            self.start_participant(group_type);
+        }
         for number in 0..self.plan.members {
             let instance = self.rng.random_bool(0.3).then(|| format!("instance-{number}"));
             self.start_member(format!("consumers-{}", number / MEMBERS_PER_GROUP), instance);
@@ -179,6 +178,9 @@ impl World {
         if matches!(self.clients[client].work, Work::Member(_)) {
             return self.member_turn(client);
         }
+        if let Work::Participant(member) = &self.clients[client].work {
+            return self.participant_turn(client, member.clone());
+        }
         if self.clients[client].busy || !self.working {
             return;
         }
@@ -198,12 +200,13 @@ impl World {
         // Some consumers fetch from any replica, and an administrator occasionally deletes old records.
         let (anywhere, delete) = (self.rng.random_bool(0.2), self.rng.random_bool(0.01));
         let leader = if anywhere { self.rng.random_range(1..=self.plan.brokers) } else { leader };
-        let request = match &mut self.clients[client].work {
+        let Client { topic, work, .. } = &mut self.clients[client];
+        let request = match work {
             Work::Produce(producer) => {
                 if producer.first_sent_to.is_some_and(|first| first != tp) {
                     producer.abandon();
                 }
-                producer.fill(records);
+                producer.fill(records, |index| payload::draw(index, topic, self.now, &mut self.rng));
                 producer.first_sent_to = Some(tp);
                 let batch = producer.batch(now_ms);
                 Request::Produce { tp, acks: producer.acks, batch }
@@ -215,7 +218,7 @@ impl World {
             Work::Consume { position, read_committed } => {
                 Request::Consume { tp, offset: *position, anywhere, read_committed: *read_committed }
             }
-            Work::Transact(_) | Work::Member(_) => return,
+            Work::Transact(_) | Work::Member(_) | Work::Participant(_) => return,
             Work::Group(committer) => {
                 if committer.request.commit.is_some() {
                     committer.request.commit = Some(self.offsets.send(&committer.request.group));
@@ -231,6 +234,9 @@ impl World {
     pub fn on_client_response(&mut self, at: usize, response: Option<Response>) -> Result<(), Violation> {
         if matches!(self.clients[at].work, Work::Member(_)) {
             return self.on_member_response(at, response);
+        }
+        if matches!(self.clients[at].work, Work::Participant(_)) {
+            return self.on_participant_response(at, response);
         }
         self.clients[at].busy = false;
         let Some((_, tp)) = self.clients[at].leader else {
@@ -265,7 +271,7 @@ impl World {
         match &mut self.clients[at].work {
             Work::Produce(producer) if !producer.idempotent => producer.sending.clear(),
             Work::Group(committer) if committer.request.commit.is_some() => committer.group += 1,
-            Work::Produce(_) | Work::Consume { .. } | Work::Group(_) | Work::Transact(_) | Work::Member(_) => {}
+            _ => {}
         }
         self.retry(at)
     }

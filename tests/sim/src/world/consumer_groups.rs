@@ -46,7 +46,7 @@ impl World {
         self.after(delay, Event::Client(at));
     }
 
-    fn offsets_partition(&self, group: &str) -> i32 {
+    pub fn offsets_partition(&self, group: &str) -> i32 {
         (java_string_hash(group) & i32::MAX) % self.plan.topics.last().map_or(1, |topic| topic.partitions)
     }
 
@@ -58,11 +58,6 @@ impl World {
     fn member(&mut self, at: usize) -> &mut GroupMember {
         let Work::Member(member) = &mut self.clients[at].work else { unreachable!("client {at} has other work") };
         member
-    }
-
-    /// Whether a misfortune happens now. None does after the faults have ended.
-    fn befalls(&mut self, chance: f64) -> bool {
-        self.working && self.rng.random_bool(chance)
     }
 
     fn replace_member(&mut self, at: usize) {
@@ -145,7 +140,7 @@ impl World {
     }
 
     /// Whether every disk that held the records of this member's group was lost.
-    fn is_group_state_lost(&self, at: usize) -> bool {
+    pub fn is_group_state_lost(&self, at: usize) -> bool {
         let topic = self.controller.image().topic_id(OFFSETS_TOPIC);
         topic.is_some_and(|topic| self.check.is_loss_allowed(&(topic, self.clients[at].partition)))
     }
@@ -179,13 +174,18 @@ impl World {
         self.touch(id);
     }
 
+    /// Whether the faults have left the group without its records or without a coordinator.
+    pub fn is_group_lost(&self, group: &str) -> bool {
+        let tp = self.controller.image().topic_id(OFFSETS_TOPIC).map(|topic| (topic, self.offsets_partition(group)));
+        tp.is_some_and(|tp| self.check.is_loss_allowed(&tp) || self.check.needs_unclean_election(&tp))
+    }
+
     /// The final check of consumer groups, after the cluster has recovered.
     pub fn groups_converged(&self) -> Result<(), Violation> {
         let image = self.controller.image();
         for group in BTreeSet::from_iter(members(&self.clients).map(|member| &member.group)) {
             let index = self.offsets_partition(group);
-            let is_lost = |tp| self.check.is_loss_allowed(&tp) || self.check.needs_unclean_election(&tp);
-            if image.topic_id(OFFSETS_TOPIC).is_some_and(|topic| is_lost((topic, index))) {
+            if self.is_group_lost(group) {
                 continue;
             }
             let leader = image.partition(OFFSETS_TOPIC, index).map(|partition| partition.leader);
@@ -203,7 +203,7 @@ fn members(clients: &[Client]) -> impl Iterator<Item = &GroupMember> {
 }
 
 /// `UNRELEASED_INSTANCE_ID` ends a real client. Its application would restart it until the old session has expired.
-fn is_retriable(error: ErrorCode) -> bool {
+pub fn is_retriable(error: ErrorCode) -> bool {
     use ErrorCode::*;
     matches!(error, NotCoordinator | CoordinatorNotAvailable | CoordinatorLoadInProgress | UnreleasedInstanceId)
 }

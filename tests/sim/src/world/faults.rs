@@ -2,12 +2,11 @@
 
 use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind, NewTopic, Reassignment, TopicRef};
 use millrace_metadata::{Command, ConfigResource, NodeId};
-
-use millrace_store::MemoryDisk;
+use rand::Rng;
 
 use crate::invariants::Violation;
 use crate::net::Addr;
-use crate::plan::{Fault, Peer, TopicPlan, is_compacted};
+use crate::plan::{Fault, Peer, Plan, TopicPlan, is_compacted};
 use crate::world::{Event, World};
 
 /// The event that ends a fault.
@@ -28,20 +27,36 @@ pub enum FaultEnd {
     Late(NodeId),
     Controller,
     Crash(NodeId),
+    /// Kills the process, unless its snapshot has been restored already.
+    Snapshot {
+        node: NodeId,
+        down_ms: u64,
+    },
+    CopyDir {
+        node: NodeId,
+        dir: usize,
+    },
 }
 
 impl World {
     /// Schedules every planned fault.
     pub fn plan_faults(&mut self) {
-        for (i, planned) in self.plan.faults.clone().iter().enumerate() {
-            self.after(planned.at_ms * 1000, Event::Begin(i));
+        for planned in self.plan.faults.clone() {
+            self.begin_after(planned.at_ms, planned.fault);
         }
     }
 
-    pub fn begin(&mut self, index: usize) -> Result<(), Violation> {
-        let fault = self.plan.faults[index].fault.clone();
+    fn begin_after(&mut self, ms: u64, fault: Fault) {
+        self.after(ms * 1000, Event::Begin(fault));
+    }
+
+    pub fn begin(&mut self, fault: Fault) -> Result<(), Violation> {
+        if !self.working {
+            return Ok(());
+        }
+
         let now = self.now;
-        self.trace.record(now, format_args!("fault {index}: {fault:?}"));
+        self.trace.record(now, format_args!("fault: {fault:?}"));
         match fault {
             Fault::Crash { node, keep, down_ms } => {
                 self.crash_node(node, keep)?;
@@ -85,9 +100,9 @@ impl World {
                 self.after(ms * 1000, Event::End(FaultEnd::Disk(node)));
             }
             Fault::FailDisk { node, down_ms } => {
+                let dir = self.random_dir();
                 if let Some(process) = &self.node(node).process {
-                    process.store.fail_next_sync();
-                    // The process exits as soon as it notices that its only directory failed.
+                    process.stores[dir].fail_next_sync();
                     self.after(50_000, Event::End(FaultEnd::Crash(node)));
                     self.after(down_ms * 1000 + 50_000, Event::End(FaultEnd::Start(node)));
                 }
@@ -104,33 +119,55 @@ impl World {
                 self.controller.down_until = now + down_ms * 1000;
                 self.after(down_ms * 1000, Event::End(FaultEnd::Controller));
             }
+            other => self.begin_mixed(other)?,
+        }
+        Ok(())
+    }
+
+    fn begin_mixed(&mut self, fault: Fault) -> Result<(), Violation> {
+        let target = |topic: usize, partition: i32| (self.plan.topics[topic].name.clone(), partition);
+        match fault {
+            Fault::BitFlip { node, topic, partition, batches } => {
+                self.flip_bit(node, &target(topic, partition), batches)
+            }
+            Fault::MoveDir { node, topic, partition } => self.move_replica(node, &target(topic, partition))?,
+            Fault::Snapshot { node, age_ms, down_ms } => self.take_snapshot(node, age_ms, down_ms),
+            Fault::Backup { spread_ms } => self.begin_backup(spread_ms),
+            Fault::PowerCut { spread_ms, down_ms } => self.cut_power(spread_ms, down_ms),
+            Fault::ReassignOffline { node, topic, partition, down_ms } => {
+                let others = Vec::from_iter((1..=self.plan.brokers).filter(|id| *id != node).take(2));
+                let replicas = [&[node], &others[..]].concat();
+                self.begin_after(0, Fault::Crash { node, keep: 0, down_ms });
+                self.begin_after(0, Fault::Reassign { topic, partition, replicas: others });
+                self.begin_after(down_ms - 1, Fault::Reassign { topic, partition, replicas });
+            }
+            Fault::ElectUnclean { node, topic, down_ms } => {
+                self.begin_after(0, Fault::Crash { node, keep: 0, down_ms });
+                self.begin_after(down_ms, Fault::Unclean { topic, on: true });
+                for other in (1..=self.plan.brokers).filter(|id| *id != node) {
+                    self.begin_after(down_ms, Fault::Crash { node: other, keep: 0, down_ms: 1_200 });
+                }
+            }
             admin => self.administer(admin)?,
         }
         Ok(())
     }
 
-    fn replace_disk(&mut self, node: NodeId) {
-        self.node(node).disk = MemoryDisk::new();
-        self.node(node).disks += 1;
-        let dir = self.node(node).dir_id();
-        self.check.wiped(node, dir);
-    }
-
-    /// The broker sets its store aside if other replicas have everything, and then nothing may be lost. Otherwise it
-    /// refuses to start, and the operator restores the damaged file.
-    fn start_damaged(&mut self, node: NodeId) {
-        let image = self.controller.image().clone();
-        let mut held = image.topics().flat_map(|topic| &topic.partitions).filter(|p| p.replicas.contains(&node));
-        let replaceable = held.all(|partition| partition.is_complete_without(node));
-        if replaceable && self.node(node).process.is_none() && !self.check.has_unreported_disk_loss() {
-            self.replace_disk(node);
+    fn cut_power(&mut self, spread_ms: u64, down_ms: u64) {
+        if spread_ms == 0 {
+            self.begin_after(0, Fault::ControllerChange { down_ms });
         }
-        self.start_node(node);
+        for node in 1..=self.plan.brokers {
+            let at_ms = self.rng.random_range(0..=spread_ms);
+            let down_ms = spread_ms - at_ms + self.rng.random_range(0..=down_ms);
+            let keep = self.rng.random_range(0..3);
+            self.begin_after(at_ms, Fault::Crash { node, keep, down_ms });
+        }
     }
 
     fn fill_disk(&mut self, node: NodeId, full: bool) {
         if let Some(process) = &self.node(node).process {
-            process.store.set_full(full);
+            process.stores.iter().for_each(|store| store.set_full(full));
         }
     }
 
@@ -173,6 +210,12 @@ impl World {
                 let now_ms = self.now_ms();
                 self.controller.elected(now_ms);
             }
+            FaultEnd::Snapshot { node, down_ms } => {
+                if self.node(node).snapshot.is_some() {
+                    return self.begin(Fault::Crash { node, keep: 0, down_ms });
+                }
+            }
+            FaultEnd::CopyDir { node, dir } => self.copy_dir(node, dir),
             FaultEnd::Crash(node) => return self.crash_node(node, 0),
         }
         Ok(())
@@ -193,7 +236,7 @@ impl World {
             }
             Fault::Recreate { topic } => {
                 let delete = Command::DeleteTopics { topics: vec![TopicRef::Name(name(topic))] };
-                vec![delete, create(&self.plan.topics[topic])]
+                vec![delete, create(&self.plan.topics[topic], &self.plan)]
             }
             other => unreachable!("{other:?} is not an admin command"),
         };
@@ -216,7 +259,7 @@ impl World {
 
     pub fn create_topics(&mut self) -> Result<(), Violation> {
         for topic in self.plan.topics.clone() {
-            self.submit_admin(create(&topic))?;
+            self.submit_admin(create(&topic, &self.plan))?;
         }
         Ok(())
     }
@@ -242,6 +285,9 @@ impl World {
             self.end(FaultEnd::Controller)?;
         }
         for id in 1..=self.plan.brokers {
+            if self.node(id).snapshot.is_some() {
+                self.crash_node(id, 0)?;
+            }
             let node = self.node(id);
             (node.lag_us, node.sync_us, node.paused_until) = (0, 0, 0);
             self.fill_disk(id, false);
@@ -262,10 +308,13 @@ fn set(topic: String, key: &str, value: String) -> Command {
     Command::AlterConfigs { changes: vec![change], validate_only: false }
 }
 
-fn create(plan: &TopicPlan) -> Command {
+fn create(plan: &TopicPlan, cluster: &Plan) -> Command {
     let policy = if is_compacted(&plan.name) { "compact" } else { "delete" };
     let configs = vec![
         ("cleanup.policy".to_owned(), Some(policy.to_owned())),
+        ("retention.ms".to_owned(), Some(cluster.retention_ms.to_string())),
+        ("delete.retention.ms".to_owned(), Some(cluster.delete_retention_ms.to_string())),
+        ("min.cleanable.dirty.ratio".to_owned(), Some("0".to_owned())),
         ("min.insync.replicas".to_owned(), Some(plan.min_isr.to_string())),
         ("unclean.leader.election.enable".to_owned(), Some(plan.unclean.to_string())),
     ];

@@ -25,13 +25,10 @@ impl World {
         &mut self,
         id: NodeId,
         call: CallId,
+        follower: NodeId,
         (fetch, broker_epoch): (ReplicaFetch, i64),
         (fetcher, known): (usize, Option<SessionId>),
     ) {
-        let Some(Addr::Node(follower)) = self.calls.get(&call).map(|c| c.from) else {
-            // The caller has timed out.
-            return;
-        };
         let until = self.now + FETCH_WAIT_US;
         let Some(process) = &mut self.node(id).process else {
             return;
@@ -58,9 +55,6 @@ impl World {
     /// Responds to a follower or parks its fetch.
     fn serve_fetch(&mut self, id: NodeId, parked: Parked) {
         let (now_ms, late) = (self.now_ms(), self.now >= parked.until);
-        if !self.calls.contains_key(&parked.call) {
-            return;
-        }
         let Some(process) = &mut self.nodes[id as usize - 1].process else {
             return;
         };
@@ -135,7 +129,7 @@ impl World {
                     format_args!("broker {id} fetches from {leader}: {positions:?} forgets {:?}", fetch.forgotten),
                 );
             }
-            let request = Request::Fetch { fetch, broker_epoch, fetcher, session };
+            let request = Request::Fetch { follower: id, fetch, broker_epoch, fetcher, session };
             let purpose = Purpose::Fetch { leader, fetcher };
             let call = self.call((Addr::Node(id), Addr::Node(leader)), request, purpose, FETCH_TIMEOUT_US);
             if let Some(process) = &mut self.node(id).process {
@@ -203,6 +197,9 @@ fn read(
             return result;
         }
     };
+    if let Some(committed) = requested.committed {
+        partition.follower_has_committed(requested.leader_epoch, requested.last_fetched_epoch, committed);
+    }
     let reader = Reader::Replica { id, broker_epoch, log_start: requested.log_start, now_ms, subscriber: None };
     let spec = FetchSpec {
         max_bytes: requested.max_bytes,

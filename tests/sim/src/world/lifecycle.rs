@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use millrace_metadata::command::{DirAssignment, Heartbeat};
-use millrace_metadata::{Command, ErrorCode, Image, NodeId, Reply};
+use millrace_metadata::{Command, DirId, ErrorCode, Image, NodeId, Reply};
 use millrace_replica::ReplicationSettings;
 use millrace_state::{balance_leaders, elect_unclean, snapshot_records};
 use millrace_store::MemoryDisk;
@@ -14,6 +14,7 @@ use crate::invariants::Violation;
 use crate::mutation::Mutation;
 use crate::net::Addr;
 use crate::node::Phase;
+use crate::plan::pick;
 use crate::rpc::{Call, CallId, Purpose, Request, Response};
 use crate::world::{Event, Tick, World};
 
@@ -28,6 +29,11 @@ const FETCH_BACKOFF_MS: i64 = 200;
 const STOP_US: u64 = 2_000_000;
 
 impl World {
+    pub fn start_cluster(&mut self) {
+        self.after(1_000, Event::ControllerTick);
+        (1..=self.plan.brokers).for_each(|id| self.start_node(id));
+    }
+
     pub fn start_node(&mut self, id: NodeId) {
         if self.node(id).process.is_some() || self.node(id).held_down {
             return;
@@ -35,6 +41,7 @@ impl World {
         let settings = ReplicationSettings {
             lag_time_max_ms: self.plan.replica_lag_ms,
             fetchers_per_leader: self.plan.fetchers,
+            fetch_max_bytes: self.plan.fetch_bytes,
             fetch_backoff_ms: FETCH_BACKOFF_MS,
             ..ReplicationSettings::default()
         };
@@ -46,6 +53,8 @@ impl World {
         self.tick(id, 200, Tick::Watch);
         self.tick(id, 50_000, Tick::Fetchers);
         self.tick(id, 200_000, Tick::Replicas);
+        self.tick(id, 100_000, Tick::Maintenance);
+        self.node(id).cleaner_idleness = *pick(&[0.0, 0.0, 0.5, 0.9], &mut self.rng);
         self.touch(id);
     }
 
@@ -61,12 +70,12 @@ impl World {
             self.forget_aborted(id);
         }
         if let Some(process) = self.node(id).process.take() {
-            process.store.crash_keeping(keep);
+            process.stores.iter().for_each(|store| store.crash_keeping(keep));
             process.groups.coordinator.shutdown();
             process.transactions.coordinator.shutdown();
         }
         if self.mutation == Some(Mutation::LosesDisk) {
-            self.node(id).disk = MemoryDisk::new();
+            self.node(id).disks[0].data = MemoryDisk::new();
         }
         self.on_process_exit(id);
         Ok(())
@@ -74,6 +83,7 @@ impl World {
 
     fn on_process_exit(&mut self, id: NodeId) {
         self.node(id).paused_until = 0;
+        self.restore_snapshot(id);
         self.break_calls_to(id);
         if !self.net.is_cut(Addr::Node(id), Addr::Controller)
             && let Some(broker) = self.controller.image().broker(id)
@@ -134,6 +144,7 @@ impl World {
             Tick::Heartbeat => self.heartbeat(id),
             Tick::Sync => self.sync(id),
             Tick::Images(index) => return self.images(id, index),
+            Tick::Maintenance => return self.maintain(id),
             Tick::Watch => self.watch(id),
             Tick::Replicas => self.replicas_tick(id),
             Tick::Fetchers => self.fetchers_tick(id),
@@ -225,23 +236,22 @@ impl World {
 
     /// Reports the replicas whose directory differs from the metadata (AssignReplicasToDirs).
     pub fn assign_dirs(&mut self, id: NodeId) {
-        let dir = self.node(id).dir_id();
         let Some(process) = &self.node(id).process else {
             return;
         };
         let Phase::Registered(broker_epoch) = process.phase else {
             return;
         };
-        let mut partitions = Vec::new();
+        let mut dirs = Vec::new();
         for partition in process.manager.partitions() {
             let tp = (partition.topic_id(), partition.index());
+            let dir = if process.withdrawn.contains(&tp) { DirId::LOST } else { partition.dir().0 };
             let known = process.image.topic_by_id(&tp.0).and_then(|t| t.partition(tp.1));
             if known.and_then(|p| p.dir_of(id)).is_some_and(|known| known != dir) {
-                partitions.push(tp);
+                dirs.push(DirAssignment { dir, partitions: vec![tp] });
             }
         }
-        if !partitions.is_empty() {
-            let dirs = vec![DirAssignment { dir, partitions }];
+        if !dirs.is_empty() {
             let command = Command::AssignReplicasToDirs { broker: id, broker_epoch, dirs };
             let request = Request::Command(Box::new(command));
             self.call((Addr::Node(id), Addr::Controller), request, Purpose::Ignore, CALL_TIMEOUT_US);

@@ -27,9 +27,9 @@ impl World {
         let (coordinator, now, mut due) = (&process.transactions.coordinator, self.now, Vec::new());
         let before = process.transactions.sending.len();
         process.transactions.sending.retain(|number, (task, left)| {
+            left.retain(|(topic, index), _| process.image.partition(topic, *index).is_some());
             if left.is_empty() {
                 coordinator.markers_written(task);
-                self.completed.insert((task.marker.producer_id, task.marker.coordinator_epoch), now);
             }
             if left.is_empty() || !coordinator.is_pending(task) {
                 return false;
@@ -47,9 +47,9 @@ impl World {
             self.touch(id);
         }
         for (leader, task, target, marker, epoch_per_txn) in due {
-            let request = Request::Marker { target: target.clone(), marker, epoch_per_txn, sent: now };
+            let request = Request::Marker { target: target.clone(), marker, epoch_per_txn };
             let route = (Addr::Node(id), Addr::Node(leader));
-            self.call_unreliably(route, request, Purpose::Marker { task, target }, PEER_TIMEOUT_US);
+            self.call(route, request, Purpose::Marker { task, target }, PEER_TIMEOUT_US);
         }
     }
 
@@ -66,14 +66,9 @@ impl World {
         self.touch(id);
     }
 
-    pub fn serve_marker(&mut self, id: NodeId, call: CallId, target: &Target, marker: (Marker, bool), sent: u64) {
+    pub fn serve_marker(&mut self, id: NodeId, call: CallId, target: &Target, marker: (Marker, bool)) {
         let (mut marker, epoch_per_txn) = marker;
-        self.trace.record(self.now, format_args!("broker {id}: {target:?}: {marker:?}, sent at {sent}"));
-        // Version 1 cannot tell a late marker of the same coordinator from one of the next transaction.
-        let is_late = self.completed.get(&(marker.producer_id, marker.coordinator_epoch)).is_some_and(|at| sent < *at);
-        if is_late && !epoch_per_txn && self.mutation != Some(Mutation::LateVersion1) {
-            return;
-        }
+        self.trace.record(self.now, format_args!("broker {id}: {target:?}: {marker:?}"));
         marker.committed &= !(self.mutation == Some(Mutation::AbortsOneTopic) && target.0 == COMPACTED);
         let guard = if epoch_per_txn { TxnGuard::EpochPerTxn } else { TxnGuard::None };
         self.append_guarded(id, call, target, (marker.encode(self.now_ms()), Origin::Coordinator, guard));

@@ -1,26 +1,35 @@
 //! The simulated cluster: one event queue in simulated time. The submodules handle the events.
 
+mod backup;
 mod clients;
 mod consumer_groups;
+mod disk_faults;
 mod faults;
 mod fetches;
 mod groups;
+mod integrity;
 mod lifecycle;
+mod maintenance;
 mod markers;
+mod participants;
 mod read_committed;
 mod replication;
+mod tables;
 mod transactional_producer;
 mod transactions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use millrace_metadata::NodeId;
+use millrace_replica::Partition;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tokio::runtime::Runtime;
 
+use self::backup::Backup;
 use self::clients::Client;
 use self::faults::FaultEnd;
 use self::groups::OffsetBounds;
@@ -32,8 +41,9 @@ use crate::mutation::Mutation;
 use crate::net::{Addr, Net, Route};
 use crate::node::Node;
 use crate::ownership::Ownership;
-use crate::plan::Plan;
+use crate::plan::{Fault, Plan, pick};
 use crate::rpc::{Call, CallId, Purpose, Request, Response};
+use crate::stats::Stats;
 use crate::trace::Trace;
 
 /// The wall-clock time at which every run starts, in ms since the Unix epoch.
@@ -42,11 +52,9 @@ const START_MS: i64 = 1_700_000_000_000;
 const EVENTS_MAX: u64 = 400_000;
 /// Scheduler turns that the coordinators' tasks get after each event.
 const TURNS: usize = 12;
-/// The chance that a request of [`World::call_unreliably`] arrives late, and its possible maximum delays in µs.
+/// The chance that a request of a transaction arrives late, and the possible maximum delays of any request in µs.
 const LATE: f64 = 0.08;
 const LATE_US: [u64; 4] = [50_000, 500_000, 500_000, 5_000_000];
-/// Ignores requests.
-const NOWHERE: Addr = Addr::Client(usize::MAX);
 
 /// A broker's timer event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,6 +71,7 @@ pub enum Tick {
     Replicas,
     /// Wakes fetchers whose backoff has ended and fetches whose wait has expired.
     Fetchers,
+    Maintenance,
 }
 
 #[derive(Debug)]
@@ -92,7 +101,7 @@ pub enum Event {
         node: NodeId,
         epoch: i64,
     },
-    Begin(usize),
+    Begin(Fault),
     End(FaultEnd),
 }
 
@@ -110,13 +119,12 @@ pub struct World {
     pub offsets: OffsetBounds,
     pub outcomes: Outcomes,
     pub ownership: Ownership,
-    /// When a coordinator last completed a transaction in µs, by producer id and coordinator epoch.
-    pub completed: BTreeMap<(i64, i32), u64>,
+    backup: Option<Backup>,
     pub mutation: Option<Mutation>,
     /// Whether clients still send requests. Group members go on, so that their groups converge.
     pub working: bool,
     pub calls: BTreeMap<CallId, Call>,
-    pub events: u64,
+    pub stats: Stats,
     /// Runs the coordinators' tasks. Its clock follows `now`.
     pub runtime: Rc<Runtime>,
     started: tokio::time::Instant,
@@ -130,7 +138,7 @@ impl World {
     pub fn new(seed: u64, plan: Plan, trace: Trace, mutation: Option<Mutation>, runtime: Rc<Runtime>) -> World {
         let mut rng = StdRng::seed_from_u64(seed);
         let controller = Controller::new(StdRng::seed_from_u64(rng.random()), START_MS);
-        let nodes = (1..=plan.brokers).map(Node::new).collect();
+        let nodes = (1..=plan.brokers).map(|id| Node::new(id, plan.dirs)).collect();
         World {
             now: 0,
             rng,
@@ -143,11 +151,11 @@ impl World {
             offsets: OffsetBounds::default(),
             outcomes: Outcomes::default(),
             ownership: Ownership::default(),
-            completed: BTreeMap::new(),
+            backup: None,
             mutation,
             working: true,
             calls: BTreeMap::new(),
-            events: 0,
+            stats: Stats::default(),
             started: runtime.block_on(async { tokio::time::Instant::now() }),
             runtime,
             queue: BTreeMap::new(),
@@ -189,28 +197,46 @@ impl World {
         }
     }
 
-    /// Sends a request. The caller handles exactly one [`Event::Response`] or [`Event::Fail`].
+    /// Sends a request. The caller handles exactly one [`Event::Response`] or [`Event::Fail`]. Sometimes a copy arrives
+    /// late, with or without the original, and the caller gives up at once.
     pub fn call(&mut self, (from, to): (Addr, Addr), request: Request, purpose: Purpose, timeout_us: u64) -> CallId {
         let call = self.unique();
-        let (boot, to_boot) = (self.boot_of(from), self.boot_of(to));
+        let boot = self.boot_of(from);
         self.calls.insert(call, Call { from, to, boot, purpose });
-        self.after(timeout_us, Event::Fail { call });
-        self.send((from, to), call, Event::Request { call, to, boot: to_boot, request });
+
+        let boot = self.boot_of(to);
+        let is_late = self.befalls(match request {
+            Request::Txn(..) | Request::TxnProduce(_) | Request::Marker { .. } => LATE,
+            _ => self.plan.late,
+        });
+        if is_late {
+            let max_us = *pick(&LATE_US, &mut self.rng);
+            let late_us = self.rng.random_range(0..max_us);
+            self.after(late_us, Event::Request { call, to, boot, request: request.clone() });
+        }
+
+        self.after(if is_late { 0 } else { timeout_us }, Event::Fail { call });
+        if !is_late || self.rng.random_bool(0.5) {
+            self.send((from, to), call, Event::Request { call, to, boot, request });
+        }
         call
     }
 
-    /// As [`World::call`], but sometimes a copy of the request arrives late, with or without the original. The caller
-    /// then gives up at once.
-    pub fn call_unreliably(&mut self, (from, to): (Addr, Addr), request: Request, purpose: Purpose, timeout_us: u64) {
-        if !self.working || !self.rng.random_bool(LATE) {
-            self.call((from, to), request, purpose, timeout_us);
-            return;
+    /// Whether a misfortune happens now. None does after the faults have ended.
+    fn befalls(&mut self, chance: f64) -> bool {
+        self.working && self.rng.random_bool(chance)
+    }
+
+    /// The leading replica of each partition that has one, with its broker.
+    fn leaders(&self) -> Vec<(NodeId, Arc<Partition>)> {
+        let mut leaders = Vec::new();
+        for topic in self.controller.image().topics() {
+            for (index, partition) in (0..).zip(&topic.partitions).filter(|(_, partition)| partition.has_leader()) {
+                let replica = self.nodes[partition.leader as usize - 1].replica((topic.id, index));
+                leaders.extend(replica.map(|replica| (partition.leader, replica)));
+            }
         }
-        let max_us = LATE_US[self.rng.random_range(0..LATE_US.len())];
-        let (call, boot, late_us) = (self.unique(), self.boot_of(to), self.rng.random_range(0..max_us));
-        self.after(late_us, Event::Request { call, to, boot, request: request.clone() });
-        let to = if self.rng.random_bool(0.5) { to } else { NOWHERE };
-        self.call((from, to), request, purpose, 0);
+        leaders
     }
 
     pub fn unique(&mut self) -> u64 {
@@ -270,8 +296,8 @@ impl World {
             }
             let ((at, _), event) = entry.remove_entry();
             self.now = at;
-            self.events += 1;
-            if self.events > EVENTS_MAX {
+            self.stats.events += 1;
+            if self.stats.events > EVENTS_MAX {
                 return Err(Violation::new("progress", format!("more than {EVENTS_MAX} events")));
             }
             self.dispatch(event)?;
@@ -373,4 +399,9 @@ impl World {
             }
         }
     }
+}
+
+/// Completes work that uses a blocking thread. No coordinator runs meanwhile, so the thread's timing has no effect.
+fn run_alone<T>(work: impl Future<Output = T>) -> T {
+    tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(work)
 }

@@ -1,24 +1,21 @@
 //! Reads as a `read_committed` consumer does, and checks the replicas once all transactions have ended.
 
-use std::collections::BTreeSet;
-
 use millrace_log::rows;
 use millrace_metadata::NodeId;
 use millrace_metadata::names::TRANSACTION_STATE;
-use millrace_records::{BatchView, Marker};
 use millrace_replica::{FetchSpec, Isolation, Partition, ReadError, Reader};
 use millrace_store::KvBatch;
 
 use super::replication::spec;
-use crate::checker::records;
 use crate::invariants::Violation;
 use crate::isolation::{HANGING, REPLICAS, check_read};
 use crate::mutation::Mutation;
 use crate::plan::{COMPACTED, SHARED};
+use crate::table::Received;
 use crate::world::World;
 
 impl World {
-    /// Fetches, drops aborted records like Kafka's `CompletedFetch`, and checks the rest. Returns the next offset.
+    /// Fetches, drops aborted records, and checks the rest. Returns the next offset.
     pub fn read_committed(&self, partition: &Partition, spec: FetchSpec) -> Result<Result<i64, ReadError>, Violation> {
         let is_dirty = self.mutation == Some(Mutation::IgnoresStableOffset);
         let isolation = if is_dirty { Isolation::ReadUncommitted } else { Isolation::ReadCommitted };
@@ -31,17 +28,7 @@ impl World {
             Some(Mutation::ListsOldAborted) => data.aborted = partition.log().aborted_txns(0, i64::MAX).unwrap(),
             _ => {}
         }
-        let (mut aborting, mut received, mut next) = (BTreeSet::new(), BTreeSet::new(), spec.offset);
-        for bytes in &data.batches {
-            let batch = BatchView::new(bytes).unwrap();
-            next = batch.last_offset() + 1;
-            aborting.extend(data.aborted.extract_if(.., |txn| txn.first_offset < next).map(|txn| txn.producer_id));
-            if Marker::read(batch).is_some_and(|marker| !marker.committed) {
-                aborting.remove(&batch.producer_id());
-            } else if !batch.is_control() && !aborting.contains(&batch.producer_id()) {
-                received.extend(records(bytes).unwrap().into_iter().map(|(offset, _)| offset));
-            }
-        }
+        let Received { end: next, records: received, .. } = Received::filter(spec.offset, &data.batches, data.aborted);
         let tp = (partition.topic_id(), partition.index());
         if let Some(history) = self.check.histories.get(&tp).filter(|h| !h.loss_allowed && !self.is_state_lost()) {
             let locate = |v: Violation| Violation::new(v.rule, format!("{}-{}: {}", partition.topic(), tp.1, v.text));

@@ -7,13 +7,14 @@ use millrace_log::{AppendError as LogAppendError, Origin};
 use millrace_metadata::command::IsrChange;
 use millrace_metadata::{Command, NodeId, Reply};
 use millrace_replica::{Accepted, AppendCx, AppendError, CommitError, FetchSpec, Isolation, ReadError, Reader};
+use millrace_store::MemoryStore;
 use rand::Rng;
 
-use crate::checker::records;
 use crate::invariants::Violation;
 use crate::mutation::Mutation;
 use crate::net::Addr;
 use crate::node::{Phase, Wait};
+use crate::payload::records;
 use crate::rpc::{CallId, ClientError, Purpose, Request, Response, Tp};
 use crate::world::{Tick, World};
 
@@ -25,7 +26,6 @@ const FETCHERS_US: u64 = 40_000;
 const FOREVER: Duration = Duration::from_secs(86_400);
 /// Maximum rounds for processing the consequences of an event on one broker.
 const ROUNDS_MAX: usize = 50;
-const KEY_MAP_BYTES: usize = 4 << 10;
 
 impl World {
     pub fn serve(&mut self, id: NodeId, call: CallId, request: Request) -> Result<(), Violation> {
@@ -36,16 +36,17 @@ impl World {
             }
             Request::Txn(writer, request) => self.serve_txn(id, call, writer, request),
             Request::TxnProduce(write) => self.serve_txn_produce(id, call, write),
-            Request::Marker { target, marker, epoch_per_txn, sent } => {
-                self.serve_marker(id, call, &target, (marker, epoch_per_txn), sent);
+            Request::Marker { target, marker, epoch_per_txn } => {
+                self.serve_marker(id, call, &target, (marker, epoch_per_txn));
             }
-            Request::Fetch { fetch, broker_epoch, fetcher, session } => {
-                self.begin_fetch(id, call, (fetch, broker_epoch), (fetcher, session));
+            Request::Fetch { follower, fetch, broker_epoch, fetcher, session } => {
+                self.begin_fetch(id, call, follower, (fetch, broker_epoch), (fetcher, session));
                 // The request told the leader its follower's log end offset.
                 self.touch(id);
             }
             Request::DeleteRecords { tp, offset } => self.serve_delete_records(id, call, (tp, offset)),
             Request::ConsumerHeartbeat { number, heartbeat } => self.serve_heartbeat(id, call, (number, *heartbeat)),
+            Request::Participant(member) => self.serve_participant(id, call, *member),
             Request::Group(offset_request) => self.serve_groups(id, call, offset_request),
             Request::Command(_) => {}
         }
@@ -127,12 +128,11 @@ impl World {
 
     /// Handles DeleteRecords.
     fn serve_delete_records(&mut self, id: NodeId, call: CallId, (tp, offset): (Tp, i64)) {
-        let runtime = self.runtime.clone();
         if let Some(process) = &self.node(id).process
             && let Ok(partition) = process.manager.partition_by_id(&tp.0, tp.1)
         {
             // Fails unless this replica leads and the offset is committed.
-            drop(runtime.block_on(partition.delete_records(offset)));
+            drop(super::run_alone(partition.delete_records(offset)));
         }
         self.respond(call, Response::RecordsDeleted);
         self.schedule_sync(id);
@@ -275,10 +275,10 @@ impl World {
         let fold = self.rng.random_bool(0.01);
         if let Some(process) = &mut self.node(id).process {
             process.sync_scheduled = false;
-            process.store.commit();
+            process.stores.iter().for_each(MemoryStore::commit);
             if fold {
                 // Fails if the directory has failed. The next write detects that.
-                drop(process.store.ingest());
+                process.stores.iter().for_each(|store| drop(store.ingest()));
                 // The first call only marks the producers as idle.
                 (0..2).for_each(|_| process.manager.evict_producers(u64::MAX));
             }
@@ -290,17 +290,8 @@ impl World {
         let (now_ms, every) = (self.now_ms(), self.plan.replica_lag_ms as u64 * 500);
         if let Some(process) = &self.node(id).process {
             process.manager.tick(now_ms);
-            for partition in process.manager.partitions() {
-                // Both calls fail if the disk does.
-                if let Ok(Some(plan)) = partition.log().plan_cleaning(
-                    (partition.high_watermark(), partition.is_fully_replicated()),
-                    1,
-                    now_ms,
-                ) {
-                    drop(partition.log().clean(plan, (KEY_MAP_BYTES, now_ms), &mut |_| true));
-                }
-            }
         }
+        self.monitor_storage(id);
         self.assign_dirs(id);
         self.tick(id, every, Tick::Replicas);
         self.touch(id);

@@ -13,6 +13,7 @@ use super::transactions::{TXN_TIMEOUT_MS, is_retriable};
 use crate::invariants::Violation;
 use crate::isolation::value_of;
 use crate::net::Addr;
+use crate::payload;
 use crate::rpc::{ClientError, NO_PRODUCER, Purpose, Request, Response, Target, Tp, TxnRequest, Writer};
 use crate::txn_producer::{Step, TxnProducer};
 use crate::world::{Event, World};
@@ -48,7 +49,8 @@ impl World {
             let topic = &self.plan.topics[self.rng.random_range(0..2)];
             let target = (topic.name.clone(), self.rng.random_range(0..topic.partitions));
             steps.extend((!epoch_per_txn).then(|| Step::Call(TxnRequest::Add(target.clone()))));
-            let values = (0..self.rng.random_range(1..=2)).map(|i| value_of(txn, 2 * write + i));
+            let values = (0..self.rng.random_range(1..=2))
+                .map(|i| value_of(txn, payload::draw(2 * write + i, &topic.name, self.now, &mut self.rng)));
             steps.push_back(Step::Write(target, values.collect()));
         }
         steps.push_back(Step::Call(TxnRequest::End { commit: self.rng.random_bool(0.75), txn }));
@@ -61,22 +63,23 @@ impl World {
         }
         let (now_ms, partitions) = (self.now_ms(), self.plan.topics[2].partitions);
         let producer = self.producer(at);
-        let (target, request) = match producer.steps[0].clone() {
-            Step::Write(target, values) => {
-                (target.clone(), Request::TxnProduce(producer.write(target, &values, now_ms)))
-            }
-            Step::Call(request) => {
-                let index = java_string_hash(&producer.writer.id).abs() % partitions;
-                ((TRANSACTION_STATE.to_owned(), index), Request::Txn(producer.writer.clone(), request))
-            }
+        let target = match &producer.steps[0] {
+            Step::Write(target, _) => target.clone(),
+            Step::Call(_) => (TRANSACTION_STATE.to_owned(), java_string_hash(&producer.writer.id).abs() % partitions),
         };
         (self.clients[at].topic, self.clients[at].partition) = target;
         self.find_leader(at);
-        let Some((leader, _)) = self.clients[at].leader else { return self.after(BACKOFF_US, Event::Client(at)) };
+        let Some((leader, tp)) = self.clients[at].leader else { return self.after(BACKOFF_US, Event::Client(at)) };
+
+        let producer = self.producer(at);
+        let request = match producer.steps[0].clone() {
+            Step::Write(target, values) => Request::TxnProduce(producer.write(target, tp.0, &values, now_ms)),
+            Step::Call(request) => Request::Txn(producer.writer.clone(), request),
+        };
         if let Request::Txn(_, TxnRequest::End { commit: true, txn }) = request {
             self.outcomes.commit_sent(txn);
         }
-        self.call_unreliably((Addr::Client(at), Addr::Node(leader)), request, Purpose::Client, TIMEOUT_US);
+        self.call((Addr::Client(at), Addr::Node(leader)), request, Purpose::Client, TIMEOUT_US);
     }
 
     pub fn on_transactional_response(

@@ -31,14 +31,11 @@ impl World {
         let Writer { id: name, mut producer, epoch_per_txn } = writer;
         let Some(process) = &mut self.nodes[id as usize - 1].process else { return };
         let coordinator = process.transactions.coordinator.clone();
-        if let TxnRequest::End { txn, .. } = request {
-            // Version 1 cannot tell this request from one of the next transaction.
-            if self.outcomes.is_superseded(txn) && mutation != Some(Mutation::LateVersion1) {
-                return;
-            }
-            if mutation == Some(Mutation::IgnoresProducerEpoch) {
-                producer = coordinator.describe(&name).map_or(producer, |txn| txn.producer);
-            }
+        if matches!(request, TxnRequest::End { .. }) && mutation == Some(Mutation::IgnoresProducerEpoch) {
+            producer = coordinator.describe(&name).map_or(producer, |txn| txn.producer);
+        }
+        if matches!(&request, TxnRequest::Add((topic, _)) if process.image.topic(topic).is_none()) {
+            return self.respond(call, Response::Txn(Err(ErrorCode::CoordinatorNotAvailable)));
         }
         let done = async move {
             let new_id = || ready(Ok(spare_id));
@@ -123,7 +120,7 @@ impl World {
         };
         let (route, request) =
             ((Addr::Node(id), Addr::Node(state.leader)), Request::Txn(write.writer.clone(), request));
-        self.call_unreliably(route, request, Purpose::Verify { produce: call, write, guard }, PEER_TIMEOUT_US);
+        self.call(route, request, Purpose::Verify { produce: call, write, guard }, PEER_TIMEOUT_US);
     }
 
     pub fn verified(&mut self, id: NodeId, call: CallId, write: (TxnWrite, TxnGuard), response: Option<Response>) {
@@ -137,6 +134,9 @@ impl World {
 
     fn append_txn(&mut self, id: NodeId, call: CallId, write: TxnWrite, guard: TxnGuard) {
         self.trace.record(self.now, format_args!("broker {id}: {:?} writes with {guard:?}", write.writer));
+        if self.node(id).replica((write.topic_id, write.target.1)).is_none() {
+            return self.respond(call, Response::Produced(Err(ClientError::Retry)));
+        }
         self.append_guarded(id, call, &write.target, (write.batch, Origin::Client, guard));
     }
 

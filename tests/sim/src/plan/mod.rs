@@ -1,5 +1,7 @@
 //! Derives a plan from a seed: the cluster, its topics and a fault schedule.
 
+mod mixed;
+
 use millrace_groups::OFFSETS_TOPIC;
 use millrace_metadata::NodeId;
 use millrace_metadata::names::TRANSACTION_STATE;
@@ -13,12 +15,14 @@ pub const RECOVERY_MS: u64 = 20_000;
 pub const TRANSACTIONAL_SEEDS: u64 = 1_000_000_000;
 /// Seeds from this one on run consumer groups instead.
 pub const CONSUMER_GROUP_SEEDS: u64 = 2_000_000_000;
+/// Seeds from this one on run everything at once: see `mixed.rs`.
+pub const MIXED_SEEDS: u64 = 3_000_000_000;
 /// The topics that transactions write to. The first also has other producers.
 pub const SHARED: &str = "shared";
 pub const COMPACTED: &str = "compacted";
 
 pub fn is_compacted(topic: &str) -> bool {
-    [COMPACTED, TRANSACTION_STATE].contains(&topic)
+    [COMPACTED, TRANSACTION_STATE, OFFSETS_TOPIC].contains(&topic)
 }
 
 #[derive(Debug, Clone)]
@@ -47,7 +51,7 @@ pub enum Fault {
         keep: usize,
         down_ms: u64,
     },
-    /// The process dies and loses its disk.
+    /// The process dies and loses one disk.
     Wipe {
         node: NodeId,
         down_ms: u64,
@@ -56,6 +60,46 @@ pub enum Fault {
     Damage {
         node: NodeId,
         down_ms: u64,
+    },
+    /// Consecutive batches of a replica fail their checksum.
+    BitFlip {
+        node: NodeId,
+        topic: usize,
+        partition: i32,
+        batches: usize,
+    },
+    /// The disks are copied, and replaced by that copy when the process ends. It is killed after `age_ms` at the latest.
+    Snapshot {
+        node: NodeId,
+        age_ms: u64,
+        down_ms: u64,
+    },
+    /// All brokers die within `spread_ms`, and start in any order. Without a spread, the controllers die with them.
+    PowerCut {
+        spread_ms: u64,
+        down_ms: u64,
+    },
+    /// While the broker is down, its replica is reassigned away and back.
+    ReassignOffline {
+        node: NodeId,
+        topic: usize,
+        partition: i32,
+        down_ms: u64,
+    },
+    /// Moves a replica to another directory of its broker.
+    MoveDir {
+        node: NodeId,
+        topic: usize,
+        partition: i32,
+    },
+    /// The broker is down for `down_ms`. When it returns the others die, and the topic allows an unclean election.
+    ElectUnclean {
+        node: NodeId,
+        topic: usize,
+        down_ms: u64,
+    },
+    Backup {
+        spread_ms: u64,
     },
     /// An administrator unregisters the broker, whether or not it is running.
     Unregister {
@@ -93,7 +137,7 @@ pub enum Fault {
         sync_us: u64,
         ms: u64,
     },
-    /// The next sync fails: the process loses its only directory and is restarted.
+    /// The next sync fails: the process loses a directory and is restarted.
     FailDisk {
         node: NodeId,
         down_ms: u64,
@@ -152,7 +196,17 @@ pub struct Plan {
     pub groups: usize,
     /// Members of consumer groups. They need the offsets topic, so `groups` must not be 0.
     pub members: usize,
+    /// Members of each of the classic, share and streams groups.
+    pub participants: usize,
     pub transactional_ids: usize,
+    /// Log directories per broker.
+    pub dirs: usize,
+    /// The chance that a copy of a request arrives late. Requests of transactions have their own.
+    pub late: f64,
+    pub retention_ms: i64,
+    pub delete_retention_ms: i64,
+    /// `replica.fetch.max.bytes`.
+    pub fetch_bytes: usize,
     /// Followers use incremental fetch sessions.
     pub sessions: bool,
     /// `num.replica.fetchers`.
@@ -181,7 +235,13 @@ impl Plan {
             consumers: rng.random_range(1..=2),
             groups: *pick(&[0, 1, 2], rng),
             members: 0,
+            participants: 0,
             transactional_ids: 0,
+            dirs: 1,
+            late: 0.0,
+            retention_ms: -1,
+            delete_retention_ms: 500,
+            fetch_bytes: 1 << 20,
             sessions: rng.random_bool(0.7),
             fetchers: rng.random_range(1..=2),
             net_us: *pick(&[300, 1_000, 5_000], rng),
@@ -191,6 +251,9 @@ impl Plan {
             faults_ms: *pick(&[6_000, 6_000, 6_000, 15_000], rng),
             faults: Vec::new(),
         };
+        if seed >= MIXED_SEEDS {
+            return mixed::plan(plan, rng);
+        }
         if seed >= CONSUMER_GROUP_SEEDS {
             (plan.members, plan.groups, plan.producers, plan.consumers) = (rng.random_range(2..=7), 1, 1, 1);
             plan.topics.iter_mut().for_each(|topic| topic.partitions = rng.random_range(1..=4));
@@ -222,7 +285,7 @@ impl Plan {
     }
 }
 
-fn pick<'a, T>(of: &'a [T], rng: &mut StdRng) -> &'a T {
+pub fn pick<'a, T>(of: &'a [T], rng: &mut StdRng) -> &'a T {
     &of[rng.random_range(0..of.len())]
 }
 

@@ -1,0 +1,100 @@
+//! The invariants of a cluster that was restored from a backup.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use millrace_metadata::names::is_internal;
+use millrace_replica::Partition;
+
+use crate::checker::{Checker, History};
+use crate::invariants::Violation;
+use crate::isolation::{Outcomes, txn_of};
+use crate::plan::is_compacted;
+use crate::rpc::{Rec, Tp};
+use crate::table::Received;
+
+pub const COMPLETE: &str = "a backup has every acknowledged record";
+pub const WHOLE: &str = "a backup has only whole, committed transactions";
+pub const ENDS: &str = "no restored transaction hangs";
+
+/// What clients may have been told when a backup began.
+pub struct Acknowledged {
+    ends: BTreeMap<Tp, usize>,
+    txns: BTreeSet<usize>,
+}
+
+impl Acknowledged {
+    pub fn now(checker: &Checker, outcomes: &Outcomes) -> Acknowledged {
+        let ends = checker.histories.iter().map(|(tp, history)| (*tp, history.committed.len())).collect();
+        Acknowledged { ends, txns: outcomes.committed().collect() }
+    }
+}
+
+/// The cluster that the backup was taken from.
+pub struct Original {
+    pub acknowledged: Acknowledged,
+    /// At the end of its run.
+    pub histories: BTreeMap<Tp, History>,
+}
+
+impl Original {
+    /// Checks what a consumer receives from each restored partition.
+    pub fn check(&self, contents: &[(Arc<Partition>, Received)], outcomes: &Outcomes) -> Result<(), Violation> {
+        let is_intact = |replica: &Partition| self.histories.get(&replica.key()).is_some_and(|of| !of.loss_allowed);
+        let intact = Vec::from_iter(contents.iter().filter(|(replica, _)| is_intact(replica)));
+        let records = intact.iter().flat_map(|(_, received)| received.records.values());
+        let visible: BTreeSet<usize> = records.filter_map(txn_of).collect();
+        if let Some(txn) = visible.iter().find(|txn| !outcomes.was_commit_sent(**txn)) {
+            return Err(Violation::new(WHOLE, format!("the aborted transaction {txn} is visible")));
+        }
+
+        for (replica, received) in intact {
+            self.check_partition(replica, received, &visible)
+                .map_err(|violation| violation.on(replica.state().leader, replica))?;
+        }
+        Ok(())
+    }
+
+    fn check_partition(
+        &self,
+        replica: &Partition,
+        received: &Received,
+        visible: &BTreeSet<usize>,
+    ) -> Result<(), Violation> {
+        let end = replica.high_watermark();
+        if replica.last_stable_offset() < end {
+            return Err(Violation::new(ENDS, format!("stable to {} of {end}", replica.last_stable_offset())));
+        }
+
+        let acknowledged_end = self.acknowledged.ends.get(&replica.key()).copied().unwrap_or(0);
+        if (end as usize) < acknowledged_end {
+            return Err(Violation::new(COMPLETE, format!("it has {end} of {acknowledged_end} offsets")));
+        }
+        // The restored coordinators have written to their topics since.
+        if is_internal(replica.topic()) {
+            return Ok(());
+        }
+
+        let log = &self.histories[&replica.key()].committed;
+        for (offset, rec) in log.iter().enumerate().skip(received.start as usize) {
+            let rule = match txn_of(rec) {
+                Some(txn) if self.acknowledged.txns.contains(&txn) => COMPLETE,
+                Some(txn) if visible.contains(&txn) => WHOLE,
+                None if rec.producer.is_none() && offset < acknowledged_end => COMPLETE,
+                _ => continue,
+            };
+            let is_present = received.records.get(&(offset as i64)) == Some(rec);
+            if !(is_present || is_compacted(replica.topic()) && is_superseded(log, offset, received)) {
+                return Err(Violation::new(rule, format!("{rec:x?} at {offset} of {end} is missing")));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether the restored log has a later value of the record's key, or may have had its tombstone.
+fn is_superseded(log: &[Rec], offset: usize, received: &Received) -> bool {
+    let tombstones = log.iter().take(received.end as usize).skip(offset).filter(|rec| rec.is_tombstone);
+    let later = received.records.range(offset as i64 + 1..).map(|(_, rec)| rec);
+    later.chain(tombstones).any(|rec| rec.key == log[offset].key)
+}

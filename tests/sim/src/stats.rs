@@ -1,0 +1,47 @@
+//! Counters that show whether runs reach the states that they are meant to check.
+
+use std::ops::AddAssign;
+
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Stats {
+    pub events: u64,
+    pub acknowledged: u64,
+    pub read: u64,
+    pub elections: u64,
+    /// Transactions whose commit was acknowledged.
+    pub committed: u64,
+    /// Partitions that moved between members of a consumer group, and changes of such a group's coordinator.
+    pub handovers: u64,
+    pub failovers: u64,
+    pub removed_tombstones: u64,
+    pub removed_markers: u64,
+    pub damaged_batches: u64,
+    /// Brokers restored from a snapshot, and clusters restored from a backup.
+    pub rollbacks: u64,
+    pub restores: u64,
+    pub partitions: u64,
+    /// Partitions whose faults exceeded the guarantee.
+    pub excused: u64,
+    /// The longest simulated recovery time, in ms.
+    pub recovery_ms: u64,
+}
+
+impl AddAssign for Stats {
+    fn add_assign(&mut self, other: Stats) {
+        self.events += other.events;
+        self.acknowledged += other.acknowledged;
+        self.read += other.read;
+        self.elections += other.elections;
+        self.committed += other.committed;
+        self.handovers += other.handovers;
+        self.failovers += other.failovers;
+        self.removed_tombstones += other.removed_tombstones;
+        self.removed_markers += other.removed_markers;
+        self.damaged_batches += other.damaged_batches;
+        self.rollbacks += other.rollbacks;
+        self.restores += other.restores;
+        self.partitions += other.partitions;
+        self.excused += other.excused;
+        self.recovery_ms = self.recovery_ms.max(other.recovery_ms);
+    }
+}

@@ -1,0 +1,109 @@
+//! Faults that change what a broker has stored: damaged batches, replaced disks and older copies.
+
+use millrace_metadata::NodeId;
+use rand::Rng;
+use rand::seq::IndexedRandom;
+
+use super::faults::FaultEnd;
+use crate::disk::Disk;
+use crate::invariants::Violation;
+use crate::rpc::Target;
+use crate::world::{Event, World};
+
+impl World {
+    pub fn random_dir(&mut self) -> usize {
+        self.rng.random_range(0..self.plan.dirs)
+    }
+
+    pub fn replace_disk(&mut self, id: NodeId) {
+        let index = self.random_dir();
+        let node = self.node(id);
+        let old = node.disks[index].id;
+        node.disks[index] = node.new_disk();
+
+        let new = node.disks[index].id;
+        self.check.wiped(id, old, new);
+    }
+
+    /// The broker sets its store aside if other replicas have everything, and then nothing may be lost. Otherwise it
+    /// refuses to start, and the operator restores the damaged file.
+    pub fn start_damaged(&mut self, node: NodeId) {
+        let image = self.controller.image().clone();
+        let mut held = image.topics().flat_map(|topic| &topic.partitions).filter(|p| p.replicas.contains(&node));
+        let replaceable = held.all(|partition| partition.is_complete_without(node));
+        if replaceable && self.node(node).process.is_none() && !self.check.has_unreported_disk_loss() {
+            self.replace_disk(node);
+        }
+        self.start_node(node);
+    }
+
+    /// Makes up to `count` consecutive batches in a replica's data files unreadable.
+    pub fn flip_bit(&mut self, id: NodeId, target: &Target, count: usize) {
+        let Some(replica) = self.local_partition(id, target) else { return };
+        let log = replica.log().location().plog.clone();
+        self.touch(id);
+        let Ok(batches) = log.flush(i64::MAX).and_then(|()| log.index(0, usize::MAX)) else { return };
+        let Some(first) = batches.choose(&mut self.rng) else { return };
+
+        for meta in log.index(first.last_offset, count).unwrap() {
+            self.trace.record(self.now, format_args!("broker {id}: {:?}: {meta:?} is damaged", replica.key()));
+            self.node(id).disk_of(&replica).bad_batches.insert(log.id(), meta);
+            self.stats.damaged_batches += 1;
+        }
+    }
+
+    /// The operator puts back the damaged files of partitions that have no intact eligible replica. Nothing may be lost.
+    pub fn put_back_files(&mut self) {
+        for node in &self.nodes {
+            let replicas = node.manager().map(|manager| manager.partitions()).unwrap_or_default();
+            for replica in replicas.iter().filter(|replica| node.is_damaged(replica)) {
+                let tp = replica.key();
+                let is_intact = |other: NodeId| {
+                    let other = &self.nodes[other as usize - 1];
+                    other.replica(tp).is_none_or(|copy| !other.is_damaged(&copy))
+                };
+                if !self.check.complete_members(tp).any(is_intact) {
+                    self.trace.record(self.now, format_args!("broker {}: the files of {tp:?} are put back", node.id));
+                    node.disk_of(replica).bad_batches.remove(replica.log().location().plog.id(), |_| true);
+                }
+            }
+        }
+    }
+
+    /// Copies a running broker's disks. A copy from an earlier process fails to open, like a damaged store.
+    pub fn take_snapshot(&mut self, id: NodeId, age_ms: u64, down_ms: u64) {
+        let node = self.node(id);
+        if node.process.is_some() && node.snapshot.is_none() {
+            node.snapshot = Some(node.disks.iter().map(Disk::copy).collect());
+            self.after(age_ms * 1000, Event::End(FaultEnd::Snapshot { node: id, down_ms }));
+        }
+    }
+
+    /// Replaces the disks of a broker that has just exited with their snapshot, if there is one.
+    pub fn restore_snapshot(&mut self, id: NodeId) {
+        let Some(disks) = self.node(id).snapshot.take() else { return };
+        self.trace.record(self.now, format_args!("broker {id} is restored from its snapshot"));
+        self.node(id).disks = disks;
+        self.check.rolled_back(id);
+        self.stats.rollbacks += 1;
+    }
+
+    /// Moves a replica to one of its broker's directories, in one step.
+    pub fn move_replica(&mut self, id: NodeId, target: &Target) -> Result<(), Violation> {
+        let Some(replica) = self.local_partition(id, target) else { return Ok(()) };
+        let index = self.random_dir();
+        let path = self.node(id).disks[index].path();
+        let manager = self.node(id).manager().unwrap();
+
+        super::run_alone(async {
+            // Fails if the directory is offline.
+            drop(manager.move_to_dir(&target.0, target.1, &path).await);
+            while manager.is_moving(&replica) {
+                tokio::task::yield_now().await;
+                std::thread::yield_now();
+            }
+        });
+        self.schedule_sync(id);
+        self.settle(id)
+    }
+}

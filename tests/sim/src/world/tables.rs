@@ -1,0 +1,106 @@
+//! Compares the contents of every replica with the committed log and with the other replicas.
+
+use std::collections::BTreeSet;
+
+use millrace_metadata::NodeId;
+use millrace_replica::Partition;
+
+use crate::invariants::Violation;
+use crate::plan::{COMPACTED, is_compacted};
+use crate::rpc::Tp;
+use crate::table::{EXPIRES, Received, SAME_TABLE};
+use crate::world::World;
+
+impl World {
+    /// Checks the table of a compacted replica that could lead now.
+    pub fn check_table(&self, id: NodeId, replica: &Partition) -> Result<(), Violation> {
+        let tp = replica.key();
+        let Some(history) = self.check.histories.get(&tp).filter(|history| !history.loss_allowed) else {
+            return Ok(());
+        };
+        if !is_compacted(replica.topic()) || !self.is_in_sync(id, tp) {
+            return Ok(());
+        }
+
+        let Some(received) = Received::of(&self.nodes[id as usize - 1], replica) else { return Ok(()) };
+        received.check_table(&history.committed).map_err(|violation| violation.on(id, replica))
+    }
+
+    pub fn is_in_sync(&self, id: NodeId, tp: Tp) -> bool {
+        self.controller.image().partition_by_id(tp).is_some_and(|partition| partition.isr.contains(&id))
+    }
+
+    /// The final check of all replicas. They must agree even after an unclean election.
+    pub fn tables_agree(&self) -> Result<(), Violation> {
+        for (leader, led) in self.leaders() {
+            let expected = self.read_replica(leader, &led)?;
+            for id in led.state().replicas.iter().copied() {
+                let replica = self.nodes[id as usize - 1].replica(led.key()).unwrap();
+                self.check_table(id, &replica)?;
+
+                let found = self.read_replica(id, &replica)?;
+                compare(&expected, &found, led.topic()).map_err(|violation| violation.on(id, &replica))?;
+                check_expiry(&replica, &found).map_err(|violation| violation.on(id, &replica))?;
+            }
+        }
+        Ok(())
+    }
+
+    pub fn read_replica(&self, id: NodeId, replica: &Partition) -> Result<Received, Violation> {
+        let node = &self.nodes[id as usize - 1];
+        let received = Received::of(node, replica).filter(|_| !node.is_damaged(replica));
+        received.ok_or_else(|| Violation::new("damage is repaired", "the log is unreadable".to_owned()).on(id, replica))
+    }
+
+    /// The committed tombstones and markers that the leaders' cleaners have removed.
+    pub fn count_expired(&mut self) {
+        for (_, led) in self.leaders().into_iter().filter(|(_, led)| &**led.topic() == COMPACTED) {
+            let batches = led.log().location().plog.index(0, usize::MAX).unwrap();
+            let kept: BTreeSet<i64> = batches.iter().flat_map(|batch| batch.base_offset..=batch.last_offset).collect();
+            let committed = (0..).zip(&self.check.histories[&led.key()].committed);
+            for (_, rec) in committed.filter(|(offset, _)| !kept.contains(offset)) {
+                self.stats.removed_tombstones += u64::from(rec.is_tombstone);
+                self.stats.removed_markers += u64::from(rec.commits.is_some());
+            }
+        }
+    }
+}
+
+fn compare(leader: &Received, replica: &Received, topic: &str) -> Result<(), Violation> {
+    let contents = |received: &Received| -> BTreeSet<(i64, u64)> {
+        if is_compacted(topic) {
+            received.table().into_values().map(|offset| (offset, received.records[&offset].value)).collect()
+        } else {
+            received
+                .records
+                .range(leader.start.max(replica.start)..)
+                .map(|(offset, rec)| (*offset, rec.value))
+                .collect()
+        }
+    };
+    let expected = contents(leader);
+    let found = contents(replica);
+    if expected == found {
+        return Ok(());
+    }
+
+    let missing = Vec::from_iter(expected.difference(&found).map(|(offset, _)| offset));
+    let extra = Vec::from_iter(found.difference(&expected).map(|(offset, _)| offset));
+    let text =
+        format!("read to {}, the leader to {}; lacks offsets {missing:?}, adds {extra:?}", replica.end, leader.end);
+    Err(Violation::new(SAME_TABLE, text))
+}
+
+/// The cleaner may keep the end of the log, and stops at an open transaction.
+fn check_expiry(replica: &Partition, received: &Received) -> Result<(), Violation> {
+    if &**replica.topic() != COMPACTED || received.end < replica.log_end_offset() {
+        return Ok(());
+    }
+
+    let last = received.records.keys().next_back().copied().unwrap_or(0);
+    let tail = replica.log().location().plog.index(last, 1).unwrap().pop().map_or(0, |batch| batch.base_offset);
+    match received.records.range(..tail).find(|(_, rec)| rec.is_tombstone) {
+        Some((offset, _)) => Err(Violation::new(EXPIRES, format!("offset {offset} of {} remains", received.end))),
+        None => Ok(()),
+    }
+}
