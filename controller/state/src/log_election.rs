@@ -17,7 +17,7 @@ pub(crate) struct LogElection<'a> {
     pub candidates: Vec<&'a Candidate>,
     /// A running replica has yet to report.
     pub awaits_running: bool,
-    /// A replica's broker is down.
+    /// A replica is offline, or withdrawn for a repair. The withdrawal ends while the ISR is empty.
     pub awaits_stopped: bool,
 }
 
@@ -47,6 +47,14 @@ impl<'a> LogElection<'a> {
     /// Elects the most complete log although none is known to have all committed records.
     pub fn among_all(&self) -> Option<Elected> {
         self.most_complete(|_| true).map(|winner| Elected { node: winner.node, unclean: true })
+    }
+
+    /// As [`LogElection::among_all`], once the running replicas have reported. An empty log, as on a new disk, would
+    /// erase the partition, so it first waits for the stopped ones.
+    pub fn among_running(&self) -> Option<Elected> {
+        let winner = self.most_complete(|_| true)?;
+        let is_premature = self.awaits_stopped && winner.log.last.end == 0 && !winner.has_waited;
+        self.among_all().filter(|_| !self.awaits_running && !is_premature)
     }
 
     /// As [`LogElection::among_all`], once the last known leader has waited for the other replicas.

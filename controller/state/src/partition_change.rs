@@ -254,7 +254,7 @@ impl<'a> ChangeBuilder<'a> {
         let by_logs = if !by_metadata.unclean {
             election.among_eligible(allows_unclean)
         } else if allows_unclean {
-            election.among_all().filter(|_| !election.awaits_running)
+            election.among_running()
         } else {
             election.with_last_leader(by_metadata.node)
         };
@@ -267,8 +267,8 @@ impl<'a> ChangeBuilder<'a> {
             LogElection { partition, logs, candidates: Vec::new(), awaits_running: false, awaits_stopped: false };
 
         for broker in self.replicas.iter().filter_map(|node| self.image.broker(*node)) {
-            election.awaits_stopped |= !broker.is_active();
             if !self.acceptable(broker.id) {
+                election.awaits_stopped = true;
                 continue;
             }
             match logs.comparison.as_ref().and_then(|comparison| comparison.candidate(broker.id)) {

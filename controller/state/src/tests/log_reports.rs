@@ -1,7 +1,8 @@
 //! Elections by the most complete log, and the expiry offset.
 
+use millrace_metadata::command::DirAssignment;
 use millrace_metadata::replica_logs::{LogPosition, LogReport, LogStatus, LogSummary};
-use millrace_metadata::{Command, Image, NO_NODE, NodeId};
+use millrace_metadata::{Command, DirId, Image, NO_NODE, NodeId};
 
 use super::{Cluster, registration};
 use crate::snapshot_records;
@@ -169,4 +170,29 @@ fn an_older_copy_with_a_diverging_tail_loses_to_a_replica_outside_the_elr() {
         report(&mut cluster, 2, LogStatus::End { log: LogSummary { committed, ..log }, has_waited });
         assert_eq!(report(&mut cluster, 3, log_end(&[(0, 100), (1, 950)], false)), 3);
     }
+}
+
+#[test]
+fn a_restarted_replica_waits_for_a_withdrawn_one() {
+    let mut cluster = stopped(running());
+    let assign = |cluster: &Cluster, dir: DirId| {
+        let partitions = vec![(cluster.image.topic_id("a").unwrap(), 0)];
+        let dirs = vec![DirAssignment { dir, partitions }];
+        Command::AssignReplicasToDirs { broker: 3, broker_epoch: cluster.epoch(3), dirs }
+    };
+    cluster.run(&assign(&cluster, DirId::LOST));
+    report(&mut cluster, 3, log_end(&[(0, 9)], true));
+    assert_eq!([1, 2].map(|id| report(&mut cluster, id, log_end(&[(0, 2)], false))), [NO_NODE, NO_NODE]);
+
+    cluster.run(&assign(&cluster, cluster.image.broker(3).unwrap().dirs[0]));
+    assert_eq!(cluster.partition("a").leader, 3);
+}
+
+#[test]
+fn an_empty_log_waits_before_an_unclean_election() {
+    let mut cluster = stopped(running());
+    cluster.set("a", "unclean.leader.election.enable", "true");
+
+    assert_eq!(report(&mut cluster, 3, log_end(&[], false)), NO_NODE);
+    assert_eq!(report(&mut cluster, 3, log_end(&[], true)), 3);
 }
