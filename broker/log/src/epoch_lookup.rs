@@ -9,7 +9,7 @@ use crate::partition_log::PartitionLog;
 impl PartitionLog {
     /// The end offset of `epoch` in this log.
     pub fn end_offset_for_epoch(&self, epoch: i32) -> Result<EpochEnd, StoreError> {
-        self.with_epochs(|epochs, end| epochs.end_offset_for(epoch, end))
+        self.read_epochs(|epochs, end| epochs.end_offset_for(epoch, end))
     }
 
     /// The ends of the last `limit` epochs below `before`, ascending.
@@ -23,7 +23,7 @@ impl PartitionLog {
 
     /// The epoch that wrote `offset`; −1 if unknown.
     pub fn epoch_of(&self, offset: i64) -> Result<i32, StoreError> {
-        self.with_epochs(|epochs, _| epochs.epoch_of(offset).unwrap_or(NO_LEADER_EPOCH))
+        self.read_epochs(|epochs, _| epochs.epoch_of(offset).unwrap_or(NO_LEADER_EPOCH))
     }
 
     /// The log start offset and its epoch, for a leader at epoch `current`; `None` if the state is not loaded.

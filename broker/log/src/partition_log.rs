@@ -349,17 +349,19 @@ impl PartitionLog {
     /// Log end offset and the epoch of the last batch, −1 if there never was one. Drops epochs in which this replica
     /// led without writing, because no other replica has them. Blocks on disk unless the log is empty or loaded.
     pub fn end_and_last_epoch(&self) -> Result<(i64, i32), StoreError> {
-        let mut inner = self.inner.lock();
-        let (log_start, end) = (self.log_start(), inner.end);
-        if end == 0 && inner.state.is_none() {
+        let inner = self.inner.lock();
+        if inner.end == 0 && inner.state.is_none() {
             return Ok((0, batch::NO_LEADER_EPOCH));
         }
-        let epochs = &mut self.state(&mut inner)?.epochs;
-        // If all batches were deleted, the last entry may be the only record of their epoch.
-        if log_start < end || end == 0 {
-            epochs.truncate_end(end);
-        }
-        Ok((end, epochs.latest().unwrap_or(batch::NO_LEADER_EPOCH)))
+        drop(inner);
+
+        self.read_epochs(|epochs, end| {
+            // If all batches were deleted, the last entry may be the only record of their epoch.
+            if self.log_start() < end || end == 0 {
+                epochs.truncate_end(end);
+            }
+            (end, epochs.latest().unwrap_or(batch::NO_LEADER_EPOCH))
+        })
     }
 
     /// Runs `read` on the state and the log end offset; `None` if the state is not loaded.
@@ -381,6 +383,24 @@ impl PartitionLog {
         let mut inner = self.inner.lock();
         let end = inner.end;
         Ok(change(&mut self.state(&mut inner)?.epochs, end))
+    }
+
+    /// As [`PartitionLog::with_epochs`], but does not rebuild the state after a truncation. A damaged batch can prevent
+    /// that, and the replica needs its epochs to copy the log again.
+    pub(crate) fn read_epochs<T>(&self, read: impl FnOnce(&mut Epochs, i64) -> T) -> Result<T, StoreError> {
+        let mut inner = self.inner.lock();
+        let end = inner.end;
+        let location = self.location.load();
+        if inner.state.is_none()
+            && let Some(mut stored) = rows::get_state(&*location.dir.rows()?, location.plog.id())?
+            && stored.end > end
+        {
+            stored.epochs.truncate_end(end);
+            stored.epochs.truncate_start(self.log_start());
+            return Ok(read(&mut stored.epochs, end));
+        }
+
+        Ok(read(&mut self.state(&mut inner)?.epochs, end))
     }
 
     /// Advances the log start offset; ignores lower values. Records below it are never served again.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use millrace_log::EpochEnd;
 use millrace_metadata::ErrorCode;
+use millrace_store::StoreError;
 
 use crate::fetch_messages::{ReplicaFetchPartition, ReplicaFetchedPartition};
 use crate::follower::{FollowError, FollowerEnd, LeaderData};
@@ -87,9 +88,14 @@ impl FetchMode {
             partition.divergence_offset(&state, leader)?
         };
         if matches!(self, FetchMode::Append) && partition.can_resume_at(offset)? {
-            return partition.truncate_to_divergence(leader, data.log_start, leader_epoch).map(drop);
+            match partition.truncate_to_divergence(leader, data.log_start, leader_epoch) {
+                // A damaged batch prevents the rebuild of the producer state.
+                Err(FollowError::Storage(StoreError::Corrupt { .. })) => {}
+                truncated => return truncated.map(drop),
+            }
         }
 
+        *self = FetchMode::Probe;
         let copy = Recopy::begin(partition, data.log_start, offset.min(leader.end))?;
         self.continue_copy(Arc::new(copy), leader_epoch, data)
     }

@@ -129,6 +129,10 @@ impl FetcherManager {
 
 /// `None` if the replica must not fetch: it is about to replace a leader that would make it truncate.
 fn starting_point(partition: &Partition) -> Result<Option<(FollowerEnd, FetchMode)>, StoreError> {
+    // After a truncation, a damaged batch can prevent the rebuild of the producer state.
+    if partition.log_end_offset() > 0 && matches!(partition.log().load(), Err(StoreError::Corrupt { .. })) {
+        return Ok(Some((partition.follower_end()?, FetchMode::Probe)));
+    }
     if partition.supersedes_leader(&partition.shared().image())? {
         return Ok(None);
     }

@@ -164,8 +164,10 @@ impl Partition {
             // No batch remains. Resuming at `to` would skip the leader's earlier records.
             self.recreate(leader_start.clamp(0, to))?;
         } else {
-            self.log().truncate(to)?;
+            // The log may be shorter even after an error.
+            let truncated = self.log().truncate(to);
             self.after_truncation();
+            truncated?;
         }
         Ok(self.follower_end()?)
     }
