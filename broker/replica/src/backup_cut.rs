@@ -37,7 +37,9 @@ impl BackupCut {
                 let name = || format!("{}-{index}", topic.name);
 
                 let complete: Nodes = eligible(was).filter(|node| brokers.contains(node)).collect();
-                if complete.is_empty() && !now.has_leader() {
+                // Until the election has compared the logs, an eligible replica may be an older copy.
+                let awaits_absent = !was.has_leader() && was.replicas.iter().any(|node| !brokers.contains(node));
+                if (complete.is_empty() || awaits_absent) && !now.has_leader() {
                     cut.incomplete.push(name());
                 } else if !can_recover(was, now, &complete) {
                     return Err(CutError::ReplicasChanged { partition: name() });

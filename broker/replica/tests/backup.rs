@@ -102,6 +102,9 @@ fn an_absent_replica_is_dropped_or_reported() {
 
     let needed = image(-1, &[], &[3]);
     assert_eq!(BackupCut::prove(&needed, &needed, &[1, 2]).unwrap().incomplete, ["t-0"]);
+
+    let awaited = image(-1, &[], &[1, 3]);
+    assert_eq!(BackupCut::prove(&awaited, &awaited, &[1, 2]).unwrap().incomplete, ["t-0"]);
 }
 
 #[test]
