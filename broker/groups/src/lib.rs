@@ -1,6 +1,7 @@
 //! The group coordinator: groups of every protocol, and their committed offsets. See `README.md`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod assignment_repeat;
 mod classic;
 mod config;
 mod consumer;

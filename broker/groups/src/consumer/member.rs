@@ -3,6 +3,7 @@
 use millrace_coordinator::{SlidingDeadline, TimerId};
 use millrace_metadata::{ErrorCode, TopicId};
 
+use crate::assignment_repeat::AssignmentRepeat;
 use crate::records::consumer_group::{Current, MemberState, Owned, Subscription};
 use crate::types::{Assignment, OffsetCommit, sanitize};
 
@@ -17,6 +18,7 @@ pub struct Member {
     pub session: SlidingDeadline,
     /// By when the member must revoke its partitions or, in the classic protocol, join or sync.
     pub deadline: Option<TimerId>,
+    pub repeat: AssignmentRepeat,
 }
 
 impl Member {

@@ -6,6 +6,7 @@ use millrace_coordinator::{SlidingDeadline, TimerId};
 use millrace_schema::records::StreamsGroupMemberMetadataValue as MemberMetadata;
 
 use super::tasks::{Role, Task, Tasks};
+use crate::assignment_repeat::AssignmentRepeat;
 use crate::types::sanitize;
 
 /// The discriminants are Kafka's, and are stored.
@@ -46,8 +47,7 @@ pub struct Member {
     pub session: SlidingDeadline,
     /// By when the member must revoke its tasks.
     pub deadline: Option<TimerId>,
-    /// When to send the assignment again, unless the member reports it first. On the monotonic clock.
-    repeat_at_ms: Option<i64>,
+    repeat: AssignmentRepeat,
 }
 
 impl Member {
@@ -68,15 +68,10 @@ impl Member {
         epoch == 0 || epoch == self.current.epoch || (epoch == *previous_epoch && is_subset())
     }
 
-    /// Whether the response must have the assignment. One that the member has not reported after a heartbeat interval
-    /// is repeated, because its response may have been lost.
+    /// Whether the response must have the assignment.
     pub fn needs_assignment(&mut self, is_new: bool, owned: Option<&Tasks>, now_ms: i64, interval_ms: i32) -> bool {
-        let is_behind =
-            owned.map_or(is_new || self.repeat_at_ms.is_some(), |owned| !self.current.assigned.keys().eq(owned));
-        let sends = is_new || (is_behind && self.repeat_at_ms.is_some_and(|at_ms| now_ms >= at_ms));
-        let pending = self.repeat_at_ms.filter(|_| !sends);
-        self.repeat_at_ms = is_behind.then(|| pending.unwrap_or(now_ms + i64::from(interval_ms)));
-        sends
+        let is_reported = owned.map(|owned| self.current.assigned.keys().eq(owned));
+        self.repeat.is_due(is_new, is_reported, now_ms, interval_ms)
     }
 
     /// The next step: the member first revokes what it must lose, then gets the new epoch and the tasks that are

@@ -170,12 +170,18 @@ impl Change<'_> {
         self.restart_session(&id);
         self.maybe_assign(&id)?;
         let is_changed = self.reconcile(&id, owned.as_ref(), has_new_topics);
-        let current = &self.group.member(&id, None)?.current;
+
+        let interval_ms = self.setting("consumer.heartbeat.interval.ms", self.settings.consumer.heartbeat_interval_ms);
+        let member = self.group.members.get_mut(&id).ok_or(ErrorCode::UnknownMemberId)?;
+        let current = &member.current;
+        let is_reported = owned.map(|owned| current.assigned.keys().eq(&owned));
+        let is_due = member.repeat.is_due(is_changed, is_reported, self.now.monotonic_ms, interval_ms);
+
         Ok(ConsumerHeartbeatResponse {
             member_id: request.member_id,
             member_epoch: current.epoch,
-            interval_ms: self.setting("consumer.heartbeat.interval.ms", self.settings.consumer.heartbeat_interval_ms),
-            assignment: (is_full || is_changed || epoch != current.epoch)
+            interval_ms,
+            assignment: (is_full || is_due || epoch != current.epoch)
                 .then(|| current.assigned.keys().copied().collect()),
         })
     }

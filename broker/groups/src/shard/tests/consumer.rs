@@ -94,6 +94,21 @@ fn indexes(assignment: &Assignment) -> Vec<i32> {
 }
 
 #[test]
+fn an_assignment_is_repeated_until_the_member_reports_it() {
+    let mut h = with_topic(2);
+    let client = Client::joined(&mut h, "a");
+    let mut heartbeat = |owned: Option<Assignment>| {
+        h.advance(5_000);
+        let partial = ConsumerHeartbeat { topics: None, owned, ..request("a", client.epoch, &client.owned) };
+        send(&mut h, partial).unwrap().assignment
+    };
+
+    assert_eq!(heartbeat(None), Some(client.owned.clone()));
+    assert_eq!(heartbeat(Some(client.owned.clone())), None);
+    assert_eq!(heartbeat(None), None);
+}
+
+#[test]
 fn a_member_that_does_not_revoke_in_time_is_removed() {
     let mut h = with_topic(2);
     let slow = Client::joined(&mut h, "slow");
