@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use millrace_metadata::{DirId, Image, NO_NODE, NodeId, PartitionImage};
 use millrace_replica::Partition;
-use millrace_store::{PlogId, ReadSpec};
+use millrace_store::{Bounds, PlogId, ReadSpec};
 
 use crate::invariants::{self, Election, Violation};
 use crate::node::Node;
@@ -20,6 +20,8 @@ type Checked = Result<(), Violation>;
 struct Shadow {
     boot: u32,
     location: Option<(DirId, PlogId)>,
+    /// Bounds, high watermark, leader epoch and leadership. While they stay the same, there is nothing to check.
+    position: Option<(Bounds, i64, i32, bool)>,
     recs: Vec<Rec>,
     /// Records below this offset were deleted; `recs` holds the committed records in their place.
     log_start: usize,
@@ -36,10 +38,14 @@ pub struct History {
     /// The records below the highest high watermark of any leader so far.
     pub committed: Vec<Rec>,
     /// Every record that any replica has held, by leader epoch and offset.
-    written: BTreeMap<(i32, usize), u64>,
+    pub written: BTreeMap<(i32, usize), Rec>,
     leaders: BTreeMap<i32, NodeId>,
     /// Records may be lost, for example after an unclean election.
     pub loss_allowed: bool,
+    pub had_unclean_election: bool,
+    pub was_damaged: bool,
+    /// Older copies replaced the last complete logs. The cluster cannot know that it has lost records.
+    pub has_hidden_loss: bool,
 }
 
 impl History {
@@ -58,6 +64,10 @@ pub struct Checker {
     disks_lost: bool,
     /// Replicas that were replaced by an older copy, until they have all committed records again.
     stale: BTreeSet<(NodeId, Tp)>,
+    /// Partitions that have had a stale replica.
+    rolled_back: BTreeSet<Tp>,
+    /// The metadata index at which each broker was last observed.
+    observed: BTreeMap<NodeId, u64>,
     /// The latest committed image.
     image: Arc<Image>,
     pub acknowledged: u64,
@@ -68,10 +78,14 @@ pub struct Checker {
 impl Checker {
     /// The checker of a cluster that was restored from a backup, and so has lost all later records.
     pub fn restored(image: &Arc<Image>, original: &Checker) -> Checker {
-        let lossy = |tp: &Tp| (*tp, History { loss_allowed: true, ..History::default() });
+        let lossy = |tp: &Tp| {
+            let History { was_damaged, has_hidden_loss, .. } = original.histories[tp];
+            (*tp, History { loss_allowed: true, was_damaged, has_hidden_loss, ..History::default() })
+        };
         Checker {
             histories: original.histories.keys().map(lossy).collect(),
             image: image.clone(),
+            rolled_back: original.rolled_back.clone(),
             ..Checker::default()
         }
     }
@@ -99,12 +113,20 @@ impl Checker {
                 if let Some(then) = before.and_then(|b| b.partitions.get(index)) {
                     invariants::epochs(then, now)?;
                     self.elections += u64::from(then.leader != now.leader);
-                    if invariants::election((was, is), &topic.name, (then, now))? == Election::Unclean {
-                        self.histories.entry(tp).or_default().loss_allowed = true;
+                    match invariants::election((was, is), &topic.name, (then, now)) {
+                        Ok(Election::Clean) => {}
+                        Ok(Election::Unclean) => {
+                            let history = self.histories.entry(tp).or_default();
+                            history.loss_allowed = true;
+                            history.had_unclean_election = true;
+                        }
+                        // Only an older copy can make such an election necessary. It must lose nothing.
+                        Err(_) if self.rolled_back.contains(&tp) => {}
+                        Err(violation) => return Err(violation),
                     }
                 }
                 if now.leader != NO_NODE && self.stale.contains(&(now.leader, tp)) {
-                    self.allow_loss_without_complete_member(tp);
+                    self.allow_loss_without_complete_log(tp);
                 }
                 self.eligible(tp, now)?;
             }
@@ -155,19 +177,26 @@ impl Checker {
             let partition = process.image.topic_by_id(&tp.0).and_then(|t| t.partition(tp.1));
             partition.is_some_and(|p| p.replicas.contains(&node.id))
         };
-        self.replicas.retain(|(id, tp), _| *id != node.id || hosted(tp));
+        if self.observed.insert(node.id, process.image.index) != Some(process.image.index) {
+            self.replicas.retain(|(id, tp), _| *id != node.id || hosted(tp));
+        }
         node.inspect(|| process.manager.partitions().iter().try_for_each(|replica| self.observe_replica(node, replica)))
     }
 
     fn observe_replica(&mut self, node: &Node, partition: &Partition) -> Checked {
         let tp = (partition.topic_id(), partition.index());
-        let history = self.histories.entry(tp).or_default();
         let shadow = self.replicas.entry((node.id, tp)).or_default();
         let at = |rule, text: String| Err(Violation::new(rule, format!("{tp:?} on {}: {text}", node.id)));
         let bounds = partition.log().bounds();
         let (end, durable) = (bounds.end as usize, bounds.durable_end as usize);
         let location = partition.log().location();
         let location = Some((location.dir.id(), location.plog.id()));
+        let position = Some((bounds, partition.high_watermark(), partition.leader_epoch(), partition.is_leader()));
+        if shadow.boot == node.boot && shadow.location == location && shadow.position == position {
+            return Ok(());
+        }
+
+        let history = self.histories.entry(tp).or_default();
         if shadow.location != location {
             // The log was moved or is copied again. `eligible` checks that this loses nothing.
             *shadow = Shadow { location, ..Shadow::default() };
@@ -202,6 +231,7 @@ impl Checker {
             shadow.matched = shadow.matched.min(end);
         }
         read_new_records(partition, shadow, end, history).or_else(|text| at("logs match by epoch", text))?;
+        shadow.position = position;
         shadow.durable = durable;
         if self.stale.contains(&(node.id, tp)) && shadow.recs[..durable].starts_with(&history.committed) {
             self.stale.remove(&(node.id, tp));
@@ -273,6 +303,7 @@ impl Checker {
     /// Records that a broker's disks were replaced with an older copy.
     pub fn rolled_back(&mut self, id: NodeId) {
         self.stale.extend(self.replicas.extract_if(.., |(node, _), _| *node == id).map(|(key, _)| key));
+        self.rolled_back.extend(self.stale.iter().map(|(_, tp)| *tp));
         self.allow_lost_records(id);
     }
 
@@ -295,18 +326,24 @@ impl Checker {
         self.members(tp).filter(move |id| !self.wiped.contains_key(id) && !self.stale.contains(&(*id, tp)))
     }
 
-    /// Allows the loss of records that no broker but `id` is known to have.
+    /// Allows the loss of records that no broker but `id` had.
     pub fn allow_lost_records(&mut self, id: NodeId) {
         for topic in self.image.clone().topics_by_id() {
             for (index, _) in (0..).zip(&topic.partitions).filter(|(_, partition)| partition.replicas.contains(&id)) {
-                self.allow_loss_without_complete_member((topic.id, index));
+                self.allow_loss_without_complete_log((topic.id, index));
             }
         }
     }
 
-    fn allow_loss_without_complete_member(&mut self, tp: Tp) {
-        if self.complete_members(tp).next().is_none() {
-            self.histories.entry(tp).or_default().loss_allowed = true;
+    fn allow_loss_without_complete_log(&mut self, tp: Tp) {
+        let Some(history) = self.histories.get(&tp) else { return };
+        let assigned = self.image.partition_by_id(tp).into_iter().flat_map(|partition| partition.replicas.iter());
+        let mut logs =
+            assigned.filter(|id| self.image.broker(**id).is_some()).filter_map(|id| self.replicas.get(&(*id, tp)));
+        if !logs.any(|log| log.recs[..log.durable].starts_with(&history.committed)) {
+            let history = self.histories.entry(tp).or_default();
+            history.loss_allowed = true;
+            history.has_hidden_loss |= self.rolled_back.contains(&tp);
         }
     }
 
@@ -344,6 +381,19 @@ impl Checker {
         Ok(())
     }
 
+    /// The committed records, and the markers that follow them in any log. As in Kafka, a restarted replica counts
+    /// a transaction as ended before its marker is replicated. That is safe, because the coordinator's decision is.
+    pub fn decided_log(&self, tp: Tp) -> Vec<Rec> {
+        let mut log = self.histories[&tp].committed.clone();
+        let committed = log.len();
+        for (_, shadow) in self.replicas.iter().filter(|((_, of), _)| *of == tp) {
+            if shadow.recs.starts_with(&log[..committed]) {
+                log.extend(shadow.recs[committed..].iter().filter(|rec| rec.commits.is_some()));
+            }
+        }
+        log
+    }
+
     pub fn is_loss_allowed(&self, tp: &Tp) -> bool {
         self.histories.get(tp).is_some_and(|t| t.loss_allowed)
     }
@@ -352,7 +402,13 @@ impl Checker {
     pub fn needs_unclean_election(&self, tp: &Tp) -> bool {
         let partition = self.image.topic_by_id(&tp.0).and_then(|topic| topic.partition(tp.1));
         partition.is_some_and(|partition| partition.isr.is_empty() && partition.elr.is_empty())
-            && (self.is_loss_allowed(tp) || self.disks_lost)
+            && (self.is_loss_allowed(tp) || self.disks_lost || self.histories[tp].was_damaged)
+    }
+
+    /// Whether a follower keeps committed records that a hidden loss has replaced. Only an operator can choose.
+    pub fn has_two_histories(&self, nodes: &[Node], tp: Tp) -> bool {
+        let mut conflicts = nodes.iter().filter_map(Node::manager).flat_map(|manager| manager.conflicts());
+        self.histories[&tp].has_hidden_loss && conflicts.any(|conflict| conflict.partition == tp)
     }
 
     /// The final check, after all faults have ended: all replicas are in sync and equal, without duplicates.
@@ -369,7 +425,7 @@ impl Checker {
 
     fn settled(&self, nodes: &[Node], tp: Tp, partition: &PartitionImage) -> Checked {
         let fail = |text: String| Err(Violation::new("the cluster recovers", format!("{tp:?}: {text}")));
-        if self.needs_unclean_election(&tp) {
+        if self.needs_unclean_election(&tp) || self.has_two_histories(nodes, tp) {
             return Ok(());
         }
         let all_in_sync = partition.replicas.iter().all(|r| partition.isr.contains(r));
@@ -456,7 +512,7 @@ fn read_new_records(
                 {
                     return Err(format!("epoch {} at {offset} follows a larger one", rec.epoch));
                 }
-                let known = *history.written.entry((rec.epoch, offset as usize)).or_insert(rec.value);
+                let known = history.written.entry((rec.epoch, offset as usize)).or_insert(rec).value;
                 if known != rec.value && !history.loss_allowed {
                     return Err(format!("{rec:?} at {offset}, another replica has value {known:x} in that epoch"));
                 }

@@ -79,9 +79,10 @@ impl Controller {
         }
     }
 
-    /// Starts a new quorum from the image at `index`.
-    pub fn restore(&mut self, index: u64, now_ms: i64) {
-        self.entries.retain(|entry| entry.image.index <= index);
+    /// Starts a new quorum from the image of a backup.
+    pub fn restore(&mut self, image: Image, now_ms: i64) {
+        self.entries.retain(|entry| entry.image.index < image.index);
+        self.entries.push(Entry { records: Vec::new(), image: Arc::new(image) });
         self.down_until = 0;
         self.elected(now_ms);
     }

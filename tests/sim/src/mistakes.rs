@@ -1,7 +1,7 @@
 //! Mutation test of the checker: it must detect every injected bug within a bounded number of seeds.
 
-use crate::mutation::{ALL, CONSUMER_GROUPS, Mutation, TRANSACTIONAL};
-use crate::plan::{CONSUMER_GROUP_SEEDS, TRANSACTIONAL_SEEDS};
+use crate::mutation::{ALL, CONSUMER_GROUPS, MIXED, Mutation, TRANSACTIONAL};
+use crate::plan::{CONSUMER_GROUP_SEEDS, MIXED_SEEDS, TRANSACTIONAL_SEEDS};
 use crate::run::run;
 
 /// A mutation that survives this many seeds counts as undetected.
@@ -28,6 +28,11 @@ fn every_transactional_mutation_breaks_its_rule() {
 #[test]
 fn every_mutation_of_consumer_groups_breaks_its_rule() {
     assert_rules_break(CONSUMER_GROUP_SEEDS, &CONSUMER_GROUPS);
+}
+
+#[test]
+fn every_mixed_mutation_breaks_its_rule() {
+    assert_rules_break(MIXED_SEEDS, &MIXED);
 }
 
 fn assert_rules_break(first_seed: u64, mutations: &[(Mutation, &str)]) {

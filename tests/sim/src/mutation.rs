@@ -5,7 +5,7 @@ use millrace_metadata::{Command, Image, Record};
 use rand::Rng;
 use rand::rngs::StdRng;
 
-use crate::{isolation, ownership};
+use crate::{isolation, ownership, restored, table};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mutation {
@@ -47,6 +47,14 @@ pub enum Mutation {
     EndsEarly,
     /// A coordinator takes any producer epoch in EndTxn for the current one.
     IgnoresProducerEpoch,
+    /// A leader writes a marker that a retry has overtaken.
+    AdmitsLateMarkers,
+    /// A coordinator accepts an EndTxn from a connection that the producer has abandoned (KAFKA-17754).
+    IgnoresConnections,
+    /// Commits continue while a backup takes its snapshots.
+    BacksUpWithoutPause,
+    /// A cleaner removes tombstones and markers without regard to the other replicas.
+    ExpiresAlone,
     /// A coordinator adds one partition to every member's assignment.
     SharesPartition,
     /// A member reports a revocation before it has stopped consuming.
@@ -66,7 +74,9 @@ pub const CONSUMER_GROUPS: [(Mutation, &str); 4] = [
 ];
 
 /// Each mutation of transactions, and a rule that it must break.
-pub const TRANSACTIONAL: [(Mutation, &str); 9] = [
+pub const TRANSACTIONAL: [(Mutation, &str); 11] = [
+    (Mutation::AdmitsLateMarkers, isolation::TORN),
+    (Mutation::IgnoresConnections, isolation::ABORTED_READ),
     (Mutation::IgnoresStableOffset, isolation::DIRTY_READ),
     (Mutation::OmitsAborted, isolation::ABORTED_READ),
     (Mutation::ListsOldAborted, isolation::SKIPPED),
@@ -77,6 +87,10 @@ pub const TRANSACTIONAL: [(Mutation, &str); 9] = [
     (Mutation::EndsEarly, isolation::LOST),
     (Mutation::IgnoresProducerEpoch, isolation::ZOMBIE),
 ];
+
+/// Each mutation that needs mixed seeds, and a rule that it must break.
+pub const MIXED: [(Mutation, &str); 2] =
+    [(Mutation::BacksUpWithoutPause, restored::WHOLE), (Mutation::ExpiresAlone, table::REVIVED)];
 
 pub const ALL: [Mutation; 10] = [
     Mutation::CountsUnsynced,

@@ -10,7 +10,10 @@ use millrace_metadata::ids::IncarnationId;
 use millrace_metadata::names::TRANSACTION_STATE;
 use millrace_metadata::record::BrokerRegistration;
 use millrace_metadata::{DirId, Image, NodeId, features};
-use millrace_replica::{CommitError, Partition, ReplicaManager, ReplicaOptions, ReplicationSettings};
+use millrace_replica::{
+    CommitError, ElectionReports, Partition, RepairAttempt, Repairs, ReplicaManager, ReplicaOptions,
+    ReplicationSettings, StaleLeaders,
+};
 use millrace_state::Defaults;
 use millrace_store::MemoryStore;
 
@@ -73,6 +76,11 @@ pub struct Process {
     pub stores: Vec<MemoryStore>,
     /// Replicas that must neither lead nor be in the ISR.
     pub withdrawn: BTreeSet<Tp>,
+    pub repairs: Repairs,
+    /// The last one has a request in flight.
+    pub attempts: Vec<RepairAttempt>,
+    pub stale_leaders: StaleLeaders,
+    pub elections: ElectionReports,
     pub manager: Arc<ReplicaManager>,
     pub groups: Groups,
     pub transactions: Transactions,
@@ -155,6 +163,10 @@ impl Node {
         self.process = Some(Process {
             stores,
             withdrawn: BTreeSet::new(),
+            repairs: Repairs::default(),
+            attempts: Vec::new(),
+            stale_leaders: StaleLeaders::default(),
+            elections: ElectionReports::default(),
             groups: Groups::start(manager.clone(), now_ms),
             transactions: Transactions::start(manager.clone(), now_ms),
             manager,

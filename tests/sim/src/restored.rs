@@ -10,7 +10,7 @@ use crate::checker::{Checker, History};
 use crate::invariants::Violation;
 use crate::isolation::{Outcomes, txn_of};
 use crate::plan::is_compacted;
-use crate::rpc::{Rec, Tp};
+use crate::rpc::Tp;
 use crate::table::Received;
 
 pub const COMPLETE: &str = "a backup has every acknowledged record";
@@ -75,8 +75,8 @@ impl Original {
             return Ok(());
         }
 
-        let log = &self.histories[&replica.key()].committed;
-        for (offset, rec) in log.iter().enumerate().skip(received.start as usize) {
+        let history = &self.histories[&replica.key()];
+        for (offset, rec) in history.committed.iter().enumerate().skip(received.start as usize) {
             let rule = match txn_of(rec) {
                 Some(txn) if self.acknowledged.txns.contains(&txn) => COMPLETE,
                 Some(txn) if visible.contains(&txn) => WHOLE,
@@ -84,7 +84,7 @@ impl Original {
                 _ => continue,
             };
             let is_present = received.records.get(&(offset as i64)) == Some(rec);
-            if !(is_present || is_compacted(replica.topic()) && is_superseded(log, offset, received)) {
+            if !(is_present || is_compacted(replica.topic()) && is_superseded(history, offset, received)) {
                 return Err(Violation::new(rule, format!("{rec:x?} at {offset} of {end} is missing")));
             }
         }
@@ -93,8 +93,10 @@ impl Original {
 }
 
 /// Whether the restored log has a later value of the record's key, or may have had its tombstone.
-fn is_superseded(log: &[Rec], offset: usize, received: &Received) -> bool {
-    let tombstones = log.iter().take(received.end as usize).skip(offset).filter(|rec| rec.is_tombstone);
+fn is_superseded(history: &History, offset: usize, received: &Received) -> bool {
+    // A backup can have uncommitted records that the original cluster truncated.
+    let written = history.written.iter().filter(|((_, at), _)| (offset..received.end as usize).contains(at));
+    let tombstones = written.map(|(_, rec)| rec).filter(|rec| rec.is_tombstone);
     let later = received.records.range(offset as i64 + 1..).map(|(_, rec)| rec);
-    later.chain(tombstones).any(|rec| rec.key == log[offset].key)
+    later.chain(tombstones).any(|rec| rec.key == history.committed[offset].key)
 }

@@ -1,12 +1,12 @@
 //! Requests and responses between the simulated nodes and clients.
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use millrace_groups::types::{ConsumerHeartbeat, ConsumerHeartbeatResponse};
 use millrace_metadata::command::IsrChange;
 use millrace_metadata::{Command, ErrorCode, NodeId, Reply, TopicId};
 use millrace_records::Marker;
-use millrace_replica::{ReplicaFetch, ReplicaFetched, TxnGuard};
-use millrace_transactions::ProducerEpoch;
+use millrace_replica::{RepairFetch, ReplicaFetch, ReplicaFetched, TxnGuard};
+use millrace_transactions::{MarkerRequest, ProducerEpoch};
 
 use crate::net::Addr;
 use crate::participant::Participant;
@@ -34,6 +34,7 @@ pub enum Request {
         /// `None` is a full fetch, which starts a new session.
         session: Option<SessionId>,
     },
+    Repair(RepairFetch),
     Produce {
         tp: Tp,
         acks: i16,
@@ -62,9 +63,9 @@ pub enum Request {
     /// A request to the transaction coordinator.
     Txn(Writer, TxnRequest),
     TxnProduce(TxnWrite),
-    /// WriteTxnMarkers.
+    /// WriteTxnMarkers, for one partition.
     Marker {
-        target: Target,
+        request: MarkerRequest,
         marker: Marker,
         epoch_per_txn: bool,
     },
@@ -78,6 +79,8 @@ pub struct Writer {
     pub producer: ProducerEpoch,
     /// The client uses transaction version 2.
     pub epoch_per_txn: bool,
+    /// When the client opened its connection to the coordinator, in µs.
+    pub connected: u64,
 }
 
 pub const NO_PRODUCER: ProducerEpoch = ProducerEpoch { id: -1, epoch: -1 };
@@ -112,6 +115,8 @@ pub enum Response {
     },
     /// The fetch session is unknown, or its epoch does not match.
     NoSession,
+    /// The batches for a repair.
+    Copies(Bytes),
     /// The batch's base offset.
     Produced(Result<i64, ClientError>),
     RecordsDeleted,
@@ -171,6 +176,7 @@ pub struct Rec {
 pub enum Purpose {
     Register,
     Heartbeat,
+    Repair,
     Isr {
         changes: Vec<IsrChange>,
     },

@@ -57,6 +57,7 @@ pub fn run_plan(seed: u64, plan: Plan, mutation: Option<Mutation>, trace: bool) 
             Violation::new("nothing panics", text.unwrap_or_default())
         }
     };
+    world.trace_replicas();
     let Violation { rule, text } = violation;
     Err(Box::new(Failure { seed, at_ms: world.now / 1000, rule, text, trace: world.trace.take() }))
 }

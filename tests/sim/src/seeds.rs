@@ -1,7 +1,8 @@
 //! Runs many seeds, each with its own cluster and faults.
 //!
 //! `SIM_SEEDS=n` sets the count, `SIM_FROM=n` the first seed, `SIM_SEED=n` runs a single seed, and `SIM_TRACE=1` prints
-//! the trace.
+//! the trace. `SIM_MIXED_SEEDS=n` sets the count of mixed seeds. `SIM_ALL=1` lists every failing seed, and
+//! `SIM_SHRINK=0` keeps all faults of one.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -18,8 +19,25 @@ const SEEDS: u64 = 200;
 const MIXED_COUNT: u64 = 40;
 
 /// Regression seeds.
-const REGRESSION_SEEDS: &[u64] =
-    &[67, 106, 832, 2177, 2213, 3658, 4497, 20_601, 28_179, 2_000_000_273, 2_000_000_932, 2_000_000_977];
+const REGRESSION_SEEDS: &[u64] = &[
+    67,
+    106,
+    832,
+    2177,
+    2213,
+    3658,
+    4497,
+    20_601,
+    28_179,
+    2_000_000_273,
+    2_000_000_932,
+    2_000_000_977,
+    3_000_000_135,
+    3_000_000_558,
+    3_000_000_649,
+    3_000_001_020,
+    3_000_001_025,
+];
 
 fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|v| v.parse().unwrap_or_else(|_| panic!("{name} is not a number: {v}")))

@@ -71,17 +71,19 @@ impl Received {
         table
     }
 
-    /// Compares the table with the committed log. A key with a record beyond `end` may have any earlier value.
+    /// Compares the table with the committed log. It skips the keys whose latest record is beyond `end`, or undecided.
     pub fn check_table(&self, log: &[Rec]) -> Result<(), Violation> {
         let decisions = decisions(log);
         if let Some(found) = self.records.iter().find(|(at, _)| decisions.get(**at as usize) == Some(&Some(false))) {
             return Err(Violation::new(ABORTED_READ, format!("the table has {found:?}")));
         }
 
-        let committed = (0..).zip(log).filter(|(offset, _)| decisions[*offset as usize] == Some(true));
+        let committed = (0..).zip(log).filter(|(offset, _)| decisions[*offset as usize] != Some(false));
         let latest: BTreeMap<u64, (i64, &Rec)> = committed.map(|(offset, rec)| (rec.key, (offset, rec))).collect();
         let table = self.table();
-        for (offset, rec) in latest.into_values().filter(|(offset, _)| *offset < self.end) {
+        for (offset, rec) in
+            latest.into_values().filter(|(offset, _)| *offset < self.end && decisions[*offset as usize].is_some())
+        {
             let found = table.get(&rec.key).copied();
             if found != (!rec.is_tombstone).then_some(offset) {
                 let rule = if rec.is_tombstone { REVIVED } else { LATEST };

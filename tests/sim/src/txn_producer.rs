@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use millrace_metadata::TopicId;
+use millrace_metadata::{NodeId, TopicId};
 use millrace_records::BatchHeader;
 
 use crate::payload;
@@ -22,6 +22,8 @@ pub struct TxnProducer {
     pub txn: usize,
     pub steps: VecDeque<Step>,
     pub sequences: BTreeMap<Target, i32>,
+    /// The coordinator to which it has an open connection.
+    pub connection: Option<NodeId>,
     pub has_successor: bool,
 }
 

@@ -56,6 +56,6 @@ fn fault(plan: &Plan, rng: &mut StdRng) -> Fault {
         71..79 => Fault::ElectUnclean { topic: data_topic, node, down_ms: long },
         79..83 => Fault::Recreate { topic: data_topic },
         83..88 => Fault::Wipe { node, down_ms: long },
-        _ => Fault::Backup { spread_ms: *pick(&[2, 30, 200], rng) },
+        _ => Fault::Backup { step_ms: *pick(&[2, 30, 100], rng) },
     }
 }

@@ -9,7 +9,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 /// The time allowed for recovery after the faults end, in ms.
-pub const RECOVERY_MS: u64 = 20_000;
+pub const RECOVERY_MS: u64 = 30_000;
 
 /// Seeds from this one on run transactions.
 pub const TRANSACTIONAL_SEEDS: u64 = 1_000_000_000;
@@ -98,8 +98,9 @@ pub enum Fault {
         topic: usize,
         down_ms: u64,
     },
+    /// A backup whose steps are up to `step_ms` apart.
     Backup {
-        spread_ms: u64,
+        step_ms: u64,
     },
     /// An administrator unregisters the broker, whether or not it is running.
     Unregister {

@@ -1,57 +1,122 @@
-//! Takes a backup under load. After the run, the cluster is restored from it and must recover again.
+//! Takes a backup under load, in the steps of `broker/core/src/backup`. After the run, the cluster is restored from it
+//! and must recover again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
-use millrace_metadata::NodeId;
+use millrace_metadata::{Image, NodeId};
+use millrace_replica::BackupCut;
 use rand::Rng;
 
-use super::faults::FaultEnd;
 use crate::checker::Checker;
 use crate::disk::Disk;
-use crate::invariants::Violation;
+use crate::invariants::{Violation, unclean_allowed};
+use crate::mutation::Mutation;
 use crate::restored::{Acknowledged, Original};
 use crate::world::{Event, World};
 
+/// After this time a backup fails, and commits resume.
+const TIMEOUT_US: u64 = 2_000_000;
+
+#[derive(Debug, Clone, Copy)]
+enum Step {
+    Pause(NodeId),
+    ReadMetadata,
+    Snapshot(NodeId),
+    Resume(NodeId),
+    Prove,
+}
+
 pub struct Backup {
+    /// When it began, in µs. This is also the id of its pause.
+    began: u64,
+    /// The longest time between two steps.
+    step_us: u64,
+    steps: VecDeque<Step>,
     acknowledged: Acknowledged,
-    /// By broker and position in `log.dirs`.
-    disks: BTreeMap<(NodeId, usize), Disk>,
-    /// Set once the backup is complete.
-    metadata_index: Option<u64>,
+    /// From before and after the snapshots.
+    images: Vec<Arc<Image>>,
+    disks: BTreeMap<NodeId, Vec<Disk>>,
+    cut: Option<BackupCut>,
 }
 
 impl World {
-    /// Each directory is copied at its own time, within `spread_ms`.
-    pub fn begin_backup(&mut self, spread_ms: u64) {
-        if self.backup.is_some() || self.controller.image().live_brokers().count() < self.nodes.len() {
+    pub fn begin_backup(&mut self, step_ms: u64) {
+        if self.backup.is_some() {
             return;
         }
 
-        let acknowledged = Acknowledged::now(&self.check, &self.outcomes);
-        self.backup = Some(Backup { acknowledged, disks: BTreeMap::new(), metadata_index: None });
-        for node in 1..=self.plan.brokers {
-            for dir in 0..self.plan.dirs {
-                let delay_us = self.rng.random_range(0..=spread_ms * 1000);
-                self.after(delay_us, Event::End(FaultEnd::CopyDir { node, dir }));
-            }
+        let brokers = || self.controller.image().brokers().filter(|broker| !broker.fenced).map(|broker| broker.id);
+        let mut steps = VecDeque::from_iter(brokers().map(Step::Pause));
+        steps.push_back(Step::ReadMetadata);
+        steps.extend(brokers().map(Step::Snapshot));
+        steps.push_back(Step::ReadMetadata);
+        steps.extend(brokers().map(Step::Resume));
+        steps.push_back(Step::Prove);
+        if self.mutation == Some(Mutation::BacksUpWithoutPause) {
+            steps.retain(|step| !matches!(step, Step::Pause(_) | Step::Resume(_)));
+        }
+
+        self.backup = Some(Backup {
+            began: self.now,
+            step_us: step_ms * 1000,
+            steps,
+            acknowledged: Acknowledged::now(&self.check, &self.outcomes),
+            images: Vec::new(),
+            disks: BTreeMap::new(),
+            cut: None,
+        });
+        self.continue_backup();
+    }
+
+    pub fn continue_backup(&mut self) {
+        let Some(mut backup) = self.backup.take_if(|backup| backup.cut.is_none()) else { return };
+        if self.now < backup.began + TIMEOUT_US && self.backup_step(&mut backup).is_some() {
+            let pause_us = self.rng.random_range(0..=backup.step_us);
+            self.after(pause_us, Event::Backup);
+            self.backup = Some(backup);
+            return;
+        }
+
+        for id in 1..=self.plan.brokers {
+            self.resume_commits(id, &backup);
         }
     }
 
-    pub fn copy_dir(&mut self, id: NodeId, dir: usize) {
-        let node = &self.nodes[id as usize - 1];
-        let Some(backup) = self.backup.as_mut().filter(|_| node.process.is_some()) else { return };
-        backup.disks.insert((id, dir), node.disks[dir].copy());
-
-        if backup.disks.len() == self.nodes.len() * self.plan.dirs && !self.check.has_unreported_disk_loss() {
-            backup.metadata_index = Some(self.controller.index());
+    /// `None` if the backup fails.
+    fn backup_step(&mut self, backup: &mut Backup) -> Option<()> {
+        let step = backup.steps.pop_front()?;
+        self.trace.record(self.now, format_args!("backup: {step:?}"));
+        match step {
+            Step::Pause(id) => self.node(id).manager()?.pause_commits(backup.began as i64),
+            Step::ReadMetadata => backup.images.push(self.controller.image().clone()),
+            Step::Snapshot(id) => {
+                let node = &self.nodes[id as usize - 1];
+                if node.process.as_ref()?.image.index < backup.images[0].index {
+                    backup.steps.push_front(step);
+                } else {
+                    let copies = node.manager()?.stable_snapshot(|| Ok(node.disks.iter().map(Disk::copy).collect()));
+                    backup.disks.insert(id, copies.ok()?);
+                }
+            }
+            Step::Resume(id) => self.resume_commits(id, backup)?,
+            Step::Prove => {
+                let brokers = Vec::from_iter(backup.disks.keys().copied());
+                let cut = BackupCut::prove(&backup.images[0], &backup.images[1], &brokers);
+                backup.cut = Some(cut.ok().filter(|cut| cut.incomplete.is_empty())?);
+            }
         }
+        Some(())
+    }
+
+    fn resume_commits(&mut self, id: NodeId, backup: &Backup) -> Option<()> {
+        self.touch(id);
+        self.node(id).manager()?.resume_commits(backup.began as i64).ok()
     }
 
     /// Restarts the whole cluster from the backup, without clients. `None` if no backup was completed.
     pub fn restore_backup(&mut self) -> Result<Option<Original>, Violation> {
-        let Some(Backup { acknowledged, disks, metadata_index: Some(index) }) = self.backup.take() else {
-            return Ok(None);
-        };
+        let Some(Backup { acknowledged, mut disks, cut: Some(cut), .. }) = self.backup.take() else { return Ok(None) };
         if self.is_state_lost() {
             return Ok(None);
         }
@@ -59,15 +124,14 @@ impl World {
         self.trace.record(self.now, format_args!("the cluster is restored from its backup"));
         for id in 1..=self.plan.brokers {
             self.crash_node(id, 0)?;
+            let node = self.node(id);
+            node.disks = disks.remove(&id).unwrap_or_else(|| vec![node.new_disk()]);
         }
         self.queue.clear();
         self.calls.clear();
         self.clients.clear();
 
-        for ((id, dir), disk) in disks {
-            self.node(id).disks[dir] = disk;
-        }
-        self.controller.restore(index, self.now_ms());
+        self.controller.restore(cut.image, self.now_ms());
         let restored = Checker::restored(self.controller.image(), &self.check);
         let histories = std::mem::replace(&mut self.check, restored).histories;
 
@@ -80,6 +144,10 @@ impl World {
     pub fn check_restored(&self, original: &Original) -> Result<(), Violation> {
         let mut contents = Vec::new();
         for (id, replica) in self.leaders() {
+            let was_unclean = self.check.histories[&replica.key()].had_unclean_election;
+            if was_unclean && unclean_allowed(self.controller.image(), replica.topic()) {
+                continue;
+            }
             let received = self.read_replica(id, &replica)?;
             contents.push((replica, received));
         }

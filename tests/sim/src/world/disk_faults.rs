@@ -45,6 +45,7 @@ impl World {
         let Ok(batches) = log.flush(i64::MAX).and_then(|()| log.index(0, usize::MAX)) else { return };
         let Some(first) = batches.choose(&mut self.rng) else { return };
 
+        self.check.histories.entry(replica.key()).or_default().was_damaged = true;
         for meta in log.index(first.last_offset, count).unwrap() {
             self.trace.record(self.now, format_args!("broker {id}: {:?}: {meta:?} is damaged", replica.key()));
             self.node(id).disk_of(&replica).bad_batches.insert(log.id(), meta);

@@ -32,10 +32,6 @@ pub enum FaultEnd {
         node: NodeId,
         down_ms: u64,
     },
-    CopyDir {
-        node: NodeId,
-        dir: usize,
-    },
 }
 
 impl World {
@@ -132,7 +128,7 @@ impl World {
             }
             Fault::MoveDir { node, topic, partition } => self.move_replica(node, &target(topic, partition))?,
             Fault::Snapshot { node, age_ms, down_ms } => self.take_snapshot(node, age_ms, down_ms),
-            Fault::Backup { spread_ms } => self.begin_backup(spread_ms),
+            Fault::Backup { step_ms } => self.begin_backup(step_ms),
             Fault::PowerCut { spread_ms, down_ms } => self.cut_power(spread_ms, down_ms),
             Fault::ReassignOffline { node, topic, partition, down_ms } => {
                 let others = Vec::from_iter((1..=self.plan.brokers).filter(|id| *id != node).take(2));
@@ -215,7 +211,6 @@ impl World {
                     return self.begin(Fault::Crash { node, keep: 0, down_ms });
                 }
             }
-            FaultEnd::CopyDir { node, dir } => self.copy_dir(node, dir),
             FaultEnd::Crash(node) => return self.crash_node(node, 0),
         }
         Ok(())

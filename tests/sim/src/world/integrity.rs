@@ -1,54 +1,89 @@
-//! Finds and repairs damage, and withdraws stale leaders, as `broker/core/src/integrity` does.
+//! Carries the requests of repairs and log reports, as `broker/core/src/integrity` and
+//! `broker/core/src/replication/log_reports.rs` do.
 
-use millrace_metadata::NodeId;
-use millrace_records::{BatchHeader, BatchView};
-use millrace_replica::{Reader, Side};
+use millrace_metadata::replica_logs::LogReport;
+use millrace_metadata::{Command, NodeId};
+use millrace_replica::{Reader, RepairFetch};
 
 use super::replication::spec;
+use crate::net::Addr;
+use crate::node::Phase;
+use crate::rpc::{CallId, Purpose, Request, Response};
 use crate::world::World;
+
+const TIMEOUT_US: u64 = 1_000_000;
+/// The chance that the scrubber does not reach the damage in a round.
+const SCRUBBER_LAGS: f64 = 0.8;
 
 impl World {
     pub fn monitor_storage(&mut self, id: NodeId) {
-        let Some(manager) = self.node(id).manager() else { return };
         let now_ms = self.now_ms();
-        let scrubs = !self.befalls(0.8);
-        let resigned = manager.conflicts().into_iter().filter(|conflict| conflict.side == Side::Leader);
-        let mut withdrawn: std::collections::BTreeSet<_> = resigned.map(|conflict| conflict.partition).collect();
-        for replica in manager.partitions() {
-            let location = replica.log().location();
-            let files = location.dir.files().unwrap();
-            if scrubs {
-                files.scrub((0, 0), u64::MAX).unwrap();
-            }
-            for damage in files.damage().into_iter().filter(|damage| damage.log == location.plog.id()) {
-                let batch = damage.batches[0];
-                let config = replica.log().config();
-                let is_recent = now_ms - batch.max_timestamp < config.delete_retention_ms;
-                let is_clean = replica.log().clean_end().is_ok_and(|end| batch.last_offset < end);
-                let may_be_marker = batch.base_offset == batch.last_offset && (78..=87).contains(&batch.size);
-                let may_be_emptied = config.cleanup_policy.compact && (is_recent || (is_clean && !may_be_marker));
-                let mut copies = Vec::new();
-                for source in self.nodes.iter().filter(|node| node.id != id).filter_map(|n| n.replica(replica.key())) {
-                    let Ok(data) = source.read_blocking(spec(batch.last_offset, Reader::ConsumerAnywhere)) else {
-                        continue;
-                    };
-                    let Some(first) = data.batches.first() else { continue };
-                    if may_be_emptied && BatchView::new(first).unwrap().base_offset() > batch.last_offset {
-                        let header = BatchHeader {
-                            base_offset: batch.base_offset,
-                            leader_epoch: batch.leader_epoch,
-                            last_offset_delta: (batch.last_offset - batch.base_offset) as i32,
-                            ..BatchHeader::new(0, -1)
-                        };
-                        copies.push(header.encode(&[]).freeze());
-                    }
-                    copies.push(first.clone());
-                }
-                if files.repair(&damage, &copies).is_ok() && replica.state().isr.len() > 1 {
-                    withdrawn.insert(replica.key());
-                }
-            }
+        let scrubs = !self.befalls(SCRUBBER_LAGS);
+        let Some(process) = self.node(id).process.as_mut().filter(|process| process.attempts.is_empty()) else {
+            return;
+        };
+        let replicas = &process.manager;
+        for dir in replicas.dirs().iter().filter(|_| scrubs) {
+            dir.files().unwrap().scrub((0, 0), u64::MAX).unwrap();
         }
-        self.node(id).process.as_mut().unwrap().withdrawn = withdrawn;
+
+        process.repairs.update(replicas, now_ms);
+        process.stale_leaders.update(replicas, now_ms);
+        process.withdrawn = process.repairs.withdrawn();
+        process.withdrawn.extend(process.stale_leaders.withdrawn(replicas));
+        process.attempts = process.repairs.due(replicas, now_ms);
+
+        if let Some(election) = process.stale_leaders.election(replicas) {
+            self.notify_controller(id, election);
+        }
+        self.continue_repairs(id);
+    }
+
+    fn continue_repairs(&mut self, id: NodeId) {
+        let now_ms = self.now_ms();
+        let Some(process) = &mut self.node(id).process else { return };
+        while let Some(attempt) = process.attempts.pop_if(|attempt| attempt.next_fetch().is_none()) {
+            process.repairs.finish(&process.manager, &attempt, now_ms);
+        }
+
+        if let Some(fetch) = process.attempts.last().and_then(|attempt| attempt.next_fetch()) {
+            self.call((Addr::Node(id), Addr::Node(fetch.source)), Request::Repair(fetch), Purpose::Repair, TIMEOUT_US);
+        }
+        self.touch(id);
+    }
+
+    pub fn serve_repair(&mut self, id: NodeId, call: CallId, fetch: RepairFetch) {
+        let replica = self.node(id).replica(fetch.key);
+        let data = replica.and_then(|replica| replica.read_blocking(spec(fetch.offset, Reader::ConsumerAnywhere)).ok());
+        let records = data.unwrap_or_default().batches.concat();
+
+        self.trace.record(self.now, format_args!("broker {id}: {fetch:?}: {} bytes", records.len()));
+        self.respond(call, Response::Copies(records.into()));
+    }
+
+    pub fn on_repair_response(&mut self, id: NodeId, response: Option<Response>) {
+        let Some(attempt) = self.node(id).process.as_mut().and_then(|process| process.attempts.last_mut()) else {
+            return;
+        };
+        match response {
+            Some(Response::Copies(records)) => drop(attempt.fetched(records)),
+            _ => attempt.failed(),
+        }
+        self.continue_repairs(id);
+    }
+
+    pub fn report_log_ends(&mut self, id: NodeId) {
+        let now_ms = self.now_ms();
+        let Some(process) = &mut self.node(id).process else { return };
+        let reports = process.elections.due(&process.manager, now_ms);
+        self.report_logs(id, reports);
+    }
+
+    pub fn report_logs(&mut self, id: NodeId, reports: Vec<LogReport>) {
+        if let Some(Phase::Registered(broker_epoch)) = self.node(id).process.as_ref().map(|process| process.phase)
+            && !reports.is_empty()
+        {
+            self.notify_controller(id, Command::ReportLogs { broker: id, broker_epoch, reports });
+        }
     }
 }

@@ -185,6 +185,7 @@ impl World {
             Purpose::Fetch { leader, fetcher } => return self.fetched(id, (leader, fetcher), response),
             Purpose::Verify { produce, write, guard } => self.verified(id, produce, (write, guard), response),
             Purpose::Marker { task, target } => self.on_marker_response(id, task, target, response),
+            Purpose::Repair => self.on_repair_response(id, response),
             Purpose::Ignore | Purpose::Client => {}
         }
         Ok(())
@@ -252,10 +253,14 @@ impl World {
             }
         }
         if !dirs.is_empty() {
-            let command = Command::AssignReplicasToDirs { broker: id, broker_epoch, dirs };
-            let request = Request::Command(Box::new(command));
-            self.call((Addr::Node(id), Addr::Controller), request, Purpose::Ignore, CALL_TIMEOUT_US);
+            self.notify_controller(id, Command::AssignReplicasToDirs { broker: id, broker_epoch, dirs });
         }
+    }
+
+    /// Sends a command whose effect the broker sees in the metadata.
+    pub fn notify_controller(&mut self, id: NodeId, command: Command) {
+        let request = Request::Command(Box::new(command));
+        self.call((Addr::Node(id), Addr::Controller), request, Purpose::Ignore, CALL_TIMEOUT_US);
     }
 
     fn watch(&mut self, id: NodeId) {
@@ -307,6 +312,8 @@ impl World {
                 }
             }
         }
+        // A coordinator notes when it was loaded.
+        self.run_tasks();
         for step in steps {
             let committed = self.controller.entry(step.index).map(|e| &e.image);
             self.check.same_image(id, &step, committed)?;
@@ -316,6 +323,7 @@ impl World {
             self.check.observe(&self.nodes[id as usize - 1])?;
             self.applied(id);
         }
+        self.report_log_ends(id);
         self.schedule_sync(id);
         self.touch(id);
         Ok(())

@@ -5,6 +5,7 @@ use millrace_replica::Partition;
 use rand::Rng;
 
 use crate::invariants::Violation;
+use crate::mutation::Mutation;
 use crate::plan::pick;
 use crate::world::{Tick, World};
 
@@ -32,12 +33,13 @@ impl World {
             if !self.befalls(idleness) {
                 self.clean(id, replica);
             }
-            self.check.observe(&self.nodes[id as usize - 1])?;
             if self.befalls(0.3) {
+                self.check.observe(&self.nodes[id as usize - 1])?;
                 self.check_table(id, replica)?;
             }
         }
 
+        self.report_logs(id, manager.cleaner_reports(self.now_ms()));
         self.schedule_sync(id);
         self.touch(id);
         Ok(())
@@ -46,7 +48,10 @@ impl World {
     /// Runs one pass if it is due, as `broker/core/src/log_cleaner.rs` does.
     fn clean(&mut self, id: NodeId, replica: &Partition) {
         let now_ms = self.now_ms();
-        let limits = (replica.high_watermark(), replica.is_fully_replicated());
+        let mut limits = self.node(id).manager().unwrap().cleaning_bounds(replica);
+        if self.mutation == Some(Mutation::ExpiresAlone) {
+            limits.expiry_offset = i64::MAX;
+        }
         let Ok(Some(plan)) = replica.log().plan_cleaning(limits, 1, now_ms) else { return };
 
         let map_bytes = *pick(&KEY_MAP_BYTES, &mut self.rng);

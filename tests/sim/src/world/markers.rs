@@ -4,6 +4,7 @@ use millrace_log::Origin;
 use millrace_metadata::NodeId;
 use millrace_records::Marker;
 use millrace_replica::TxnGuard;
+use millrace_transactions::MarkerRequest;
 
 use super::transactions::PEER_TIMEOUT_US;
 use crate::mutation::Mutation;
@@ -27,29 +28,30 @@ impl World {
         let (coordinator, now, mut due) = (&process.transactions.coordinator, self.now, Vec::new());
         let before = process.transactions.sending.len();
         process.transactions.sending.retain(|number, (task, left)| {
-            left.retain(|(topic, index), _| process.image.partition(topic, *index).is_some());
             if left.is_empty() {
                 coordinator.markers_written(task);
             }
             if left.is_empty() || !coordinator.is_pending(task) {
                 return false;
             }
-            for (target, at) in left.iter_mut().filter(|(_, at)| **at <= now) {
-                if let Some(partition) = process.image.partition(&target.0, target.1).filter(|p| p.has_leader()) {
-                    *at = IN_FLIGHT;
-                    due.push((partition.leader, *number, target.clone(), task.marker, task.epoch_per_txn));
-                }
-            }
+            left.retain(|target, at| {
+                let plan = (*at <= now).then(|| coordinator.plan_markers(task, &process.image, vec![target.clone()]));
+                let Some(mut plan) = plan.flatten() else { return true };
+                let Some((leader, request)) = plan.by_leader.pop_first() else { return !plan.postponed.is_empty() };
+
+                *at = IN_FLIGHT;
+                let request = Request::Marker { request, marker: task.marker, epoch_per_txn: task.epoch_per_txn };
+                due.push((leader, request, Purpose::Marker { task: *number, target: target.clone() }));
+                true
+            });
             true
         });
         if process.transactions.sending.len() < before {
             // Requests may be waiting for the completion.
             self.touch(id);
         }
-        for (leader, task, target, marker, epoch_per_txn) in due {
-            let request = Request::Marker { target: target.clone(), marker, epoch_per_txn };
-            let route = (Addr::Node(id), Addr::Node(leader));
-            self.call(route, request, Purpose::Marker { task, target }, PEER_TIMEOUT_US);
+        for (leader, request, purpose) in due {
+            self.call((Addr::Node(id), Addr::Node(leader)), request, purpose, PEER_TIMEOUT_US);
         }
     }
 
@@ -66,9 +68,30 @@ impl World {
         self.touch(id);
     }
 
-    pub fn serve_marker(&mut self, id: NodeId, call: CallId, target: &Target, marker: (Marker, bool)) {
-        let (mut marker, epoch_per_txn) = marker;
-        self.trace.record(self.now, format_args!("broker {id}: {target:?}: {marker:?}"));
+    pub fn serve_marker(
+        &mut self,
+        id: NodeId,
+        call: CallId,
+        request: &MarkerRequest,
+        marker: Marker,
+        epoch_per_txn: bool,
+    ) {
+        self.trace.record(self.now, format_args!("broker {id}: {request:?}: {marker:?}"));
+        let (target, expected) = request.partitions.first_key_value().unwrap();
+        let node = self.node(id);
+        let replica = node.replica((expected.topic_id, target.1));
+        let coordinator = &node.process.as_ref().unwrap().transactions.coordinator;
+
+        let is_current = || replica.is_some_and(|replica| replica.leader_epoch() == expected.leader_epoch);
+        let is_admitted = coordinator.admit_markers(marker, request.attempt, is_current) == Ok(true);
+        if is_admitted || self.mutation == Some(Mutation::AdmitsLateMarkers) {
+            self.append_marker(id, call, target, marker, epoch_per_txn);
+        } else {
+            self.respond(call, Response::Produced(Err(ClientError::Retry)));
+        }
+    }
+
+    fn append_marker(&mut self, id: NodeId, call: CallId, target: &Target, mut marker: Marker, epoch_per_txn: bool) {
         marker.committed &= !(self.mutation == Some(Mutation::AbortsOneTopic) && target.0 == COMPACTED);
         let guard = if epoch_per_txn { TxnGuard::EpochPerTxn } else { TxnGuard::None };
         self.append_guarded(id, call, target, (marker.encode(self.now_ms()), Origin::Coordinator, guard));

@@ -50,8 +50,8 @@ use crate::trace::Trace;
 const START_MS: i64 = 1_700_000_000_000;
 /// Maximum events per run. More indicates a livelock.
 const EVENTS_MAX: u64 = 400_000;
-/// Scheduler turns that the coordinators' tasks get after each event.
-const TURNS: usize = 12;
+/// Scheduler turns that the coordinators' tasks get after an event has woken one.
+const TURNS: usize = 4;
 /// The chance that a request of a transaction arrives late, and the possible maximum delays of any request in µs.
 const LATE: f64 = 0.08;
 const LATE_US: [u64; 4] = [50_000, 500_000, 500_000, 5_000_000];
@@ -101,6 +101,8 @@ pub enum Event {
         node: NodeId,
         epoch: i64,
     },
+    /// The next step of the backup.
+    Backup,
     Begin(Fault),
     End(FaultEnd),
 }
@@ -206,7 +208,7 @@ impl World {
 
         let boot = self.boot_of(to);
         let is_late = self.befalls(match request {
-            Request::Txn(..) | Request::TxnProduce(_) | Request::Marker { .. } => LATE,
+            Request::Txn { .. } | Request::TxnProduce(_) | Request::Marker { .. } => LATE,
             _ => self.plan.late,
         });
         if is_late {
@@ -246,12 +248,17 @@ impl World {
 
     /// Advances the clock of the coordinators' tasks, and lets them run.
     pub fn run_tasks(&self) {
+        let behind = Duration::from_micros(self.now).saturating_sub(self.started.elapsed());
+        let is_woken = self.runtime.metrics().global_queue_depth() > 0;
+        if behind.is_zero() && !is_woken {
+            return;
+        }
+
         self.runtime.block_on(async {
-            let behind = Duration::from_micros(self.now).saturating_sub(self.started.elapsed());
             if !behind.is_zero() {
                 tokio::time::advance(behind).await;
             }
-            for _ in 0..TURNS {
+            for _ in 0..if is_woken { TURNS } else { 1 } {
                 tokio::task::yield_now().await;
             }
         });
@@ -319,7 +326,12 @@ impl World {
             Event::Request { to, .. } => node(to),
             Event::Response { call, .. } | Event::Fail { call } => self.calls.get(call).and_then(|c| node(&c.from)),
             Event::Tick { node, .. } => Some(*node),
-            Event::Client(_) | Event::ControllerTick | Event::Suspect { .. } | Event::Begin(_) | Event::End(_) => None,
+            Event::Client(_)
+            | Event::ControllerTick
+            | Event::Suspect { .. }
+            | Event::Backup
+            | Event::Begin(_)
+            | Event::End(_) => None,
         }
     }
 
@@ -353,6 +365,7 @@ impl World {
             Event::Client(client) => self.client_turn(client),
             Event::ControllerTick => self.controller_tick()?,
             Event::Suspect { node, epoch } => self.suspect(node, epoch)?,
+            Event::Backup => self.continue_backup(),
             Event::Begin(fault) => self.begin(fault)?,
             Event::End(fault_end) => self.end(fault_end)?,
         }

@@ -30,10 +30,10 @@ impl World {
         }
         let Received { end: next, records: received, .. } = Received::filter(spec.offset, &data.batches, data.aborted);
         let tp = (partition.topic_id(), partition.index());
-        if let Some(history) = self.check.histories.get(&tp).filter(|h| !h.loss_allowed && !self.is_state_lost()) {
+        if !self.check.is_loss_allowed(&tp) && !self.is_state_lost() {
             let locate = |v: Violation| Violation::new(v.rule, format!("{}-{}: {}", partition.topic(), tp.1, v.text));
             let is_compacted = &**partition.topic() == COMPACTED;
-            check_read(&history.committed, spec.offset..next, &received, is_compacted).map_err(locate)?;
+            check_read(&self.check.decided_log(tp), spec.offset..next, &received, is_compacted).map_err(locate)?;
         }
         Ok(Ok(next))
     }

@@ -36,9 +36,10 @@ impl World {
             }
             Request::Txn(writer, request) => self.serve_txn(id, call, writer, request),
             Request::TxnProduce(write) => self.serve_txn_produce(id, call, write),
-            Request::Marker { target, marker, epoch_per_txn } => {
-                self.serve_marker(id, call, &target, (marker, epoch_per_txn));
+            Request::Marker { request, marker, epoch_per_txn } => {
+                self.serve_marker(id, call, &request, marker, epoch_per_txn)
             }
+            Request::Repair(fetch) => self.serve_repair(id, call, fetch),
             Request::Fetch { follower, fetch, broker_epoch, fetcher, session } => {
                 self.begin_fetch(id, call, follower, (fetch, broker_epoch), (fetcher, session));
                 // The request told the leader its follower's log end offset.
@@ -292,6 +293,7 @@ impl World {
             process.manager.tick(now_ms);
         }
         self.monitor_storage(id);
+        self.report_log_ends(id);
         self.assign_dirs(id);
         self.tick(id, every, Tick::Replicas);
         self.touch(id);
@@ -324,7 +326,9 @@ fn read_error(error: &ReadError) -> ClientError {
 
 fn append_error(error: &AppendError) -> ClientError {
     match error {
-        AppendError::Log(LogAppendError::OutOfOrderSequence { .. }) => ClientError::Sequence,
+        AppendError::Log(LogAppendError::OutOfOrderSequence { .. } | LogAppendError::SequenceReused { .. }) => {
+            ClientError::Sequence
+        }
         AppendError::Log(LogAppendError::InvalidTxnState { .. } | LogAppendError::InvalidProducerEpoch { .. }) => {
             ClientError::Fenced
         }

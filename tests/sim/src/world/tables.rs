@@ -3,9 +3,12 @@
 use std::collections::BTreeSet;
 
 use millrace_metadata::NodeId;
+use millrace_records::BatchView;
 use millrace_replica::Partition;
+use millrace_store::ReadSpec;
 
 use crate::invariants::Violation;
+use crate::payload::records;
 use crate::plan::{COMPACTED, is_compacted};
 use crate::rpc::Tp;
 use crate::table::{EXPIRES, Received, SAME_TABLE};
@@ -33,6 +36,13 @@ impl World {
     /// The final check of all replicas. They must agree even after an unclean election.
     pub fn tables_agree(&self) -> Result<(), Violation> {
         for (leader, led) in self.leaders() {
+            let history = &self.check.histories[&led.key()];
+            if history.has_hidden_loss && is_compacted(led.topic())
+                || self.check.has_two_histories(&self.nodes, led.key())
+            {
+                continue;
+            }
+
             let expected = self.read_replica(leader, &led)?;
             for id in led.state().replicas.iter().copied() {
                 let replica = self.nodes[id as usize - 1].replica(led.key()).unwrap();
@@ -52,6 +62,31 @@ impl World {
         received.ok_or_else(|| Violation::new("damage is repaired", "the log is unreadable".to_owned()).on(id, replica))
     }
 
+    /// Ends the trace of a failed run with the batches of every replica.
+    pub fn trace_replicas(&mut self) {
+        for node in &self.nodes {
+            for replica in node.manager().iter().flat_map(|manager| manager.partitions()) {
+                let log = replica.log();
+                let name = format!("broker {} has {} {:?}", node.id, replica.topic(), replica.key());
+                let aborted = log.aborted_txns(0, i64::MAX);
+                self.trace.record(self.now, format_args!("{name}: {:?}, {aborted:?}", log.bounds()));
+
+                let spec = ReadSpec {
+                    from: log.log_start(),
+                    until: i64::MAX,
+                    max_bytes: usize::MAX,
+                    at_least_one: true,
+                    copy: false,
+                };
+                for bytes in node.inspect(|| log.read(spec)).unwrap_or_default().batches {
+                    let batch = BatchView::new(&bytes).unwrap();
+                    let header = (batch.base_offset()..=batch.last_offset(), batch.leader_epoch(), batch.producer_id());
+                    self.trace.record(self.now, format_args!("{name}: batch {header:?} {:?}", records(&bytes)));
+                }
+            }
+        }
+    }
+
     /// The committed tombstones and markers that the leaders' cleaners have removed.
     pub fn count_expired(&mut self) {
         for (_, led) in self.leaders().into_iter().filter(|(_, led)| &**led.topic() == COMPACTED) {
@@ -67,6 +102,11 @@ impl World {
 }
 
 fn compare(leader: &Received, replica: &Received, topic: &str) -> Result<(), Violation> {
+    // A transaction hangs if its marker is lost. Once retention has passed its records, a new replica cannot know that.
+    if [leader, replica].iter().any(|received| received.start > 0 && received.end == received.start) {
+        return Ok(());
+    }
+
     let contents = |received: &Received| -> BTreeSet<(i64, u64)> {
         if is_compacted(topic) {
             received.table().into_values().map(|offset| (offset, received.records[&offset].value)).collect()

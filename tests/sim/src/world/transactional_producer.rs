@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 use millrace_coordinator::java_string_hash;
 use millrace_metadata::ErrorCode;
 use millrace_metadata::names::TRANSACTION_STATE;
+use millrace_transactions::STALE_CONNECTION;
 use rand::Rng;
 
 use super::clients::{Client, Work};
@@ -23,9 +24,10 @@ const BACKOFF_US: u64 = 30_000;
 
 impl World {
     pub fn start_transactional_producer(&mut self, id: String) {
-        let writer = Writer { id, producer: NO_PRODUCER, epoch_per_txn: self.rng.random_bool(0.5) };
+        let writer = Writer { id, producer: NO_PRODUCER, epoch_per_txn: self.rng.random_bool(0.5), connected: 0 };
         let steps = [Step::Call(TxnRequest::Init)].into();
-        let producer = TxnProducer { writer, txn: 0, steps, sequences: BTreeMap::new(), has_successor: false };
+        let producer =
+            TxnProducer { writer, txn: 0, steps, sequences: BTreeMap::new(), connection: None, has_successor: false };
         self.clients.push(Client::new(Target::default(), Work::Transact(producer)));
         self.after(BACKOFF_US, Event::Client(self.clients.len() - 1));
     }
@@ -71,7 +73,11 @@ impl World {
         self.find_leader(at);
         let Some((leader, tp)) = self.clients[at].leader else { return self.after(BACKOFF_US, Event::Client(at)) };
 
+        let now = self.now;
         let producer = self.producer(at);
+        if matches!(producer.steps[0], Step::Call(_)) && producer.connection.replace(leader) != Some(leader) {
+            producer.writer.connected = now;
+        }
         let request = match producer.steps[0].clone() {
             Step::Write(target, values) => Request::TxnProduce(producer.write(target, tp.0, &values, now_ms)),
             Step::Call(request) => Request::Txn(producer.writer.clone(), request),
@@ -90,6 +96,10 @@ impl World {
     ) -> Result<(), Violation> {
         let (step, is_checked) = (self.producer(at).steps[0].clone(), !self.is_state_lost());
         self.trace.record(self.now, format_args!("client {at}: {step:x?}: {response:?}"));
+        if matches!((&step, &response), (Step::Call(_), None | Some(Response::Txn(Err(STALE_CONNECTION))))) {
+            self.producer(at).connection = None;
+        }
+
         let mut pause = self.rng.random_range(0..30_000);
         match (step, response) {
             (Step::Call(request), Some(Response::Txn(Ok(next)))) => {

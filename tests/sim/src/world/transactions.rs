@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::ready;
@@ -10,7 +11,7 @@ use millrace_log::Origin;
 use millrace_metadata::names::TRANSACTION_STATE;
 use millrace_metadata::{ErrorCode, NodeId};
 use millrace_replica::{AppendCx, Partition, TxnGuard};
-use millrace_transactions::Partitions;
+use millrace_transactions::{Partitions, STALE_CONNECTION};
 
 use crate::mutation::Mutation;
 use crate::net::Addr;
@@ -28,9 +29,12 @@ impl World {
     pub fn serve_txn(&mut self, id: NodeId, call: CallId, writer: Writer, request: TxnRequest) {
         self.trace.record(self.now, format_args!("broker {id}: call {call}: {writer:?}: {request:?}"));
         let (spare_id, mutation) = (FIRST_PRODUCER_ID + self.unique() as i64, self.mutation);
-        let Writer { id: name, mut producer, epoch_per_txn } = writer;
+        let Writer { id: name, mut producer, epoch_per_txn, connected } = writer;
         let Some(process) = &mut self.nodes[id as usize - 1].process else { return };
-        let coordinator = process.transactions.coordinator.clone();
+        let mut coordinator = process.transactions.coordinator.clone();
+        if mutation != Some(Mutation::IgnoresConnections) {
+            coordinator = coordinator.for_connection(self.started + Duration::from_micros(connected));
+        }
         if matches!(request, TxnRequest::End { .. }) && mutation == Some(Mutation::IgnoresProducerEpoch) {
             producer = coordinator.describe(&name).map_or(producer, |txn| txn.producer);
         }
@@ -114,12 +118,11 @@ impl World {
             return self.append_txn(id, call, write, guard);
         }
         let Some(process) = &self.node(id).process else { return };
-        let index = process.transactions.coordinator.partition_for(&write.writer.id);
-        let Some(state) = process.image.partition(TRANSACTION_STATE, index).filter(|p| p.has_leader()) else {
+        let Some(verifier) = process.transactions.coordinator.verifier(&write.writer.id, producer.id, &process.image)
+        else {
             return self.respond(call, Response::Produced(Err(ClientError::Retry)));
         };
-        let (route, request) =
-            ((Addr::Node(id), Addr::Node(state.leader)), Request::Txn(write.writer.clone(), request));
+        let (route, request) = ((Addr::Node(id), Addr::Node(verifier)), Request::Txn(write.writer.clone(), request));
         self.call(route, request, Purpose::Verify { produce: call, write, guard }, PEER_TIMEOUT_US);
     }
 
@@ -165,5 +168,9 @@ impl World {
 
 pub fn is_retriable(error: ErrorCode) -> bool {
     use ErrorCode::{ConcurrentTransactions, CoordinatorLoadInProgress, CoordinatorNotAvailable, NotCoordinator};
-    matches!(error, ConcurrentTransactions | CoordinatorLoadInProgress | CoordinatorNotAvailable | NotCoordinator)
+    error == STALE_CONNECTION
+        || matches!(
+            error,
+            ConcurrentTransactions | CoordinatorLoadInProgress | CoordinatorNotAvailable | NotCoordinator
+        )
 }
