@@ -11,7 +11,7 @@ use millrace_tests::chaos::{Chaos, Kind, chaos};
 use millrace_tests::cluster::Plan;
 use millrace_tests::harness::Peer;
 
-const DISK_MIB: u64 = 512;
+const DISK_MIB: u64 = 1024;
 /// The name of the run whose producers are transactional.
 const TRANSACTIONS: &str = "transactions";
 
@@ -28,7 +28,11 @@ fn seed() -> u64 {
 
 /// Adds what the plan needs for these kinds of faults.
 fn prepare(plan: Plan, kinds: &[Kind]) -> Plan {
-    let mut plan = plan.set("offsets.topic.num.partitions", "3").set("replica.lag.time.max.ms", "4000");
+    let mut plan = plan
+        .set("offsets.topic.num.partitions", "3")
+        .set("replica.lag.time.max.ms", "4000")
+        .set("transaction.state.log.num.partitions", "3")
+        .set("transaction.abort.timed.out.transaction.cleanup.interval.ms", "500");
     if plan.peer == Peer::Kafka {
         // Millrace's defaults detect a dead or unresponsive broker faster than this.
         plan = plan.set("broker.session.timeout.ms", "4000").set("broker.heartbeat.interval.ms", "500");
@@ -85,10 +89,7 @@ fn separate_controllers() {
 
 #[test]
 fn transactions() {
-    let plan = Plan::combined(Peer::from_env(), 3)
-        .set("transaction.state.log.num.partitions", "3")
-        .set("transaction.abort.timed.out.transaction.cleanup.interval.ms", "500");
-    run_on(plan, TRANSACTIONS, &[Kind::Kill, Kind::KillMany, Kind::Pause, Kind::Isolate, Kind::Cut], 45, seed());
+    run(TRANSACTIONS, &[Kind::Kill, Kind::KillMany, Kind::Pause, Kind::Isolate, Kind::Cut], 45, seed());
 }
 
 #[test]
@@ -112,6 +113,11 @@ fn damaged_files() {
 }
 
 #[test]
+fn older_copies_of_compacted_logs() {
+    run("copies", &[Kind::Snapshot, Kind::ReplaceDisk, Kind::ReassignOffline], 30, seed());
+}
+
+#[test]
 fn everything_mixed() {
     let kinds: Vec<Kind> = Kind::ALL.iter().map(|(_, kind)| *kind).filter(|k| *k != Kind::DiskSlow).collect();
     let limit = Duration::from_secs(60 * number("MILLRACE_SOAK_MINUTES").unwrap_or(0));
@@ -119,6 +125,7 @@ fn everything_mixed() {
     run("mixed", &kinds, 40, seed());
     while begin.elapsed() < limit {
         run("mixed", &kinds, 120, seed());
+        run(TRANSACTIONS, &kinds, 120, seed());
         // Throttling needs a block device, not a tmpfs.
         run("slow", &[Kind::DiskSlow, Kind::Kill, Kind::Restart], 60, seed());
     }

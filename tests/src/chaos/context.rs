@@ -62,6 +62,8 @@ pub struct Cx {
     pub acknowledged: AtomicU64,
     /// Offset commits sent or fetched.
     pub commits: AtomicU64,
+    /// The producers of the compacted topic that have committed.
+    pub table_writers: AtomicU32,
     /// Last offset that any member of the group read, by partition.
     pub group_at: Mutex<Vec<i64>>,
     numbers: AtomicU32,
@@ -84,6 +86,7 @@ impl Cx {
             acknowledged: AtomicU64::new(0),
             commits: AtomicU64::new(0),
             group_at: Mutex::new(vec![-1; load.partitions as usize]),
+            table_writers: AtomicU32::new(0),
             numbers: AtomicU32::new(0),
             sessions: AtomicU64::new(0),
             client_errors: Mutex::new(Vec::new()),

@@ -6,12 +6,14 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
+use super::disks;
+use super::table_writers::TABLE;
 use crate::cluster::{Cluster, Plane};
 use crate::damage::{Damage, Way, remove_set_aside};
 
 /// How long a node may take to recover.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// Selects a node by its current role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,9 +54,23 @@ pub enum Fault {
     Clock(Target, i64),
     /// Kills the node and damages one of its files, chosen by this seed.
     Damage(Target, u64),
+    /// Kills the node, or all brokers, and replaces the node's stores with older copies.
+    Snapshot {
+        target: Target,
+        kills_all: bool,
+    },
+    /// Kills the node and empties one of its directories.
+    ReplaceDisk(Target),
+    /// Kills the node, and reassigns its replicas of the compacted topic away and back.
+    ReassignOffline(Target),
 }
 
 impl Fault {
+    /// Such a fault begins in a healthy cluster, so that intact replicas exist.
+    pub(super) fn destroys_replicas(&self) -> bool {
+        matches!(self, Fault::Damage(..) | Fault::Snapshot { .. } | Fault::ReplaceDisk(_) | Fault::ReassignOffline(_))
+    }
+
     /// Whether the fault can keep a replica out of the ISR while all nodes run.
     fn may_hold_replicas_back(&self) -> bool {
         matches!(self, Fault::Cut { .. } | Fault::Lose(..) | Fault::DiskFull(_) | Fault::DiskSlow(..))
@@ -106,10 +122,10 @@ pub fn inject(
         }
         Fault::Kill(target) | Fault::Pause(target) | Fault::Isolate(target) | Fault::Lose(target, _) => *target,
         Fault::Cut { from, .. } => *from,
-        Fault::Damage(target, _) => {
-            [topic, OFFSETS_TOPIC].iter().try_for_each(|topic| cluster.wait_in_sync(topic, RECOVERY_TIMEOUT))?;
-            *target
-        }
+        Fault::Damage(target, _)
+        | Fault::Snapshot { target, .. }
+        | Fault::ReplaceDisk(target)
+        | Fault::ReassignOffline(target) => *target,
         Fault::DiskFull(target) | Fault::DiskSlow(target, _) | Fault::Delay(target, _) | Fault::Clock(target, _) => {
             *target
         }
@@ -120,6 +136,9 @@ pub fn inject(
     match fault {
         Fault::Kill(_) => cluster.kill9(id)?,
         Fault::Damage(_, seed) => damage(cluster, id, *seed)?,
+        Fault::Snapshot { kills_all, .. } => disks::roll_back(cluster, id, *kills_all)?,
+        Fault::ReplaceDisk(_) => disks::replace_disk(cluster, id)?,
+        Fault::ReassignOffline(_) => reassign_offline(cluster, id)?,
         Fault::Pause(_) => cluster.pause(id)?,
         Fault::Isolate(_) => cluster.isolate(id)?,
         Fault::Lose(_, percent) => cluster.lose(id, *percent)?,
@@ -198,6 +217,18 @@ fn shrink(cluster: &mut Cluster, topic: &str, partition: i32) -> anyhow::Result<
         if view.leader_epoch % 2 == 0 { Some(leader) } else { view.replicas.iter().copied().find(|r| *r != leader) };
     let rest: Vec<i32> = view.replicas.iter().copied().filter(|r| Some(*r) != gone).collect();
     reassign(cluster, topic, partition, &rest)
+}
+
+fn reassign_offline(cluster: &mut Cluster, id: i32) -> anyhow::Result<()> {
+    cluster.kill9(id)?;
+    cluster.wait_controller_reachable(RECOVERY_TIMEOUT)?;
+    for mut view in cluster.leaders(TABLE)? {
+        view.replicas.retain(|replica| *replica != id);
+        reassign(cluster, TABLE, view.index, &view.replicas)?;
+    }
+
+    std::thread::sleep(disks::ABSENCE);
+    restore(cluster, TABLE)
 }
 
 fn reassign(cluster: &mut Cluster, topic: &str, partition: i32, replicas: &[i32]) -> anyhow::Result<()> {

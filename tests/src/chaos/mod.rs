@@ -3,6 +3,7 @@
 
 mod clients;
 mod context;
+mod disks;
 mod faults;
 mod final_read;
 mod group;
@@ -11,6 +12,8 @@ mod producers;
 mod readers;
 mod run;
 mod schedule;
+mod table;
+mod table_writers;
 mod transactions;
 mod watchdog;
 

@@ -4,17 +4,23 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::time::{Duration, Instant};
 
+use anyhow::Context;
+
 use super::clients::Running;
 use super::context::{Cx, Load};
-use super::faults::{Injected, heal, inject};
+use super::disks;
+use super::faults::{Injected, OFFSETS_TOPIC, heal, inject};
 use super::final_read::{ends, read_log, read_stable, rotate};
 use super::schedule::{Kind, Schedule, Step};
+use super::table::{TableLoad, check_replicas};
+use super::table_writers::TABLE;
 use crate::checker::{History, Read, check, report};
 use crate::cluster::{Cluster, Plan};
 use crate::raw::Conn;
 
 const TOPIC: &str = "chaos";
 pub const PARTITIONS: i32 = 4;
+const REPLICAS: i16 = 3;
 /// How long producers may wait for an acknowledgement once all nodes are back.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(60);
 const SYNC_TIMEOUT: Duration = Duration::from_secs(120);
@@ -27,6 +33,21 @@ pub struct Chaos {
     pub kinds: Vec<Kind>,
     pub length: Duration,
     pub transactional: bool,
+}
+
+impl Chaos {
+    /// Whether transactions also write to a compacted topic, and the run ends with a backup and its restore.
+    fn has_table(&self) -> bool {
+        self.kinds.iter().any(|kind| kind.needs_table())
+    }
+
+    fn wait_in_sync(&self, cluster: &mut Cluster) -> anyhow::Result<()> {
+        let mut topics = vec![TOPIC, OFFSETS_TOPIC];
+        if self.has_table() {
+            topics.extend([TABLE, "__transaction_state"]);
+        }
+        topics.into_iter().try_for_each(|topic| cluster.wait_in_sync(topic, SYNC_TIMEOUT))
+    }
 }
 
 #[derive(Debug)]
@@ -44,7 +65,13 @@ pub struct Summary {
 /// On failure, the error has the seed and the directory with the logs.
 pub fn chaos(chaos: &Chaos) -> anyhow::Result<Summary> {
     eprintln!("=== {}: MILLRACE_CHAOS_SEED={} for {:?}, {:?}", chaos.name, chaos.seed, chaos.length, chaos.kinds);
-    let mut cluster = Cluster::start(&chaos.plan)?;
+    let mut cluster = chaos.plan.prepare()?;
+    if chaos.has_table() {
+        disks::configure(&mut cluster)?;
+    }
+    cluster.ids().into_iter().try_for_each(|id| cluster.spawn(id))?;
+    cluster.wait_formed(SYNC_TIMEOUT)?;
+
     let mut timeline = Timeline::default();
     let outcome = run_and_check(chaos, &mut cluster, &mut timeline);
     outcome.map_err(|e| {
@@ -68,12 +95,17 @@ impl Timeline {
 
 fn run_and_check(chaos: &Chaos, cluster: &mut Cluster, timeline: &mut Timeline) -> anyhow::Result<Summary> {
     // The final read needs every record, so disable retention.
-    cluster.create_topic(TOPIC, PARTITIONS, 3, &[("min.insync.replicas", "2"), ("retention.ms", "-1")])?;
+    cluster.create_topic(TOPIC, PARTITIONS, REPLICAS, &[("min.insync.replicas", "2"), ("retention.ms", "-1")])?;
     let addrs: BTreeMap<_, _> = cluster.brokers().into_iter().map(|id| (id, cluster.addr(id))).collect();
     let load = if chaos.transactional { Load::transactional } else { Load::new };
     let cx = Cx::new(&load(TOPIC, PARTITIONS), addrs);
+    let backup = tempfile::tempdir()?;
+    let table = chaos.has_table().then(|| TableLoad::start(cluster, &cx)).transpose()?;
     let running = Running::start(&cx);
     let worked = rounds(chaos, cluster, timeline, &running);
+    let backup_began = cx.now();
+    let backed_up = if table.is_some() && worked.is_ok() { disks::back_up(cluster, backup.path()) } else { Ok(()) };
+
     // Stop the clients even after a failure. A failed run's history is not checked.
     let mut stable = Vec::new();
     let finished = running.finish(|| match &worked {
@@ -84,14 +116,29 @@ fn run_and_check(chaos: &Chaos, cluster: &mut Cluster, timeline: &mut Timeline) 
         Ok(_) => ends(|id| connect(cluster, id), TOPIC),
         Err(_) => Ok(vec![-1; PARTITIONS as usize]),
     });
+    let written = table.map(TableLoad::finish).transpose();
     let (rounds, slowest) = worked?;
+    let written = written?;
+    backed_up?;
+
     let mut history = History { stable, ..finished? };
     history.log = read_log(|id| connect(cluster, id), TOPIC)?;
-    second_read(cluster, &cx, &mut history)?;
+    for _ in 1..REPLICAS {
+        read_next_replicas(cluster, &cx, &mut history)?;
+    }
     let violations = check(&history);
     anyhow::ensure!(violations.is_empty(), "{} violations\n{}", violations.len(), report(&violations));
     let client_errors = cx.client_errors.lock().unwrap_or_else(|e| e.into_inner()).clone();
     anyhow::ensure!(client_errors.is_empty(), "client errors:\n{}", client_errors.join("\n"));
+
+    if let Some(written) = &written {
+        check_replicas(cluster, &cx, written, cx.now())?;
+        timeline.record(&cx, "restoring the backup".to_owned());
+        disks::restore(cluster, backup.path())?;
+        cluster.wait_formed(SYNC_TIMEOUT)?;
+        check_replicas(cluster, &cx, written, backup_began).context("after the restore")?;
+    }
+
     let mut logged_errors = cluster.logged_errors();
     if chaos.kinds.contains(&Kind::DiskFull) {
         const EXPECTED: [&str; 4] = ["disk full", "no space left", "No space left", "os error 28"];
@@ -109,7 +156,7 @@ fn run_and_check(chaos: &Chaos, cluster: &mut Cluster, timeline: &mut Timeline) 
         acknowledged: history.acknowledged(),
         read: history.reads.len(),
         commits: history.commits.len(),
-        transactions: history.txns.len(),
+        transactions: history.txns.len() + written.map_or(0, |written| written.len()),
     })
 }
 
@@ -119,7 +166,7 @@ fn connect(cluster: &Cluster, id: i32) -> anyhow::Result<Conn> {
 }
 
 /// Reads the log again from other replicas, as one more read session.
-fn second_read(cluster: &mut Cluster, cx: &Cx, history: &mut History) -> anyhow::Result<()> {
+fn read_next_replicas(cluster: &mut Cluster, cx: &Cx, history: &mut History) -> anyhow::Result<()> {
     rotate(cluster, TOPIC)?;
     if !history.stable.is_empty() {
         let again = read_stable(cx, |id| connect(cluster, id))?;
@@ -152,6 +199,9 @@ fn rounds(
         if begin.elapsed() > chaos.length {
             break;
         }
+        if step.first.destroys_replicas() {
+            chaos.wait_in_sync(cluster)?;
+        }
         let injected = round(cluster, timeline, cx, &step)?;
         timeline.record(cx, format!("round {count}: heal"));
         heal(cluster, TOPIC, &injected)?;
@@ -166,7 +216,7 @@ fn rounds(
         std::thread::sleep(step.rest);
     }
     cluster.wait_formed(SYNC_TIMEOUT)?;
-    cluster.wait_in_sync(TOPIC, SYNC_TIMEOUT)?;
+    chaos.wait_in_sync(cluster)?;
     Ok((count, slowest))
 }
 

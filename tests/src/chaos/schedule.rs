@@ -25,10 +25,13 @@ pub enum Kind {
     Delay,
     Clock,
     Damage,
+    Snapshot,
+    ReplaceDisk,
+    ReassignOffline,
 }
 
 impl Kind {
-    pub const ALL: [(&'static str, Kind); 13] = [
+    pub const ALL: [(&'static str, Kind); 16] = [
         ("kill", Kind::Kill),
         ("massacre", Kind::KillMany),
         ("pause", Kind::Pause),
@@ -42,11 +45,19 @@ impl Kind {
         ("delay", Kind::Delay),
         ("clock", Kind::Clock),
         ("damage", Kind::Damage),
+        ("snapshot", Kind::Snapshot),
+        ("replace", Kind::ReplaceDisk),
+        ("offline", Kind::ReassignOffline),
     ];
 
     pub fn parse(name: &str) -> anyhow::Result<Kind> {
         let known = Kind::ALL.iter().find(|(n, _)| *n == name);
         known.map(|(_, kind)| *kind).ok_or_else(|| anyhow::anyhow!("unknown fault {name}"))
+    }
+
+    /// Whether the run needs two directories per broker and the compacted topic.
+    pub(super) fn needs_table(self) -> bool {
+        matches!(self, Kind::Snapshot | Kind::ReplaceDisk | Kind::ReassignOffline)
     }
 
     pub fn needs_net(self) -> bool {
@@ -118,6 +129,9 @@ impl Schedule {
             Kind::DiskSlow => Fault::DiskSlow(target, 1 << self.rng.random_range(16..21)),
             Kind::Delay => Fault::Delay(target, 1 << self.rng.random_range(1..10)),
             Kind::Damage => Fault::Damage(target, self.rng.random()),
+            Kind::Snapshot => Fault::Snapshot { target, kills_all: self.rng.random_bool(0.5) },
+            Kind::ReplaceDisk => Fault::ReplaceDisk(target),
+            Kind::ReassignOffline => Fault::ReassignOffline(target),
             Kind::Clock => {
                 // Step back less than an hour, or `message.timestamp.after.max.ms` would reject the clients'
                 // timestamps.
@@ -138,8 +152,7 @@ impl Iterator for Schedule {
             let kind = self.kinds[self.rng.random_range(0..self.kinds.len())];
             self.fault(kind)
         });
-        // Damage begins in a healthy cluster, so that intact replicas exist.
-        let second = second.filter(|fault| !matches!(fault, Fault::Damage(..)));
+        let second = second.filter(|fault| !fault.destroys_replicas());
         let mut millis = |range: std::ops::Range<u64>| Duration::from_millis(self.rng.random_range(range));
         let (hold, rest) = (millis(200..6_000), millis(0..1_500));
         Some(Step { first, second, hold, rest, settle: self.rng.random_bool(0.7) })

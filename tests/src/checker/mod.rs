@@ -3,12 +3,14 @@
 
 mod commits;
 mod records;
+mod table;
 #[cfg(test)]
 mod tests;
 mod transactions;
 mod violation;
 
 pub use records::check;
+pub use table::{Table, TableTxn, check_tables};
 pub use violation::{Violation, report};
 
 /// Nanoseconds since the start of the test.

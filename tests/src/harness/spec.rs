@@ -156,9 +156,10 @@ impl Spec {
         self
     }
 
+    /// The first directory of `log.dirs`.
     pub fn data_dir(&self) -> PathBuf {
         match self.setting("log.dirs") {
-            Some(dir) => PathBuf::from(dir),
+            Some(dirs) => PathBuf::from(dirs.split(',').next().unwrap_or(dirs)),
             None => self.dir.path().join("data"),
         }
     }
