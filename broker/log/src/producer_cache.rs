@@ -60,6 +60,14 @@ impl LogManager {
 }
 
 impl PartitionLog {
+    /// Whether `batch` has overtaken its producer's first batch: a log that was never written cannot have forgotten the
+    /// producer (KAFKA-15591). The caller then sets [`crate::LeaderAppend::after_gap`].
+    pub fn skips_first_batch(&self, batch: BatchView<'_>) -> bool {
+        // A recreated topic or an unclean election also leaves a log empty. An idempotent producer then starts again at
+        // sequence 0 by itself, but a transactional one would fail.
+        batch.base_sequence() > 0 && !batch.is_transactional() && self.end() == 0
+    }
+
     /// All producers, sorted by id; may block on disk.
     pub fn producers(&self) -> Result<Vec<(i64, Producer)>, StoreError> {
         let mut all = Vec::new();

@@ -42,13 +42,15 @@ struct Inner {
 impl TransactionCoordinator {
     /// Starts without partitions. The caller must write the markers of each task that it receives, and then call
     /// [`TransactionCoordinator::markers_written`]. Needs a tokio runtime.
+    /// `connection_clock` is the clock of [`TransactionCoordinator::for_connection`].
     pub fn start(
         settings: TransactionSettings,
         log: Arc<dyn CoordinatorLog>,
         clock: Clock,
+        connection_clock: fn() -> Instant,
     ) -> (TransactionCoordinator, UnboundedReceiver<MarkerTask>) {
         let (markers, tasks) = unbounded_channel();
-        let new_shard = move |settings, epoch| Shard::new(settings, epoch, markers.clone(), Instant::now());
+        let new_shard = move |settings, epoch| Shard::new(settings, epoch, markers.clone(), connection_clock());
         let runtime = Runtime::start(Arc::new(settings), log, clock, new_shard);
         let inner = Inner {
             runtime,

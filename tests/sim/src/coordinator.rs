@@ -95,7 +95,8 @@ impl Transactions {
         };
         let now_ms = Arc::new(AtomicI64::new(now_ms));
         let log = Arc::new(InternalLog { topic: TRANSACTION_STATE, manager, now_ms: now_ms.clone() });
-        let (coordinator, tasks) = TransactionCoordinator::start(settings, log, clock(now_ms.clone()));
+        let (coordinator, tasks) =
+            TransactionCoordinator::start(settings, log, clock(now_ms.clone()), tokio::time::Instant::now);
         Transactions { coordinator, now_ms, waits: Vec::new(), tasks, sending: BTreeMap::new() }
     }
 }

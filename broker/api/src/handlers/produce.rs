@@ -229,11 +229,13 @@ impl Appender<'_> {
         State::from_append(appended, partition, append_cx)
     }
 
-    /// librdkafka and Millrace's own client are exempt. They continue their sequence in a recreated topic, where a
-    /// refusal would be fatal to them, and they start each connection with their oldest unacknowledged batch.
+    /// librdkafka, Sarama and Millrace's own client are exempt. They continue their sequence in a recreated topic, where
+    /// a refusal would fail their records.
     fn skips_first_batch(&self, partition: &Partition, records: &[u8]) -> bool {
-        BatchView::new(records).is_some_and(|batch| partition.log().skips_first_batch(batch, partition.leader_epoch()))
-            && !self.cx.conn.software().is_some_and(|software| software.is_librdkafka() || software.name == "millrace")
+        BatchView::new(records).is_some_and(|batch| partition.log().skips_first_batch(batch))
+            && !self.cx.conn.software().is_some_and(|software| {
+                software.is_librdkafka() || software.name == "sarama" || software.name == "millrace"
+            })
     }
 }
 

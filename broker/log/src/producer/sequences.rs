@@ -3,7 +3,6 @@
 use millrace_records::batch::{BatchView, increment_sequence};
 
 use super::Producer;
-use crate::partition_log::PartitionLog;
 
 impl Producer {
     /// Whether `batch` shares its sequence numbers with a batch of another transaction.
@@ -24,16 +23,5 @@ impl Producer {
         let has_ended = self.txn_first_offset < 0 || stored.last_offset < self.txn_first_offset;
         let is_first = stored.first_offset() == self.txn_first_offset;
         has_ended || (is_first && self.first_payload_crc.is_some_and(|crc| crc != batch.payload_crc()))
-    }
-}
-
-impl PartitionLog {
-    /// Whether `batch` has overtaken its producer's first batch: a log that was never written cannot have forgotten the
-    /// producer (KAFKA-15591). The caller then sets [`crate::LeaderAppend::after_gap`].
-    pub fn skips_first_batch(&self, batch: BatchView<'_>, leader_epoch: i32) -> bool {
-        // An unclean election can also leave a log empty. An idempotent producer then starts again at sequence 0 by
-        // itself, but a transactional one would fail.
-        let is_exempt = batch.is_transactional() && leader_epoch > 0;
-        batch.base_sequence() > 0 && !is_exempt && self.end() == 0
     }
 }

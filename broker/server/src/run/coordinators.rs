@@ -43,7 +43,8 @@ impl Coordinators {
         });
         let share = ShareCoordinator::new(log(SHARE_GROUP_STATE), clock.clone());
         let settings = transaction_settings(config, &config.topic_defaults.0);
-        let (transactions, marker_tasks) = TransactionCoordinator::start(settings, log(TRANSACTION_STATE), clock);
+        let (transactions, marker_tasks) =
+            TransactionCoordinator::start(settings, log(TRANSACTION_STATE), clock, tokio::time::Instant::now);
         (Coordinators { groups, transactions, share }, marker_tasks)
     }
 
