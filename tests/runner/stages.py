@@ -55,6 +55,7 @@ def lint() -> list[Result]:
         *check("mypy", ["mypy", "--strict", "--cache-dir", "target/mypy", *sources]),
         *eslint(),
         *javac(APPLICATIONS / "streams", "tests/conformance/pom.xml"),
+        *javac(Path("tests/src/chaos"), "tests/conformance/pom.xml"),
         *javac(APPLICATIONS / "flink", f"{APPLICATIONS}/flink/pom.xml"),
         *javac(FLINK_RUNNER / "src", f"{FLINK_RUNNER}/pom.xml"),
         *javac(Path("tests/tests/analytics"), f"{FLINK_RUNNER}/pom.xml"),

@@ -75,6 +75,16 @@ fn a_survivor_outside_the_isr_leads_once_the_others_return_empty() -> Result<()>
     cluster.stop(1)?;
     lose_disks(&mut cluster, [2, 3])?;
 
+    for id in [1, 2, 3] {
+        cluster.spawn(id)?;
+    }
+    cluster.wait("the survivor's log to name the command", TIMEOUT, |cluster| {
+        Ok(cluster.log_text(1).contains("2 of 3 voters run without their metadata").then_some(()))
+    })?;
+    for id in [1, 2, 3] {
+        cluster.kill9(id)?;
+    }
+
     assert!(recover(&cluster, 1)?.contains("orders-0, which has no surviving in-sync replica"));
     for id in [1, 2, 3] {
         cluster.spawn(id)?;

@@ -32,6 +32,21 @@ pub fn is_lost_voter(image: &Image, id: NodeId) -> bool {
     image.controller(id).is_some_and(|registered| registered.dir == DirId::LOST)
 }
 
+/// Names the remedy if so many voters run with a new directory that the rest cannot elect a leader.
+fn report_emptied_voters<'a>(membership: &Membership, peers: impl Iterator<Item = &'a PeerInfo>) {
+    let running: Vec<&PeerInfo> = peers.collect();
+    let voters: Vec<&Peer> = membership.voter_ids().filter_map(|id| membership.get_node(&id)).collect();
+    let is_emptied = |voter: &Peer| running.iter().any(|peer| peer.node == voter.controller && peer.dir != voter.dir);
+    let emptied = voters.iter().filter(|voter| is_emptied(voter)).count();
+
+    if emptied > 0 && emptied * 2 >= voters.len() {
+        tracing::warn!(
+            "{emptied} of {} voters run without their metadata; put their disks back, or stop this node and run `millrace storage recover-quorum`",
+            voters.len()
+        );
+    }
+}
+
 /// The background task that maintains this controller's membership.
 pub struct QuorumJoiner {
     pub members: MembershipManager,
@@ -232,6 +247,7 @@ impl QuorumJoiner {
                 let absent = missing(&round);
                 let pending = if absent.is_empty() { "an election".to_owned() } else { absent.join(", ") };
                 tracing::warn!("no controller is active; waiting for {pending}");
+                report_emptied_voters(membership, peers.iter().filter(ours).copied());
             }
             None => {}
         }
