@@ -13,7 +13,7 @@ use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 
-use super::{TIMEOUT, data};
+use super::TIMEOUT;
 use crate::compaction::read_committed;
 use crate::transactions::producer;
 
@@ -138,7 +138,8 @@ impl Load {
 }
 
 pub fn log_dirs(cluster: &Cluster, id: i32) -> Vec<String> {
-    data(cluster, id).split(',').map(str::to_owned).collect()
+    let dirs = cluster.spec(id).setting("log.dirs").expect("the plan sets log.dirs");
+    dirs.split(',').map(str::to_owned).collect()
 }
 
 /// A connection to the group's coordinator, which has loaded the group.
