@@ -66,7 +66,8 @@ impl Cut {
         let coordinator = members.running.first().ok_or_else(|| unavailable("No broker is running."))?;
 
         let request = BackupRequest { action: backup_action::CUT, max_pause_ms, ..Default::default() };
-        let response = client.dedicated(coordinator).send(&request).await?;
+        let timeout = client.config().request_timeout + Duration::from_millis(max_pause_ms.unsigned_abs().into());
+        let response = client.dedicated_with_timeout(coordinator, timeout).send(&request).await?;
         match check("backup", response.error_code, response.error_message.as_deref()) {
             // The coordinator does not know the action, or another broker does not.
             Err(Error::Refused { code: ErrorCode::InvalidRequest | ErrorCode::UnsupportedVersion, .. }) => {

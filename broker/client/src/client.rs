@@ -78,7 +78,8 @@ impl Client {
         BrokerClient::new(broker, self.0.config.clone())
     }
 
-    pub(crate) fn dedicated_with_timeout(&self, broker: &Broker, request_timeout: Duration) -> BrokerClient {
+    /// As [`Client::dedicated`], for requests that may outlast the configured timeout.
+    pub fn dedicated_with_timeout(&self, broker: &Broker, request_timeout: Duration) -> BrokerClient {
         BrokerClient::new(broker, Arc::new(ClientConfig { request_timeout, ..self.config().clone() }))
     }
 

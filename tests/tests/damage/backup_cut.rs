@@ -185,3 +185,21 @@ fn the_requests_of_the_previous_cli_get_one_cut() -> Result<()> {
     assert_eq!(cluster.connect_long_timeout(1)?.request(0, &metadata)?.files.len(), 1);
     Ok(())
 }
+
+#[test]
+fn a_cut_may_outlast_the_request_timeout() -> Result<()> {
+    let cluster = start(1)?;
+    let mut conn = cluster.connect_long_timeout(1)?;
+    step(&mut conn, PREPARE, 6_000)?;
+    step(&mut conn, PAUSE, 6_000)?;
+
+    // The next cut waits for this record, which commits when the abandoned pause ends.
+    let batch = sample_batch(100, 100);
+    let body = produce_body(&ProducePart { topic: "plain", partition: 0, batch: &batch }, -1, 600_000);
+    conn.send(key::PRODUCE, PRODUCE_VERSION, &body)?;
+
+    let backup = scratch(&cluster, 1, "slow");
+    succeed(&cluster, &["backup", "create", backup.to_str().unwrap(), "--timeout=4", "--max-pause-ms=30000"])?;
+    assert!(backup.join("backup.json").exists());
+    Ok(())
+}
