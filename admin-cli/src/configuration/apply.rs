@@ -1,7 +1,9 @@
 //! `millrace configuration apply` and `rollback`.
 
+use std::collections::BTreeSet;
+
 use clap::Args;
-use millrace_admin::cleanup_policy::inherited_losses;
+use millrace_admin::cleanup_policy::{Policy, inherited_losses};
 use millrace_client::Client;
 use millrace_wire::extensions::{AlterOperationsRequest, operation_action};
 use serde::Serialize;
@@ -14,7 +16,7 @@ use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::operation::{SubmitOptions, ask};
 use crate::output::{Page, Render, list};
-use crate::terminal::Confirmation;
+use crate::terminal::{Confirmation, Destructive};
 
 /// Roll out a revision to all brokers, one at a time.
 ///
@@ -55,6 +57,8 @@ pub struct Applied {
     #[serde(skip)]
     losses: Vec<String>,
     #[serde(skip)]
+    added_policies: BTreeSet<Policy>,
+    #[serde(skip)]
     restarting: Vec<i32>,
 }
 
@@ -67,20 +71,34 @@ impl Applied {
         let to = to.map(|wanted| wanted.to_string());
         let new = properties(client, to.as_deref()).await?;
         let (changes, restarting) = in_force.changes(&new);
-        let mut losses = in_force.losses(&new);
-        losses.extend(inherited_losses(client, in_force.added_policies(&new)).await?);
+        let losses = in_force.losses(&new);
+        let added_policies = in_force.added_policies(&new);
         let brokers = in_force.broker_ids();
-        Ok(Applied { from: in_force.revision, to, changes, brokers, operation: None, losses, restarting })
+        Ok(Applied {
+            from: in_force.revision,
+            to,
+            changes,
+            brokers,
+            operation: None,
+            losses,
+            added_policies,
+            restarting,
+        })
     }
 
     /// Confirms any data loss, then submits the rollout.
     async fn execute(
-        self,
+        mut self,
         cx: &mut Cx,
         request: AlterOperationsRequest,
         (submit, confirmation): (SubmitOptions, Confirmation),
     ) -> Result<Applied, Error> {
-        if !submit.only.dry_run {
+        let guard = Destructive { confirmation, only: submit.only };
+        if guard.shows_losses() {
+            self.losses.extend(inherited_losses(cx.cluster().await?, self.added_policies.clone()).await?);
+        }
+
+        if !guard.dry_run() {
             self.losses.iter().try_for_each(|loss| confirmation.ask(loss))?;
         }
         Ok(Applied { operation: ask(cx, request, submit).await.map_err(unknown)?, ..self })

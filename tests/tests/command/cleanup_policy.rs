@@ -84,5 +84,6 @@ fn retention_of_a_compacted_topic_is_confirmed_at_every_level() -> Result<()> {
     run(&broker, "millrace topic create logs; echo v | millrace produce logs");
     assert_asks(&broker, "configuration rollback", KEYLESS);
     assert_asks(&broker, "config unset cluster log.cleanup.policy", KEYLESS);
+    run(&broker, "millrace configuration rollback --yes");
     Ok(())
 }
