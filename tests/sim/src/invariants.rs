@@ -108,7 +108,8 @@ pub fn election(
         return Ok(Election::Clean);
     }
     // The logs were compared. The checker verifies that the new leader has all committed records.
-    if is.unclean_epoch() < is.leader_epoch {
+    let could_compare = was.isr.is_empty() || !was.elr.is_empty();
+    if could_compare && is.unclean_epoch() < is.leader_epoch {
         return Ok(Election::Clean);
     }
     if allowed || (was.elr.is_empty() && !was.last_known_elr.is_empty()) {

@@ -9,7 +9,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 /// The time allowed for recovery after the faults end, in ms.
-pub const RECOVERY_MS: u64 = 30_000;
+pub const RECOVERY_MS: u64 = 20_000;
 
 /// Seeds from this one on run transactions.
 pub const TRANSACTIONAL_SEEDS: u64 = 1_000_000_000;
