@@ -23,6 +23,7 @@ mod decisions;
 mod files;
 mod full_disk;
 mod growth;
+mod holding_proxy;
 mod hostile;
 mod manager;
 mod metadata;

@@ -2,7 +2,6 @@
 
 mod late_requests;
 mod producer_state;
-mod proxy;
 
 use std::time::Duration;
 

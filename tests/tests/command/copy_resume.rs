@@ -1,72 +1,35 @@
 //! `millrace topic copy` is killed during a write, and the topics change before it resumes.
 
-use std::io::{self, Read, Write};
-use std::net::{TcpListener, TcpStream};
 use std::process::Child;
-use std::sync::mpsc::{Sender, channel};
-use std::sync::{Arc, Mutex};
-use std::thread;
 use std::time::Duration;
 
 use anyhow::Result;
+use kafka_protocol::messages::ApiKey;
 use millrace_tests::harness::{Broker, Peer, Spec};
 use millrace_tests::raw::Conn;
 
 use super::records::{command, shell};
+use crate::holding_proxy::{Held, Proxy};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const COPY: &str = "millrace topic copy t u";
-
-/// While it is set, it receives the next Produce request instead of the broker.
-type Interceptor = Arc<Mutex<Option<Sender<Vec<u8>>>>>;
-
-fn relay(mut client: TcpStream, broker: &str, interceptor: &Interceptor) -> Result<()> {
-    let mut server = TcpStream::connect(broker)?;
-    let mut responses = server.try_clone()?;
-    let mut back = client.try_clone()?;
-    thread::spawn(move || io::copy(&mut responses, &mut back));
-    loop {
-        let mut length = [0; 4];
-        client.read_exact(&mut length)?;
-        let mut request = vec![0; u32::from_be_bytes(length) as usize];
-        client.read_exact(&mut request)?;
-
-        let frame = [&length[..], &request].concat();
-        let receiver = interceptor.lock().unwrap().take_if(|_| request.starts_with(&[0, 0]));
-        match receiver {
-            Some(receiver) => receiver.send(frame)?,
-            None => server.write_all(&frame)?,
-        }
-    }
-}
 
 /// A copy of the numbers 1 to 3000 whose first Produce request has not reached the broker.
 struct Stalled {
     broker: Broker,
     copy: Child,
-    request: Vec<u8>,
+    request: Held,
 }
 
 impl Stalled {
     fn start() -> Result<Stalled> {
-        let proxy = TcpListener::bind("127.0.0.1:0")?;
-        let spec =
-            Spec::new(Peer::Millrace)?.set("advertised.listeners", &format!("PLAINTEXT://{}", proxy.local_addr()?));
-        let interceptor = Interceptor::default();
-        let shared = interceptor.clone();
-        let address = spec.addr();
-        thread::spawn(move || {
-            for client in proxy.incoming().flatten() {
-                let shared = shared.clone();
-                let address = address.clone();
-                thread::spawn(move || relay(client, &address, &shared));
-            }
-        });
+        let spec = Spec::new(Peer::Millrace)?;
+        let proxy = Proxy::start(spec.socket())?;
+        let spec = spec.set("advertised.listeners", &format!("PLAINTEXT://{}", proxy.addr));
         let broker = Broker::start(&spec)?;
         shell(spec.dir.path(), &spec.addr(), "millrace topic create t -p 1; seq -f %0700g 3000 | millrace produce t");
 
-        let (sender, receiver) = channel();
-        *interceptor.lock().unwrap() = Some(sender);
+        let receiver = proxy.hold(ApiKey::Produce, 0);
         let copy = command(spec.dir.path(), &spec.addr(), &format!("exec {COPY}")).spawn()?;
         Ok(Stalled { broker, copy, request: receiver.recv_timeout(TIMEOUT)? })
     }
@@ -82,9 +45,7 @@ impl Stalled {
     }
 
     fn deliver_request(&self) -> Result<()> {
-        let mut conn = Conn::open(self.broker.port())?;
-        conn.send_bytes(&self.request)?;
-        conn.receive().map(drop)
+        self.request.duplicate(Conn::open(self.broker.port())?)
     }
 
     fn assert_copied_from(&self, first: u32) {

@@ -14,8 +14,8 @@ use rdkafka::error::KafkaError;
 use rdkafka::producer::{BaseProducer, BaseRecord, DefaultProducerContext, Producer, ThreadedProducer};
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 
-use super::proxy::{Held, Proxy};
 use super::{TIMEOUT, begin, commit, expect, producer};
+use crate::holding_proxy::{Held, Proxy};
 
 const ID: &str = "id";
 const GROUP: &str = "group";
