@@ -96,8 +96,9 @@ fn recover(world: &mut World, check: impl Fn(&World) -> Result<(), Violation>) -
         world.run_until(world.now + CHECK_INTERVAL_US)?;
         world.put_back_files();
 
+        // Many faults make tables differ, so the more specific rules come first.
         let result =
-            world.check.recovered(&world.nodes).and_then(|()| world.tables_agree()).and_then(|()| check(world));
+            world.check.recovered(&world.nodes).and_then(|()| check(world)).and_then(|()| world.tables_agree());
         if result.is_ok() || world.now >= end {
             return result;
         }

@@ -140,7 +140,7 @@ impl World {
         Ok(Some(Original { acknowledged, histories }))
     }
 
-    /// The final check of a restored cluster, whose replicas are known to agree.
+    /// The final check of a restored cluster's leaders.
     pub fn check_restored(&self, original: &Original) -> Result<(), Violation> {
         let mut contents = Vec::new();
         for (id, replica) in self.leaders() {

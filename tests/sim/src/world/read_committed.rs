@@ -68,7 +68,7 @@ impl World {
         let replicas: Vec<_> = ids.iter().map(|id| replica(id).unwrap()).collect();
         let mut indexes = Vec::new();
         for (id, replica) in ids.iter().zip(&replicas) {
-            replica.log().load().unwrap();
+            self.read_replica(*id, replica)?;
             let (stable, end) = (replica.last_stable_offset(), replica.high_watermark());
             if stable != end {
                 return Err(Violation::new(HANGING, format!("{topic}-{index} on {id} is stable to {stable} of {end}")));
