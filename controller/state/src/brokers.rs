@@ -103,7 +103,7 @@ fn remove_from_isrs(draft: &mut Draft, id: NodeId, unclean: bool, defaults: &Def
 /// How a broker's log directories changed since its previous registration.
 #[derive(Debug, Clone, Copy)]
 struct DirChanges {
-    /// An online directory is missing. Replicas with an unassigned directory may have been in it.
+    /// An online directory is missing. Unassigned and withdrawn replicas may have been in it.
     vanished: bool,
     /// The broker has a new directory, where the replicas of the lost one restart. Their directory stays unassigned
     /// until the broker reports it, so that a fresh copy is not mistaken for one in the lost directory.
@@ -117,7 +117,7 @@ fn drop_lost_replicas(draft: &mut Draft, id: NodeId, changes: DirChanges, defaul
         return;
     };
     let lost = |p: &PartitionImage| match p.dir_of(id) {
-        Some(DirId::UNASSIGNED) => changes.vanished,
+        Some(DirId::UNASSIGNED | DirId::LOST) => changes.vanished,
         Some(dir) => !broker.dirs.contains(&dir),
         None => false,
     };
@@ -283,8 +283,10 @@ fn dirs_full(draft: &mut Draft, request: &Heartbeat, defaults: &Defaults) {
 
 /// Removes the broker's replicas in these directories from their ISRs and leaderships.
 fn remove_dirs_from_isrs(draft: &mut Draft, id: NodeId, dirs: &[DirId], defaults: &Defaults) {
-    if !dirs.is_empty() {
-        let in_dirs = |dir: Option<DirId>| dir.is_some_and(|d| dirs.contains(&d));
-        sweep(draft, defaults, |p| in_dirs(p.dir_of(id)), |c| c.without(id));
-    }
+    let Some(offline) = dirs.first() else { return };
+    let in_dirs = |dir: Option<DirId>| dir.is_some_and(|d| dirs.contains(&d));
+    sweep(draft, defaults, |p| in_dirs(p.dir_of(id)), |c| c.without(id));
+
+    // A withdrawn replica counts as part of an offline directory until its broker reports it again.
+    sweep(draft, defaults, |p| p.dir_of(id) == Some(DirId::LOST), |c| c.dir(id, *offline));
 }

@@ -17,7 +17,7 @@ pub(crate) struct LogElection<'a> {
     pub candidates: Vec<&'a Candidate>,
     /// A running replica has yet to report.
     pub awaits_running: bool,
-    /// A replica is offline, or withdrawn for a repair. The withdrawal ends while the ISR is empty.
+    /// A replica is offline, or withdrawn for a repair.
     pub awaits_stopped: bool,
 }
 

@@ -289,3 +289,25 @@ fn feature_updates_need_support_from_every_node() {
     cluster.register(old, false).unwrap();
     assert_eq!(update(&mut cluster, elr, 1, Upgrade), refused);
 }
+
+#[test]
+fn a_withdrawn_replica_stays_eligible_across_a_restart_unless_a_directory_is_gone() {
+    let dirs = [DirId([21; 16]), DirId([22; 16])];
+    for (failed, remaining, is_eligible) in [(0, 2, true), (0, 1, false), (1, 1, false)] {
+        let mut cluster = Cluster::of(1);
+        cluster.register(BrokerRegistration { dirs: dirs.to_vec(), ..registration(3, 1) }, false).unwrap();
+        cluster.heartbeat(3, |_| {});
+        cluster.assigned("a", &[3, 1]);
+        cluster.fence(1);
+
+        let partitions = vec![(cluster.image.topic_id("a").unwrap(), 0)];
+        let withdrawn = vec![millrace_metadata::command::DirAssignment { dir: DirId::LOST, partitions }];
+        cluster.run(&Command::AssignReplicasToDirs { broker: 3, broker_epoch: cluster.epoch(3), dirs: withdrawn });
+        cluster.heartbeat(3, |heartbeat| heartbeat.offline_dirs = dirs[2 - failed..].to_vec());
+        cluster.fence(3);
+        assert_eq!(cluster.partition("a").elr[..], [3]);
+
+        cluster.register(BrokerRegistration { dirs: dirs[..remaining].to_vec(), ..registration(3, 2) }, false).unwrap();
+        assert_eq!(cluster.partition("a").elr.contains(&3), is_eligible, "{failed} failed, {remaining} remain");
+    }
+}
