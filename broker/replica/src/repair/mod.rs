@@ -7,15 +7,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use millrace_log::PartitionKey;
-use millrace_metadata::{DirId, NodeId};
+use millrace_metadata::{DirId, Image, NodeId, PartitionImage};
 
 use self::attempt::Outcome;
 pub use self::attempt::{DamagedExtent, RepairAttempt, RepairFetch};
+use crate::election_reports::ELECTION_WAIT_MS;
 use crate::manager::ReplicaManager;
 
 /// How long a repair waits for the leadership to move.
 const WITHDRAW_TIMEOUT_MS: i64 = 3_000;
 const RETRY_BACKOFF_MS: i64 = 3_000;
+/// How long a leader with damage in its uncommitted records stays withdrawn, so that an ELR member is elected.
+const RESIGNATION_MS: i64 = ELECTION_WAIT_MS + WITHDRAW_TIMEOUT_MS;
 
 struct PartitionRepair {
     extents: Vec<DamagedExtent>,
@@ -24,6 +27,30 @@ struct PartitionRepair {
     /// Every other replica responded without the records, so leaving the ISR gains nothing.
     has_no_copy: bool,
     is_withdrawn: bool,
+    resigned_until_ms: i64,
+}
+
+impl PartitionRepair {
+    fn new(now_ms: i64) -> PartitionRepair {
+        PartitionRepair {
+            extents: Vec::new(),
+            first_seen_ms: now_ms,
+            next_ms: now_ms,
+            has_no_copy: false,
+            is_withdrawn: false,
+            resigned_until_ms: now_ms,
+        }
+    }
+
+    /// Whether this broker leads, and has damage above the high watermark that no repair has removed in time.
+    fn blocks_followers(&self, replicas: &ReplicaManager, (topic, index): PartitionKey, now_ms: i64) -> bool {
+        let Ok(partition) = replicas.partition_by_id(&topic, index) else { return false };
+        let is_uncommitted = |extent: &DamagedExtent| *extent.damage.offsets().end() >= partition.high_watermark();
+
+        partition.is_leader()
+            && now_ms - self.first_seen_ms >= WITHDRAW_TIMEOUT_MS
+            && self.extents.iter().any(is_uncommitted)
+    }
 }
 
 /// The repairs of one broker. All times are monotonic.
@@ -38,15 +65,16 @@ impl Repairs {
 
         for (key, extents) in find_damage(replicas) {
             let Some(known) = image.partition_by_id(key) else { continue };
-            let before = previous.remove(&key);
-            let has_no_copy = known.replicas.len() == 1 || before.as_ref().is_some_and(|repair| repair.has_no_copy);
-            let repair = PartitionRepair {
-                extents,
-                first_seen_ms: before.as_ref().map_or(now_ms, |repair| repair.first_seen_ms),
-                next_ms: before.as_ref().map_or(now_ms, |repair| repair.next_ms),
-                has_no_copy,
-                is_withdrawn: !has_no_copy && known.isr.iter().any(|replica| *replica != replicas.node_id()),
-            };
+            let mut repair = previous.remove(&key).unwrap_or_else(|| PartitionRepair::new(now_ms));
+            repair.extents = extents;
+            repair.has_no_copy |= known.replicas.len() == 1;
+
+            // No replica serves uncommitted records. An ELR member has all others, and this log is truncated to its end.
+            if repair.blocks_followers(replicas, key, now_ms) && has_running_elr_member(&image, known) {
+                repair.resigned_until_ms = now_ms + RESIGNATION_MS;
+            }
+            let has_successor = known.isr.iter().any(|replica| *replica != replicas.node_id());
+            repair.is_withdrawn = (has_successor && !repair.has_no_copy) || now_ms < repair.resigned_until_ms;
             self.0.insert(key, repair);
         }
     }
@@ -60,7 +88,7 @@ impl Repairs {
         self.0.get(&key).is_some_and(|repair| repair.has_no_copy)
     }
 
-    /// The replicas that must leave the ISR, because another member may be intact.
+    /// The replicas that must leave the ISR, because another eligible replica may be intact.
     pub fn withdrawn(&self) -> BTreeSet<PartitionKey> {
         self.0.iter().filter(|(_, repair)| repair.is_withdrawn).map(|(key, _)| *key).collect()
     }
@@ -97,6 +125,11 @@ impl Repairs {
             replicas.fetchers().recopy(&partition, log);
         }
     }
+}
+
+fn has_running_elr_member(image: &Image, partition: &PartitionImage) -> bool {
+    let is_running = |node: NodeId| image.broker(node).is_some_and(|broker| broker.is_active());
+    partition.elr.iter().any(|node| is_running(*node) && partition.dir_of(*node) != Some(DirId::LOST))
 }
 
 fn find_damage(replicas: &ReplicaManager) -> BTreeMap<PartitionKey, Vec<DamagedExtent>> {
