@@ -28,6 +28,10 @@ impl Plog for NullLog {
     fn id(&self) -> PlogId {
         1
     }
+    fn raise_high_watermark(&self, _: i64) {}
+    fn high_watermark(&self) -> i64 {
+        0
+    }
     fn bounds(&self) -> Bounds {
         Bounds { end: self.0.load(Ordering::Relaxed), ..Bounds::default() }
     }

@@ -43,6 +43,7 @@ pub struct LogDir {
     drained: AtomicBool,
     /// Whether the feature level allows the rows of `append_times.rs`.
     stores_append_times: AtomicBool,
+    journals_high_watermarks: AtomicBool,
     /// Held from reading the next log id until its successor is persisted.
     id_allocation: Mutex<()>,
 }
@@ -65,6 +66,7 @@ impl LogDir {
             producers: AtomicUsize::new(0),
             drained: AtomicBool::new(false),
             stores_append_times: AtomicBool::new(false),
+            journals_high_watermarks: AtomicBool::new(false),
             id_allocation: Mutex::default(),
         }
     }
@@ -84,6 +86,15 @@ impl LogDir {
 
     pub(crate) fn stores_append_times(&self) -> bool {
         self.stores_append_times.load(Ordering::Relaxed)
+    }
+
+    /// Allows high watermarks in the journal. Set from the cluster's feature level.
+    pub fn set_journals_high_watermarks(&self, allowed: bool) {
+        self.journals_high_watermarks.store(allowed, Ordering::Relaxed);
+    }
+
+    pub(crate) fn journals_high_watermarks(&self) -> bool {
+        self.journals_high_watermarks.load(Ordering::Relaxed)
     }
 
     /// Why the directory is offline.

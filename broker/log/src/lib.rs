@@ -8,6 +8,7 @@ pub mod dir;
 mod epoch_lookup;
 pub mod epochs;
 pub mod error;
+mod high_watermark;
 mod isolation;
 mod location;
 pub mod manager;

@@ -139,6 +139,7 @@ impl LogCopy {
             location.dir.store()?;
             self.truncate(truncated_to)?;
             while !self.copy_step(&*location.plog, end)? {}
+            self.plog.raise_high_watermark(location.plog.high_watermark());
             self.dir.store()?.sync()?;
             if state.producers.has_cold() {
                 // A concurrent ingestion could otherwise replace a cold producer's row with an older one.

@@ -458,6 +458,8 @@ impl PartitionLog {
             self.state(&mut inner)?.epochs.truncate_end(to);
             return Ok(());
         }
+        rows::lower_high_watermark(&*location.dir.rows()?, location.plog.id(), to)?;
+
         // Rebuild the state from the remaining batches. If that fails, the next use retries before any append.
         inner.state = None;
         location.truncations.fetch_add(1, Ordering::Relaxed);
@@ -508,22 +510,6 @@ impl PartitionLog {
     /// stale.
     pub(crate) fn take_truncation(&self) -> i64 {
         std::mem::replace(&mut self.inner.lock().truncated_to, i64::MAX)
-    }
-
-    /// The checkpointed high watermark, a lower bound on the committed offset; may block on disk.
-    pub fn checkpointed_high_watermark(&self) -> Result<Option<i64>, StoreError> {
-        let location = self.location.load();
-        rows::get_high_watermark(&*location.dir.rows()?, location.plog.id())
-    }
-
-    /// Adds a high watermark checkpoint to `out`, a write batch for `dir`. False if the log is in another directory.
-    pub fn checkpoint_high_watermark(&self, dir: &Arc<LogDir>, out: &mut KvBatch, high_watermark: i64) -> bool {
-        let location = self.location.load();
-        let here = Arc::ptr_eq(&location.dir, dir);
-        if here {
-            rows::put_high_watermark(out, location.plog.id(), high_watermark);
-        }
-        here
     }
 }
 

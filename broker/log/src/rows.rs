@@ -296,6 +296,17 @@ pub fn put_high_watermark(out: &mut KvBatch, plog: PlogId, high_watermark: i64) 
     out.put(key(HIGH_WATERMARK, plog), high_watermark.to_be_bytes());
 }
 
+/// Call it before a truncation to `to`, or a restart would take the replacing records for committed.
+pub(crate) fn lower_high_watermark(rows: &dyn Kv, plog: PlogId, to: i64) -> Result<(), StoreError> {
+    if get_high_watermark(rows, plog)? <= Some(to) {
+        return Ok(());
+    }
+
+    let mut out = KvBatch::default();
+    put_high_watermark(&mut out, plog, to);
+    rows.write(out, true)
+}
+
 pub fn delete_high_watermark(out: &mut KvBatch, plog: PlogId) {
     out.delete(key(HIGH_WATERMARK, plog));
 }

@@ -76,6 +76,8 @@ impl Partition {
         self.check_following(&state, leader_epoch)?;
         let mut end = FollowerEnd { offset: self.log().end(), epoch: -1, bytes: 0 };
         let mut stopped = None;
+        // Before the batches, so that one journal group has both.
+        self.log().journal_high_watermark(data.high_watermark);
         if !data.records.is_empty() {
             let origin = self.origin();
             let mut appended = self.log().replicate(data.records.clone(), leader_epoch, origin)?;
@@ -213,7 +215,7 @@ impl Partition {
         }
         let Some(local) = self.log().try_end_offset_for_epoch(leader_epoch, last_epoch) else { return };
         // Once this leader has committed other records at those offsets, only the operator can choose a history.
-        if (self.high_watermark()..high_watermark).contains(&local.end) {
+        if local.end < high_watermark && self.progress().stop_commits_by(local.end) {
             self.shared().conflicts.record(self.key(), leader_epoch, Side::Leader, local.end..high_watermark);
         }
     }

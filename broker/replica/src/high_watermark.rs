@@ -64,6 +64,8 @@ struct State {
     role: Role,
     /// A backup is taking its snapshots.
     is_paused: bool,
+    /// This leader lacks committed records, so its successor will discard whatever it appends.
+    is_resigning: bool,
     /// The effective `min.insync.replicas`.
     min_isr: usize,
     failure: Option<Box<StoreError>>,
@@ -80,7 +82,7 @@ impl State {
 
     /// Whether the high watermark and all acknowledgements wait. Followers keep confirming what they have stored.
     fn is_paused_leader(&self) -> bool {
-        self.is_paused && self.role == Role::Leading
+        (self.is_paused || self.is_resigning) && self.role == Role::Leading
     }
 
     /// Size of the committed ISR.
@@ -209,10 +211,19 @@ impl Progress {
         completions.run();
     }
 
+    /// Acknowledges nothing more until the leadership ends. False, without effect, if the high watermark has passed `end`.
+    pub(crate) fn stop_commits_by(&self, end: i64) -> bool {
+        let mut state = self.state.lock();
+        let is_in_time = self.high_watermark() <= end;
+        state.is_resigning |= is_in_time;
+        is_in_time
+    }
+
     /// Gives up leadership and fails all waits with `NotLeader`.
     pub(crate) fn step_down(&self, role: Role) {
         self.fail_waits(CommitError::NotLeader, |state| {
             state.role = role;
+            state.is_resigning = false;
             state.tracker = None;
         });
     }
@@ -393,7 +404,7 @@ impl Progress {
     /// Advances the high watermark to the smallest durable end offset in the ISR. It does not advance while the ISR is
     /// smaller than `min.insync.replicas` (KIP-966).
     fn advance(&self, state: &mut State, completions: &mut Completions) {
-        if state.role != Role::Leading || state.is_paused || state.isr_size() < state.min_isr {
+        if state.role != Role::Leading || state.is_paused_leader() || state.isr_size() < state.min_isr {
             return;
         }
         let durable_end = self.durable_end();
@@ -467,7 +478,7 @@ impl Progress {
             AckLevel::Written | AckLevel::Committed if state.role != Role::Leading => {
                 return Err(CommitError::NotLeader);
             }
-            AckLevel::Written if state.is_paused => self.high_watermark(),
+            AckLevel::Written if state.is_paused_leader() => self.high_watermark(),
             AckLevel::Written | AckLevel::Stored => self.durable_end(),
             AckLevel::Committed => self.high_watermark(),
         };

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use millrace_log::{DirSetup, LogDir, LogManager, LogRequest, PartitionKey, Slot};
 use millrace_metadata::config::TopicConfig;
-use millrace_metadata::features::{APPEND_TIMES, MILLRACE_VERSION, WRITE_ONCE};
+use millrace_metadata::features::{APPEND_TIMES, JOURNALED_HIGH_WATERMARKS, MILLRACE_VERSION, WRITE_ONCE};
 use millrace_metadata::operation::ReplicaLocation;
 use millrace_metadata::{DirId, Image, NodeId, PartitionImage, ResourceKind, TopicId, TopicImage, diff};
 use millrace_store::StoreError;
@@ -134,7 +134,7 @@ impl ReplicaManager {
         &self.commit_pause
     }
 
-    pub(crate) fn are_commits_paused(&self) -> bool {
+    pub fn are_commits_paused(&self) -> bool {
         self.commit_pause.lock().is_some()
     }
 
@@ -219,6 +219,7 @@ impl ReplicaManager {
         for dir in self.dirs() {
             dir.set_drained(image.drained().contains(&ReplicaLocation { broker: self.node_id, dir: Some(dir.id()) }));
             dir.set_stores_append_times(image.level(MILLRACE_VERSION) >= APPEND_TIMES);
+            dir.set_journals_high_watermarks(image.level(MILLRACE_VERSION) >= JOURNALED_HIGH_WATERMARKS);
             if let Some(store) = dir.store().ok().filter(|_| image.level(MILLRACE_VERSION) >= WRITE_ONCE) {
                 store.allow_write_once();
             }

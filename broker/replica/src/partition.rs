@@ -341,6 +341,9 @@ impl Partition {
         let level = if cx.acks == -1 { AckLevel::Committed } else { AckLevel::Written };
         let AppendCx { origin, api_version, now_ms, after_gap, .. } = cx;
         let cx = LeaderAppend { origin, api_version, now_ms, leader_epoch: state.leader_epoch, after_gap };
+        if state.replicas.len() > 1 {
+            self.log.journal_high_watermark(self.high_watermark());
+        }
         let appended = self.log.append_as_leader(records, cx)?;
         if appended.bytes > 0 {
             self.topic.appended(appended.bytes, appended.last_offset + 1 - appended.base_offset);

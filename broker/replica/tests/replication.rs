@@ -401,6 +401,33 @@ async fn without_an_unclean_election_a_follower_keeps_committed_records() {
 }
 
 #[tokio::test]
+async fn a_leader_that_lacks_committed_records_commits_nothing_more() {
+    let mut c = left_behind(2, 0).await;
+    let last_epoch = c.p(1).follower_end().unwrap().epoch;
+    c.restart(2);
+    c.change(PartitionDelta { recovering: None, ..unclean_election(2) });
+    c.apply_all();
+    c.p(2).log().load().unwrap();
+    c.p(2).follower_has_committed(c.p(2).leader_epoch(), last_epoch, 6);
+    assert_eq!(c.node(2).manager.conflicts().len(), 1);
+
+    c.append(2, 2000, -1).unwrap();
+    c.commit(2);
+    assert_eq!((c.p(2).high_watermark(), c.p(2).durable_end_offset()), (1, 2));
+}
+
+#[tokio::test]
+async fn a_truncation_lowers_the_high_watermark_checkpoint() {
+    let mut c = left_behind(2, 0).await;
+    assert_eq!(c.node(1).manager.checkpoint_high_watermarks(), 1);
+    c.restart(2);
+    c.change(unclean_election(2));
+    c.apply_all();
+    c.fetch(1, true);
+    assert_eq!(c.p(1).log().checkpointed_high_watermark().unwrap(), Some(1));
+}
+
+#[tokio::test]
 async fn after_an_unclean_election_a_follower_truncates_below_its_log_start() {
     let mut c = left_behind(2, 4).await;
     c.kill(1);

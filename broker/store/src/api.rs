@@ -203,6 +203,11 @@ pub trait Plog: Send + Sync {
     /// `offset` is beyond the end, the log becomes empty and continues there. Durable before the next acknowledged
     /// append.
     fn set_log_start(&self, offset: i64) -> Result<(), StoreError>;
+    /// Raises the stored high watermark, at most to the log end. Causes no sync: it becomes durable with the next write
+    /// of any log. A truncation lowers it.
+    fn raise_high_watermark(&self, offset: i64);
+    /// The stored high watermark; 0 if there is none.
+    fn high_watermark(&self) -> i64;
     /// Deletes the log. Durable before the next acknowledged append of any log.
     fn delete(&self) -> Result<(), StoreError>;
     /// Moves the durable batches below `until` out of the tail, so that they can be replaced. Blocks on disk.

@@ -218,6 +218,23 @@ impl Plog for Handle {
         Ok(())
     }
 
+    fn raise_high_watermark(&self, offset: i64) {
+        let Ok(mut state) = self.state() else { return };
+        let offset = offset.min(state.end);
+        if offset <= state.high_watermark() {
+            return;
+        }
+
+        // The next append reports a stopped store.
+        if self.core.queue.defer(Op::HighWatermark { log: self.log.clone(), offset, end: state.end }).is_ok() {
+            state.set_high_watermark(offset);
+        }
+    }
+
+    fn high_watermark(&self) -> i64 {
+        self.log.state.lock().high_watermark()
+    }
+
     fn delete(&self) -> Result<(), StoreError> {
         {
             let mut state = self.writable()?;

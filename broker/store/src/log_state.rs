@@ -11,6 +11,8 @@ use crate::api::{Batch, Bounds, Observer, PlogId, ReadChunk, RetentionClass};
 use crate::batch_rules::ReadBudget;
 use crate::schema::{Head, UNCOUNTED};
 
+const UNKNOWN_DISTANCE: u32 = u32::MAX;
+
 /// A log, open or not. An idle one takes less than 200 bytes, because a directory has thousands.
 pub(crate) struct Log {
     pub id: PlogId,
@@ -44,6 +46,8 @@ pub(crate) struct LogState {
     pub durable_start: i64,
     pub end: i64,
     pub durable_end: i64,
+    /// The distance from the high watermark to `end`, or [`UNKNOWN_DISTANCE`]. An offset would enlarge every log.
+    uncommitted: u32,
     /// Offsets below are in RocksDB; at or above, in the tail.
     pub stored_end: i64,
     /// Bytes in RocksDB that are at or after `counted_from`, which follows the log start.
@@ -97,10 +101,25 @@ impl Log {
 }
 
 impl LogState {
+    /// See [`crate::api::Plog::high_watermark`].
+    pub(crate) fn high_watermark(&self) -> i64 {
+        if self.uncommitted == UNKNOWN_DISTANCE { 0 } else { self.end - i64::from(self.uncommitted) }
+    }
+
+    pub(crate) fn set_high_watermark(&mut self, offset: i64) {
+        self.uncommitted = u32::try_from(self.end - offset.min(self.end)).unwrap_or(UNKNOWN_DISTANCE);
+    }
+
+    fn set_end(&mut self, end: i64) {
+        let high_watermark = self.high_watermark();
+        self.end = end;
+        self.set_high_watermark(high_watermark);
+    }
+
     pub(crate) fn push(&mut self, batch: Batch, copied: bool) -> u64 {
         let seq = self.next_seq;
         self.next_seq += 1;
-        self.end = batch.last_offset + 1;
+        self.set_end(batch.last_offset + 1);
         self.tail_bytes += self.live_size(&batch);
         self.tail.push_back(Entry { seq, copied, batch });
         seq
@@ -120,7 +139,7 @@ impl LogState {
         let kept = self.position(to);
         self.tail.truncate(kept);
         self.count_tail();
-        self.end = end;
+        self.set_end(end);
         self.durable_end = self.durable_end.min(end);
         if to < self.stored_end {
             self.stored_end = end;
@@ -145,7 +164,7 @@ impl LogState {
     pub(crate) fn advance_start(&mut self, offset: i64) {
         self.log_start = self.log_start.max(offset);
         if self.log_start > self.end {
-            self.end = self.log_start;
+            self.set_end(self.log_start);
             self.durable_end = self.durable_end.max(self.end);
         }
         self.count_tail();
@@ -179,6 +198,7 @@ impl LogState {
             // one, which a crash may restore.
             counted_from: if self.counted_from == self.log_start { self.counted_from } else { UNCOUNTED },
             trimmed_to: self.trimmed_to,
+            high_watermark: self.high_watermark().min(self.durable_end),
         }
     }
 

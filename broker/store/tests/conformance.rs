@@ -324,6 +324,50 @@ fn many_logs_share_groups(s: &mut dyn Subject) {
     }
 }
 
+fn high_watermark(s: &mut dyn Subject) {
+    for (id, ingests) in [(20, false), (22, true)] {
+        let restart = |s: &mut dyn Subject| {
+            s.store().sync().unwrap();
+            if ingests {
+                s.ingest();
+            }
+            s.crash();
+            s.reopen();
+            open(s, id).0
+        };
+
+        let (log, _) = open(s, id);
+        fill(&*log, 10, 10, 300);
+        let log = restart(s);
+        assert_eq!(log.high_watermark(), 0);
+
+        // It never falls, and another log's write makes it durable.
+        log.raise_high_watermark(80);
+        log.raise_high_watermark(70);
+        open(s, id + 1).0.append(batch(0, 1, 100)).unwrap();
+        let log = restart(s);
+        assert_eq!(log.high_watermark(), 80);
+        assert_eq!(log.bounds(), Bounds { log_start: 0, end: 100, durable_end: 100, bytes: 3_000 });
+
+        // It covers no later batch.
+        log.raise_high_watermark(1_000);
+        log.append(batch(100, 10, 300)).unwrap();
+        let log = restart(s);
+        assert_eq!(log.high_watermark(), 100);
+
+        log.raise_high_watermark(110);
+        log.truncate(50).unwrap();
+        log.append(batch(50, 100, 300)).unwrap();
+        let log = restart(s);
+        assert_eq!(log.high_watermark(), 50);
+
+        log.append(batch(1 << 40, 1, 300)).unwrap();
+        assert!(log.high_watermark() <= 50);
+        log.raise_high_watermark(1 << 40);
+        assert_eq!(restart(s).high_watermark(), 1 << 40);
+    }
+}
+
 macro_rules! suite {
     ($($name:ident),* $(,)?) => {
         mod in_memory {
@@ -341,6 +385,7 @@ suite!(
     gaps_and_misplaced_batches,
     truncation,
     log_start,
+    high_watermark,
     deletion,
     durable_appends_survive_every_crash,
     derived_rows_and_tail_cover_everything,

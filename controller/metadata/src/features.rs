@@ -48,6 +48,8 @@ pub const VIDEO_STREAMS: i16 = 8;
 pub const WRITE_ONCE: i16 = 9;
 /// The [`MILLRACE_VERSION`] level at which replicas report their logs, for elections and for tombstone expiry.
 pub const LOG_REPORTS: i16 = 10;
+/// The [`MILLRACE_VERSION`] level that stores high watermarks in the journal.
+pub const JOURNALED_HIGH_WATERMARKS: i16 = LOG_REPORTS;
 
 /// Kafka's feature for consumer groups (KIP-848). Earlier versions would ignore their records.
 pub const GROUP_VERSION: &str = "group.version";

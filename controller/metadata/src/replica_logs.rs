@@ -52,7 +52,8 @@ impl LogSummary {
         self.last.end < committed.end || self.epochs.last().is_some_and(|last| *last < committed)
     }
 
-    fn contains(&self, other: &LogSummary) -> bool {
+    /// Whether `other` is a prefix of this log.
+    pub fn contains(&self, other: &LogSummary) -> bool {
         match other.epochs.last() {
             Some(last) => self.epochs.iter().any(|own| own.epoch == last.epoch && own.end >= last.end),
             None => other.last.end == 0,

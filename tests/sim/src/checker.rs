@@ -43,7 +43,6 @@ pub struct History {
     /// Records may be lost, for example after an unclean election.
     pub loss_allowed: bool,
     pub had_unclean_election: bool,
-    pub was_damaged: bool,
     /// Older copies replaced the last complete logs. The cluster cannot know that it has lost records.
     pub has_hidden_loss: bool,
 }
@@ -79,8 +78,8 @@ impl Checker {
     /// The checker of a cluster that was restored from a backup, and so has lost all later records.
     pub fn restored(image: &Arc<Image>, original: &Checker) -> Checker {
         let lossy = |tp: &Tp| {
-            let History { was_damaged, has_hidden_loss, .. } = original.histories[tp];
-            (*tp, History { loss_allowed: true, was_damaged, has_hidden_loss, ..History::default() })
+            let has_hidden_loss = original.histories[tp].has_hidden_loss;
+            (*tp, History { loss_allowed: true, has_hidden_loss, ..History::default() })
         };
         Checker {
             histories: original.histories.keys().map(lossy).collect(),
@@ -125,7 +124,10 @@ impl Checker {
                         Err(violation) => return Err(violation),
                     }
                 }
-                if now.leader != NO_NODE && self.stale.contains(&(now.leader, tp)) {
+                // A replica outside the ELR is elected if it has more than an eligible older copy.
+                let eligible = before.and_then(|b| b.partitions.get(index)).filter(|then| then.leader != now.leader);
+                let mut trusted = eligible.iter().flat_map(|then| &then.elr).chain([&now.leader]);
+                if now.leader != NO_NODE && trusted.any(|id| self.stale.contains(&(*id, tp))) {
                     self.allow_loss_without_complete_log(tp);
                 }
                 self.eligible(tp, now)?;
@@ -402,7 +404,7 @@ impl Checker {
     pub fn needs_unclean_election(&self, tp: &Tp) -> bool {
         let partition = self.image.topic_by_id(&tp.0).and_then(|topic| topic.partition(tp.1));
         partition.is_some_and(|partition| partition.isr.is_empty() && partition.elr.is_empty())
-            && (self.is_loss_allowed(tp) || self.disks_lost || self.histories[tp].was_damaged)
+            && (self.is_loss_allowed(tp) || self.disks_lost)
     }
 
     /// Whether a follower keeps committed records that a hidden loss has replaced. Only an operator can choose.

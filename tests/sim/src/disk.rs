@@ -240,6 +240,14 @@ impl Plog for Log {
         self.inner.append(batch)
     }
 
+    fn raise_high_watermark(&self, offset: i64) {
+        self.inner.raise_high_watermark(offset);
+    }
+
+    fn high_watermark(&self) -> i64 {
+        self.inner.high_watermark()
+    }
+
     fn flush(&self, until: i64) -> Result<(), StoreError> {
         self.inner.flush(until)
     }

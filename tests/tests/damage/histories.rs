@@ -98,13 +98,15 @@ fn start_from_snapshot(cluster: &mut Cluster, id: i32) -> Result<()> {
     cluster.start_node(id)
 }
 
-/// Broker 1 stops last, and its snapshot lacks the key `b`. No follower has checkpointed its high watermark.
-fn crash_one_by_one(min_isr: &str) -> Result<Cluster> {
+/// Broker 1 stops last, and its snapshot lacks the `writes` to the key `b`. No follower has checkpointed its high watermark.
+fn crash_one_by_one(min_isr: &str, writes: u32) -> Result<Cluster> {
     let plan = plan().set("replica.high.watermark.checkpoint.interval.ms", NEVER);
     let mut cluster = start(&plan, &[1, 2, 3], "delete", min_isr)?;
     put(&cluster, &[("a", Some("1"))])?;
     snapshot(&mut cluster, 1)?;
-    put(&cluster, &[("b", Some("1"))])?;
+    for value in 1..=writes {
+        put(&cluster, &[("b", Some(&value.to_string()))])?;
+    }
 
     cluster.kill9(3)?;
     wait_for_isr(&mut cluster, &[1, 2])?;
@@ -116,7 +118,7 @@ fn crash_one_by_one(min_isr: &str) -> Result<Cluster> {
 
 #[test]
 fn a_restored_snapshot_loses_the_election_to_a_replica_outside_the_elr() -> Result<()> {
-    let mut cluster = crash_one_by_one("1")?;
+    let mut cluster = crash_one_by_one("1", 1)?;
     cluster.start_node(2)?;
     cluster.start_node(3)?;
     start_from_snapshot(&mut cluster, 1)?;
@@ -125,7 +127,7 @@ fn a_restored_snapshot_loses_the_election_to_a_replica_outside_the_elr() -> Resu
 
 #[test]
 fn a_restored_snapshot_yields_to_a_replica_that_missed_the_election() -> Result<()> {
-    let mut cluster = crash_one_by_one("2")?;
+    let mut cluster = crash_one_by_one("2", 1)?;
     start_from_snapshot(&mut cluster, 1)?;
     wait_for_isr(&mut cluster, &[1])?;
 
@@ -133,6 +135,17 @@ fn a_restored_snapshot_yields_to_a_replica_that_missed_the_election() -> Result<
     wait_for_isr(&mut cluster, &[1, 3])?;
     cluster.start_node(2)?;
     expect_everywhere(&mut cluster, &[("a", "1"), ("b", "1")])
+}
+
+#[test]
+fn a_restored_snapshot_that_leads_alone_yields_to_a_replica_with_committed_records() -> Result<()> {
+    let mut cluster = crash_one_by_one("1", 2)?;
+    start_from_snapshot(&mut cluster, 1)?;
+    wait_for_isr(&mut cluster, &[1])?;
+
+    cluster.start_node(3)?;
+    cluster.start_node(2)?;
+    expect_everywhere(&mut cluster, &[("a", "1"), ("b", "2")])
 }
 
 /// Writes `k` at offset 1, and `x` in an open transaction.
@@ -228,13 +241,21 @@ fn fill_journal(cluster: &mut Cluster, id: i32) -> Result<()> {
     Ok(())
 }
 
-/// Damages `text` in every data file of the stopped broker `id`, and waits until the broker has repaired itself.
-fn damage_and_start(cluster: &mut Cluster, id: i32, text: &str) -> Result<()> {
+/// Damages `text` in every data file of the stopped broker `id`.
+fn damage(cluster: &Cluster, id: i32, text: &str) -> Result<()> {
     let dir = cluster.spec(id).data_dir().join("store/db");
     flip(&dir, "sst", text.as_bytes())?;
     while flip(&dir, "sst", text.as_bytes()).is_ok() {}
+    Ok(())
+}
 
+fn damage_and_start(cluster: &mut Cluster, id: i32, text: &str) -> Result<()> {
+    damage(cluster, id, text)?;
     cluster.start_node(id)?;
+    wait_for_repair(cluster, id)
+}
+
+fn wait_for_repair(cluster: &mut Cluster, id: i32) -> Result<()> {
     cluster.wait("a repair", TIMEOUT, |cluster| {
         let log = cluster.log_text(id);
         Ok((log.contains("replaced the log") || log.contains("repaired damaged records")).then_some(()))
@@ -260,6 +281,25 @@ fn damage_in_a_batch_that_the_other_replicas_removed_is_repaired() -> Result<()>
 
     damage_and_start(&mut cluster, 1, "superseded")?;
     expect_everywhere(&mut cluster, &[("a", "1"), ("b", "2")])
+}
+
+#[test]
+fn the_only_in_sync_replica_drops_its_damaged_uncommitted_records() -> Result<()> {
+    let mut cluster = start(&plan(), &[1, 2], "delete", "2")?;
+    put(&cluster, &[("a", Some("1"))])?;
+    cluster.stop(2)?;
+    wait_for_isr(&mut cluster, &[1])?;
+    let producer = ClientConfig::new().set("bootstrap.servers", cluster.bootstrap()).set("acks", "1").create()?;
+    send(&producer, &[("b", Some("uncommitted"))])?;
+    fill_journal(&mut cluster, 1)?;
+
+    // The committed record is in the same block.
+    cluster.stop(1)?;
+    damage(&cluster, 1, "uncommitted")?;
+    cluster.start_node(1)?;
+    cluster.start_node(2)?;
+    wait_for_repair(&mut cluster, 1)?;
+    expect_everywhere(&mut cluster, &[("a", "1")])
 }
 
 #[test]

@@ -41,15 +41,28 @@ const BATCH_MAX_TIMESTAMP_AT: usize = 35;
 pub(crate) const BATCH_HEADER: usize = 61;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[repr(u8)]
 pub(crate) enum Kind {
-    Append = 1,
-    Truncate = 2,
-    LogStart = 3,
-    Delete = 4,
+    Append,
+    Truncate,
+    LogStart,
+    Delete,
+    /// Stored as a `LogStart` of offset 0, which changes nothing for a release that does not know it.
+    HighWatermark,
 }
 
-/// A directory entry. `base` is the target offset for `Truncate`, and the new start offset for `LogStart`.
+impl Kind {
+    fn tag(self) -> u8 {
+        match self {
+            Kind::Append => 1,
+            Kind::Truncate => 2,
+            Kind::LogStart | Kind::HighWatermark => 3,
+            Kind::Delete => 4,
+        }
+    }
+}
+
+/// A directory entry. `base` is the target offset for `Truncate`, and the new start offset for `LogStart`. `last` is the
+/// offset for `HighWatermark`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Entry {
     pub kind: Kind,
@@ -149,15 +162,17 @@ impl Entry {
         out.extend_from_slice(&self.leader_epoch.to_le_bytes());
         out.extend_from_slice(&self.body_len.to_le_bytes());
         out.extend_from_slice(&self.checksum.to_le_bytes());
-        out.extend_from_slice(&[self.kind as u8, self.class as u8, u8::from(self.own_crc), u8::from(self.in_block)]);
+        out.extend_from_slice(&[self.kind.tag(), self.class as u8, u8::from(self.own_crc), u8::from(self.in_block)]);
         out.extend_from_slice(&self.end.to_le_bytes());
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Entry> {
         let bytes = bytes.get(..ENTRY)?;
+        let base = i64::from_le_bytes(field(bytes, 8));
         let kind = match bytes[44] {
             1 => Kind::Append,
             2 => Kind::Truncate,
+            3 if base == 0 => Kind::HighWatermark,
             3 => Kind::LogStart,
             4 => Kind::Delete,
             _ => return None,
@@ -165,7 +180,7 @@ impl Entry {
         Some(Entry {
             kind,
             log: u64::from_le_bytes(field(bytes, 0)),
-            base: i64::from_le_bytes(field(bytes, 8)),
+            base,
             last: i64::from_le_bytes(field(bytes, 16)),
             max_timestamp: i64::from_le_bytes(field(bytes, 24)),
             leader_epoch: i32::from_le_bytes(field(bytes, 32)),

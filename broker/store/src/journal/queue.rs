@@ -32,6 +32,11 @@ pub(crate) enum Op {
         offset: i64,
         end: i64,
     },
+    HighWatermark {
+        log: Arc<Log>,
+        offset: i64,
+        end: i64,
+    },
     Delete {
         log: Arc<Log>,
     },
@@ -45,7 +50,12 @@ impl Op {
     pub(crate) fn body(&self) -> &[u8] {
         match self {
             Op::Append { batch, .. } => &batch.bytes,
-            Op::Truncate { .. } | Op::LogStart { .. } | Op::Delete { .. } | Op::Barrier(_) | Op::Roll(_) => &[],
+            Op::Truncate { .. }
+            | Op::LogStart { .. }
+            | Op::HighWatermark { .. }
+            | Op::Delete { .. }
+            | Op::Barrier(_)
+            | Op::Roll(_) => &[],
         }
     }
 
@@ -78,6 +88,9 @@ impl Op {
             },
             Op::Truncate { log, to, end } => entry(Kind::Truncate, log, *to, *end),
             Op::LogStart { log, offset, end } => entry(Kind::LogStart, log, *offset, *end),
+            Op::HighWatermark { log, offset, end } => {
+                Entry { last: *offset, ..entry(Kind::HighWatermark, log, 0, *end) }
+            }
             Op::Delete { log } => entry(Kind::Delete, log, 0, 0),
             Op::Barrier(_) | Op::Roll(_) => return None,
         })
@@ -93,6 +106,8 @@ pub(crate) struct Queue {
 #[derive(Default)]
 struct QueueState {
     ops: VecDeque<Op>,
+    /// These enter `ops` before the next operation.
+    deferred: VecDeque<Op>,
     bytes: u64,
     stop: Option<Stop>,
 }
@@ -112,14 +127,30 @@ impl Queue {
         if state.stop.is_some() {
             return Err(StoreError::Closed);
         }
-        state.bytes += op.body().len() as u64;
-        state.ops.push_back(op);
-        let alone = state.ops.len() == 1;
+
+        let QueueState { ops, deferred, bytes, .. } = &mut *state;
+        let was_empty = ops.is_empty();
+        *bytes += op.body().len() as u64;
+        ops.append(deferred);
+        ops.push_back(op);
         drop(state);
-        if alone {
+
+        if was_empty {
             self.filled.notify_one();
         }
         Ok(())
+    }
+
+    /// Queues `op`, which has no body, together with the next operation. Only a whole group of them causes a write.
+    pub(crate) fn defer(&self, op: Op) -> Result<(), StoreError> {
+        let mut state = self.state.lock();
+        if state.deferred.len() < GROUP_FRAMES {
+            state.deferred.push_back(op);
+            return Ok(());
+        }
+
+        drop(state);
+        self.push(op)
     }
 
     pub(crate) fn stop(&self, how: Stop) {

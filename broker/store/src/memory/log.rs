@@ -18,6 +18,7 @@ pub(super) enum Op {
     Truncate(i64, i64),
     /// The new start offset, and whether it is beyond the log end.
     LogStart(i64, bool),
+    HighWatermark(i64),
     Delete,
 }
 
@@ -33,7 +34,7 @@ impl Op {
             Op::Append(batch) => Effect::End(batch.last_offset + 1),
             Op::Truncate(_, end) => Effect::End(*end),
             Op::LogStart(offset, true) => Effect::End(*offset),
-            Op::LogStart(_, false) | Op::Delete => Effect::Nothing,
+            Op::LogStart(_, false) | Op::HighWatermark(_) | Op::Delete => Effect::Nothing,
         }
     }
 }
@@ -45,6 +46,7 @@ pub(super) struct Image {
     pub(super) end: i64,
     pub(super) durable_end: i64,
     pub(super) class: Option<RetentionClass>,
+    high_watermark: i64,
     batches: Vec<Batch>,
     stored: usize,
 }
@@ -56,6 +58,7 @@ pub(super) fn replay(logs: &mut BTreeMap<PlogId, Image>, id: PlogId, op: &Op) {
         Op::Append(batch) => image.append(batch.clone()),
         Op::Truncate(to, end) => image.truncate(*to, *end),
         Op::LogStart(offset, _) => image.set_log_start(*offset),
+        Op::HighWatermark(offset) => image.high_watermark = image.high_watermark.max(*offset),
         Op::Delete => {
             logs.remove(&id);
         }
@@ -74,6 +77,7 @@ impl Image {
         self.stored = self.stored.min(kept);
         self.end = end;
         self.durable_end = self.durable_end.min(end);
+        self.high_watermark = self.high_watermark.min(end);
     }
 
     fn set_log_start(&mut self, offset: i64) {
@@ -108,6 +112,7 @@ impl Image {
         let mut copy = self.clone();
         copy.batches.truncate(self.stored);
         copy.end = self.durable_end;
+        copy.high_watermark = self.high_watermark.min(self.durable_end);
         copy
     }
 
@@ -179,6 +184,7 @@ impl MemoryPlog {
     }
 
     fn enqueue(&self, state: &mut State, op: Op) {
+        state.queue_deferred();
         state.queue.push((self.id, op));
         self.shared.wake.notify_all();
     }
@@ -224,6 +230,20 @@ impl Plog for MemoryPlog {
             image.set_log_start(offset);
             Ok((Op::LogStart(offset, moves), ()))
         })
+    }
+
+    fn raise_high_watermark(&self, offset: i64) {
+        let state = &mut *self.shared.state.lock();
+        let Some(image) = state.logs.get_mut(&self.id) else { return };
+        let offset = offset.min(image.end);
+        if offset > image.high_watermark {
+            image.high_watermark = offset;
+            state.deferred.push((self.id, Op::HighWatermark(offset)));
+        }
+    }
+
+    fn high_watermark(&self) -> i64 {
+        self.read_image(|image| image.high_watermark).unwrap_or_default()
     }
 
     fn delete(&self) -> Result<(), StoreError> {

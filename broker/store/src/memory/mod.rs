@@ -99,6 +99,8 @@ struct State {
     observers: BTreeMap<PlogId, Arc<dyn Observer>>,
     /// Queued, not yet durable.
     queue: Vec<(PlogId, Op)>,
+    /// These enter `queue` before the next change.
+    deferred: Vec<(PlogId, Op)>,
     /// The error that stopped the store.
     stopped: Option<StoreError>,
     full: bool,
@@ -108,6 +110,10 @@ struct State {
 }
 
 impl State {
+    fn queue_deferred(&mut self) {
+        self.queue.append(&mut self.deferred);
+    }
+
     fn check(&self) -> Result<(), StoreError> {
         self.stopped.clone().map_or(Ok(()), Err)
     }
@@ -299,6 +305,7 @@ impl Shared {
 
     /// Commits every queued write.
     fn sync(&self) -> Result<(), StoreError> {
+        self.state.lock().queue_deferred();
         self.commit();
         self.state.lock().check()
     }

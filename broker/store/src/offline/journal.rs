@@ -98,6 +98,7 @@ fn apply(entry: Entry, frame: Frame, logs: &mut Logs) {
         }
         Kind::Truncate => log.batches.truncate(kept),
         Kind::LogStart => log.start = log.start.max(entry.base),
+        Kind::HighWatermark => {}
         Kind::Delete => drop(logs.remove(&entry.log)),
     }
 }

@@ -43,6 +43,7 @@ pub(crate) fn load_heads(engine: &Engine) -> Result<HashMap<PlogId, Arc<Log>>, S
             state.stored_bytes = head.stored_bytes;
             state.counted_from = head.counted_from;
             state.trimmed_to = head.trimmed_to;
+            state.set_high_watermark(head.high_watermark);
         }
         logs.insert(id, Arc::new(log));
         Ok(true)
@@ -152,6 +153,10 @@ fn apply(core: &Arc<Core>, segment: &mut Segment, entry: Entry, body: Bytes) {
             state.advance_start(entry.base);
             state.durable_start = entry.base.max(state.durable_start);
             core.mark_dirty(&log, &mut state.dirty);
+            segment.touch(&log, None, Some(entry.end));
+        }
+        Kind::HighWatermark => {
+            state.set_high_watermark(state.high_watermark().max(entry.last));
             segment.touch(&log, None, Some(entry.end));
         }
         Kind::Delete => {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! 'H' ‖ log u64  →  version u8 ‖ class u8 ‖ log start ‖ end ‖ stored end ‖
-//!                   stored bytes ‖ counted from ‖ trimmed to (i64 each)
+//!                   stored bytes ‖ counted from ‖ trimmed to ‖ high watermark, unless 0 (i64 each)
 //! ```
 
 use super::codec::{Reader, VERSION};
@@ -22,6 +22,7 @@ pub(crate) struct Head {
     pub stored_bytes: u64,
     pub counted_from: i64,
     pub trimmed_to: i64,
+    pub high_watermark: i64,
 }
 
 impl Head {
@@ -36,6 +37,9 @@ impl Head {
         let stored_bytes = self.stored_bytes as i64;
         for n in [self.log_start, self.end, self.stored_end, stored_bytes, self.counted_from, self.trimmed_to] {
             out.extend_from_slice(&n.to_le_bytes());
+        }
+        if self.high_watermark > 0 {
+            out.extend_from_slice(&self.high_watermark.to_le_bytes());
         }
         out
     }
@@ -55,6 +59,7 @@ impl Head {
             stored_bytes: next()? as u64,
             counted_from: next()?,
             trimmed_to: next()?,
+            high_watermark: next().unwrap_or(0),
         })
     }
 }
@@ -73,7 +78,10 @@ mod tests {
             stored_bytes: 4,
             counted_from: 5,
             trimmed_to: 6,
+            high_watermark: 7,
         };
-        assert_eq!(Head::decode(&head.encode()), Some(head));
+        for head in [head, Head { high_watermark: 0, ..head }] {
+            assert_eq!(Head::decode(&head.encode()), Some(head));
+        }
     }
 }

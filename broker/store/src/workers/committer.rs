@@ -107,7 +107,8 @@ impl Committer {
                 // The disk is behind. Waiting for it in each group avoids a long wait for a segment.
                 file.sync()?;
             }
-            self.core.stats.group(frames, bytes, writer.len(), written - started, written.elapsed());
+            let counted = changes().filter(|op| !matches!(op, Op::HighWatermark { .. })).count();
+            self.core.stats.group(counted, bytes, writer.len(), written - started, written.elapsed());
             self.group += 1;
             active.next_group = self.group;
             active.position = end;
@@ -168,6 +169,9 @@ impl Committer {
                         // The log continues at its new start offset, which is now durable.
                         ends.insert(log.id, (log, end));
                     }
+                }
+                Op::HighWatermark { log, end, .. } => {
+                    active.touch(&log, None, Some(end));
                 }
                 Op::Delete { log } => {
                     shrunk = true;

@@ -45,7 +45,6 @@ impl World {
         let Ok(batches) = log.flush(i64::MAX).and_then(|()| log.index(0, usize::MAX)) else { return };
         let Some(first) = batches.choose(&mut self.rng) else { return };
 
-        self.check.histories.entry(replica.key()).or_default().was_damaged = true;
         for meta in log.index(first.last_offset, count).unwrap() {
             self.trace.record(self.now, format_args!("broker {id}: {:?}: {meta:?} is damaged", replica.key()));
             self.node(id).disk_of(&replica).bad_batches.insert(log.id(), meta);
@@ -95,6 +94,10 @@ impl World {
         let index = self.random_dir();
         let path = self.node(id).disks[index].path();
         let manager = self.node(id).manager().unwrap();
+        if manager.are_commits_paused() {
+            // The move would wait for the end of a backup's pause, and no simulated time passes within a step.
+            return Ok(());
+        }
 
         super::run_alone(async {
             // Fails if the directory is offline.
