@@ -32,6 +32,11 @@ fn prepare(plan: Plan, kinds: &[Kind]) -> Plan {
         .set("offsets.topic.num.partitions", "3")
         .set("replica.lag.time.max.ms", "4000")
         .set("transaction.state.log.num.partitions", "3")
+        .set("share.coordinator.state.topic.num.partitions", "3")
+        .set("group.share.delivery.count.limit", "10")
+        .set("auto.create.topics.enable", "false")
+        .set("log.initial.task.delay.ms", "0")
+        .set("log.retention.check.interval.ms", "1000")
         .set("transaction.abort.timed.out.transaction.cleanup.interval.ms", "500");
     if plan.peer == Peer::Kafka {
         // Millrace's defaults detect a dead or unresponsive broker faster than this.
@@ -115,6 +120,11 @@ fn damaged_files() {
 #[test]
 fn older_copies_of_compacted_logs() {
     run("copies", &[Kind::Snapshot, Kind::ReplaceDisk, Kind::ReassignOffline], 30, seed());
+}
+
+#[test]
+fn unclean_elections_and_recreated_topics() {
+    run("lossy", &[Kind::ElectUnclean, Kind::Recreate], 30, seed());
 }
 
 #[test]

@@ -9,17 +9,19 @@ import org.apache.kafka.common.serialization.StringSerializer;
 
 /**
  * Runs one transaction for each input line, and prints its outcome. A line is `commit` or `abort`, followed by
- * `key=bytes` for each value and `key` for each tombstone. Arguments: bootstrap servers, topic, number of partitions.
+ * `key=bytes` for each value and `key` for each tombstone. Arguments: bootstrap servers, topic, number of partitions,
+ * transactional id, request timeout in ms.
  */
 public class TableWriter {
     public static void main(String[] args) throws Exception {
+        int timeoutMs = Integer.parseInt(args[4]);
         Map<String, Object> config = Map.of(
                 "bootstrap.servers", args[0],
-                "transactional.id", "table-java",
-                "transaction.timeout.ms", 6000,
-                "request.timeout.ms", 2000,
-                "delivery.timeout.ms", 6000,
-                "max.block.ms", 15000);
+                "transactional.id", args[3],
+                "transaction.timeout.ms", 3 * timeoutMs,
+                "request.timeout.ms", timeoutMs,
+                "delivery.timeout.ms", 3 * timeoutMs,
+                "max.block.ms", 8 * timeoutMs);
         var input = new BufferedReader(new InputStreamReader(System.in));
         KafkaProducer<String, byte[]> producer = null;
 
@@ -41,7 +43,7 @@ public class TableWriter {
                     producer.abortTransaction();
                 }
             } catch (RuntimeException error) {
-                System.err.println("table-java: " + error);
+                System.err.println(args[3] + ": " + error);
                 producer.close(Duration.ZERO);
                 producer = null;
             }

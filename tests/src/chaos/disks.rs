@@ -56,7 +56,8 @@ pub fn back_up(cluster: &Cluster, backup: &Path) -> Result<()> {
     const REPORTS_DAMAGE: i32 = 6;
 
     let output = backup_command(cluster, "create", backup).output()?;
-    ensure!(matches!(output.status.code(), Some(0 | REPORTS_DAMAGE)), "backup create: {output:?}");
+    let has_damage = String::from_utf8_lossy(&output.stderr).contains("the backup includes damage");
+    ensure!(output.status.code() == Some(if has_damage { REPORTS_DAMAGE } else { 0 }), "backup create: {output:?}");
     Ok(())
 }
 

@@ -6,8 +6,8 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
-use super::disks;
 use super::table_writers::TABLE;
+use super::{disks, lossy_topic};
 use crate::cluster::{Cluster, Plane};
 use crate::damage::{Damage, Way, remove_set_aside};
 
@@ -63,12 +63,21 @@ pub enum Fault {
     ReplaceDisk(Target),
     /// Kills the node, and reassigns its replicas of the compacted topic away and back.
     ReassignOffline(Target),
+    /// Elects an outdated replica of the lossy topic.
+    ElectUnclean,
+    /// Deletes and creates the lossy topic while one of its replicas is down.
+    Recreate,
 }
 
 impl Fault {
     /// Such a fault begins in a healthy cluster, so that intact replicas exist.
     pub(super) fn destroys_replicas(&self) -> bool {
         matches!(self, Fault::Damage(..) | Fault::Snapshot { .. } | Fault::ReplaceDisk(_) | Fault::ReassignOffline(_))
+            || self.discards_records()
+    }
+
+    pub(super) fn discards_records(&self) -> bool {
+        matches!(self, Fault::ElectUnclean | Fault::Recreate)
     }
 
     /// Whether the fault can keep a replica out of the ISR while all nodes run.
@@ -116,6 +125,8 @@ pub fn inject(
     let target = match fault {
         Fault::KillMany { all } => return injected(kill_many(cluster, *all)?),
         Fault::RollingRestart => return injected(rolling_restart(cluster, topic, before)?),
+        Fault::ElectUnclean => return injected(vec![lossy_topic::elect_unclean(cluster)?]),
+        Fault::Recreate => return injected(vec![lossy_topic::recreate(cluster)?]),
         Fault::Reassign(partition) => {
             shrink(cluster, topic, *partition)?;
             return injected(Vec::new());
@@ -159,7 +170,8 @@ pub fn inject(
             }
             return injected(vec![id, other]);
         }
-        Fault::KillMany { .. } | Fault::RollingRestart | Fault::Reassign(_) => {}
+        Fault::KillMany { .. } | Fault::RollingRestart | Fault::Reassign(_) | Fault::ElectUnclean | Fault::Recreate => {
+        }
     }
     injected(vec![id])
 }

@@ -11,6 +11,8 @@ use super::context::{Cx, Load};
 use super::disks;
 use super::faults::{Injected, OFFSETS_TOPIC, heal, inject};
 use super::final_read::{ends, read_log, read_stable, rotate};
+use super::group_readers::GroupReaders;
+use super::lossy_topic::{self, LOSSY};
 use super::schedule::{Kind, Schedule, Step};
 use super::table::{TableLoad, check_replicas};
 use super::table_writers::TABLE;
@@ -36,15 +38,15 @@ pub struct Chaos {
 }
 
 impl Chaos {
-    /// Whether transactions also write to a compacted topic, and the run ends with a backup and its restore.
-    fn has_table(&self) -> bool {
-        self.kinds.iter().any(|kind| kind.needs_table())
+    /// Whether the run adds a compacted and a lossy topic and all group types, and ends with a backup and its restore.
+    fn has_mixed_load(&self) -> bool {
+        self.kinds.iter().any(|kind| kind.needs_mixed_load())
     }
 
     fn wait_in_sync(&self, cluster: &mut Cluster) -> anyhow::Result<()> {
         let mut topics = vec![TOPIC, OFFSETS_TOPIC];
-        if self.has_table() {
-            topics.extend([TABLE, "__transaction_state"]);
+        if self.has_mixed_load() {
+            topics.extend([TABLE, LOSSY, "__transaction_state", "__share_group_state"]);
         }
         topics.into_iter().try_for_each(|topic| cluster.wait_in_sync(topic, SYNC_TIMEOUT))
     }
@@ -66,7 +68,7 @@ pub struct Summary {
 pub fn chaos(chaos: &Chaos) -> anyhow::Result<Summary> {
     eprintln!("=== {}: MILLRACE_CHAOS_SEED={} for {:?}, {:?}", chaos.name, chaos.seed, chaos.length, chaos.kinds);
     let mut cluster = chaos.plan.prepare()?;
-    if chaos.has_table() {
+    if chaos.has_mixed_load() {
         disks::configure(&mut cluster)?;
     }
     cluster.ids().into_iter().try_for_each(|id| cluster.spawn(id))?;
@@ -100,9 +102,13 @@ fn run_and_check(chaos: &Chaos, cluster: &mut Cluster, timeline: &mut Timeline) 
     let load = if chaos.transactional { Load::transactional } else { Load::new };
     let cx = Cx::new(&load(TOPIC, PARTITIONS), addrs);
     let backup = tempfile::tempdir()?;
-    let table = chaos.has_table().then(|| TableLoad::start(cluster, &cx)).transpose()?;
+    let groups = chaos.has_mixed_load().then(|| GroupReaders::start(cluster, &cx)).transpose()?;
+    let table = chaos.has_mixed_load().then(|| TableLoad::start(cluster, &cx)).transpose()?;
+    chaos.has_mixed_load().then(|| lossy_topic::start(cluster, &cx)).transpose()?;
     let running = Running::start(&cx);
-    let worked = rounds(chaos, cluster, timeline, &running);
+
+    let started = groups.iter().try_for_each(|groups| groups.wait_started(cluster));
+    let worked = started.and_then(|()| rounds(chaos, cluster, timeline, &running));
     let backup_began = cx.now();
     let backed_up = if table.is_some() && worked.is_ok() { disks::back_up(cluster, backup.path()) } else { Ok(()) };
 
@@ -128,17 +134,32 @@ fn run_and_check(chaos: &Chaos, cluster: &mut Cluster, timeline: &mut Timeline) 
     }
     let violations = check(&history);
     anyhow::ensure!(violations.is_empty(), "{} violations\n{}", violations.len(), report(&violations));
+    groups.map(|groups| groups.check(cluster, &history)).transpose()?;
     let client_errors = cx.client_errors.lock().unwrap_or_else(|e| e.into_inner()).clone();
     anyhow::ensure!(client_errors.is_empty(), "client errors:\n{}", client_errors.join("\n"));
 
     if let Some(written) = &written {
         check_replicas(cluster, &cx, written, cx.now())?;
+        lossy_topic::check_replicas(cluster)?;
         timeline.record(&cx, "restoring the backup".to_owned());
         disks::restore(cluster, backup.path())?;
         cluster.wait_formed(SYNC_TIMEOUT)?;
         check_replicas(cluster, &cx, written, backup_began).context("after the restore")?;
     }
 
+    check_logged_errors(chaos, cluster)?;
+    Ok(Summary {
+        rounds,
+        slowest,
+        sent: history.sends.len(),
+        acknowledged: history.acknowledged(),
+        read: history.reads.len(),
+        commits: history.commits.len(),
+        transactions: history.txns.len() + written.map_or(0, |written| written.len()),
+    })
+}
+
+fn check_logged_errors(chaos: &Chaos, cluster: &Cluster) -> anyhow::Result<()> {
     let mut logged_errors = cluster.logged_errors();
     if chaos.kinds.contains(&Kind::DiskFull) {
         const EXPECTED: [&str; 4] = ["disk full", "no space left", "No space left", "os error 28"];
@@ -149,15 +170,7 @@ fn run_and_check(chaos: &Chaos, cluster: &mut Cluster, timeline: &mut Timeline) 
             .retain(|line| !["Check the disk", "Waiting for the other controllers"].iter().any(|p| line.contains(p)));
     }
     anyhow::ensure!(logged_errors.is_empty(), "nodes logged errors:\n{}", logged_errors.join("\n"));
-    Ok(Summary {
-        rounds,
-        slowest,
-        sent: history.sends.len(),
-        acknowledged: history.acknowledged(),
-        read: history.reads.len(),
-        commits: history.commits.len(),
-        transactions: history.txns.len() + written.map_or(0, |written| written.len()),
-    })
+    Ok(())
 }
 
 /// Connects to broker `id`, or to any broker for −1.
@@ -207,6 +220,9 @@ fn rounds(
         heal(cluster, TOPIC, &injected)?;
         let waited = running.wait_progress(PROGRESS_TIMEOUT).map_err(|e| e.context(cluster.logs()))?;
         slowest = slowest.max(waited);
+        if step.first.discards_records() {
+            lossy_topic::check_replicas(cluster)?;
+        }
         if step.settle {
             cluster.wait_in_sync(TOPIC, SYNC_TIMEOUT)?;
         }

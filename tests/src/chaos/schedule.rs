@@ -28,10 +28,12 @@ pub enum Kind {
     Snapshot,
     ReplaceDisk,
     ReassignOffline,
+    ElectUnclean,
+    Recreate,
 }
 
 impl Kind {
-    pub const ALL: [(&'static str, Kind); 16] = [
+    pub const ALL: [(&'static str, Kind); 18] = [
         ("kill", Kind::Kill),
         ("massacre", Kind::KillMany),
         ("pause", Kind::Pause),
@@ -48,6 +50,8 @@ impl Kind {
         ("snapshot", Kind::Snapshot),
         ("replace", Kind::ReplaceDisk),
         ("offline", Kind::ReassignOffline),
+        ("unclean", Kind::ElectUnclean),
+        ("recreate", Kind::Recreate),
     ];
 
     pub fn parse(name: &str) -> anyhow::Result<Kind> {
@@ -55,9 +59,9 @@ impl Kind {
         known.map(|(_, kind)| *kind).ok_or_else(|| anyhow::anyhow!("unknown fault {name}"))
     }
 
-    /// Whether the run needs two directories per broker and the compacted topic.
-    pub(super) fn needs_table(self) -> bool {
-        matches!(self, Kind::Snapshot | Kind::ReplaceDisk | Kind::ReassignOffline)
+    /// Whether the run needs two directories per broker and the mixed load.
+    pub(super) fn needs_mixed_load(self) -> bool {
+        matches!(self, Kind::Snapshot | Kind::ReplaceDisk | Kind::ReassignOffline | Kind::ElectUnclean | Kind::Recreate)
     }
 
     pub fn needs_net(self) -> bool {
@@ -132,6 +136,8 @@ impl Schedule {
             Kind::Snapshot => Fault::Snapshot { target, kills_all: self.rng.random_bool(0.5) },
             Kind::ReplaceDisk => Fault::ReplaceDisk(target),
             Kind::ReassignOffline => Fault::ReassignOffline(target),
+            Kind::ElectUnclean => Fault::ElectUnclean,
+            Kind::Recreate => Fault::Recreate,
             Kind::Clock => {
                 // Step back less than an hour, or `message.timestamp.after.max.ms` would reject the clients'
                 // timestamps.

@@ -33,7 +33,7 @@ impl TableLoad {
     pub fn start(cluster: &mut Cluster, cx: &Arc<Cx>) -> Result<TableLoad> {
         cluster.create_topic(TABLE, TABLE_PARTITIONS, REPLICAS, &CONFIGS)?;
         let mut threads = Vec::new();
-        for writer in [table_writers::librdkafka, table_writers::java] {
+        for writer in [table_writers::librdkafka, table_writers::java, table_writers::older_java] {
             let cx = cx.clone();
             threads.push(std::thread::spawn(move || writer(&cx)));
         }

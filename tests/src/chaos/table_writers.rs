@@ -1,21 +1,23 @@
-//! The producers of the compacted topic: librdkafka with transaction version 1, and Java's client with version 2.
+//! The producers of the compacted topic: librdkafka and Java 3 with transaction version 1, and Java 4 with version 2.
 
-use std::io::{BufRead, BufReader, Write};
-use std::process::Stdio;
+use std::path::Path;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::Result;
 use rdkafka::error::KafkaResult;
 use rdkafka::producer::{BaseRecord, DefaultProducerContext, Producer, ThreadedProducer};
 
 use super::Cx;
+use super::java::JavaWriter;
 use crate::checker::{Nanos, TableTxn, TxnOutcome};
-use crate::harness::{kafka_jars, repo_root, require};
+use crate::harness::{kafka_jars, older_client_jars};
 
 pub const TABLE: &str = "chaos-table";
 pub const TABLE_PARTITIONS: i32 = 3;
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
+/// Short, so that a delayed request is overtaken by its retry.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(20);
 const SMALL_BYTES: usize = 20;
 /// A batch of this size has a block of a data file to itself.
@@ -68,8 +70,7 @@ pub fn librdkafka(cx: &Cx) -> Result<Written> {
 fn start(cx: &Cx) -> KafkaResult<Client> {
     let mut config = cx.client();
     config.set("transactional.id", "table-librdkafka").set("transaction.timeout.ms", "6000");
-    // Short, so that a delayed request is overtaken by its retry.
-    let client: Client = config.set("socket.timeout.ms", "2000").create()?;
+    let client: Client = config.set("socket.timeout.ms", REQUEST_TIMEOUT.as_millis().to_string()).create()?;
     client.init_transactions(CALL_TIMEOUT)?;
     Ok(client)
 }
@@ -96,34 +97,14 @@ fn transact(client: &Client, work: &Work, outcome: &mut TxnOutcome) -> KafkaResu
 }
 
 pub fn java(cx: &Cx) -> Result<Written> {
-    let mut command = require::command("java");
-    command.args(["-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp"]).arg(kafka_jars()?.join("*"));
-    command.arg(repo_root().join("tests/src/chaos/TableWriter.java"));
-    command.arg(&cx.bootstrap).arg(TABLE).arg(TABLE_PARTITIONS.to_string());
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
-    let mut input = child.stdin.take().context("no standard input")?;
-    let mut output = BufReader::new(child.stdout.take().context("no standard output")?).lines();
+    run_java(cx, &kafka_jars()?, "table-java")
+}
 
-    let written = run(cx, move |work| {
-        write!(input, "{}", if work.commits { "commit" } else { "abort" })?;
-        for (key, bytes) in &work.records {
-            match bytes {
-                Some(bytes) => write!(input, " {key}={bytes}")?,
-                None => write!(input, " {key}")?,
-            }
-        }
-        writeln!(input)?;
+pub fn older_java(cx: &Cx) -> Result<Written> {
+    run_java(cx, &older_client_jars()?, "table-older-java")
+}
 
-        for line in &mut output {
-            match line?.as_str() {
-                "outcome committed" => return Ok(TxnOutcome::Committed),
-                "outcome aborted" => return Ok(TxnOutcome::Aborted),
-                "outcome unknown" => return Ok(TxnOutcome::Unknown),
-                logged => cx.log(format!("table-java: {logged}")),
-            }
-        }
-        bail!("the Java producer exited")
-    });
-    child.wait()?;
-    written
+fn run_java(cx: &Cx, jars: &Path, id: &str) -> Result<Written> {
+    let mut writer = JavaWriter::start(jars, &cx.bootstrap, TABLE, TABLE_PARTITIONS, id, REQUEST_TIMEOUT)?;
+    run(cx, |work| writer.transact(&work.records, work.commits))
 }

@@ -10,6 +10,8 @@ use super::spec::Spec;
 use super::{cache_dir, repo_root, require};
 
 const VERSION: &str = "4.3.1";
+/// Keep `src/chaos/pom.xml` in sync.
+const OLDER_CLIENT_VERSION: &str = "3.6.1";
 /// The version of `software.amazon.msk:aws-msk-iam-auth`. Keep `suites/msk/pom.xml` and `suites/lib.sh` in sync.
 const MSK_VERSION: &str = "2.3.6";
 /// Keep `tests/applications/flink/pom.xml` in sync.
@@ -42,6 +44,12 @@ appender.console.layout.pattern=[%d] %p %m (%c)%n
 /// The directory with Kafka's jars, downloaded on first use.
 pub fn jars() -> anyhow::Result<PathBuf> {
     download("tests/conformance/pom.xml", &format!("kafka-{VERSION}"), &format!("kafka-tools-{VERSION}.jar"))
+}
+
+/// The directory with the jars of a Java client that supports only transaction version 1.
+pub fn older_client_jars() -> anyhow::Result<PathBuf> {
+    let name = format!("kafka-clients-{OLDER_CLIENT_VERSION}");
+    download("tests/src/chaos/pom.xml", &name, &format!("{name}.jar"))
 }
 
 /// The directory with the additional jars of Amazon MSK clients.

@@ -1,4 +1,4 @@
-//! A request of one librdkafka transaction arrives during the next one.
+//! A request of one version 1 transaction arrives during the next one.
 
 use anyhow::{Result, ensure};
 use kafka_protocol::messages::describe_transactions_response::TransactionState;
@@ -6,8 +6,10 @@ use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, Wri
 use kafka_protocol::messages::{
     ApiKey, DescribeTransactionsRequest, TopicName, TransactionalId, WriteTxnMarkersRequest,
 };
+use millrace_tests::chaos::JavaWriter;
+use millrace_tests::checker::TxnOutcome;
 use millrace_tests::cluster::{Cluster, NewTopic, Plan};
-use millrace_tests::harness::Peer;
+use millrace_tests::harness::{Peer, older_client_jars};
 use millrace_tests::wait::wait_for;
 use rdkafka::consumer::{BaseConsumer, Consumer, ConsumerGroupMetadata};
 use rdkafka::error::KafkaError;
@@ -176,6 +178,40 @@ fn a_late_end_txn_has_no_effect_after_the_coordinator_moved_and_returned() -> Re
         wait_for("the load", TIMEOUT, || Ok((setup.describe()?.error_code == 0).then_some(())))?;
         held.deliver()
     })
+}
+
+/// A request of an aborted transaction arrives just before the next one commits.
+fn two_transactions_of_older_java(broker: i32, api: ApiKey) -> Result<()> {
+    let mut setup = Setup::start()?;
+    let mut writer = JavaWriter::start(&older_client_jars()?, &setup.cluster.bootstrap(), "t", 2, "java", TIMEOUT)?;
+    let mut transact = |key: &str, outcome: TxnOutcome| {
+        let found = writer.transact(&[(key.to_owned(), Some(0))], outcome == TxnOutcome::Committed)?;
+        ensure!(found == outcome, "{key}: {found:?}");
+        Ok(())
+    };
+
+    let late = setup.hold(broker, api, || transact("aborted", TxnOutcome::Aborted))?;
+    let end = setup.proxies[COORDINATOR as usize - 1].hold(ApiKey::EndTxn, 0);
+    let delivered = std::thread::spawn(move || {
+        let end = end.recv_timeout(TIMEOUT)?;
+        late.deliver()?;
+        end.resume()
+    });
+    transact("committed", TxnOutcome::Committed)?;
+    delivered.join().unwrap()?;
+
+    transact("last", TxnOutcome::Committed)?;
+    expect(&mut setup.cluster, &["committed", "last"])
+}
+
+#[test]
+fn a_late_marker_has_no_effect_on_an_older_java_client() -> Result<()> {
+    two_transactions_of_older_java(LEADER, ApiKey::WriteTxnMarkers)
+}
+
+#[test]
+fn a_late_end_txn_has_no_effect_on_an_older_java_client() -> Result<()> {
+    two_transactions_of_older_java(COORDINATOR, ApiKey::EndTxn)
 }
 
 #[test]
