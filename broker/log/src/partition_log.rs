@@ -212,6 +212,9 @@ impl PartitionLog {
         match state.producers.check_guarded(view, cx.origin, cx.after_gap, guard)? {
             AppendDecision::Append => {}
             AppendDecision::Duplicate(original) => {
+                if let Some(producer) = state.producers.get(view.producer_id()) {
+                    producer.check_duplicate(view, original, &*location.plog)?;
+                }
                 return Ok(Appended {
                     base_offset: original.first_offset(),
                     last_offset: original.last_offset,

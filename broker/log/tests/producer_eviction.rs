@@ -174,6 +174,21 @@ fn a_batch_is_no_duplicate_of_an_aborted_one_after_a_restart() {
 }
 
 #[test]
+fn a_late_batch_is_also_recognized_after_a_restart() {
+    let mut node = Node::new();
+    node.end_txn((1, 0), false).unwrap();
+    node.send(batch((1, 0), 0)).unwrap();
+    assert_eq!(node.send(batch((1, 0), 0)).unwrap(), (1, true));
+    node.ingest();
+    node.crash();
+
+    let mut other = millrace_records::BatchBuilder::new().producer(1, 0, 0).transactional();
+    other.append(TIMESTAMP - 1, None, Some(b"other"));
+    assert!(matches!(node.send(other.finish()), Err(AppendError::SequenceReused { .. })));
+    assert!(node.send(batch((1, 0), 0)).unwrap().1);
+}
+
+#[test]
 fn a_late_batch_of_an_aborted_transaction_does_not_pass_for_the_next_one() {
     let node = Node::new();
     node.end_txn((1, 0), false).unwrap();

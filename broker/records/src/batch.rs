@@ -188,11 +188,6 @@ impl<'a> BatchView<'a> {
     pub fn crc_matches(&self) -> bool {
         self.crc() == self.computed_crc()
     }
-
-    /// A checksum of the records alone. It stays the same if a client sets a new base timestamp for a retry.
-    pub fn payload_crc(&self) -> u32 {
-        crc_fast::crc32_iscsi(self.payload())
-    }
 }
 
 /// `sequence + by` in the space 0..=2³¹−1 (Kafka: `DefaultRecordBatch.incrementSequence`).

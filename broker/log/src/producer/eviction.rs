@@ -22,7 +22,6 @@ impl Producers {
         // The producer's marker may have ended a transaction that is being verified.
         if row.coordinator_epoch != NO_COORDINATOR_EPOCH {
             row.marker_offset = self.evicted_marker.unwrap_or(-1);
-            row.follows_abort = true;
         }
         self.insert(id, row);
     }

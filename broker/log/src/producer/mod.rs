@@ -61,10 +61,8 @@ pub struct Producer {
     /// Offset of the last marker since the state was loaded, −1 if there is none. Not stored, so after an eviction it
     /// is an upper bound.
     marker_offset: i64,
-    /// The last marker was an abort, or an eviction has lost its outcome. Not stored.
+    /// The last marker was an abort, or its outcome is unknown, because it is not stored.
     follows_abort: bool,
-    /// The payload checksum of the open transaction's first batch, if it follows an abort. Not stored.
-    first_payload_crc: Option<u32>,
     batches: [BatchMetadata; WINDOW],
     len: u8,
 }
@@ -87,7 +85,6 @@ impl Default for Producer {
             txn_first_offset: -1,
             marker_offset: -1,
             follows_abort: false,
-            first_payload_crc: None,
             batches: [BatchMetadata::default(); WINDOW],
             len: 0,
         }
@@ -174,7 +171,6 @@ impl Producer {
         self.last_timestamp = batch.max_timestamp();
         if batch.is_transactional() && self.txn_first_offset < 0 {
             self.txn_first_offset = batch.base_offset();
-            self.first_payload_crc = self.follows_abort.then(|| batch.payload_crc());
         }
     }
 
@@ -242,6 +238,8 @@ impl Producer {
             txn_first_offset: i64::from_be_bytes(*txn_first_offset),
             ..Producer::default()
         };
+        producer.follows_abort = producer.coordinator_epoch != NO_COORDINATOR_EPOCH;
+
         let (batches, []) = rest.as_chunks::<BATCH_METADATA_LEN>() else {
             return None;
         };

@@ -1,8 +1,10 @@
 //! Sequence checks that Kafka 4.3 lacks.
 
 use millrace_records::batch::{BatchView, increment_sequence};
+use millrace_store::{Plog, ReadSpec};
 
-use super::Producer;
+use super::{BatchMetadata, Producer};
+use crate::error::AppendError;
 
 impl Producer {
     /// Whether `batch` shares its sequence numbers with a batch of another transaction.
@@ -20,8 +22,29 @@ impl Producer {
             return self.follows_abort && after_gap && sequence == increment_sequence(self.last_sequence(), 1);
         };
 
-        let has_ended = self.txn_first_offset < 0 || stored.last_offset < self.txn_first_offset;
-        let is_first = stored.first_offset() == self.txn_first_offset;
-        has_ended || (is_first && self.first_payload_crc.is_some_and(|crc| crc != batch.payload_crc()))
+        self.txn_first_offset < 0 || stored.last_offset < self.txn_first_offset
+    }
+
+    /// Fails if the apparent duplicate `batch` has other records than `stored`, which is then a late batch of an aborted
+    /// transaction. May block on disk.
+    pub(crate) fn check_duplicate(
+        &self,
+        batch: BatchView<'_>,
+        stored: BatchMetadata,
+        plog: &dyn Plog,
+    ) -> Result<(), AppendError> {
+        if !self.follows_abort || stored.first_offset() != self.txn_first_offset {
+            return Ok(());
+        }
+
+        let from = stored.last_offset;
+        let chunk = plog.read(ReadSpec { from, until: from + 1, max_bytes: 1, at_least_one: true, copy: false })?;
+        // The headers may differ, because a client can set a new base timestamp for a retry.
+        match chunk.batches.first().and_then(|bytes| BatchView::new(bytes)) {
+            Some(original) if original.payload() != batch.payload() => {
+                Err(AppendError::SequenceReused { producer_id: batch.producer_id(), sequence: batch.base_sequence() })
+            }
+            Some(_) | None => Ok(()),
+        }
     }
 }
