@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use millrace_metadata::ErrorCode;
+use millrace_metadata::{ErrorCode, Image};
 use millrace_records::Marker;
-use millrace_wire::extensions::MarkerAttempt;
+use millrace_wire::extensions::{MarkerAttempt, TXN_TOPIC_ID_TAG};
 use millrace_wire::kp::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
@@ -63,19 +63,35 @@ pub async fn send_markers(
     Ok(topics.flat_map(|t| t.partitions.iter().map(|p| entry_of(&t.name, p.partition_index, p.error_code))).collect())
 }
 
-/// Sends AddPartitionsToTxn in the form that only brokers use (KIP-890).
+// Former name and signature.
+#[doc(hidden)]
+pub async fn add_partitions(
+    connection: &Connection,
+    writer: (&str, i64, i16),
+    partitions: &BTreeMap<String, BTreeSet<i32>>,
+    verify_only: bool,
+) -> Result<PartitionCodes, Error> {
+    add_partitions_to_txn(connection, writer, partitions, &Image::default(), verify_only).await
+}
+
+/// Sends AddPartitionsToTxn in the form that only brokers use (KIP-890), with the topic ids from `image`.
 ///
 /// # Errors
 /// There was no response, or the whole request was refused.
-pub async fn add_partitions(
+pub async fn add_partitions_to_txn(
     connection: &Connection,
     (id, producer_id, producer_epoch): (&str, i64, i16),
     partitions: &BTreeMap<String, BTreeSet<i32>>,
+    image: &Image,
     verify_only: bool,
 ) -> Result<PartitionCodes, Error> {
     let topics = partitions.iter().map(|(topic, indexes)| {
         let indexes = indexes.iter().copied().collect();
-        AddPartitionsToTxnTopic::default().with_name(topic_name(topic)).with_partitions(indexes)
+        let topic_id = image.topic_id(topic).map(|id| (TXN_TOPIC_ID_TAG, Bytes::copy_from_slice(&id.0)));
+        AddPartitionsToTxnTopic::default()
+            .with_name(topic_name(topic))
+            .with_partitions(indexes)
+            .with_unknown_tagged_fields(topic_id.into_iter().collect())
     });
     let transaction = AddPartitionsToTxnTransaction::default()
         .with_transactional_id(TransactionalId(str_bytes(id)))

@@ -81,6 +81,8 @@ pub struct Writer {
     pub epoch_per_txn: bool,
     /// When the client opened its connection to the coordinator, in µs.
     pub connected: u64,
+    /// In a leader's request: its id of the topic.
+    pub topic_id: Option<TopicId>,
 }
 
 pub const NO_PRODUCER: ProducerEpoch = ProducerEpoch { id: -1, epoch: -1 };

@@ -9,7 +9,7 @@ use kafka_protocol::messages::{
 use millrace_tests::chaos::JavaWriter;
 use millrace_tests::checker::TxnOutcome;
 use millrace_tests::cluster::{Cluster, NewTopic, Plan};
-use millrace_tests::harness::{Peer, older_client_jars};
+use millrace_tests::harness::{Peer, kafka_jars, older_client_jars};
 use millrace_tests::wait::wait_for;
 use rdkafka::consumer::{BaseConsumer, Consumer, ConsumerGroupMetadata};
 use rdkafka::error::KafkaError;
@@ -27,6 +27,8 @@ const OFFSETS: &str = "__consumer_offsets";
 const COORDINATOR: i32 = 1;
 /// Coordinates the group, and leads t-0.
 const LEADER: i32 = 2;
+/// The first version of AddPartitionsToTxn that brokers send.
+const FROM_BROKER: i16 = 4;
 
 struct Setup {
     producer: BaseProducer,
@@ -271,10 +273,26 @@ fn a_record_is_not_taken_for_a_duplicate_of_an_aborted_one() -> Result<()> {
     expect(&mut setup.cluster, &["first", "committed", "last"])
 }
 
+#[test]
+fn a_coordinator_adds_no_partition_of_another_topic_with_the_same_name() -> Result<()> {
+    let mut setup = Setup::start()?;
+    let verification = setup.proxies[COORDINATOR as usize - 1].hold(ApiKey::AddPartitionsToTxn, FROM_BROKER);
+    let mut writer = JavaWriter::start(&kafka_jars()?, &setup.cluster.bootstrap(), "t", 1, ID, TIMEOUT)?;
+    let written = std::thread::spawn(move || writer.transact(&[("key".to_owned(), Some(0))], false));
+    let verification = verification.recv_timeout(TIMEOUT)?;
+
+    ensure!(setup.cluster.connect(COORDINATOR)?.delete_topic("t")? == 0);
+    setup.cluster.create_topic("t", 1, 1, &[])?;
+    verification.duplicate(setup.cluster.connect(COORDINATOR)?)?;
+    assert_eq!(&*setup.describe()?.transaction_state, "Empty");
+
+    verification.resume()?;
+    written.join().unwrap().map(drop)
+}
+
 /// The eviction of another producer's marker voids a verification in the same way.
 #[test]
 fn a_voided_verification_is_repeated() -> Result<()> {
-    const FROM_BROKER: i16 = 4;
     let mut setup = Setup::start()?;
     let verification = setup.proxies[COORDINATOR as usize - 1].hold(ApiKey::AddPartitionsToTxn, FROM_BROKER);
     let producer = &setup.producer;

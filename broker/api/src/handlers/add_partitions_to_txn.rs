@@ -6,6 +6,7 @@ use millrace_core::transactions::verification::{Mode, Refused, ask_local};
 use millrace_metadata::{ErrorCode, features};
 use millrace_security::Operation;
 use millrace_transactions::Partitions;
+use millrace_wire::extensions::TXN_TOPIC_ID_TAG;
 use millrace_wire::kp::messages::add_partitions_to_txn_request::{
     AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
 };
@@ -63,9 +64,13 @@ fn check(cx: &Cx, topics: &[AddPartitionsToTxnTopic], may_write: impl Fn(&str) -
     let (image, mut partitions, mut codes) = (cx.broker.image(), Partitions::new(), Refused::new());
     for topic in topics.iter().filter(|topic| !topic.partitions.is_empty()) {
         let is_allowed = may_write(&topic.name);
+        // Markers go to the topic that has this name here, which must be the one that the leader writes to.
+        let leaders_id = topic.unknown_tagged_fields.get(&TXN_TOPIC_ID_TAG);
+        let is_recreated = leaders_id.zip(image.topic_id(&topic.name)).is_some_and(|(theirs, own)| theirs[..] != own.0);
+
         partitions.entry(topic.name.to_string()).or_default().extend(&topic.partitions);
         for index in &topic.partitions {
-            let code = match image.partition(&topic.name, *index) {
+            let code = match image.partition(&topic.name, *index).filter(|_| !is_recreated) {
                 _ if !is_allowed => ErrorCode::TopicAuthorizationFailed,
                 None => ErrorCode::UnknownTopicOrPartition,
                 Some(_) => ErrorCode::OperationNotAttempted,

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use millrace_client::Error;
-use millrace_client::inter_broker::add_partitions;
+use millrace_client::inter_broker::add_partitions_to_txn;
 use millrace_metadata::ErrorCode;
 use millrace_transactions::{Partitions, ProducerEpoch};
 
@@ -60,7 +60,8 @@ pub async fn ask(
         return ask_local(broker, (id, producer), partitions, mode).await;
     }
     let sent = broker.call_peer((coordinator, Lane::Verification), |peer| async move {
-        match add_partitions(&peer, (id, producer.id, producer.epoch), partitions, mode == Mode::Verify).await {
+        let writer = (id, producer.id, producer.epoch);
+        match add_partitions_to_txn(&peer, writer, partitions, &broker.image(), mode == Mode::Verify).await {
             Err(Error::Api { code: ErrorCode::ClusterAuthorizationFailed, .. }) => Ok(None),
             other => other.map(Some),
         }
@@ -74,7 +75,7 @@ pub async fn ask(
     let asked = partitions.iter().flat_map(|(topic, indexes)| indexes.iter().map(|index| (topic.clone(), *index)));
     let refused = asked.filter_map(|partition| match codes.get(&partition) {
         Some(ErrorCode::None) => None,
-        // The coordinator's metadata is behind this broker's.
+        // The coordinator's metadata differs from this broker's.
         None | Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::OperationNotAttempted) => {
             Some((partition, ErrorCode::CoordinatorNotAvailable))
         }

@@ -82,3 +82,6 @@ mod tests {
         }
     }
 }
+
+/// The tagged field of a topic in a broker's AddPartitionsToTxn request that holds the sender's 16-byte id of the topic.
+pub const TXN_TOPIC_ID_TAG: i32 = 20_000;

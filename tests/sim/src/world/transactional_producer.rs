@@ -24,7 +24,13 @@ const BACKOFF_US: u64 = 30_000;
 
 impl World {
     pub fn start_transactional_producer(&mut self, id: String) {
-        let writer = Writer { id, producer: NO_PRODUCER, epoch_per_txn: self.rng.random_bool(0.5), connected: 0 };
+        let writer = Writer {
+            id,
+            producer: NO_PRODUCER,
+            epoch_per_txn: self.rng.random_bool(0.5),
+            connected: 0,
+            topic_id: None,
+        };
         let steps = [Step::Call(TxnRequest::Init)].into();
         let producer =
             TxnProducer { writer, txn: 0, steps, sequences: BTreeMap::new(), connection: None, has_successor: false };

@@ -29,7 +29,7 @@ impl World {
     pub fn serve_txn(&mut self, id: NodeId, call: CallId, writer: Writer, request: TxnRequest) {
         self.trace.record(self.now, format_args!("broker {id}: call {call}: {writer:?}: {request:?}"));
         let (spare_id, mutation) = (FIRST_PRODUCER_ID + self.unique() as i64, self.mutation);
-        let Writer { id: name, mut producer, epoch_per_txn, connected } = writer;
+        let Writer { id: name, mut producer, epoch_per_txn, connected, topic_id } = writer;
         let Some(process) = &mut self.nodes[id as usize - 1].process else { return };
         let mut coordinator = process.transactions.coordinator.clone();
         if mutation != Some(Mutation::IgnoresConnections) {
@@ -38,7 +38,8 @@ impl World {
         if matches!(request, TxnRequest::End { .. }) && mutation == Some(Mutation::IgnoresProducerEpoch) {
             producer = coordinator.describe(&name).map_or(producer, |txn| txn.producer);
         }
-        if matches!(&request, TxnRequest::Add((topic, _)) if process.image.topic(topic).is_none()) {
+        let is_recreated = topic_id.is_some_and(|topic_id| process.image.topic_by_id(&topic_id).is_none());
+        if is_recreated || matches!(&request, TxnRequest::Add((topic, _)) if process.image.topic(topic).is_none()) {
             return self.respond(call, Response::Txn(Err(ErrorCode::CoordinatorNotAvailable)));
         }
         let done = async move {
@@ -122,7 +123,8 @@ impl World {
         else {
             return self.respond(call, Response::Produced(Err(ClientError::Retry)));
         };
-        let (route, request) = ((Addr::Node(id), Addr::Node(verifier)), Request::Txn(write.writer.clone(), request));
+        let route = (Addr::Node(id), Addr::Node(verifier));
+        let request = Request::Txn(Writer { topic_id: Some(write.topic_id), ..write.writer.clone() }, request);
         self.call(route, request, Purpose::Verify { produce: call, write, guard }, PEER_TIMEOUT_US);
     }
 
