@@ -218,7 +218,7 @@ fn limits(cx: &Cx, request: &FetchRequest, replica: i32) -> Limits {
         max_wait: Duration::from_millis(request.max_wait_ms.max(0) as u64),
         requester,
         isolation: match (replica, request.isolation_level) {
-            (0.., _) => Isolation::LogEnd,
+            (0.. | REPAIR_REPLICA_ID, _) => Isolation::LogEnd,
             (_, READ_COMMITTED) => Isolation::ReadCommitted,
             (_, _) => Isolation::ReadUncommitted,
         },

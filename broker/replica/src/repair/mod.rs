@@ -17,7 +17,7 @@ use crate::manager::ReplicaManager;
 /// How long a repair waits for the leadership to move.
 const WITHDRAW_TIMEOUT_MS: i64 = 3_000;
 const RETRY_BACKOFF_MS: i64 = 3_000;
-/// How long a leader with damage in its uncommitted records stays withdrawn, so that an ELR member is elected.
+/// How long the only ISR member stays withdrawn, so that an ELR member is elected.
 const RESIGNATION_MS: i64 = ELECTION_WAIT_MS + WITHDRAW_TIMEOUT_MS;
 
 struct PartitionRepair {
@@ -26,6 +26,8 @@ struct PartitionRepair {
     next_ms: i64,
     /// Every other replica responded without the records, so leaving the ISR gains nothing.
     has_no_copy: bool,
+    /// Only a whole copy can repair the log, and only a follower can make one.
+    needs_recopy: bool,
     is_withdrawn: bool,
     resigned_until_ms: i64,
 }
@@ -37,19 +39,20 @@ impl PartitionRepair {
             first_seen_ms: now_ms,
             next_ms: now_ms,
             has_no_copy: false,
+            needs_recopy: false,
             is_withdrawn: false,
             resigned_until_ms: now_ms,
         }
     }
 
-    /// Whether this broker leads, and has damage above the high watermark that no repair has removed in time.
-    fn blocks_followers(&self, replicas: &ReplicaManager, (topic, index): PartitionKey, now_ms: i64) -> bool {
+    /// Whether this broker leads, and has damage that it cannot remove as the leader.
+    fn must_resign(&self, replicas: &ReplicaManager, (topic, index): PartitionKey, now_ms: i64) -> bool {
         let Ok(partition) = replicas.partition_by_id(&topic, index) else { return false };
         let is_uncommitted = |extent: &DamagedExtent| *extent.damage.offsets().end() >= partition.high_watermark();
 
         partition.is_leader()
             && now_ms - self.first_seen_ms >= WITHDRAW_TIMEOUT_MS
-            && self.extents.iter().any(is_uncommitted)
+            && (self.needs_recopy || self.extents.iter().any(is_uncommitted))
     }
 }
 
@@ -69,8 +72,8 @@ impl Repairs {
             repair.extents = extents;
             repair.has_no_copy |= known.replicas.len() == 1;
 
-            // No replica serves uncommitted records. An ELR member has all others, and this log is truncated to its end.
-            if repair.blocks_followers(replicas, key, now_ms) && has_running_elr_member(&image, known) {
+            // The damage can keep followers out of the ISR. An ELR member has all committed records, so it can lead.
+            if repair.must_resign(replicas, key, now_ms) && has_running_elr_member(&image, known) {
                 repair.resigned_until_ms = now_ms + RESIGNATION_MS;
             }
             let has_successor = known.isr.iter().any(|replica| *replica != replicas.node_id());
@@ -118,6 +121,7 @@ impl Repairs {
         let Some(repair) = self.0.get_mut(&attempt.key) else { return };
         repair.next_ms = now_ms + RETRY_BACKOFF_MS;
         repair.has_no_copy = attempt.outcome == Outcome::NoCopy;
+        repair.needs_recopy = matches!(attempt.outcome, Outcome::Recopy(_));
 
         if let Outcome::Recopy(log) = attempt.outcome
             && let Ok(partition) = replicas.partition_by_id(&topic, index)

@@ -3,7 +3,7 @@
 
 use millrace_metadata::replica_logs::LogReport;
 use millrace_metadata::{Command, NodeId};
-use millrace_replica::{Reader, RepairFetch};
+use millrace_replica::{FetchSpec, Isolation, Reader, RepairFetch};
 
 use super::replication::spec;
 use crate::net::Addr;
@@ -54,7 +54,8 @@ impl World {
 
     pub fn serve_repair(&mut self, id: NodeId, call: CallId, fetch: RepairFetch) {
         let replica = self.node(id).replica(fetch.key);
-        let data = replica.and_then(|replica| replica.read_blocking(spec(fetch.offset, Reader::ConsumerAnywhere)).ok());
+        let to_end = FetchSpec { isolation: Isolation::LogEnd, ..spec(fetch.offset, Reader::ConsumerAnywhere) };
+        let data = replica.and_then(|replica| replica.read_blocking(to_end).ok());
         let records = data.unwrap_or_default().batches.concat();
 
         self.trace.record(self.now, format_args!("broker {id}: {fetch:?}: {} bytes", records.len()));
