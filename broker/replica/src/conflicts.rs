@@ -21,7 +21,7 @@ pub struct Conflict {
     pub partition: PartitionKey,
     pub leader_epoch: i32,
     pub side: Side,
-    /// The committed offsets that the leader lacks.
+    /// The offsets that the leader lacks. A follower includes those above its high watermark, which may be committed too.
     pub offsets: Range<i64>,
 }
 

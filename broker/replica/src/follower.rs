@@ -148,6 +148,7 @@ impl Partition {
         leader_start: i64,
         leader_epoch: i32,
     ) -> Result<FollowerEnd, FollowError> {
+        let _no_checkpoint = self.shared().checkpointing.read();
         let state = self.locked_state();
         self.check_following(&state, leader_epoch)?;
         let to = self.divergence_offset(&state, leader)?;
@@ -187,7 +188,7 @@ impl Partition {
         if high_watermark > to.max(self.log_start_offset())
             && self.log().epoch_of(high_watermark - 1)? >= state.unclean_epoch
         {
-            self.shared().conflicts.record(self.key(), state.leader_epoch, Side::Follower, to..high_watermark);
+            self.shared().conflicts.record(self.key(), state.leader_epoch, Side::Follower, to..end);
             return Err(FollowError::LeaderLacksCommitted { from: to, to: high_watermark - 1 });
         }
         Ok(to)

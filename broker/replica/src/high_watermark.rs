@@ -56,6 +56,8 @@ pub(crate) struct Progress {
     readable: AtomicU64,
     /// Mirrors `state.failure` for lock-free reads.
     failed: AtomicBool,
+    /// Mirrors `state.is_resigning` for lock-free reads.
+    resigning: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -64,7 +66,7 @@ struct State {
     role: Role,
     /// A backup is taking its snapshots.
     is_paused: bool,
-    /// This leader lacks committed records, so its successor will discard whatever it appends.
+    /// This leader lacks committed records, so its successor will discard whatever it has appended.
     is_resigning: bool,
     /// The effective `min.insync.replicas`.
     min_isr: usize,
@@ -211,12 +213,18 @@ impl Progress {
         completions.run();
     }
 
-    /// Acknowledges nothing more until the leadership ends. False, without effect, if the high watermark has passed `end`.
+    /// Acknowledges nothing more until the leadership ends. False, without effect, if a record at or above `end` may be
+    /// committed. An earlier leader may have committed any record below the start of this epoch.
     pub(crate) fn stop_commits_by(&self, end: i64) -> bool {
         let mut state = self.state.lock();
-        let is_in_time = self.high_watermark() <= end;
+        let is_in_time = self.high_watermark().max(self.epoch_start()) <= end;
         state.is_resigning |= is_in_time;
+        self.resigning.store(state.is_resigning, Ordering::Release);
         is_in_time
+    }
+
+    pub(crate) fn is_resigning(&self) -> bool {
+        self.resigning.load(Ordering::Acquire)
     }
 
     /// Gives up leadership and fails all waits with `NotLeader`.
@@ -224,6 +232,7 @@ impl Progress {
         self.fail_waits(CommitError::NotLeader, |state| {
             state.role = role;
             state.is_resigning = false;
+            self.resigning.store(false, Ordering::Release);
             state.tracker = None;
         });
     }

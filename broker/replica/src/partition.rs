@@ -326,7 +326,7 @@ impl Partition {
         if !self.is_leader() || since.is_some_and(|since| since != self.led_since.load(Ordering::Acquire)) {
             return Err(AppendError::NotLeader);
         }
-        if cx.leader_epoch.is_some_and(|epoch| epoch != state.leader_epoch) {
+        if cx.leader_epoch.is_some_and(|epoch| epoch != state.leader_epoch) || self.progress.is_resigning() {
             return Err(AppendError::NotLeader);
         }
         if let Some(error) = self.progress.failure() {

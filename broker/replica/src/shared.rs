@@ -87,6 +87,8 @@ pub(crate) struct Shared {
     now_ms: AtomicI64,
     pub isr: IsrQueue,
     pub conflicts: Conflicts,
+    /// Keeps a checkpoint from storing the high watermark from before a truncation. Lock it before a partition's state.
+    pub checkpointing: RwLock<()>,
 }
 
 impl Shared {
@@ -101,6 +103,7 @@ impl Shared {
             now_ms: AtomicI64::new(0),
             isr: IsrQueue::default(),
             conflicts: Conflicts::default(),
+            checkpointing: RwLock::default(),
         })
     }
 

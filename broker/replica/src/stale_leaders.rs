@@ -1,11 +1,13 @@
 //! Moves leadership from replicas that lack committed records to the follower that has them.
 //!
 //! A stale leader resigns, but its successor may be stale too. Each stays out of the ISR for a while, so that they do
-//! not take turns. Once all have resigned, the follower requests an election that only a log with the records can win.
+//! not take turns. Once all have resigned, they take part in the comparison of logs that they will lose. Without such a
+//! comparison, the follower with the records requests the unclean election that only it can win.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use millrace_log::PartitionKey;
+use millrace_metadata::replica_logs::Candidate;
 use millrace_metadata::{Command, DirId, Image, NodeId, PartitionImage};
 
 use crate::conflicts::Side;
@@ -26,6 +28,12 @@ impl StaleLeaders {
         self.0.extend(replicas.take_new_conflicts().into_iter().map(|(key, side)| (key, (side, now_ms))));
 
         let image = replicas.shared().image();
+        let resigned = self.withdrawn(replicas);
+        for key in resigned.into_iter().filter(|key| is_superseded(replicas, &image, *key)) {
+            self.0.remove(&key);
+            replicas.shared().conflicts.resolve(&key);
+        }
+
         self.0.retain(|key, (side, recorded_ms)| {
             let leaderless = image.partition_by_id(*key).is_some_and(|partition| !partition.has_leader());
             now_ms - *recorded_ms < if leaderless && *side == Side::Leader { LEADERLESS_HOLD_MS } else { HOLD_MS }
@@ -42,49 +50,37 @@ impl StaleLeaders {
         self.on(Side::Leader).chain(unresolved.map(|conflict| conflict.partition)).collect()
     }
 
-    /// The election for the partitions whose stale replicas have all resigned.
+    /// The election for the partitions of which this broker has the only replica that is not withdrawn.
     pub fn election(&self, replicas: &ReplicaManager) -> Option<Command> {
         let image = replicas.shared().image();
-        let node = replicas.node_id();
-        let is_alone = |key: &PartitionKey| image.partition_by_id(*key).is_some_and(|p| is_only_candidate(p, node));
-        let mut keys: BTreeSet<_> = self.on(Side::Follower).filter(is_alone).collect();
-        for conflict in replicas.conflicts() {
-            if conflict.side == Side::Follower && winner_contains_log(&image, conflict.partition, node) {
-                keys.insert(conflict.partition);
-            }
-        }
-
-        let named = |(topic, index): PartitionKey| Some((image.topic_name(&topic)?.to_string(), vec![index]));
-        let partitions: Vec<_> = keys.into_iter().filter_map(named).collect();
+        let partitions: Vec<_> =
+            self.on(Side::Follower).filter_map(|key| electable(&image, key, replicas.node_id())).collect();
         if partitions.is_empty() {
             return None;
         }
 
-        tracing::warn!(?partitions, "every eligible replica lacks committed records; requesting an election");
+        tracing::warn!(?partitions, "every other replica lacks committed records; requesting the leadership");
         Some(Command::ElectLeaders { unclean: true, partitions: Some(partitions) })
     }
 }
 
-/// Whether all replicas have either resigned or reported their logs, and the most complete one contains that of `node`.
-fn winner_contains_log(image: &Image, key: PartitionKey, node: NodeId) -> bool {
-    let Some(partition) = image.partition_by_id(key).filter(|partition| !partition.has_leader()) else { return false };
+/// Whether the partition has no leader, and a running replica has reported a log that wins against the local one.
+fn is_superseded(replicas: &ReplicaManager, image: &Image, key: PartitionKey) -> bool {
+    let Some(known) = image.partition_by_id(key).filter(|known| !known.has_leader()) else { return false };
     let Some(comparison) = &image.replica_logs(key).comparison else { return false };
-    let reported_log = |replica: NodeId| {
-        let broker = image.broker(replica).filter(|broker| broker.is_active())?;
-        comparison.candidate(replica).filter(|candidate| candidate.broker_epoch == broker.epoch).map(|found| &found.log)
+    let Ok(partition) = replicas.partition_by_id(&key.0, key.1) else { return false };
+    let Ok(own) = partition.log_summary(comparison.since_epoch) else { return false };
+
+    let can_lead = |other: &&Candidate| {
+        let broker = image.broker(other.node).filter(|broker| broker.epoch == other.broker_epoch);
+        broker.is_some_and(|broker| broker.is_active()) && known.dir_of(other.node) != Some(DirId::LOST)
     };
+    comparison.candidates.iter().filter(can_lead).any(|other| other.log.supersedes(&own, other.node, known))
+}
 
-    let mut logs = Vec::new();
-    for replica in partition.replicas.iter().filter(|replica| partition.dir_of(**replica) != Some(DirId::LOST)) {
-        match reported_log(*replica) {
-            Some(log) if !partition.elr.contains(replica) => logs.push(log),
-            // An ELR member needs no unclean election, and a stopped replica may have more records.
-            Some(_) | None => return false,
-        }
-    }
-
-    let winner = logs.into_iter().max_by_key(|log| log.rank());
-    winner.zip(reported_log(node)).is_some_and(|(winner, own)| winner.contains(own))
+fn electable(image: &Image, key: PartitionKey, node: NodeId) -> Option<(String, Vec<i32>)> {
+    let name = image.topic_name(&key.0)?.to_string();
+    is_only_candidate(image.partition_by_id(key)?, node).then(|| (name, vec![key.1]))
 }
 
 fn is_only_candidate(partition: &PartitionImage, node: NodeId) -> bool {

@@ -407,11 +407,11 @@ async fn a_leader_that_lacks_committed_records_commits_nothing_more() {
     c.restart(2);
     c.change(PartitionDelta { recovering: None, ..unclean_election(2) });
     c.apply_all();
-    c.p(2).log().load().unwrap();
+    c.append(2, 2000, -1).unwrap();
     c.p(2).follower_has_committed(c.p(2).leader_epoch(), last_epoch, 6);
     assert_eq!(c.node(2).manager.conflicts().len(), 1);
 
-    c.append(2, 2000, -1).unwrap();
+    assert!(c.append(2, 2001, -1).is_none());
     c.commit(2);
     assert_eq!((c.p(2).high_watermark(), c.p(2).durable_end_offset()), (1, 2));
 }

@@ -52,8 +52,7 @@ impl LogSummary {
         self.last.end < committed.end || self.epochs.last().is_some_and(|last| *last < committed)
     }
 
-    /// Whether `other` is a prefix of this log.
-    pub fn contains(&self, other: &LogSummary) -> bool {
+    fn contains(&self, other: &LogSummary) -> bool {
         match other.epochs.last() {
             Some(last) => self.epochs.iter().any(|own| own.epoch == last.epoch && own.end >= last.end),
             None => other.last.end == 0,

@@ -144,8 +144,35 @@ fn a_restored_snapshot_that_leads_alone_yields_to_a_replica_with_committed_recor
     wait_for_isr(&mut cluster, &[1])?;
 
     cluster.start_node(3)?;
+    wait_for_isr(&mut cluster, &[1, 3])?;
     cluster.start_node(2)?;
     expect_everywhere(&mut cluster, &[("a", "1"), ("b", "2")])
+}
+
+#[test]
+fn restored_snapshots_keep_what_they_committed_before_a_further_crash() -> Result<()> {
+    let plan = plan().set("replica.high.watermark.checkpoint.interval.ms", NEVER);
+    let mut cluster = start(&plan, &[1, 2, 3], "delete", "2")?;
+    put(&cluster, &[("a", Some("1"))])?;
+    [1, 2].into_iter().try_for_each(|id| snapshot(&mut cluster, id))?;
+    put(&cluster, &[("b", Some("1"))])?;
+    put(&cluster, &[("b", Some("2"))])?;
+    [3, 2, 1].into_iter().try_for_each(|id| cluster.kill9(id))?;
+
+    [1, 2].into_iter().try_for_each(|id| start_from_snapshot(&mut cluster, id))?;
+    wait_for_isr(&mut cluster, &[1, 2])?;
+    put(&cluster, &[("x", Some("1"))])?;
+    [2, 1].into_iter().try_for_each(|id| cluster.kill9(id))?;
+
+    // Broker 1 leads without knowing that `x` is committed.
+    [1, 3].into_iter().try_for_each(|id| cluster.start_node(id))?;
+    cluster.wait("the conflict", TIMEOUT, |cluster| {
+        Ok(cluster.log_text(3).contains("this follower keeps them").then_some(()))
+    })?;
+    cluster.start_node(2)?;
+    wait_for_isr(&mut cluster, &[1, 2])?;
+    ensure!(!cluster.log_texts().contains("gives up the leadership"), "{}", cluster.logs());
+    wait_for_keys(&mut cluster, &["a", "x"])
 }
 
 /// Writes `k` at offset 1, and `x` in an open transaction.

@@ -154,7 +154,7 @@ fn diverged(broker: &Broker, conflict: &Conflict) -> Option<Fault> {
         ),
         Side::Follower => (
             "the leader lacks these committed records, so this follower keeps them",
-            "If the leader does not change, save them with `millrace storage dump`, then reassign the replica away and back.",
+            "If the leader does not change, it has committed other records since. Save these with `millrace storage dump`, then reassign the replica away and back.",
         ),
     };
     let fault =
