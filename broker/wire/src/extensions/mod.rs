@@ -10,6 +10,9 @@ mod message;
 pub use marker_attempt::{MarkerAttempt, MarkerLeadership};
 pub use message::*;
 
+/// The tagged field of a topic in a broker's AddPartitionsToTxn request that holds the sender's 16-byte id of the topic.
+pub const TXN_TOPIC_ID_TAG: i32 = 20_000;
+
 /// Kafka's API keys, with headroom for future ones.
 const KAFKA_KEYS: usize = 128;
 /// Size of a table indexed by [`slot`].
@@ -82,6 +85,3 @@ mod tests {
         }
     }
 }
-
-/// The tagged field of a topic in a broker's AddPartitionsToTxn request that holds the sender's 16-byte id of the topic.
-pub const TXN_TOPIC_ID_TAG: i32 = 20_000;
