@@ -124,10 +124,7 @@ impl Checker {
                         Err(violation) => return Err(violation),
                     }
                 }
-                // A replica outside the ELR is elected if it has more than an eligible older copy.
-                let eligible = before.and_then(|b| b.partitions.get(index)).filter(|then| then.leader != now.leader);
-                let mut trusted = eligible.iter().flat_map(|then| &then.elr).chain([&now.leader]);
-                if now.leader != NO_NODE && trusted.any(|id| self.stale.contains(&(*id, tp))) {
+                if now.leader != NO_NODE && self.stale.contains(&(now.leader, tp)) {
                     self.allow_loss_without_complete_log(tp);
                 }
                 self.eligible(tp, now)?;

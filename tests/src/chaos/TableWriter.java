@@ -21,7 +21,7 @@ public class TableWriter {
                 "transaction.timeout.ms", 3 * timeoutMs,
                 "request.timeout.ms", timeoutMs,
                 "delivery.timeout.ms", 3 * timeoutMs,
-                "max.block.ms", 8 * timeoutMs);
+                "max.block.ms", 15 * timeoutMs / 2);
         var input = new BufferedReader(new InputStreamReader(System.in));
         KafkaProducer<String, byte[]> producer = null;
 

@@ -70,7 +70,6 @@ fn done(cx: &Cx, finish: &mut Finish) -> bool {
 pub fn begin(cx: &Arc<Cx>) -> anyhow::Result<History> {
     let mut history = History::default();
     let consumer = WatchedConsumer::new(consumer(cx)?);
-    let begun = Instant::now();
     for partition in 0..cx.load.partitions {
         let before = Position { partition, offset: -1, id: Id { producer: 0, number: 0 } };
         while history
@@ -78,7 +77,7 @@ pub fn begin(cx: &Arc<Cx>) -> anyhow::Result<History> {
             .last()
             .is_none_or(|c: &Commit| (c.partition, c.kind) != (partition, CommitKind::Acknowledged))
         {
-            anyhow::ensure!(begun.elapsed() < FIRST_COMMIT_TIMEOUT, "the group's first commit did not succeed");
+            anyhow::ensure!(cx.since() < FIRST_COMMIT_TIMEOUT, "the group's first commit did not succeed");
             history.commits.push(commit(cx, &consumer, before)?);
         }
     }

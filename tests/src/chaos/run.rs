@@ -102,10 +102,12 @@ fn run_and_check(chaos: &Chaos, cluster: &mut Cluster, timeline: &mut Timeline) 
     let load = if chaos.transactional { Load::transactional } else { Load::new };
     let cx = Cx::new(&load(TOPIC, PARTITIONS), addrs);
     let backup = tempfile::tempdir()?;
+    let running = Running::start(&cx);
     let groups = chaos.has_mixed_load().then(|| GroupReaders::start(cluster, &cx)).transpose()?;
     let table = chaos.has_mixed_load().then(|| TableLoad::start(cluster, &cx)).transpose()?;
-    chaos.has_mixed_load().then(|| lossy_topic::start(cluster, &cx)).transpose()?;
-    let running = Running::start(&cx);
+    if chaos.has_mixed_load() {
+        lossy_topic::start(cluster, &cx)?;
+    }
 
     let started = groups.iter().try_for_each(|groups| groups.wait_started(cluster));
     let worked = started.and_then(|()| rounds(chaos, cluster, timeline, &running));
@@ -134,7 +136,9 @@ fn run_and_check(chaos: &Chaos, cluster: &mut Cluster, timeline: &mut Timeline) 
     }
     let violations = check(&history);
     anyhow::ensure!(violations.is_empty(), "{} violations\n{}", violations.len(), report(&violations));
-    groups.map(|groups| groups.check(cluster, &history)).transpose()?;
+    if let Some(groups) = groups {
+        groups.check(cluster, &history)?;
+    }
     let client_errors = cx.client_errors.lock().unwrap_or_else(|e| e.into_inner()).clone();
     anyhow::ensure!(client_errors.is_empty(), "client errors:\n{}", client_errors.join("\n"));
 

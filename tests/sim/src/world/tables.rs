@@ -103,8 +103,7 @@ impl World {
 
 fn compare(leader: &Received, replica: &Received, topic: &str) -> Result<(), Violation> {
     // A transaction hangs if its marker is lost. Once retention has passed its records, a new replica cannot know that.
-    let start = leader.start.max(replica.start);
-    if start > 0 && leader.end.min(replica.end) <= start {
+    if [leader, replica].iter().any(|received| received.start > 0 && received.end == received.start) {
         return Ok(());
     }
 
@@ -112,7 +111,11 @@ fn compare(leader: &Received, replica: &Received, topic: &str) -> Result<(), Vio
         if is_compacted(topic) {
             received.table().into_values().map(|offset| (offset, received.records[&offset].value)).collect()
         } else {
-            received.records.range(start..).map(|(offset, rec)| (*offset, rec.value)).collect()
+            received
+                .records
+                .range(leader.start.max(replica.start)..)
+                .map(|(offset, rec)| (*offset, rec.value))
+                .collect()
         }
     };
     let expected = contents(leader);

@@ -129,10 +129,7 @@ impl World {
                 return Ok(());
             }
             (Step::Write(target, values), Some(Response::Produced(Ok(base)))) => {
-                // A coordinator that has lost its state grants epochs again, so a batch may pass for an earlier one.
-                if is_checked {
-                    self.check.acknowledged(tp, base, &values)?;
-                }
+                self.check.acknowledged(tp, base, &values)?;
                 *self.producer(at).sequences.entry(target).or_default() += values.len() as i32;
                 self.producer(at).steps.pop_front();
             }
