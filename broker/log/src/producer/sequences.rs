@@ -25,15 +25,16 @@ impl Producer {
         self.txn_first_offset < 0 || stored.last_offset < self.txn_first_offset
     }
 
-    /// Fails if the apparent duplicate `batch` has other records than `stored`, which is then a late batch of an aborted
-    /// transaction. May block on disk.
+    /// Fails if the apparent duplicate `batch` has other records than `stored`. That is then a late batch of an aborted
+    /// transaction, or a coordinator that lost its state has granted the epoch twice. May block on disk.
     pub(crate) fn check_duplicate(
         &self,
         batch: BatchView<'_>,
         stored: BatchMetadata,
         plog: &dyn Plog,
     ) -> Result<(), AppendError> {
-        if !self.follows_abort || stored.first_offset() != self.txn_first_offset {
+        let may_collide = self.follows_abort || stored.first_sequence() == 0;
+        if !may_collide || stored.first_offset() != self.txn_first_offset {
             return Ok(());
         }
 
