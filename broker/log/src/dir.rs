@@ -46,6 +46,7 @@ pub struct LogDir {
     journals_high_watermarks: AtomicBool,
     /// Held from reading the next log id until its successor is persisted.
     id_allocation: Mutex<()>,
+    checkpointing: Mutex<()>,
 }
 
 impl LogDir {
@@ -68,6 +69,7 @@ impl LogDir {
             stores_append_times: AtomicBool::new(false),
             journals_high_watermarks: AtomicBool::new(false),
             id_allocation: Mutex::default(),
+            checkpointing: Mutex::default(),
         }
     }
 
@@ -95,6 +97,11 @@ impl LogDir {
 
     pub(crate) fn journals_high_watermarks(&self) -> bool {
         self.journals_high_watermarks.load(Ordering::Relaxed)
+    }
+
+    /// Keeps a checkpoint from storing the high watermark from before a truncation. Lock it before a partition's state.
+    pub fn checkpointing(&self) -> &Mutex<()> {
+        &self.checkpointing
     }
 
     /// Why the directory is offline.

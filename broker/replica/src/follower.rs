@@ -148,7 +148,8 @@ impl Partition {
         leader_start: i64,
         leader_epoch: i32,
     ) -> Result<FollowerEnd, FollowError> {
-        let _no_checkpoint = self.shared().checkpointing.read();
+        let dir = self.log_dir();
+        let _no_checkpoint = dir.checkpointing().lock();
         let state = self.locked_state();
         self.check_following(&state, leader_epoch)?;
         let to = self.divergence_offset(&state, leader)?;

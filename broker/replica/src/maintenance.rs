@@ -102,8 +102,8 @@ impl ReplicaManager {
         let mut checkpointed = 0;
         for dir in self.dirs() {
             let Ok(rows) = dir.rows() else { continue };
-            // A truncation on a stalled disk must not block the others, so this never waits.
-            let Some(_no_truncation) = self.shared().checkpointing.try_write() else { continue };
+            // A truncation on a stalled disk must not delay other directories, so this never waits.
+            let Some(_no_truncation) = dir.checkpointing().try_lock() else { continue };
             let mut batch = KvBatch::default();
             for partition in self.partitions().iter().filter(|p| Arc::ptr_eq(&p.log_dir(), dir)) {
                 checkpointed += usize::from(partition.checkpoint_high_watermark(dir, &mut batch));

@@ -87,8 +87,6 @@ pub(crate) struct Shared {
     now_ms: AtomicI64,
     pub isr: IsrQueue,
     pub conflicts: Conflicts,
-    /// Keeps a checkpoint from storing the high watermark from before a truncation. Lock it before a partition's state.
-    pub checkpointing: RwLock<()>,
 }
 
 impl Shared {
@@ -103,7 +101,6 @@ impl Shared {
             now_ms: AtomicI64::new(0),
             isr: IsrQueue::default(),
             conflicts: Conflicts::default(),
-            checkpointing: RwLock::default(),
         })
     }
 
