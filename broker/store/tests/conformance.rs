@@ -344,7 +344,11 @@ fn high_watermark(s: &mut dyn Subject) {
         // It never falls, and another log's write makes it durable.
         log.raise_high_watermark(80);
         log.raise_high_watermark(70);
-        open(s, id + 1).0.append(batch(0, 1, 100)).unwrap();
+        let (other, recorder) = open(s, id + 1);
+        other.append(batch(0, 1, 100)).unwrap();
+        recorder.wait_durable(1);
+        s.crash();
+        s.reopen();
         let log = restart(s);
         assert_eq!(log.high_watermark(), 80);
         assert_eq!(log.bounds(), Bounds { log_start: 0, end: 100, durable_end: 100, bytes: 3_000 });

@@ -21,6 +21,7 @@ const REPLICAS: usize = 2;
 const CONFIGS: [(&str, &str); 3] = [("min.insync.replicas", "1"), ("retention.ms", "30000"), ("segment.ms", "1000")];
 /// The value of a record that is acknowledged and then discarded.
 const DISCARDED: &[u8] = b"discarded";
+const KEPT: &[u8] = b"kept";
 const TIMEOUT: Duration = Duration::from_secs(120);
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -50,7 +51,7 @@ fn definition(replicas: &[i32]) -> NewTopic<'static> {
 
 /// Recreates the topic while a replica is down. Returns that broker.
 pub fn recreate(cluster: &mut Cluster) -> Result<i32> {
-    write_discarded(cluster)?;
+    write(cluster, DISCARDED)?;
     let stopped = kill_follower(cluster)?;
     let replicas = view(cluster)?.replicas;
 
@@ -63,7 +64,7 @@ pub fn recreate(cluster: &mut Cluster) -> Result<i32> {
 /// Elects a replica that lacks committed records. Returns the former leader, which is down.
 pub fn elect_unclean(cluster: &mut Cluster) -> Result<i32> {
     let follower = kill_follower(cluster)?;
-    write_discarded(cluster)?;
+    write(cluster, DISCARDED)?;
     let leader = cluster.leader(LOSSY, 0)?;
     cluster.kill9(leader)?;
     cluster.start_node(follower)?;
@@ -88,8 +89,15 @@ pub fn check_replicas(cluster: &mut Cluster) -> Result<()> {
     let mut seen = Log::new();
     for _ in 0..REPLICAS {
         cluster.wait_in_sync(LOSSY, TIMEOUT)?;
+        let written = write(cluster, KEPT)?;
+        seen.insert(written, KEPT.to_vec());
         rotate(cluster, LOSSY)?;
-        for (offset, value) in cluster.wait("a read", TIMEOUT, |cluster| read(cluster))? {
+
+        let log = cluster.wait("the last record on the next replica", TIMEOUT, |cluster| {
+            Ok(read(cluster)?.filter(|log| log.contains_key(&written)))
+        })?;
+        ensure!(log.keys().is_sorted_by(|a, b| *a + 1 == **b), "{LOSSY} has a gap: {:?}", log.keys());
+        for (offset, value) in log {
             ensure!(value != DISCARDED, "{LOSSY} has a discarded record at {offset}");
             ensure!(*seen.entry(offset).or_insert(value.clone()) == value, "replicas of {LOSSY} differ at {offset}");
         }
@@ -109,12 +117,14 @@ fn kill_follower(cluster: &mut Cluster) -> Result<i32> {
     Ok(follower)
 }
 
-fn write_discarded(cluster: &mut Cluster) -> Result<()> {
-    let batch = Batch::of_values([DISCARDED], UNIX_EPOCH.elapsed()?.as_millis() as i64).encode();
+/// Returns the offset.
+fn write(cluster: &mut Cluster, value: &[u8]) -> Result<i64> {
+    let batch = Batch::of_values([value], UNIX_EPOCH.elapsed()?.as_millis() as i64).encode();
     let part = ProducePart { topic: LOSSY, partition: 0, batch: &batch };
     cluster.wait("an acknowledgement", TIMEOUT, |cluster| {
         let mut conn = cluster.connect_long_timeout(cluster.leader(LOSSY, 0)?)?;
-        Ok((conn.produce(&part, -1)?.error == 0).then_some(()))
+        let result = conn.produce(&part, -1)?;
+        Ok((result.error == 0).then_some(result.base_offset))
     })
 }
 
