@@ -10,7 +10,7 @@ use serde_json::json;
 use super::{Host, TOPIC, start_cluster, values, wait_for_value};
 
 /// `#` is the number of the rotation.
-const NAMES: [&str; 13] = [
+const NAMES: [&str; 15] = [
     "app.log.2025-01-31.#.gz",
     "app.log.2025-01-31.#",
     "app-2025-01-31-#.log.gz",
@@ -24,6 +24,8 @@ const NAMES: [&str; 13] = [
     "app#.log.gz",
     "2025-01-1#-app.log",
     "old/app.log.#.gz",
+    "2025-0#/app-0#-31-2025-1.log.gz",
+    "day#/app-1.log",
 ];
 
 /// Appends a line to `app.log`, and dates the file by the line's number.
@@ -34,7 +36,7 @@ fn write(host: &Host, line: u64) -> Result<()> {
 
 fn rotate(host: &Host, name: &str, number: u64) -> Result<()> {
     let plain = host.path(name.trim_end_matches(".gz").replace('#', &number.to_string()));
-    fs::create_dir_all(host.path("old"))?;
+    fs::create_dir_all(plain.with_file_name(""))?;
     fs::rename(host.path("app.log"), &plain)?;
     ensure!(!name.ends_with(".gz") || Command::new("gzip").arg(plain).status()?.success());
     Ok(())

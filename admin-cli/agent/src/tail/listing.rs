@@ -4,9 +4,9 @@ use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
-use glob::Pattern;
+use glob::{MatchOptions, Pattern};
 
-use super::names::{before_archiving, before_rotation, scheme};
+use super::names::{before_archiving, before_rotation, without_numbers};
 use super::position::{Identity, Stamp};
 
 const UNSUPPORTED_EXTENSIONS: [&str; 6] = ["bz2", "lz4", "xz", "z", "zip", "zst"];
@@ -17,7 +17,7 @@ pub struct FilePattern {
     absolute: PathBuf,
     /// One for each alternative in braces.
     names: Vec<Pattern>,
-    /// The [`scheme`] of each name under which a followed file was found.
+    /// The [`FilePattern::scheme`] of each name under which a followed file was found.
     pub schemes: BTreeSet<PathBuf>,
 }
 
@@ -65,7 +65,7 @@ impl FilePattern {
         };
         let mut files = Vec::new();
         let own = self.directories();
-        let learned = self.schemes.iter().filter_map(|scheme| scheme.parent().map(Path::to_owned)).collect();
+        let learned = self.learned_directories();
         for directory in own.union(&learned) {
             let is_own = own.contains(directory);
             let entries = fs::read_dir(directory).map_err(|error| failed(directory, error));
@@ -99,6 +99,34 @@ impl FilePattern {
         glob::glob(&text).into_iter().flatten().flatten().filter(|path| path.is_dir()).collect()
     }
 
+    /// What the files of one rotation scheme have in common. The numbers of an archive directory, such as `2025-01`,
+    /// do not count. Those of a matching directory do, because its siblings belong to other programs.
+    pub fn scheme(&self, path: &Path) -> PathBuf {
+        let scheme = without_numbers(path);
+        match (path.parent(), scheme.file_name()) {
+            (Some(directory), Some(name)) if !self.is_own(directory) => without_numbers(directory).join(name),
+            _ => scheme,
+        }
+    }
+
+    fn is_own(&self, directory: &Path) -> bool {
+        let own = self.absolute.parent().unwrap_or(Path::new("/"));
+        let options = MatchOptions { require_literal_separator: true, ..MatchOptions::new() };
+        own == directory
+            || Pattern::new(&own.to_string_lossy()).is_ok_and(|own| own.matches_path_with(directory, options))
+    }
+
+    /// The existing directories of the archives in [`FilePattern::schemes`].
+    fn learned_directories(&self) -> BTreeSet<PathBuf> {
+        let schemes: BTreeSet<&Path> = self.schemes.iter().filter_map(|scheme| scheme.parent()).collect();
+        let archives = schemes.iter().filter(|directory| !self.is_own(directory));
+        let parents: BTreeSet<&Path> = archives.filter_map(|directory| directory.parent()).collect();
+
+        let entries = parents.into_iter().flat_map(fs::read_dir).flatten().map_while(Result::ok);
+        let paths = entries.map(|entry| entry.path());
+        paths.filter(|path| schemes.contains(&*without_numbers(path)) && path.is_dir()).collect()
+    }
+
     /// Whether the file name itself matches.
     pub fn matches(&self, name: &str) -> bool {
         self.names.iter().any(|pattern| pattern.matches(name))
@@ -120,7 +148,7 @@ impl FilePattern {
             (Naming::Pattern, base.map(str::to_owned))
         } else if let Some(base) = before_archiving(plain, unzipped.is_some()).find(|base| matches(base)) {
             (Naming::Archive, Some(base))
-        } else if !self.schemes.is_empty() && self.schemes.contains(&scheme(path)) {
+        } else if !self.schemes.is_empty() && self.schemes.contains(&self.scheme(path)) {
             (Naming::Learned, None)
         } else {
             return Ok(None);

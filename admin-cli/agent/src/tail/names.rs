@@ -41,8 +41,9 @@ pub fn before_archiving(name: &str, gzip: bool) -> impl Iterator<Item = String> 
     stamped.chain(backup)
 }
 
-/// What the files of one rotation scheme have in common: the path without `.gz`, and with 0 for each number in the name.
-pub fn scheme(path: &Path) -> PathBuf {
+/// What the names of one rotation scheme have in common: the path without `.gz`, and with 0 for each number in its last
+/// component.
+pub fn without_numbers(path: &Path) -> PathBuf {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let mut scheme = String::new();
     for c in name.trim_end_matches(".gz").chars() {

@@ -9,7 +9,7 @@ use std::{fs, io};
 use super::content::Content;
 use super::file::{Presence, Tail, cursor_at_end};
 use super::listing::{FilePattern, Listed, Naming};
-use super::names::{before_rotation, scheme};
+use super::names::before_rotation;
 use super::position::{Change, Cursor, Identity, Position, Stamp, State, WINDOW};
 use super::search;
 
@@ -86,7 +86,8 @@ impl Tracker {
     }
 
     pub fn list(&mut self) -> Vec<Listed> {
-        let learned = self.files.iter().filter(|tail| tail.position.learned).map(|tail| scheme(&tail.path));
+        let learned =
+            self.files.iter().filter(|tail| tail.position.learned).map(|tail| self.pattern.scheme(&tail.path));
         self.pattern.schemes = learned.chain(self.schemes_since_ns.keys().cloned()).collect();
         self.pattern.list(&self.exclude, |path, error| self.errors.push((path.to_owned(), error)))
     }
@@ -134,7 +135,7 @@ impl Tracker {
         for tail in wanted.into_iter().map(|index| &self.files[index]) {
             let directory = tail.path.parent().unwrap_or(Path::new("/"));
             let candidates = directories.entry(directory).or_insert_with(|| search::candidates(directory, &listed));
-            let found = search::find(tail, candidates).map(|path| scheme(path));
+            let found = search::find(tail, candidates).map(|path| self.pattern.scheme(path));
             if let Some(scheme) = found.filter(|scheme| !self.pattern.schemes.contains(scheme)) {
                 let since = self.schemes_since_ns.entry(scheme).or_insert(u64::MAX);
                 *since = tail.position.written_ns().min(*since);
@@ -261,7 +262,7 @@ impl Tracker {
         let since_ns = match file.naming {
             Naming::Pattern => 0,
             Naming::Archive => self.archives_since_ns,
-            Naming::Learned => self.schemes_since_ns.get(&scheme(&file.path)).copied().unwrap_or(0),
+            Naming::Learned => self.schemes_since_ns.get(&self.pattern.scheme(&file.path)).copied().unwrap_or(0),
         };
         let skipped = file.stamp.modified_ns < since_ns
             || initial == Initial::End
