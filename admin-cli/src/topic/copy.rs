@@ -17,6 +17,7 @@ use super::copy_ends::{by_partition, committed_ends, written_batches};
 use super::copy_job::CopyJob;
 use super::copy_merge::shrunk;
 use super::copy_settings::CopySettings;
+use super::copy_tombstones::TombstoneWindow;
 use super::offset_map::{Checkpoint, OffsetMap};
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::{Error, check};
@@ -127,6 +128,7 @@ impl Subcommand for Copy {
             return Ok(Copied { topic: self.topic, to: self.to, dry_run: true, records, partitions, offset_map: path });
         }
 
+        let tombstones = TombstoneWindow::begin(client, &self.topic, &mut mark).await?;
         if map.last.is_none() {
             // From here on, an interrupted run can recognize the topic as its copy.
             mark.until = ends.clone();
@@ -144,7 +146,8 @@ impl Subcommand for Copy {
         let producer = Producer::new(client, &self.to, Acks::All, self.compression.into()).await?;
         let partitions = producer.partitions();
         let progress = Progress::items(offsets_between(&mark.source, &begins, &ends), "records");
-        let mut job = CopyJob { client, topic: &self.topic, to: &self.to, producer, map, mark, copied: 0 };
+        let is_late = tombstones.as_ref().is_some_and(TombstoneWindow::is_late);
+        let mut job = CopyJob { client, topic: &self.topic, to: &self.to, producer, map, mark, copied: 0, is_late };
         if self.resumes_by_count(client, &job.mark, &begins).await? {
             job.skip_counted(&copy_ends).await?;
         }
@@ -158,6 +161,11 @@ impl Subcommand for Copy {
         job.copy_until(ends.clone(), progress).await?;
         let records = job.copied;
         settings.complete(client, &self.to).await?;
+
+        if let Some(tombstones) = tombstones {
+            tombstones.end(&mut job.mark)?;
+            job.map.mark(job.mark.clone())?;
+        }
 
         let blocked = ends.iter().find(|(partition, end)| high_watermarks.get(partition) > Some(end));
         if let Some((partition, offset)) = blocked {

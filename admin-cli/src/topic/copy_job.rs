@@ -32,6 +32,8 @@ pub struct CopyJob<'a> {
     pub mark: Checkpoint,
     /// Records written by this run.
     pub copied: u64,
+    /// Whether a gap in the source can be an expired tombstone of a key that the copy has.
+    pub is_late: bool,
 }
 
 impl CopyJob<'_> {
@@ -109,6 +111,7 @@ impl CopyJob<'_> {
                 next = merge.next().await?;
             }
 
+            self.mark.missed_tombstones |= self.is_late && merge.has_gaps;
             let sequences = batches.keys().map(|index| (*index, self.producer.next_sequence(*index))).collect();
             let pending = PendingWrite { source: source.clone(), partitions, producer_id, producer_epoch, sequences };
             self.map.mark(Checkpoint { pending: Some(pending), ..self.mark.clone() })?;
@@ -117,6 +120,8 @@ impl CopyJob<'_> {
             self.mark.source = source;
             progress.at(self.copied);
         }
+
+        self.mark.missed_tombstones |= self.is_late && merge.has_gaps;
         if self.map.last.as_ref() != Some(&self.mark) {
             self.map.mark(self.mark.clone())?;
         }

@@ -26,6 +26,8 @@ pub struct Merge {
     fetched: Offsets,
     ends: Offsets,
     copy_partitions: i32,
+    /// Whether compaction has removed a record of the ranges that were read so far.
+    pub has_gaps: bool,
 }
 
 impl Merge {
@@ -48,6 +50,7 @@ impl Merge {
             fetched,
             ends,
             copy_partitions,
+            has_gaps: false,
         }
     }
 
@@ -83,6 +86,7 @@ impl Merge {
             if portion.records.first().map_or(portion.next_offset, |first| first.offset) < from {
                 return Err(shrunk(&portion.partition, from));
             }
+            self.has_gaps |= portion.has_gaps;
             self.queues.entry(portion.partition).or_default().extend(portion.records);
         }
         Ok(())

@@ -6,6 +6,7 @@ mod copy_ends;
 mod copy_job;
 mod copy_merge;
 mod copy_settings;
+mod copy_tombstones;
 mod create;
 mod delete;
 mod describe;

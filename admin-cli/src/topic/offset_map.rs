@@ -10,6 +10,9 @@ use uuid::Uuid;
 
 use crate::error::Error;
 
+/// How a serialized [`Checkpoint`] begins.
+const LINE_START: &str = r#"{"source":"#;
+
 /// A checkpoint: all records before the `source` offsets lie before the `copy` offsets.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checkpoint {
@@ -26,6 +29,12 @@ pub struct Checkpoint {
     pub write_ahead: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pending: Option<PendingWrite>,
+    /// For a compacted source: when the last complete run began, or else the first one. In ms since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub started_ms: Option<u64>,
+    /// A run has passed a gap that may have been a tombstone. Every later run fails too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub missed_tombstones: bool,
 }
 
 /// The write that follows a checkpoint. It has one batch per partition, which the copy has wholly or not at all.
@@ -75,6 +84,12 @@ impl OffsetMap {
             Err(error) => return Err(unusable(path, error)),
         };
         let whole = text.rfind('\n').map_or(0, |end| end + 1);
+        // Otherwise the first checkpoint would replace someone's file of one line. A power cut can leave zeros.
+        let start = text.trim_end_matches('\0');
+        if whole == 0 && !start.starts_with(LINE_START) && !LINE_START.starts_with(start) {
+            return Err(unusable(path, "is not an offset map"));
+        }
+
         let last = text[..whole].lines().last().map(serde_json::from_str).transpose();
         let last = last.map_err(|_| unusable(path, "is not an offset map"))?;
         let whole = (whole < text.len()).then_some(whole as u64);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use kafka_protocol::messages::ApiKey;
-use millrace_tests::harness::{Broker, Peer, Spec};
+use millrace_tests::harness::{Broker, Peer, Spec, proc};
 use millrace_tests::raw::Conn;
 
 use super::records::{command, shell};
@@ -113,5 +113,43 @@ fn the_offset_map_of_an_earlier_release_resumes() -> Result<()> {
         assert_eq!(copy.run(&format!("{COPY} 2>&1")).contains("may be repeated"), trims);
         copy.assert_copied_from(1);
     }
+    Ok(())
+}
+
+#[test]
+fn a_copy_that_missed_a_tombstone_fails() -> Result<()> {
+    let spec = Spec::new(Peer::Millrace)?.set("log.cleaner.backoff.ms", "50");
+    let _broker = Broker::start(&spec)?;
+    let run = |line: &str| shell(spec.dir.path(), &spec.addr(), line);
+    let produce = |lines: &str| run(&format!("printf '{lines}' | kcat -b {} -P -t t -K : -Z", spec.addr()));
+
+    let cleaned = "-c cleanup.policy=compact -c segment.ms=1 -c min.cleanable.dirty.ratio=0 -c delete.retention.ms=0";
+    run(&format!("millrace topic create t -p 1 {cleaned}"));
+    produce("k:1\\n");
+    run(COPY);
+    // The transaction's marker is no gap.
+    run(&format!("echo a:2 | kcat -b {} -P -t t -K : -X transactional.id=id", spec.addr()));
+    run(COPY);
+
+    produce("k:\\nz:3\\n");
+    proc::wait_for("the tombstone to expire", TIMEOUT, || {
+        Ok((run(&format!("kcat -b {} -Ceq -t t -f %k", spec.addr())) == "az").then_some(()))
+    })?;
+    for _ in 0..2 {
+        let printed = run(&format!("! {COPY} 2>&1"));
+        assert!(printed.contains("may keep keys that its source has deleted"), "{printed}");
+    }
+    Ok(())
+}
+
+#[test]
+fn another_file_is_not_taken_for_an_offset_map() -> Result<()> {
+    let spec = Spec::new(Peer::Millrace)?;
+    let _broker = Broker::start(&spec)?;
+    let line = format!("millrace topic create t; printf notes > notes.txt; ! {COPY} --offset-map notes.txt 2>&1");
+    let printed = shell(spec.dir.path(), &spec.addr(), &line);
+
+    assert!(printed.contains("is not an offset map"), "{printed}");
+    assert_eq!(std::fs::read_to_string(spec.dir.path().join("notes.txt"))?, "notes");
     Ok(())
 }
