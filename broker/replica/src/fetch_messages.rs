@@ -46,6 +46,8 @@ pub struct ReplicaFetchedPartition {
     pub index: i32,
     pub error: ErrorCode,
     pub high_watermark: i64,
+    /// −1 if the leader does not report it.
+    pub last_stable_offset: i64,
     /// Also set with OFFSET_OUT_OF_RANGE if the leader reports it; otherwise −1.
     pub log_start: i64,
     pub diverging: Option<EpochEnd>,

@@ -52,7 +52,9 @@ impl FetchMode {
         leader_epoch: i32,
         response: ReplicaFetchedPartition,
     ) -> Result<Outcome, FollowError> {
-        let ReplicaFetchedPartition { error, diverging, records, high_watermark, log_start, .. } = response;
+        let ReplicaFetchedPartition {
+            error, diverging, records, high_watermark, log_start, last_stable_offset, ..
+        } = response;
         let data = LeaderData { records, high_watermark, log_start };
 
         match (self.clone(), error, diverging) {
@@ -61,6 +63,9 @@ impl FetchMode {
                 partition.truncate_fully_and_start_at(log_start, leader_epoch)?;
             }
             (FetchMode::Append | FetchMode::Probe, ErrorCode::None, Some(leader)) => {
+                if partition.misses_open_transaction(last_stable_offset)? {
+                    *self = FetchMode::Probe;
+                }
                 self.resolve_divergence(partition, leader_epoch, leader, data)?;
             }
             (FetchMode::Recopy(copy), ErrorCode::None, None) => self.continue_copy(copy, leader_epoch, data)?,

@@ -35,6 +35,17 @@ impl Partition {
         Ok(!(misses_tombstones || predates_unclean_election))
     }
 
+    /// Whether an unclean leader has lost the marker of a transaction whose records this log has already deleted. A
+    /// truncation cannot reopen that transaction here. Blocks on disk.
+    pub(crate) fn misses_open_transaction(&self, leader_stable_offset: i64) -> Result<bool, StoreError> {
+        if !(0..self.log_start_offset()).contains(&leader_stable_offset) {
+            return Ok(false);
+        }
+
+        let (_, last_epoch) = self.log().end_and_last_epoch()?;
+        Ok(last_epoch < self.locked_state().unclean_epoch)
+    }
+
     /// Also true if some replica has cleaned its log before `cleanup.policy` changed.
     fn is_compacted(&self) -> bool {
         self.log().config().cleanup_policy.compact

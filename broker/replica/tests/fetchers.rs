@@ -46,6 +46,7 @@ async fn a_stalled_disk_does_not_block_other_partitions() {
         index,
         error: ErrorCode::None,
         high_watermark: 0,
+        last_stable_offset: 0,
         log_start: 0,
         diverging: None,
         records: batch(1, 1000).freeze(),

@@ -172,6 +172,8 @@ pub struct FetchedPartition {
     pub error: i16,
     /// The leader's high watermark, −1 when unknown.
     pub high_watermark: i64,
+    /// −1 when unknown.
+    pub last_stable_offset: i64,
     /// First offset of the leader's log, −1 when unknown.
     pub log_start: i64,
     /// Where the follower's log diverges from the leader's.
@@ -224,7 +226,7 @@ fn partition(reader: &mut Reader<'_>, topic_id: [u8; 16], frame: &Bytes) -> Resu
     let index = reader.i32()?;
     let error = reader.i16()?;
     let high_watermark = reader.i64()?;
-    let _last_stable_offset = reader.i64()?;
+    let last_stable_offset = reader.i64()?;
     let log_start = reader.i64()?;
     for _ in 0..reader.count(true, ABORTED_BYTES + 1)?.unwrap_or(0) {
         reader.take(ABORTED_BYTES)?;
@@ -236,7 +238,17 @@ fn partition(reader: &mut Reader<'_>, topic_id: [u8; 16], frame: &Bytes) -> Resu
     reader.take(len)?;
     let records = if len == 0 { Bytes::new() } else { frame.slice(start..start + len) };
     let (diverging, current_leader) = partition_tags(reader)?;
-    Ok(FetchedPartition { topic_id, index, error, high_watermark, log_start, diverging, current_leader, records })
+    Ok(FetchedPartition {
+        topic_id,
+        index,
+        error,
+        high_watermark,
+        last_stable_offset,
+        log_start,
+        diverging,
+        current_leader,
+        records,
+    })
 }
 
 fn partition_tags(reader: &mut Reader<'_>) -> Result<(Option<EpochEnd>, Option<Leader>), WireError> {

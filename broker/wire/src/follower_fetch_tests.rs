@@ -94,6 +94,7 @@ fn expected(response: &FetchResponse) -> FollowerFetchResponse {
             index: p.index,
             error: p.error,
             high_watermark: p.high_watermark,
+            last_stable_offset: p.last_stable_offset,
             log_start: p.log_start_offset,
             diverging: p.diverging,
             current_leader: p.current_leader,

@@ -19,6 +19,8 @@ pub(crate) struct LogElection<'a> {
     pub awaits_running: bool,
     /// A replica is offline, or withdrawn for a repair.
     pub awaits_stopped: bool,
+    /// A replica's broker was unregistered. If it still runs, it registers again.
+    pub has_unregistered: bool,
 }
 
 impl<'a> LogElection<'a> {
@@ -27,7 +29,8 @@ impl<'a> LogElection<'a> {
         let is_eligible = |candidate: &Candidate| self.partition.elr.contains(&candidate.node);
         let eligible = self.most_complete(is_eligible)?;
         let is_waiting = self.awaits_running || self.awaits_stopped;
-        if is_waiting && !self.candidates.iter().any(|candidate| is_eligible(candidate) && candidate.has_waited) {
+        let has_waited = self.candidates.iter().any(|candidate| is_eligible(candidate) && candidate.has_waited);
+        if is_waiting && !has_waited {
             return None;
         }
 
@@ -35,6 +38,12 @@ impl<'a> LogElection<'a> {
         while let Some(next) = self.most_complete(|other| other.log.supersedes(&winner.log, other.node, self.partition))
         {
             winner = next;
+        }
+
+        // If the ELR has only older copies, the unregistered broker may have the only complete log.
+        let is_older_copy = winner.log.has_committed_beyond(&eligible.log, self.partition);
+        if is_older_copy && self.has_unregistered && !has_waited {
+            return None;
         }
 
         // Every replica once reached the expiry offset, so a shorter log is an older copy.

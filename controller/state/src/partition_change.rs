@@ -246,6 +246,7 @@ impl<'a> ChangeBuilder<'a> {
         if self.election == Election::Forced {
             election.awaits_running = false;
             election.awaits_stopped = false;
+            election.has_unregistered = false;
             let by_logs = if by_metadata.unclean { election.among_all() } else { election.among_eligible(true) };
             return by_logs.unwrap_or(by_metadata);
         }
@@ -263,8 +264,14 @@ impl<'a> ChangeBuilder<'a> {
 
     fn log_election<'b>(&'b self, partition: &'b PartitionImage) -> LogElection<'b> {
         let logs = self.image.replica_logs((self.topic.id, self.index));
-        let mut election =
-            LogElection { partition, logs, candidates: Vec::new(), awaits_running: false, awaits_stopped: false };
+        let mut election = LogElection {
+            partition,
+            logs,
+            candidates: Vec::new(),
+            awaits_running: false,
+            awaits_stopped: false,
+            has_unregistered: self.replicas.iter().any(|node| self.image.broker(*node).is_none()),
+        };
 
         for broker in self.replicas.iter().filter_map(|node| self.image.broker(*node)) {
             if !self.acceptable(broker.id) {

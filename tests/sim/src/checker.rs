@@ -63,6 +63,8 @@ pub struct Checker {
     disks_lost: bool,
     /// Replicas that were replaced by an older copy, until they have all committed records again.
     stale: BTreeSet<(NodeId, Tp)>,
+    /// The stale replicas in the restored backup, with the number of records that were committed when it began.
+    stale_in_backup: BTreeMap<(NodeId, Tp), usize>,
     /// Partitions that have had a stale replica.
     rolled_back: BTreeSet<Tp>,
     /// The metadata index at which each broker was last observed.
@@ -76,7 +78,7 @@ pub struct Checker {
 
 impl Checker {
     /// The checker of a cluster that was restored from a backup, and so has lost all later records.
-    pub fn restored(image: &Arc<Image>, original: &Checker) -> Checker {
+    pub fn restored(image: &Arc<Image>, original: &Checker, stale_in_backup: BTreeMap<(NodeId, Tp), usize>) -> Checker {
         let lossy = |tp: &Tp| {
             let has_hidden_loss = original.histories[tp].has_hidden_loss;
             (*tp, History { loss_allowed: true, has_hidden_loss, ..History::default() })
@@ -84,6 +86,7 @@ impl Checker {
         Checker {
             histories: original.histories.keys().map(lossy).collect(),
             image: image.clone(),
+            stale_in_backup,
             rolled_back: original.rolled_back.clone(),
             ..Checker::default()
         }
@@ -322,7 +325,18 @@ impl Checker {
 
     /// The members of the ISR and the ELR whose disks were not replaced.
     pub fn complete_members(&self, tp: Tp) -> impl Iterator<Item = NodeId> {
-        self.members(tp).filter(move |id| !self.wiped.contains_key(id) && !self.stale.contains(&(*id, tp)))
+        self.members(tp).filter(move |id| !self.wiped.contains_key(id) && !self.is_stale((*id, tp)))
+    }
+
+    fn is_stale(&self, replica: (NodeId, Tp)) -> bool {
+        let durable = self.replicas.get(&replica).map_or(0, |shadow| shadow.durable);
+        self.stale.contains(&replica)
+            || self.stale_in_backup.get(&replica).is_some_and(|committed| durable < *committed)
+    }
+
+    /// The stale replicas, with the number of committed records.
+    pub fn stale_replicas(&self) -> BTreeMap<(NodeId, Tp), usize> {
+        self.stale.iter().map(|&(id, tp)| ((id, tp), self.histories[&tp].committed.len())).collect()
     }
 
     /// Allows the loss of records that no broker but `id` had.

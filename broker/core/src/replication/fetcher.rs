@@ -314,6 +314,7 @@ fn fetched(partition: FetchedPartition) -> ReplicaFetchedPartition {
         index: partition.index,
         error: code(partition.error),
         high_watermark: partition.high_watermark,
+        last_stable_offset: partition.last_stable_offset,
         log_start: partition.log_start,
         diverging: partition.diverging.map(|end| EpochEnd { epoch: end.epoch, end: end.end_offset }),
         records: partition.records,

@@ -357,6 +357,7 @@ fn fetch_response(position: &ReplicaFetchPartition, result: Result<FetchData, Re
         index: position.index,
         error: ErrorCode::None,
         high_watermark: -1,
+        last_stable_offset: -1,
         log_start: -1,
         diverging: None,
         records: Bytes::new(),
@@ -367,6 +368,7 @@ fn fetch_response(position: &ReplicaFetchPartition, result: Result<FetchData, Re
             data.batches.iter().for_each(|batch| records.put_slice(batch));
             out.records = records.freeze();
             (out.high_watermark, out.log_start) = (data.high_watermark, data.log_start_offset);
+            out.last_stable_offset = data.last_stable_offset;
             out.diverging = data.diverging;
         }
         Err(ReadError::OutOfRange { log_start, .. }) => {

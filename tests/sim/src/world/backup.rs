@@ -13,6 +13,7 @@ use crate::disk::Disk;
 use crate::invariants::{Violation, unclean_allowed};
 use crate::mutation::Mutation;
 use crate::restored::{Acknowledged, Original};
+use crate::rpc::Tp;
 use crate::world::{Event, World};
 
 /// After this time a backup fails, and commits resume.
@@ -34,6 +35,7 @@ pub struct Backup {
     step_us: u64,
     steps: VecDeque<Step>,
     acknowledged: Acknowledged,
+    stale: BTreeMap<(NodeId, Tp), usize>,
     /// From before and after the snapshots.
     images: Vec<Arc<Image>>,
     disks: BTreeMap<NodeId, Vec<Disk>>,
@@ -62,6 +64,7 @@ impl World {
             step_us: step_ms * 1000,
             steps,
             acknowledged: Acknowledged::now(&self.check, &self.outcomes),
+            stale: self.check.stale_replicas(),
             images: Vec::new(),
             disks: BTreeMap::new(),
             cut: None,
@@ -116,7 +119,9 @@ impl World {
 
     /// Restarts the whole cluster from the backup, without clients. `None` if no backup was completed.
     pub fn restore_backup(&mut self) -> Result<Option<Original>, Violation> {
-        let Some(Backup { acknowledged, mut disks, cut: Some(cut), .. }) = self.backup.take() else { return Ok(None) };
+        let Some(Backup { acknowledged, stale, mut disks, cut: Some(cut), .. }) = self.backup.take() else {
+            return Ok(None);
+        };
         if self.is_state_lost() {
             return Ok(None);
         }
@@ -132,7 +137,7 @@ impl World {
         self.clients.clear();
 
         self.controller.restore(cut.image, self.now_ms());
-        let restored = Checker::restored(self.controller.image(), &self.check);
+        let restored = Checker::restored(self.controller.image(), &self.check, stale);
         let histories = std::mem::replace(&mut self.check, restored).histories;
 
         self.start_cluster();

@@ -186,6 +186,7 @@ fn read(
         index: requested.index,
         error: ErrorCode::None,
         high_watermark: -1,
+        last_stable_offset: -1,
         log_start: -1,
         diverging: None,
         records: Default::default(),
@@ -211,6 +212,7 @@ fn read(
         Ok(data) => {
             result.high_watermark = data.high_watermark;
             result.log_start = data.log_start_offset;
+            result.last_stable_offset = data.last_stable_offset;
             result.diverging = data.diverging;
             result.records = data.batches.concat().into();
         }
