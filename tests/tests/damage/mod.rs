@@ -8,6 +8,7 @@ mod histories;
 mod ledger;
 mod lost_quorum;
 mod matrix;
+mod node_snapshots;
 mod remedies;
 mod replaced_disk;
 mod reports;

@@ -23,6 +23,7 @@ use crate::options::VoterAddress;
 use crate::quorum::describe::QuorumInfo;
 use crate::quorum::identity::Identity;
 use crate::quorum::membership::MembershipManager;
+use crate::quorum::vote_gate::VoteGate;
 use crate::quorum::voter_change::{Change, Kind, NewVoter, VoterId};
 use crate::raft::closable_kv::ClosableKv;
 use crate::raft::leadership::{hand_over, leader_term, leader_term_with_quorum, wait_for_failure};
@@ -47,6 +48,7 @@ pub struct Controller {
     lease: Duration,
     configured_addresses: Vec<VoterAddress>,
     log: Log,
+    vote_gate: VoteGate,
     store: Arc<ClosableKv>,
 }
 

@@ -15,6 +15,7 @@ use crate::quorum::damaged_log::can_refetch;
 use crate::quorum::identity::{self, Identity};
 use crate::raft::log::Log;
 use crate::raft::log::commit_mark::CommitMark;
+use crate::raft::log::origin::Origin;
 use crate::raft::recent_entries::RecentEntries;
 use crate::raft::snapshot_trigger::SnapshotTrigger;
 use crate::raft::state_machine::{Outputs, StateMachine};
@@ -22,6 +23,8 @@ use crate::raft::state_machine::{Outputs, StateMachine};
 pub struct Opened {
     pub identity: Identity,
     pub log: Log,
+    /// `None` for a controller without peers.
+    pub origin: Option<Origin>,
     pub machine: StateMachine,
     pub images: watch::Receiver<Arc<Image>>,
     pub snapshot_trigger: Arc<SnapshotTrigger>,
@@ -44,8 +47,9 @@ pub fn open(kv: Arc<dyn Kv>, options: &ControllerOptions, snapshot_after: usize)
     };
     let machine = StateMachine::open(Arc::clone(&kv), outputs).map_err(unreadable)?;
     // A store in memory has no directory.
-    let mark =
-        (can_refetch(options) && options.dir.is_dir()).then(|| CommitMark::open(&options.dir, identity.dir)).flatten();
+    let origin = (!options.is_standalone() && options.dir.is_dir()).then(|| Origin::read(&options.dir));
+    let has_mark = origin.is_some() && can_refetch(options);
+    let mark = has_mark.then(|| CommitMark::open(&options.dir, identity.dir)).flatten();
     let log = Log::open(kv, mark).map_err(unreadable)?;
-    Ok(Opened { identity, log, machine, images, snapshot_trigger, recent_entries, rng })
+    Ok(Opened { identity, log, origin, machine, images, snapshot_trigger, recent_entries, rng })
 }

@@ -30,10 +30,12 @@ use crate::quorum::identity::Identity;
 use crate::quorum::join::QuorumJoiner;
 use crate::quorum::leader_info::{LeaderInfo, publish_leader_info};
 use crate::quorum::membership::MembershipManager;
+use crate::quorum::vote_gate::{LogComparison, VoteGate};
 use crate::raft::closable_kv::ClosableKv;
 use crate::raft::config::{Timing, raft_config};
 use crate::raft::leadership::log_quorum_loss;
 use crate::raft::log::Log;
+use crate::raft::log::origin::Origin;
 use crate::raft::peer_activity::PeerActivity;
 use crate::raft::recent_entries::RecentEntries;
 use crate::raft::snapshot_trigger::trigger_snapshots;
@@ -50,7 +52,7 @@ impl Controller {
         options: ControllerOptions,
         store: Arc<ClosableKv>,
     ) -> Result<(Controller, oneshot::Receiver<StartError>), StartError> {
-        let Opened { identity, log, machine, images, snapshot_trigger, recent_entries, rng } = opened;
+        let Opened { identity, log, origin, machine, images, snapshot_trigger, recent_entries, rng } = opened;
         let id = raft_id(identity.node_id, identity.dir);
         let failed = |e: &dyn std::fmt::Display| StartError::Raft(e.to_string());
         let cluster: Arc<str> = Arc::from(identity.cluster_id.as_str());
@@ -63,7 +65,8 @@ impl Controller {
             log: log.clone(),
         };
         let timing = Timing::of_fetch_timeout(options.fetch_timeout_ms);
-        let config = Arc::new(raft_config(timing)?);
+        let is_open = origin.is_none() || log.is_pristine();
+        let config = Arc::new(openraft::Config { enable_elect: is_open, ..raft_config(timing)? });
         let raft = Raft::new(id, config, network, log.clone(), machine).await.map_err(|e| failed(&e))?;
 
         let feature_support = FeatureSupport { raft: raft.clone(), address_book: Arc::new(address_book.clone()) };
@@ -92,6 +95,7 @@ impl Controller {
             lease: timing.lease(),
             configured_addresses: options.configured_addresses(),
             log: log.clone(),
+            vote_gate: VoteGate::new(is_open),
             store,
         };
 
@@ -111,12 +115,28 @@ impl Controller {
         let (error_sender, fatal_error) = oneshot::channel();
         controller.spawn("quorum-joiner", controller.joiner(&options, error_sender).run());
         controller.spawn("controller-registration", registering);
-        controller.spawn("failure-detector", FailureDetector { raft, cluster, leader_info, address_book, log }.run());
+        if let Some(origin) = origin {
+            controller.spawn("log-comparison", controller.log_comparison(&options, origin, timing).run());
+        }
+        let vote_gate = controller.vote_gate.clone();
+        let detector = FailureDetector { raft, cluster, leader_info, address_book, log, vote_gate };
+        controller.spawn("failure-detector", detector.run());
         Ok((controller, fatal_error))
     }
 
     fn spawn(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
         self.tasks.push(tokio::spawn(critical(name, task)));
+    }
+
+    fn log_comparison(&self, options: &ControllerOptions, origin: Origin, timing: Timing) -> LogComparison {
+        LogComparison {
+            gate: self.vote_gate.clone(),
+            raft: self.raft.clone(),
+            log: self.log.clone(),
+            address_book: options.address_book(),
+            origin,
+            patience: timing.wait_for_voters(),
+        }
     }
 
     fn decision_loop(
@@ -168,6 +188,8 @@ impl Controller {
             },
             images: self.images(),
             dir: self.identity.dir,
+            path: options.dir.clone(),
+            vote_gate: self.vote_gate.clone(),
             activity: Arc::clone(&self.activity),
             members: self.members.clone(),
             address_book: options.address_book(),

@@ -8,7 +8,7 @@ use millrace_kv::{KvStore, StoreError};
 use crate::error::StartError;
 use crate::options::ControllerOptions;
 use crate::quorum::identify::{addresses, identify_all};
-use crate::quorum::identity;
+use crate::quorum::{divergence, identity};
 use crate::raft::log::commit_mark::CommitMark;
 use crate::raft::log::stored_range;
 
@@ -26,6 +26,10 @@ pub fn open_checked(options: &ControllerOptions) -> Result<KvStore, StoreError> 
     let kv = KvStore::open(options.dir.clone())?;
     // Opening the log reports any error of these reads.
     let identity = can_refetch(options).then(|| identity::load(&kv, options).ok()?).flatten();
+    if identity.as_ref().is_some_and(|identity| divergence::is_marked(&options.dir, identity.dir)) {
+        let what = "it has committed entries that the quorum has lost".to_owned();
+        return Err(StoreError::Corrupt { path: options.dir.display().to_string(), what });
+    }
     if let Some(committed) = identity.and_then(|identity| CommitMark::read(&options.dir, identity.dir))
         && let Ok(last) = stored_range(&kv).map(|(_, last)| last.map_or(0, |id| id.index()))
         && last < committed

@@ -18,6 +18,7 @@ use tokio::sync::watch;
 
 use crate::quorum::identify::{Address, identify};
 use crate::quorum::leader_info::LeaderInfo;
+use crate::quorum::vote_gate::VoteGate;
 use crate::raft::log::Log;
 use crate::raft::{Peer, Raft, RaftId};
 use crate::transport::address_book::AddressBook;
@@ -55,6 +56,7 @@ pub struct FailureDetector {
     pub leader_info: watch::Receiver<LeaderInfo>,
     pub address_book: AddressBook,
     pub log: Log,
+    pub vote_gate: VoteGate,
 }
 
 impl FailureDetector {
@@ -80,7 +82,7 @@ impl FailureDetector {
                     continue;
                 }
             }
-            if refuses_connections(host, port).await {
+            if self.vote_gate.admits(self.log.last()) && refuses_connections(host, port).await {
                 self.campaign(leader, &peer).await;
             }
             tokio::time::sleep(RECONNECT_BACKOFF).await;

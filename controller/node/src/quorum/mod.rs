@@ -3,6 +3,7 @@
 pub mod bootstrap;
 pub mod damaged_log;
 pub mod describe;
+pub mod divergence;
 pub mod failure_detector;
 pub mod feature_support;
 pub mod first_leader;
@@ -13,4 +14,5 @@ pub mod leader_info;
 pub mod membership;
 pub mod recovery;
 pub mod superseded;
+pub mod vote_gate;
 pub mod voter_change;

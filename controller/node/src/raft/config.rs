@@ -35,6 +35,11 @@ impl Timing {
         Timing { heartbeat_ms: (ms * 3 / 32).clamp(1, HEARTBEAT_MAX_MS), election_ms: (longest * 5 / 8, longest) }
     }
 
+    /// How long a restarted voter waits for the other voters: three fetch timeouts.
+    pub fn wait_for_voters(&self) -> Duration {
+        self.lease() * 6
+    }
+
     /// How long a voter honours the lease of a silent leader.
     pub fn lease(&self) -> Duration {
         Duration::from_millis(self.election_ms.1)

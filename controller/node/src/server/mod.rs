@@ -5,6 +5,7 @@ pub mod metadata_stream;
 mod quorum_service;
 mod raft_service;
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,6 +22,7 @@ use tonic::{Request, Status};
 
 use crate::leader::heartbeat::HeartbeatServer;
 use crate::quorum::membership::MembershipManager;
+use crate::quorum::vote_gate::VoteGate;
 use crate::raft::log::Log;
 use crate::raft::peer_activity::PeerActivity;
 use crate::raft::{Raft, RaftId};
@@ -44,6 +46,9 @@ pub struct Services {
     pub watch_server: WatchServer,
     pub images: watch::Receiver<Arc<Image>>,
     pub dir: DirId,
+    /// The metadata directory.
+    pub path: PathBuf,
+    pub vote_gate: VoteGate,
     pub activity: Arc<PeerActivity>,
     pub members: MembershipManager,
     pub address_book: AddressBook,

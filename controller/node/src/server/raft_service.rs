@@ -6,14 +6,17 @@ use millrace_metadata::Image;
 use millrace_rpc::pb;
 use millrace_rpc::pb::raft_server::Raft as RaftService;
 use openraft::async_runtime::watch::WatchReceiver;
+use openraft::raft::{AppendEntriesRequest, VoteRequest};
 use tonic::{Request, Response, Status, Streaming};
 
+use crate::quorum::divergence;
 use crate::quorum::failure_detector::refuses_connections;
+use crate::quorum::vote_gate::position;
 use crate::raft::codec::{snapshot_meta_from_pb, vote_to_pb};
 use crate::raft::messages::{
     append_from_pb, append_response_to_pb, required_vote, transfer_from_pb, vote_request_from_pb, vote_response_to_pb,
 };
-use crate::raft::{RaftId, Snapshot, controller_id, snapshot};
+use crate::raft::{RaftId, Snapshot, Types, controller_id, snapshot};
 use crate::server::{Services, malformed};
 use crate::transport::peer_identity::{PeerIdentity, require_node};
 
@@ -28,6 +31,40 @@ impl Services {
         let message = self.accept(request)?;
         require_node(identity.as_ref(), controller_id(vote(&message).map_or(0, |vote| vote.node)))?;
         Ok(message)
+    }
+
+    fn require_admitted(&self, request: &VoteRequest<Types>) -> Result<(), Status> {
+        if self.vote_gate.admits_candidate(position(request.last_log_id.as_ref())) {
+            return Ok(());
+        }
+        Err(Status::unavailable("this controller has restarted, and another voter may have a more recent log"))
+    }
+
+    /// Stops Raft, and with it the node, if the leader's log contradicts the applied metadata.
+    async fn stop_if_diverged(&self, request: &AppendEntriesRequest<Types>) -> Result<(), Status> {
+        let applied = {
+            let image = self.images.borrow();
+            (image.term, image.index)
+        };
+        let entries = request.entries.iter().map(|entry| &entry.log_id);
+        let mut known = request.prev_log_id.iter().chain(&request.leader_commit).chain(entries);
+
+        // A deposed leader may lack what was committed after its term.
+        let is_deposed = request.vote.leader_id.term < self.log.term();
+        if is_deposed || !known.any(|id| divergence::contradicts(position(Some(id)), applied)) {
+            return Ok(());
+        }
+
+        tracing::error!(
+            "the active controller lacks metadata that this one has committed, because an older copy of a controller has voted; this node stops. If its settings name three or more controllers, it fetches the metadata again at its next start; otherwise move {} away",
+            self.path.display()
+        );
+        if let Err(error) = divergence::mark(&self.path, self.dir) {
+            tracing::error!(%error, "failed to mark the metadata log; move {} away", self.path.display());
+        }
+        // An error means that Raft has already stopped.
+        self.raft.shutdown().await.ok();
+        Err(Status::unavailable("the metadata logs have diverged"))
     }
 
     /// Probes whether the leader's process is dead; the candidate's claim is not enough.
@@ -49,13 +86,20 @@ impl Services {
 impl RaftService for Services {
     async fn append(&self, request: Request<pb::AppendRequest>) -> Result<Response<pb::AppendResponse>, Status> {
         let request = append_from_pb(self.accept_from(request, |r| r.vote.as_ref())?).map_err(malformed)?;
+        self.stop_if_diverged(&request).await?;
         self.activity.record_append(request.vote.leader_id.term, request.vote.leader_id.voted_for);
+
+        let committed = request.leader_commit;
         let response = self.raft.append_entries(request).await.map_err(fatal)?;
+        if response.is_success() && committed.is_some() && self.log.last() >= position(committed.as_ref()) {
+            self.vote_gate.open();
+        }
         Ok(Response::new(append_response_to_pb(&response)))
     }
 
     async fn vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
         let mut request = vote_request_from_pb(self.accept_from(request, |r| r.vote.as_ref())?).map_err(malformed)?;
+        self.require_admitted(&request)?;
         // Ignore the lease of a dead leader.
         request.leadership_transfer |= self.leader_is_dead(request.vote.leader_id.voted_for).await;
         let response = self.raft.vote(request).await.map_err(fatal)?;
@@ -64,6 +108,7 @@ impl RaftService for Services {
 
     async fn pre_vote(&self, request: Request<pb::VoteRequest>) -> Result<Response<pb::VoteResponse>, Status> {
         let request = vote_request_from_pb(self.accept_from(request, |r| r.vote.as_ref())?).map_err(malformed)?;
+        self.require_admitted(&request)?;
         let response = self.raft.pre_vote(request).await.map_err(fatal)?;
         Ok(Response::new(vote_response_to_pb(&response)))
     }

@@ -2,6 +2,7 @@
 //! disk. An entry is evicted only once it is durable.
 
 pub mod commit_mark;
+pub mod origin;
 mod writer;
 
 use std::collections::VecDeque;
@@ -140,6 +141,11 @@ impl Log {
     pub fn is_pristine(&self) -> bool {
         let state = self.state.lock();
         state.vote.is_none() && state.last.is_none()
+    }
+
+    /// The term of the stored vote.
+    pub fn term(&self) -> u64 {
+        self.state.lock().vote.map_or(0, |vote| vote.leader_id.term)
     }
 
     /// The newest entry, durable or not.
