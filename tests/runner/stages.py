@@ -13,6 +13,7 @@ from results import Result, failed
 Stage = Callable[[], list[Result]]
 MAKE = ["make", "--no-print-directory"]
 APPLICATIONS = Path("tests/tests/applications")
+CONNECT_WORKER = Path("admin-cli/manager/connect")
 FLINK_RUNNER = Path("admin-cli/manager/flink")
 FAST_START = "-XX:TieredStopAtLevel=1"
 UPGRADE = "test(/^upgrade::/)"
@@ -57,6 +58,7 @@ def lint() -> list[Result]:
         *javac(APPLICATIONS / "streams", "tests/conformance/pom.xml"),
         *javac(Path("tests/src/chaos"), "tests/conformance/pom.xml"),
         *javac(APPLICATIONS / "flink", f"{APPLICATIONS}/flink/pom.xml"),
+        *javac(CONNECT_WORKER / "src", f"{CONNECT_WORKER}/pom.xml"),
         *javac(FLINK_RUNNER / "src", f"{FLINK_RUNNER}/pom.xml"),
         *javac(Path("tests/tests/analytics"), f"{FLINK_RUNNER}/pom.xml"),
         *javac(Path("tests/tests/aws/sdks/java"), "tests/tests/aws/sdks/java/pom.xml"),

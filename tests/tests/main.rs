@@ -3,6 +3,7 @@
 
 mod absent_configs;
 mod access;
+mod access_table;
 mod agent;
 mod analytics;
 mod anomalies;

@@ -1,10 +1,11 @@
 //! The panic policies of background tasks, with panics that `MILLRACE_PANIC_DIR` injects.
 
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Result;
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::{Broker, Peer, Spec, free_port, metrics};
+use millrace_tests::harness::{Broker, Peer, Spec, free_port, metrics, program};
 use millrace_tests::raw::{Conn, ProducePart, sample_batch};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -42,6 +43,23 @@ fn a_critical_task_or_thread_stops_a_starting_node() -> Result<()> {
         let spec = single_node()?;
         std::fs::write(spec.dir.path().join(task), "")?;
         assert_stopped_by(Broker::spawn(&spec)?, task)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_panic_stops_the_manager() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    for task in ["manager-listener", "cluster-reconciler", "connector-reconciler", "audit-log"] {
+        std::fs::write(dir.path().join(task), "")?;
+        let mut manager = Command::new("timeout");
+        manager.arg(TIMEOUT.as_secs().to_string()).arg(program("millrace")).env(PANIC_DIR, dir.path());
+        manager.args(["manager", "--listen", "127.0.0.1:0", "--data-dir", "data", "--audit-log", "audit.jsonl"]);
+
+        let done = manager.current_dir(dir.path()).output()?;
+        let printed = String::from_utf8(done.stderr)?;
+        assert_eq!(done.status.code(), Some(1), "{printed}");
+        assert!(printed.contains(&format!("{task} panicked")), "{printed}");
     }
     Ok(())
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use futures::future::join_all;
 use millrace_client::ClientConfig;
+use millrace_tasks::{critical, critical_failure};
 use prometheus::Registry;
 use serde::Serialize;
 use tokio::net::TcpListener;
@@ -81,7 +82,8 @@ pub async fn run(config: &Config, options: &Options, stop: impl Future<Output = 
     let (file, mut checkpoints) = CheckpointFile::open(&path)?;
     if let Some(address) = &config.metrics_listener {
         let failed = |error| Error::failed(format!("cannot listen on {address}: {error}"), "Check metrics.listener.");
-        tokio::spawn(metrics::serve(TcpListener::bind(address).await.map_err(failed)?, registry.clone()));
+        let listener = TcpListener::bind(address).await.map_err(failed)?;
+        tokio::spawn(critical("agent-metrics", metrics::serve(listener, registry.clone())));
     }
     let flows = start(config, options, (&path, &mut checkpoints), &registry, &stopping)?;
     // Without this, a crash would apply `initialPosition` again and skip the lines written since.
@@ -99,7 +101,11 @@ pub async fn run(config: &Config, options: &Options, stop: impl Future<Output = 
             tokio::time::sleep(SHUTDOWN_TIMEOUT).await;
             log(&format!("stopping without all acknowledgements. {NOTHING_LOST}"));
         };
-        let outcomes = tokio::select! { outcomes = flows => outcomes, () = timeout => Vec::new() };
+        let outcomes = tokio::select! {
+            outcomes = flows => outcomes,
+            () = timeout => Vec::new(),
+            panic = critical_failure() => vec![Err(Error::failed(panic.to_string(), NOTHING_LOST))],
+        };
         store.closed.notify_one();
         outcomes.into_iter().collect::<Result<(), Error>>()
     };

@@ -6,10 +6,10 @@ use millrace_security::sasl::Secret;
 use millrace_security::sigv4::{self, AwsCredentials};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 pub use reqwest::Method;
-use reqwest::header::{CONTENT_TYPE, HOST, HeaderMap, HeaderValue};
+use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
 use serde_json::Value;
 
-use crate::data_dir::{DataDir, Lock, first_key};
+use crate::data_dir::{DataDir, Lock, first_key, parse_keys};
 use crate::error::{Context, Error, Result};
 use crate::http;
 
@@ -18,6 +18,8 @@ const REGION: &str = "us-east-1";
 
 pub struct Client {
     address: String,
+    /// What requests are signed for.
+    host: String,
     credentials: AwsCredentials,
     http: reqwest::Client,
     _lock: Lock,
@@ -30,7 +32,11 @@ impl Client {
         let (key_id, secret) = first_key(&endpoint.keys)?;
         let credentials =
             AwsCredentials { key_id, secret: Secret::new(secret), session_token: None, region: REGION.into() };
-        Ok(Client { address: endpoint.address.to_string(), credentials, http: http::client(TIMEOUT)?, _lock: lock })
+        let address = endpoint.address.to_string();
+        // The manager keeps its previous keys while the file is invalid.
+        let host =
+            parse_keys(&endpoint.keys).ok().and_then(|keys| keys.example_host()).unwrap_or_else(|| address.clone());
+        Ok(Client { address, host, credentials, http: http::client(TIMEOUT)?, _lock: lock })
     }
 
     /// Calls a REST API. `service` is its signing name. [`encode`] the variable parts of `path`.
@@ -49,8 +55,8 @@ impl Client {
     ) -> Result<Value> {
         let url = format!("http://{}{path}", self.address);
         let body = if body.is_null() { String::new() } else { body.to_string() };
-        headers.insert(HOST, self.address.parse().context("invalid address")?);
-        let (uri, now) = (url.parse().context("invalid path")?, UNIX_EPOCH.elapsed().unwrap_or_default());
+        let uri = format!("http://{}{path}", self.host).parse().context("invalid path")?;
+        let now = UNIX_EPOCH.elapsed().unwrap_or_default();
         let signed = sigv4::sign((&self.credentials, service), (&method, &uri), &mut headers, body.as_bytes(), now);
         signed.context("invalid access key")?;
         let lost = format!("no response from the manager at {}", self.address);

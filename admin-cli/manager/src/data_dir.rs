@@ -5,6 +5,8 @@
 //! clients.lock        locked shared by each command; a manager that exits when idle waits for the exclusive lock
 //! endpoint.json       the running manager's address, process and key file
 //! access-keys.json    the default key file
+//! broker.properties   the operator's settings for all brokers, if present
+//! master-keys         the keys that encrypt the records, if present
 //! manager.log         the output of a manager that a command started
 //! ```
 
@@ -18,6 +20,7 @@ use std::time::{Duration, Instant};
 
 use base64::Engine;
 use etcetera::base_strategy::{BaseStrategy, Xdg};
+use millrace_security::iam::AccessKeys;
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -171,10 +174,18 @@ impl DataDir {
     }
 }
 
+pub(crate) fn read_keys(path: &Path) -> Result<String> {
+    Ok(millrace_metadata::text::decode(&std::fs::read(path).at(path)?))
+}
+
+pub(crate) fn parse_keys(path: &Path) -> Result<AccessKeys> {
+    // The manager evaluates no `kafka-cluster:` action, so any cluster will do to check the file.
+    AccessKeys::read_for(&read_keys(path)?, Some("arn:aws:kafka:::cluster/any/0")).at(path)
+}
+
 /// The id and secret of the first active key in a key file.
 pub fn first_key(path: &Path) -> Result<(String, String)> {
-    let text = millrace_metadata::text::decode(&std::fs::read(path).at(path)?);
-    let file: Value = serde_json::from_str(&text).at(path)?;
+    let file: Value = serde_json::from_str(&read_keys(path)?).at(path)?;
     let mut keys = file["AccessKeys"].as_array().into_iter().flatten().filter(|key| key["Status"] != "Inactive");
     let key = keys.find_map(|key| Some((key["AccessKeyId"].as_str()?.into(), key["SecretAccessKey"].as_str()?.into())));
     key.ok_or_else(|| Error::Failed(format!("{} has no active access key", path.display())))

@@ -16,6 +16,7 @@ pub mod name;
 pub mod ports;
 pub mod process;
 pub mod reconciler;
+mod record_file;
 mod resource;
 mod rest;
 mod secrets;

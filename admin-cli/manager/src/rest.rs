@@ -43,6 +43,12 @@ pub fn reply(call: Call, output: Result<Value>) -> Result<Response, millrace_aws
     let error = |code, status, message| Err(millrace_aws::Error::new(code, message).with_status(status));
     match output {
         Ok(mut output) => {
+            // A creation was authorized before its ARN existed.
+            let mut fields = output.as_object().into_iter().flatten();
+            if let Some((_, Value::String(arn))) = fields.find(|(name, _)| *name == "arn" || name.ends_with("Arn")) {
+                call.name_resource(arn);
+            }
+
             remove_nulls(&mut output);
             call.reply(&output)
         }
@@ -72,8 +78,13 @@ pub fn log_lines(call: &Call) -> Result<usize> {
 }
 
 /// Whether the request is only to be checked. `millrace` sends this parameter, which AWS does not have.
-pub fn is_dry_run(call: &Call) -> bool {
-    query(call, "dryRun").is_some()
+/// The caller must honour the result, because a dry run is not audited as a change.
+pub fn accept_dry_run(call: &Call) -> bool {
+    let is_dry_run = query(call, "dryRun").is_some();
+    if is_dry_run {
+        call.mark_dry_run();
+    }
+    is_dry_run
 }
 
 /// Changes the route's resource, unless this is a dry run. Checks the parameter `currentVersion` if it is present.
@@ -84,7 +95,7 @@ pub fn change<T: Resource, R>(store: &Store<T>, call: &Call, change: impl FnOnce
         query(call, "currentVersion").map_or(Ok(()), |version| record.meta().check_version(&version))?;
         change(record)
     };
-    if is_dry_run(call) { change(&mut record) } else { store.update(&name, change) }
+    if accept_dry_run(call) { change(&mut record) } else { store.update(&name, change) }
 }
 
 /// The requested page of `items`, under the key `field`. Each item comes with a unique key, by which they are sorted.

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::path::Path;
 use std::sync::LazyLock;
 
+use millrace_metadata::config::properties;
 use millrace_security::sigv4::hash;
 use regex::Regex;
 
@@ -23,12 +24,19 @@ const MIN_REDACTED_BYTES: usize = 3;
 static SECRET_KEY: LazyLock<Regex> = LazyLock::new(|| {
     pattern(concat!(
         r"(?i)passw(or)?d|passphrase|secret|credential|jaas\.config|user\.info|authorization|keyfile|connection\.?string",
-        r"|(private|api|access|account|license|keystore|shared|sas)[._-]?key|(^|[._-])(pass|pwd)$|token$",
+        r"|(private|api|access|account|license|keystore|shared|sas)[._-]?key|(^|[._-])(pass|pwd|auth|userpass)$|token$",
+        r"|(client|function|encryption|signing|master|subscription|service|app|auth|ssl|tls)[._-]?key$",
     ))
 });
-/// A secret inside another value: in a URL, a connection string or a JAAS configuration.
+/// A secret inside another value: in a URL, a connection string, a header, JSON or a JAAS configuration.
 static EMBEDDED: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(r#"(?i)://[^/:@\s]*:([^\s]+)@|(?:password|pwd|secret|token)\s*=\s*(?:"([^"]+)"|'([^']+)'|([^&;\s]+))"#)
+    pattern(concat!(
+        r"(?i)://[^/:@\s]*:([^\s]+)@|https?://([^/:@\s]+)@|PRIVATE KEY-----\s*([^-]+)",
+        r"|jdbc:oracle:\w+:[^/@\s]+/(\S+)@|\bbearer\s+([\w.~+/=-]{8,})",
+        r#"|(?:passw(?:or)?d|passphrase|pwd|secret|token|credentials?|authorization|cookie|signature|[?&](?:sig|key|pass|auth|code)"#,
+        r#"|(?:api|access|account|private|secret|subscription)[._-]?key)"?\s*[=:]\s*"#,
+        r#"(?:"([^"]+)"|'([^']+)'|(?:(?:basic|bearer|digest|splunk|apikey|token)\s+)?([^&;\s]+))"#,
+    ))
 });
 /// A value that only refers to a config provider.
 static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| pattern(r"^\$\{[^}:]+:[^}]*\}$"));
@@ -40,8 +48,10 @@ fn pattern(text: &str) -> Regex {
 
 fn is_secret(key: &str, value: &str) -> bool {
     let is_provider = key.starts_with("config.providers") && key.ends_with(".class");
+    let is_switch = key.ends_with("auth") && ["true", "false", "none", "required", "requested"].contains(&value);
     !value.is_empty()
         && !is_provider
+        && !is_switch
         && !PLACEHOLDER.is_match(value)
         && (SECRET_KEY.is_match(key) || EMBEDDED.is_match(value))
 }
@@ -52,6 +62,17 @@ pub fn mask(settings: &Settings) -> Settings {
         (key.clone(), if is_secret(key, value) { MASK.into() } else { value.clone() })
     };
     Settings(settings.0.iter().map(masked).collect())
+}
+
+/// The properties file `text` if it has no secret, not even in a comment or an overridden line, and else its masked
+/// `settings`.
+pub fn mask_file(text: &str, settings: &Settings) -> String {
+    let mut comments = text.lines().filter(|line| line.trim_start().starts_with(['#', '!']));
+    let has_open_comments = !comments.any(|line| SECRET_KEY.is_match(line) || EMBEDDED.is_match(line));
+    let has_open_entries =
+        properties::parse(text).is_ok_and(|entries| !entries.iter().any(|entry| is_secret(&entry.key, &entry.value)));
+
+    if has_open_comments && has_open_entries { text.to_owned() } else { mask(settings).to_file() }
 }
 
 /// Replaces each [`MASK`] with the `current` value, so that a description can be edited and sent back.
@@ -132,6 +153,34 @@ mod tests {
         let open =
             [("key.converter", "C"), ("url", "http://db:80/x"), ("password", "${file:/a:b}"), ("pk.fields", "key")];
         assert_eq!(mask(&settings(&open)), settings(&open));
+    }
+
+    #[test]
+    fn secrets_are_found_in_connection_strings_queries_and_headers() {
+        for value in [
+            "jdbc:oracle:thin:ann/hush@db:1521/x",
+            "https://api.test/v1?api_key=hush&page=1",
+            "https://blob.test/c?sv=1&sig=hush",
+            "Accept:text/plain|Authorization:Basic hush",
+            "X-Api-Key: hush",
+            "https://hush@git.test/x",
+            "https://function.test/run?code=hush",
+            "-----BEGIN PRIVATE KEY-----\nhush-----END PRIVATE KEY-----",
+            "AccountName=a;AccountKey=hush;",
+            r#"{"user": "ann", "password": "hush"}"#,
+        ] {
+            let given = settings(&[("target", value)]);
+            assert_eq!(mask(&given).0["target"], MASK, "{value}");
+            assert_eq!(Redactor::new([&given].into_iter()).redact("hush"), MASK, "{value}");
+        }
+
+        assert_eq!(mask_file("# password=hush\na=b", &settings(&[("a", "b")])), "a=b\n");
+        let last = settings(&[("password", "${file:/a:b}")]);
+        assert!(!mask_file("password=hush\npassword=${file:/a:b}", &last).contains("hush"));
+
+        for key in ["ssl.client.key", "azure.function.key", "basic.auth"] {
+            assert_eq!(mask(&settings(&[(key, "hush")])).0[key], MASK, "{key}");
+        }
     }
 
     #[test]

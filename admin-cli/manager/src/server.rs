@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use millrace_aws::{Access, Authentication, Endpoint, TlsSource};
+use millrace_aws::{Access, Authentication, Endpoint, MAX_CONNECTIONS_PER_ADDRESS, TlsSource};
 use millrace_security::Authorizer;
 use millrace_security::iam::AccessKeys;
 use millrace_security::tls::{TlsContext, TlsSettings};
+use millrace_tasks::{critical, critical_failure};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -16,12 +17,12 @@ use tokio_util::sync::CancellationToken;
 use crate::analytics::{self, Applications};
 use crate::clusters::{self, Clusters, Placement};
 use crate::connectors::{self, Connectors};
-use crate::data_dir::{DataDir, Lock};
-use crate::error::{Context, Result};
+use crate::data_dir::{DataDir, Lock, parse_keys, read_keys};
+use crate::error::{Context, Error, Result};
 use crate::reconciler;
 
-/// The memory for large requests.
-const REQUEST_MEMORY_BYTES: usize = 64 << 20;
+/// The budgets of requests are those of a broker with this `memory.limit`.
+const MEMORY_LIMIT_BYTES: usize = 256 << 20;
 /// How often the key file is read, and idleness is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -33,6 +34,7 @@ pub struct Options {
     pub keys: Option<PathBuf>,
     /// A PEM file with the key and the certificate chain for HTTPS.
     pub tls_keystore: Option<PathBuf>,
+    pub audit_log: Option<PathBuf>,
     pub placement: Placement,
     /// Exits once no workload exists and no command uses the manager.
     pub exit_when_idle: bool,
@@ -62,6 +64,9 @@ impl Manager {
         let address = listener.local_addr().context("cannot listen")?;
         options.keys.as_deref().filter(|file| file.exists()).map(parse_keys).transpose()?;
         let tls = options.tls_keystore.as_deref().map(load_tls).transpose()?;
+        if let Some(path) = &options.audit_log {
+            millrace_security::audit::open(path).at(path)?;
+        }
         let lock = dir.lock_manager(options.exit_when_idle).await?;
         let key_file = dir.key_file(options.keys.as_deref())?;
         let keys = Arc::new(parse_keys(&key_file)?);
@@ -72,7 +77,7 @@ impl Manager {
         Ok(Manager { address, key_file, options, listener, tls, keys, clusters, connectors, applications, _lock: lock })
     }
 
-    /// Serves requests and reconciles. Returns only if the manager exits when idle. Dropping it stops no workload.
+    /// Serves requests and reconciles. Returns only if the manager exits when idle, or after a panic. Dropping it stops no workload.
     pub async fn run(self) -> Result<()> {
         let (clusters, connectors) = (&self.clusters, &self.connectors);
         let services = vec![
@@ -83,17 +88,22 @@ impl Manager {
         let authorizer = Arc::new(Authorizer::allow_all().with_access_keys(Some(self.keys.clone())));
         let access =
             Access { authentication: Authentication::Keys(self.keys.clone()), authorizer, region: None, account: None };
-        let endpoint = Arc::new(Endpoint::new(services, access, REQUEST_MEMORY_BYTES));
+        let endpoint = Arc::new(Endpoint::new(services, access, MEMORY_LIMIT_BYTES));
         let mut tasks = JoinSet::new();
-        tasks.spawn(millrace_aws::serve(self.listener, endpoint, self.tls, CancellationToken::new()));
-        tasks.spawn(reconciler::run(clusters.clone()));
-        tasks.spawn(reconciler::run(connectors.plugins.clone()));
-        tasks.spawn(reconciler::run(connectors.clone()));
-        tasks.spawn(reconciler::run(self.applications.clone()));
+        let per_address = Arc::new(|_| MAX_CONNECTIONS_PER_ADDRESS);
+        let serving = millrace_aws::serve(self.listener, endpoint, self.tls, per_address, CancellationToken::new());
+        tasks.spawn(critical("manager-listener", serving));
+        tasks.spawn(critical("cluster-reconciler", reconciler::run(clusters.clone())));
+        tasks.spawn(critical("plugin-reconciler", reconciler::run(connectors.plugins.clone())));
+        tasks.spawn(critical("connector-reconciler", reconciler::run(connectors.clone())));
+        tasks.spawn(critical("application-reconciler", reconciler::run(self.applications.clone())));
 
         let mut last_keys = None;
         loop {
-            tokio::time::sleep(CHECK_INTERVAL).await;
+            if let Ok(panic) = tokio::time::timeout(CHECK_INTERVAL, critical_failure()).await {
+                return Err(Error::Failed(panic.to_string()));
+            }
+
             let text = read_keys(&self.key_file);
             if last_keys.replace(text.clone()).as_ref() != Some(&text)
                 && let Err(error) = text.and_then(|text| self.keys.replace(&text).at(&self.key_file))
@@ -116,14 +126,6 @@ fn load_tls(keystore: &Path) -> Result<TlsSource> {
     let context = TlsContext::load(&TlsSettings::read(&setting)).context("invalid --tls-keystore")?;
     let config = context.server().clone();
     Ok(Arc::new(move || config.clone()))
-}
-
-fn parse_keys(path: &Path) -> Result<AccessKeys> {
-    AccessKeys::read(&read_keys(path)?).at(path)
-}
-
-fn read_keys(path: &Path) -> Result<String> {
-    Ok(millrace_metadata::text::decode(&std::fs::read(path).at(path)?))
 }
 
 /// The address at which this machine reaches a listener.

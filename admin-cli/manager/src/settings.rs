@@ -1,7 +1,7 @@
 //! Settings in the format of Java's properties files.
 
 use std::collections::BTreeMap;
-use std::fmt::Write;
+use std::fmt::{self, Write};
 use std::path::Path;
 
 use millrace_metadata::config::properties;
@@ -11,8 +11,15 @@ use serde_json::{Map, Value};
 
 use crate::error::{Error, Result};
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings(pub BTreeMap<String, String>);
+
+/// Any value may be a secret.
+impl fmt::Debug for Settings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set().entries(self.0.keys()).finish()
+    }
+}
 
 impl Settings {
     /// Reads a properties file in any encoding that [`decode`] accepts.

@@ -16,6 +16,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
 use crate::error::{Context, Error, Result};
+use crate::record_file::RecordFiles;
 use crate::{files, name};
 
 const RECORD: &str = "record.json";
@@ -33,6 +34,7 @@ impl<T: Serialize + DeserializeOwned + Clone + PartialEq + Send + Sync + 'static
 pub struct Store<T> {
     kind: &'static str,
     root: PathBuf,
+    record_files: RecordFiles,
     records: Mutex<BTreeMap<String, T>>,
     changes: watch::Sender<()>,
 }
@@ -46,6 +48,7 @@ impl<T: Record> Store<T> {
         let root = data_dir.join(format!("{}s", kind.replace(' ', "-")));
         files::create_dir(&root)?;
         files::sync(data_dir)?;
+        let record_files = RecordFiles::open(data_dir)?;
         let mut records = BTreeMap::new();
         for entry in fs::read_dir(&root).at(&root)? {
             let entry = entry.at(&root)?;
@@ -54,12 +57,12 @@ impl<T: Record> Store<T> {
                 files::remove_dir(&dir)?;
             } else if dir.is_dir() {
                 let missing = || Error::Failed(format!("{} has no {RECORD}", dir.display()));
-                let record = files::read_json(&dir.join(RECORD)).and_then(|record| record.ok_or_else(missing));
+                let record = record_files.read(&dir.join(RECORD)).and_then(|record| record.ok_or_else(missing));
                 let remedy = "restore the file, or stop the resource's processes and move its directory away";
                 records.insert(name, record.map_err(|error| Error::Failed(format!("{error}; {remedy}")))?);
             }
         }
-        Ok(Store { kind, root, records: Mutex::new(records), changes: watch::Sender::new(()) })
+        Ok(Store { kind, root, record_files, records: Mutex::new(records), changes: watch::Sender::new(()) })
     }
 
     pub fn kind(&self) -> &'static str {
@@ -101,7 +104,7 @@ impl<T: Record> Store<T> {
         let staged = self.temporary();
         let created = files::create_dir(&staged)
             .and_then(|()| fill(&staged))
-            .and_then(|()| files::write_json(&staged.join(RECORD), &record))
+            .and_then(|()| self.record_files.write(&staged.join(RECORD), &record))
             .and_then(|()| files::rename(&staged, &self.dir(name)));
         if created.is_err() {
             // The next start removes what is left.
@@ -121,7 +124,7 @@ impl<T: Record> Store<T> {
         let mut record = stored.clone();
         let result = change(&mut record)?;
         if record != *stored {
-            files::write_json(&self.dir(name).join(RECORD), &record)?;
+            self.record_files.write(&self.dir(name).join(RECORD), &record)?;
             *stored = record;
             self.changes.send_replace(());
         }

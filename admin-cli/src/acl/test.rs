@@ -8,7 +8,7 @@ use millrace_client::Client;
 use millrace_client::admin::acls::ALL_ACLS;
 use millrace_metadata::acl::{self, AclFilter, Operation, PatternFilter};
 use millrace_metadata::{ConfigResource, ErrorCode, ResourceKind};
-use millrace_security::{Authorizer, AuthorizerConfig, Decision, Principal, Subject};
+use millrace_security::{Authorizer, AuthorizerConfig, BackingTopic, Decision, Principal, Subject, is_protected_topic};
 use serde::Serialize;
 
 use super::binding::{Resource, Rule, operation, principal, snake};
@@ -67,6 +67,7 @@ impl Render for TestResult {
             "open_resource" => "no ACL matches the resource, and allow.everyone.if.no.acl.found is set",
             "no_rule_covers" => "no rule covers the resource",
             "no_rule_allows" => "ACLs match the resource, but none allows the operation",
+            "backing_topic" => "the topic belongs to a stream, and only that stream's AWS API offers the operation",
             _ if self.allowed => "this rule allows it, and none denies it",
             _ => "this rule denies it, whatever others allow",
         };
@@ -109,6 +110,7 @@ impl Subcommand for Test {
     async fn run(self, cx: &mut Cx) -> Result<TestResult, Error> {
         let name = self.resource.name()?;
         let client = cx.cluster().await?;
+        let backing = backing_topic(client, self.resource.kind, &name).await;
         let covering = AclFilter {
             kind: Some(self.resource.kind),
             pattern: PatternFilter::Match,
@@ -116,10 +118,18 @@ impl Subcommand for Test {
             ..ALL_ACLS
         };
         // Create on the cluster allows creating any topic (`KafkaApis.handleCreateTopics`).
-        let by_cluster = self.operation == Operation::Create && self.resource.kind == acl::ResourceKind::Topic;
+        let by_cluster = self.operation == Operation::Create
+            && self.resource.kind == acl::ResourceKind::Topic
+            && !is_protected_topic(&name);
         let (mut of_cluster, mut hidden) = (Vec::new(), Vec::new());
         let (authorizer, rules) = match client.describe_acls(&covering).await.map_err(Error::from) {
-            Ok(rules) => {
+            Ok(mut rules) => {
+                if let Some(backing) = &backing {
+                    let filter = AclFilter { name: Some(backing.owner.clone()), ..covering };
+                    let of_owner = client.describe_acls(&filter).await?;
+                    rules.retain(|rule| !of_owner.contains(rule));
+                    rules.extend(of_owner);
+                }
                 if by_cluster {
                     let filter = AclFilter { kind: Some(acl::ResourceKind::Cluster), ..ALL_ACLS };
                     of_cluster = client.describe_acls(&filter).await?;
@@ -135,15 +145,17 @@ impl Subcommand for Test {
         authorizer.follow(&rules.into_iter().chain(of_cluster).map(Arc::new).collect());
         let principal = Principal::read(&self.principal);
         let subject = Subject { principal: &principal, host: self.host, api: "" };
-        let evaluate = |kind, name: &str| {
-            authorizer.decide(subject, self.operation, kind, name, |decision| {
-                let (decides, rule) = explanation(decision);
-                (decision.allow(), decides, rule)
-            })
+        let explain = |decision: Decision<'_>| {
+            let (decides, rule) = explanation(decision);
+            (decision.allow(), decides, rule)
         };
+        let evaluate = |kind, name: &str| authorizer.decide(subject, self.operation, kind, name, explain);
         let of_cluster = by_cluster.then(|| evaluate(acl::ResourceKind::Cluster, acl::CLUSTER_NAME));
-        let verdict = of_cluster.filter(|(allowed, ..)| *allowed);
-        let (allowed, decides, rule) = verdict.unwrap_or_else(|| evaluate(self.resource.kind, &name));
+        let (allowed, decides, rule) = match (of_cluster, &backing) {
+            (Some(verdict @ (true, ..)), _) => verdict,
+            (_, Some(backing)) => authorizer.decide_backing_topic(subject, self.operation, &name, backing, explain),
+            (_, None) => evaluate(self.resource.kind, &name),
+        };
         Ok(TestResult {
             principal: self.principal,
             host: self.host,
@@ -159,6 +171,14 @@ impl Subcommand for Test {
     }
 }
 
+/// The stream whose ACLs apply to this resource.
+async fn backing_topic(client: &Client, kind: acl::ResourceKind, name: &str) -> Option<BackingTopic> {
+    let backing = BackingTopic::from_name(name).filter(|_| kind == acl::ResourceKind::Topic)?;
+    let described = client.topics(&[name.to_owned()]).await;
+    let is_absent = described.is_err_and(|error| error.code() == Some(ErrorCode::UnknownTopicOrPartition));
+    (!is_absent).then_some(backing)
+}
+
 /// The reason as it appears in the output.
 fn explanation(decision: Decision<'_>) -> (&'static str, Option<Rule>) {
     match decision {
@@ -167,9 +187,12 @@ fn explanation(decision: Decision<'_>) -> (&'static str, Option<Rule>) {
         Decision::Open => ("open_resource", None),
         Decision::Allowed(acl) | Decision::Denied(acl) => ("rule", Some(acl.into())),
         Decision::NotAllowed => ("no_rule_allows", None),
-        Decision::Uncovered => ("no_rule_covers", None),
-        // Access keys exist only inside a broker, and the deny-all authorizer only in its tests.
-        Decision::Policy(_) | Decision::NoKey | Decision::NoPolicy | Decision::Nobody => ("policy", None),
+        Decision::Uncovered | Decision::NeedsAcl => ("no_rule_covers", None),
+        Decision::BackingTopic => ("backing_topic", None),
+        // Access keys and listeners exist only inside a broker, and the deny-all authorizer only in its tests.
+        Decision::Policy(_) | Decision::NoKey | Decision::NoPolicy | Decision::Nobody | Decision::InterBrokerOnly => {
+            ("policy", None)
+        }
     }
 }
 

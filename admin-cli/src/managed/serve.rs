@@ -31,6 +31,9 @@ pub struct Serve {
     /// Also serve HTTPS, with the private key and certificate chain in this PEM file
     #[arg(long, value_name = "FILE")]
     tls_keystore: Option<PathBuf>,
+    /// Append one JSON line to this file for each authentication, denial and change
+    #[arg(long, value_name = "FILE")]
+    audit_log: Option<PathBuf>,
     /// Address at which clients reach the brokers of new clusters
     #[arg(long, value_name = "HOST", default_value = "127.0.0.1")]
     broker_host: String,
@@ -53,7 +56,7 @@ impl Subcommand for Serve {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Silent, Error> {
-        let Serve { listen, keys, tls_keystore, exit_when_idle, .. } = self;
+        let Serve { listen, keys, tls_keystore, audit_log, exit_when_idle, .. } = self;
         let driver = self.docker_image.map_or(Driver::Process, |image| Driver::Docker { image });
         let (placement, data_dir) = (Placement { driver, host: self.broker_host }, self.manager.data_dir()?);
         if self.only.dry_run {
@@ -65,7 +68,8 @@ impl Subcommand for Serve {
         logs.with_ansi(std::io::stderr().is_terminal()).init();
         let scheme = if tls_keystore.is_some() { "https" } else { "http" };
         let manager =
-            Manager::start(Options { listen, data_dir, keys, tls_keystore, placement, exit_when_idle }).await?;
+            Manager::start(Options { listen, data_dir, keys, tls_keystore, audit_log, placement, exit_when_idle })
+                .await?;
         print(&format!(
             "ready: {scheme}://{}, with the access keys in {}\n",
             manager.address,

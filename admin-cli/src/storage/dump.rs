@@ -61,7 +61,12 @@ impl Line {
         let data =
             STANDARD.decode(self.data.unwrap_or_default()).map_err(|error| Error::failed(error.to_string(), ""))?;
         let records = decode_records(data.into(), self.log_start)?;
-        Ok(PartitionRecords { partition: (self.topic, self.partition), records, next_offset: self.last_offset + 1 })
+        Ok(PartitionRecords {
+            partition: (self.topic, self.partition),
+            records,
+            next_offset: self.last_offset + 1,
+            has_gaps: false,
+        })
     }
 
     fn place(&self) -> String {

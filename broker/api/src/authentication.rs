@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use bytes::{BufMut, Bytes, BytesMut};
 use millrace_core::Node;
 use millrace_net::{Conn, Outcome};
+use millrace_security::audit::{self, Entry};
 use millrace_security::sasl::{Admission, AuthError, AuthProgress, RequestKind, Session, random_text};
 use millrace_wire::Frame;
 
@@ -34,11 +35,20 @@ pub fn admission(conn: &Conn, api_key: i16) -> Admission {
 /// Those of `action`, or `ILLEGAL_SASL_STATE` on a listener without SASL.
 fn with_session<T>(
     conn: &Conn,
-    request: &str,
+    request: &'static str,
     action: impl FnOnce(&mut Session) -> Result<T, AuthError>,
 ) -> Result<T, AuthError> {
     match conn.sasl_session() {
-        Some(session) => action(&mut session.lock()),
+        Some(session) => {
+            let result = action(&mut session.lock());
+            result.inspect_err(|error| {
+                let principal = error.principal.as_ref().map(ToString::to_string);
+                audit::record(|| Entry {
+                    principal,
+                    ..conn.authentication(request, audit::Outcome::Failure).because(&error.reason)
+                });
+            })
+        }
         None => Err(AuthError::already_authenticated(request)),
     }
 }
@@ -60,6 +70,7 @@ pub fn authenticate(node: &dyn Node, conn: &Conn, token: &[u8]) -> Result<AuthPr
     let step = with_session(conn, "SaslAuthenticate", |session| session.token(token, Instant::now()))?;
     if let Some(user) = &step.user {
         conn.set_principal(user.clone());
+        audit::record(|| conn.authentication("SaslAuthenticate", audit::Outcome::Success).by(user));
         node.metrics().authentications.succeeded.fetch_add(1, Ordering::Relaxed);
         tracing::debug!(conn = conn.id, peer = %conn.peer_addr, %user, "authenticated");
     }

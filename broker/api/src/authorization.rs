@@ -6,14 +6,14 @@ use std::sync::atomic::Ordering;
 use millrace_core::Node;
 use millrace_groups::GroupCoordinator;
 use millrace_groups::types::{GroupListing, ListFilter};
-use millrace_metadata::document::{VIDEO_KEY_PREFIX, VIDEO_TOPIC_PREFIX};
 use millrace_metadata::image::TopicImage;
-use millrace_metadata::names::FRONT_END_CLIENT_ID;
+use millrace_metadata::names::{CONNECT_OFFSETS_PREFIX, CONNECT_PREFIX};
 use millrace_metadata::{ApiError, ErrorCode, features};
 use millrace_replica::Partition;
-use millrace_security::{CLUSTER_NAME, Granted, Operation, OperationSet, ResourceKind};
+use millrace_security::{CLUSTER_NAME, Decision, Granted, Operation, OperationSet, ResourceKind};
 use millrace_transactions::TransactionCoordinator;
 
+use crate::node_rights::Basis;
 use crate::{Cx, error_codes};
 
 impl<N: Node + ?Sized> Cx<N> {
@@ -27,36 +27,55 @@ impl<N: Node + ?Sized> Cx<N> {
         {
             return Ok(cluster.map(|_| topic));
         }
-        if matches!(operation, Operation::Read | Operation::Write) && self.stores_video(topic) {
+        if self.denies_control(operation, ResourceKind::Topic, topic) {
             return Err(ErrorCode::TopicAuthorizationFailed);
         }
+
         let granted = self.node().authorizer().grant_topic(self.subject(), operation, topic, &self.conn.allowed);
         granted.map_err(|_| ErrorCode::TopicAuthorizationFailed)
     }
 
-    /// Whether the topic belongs to a video stream, whose records only the front end may read and write.
-    fn stores_video(&self, topic: &str) -> bool {
-        let is_video =
-            |topic: &Arc<TopicImage>| topic.owner.as_ref().is_some_and(|o| o.key.starts_with(VIDEO_KEY_PREFIX));
-        topic.starts_with(VIDEO_TOPIC_PREFIX) && self.node().image().topic(topic).is_some_and(is_video)
-    }
-
-    /// Whether the request is from the AWS front end of a broker, which has authorized its own caller.
-    #[inline]
-    pub fn is_front_end(&self) -> bool {
-        self.header.client_id.as_deref() == Some(FRONT_END_CLIENT_ID)
-            && self.allows_cluster_wide(Operation::ClusterAction)
+    /// Whether a client of a managed cluster asks for the control topics or the group of the manager's workers. No ACL
+    /// counts, because the right to alter that cluster must not lead to the manager's machine.
+    fn denies_control(&self, operation: Operation, kind: ResourceKind, name: &str) -> bool {
+        let is_control = name.starts_with(CONNECT_PREFIX) && !name.starts_with(CONNECT_OFFSETS_PREFIX);
+        let is_description = matches!(operation, Operation::Describe | Operation::DescribeConfigs);
+        let is_denied = is_control && !is_description && self.is_managed_client();
+        if is_denied {
+            self.node().authorizer().report_denial(self.subject(), operation, kind, name, Decision::InterBrokerOnly);
+        }
+        is_denied
     }
 
     /// Authorizes `operation` on the cluster.
     pub fn authorize_cluster(&self, operation: Operation) -> Option<Granted<&'static str>> {
-        self.node().authorizer().grant(self.subject(), operation, ResourceKind::Cluster, CLUSTER_NAME).ok()
+        let authorizer = self.node().authorizer();
+        if let Some(denial) = self.cluster_action_denial(operation) {
+            authorizer.report_denial(self.subject(), operation, ResourceKind::Cluster, CLUSTER_NAME, denial);
+            return None;
+        }
+        authorizer.grant(self.subject(), operation, ResourceKind::Cluster, CLUSTER_NAME).ok()
     }
 
     /// Checks for a cluster permission that covers every resource. `None` is not a denial: the caller then checks the
     /// individual resource.
     pub fn cluster_wide_grant(&self, operation: Operation) -> Option<Granted<&'static str>> {
-        self.node().authorizer().would_grant(self.subject(), operation, ResourceKind::Cluster, CLUSTER_NAME)
+        let granted =
+            self.node().authorizer().would_grant(self.subject(), operation, ResourceKind::Cluster, CLUSTER_NAME);
+        granted.filter(|_| self.cluster_action_denial(operation).is_none())
+    }
+
+    /// `ClusterAction` reads every topic, so `allow.everyone.if.no.acl.found` grants it only where nodes connect.
+    /// On a managed cluster an ACL does not grant it elsewhere either: see [`Cx::denies_control`].
+    fn cluster_action_denial(&self, operation: Operation) -> Option<Decision<'static>> {
+        if operation != Operation::ClusterAction || self.is_on_node_listener() {
+            return None;
+        }
+        if self.is_managed_client() {
+            return Some(Decision::InterBrokerOnly);
+        }
+
+        (self.cluster_basis(operation) == Some(Basis::OpenDefault)).then_some(Decision::NeedsAcl)
     }
 }
 
@@ -82,6 +101,10 @@ impl Cx {
     /// # Errors
     /// `GROUP_AUTHORIZATION_FAILED`
     pub fn authorize_group(&self, operation: Operation, group: &str) -> Result<Granted<&GroupCoordinator>, ErrorCode> {
+        if self.denies_control(operation, ResourceKind::Group, group) {
+            return Err(ErrorCode::GroupAuthorizationFailed);
+        }
+
         let granted = self.broker.authorizer.grant(self.subject(), operation, ResourceKind::Group, group);
         granted.map(|group| group.map(|_| &self.broker.groups)).map_err(|_| ErrorCode::GroupAuthorizationFailed)
     }
@@ -177,11 +200,15 @@ impl<N: Node + ?Sized> Cx<N> {
     }
 
     pub fn allows_group(&self, operation: Operation, group: &str) -> bool {
-        self.node().authorizer().allows(self.subject(), operation, ResourceKind::Group, group)
+        !self.denies_control(operation, ResourceKind::Group, group)
+            && self.node().authorizer().allows(self.subject(), operation, ResourceKind::Group, group)
     }
 
     pub fn allows_transactional_id(&self, operation: Operation, id: &str) -> bool {
-        self.node().authorizer().allows(self.subject(), operation, ResourceKind::TransactionalId, id)
+        // The leader of a Connect group writes the config topic under this id. Tasks' ids start with the group's.
+        let group = id.strip_prefix("connect-cluster-");
+        !group.is_some_and(|group| self.denies_control(operation, ResourceKind::Group, group))
+            && self.node().authorizer().allows(self.subject(), operation, ResourceKind::TransactionalId, id)
     }
 
     /// Whether the client may describe the topic. Used to filter responses, so a denial is not reported.

@@ -4,11 +4,12 @@ use millrace_config::alter::{Plan, ResourceRequest, duplicate_resources, plan, p
 use millrace_core::logging::{ROOT, find, level_names};
 use millrace_core::pattern::whole;
 use millrace_metadata::command::{Command, ConfigChange, Reply};
-use millrace_metadata::config::client_metrics;
+use millrace_metadata::config::{Dynamic, SetBy, broker, client_metrics};
 use millrace_metadata::{ApiError, ErrorCode, ResourceKind};
-use millrace_security::Operation;
+use millrace_security::{Decision, Operation};
 
 use crate::NodeCx;
+use crate::node_rights::Basis;
 
 /// Alters each resource atomically. Results are in request order.
 pub async fn alter(cx: &NodeCx, requested: Vec<ResourceRequest>, validate_only: bool) -> Vec<Result<(), ApiError>> {
@@ -22,6 +23,7 @@ pub async fn alter(cx: &NodeCx, requested: Vec<ResourceRequest>, validate_only: 
             Err(ApiError::new(ErrorCode::InvalidRequest, "The request names this resource more than once."))
         } else {
             authorize(cx, required_operation(cx, resource.kind), resource.kind, &resource.name)
+                .and_then(|()| authorize_node_settings(cx, resource))
                 .and_then(|()| check_patterns(resource))
                 .and_then(|()| plan(resource, cx.node().id(), &image, cx.node().config()))
         };
@@ -59,6 +61,39 @@ pub(crate) fn authorize(cx: &NodeCx, operation: Operation, kind: i8, name: &str)
         None => (true, ErrorCode::None),
     };
     if allowed { Ok(()) } else { Err(code.into()) }
+}
+
+/// Guards the dynamic settings that name a node's files or endpoints. Those of one broker are Kafka's, as for a
+/// certificate rotation, so an ACL suffices.
+fn authorize_node_settings(cx: &NodeCx, resource: &ResourceRequest) -> Result<(), ApiError> {
+    if resource.kind != ResourceKind::Broker as i8 {
+        return Ok(());
+    }
+
+    let basis = cx.cluster_basis(Operation::AlterConfigs).filter(|_| !cx.is_managed_client());
+    let definitions = resource.ops.iter().filter_map(|op| broker::find(broker::base_name(&op.key).unwrap_or(&op.key)));
+    for def in definitions.filter(|def| def.set_by == SetBy::Node) {
+        let needed = match (def.dynamic, basis) {
+            (Dynamic::ReadOnly, _)
+            | (_, Some(Basis::NoAuthorizer | Basis::SuperUser))
+            | (Dynamic::PerBroker, Some(Basis::Rule)) => continue,
+            (_, None) => "the manager's admin.properties",
+            (Dynamic::PerBroker, _) => "an ACL for AlterConfigs on the cluster",
+            (Dynamic::ClusterWide, _) => "a super user",
+        };
+
+        let cluster = millrace_security::ResourceKind::Cluster;
+        cx.node().authorizer().report_denial(
+            cx.subject(),
+            Operation::AlterConfigs,
+            cluster,
+            def.name,
+            Decision::NotAllowed,
+        );
+        let why = format!("{} belongs to the node's own configuration; set it there, or use {needed}.", def.name);
+        return Err(ApiError::new(ErrorCode::ClusterAuthorizationFailed, why));
+    }
+    Ok(())
 }
 
 /// The state machine has no regular expression engine, so the handler checks those of a client metrics subscription.

@@ -17,8 +17,10 @@ use crate::error_codes;
 
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// Maximum record bytes in the response. The first batch is returned even if it is larger.
+    /// Maximum record bytes in the response.
     pub max_bytes: usize,
+    /// Whether the first batch is returned even if it exceeds the limits.
+    pub at_least_one: bool,
     /// Maximum record bytes from throttled partitions. One batch is returned even if it is larger.
     pub throttled_bytes: usize,
     /// The fetch waits while fewer bytes are available.
@@ -255,7 +257,7 @@ pub async fn read_once(items: &[PartitionRead], limits: Limits, memory: &Respons
     let reservation = memory.hold(requested_bytes.min(limits.max_bytes));
     let mut remaining = reservation.bytes();
     let mut throttled_remaining = limits.throttled_bytes;
-    let mut at_least_one = true;
+    let mut at_least_one = limits.at_least_one;
     let mut all = Vec::with_capacity(items.len());
     for item in items {
         let result = match item.throttled {

@@ -10,7 +10,7 @@ use millrace_core::quotas::Charge;
 use millrace_core::{Broker, Node};
 use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_net::{Conn, Dispatched, FrameRule, Outcome, RequestTiming, ResponseMemory, Service};
-use millrace_security::ResourceKind;
+use millrace_security::audit::{self, Entry, Event};
 use millrace_security::sasl::Admission;
 use millrace_wire::kp::messages::ApiKey;
 use millrace_wire::{RequestHeader, WireResponse};
@@ -93,21 +93,24 @@ pub fn dispatch(node: &Arc<impl Node>, conn: &Arc<Conn>, mut frame: BytesMut) ->
     if row.access == Access::Authenticated && !conn.is_authenticated() && !rejected {
         return close(format!("{} before authentication", row.name));
     }
-    // Rejected requests do not count against quotas.
-    let charge = if rejected { None } else { charge(node, conn, &header, (row.load.quota, frame.len())) };
+    let frame_bytes = frame.len();
     // Split off the header so that the handler owns the body and can mutate it.
     let body = frame.split_off(body_offset);
-    let cx: NodeCx = Cx { broker: node.clone(), conn: conn.clone(), api: row.name, header, charge };
+    let mut cx: NodeCx = Cx { broker: node.clone(), conn: conn.clone(), api: row.name, header, charge: None };
     if rejected {
         return match (row.refuse)(&cx, body, ErrorCode::IllegalSaslState) {
             Ok(frame) => Dispatched::Done(Outcome::Last(frame, format!("{} during authentication", row.name))),
             Err(error) => close(format!("{}: {error}", row.name)),
         };
     }
+    cx.charge = charge(node, &cx, row.load.quota, frame_bytes);
     if node.is_controller()
         && row.access == Access::Authenticated
         && let Err(error) = controller_access::check(&cx)
     {
+        let denial =
+            || Entry::new(Event::Denial, row.name, conn.peer_addr.ip(), audit::Outcome::Denied).by(conn.principal());
+        audit::record(|| denial().on(format!("Listener:{}", conn.listener)).because(&*error.message));
         return refuse_client(row, &cx, body, &error);
     }
     if let Some(error) = check_cluster_acl(row, &cx) {
@@ -123,16 +126,12 @@ pub fn dispatch(node: &Arc<impl Node>, conn: &Arc<Conn>, mut frame: BytesMut) ->
 }
 
 /// Finds the quotas that apply to the request. Produce bytes are recorded immediately.
-fn charge(
-    node: &Arc<impl Node>,
-    conn: &Arc<Conn>,
-    header: &RequestHeader,
-    (quota, bytes): (Quota, usize),
-) -> Option<Arc<Charge>> {
-    if quota == Quota::Exempt {
+fn charge(node: &Arc<impl Node>, cx: &NodeCx, quota: Quota, bytes: usize) -> Option<Arc<Charge>> {
+    // A front end has charged its caller.
+    if quota == Quota::Exempt || (cx.claims_front_end() && cx.is_authenticated_node()) {
         return None;
     }
-    let charge = Charge::of(node, conn, header.client_id.as_deref())?;
+    let charge = Charge::of(node, &cx.conn, cx.header.client_id.as_deref())?;
     if quota == Quota::Produce {
         charge.produced(bytes);
     }
@@ -160,7 +159,5 @@ fn check_cluster_acl(row: &Row, cx: &NodeCx) -> Option<ErrorCode> {
     let Rule::Cluster(operation) = row.acls else {
         return None;
     };
-    let allowed =
-        cx.node().authorizer().allows(cx.subject(), operation, ResourceKind::Cluster, millrace_security::CLUSTER_NAME);
-    (!allowed).then_some(ErrorCode::ClusterAuthorizationFailed)
+    (!cx.allows_cluster(operation)).then_some(ErrorCode::ClusterAuthorizationFailed)
 }

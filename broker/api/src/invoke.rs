@@ -11,6 +11,7 @@ use millrace_metadata::error::ErrorCode;
 use millrace_net::{Outcome, Pending};
 use millrace_wire::{CodecError, Frame, WireRequest, WireResponse};
 
+use crate::audit::Change;
 use crate::context::ServingNode;
 use crate::throttle_time::SetThrottleTime;
 use crate::{Cx, NodeCx, Response};
@@ -28,13 +29,14 @@ pub(super) fn start<N, R, S, F>(
 ) -> Result<Pending, CodecError>
 where
     N: ServingNode + ?Sized,
-    R: WireRequest,
-    S: WireResponse + SetThrottleTime,
+    R: WireRequest + 'static,
+    S: WireResponse + SetThrottleTime + 'static,
     F: Future<Output = Response<S>> + Send + 'static,
 {
     let (version, correlation_id) = (cx.header.api_version, cx.header.correlation_id);
     let mut timer = cx.charge.clone().map(Stopwatch::start);
     let request = decode::<R>(&cx, body)?;
+    let change = Change::begin(&cx, &request);
     let Some(cx) = N::narrow(cx) else {
         return Ok(Box::pin(ready(Outcome::Close("only brokers serve this API".to_owned()))));
     };
@@ -47,6 +49,9 @@ where
             Some(timer) => timer.measure(|| handled.as_mut().poll(cx)),
         });
         let mut handled = handled.await;
+        if let (Some(change), Response::Send(response)) = (change, &handled) {
+            change.finish(response);
+        }
         // Kafka does not charge request time when it sends no response.
         if let (Some(timer), Response::Send(response)) = (timer, &mut handled) {
             response.set_throttle_time(timer.settle(R::KEY));

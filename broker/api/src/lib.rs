@@ -2,6 +2,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod acl_bindings;
+mod audit;
 pub mod authentication;
 pub mod authorization;
 pub mod broker_endpoints;
@@ -18,9 +19,11 @@ pub mod error_codes;
 mod group_rebalance;
 pub mod handlers;
 mod invoke;
+mod node_rights;
 mod offset_commits;
 mod peer_identity;
 mod quotas;
+mod revision_rights;
 mod share_requests;
 mod share_state;
 pub mod table;

@@ -132,6 +132,12 @@ impl Leader<'_> {
             ]);
         let response = self.connection.send_version(LAST_VERSION_WITH_TOPIC_NAMES, &request).await?;
         self.check(response.error_code, None)?;
+        if response.responses.is_empty() && response.throttle_time_ms > 0 {
+            let wait_ms = response.throttle_time_ms;
+            let why = format!("the quota consumer_byte_rate or request_percentage is exceeded; retry in {wait_ms} ms");
+            self.check(ErrorCode::ThrottlingQuotaExceeded.code(), Some(&why))?;
+        }
+
         let data = only(response.responses.into_iter().flat_map(|topic| topic.partitions))?;
         self.check(data.error_code, None)?;
         Ok(data)

@@ -30,6 +30,8 @@ pub struct AwsConfig {
     pub video_ffmpeg: PathBuf,
     /// The master key file.
     pub video_keys: Option<PathBuf>,
+    /// The master key file for the secrets of delivery streams.
+    pub secret_keys: Option<PathBuf>,
 }
 
 pub(super) fn aws(read: &Reader<'_>) -> Result<AwsConfig, String> {
@@ -42,7 +44,11 @@ pub(super) fn aws(read: &Reader<'_>) -> Result<AwsConfig, String> {
         value => Ok(value),
     };
     let is_url = |url: &str| url.starts_with("http://") || url.starts_with("https://");
-    let url = |key: &str| checked(key, is_url, "a URL that starts with http:// or https://");
+    // The error omits the value, which may have a password.
+    let url = |key: &str| match read.optional(key) {
+        Some(url) if !is_url(&url) => Err(format!("{key} must be a URL that starts with http:// or https://")),
+        url => Ok(url),
+    };
     let is_region = |region: &str| region.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
     let is_account = |id: &str| id.len() == 12 && id.bytes().all(|byte| byte.is_ascii_digit());
     Ok(AwsConfig {
@@ -62,6 +68,10 @@ pub(super) fn aws(read: &Reader<'_>) -> Result<AwsConfig, String> {
         firehose_memory_bytes: read.number("aws.firehose.memory.bytes"),
         video_endpoint: url("aws.video.endpoint")?,
         video_ffmpeg: read.optional("aws.video.ffmpeg.path").unwrap_or_default().into(),
+        secret_keys: read
+            .optional("secrets.keys.location")
+            .or(read.optional("aws.video.keys.location"))
+            .map(Into::into),
         video_keys: read.optional("aws.video.keys.location").map(Into::into),
     })
 }

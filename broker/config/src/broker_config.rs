@@ -108,6 +108,9 @@ pub struct BrokerConfig {
     pub producer_id_check_interval_ms: i32,
     /// The authorization policy, if an authorizer is configured.
     pub authorizer: Option<AuthorizerConfig>,
+    /// Set if the manager runs this node.
+    pub managed_cluster_arn: Option<String>,
+    pub audit_log: Option<PathBuf>,
     /// Quota sample windows, which bound the burst that a client can save up.
     pub quota_windows: QuotaWindows,
     /// Defaults for settings that a topic does not override.

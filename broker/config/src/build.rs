@@ -31,8 +31,7 @@ pub fn build(settings: &Settings, dynamic: Lookup<'_>) -> Result<BrokerConfig, C
 
 fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<BrokerConfig, String> {
     let node_id = node_id(read)?;
-    let controllers: Vec<String> =
-        read.list("controller.listener.names").iter().map(|n| n.to_ascii_uppercase()).collect();
+    let controllers = controller_listener_names(read);
     let roles = quorum::roles(read);
     let quorum = quorum::quorum(read, node_id, roles)?;
     let Endpoints {
@@ -46,8 +45,7 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
     quorum::check_reachable(&quorum, roles, &controller_listeners)?;
     unenforced::check_zookeeper(settings, read)?;
     check_ranges(read)?;
-    let topic_defaults = BrokerDefaults::from_broker(set);
-    check_consistency(&topic_defaults.0).map_err(|reason| format!("broker defaults for topics: {reason}"))?;
+    let topic_defaults = topic_defaults(set)?;
     let flush_policy = flush_policy(read, set)?;
     let log_dirs = log_dirs(read);
     let protocols = listeners.iter().chain(&controller_listeners).map(|listener| listener.protocol);
@@ -115,9 +113,21 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
         producer_id_expiration_ms: read.number("producer.id.expiration.ms"),
         producer_id_check_interval_ms: read.number("producer.id.expiration.check.interval.ms"),
         authorizer: broker_config::access(read)?,
+        managed_cluster_arn: read.optional("managed.cluster.arn"),
+        audit_log: read.optional("audit.log.location").map(Into::into),
         quota_windows: broker_config::quota_windows(read),
         topic_defaults,
     })
+}
+
+fn controller_listener_names(read: &Reader<'_>) -> Vec<String> {
+    read.list("controller.listener.names").iter().map(|name| name.to_ascii_uppercase()).collect()
+}
+
+fn topic_defaults(set: Lookup<'_>) -> Result<BrokerDefaults, String> {
+    let defaults = BrokerDefaults::from_broker(set);
+    check_consistency(&defaults.0).map_err(|reason| format!("broker defaults for topics: {reason}"))?;
+    Ok(defaults)
 }
 
 fn initial_users(settings: &Settings, roles: Roles) -> Result<Vec<ScramUser>, String> {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_metadata::config::{
-    ConfigDef, Dynamic, Kind, broker, client_metrics, group, list_items, parse_bool, topic,
+    ConfigDef, Dynamic, Kind, broker, client_metrics, group, hide_url_credentials, list_items, parse_bool, topic,
 };
 
 use crate::defaults::fallback;
@@ -155,7 +155,7 @@ pub fn cluster(config: &LiveConfig) -> Vec<Entry> {
 fn entry(def: &ConfigDef, name: &str, value: Option<String>, synonyms: Vec<Synonym>, read_only: bool) -> Entry {
     Entry {
         name: name.to_owned(),
-        value: value.filter(|_| !def.sensitive()),
+        value: value.filter(|_| !def.sensitive()).map(|value| def.display(&value).into_owned()),
         origin: synonyms.first().map_or(ConfigSource::Default, |s| s.origin),
         read_only,
         sensitive: def.sensitive(),
@@ -196,7 +196,8 @@ fn broker_synonyms(config: &LiveConfig, name: &str, hide: bool) -> Vec<Synonym> 
     for (value, origin) in layers {
         for name in &names {
             if let Some(value) = value(name) {
-                let mut synonym = Synonym::new(name, (!hide).then_some(value), origin);
+                let mut synonym =
+                    Synonym::new(name, (!hide).then(|| hide_url_credentials(&value).into_owned()), origin);
                 if origin == ConfigSource::Static {
                     synonym.location = config.settings().explicit(name).map(|set| set.source.to_string());
                 }

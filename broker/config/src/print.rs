@@ -39,11 +39,7 @@ fn line(out: &mut String, key: &str, def: &ConfigDef, settings: &Settings) {
         Some(set) => (Some(set.value.clone()), set.source.to_string()),
         None => unset(def, settings),
     };
-    let shown = match &value {
-        Some(_) if def.sensitive() => HIDDEN,
-        Some(value) => value,
-        None => "",
-    };
+    let shown = value.as_deref().map(|value| def.display(value)).unwrap_or_default();
     let null = if value.is_none() { ", not set" } else { "" };
     let unused = if settings.has_effect(key) { "" } else { ", without effect" };
     let _ = writeln!(out, "{key}={shown}    # {source}{null}{unused}");

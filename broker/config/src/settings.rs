@@ -314,7 +314,7 @@ fn check(key: &str, setting: &Setting) -> Result<(), ConfigError> {
     }
     config::check(def, &setting.value, true).map_err(|why| ConfigError::Value {
         key: key.to_owned(),
-        value: if def.sensitive() { "[hidden]".to_owned() } else { setting.value.clone() },
+        value: def.display(&setting.value).into_owned(),
         from,
         why: why.0,
     })

@@ -1,42 +1,31 @@
 //! The checks that precede every request: the peer's address, TLS, `Host` and `Origin`.
 
-use std::net::IpAddr;
-
-use axum::http::Version;
 use axum::http::header::{HOST, ORIGIN};
 use axum::http::request::Parts;
-use axum::http::uri::Authority;
+use millrace_http::Peer;
+use millrace_http::origin::{self, Host};
 
-use crate::host::{Authentication, Options, Peer};
-
-/// A proxy on this machine also connects from loopback. By default nginx adds no header, but it uses HTTP/1.0, which no
-/// browser does.
-fn is_forwarded(request: &Parts) -> bool {
-    let is_added = |name: &str| name.starts_with("x-forwarded-") || ["forwarded", "via", "x-real-ip"].contains(&name);
-    request.version == Version::HTTP_10 || request.headers.keys().any(|name| is_added(name.as_str()))
-}
+use crate::host::{Authentication, Options};
 
 /// # Errors
 /// The reason for refusing the request, with the remedy.
-pub fn check(options: &Options, request: &Parts, peer: Peer) -> Result<(), &'static str> {
+pub fn check(options: &Options, request: &Parts, peer: &Peer) -> Result<(), &'static str> {
     let header = |name: &str| request.headers.get(name).and_then(|value| value.to_str().ok());
-    let authority = header(HOST.as_str()).and_then(|host| host.parse::<Authority>().ok());
-    let host = authority.as_ref().map(|authority| authority.host().to_ascii_lowercase()).unwrap_or_default();
-    let is_local = peer.address.ip().to_canonical().is_loopback();
-    let address = host.trim_matches(['[', ']']).parse::<IpAddr>().ok();
-    let names_loopback = host == "localhost" || address.is_some_and(|address| address.is_loopback());
+    let host = Host::of(request);
+    let address = peer.address.ip();
+
     match options.authentication {
-        Authentication::Loopback if !is_local || is_forwarded(request) || !names_loopback => Err(
+        Authentication::Loopback if !origin::is_local(request, address) || host != Host::Loopback => Err(
             "The cluster authenticates nobody, so the console serves only browsers on the broker's machine, at localhost, without a proxy. Use an SSH tunnel, or add a SASL listener.",
         ),
         Authentication::Unavailable => Err(
             "The console cannot sign users in with client certificates. Add a SASL listener that requests none, or name a listener in console.listener.name.",
         ),
-        Authentication::Sasl { allow_without_tls: false, .. } if !is_local && !peer.is_tls => Err(
+        Authentication::Sasl { allow_without_tls: false, .. } if !origin::is_loopback(address) && !peer.is_tls => Err(
             "Passwords must not cross the network unencrypted. Set listener.name.console.ssl.keystore.location and use https, or use an SSH tunnel.",
         ),
         // A foreign name that resolves to this broker would let its owner's scripts read the pages.
-        _ if !names_loopback && address.is_none() && !options.hosts.contains(&host) => {
+        _ if matches!(&host, Host::Name(name) if !options.hosts.contains(name)) => {
             Err("The console does not know this host name. Add it to console.allowed.hosts.")
         }
         _ if request.method.is_safe() => {
@@ -70,8 +59,8 @@ mod tests {
         let (authentication, hosts) = (authentication.clone(), vec!["kafka.test".to_owned()]);
         let options = Options { node_id: 1, path: "/console".to_owned(), read_only: false, hosts, authentication };
         let request = headers.iter().fold(Request::builder().method(method), |request, (k, v)| request.header(*k, *v));
-        let peer = Peer { address: (ip.parse::<IpAddr>().unwrap(), 1).into(), is_tls };
-        check(&options, &request.body(()).unwrap().into_parts().0, peer).is_ok()
+        let peer = Peer::new((ip.parse::<std::net::IpAddr>().unwrap(), 1).into(), is_tls);
+        check(&options, &request.body(()).unwrap().into_parts().0, &peer).is_ok()
     }
 
     const LOCAL: (&str, bool) = ("127.0.0.1", false);

@@ -3,23 +3,25 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::{Body, to_bytes};
+use axum::body::Body;
 use axum::http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE, COOKIE, LOCATION, ORIGIN, SET_COOKIE};
 use axum::http::request::Parts;
 use axum::http::{HeaderName, HeaderValue, Method, Request, StatusCode};
 use axum::response::{IntoResponse, Response};
 use millrace_admin::error::{Error, Exit};
+use millrace_http::{Budget, Holder, Peer, Workers};
+use millrace_security::audit::{self, Entry, Event, Outcome};
 use millrace_security::sasl::{Mechanism, random_text};
 use serde_json::json;
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use crate::context::Cx;
-use crate::host::{Authentication, Host, Options, Peer};
+use crate::host::{Authentication, Host, Options};
 use crate::params::{Params, url};
 use crate::reply::{Reply, problem};
 use crate::sessions::{Session, Sessions};
-use crate::{access, files, routes, templates};
+use crate::{access, files, form, routes, templates};
 
 /// Further requests wait.
 const MAX_CONCURRENT_REQUESTS: usize = 16;
@@ -27,7 +29,8 @@ const MAX_CONCURRENT_SCANS: usize = 4;
 const MAX_CONCURRENT_SIGN_INS: usize = 2;
 const MAX_FORM_BYTES: usize = 4 << 20;
 const MAX_SIGN_IN_BYTES: usize = 64 << 10;
-const BODY_TIMEOUT: Duration = Duration::from_secs(10);
+/// For the forms of all users, from their first byte to their response.
+const FORM_MEMORY_BYTES: usize = 48 << 20;
 const HANDLER_TIMEOUT: Duration = Duration::from_secs(45);
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(30);
 /// The session that all browsers share without authentication.
@@ -52,9 +55,10 @@ pub struct Console {
     options: Options,
     host: Box<dyn Host>,
     sessions: Sessions,
-    requests: Arc<Semaphore>,
-    scans: Semaphore,
-    sign_ins: Semaphore,
+    requests: Workers,
+    scans: Workers,
+    sign_ins: Workers,
+    forms: Budget,
 }
 
 impl Console {
@@ -63,9 +67,10 @@ impl Console {
             options,
             host,
             sessions: Sessions::default(),
-            requests: Arc::new(Semaphore::new(MAX_CONCURRENT_REQUESTS)),
-            scans: Semaphore::new(MAX_CONCURRENT_SCANS),
-            sign_ins: Semaphore::new(MAX_CONCURRENT_SIGN_INS),
+            requests: Workers::new(MAX_CONCURRENT_REQUESTS),
+            scans: Workers::new(MAX_CONCURRENT_SCANS),
+            forms: Budget::new(FORM_MEMORY_BYTES),
+            sign_ins: Workers::new(MAX_CONCURRENT_SIGN_INS),
         })
     }
 
@@ -80,9 +85,12 @@ impl Console {
     /// Serves a request for [`Options::path`] or below it.
     pub async fn serve(self: Arc<Self>, request: Request<Body>, peer: Peer) -> Response {
         let (request, body) = request.into_parts();
-        let mut response = match access::check(&self.options, &request, peer) {
-            Ok(()) => self.route(request, body, peer).await,
-            Err(why) => (StatusCode::FORBIDDEN, format!("{why}\n")).into_response(),
+        let mut response = match access::check(&self.options, &request, &peer) {
+            Ok(()) => self.route(request, body, &peer).await,
+            Err(why) => {
+                audit::record(|| denial(&request, &peer).because(why));
+                (StatusCode::FORBIDDEN, format!("{why}\n")).into_response()
+            }
         };
         let headers = HEADERS.map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
         response.headers_mut().extend(headers);
@@ -90,7 +98,7 @@ impl Console {
         response
     }
 
-    async fn route(self: Arc<Self>, request: Parts, body: Body, peer: Peer) -> Response {
+    async fn route(self: Arc<Self>, request: Parts, body: Body, peer: &Peer) -> Response {
         let Some(page) = self.page_of(&request) else {
             return (StatusCode::SEE_OTHER, [(LOCATION, format!("{}/", self.options.path))]).into_response();
         };
@@ -109,7 +117,7 @@ impl Console {
                 self.respond(&request, None, Reply::Redirect("./".to_owned()))
             }
             _ => match self.session(&request, peer) {
-                Some(session) => self.run(request, body, session).await,
+                Some(session) => self.run(request, body, session, peer).await,
                 None => self.respond(&request, None, self.sign_in_redirect(&request)),
             },
         }
@@ -136,11 +144,11 @@ impl Console {
         cookies.find(|(name, _)| *name == self.cookie_name()).map(|(_, id)| id)
     }
 
-    fn session(&self, request: &Parts, peer: Peer) -> Option<Arc<Session>> {
+    fn session(&self, request: &Parts, peer: &Peer) -> Option<Arc<Session>> {
         if !matches!(self.options.authentication, Authentication::Loopback) {
             return self.sessions.get(self.session_id(request)?);
         }
-        let new = || self.sessions.insert(ANONYMOUS, Session::new(None, self.host.client_config(peer.address))).ok();
+        let new = || self.sessions.insert(ANONYMOUS, Session::new(None, self.host.client(peer.address).config)).ok();
         self.sessions.get(ANONYMOUS).or_else(new)
     }
 
@@ -149,7 +157,7 @@ impl Console {
         Reply::Redirect(url("sign-in", &[("next", &next)]))
     }
 
-    async fn sign_in(&self, request: &Parts, body: Body, peer: Peer, mechanisms: &[Mechanism]) -> Response {
+    async fn sign_in(&self, request: &Parts, body: Body, peer: &Peer, mechanisms: &[Mechanism]) -> Response {
         let page = |status, error: Option<Error>| {
             let values = json!({
                 "has_password": mechanisms.iter().any(|one| matches!(one, Mechanism::Plain | Mechanism::Scram(_))),
@@ -163,9 +171,10 @@ impl Console {
         }
         let id = random_text(rand::random());
         let signed_in = async {
-            let form = read_form(body, MAX_SIGN_IN_BYTES).await?;
-            let _permit = self.sign_ins.acquire().await;
-            let session = Session::sign_in(&self.host.client_config(peer.address), mechanisms, &form).await?;
+            let holder = Holder { caller: peer.address.ip().to_string().into(), pace: peer.pace.clone() };
+            let (form, _memory) = form::read(body, MAX_SIGN_IN_BYTES, &self.forms, &holder).await?;
+            let _permit = self.sign_ins.acquire(&holder.caller).await;
+            let session = Session::sign_in(&self.host.client(peer.address), mechanisms, &form).await?;
             self.sessions.insert(&id, session)
         };
         if let Err(error) = signed_in.await {
@@ -180,21 +189,35 @@ impl Console {
     }
 
     /// Runs the handler on a blocking thread, because searching and rendering would delay the broker's own tasks.
-    async fn run(self: Arc<Self>, request: Parts, body: Body, session: Arc<Session>) -> Response {
+    async fn run(self: Arc<Self>, request: Parts, body: Body, session: Arc<Session>, peer: &Peer) -> Response {
         let is_change = request.method == Method::POST;
+        let user = session.principal.to_string();
         if is_change && self.options.read_only {
+            audit::record(|| Entry { principal: Some(user), ..denial(&request, peer).because("console.read.only") });
             let remedy = "Use the millrace command, or set console.read.only=false.";
             let refusal = Reply::refusal(StatusCode::FORBIDDEN, "This console is read-only.", remedy);
             return self.respond(&request, Some(&session), refusal);
         }
-        let permit = self.requests.clone().acquire_owned().await;
-        let params = if is_change { read_form(body, MAX_FORM_BYTES).await } else { Ok(query_of(&request)) };
+
+        let holder = Holder { caller: user.into(), pace: peer.pace.clone() };
+        // The form comes first, so that a slow browser holds no permit.
+        let (params, memory) = if is_change {
+            match form::read(body, MAX_FORM_BYTES, &self.forms, &holder).await {
+                Ok((params, memory)) => (params, Some(memory)),
+                Err(error) => return self.respond(&request, Some(&session), error.into()),
+            }
+        } else {
+            (query_of(&request), None)
+        };
+
+        let permit = self.requests.acquire(&holder.caller).await;
         let (_connected, disconnected) = oneshot::channel::<()>();
         let runtime = tokio::runtime::Handle::current();
         let work = tokio::task::spawn_blocking(move || {
             let _permit = permit;
+            let _memory = memory;
             let reply = runtime.block_on(async {
-                let handled = async { self.handle(&request, &params?, session.clone()).await };
+                let handled = self.handle(&request, &params, session.clone(), holder);
                 tokio::select! {
                     reply = timeout(HANDLER_TIMEOUT, handled) => reply.unwrap_or_else(|_| Err(timed_out(is_change))),
                     // A change of several steps runs to its end.
@@ -206,7 +229,13 @@ impl Console {
         work.await.unwrap_or_else(|_| StatusCode::INTERNAL_SERVER_ERROR.into_response())
     }
 
-    async fn handle(&self, request: &Parts, params: &Params, session: Arc<Session>) -> Result<Reply, Error> {
+    async fn handle(
+        &self,
+        request: &Parts,
+        params: &Params,
+        session: Arc<Session>,
+        holder: Holder,
+    ) -> Result<Reply, Error> {
         let client = match session.client().await {
             Err(error) if error.exit() == Exit::NotPermitted => {
                 self.sessions.remove(self.session_id(request).unwrap_or_default());
@@ -214,7 +243,7 @@ impl Console {
             }
             client => client?,
         };
-        let cx = Cx { client, params, session, host: &*self.host, scans: &self.scans };
+        let cx = Cx { client, holder, params, session, host: &*self.host, scans: &self.scans };
         match routes::find(&request.method, self.page_of(request).unwrap_or_default(), &cx) {
             Some(handler) => handler.await,
             None => Ok(Reply::refusal(StatusCode::NOT_FOUND, "There is no such page.", "Check the link.")),
@@ -264,14 +293,8 @@ fn query_of(request: &Parts) -> Params {
     Params::parse(request.uri.query().unwrap_or_default().as_bytes())
 }
 
-async fn read_form(body: Body, limit: usize) -> Result<Params, Error> {
-    match timeout(BODY_TIMEOUT, to_bytes(body, limit)).await {
-        Ok(Ok(form)) => Ok(Params::parse(&form)),
-        Ok(Err(_)) | Err(_) => Err(Error::usage(
-            format!("The form has more than {} KiB, or did not arrive within {BODY_TIMEOUT:?}.", limit >> 10),
-            "Send large records with `millrace produce`.",
-        )),
-    }
+fn denial(request: &Parts, peer: &Peer) -> Entry {
+    Entry::new(Event::Denial, "Console", peer.address.ip(), Outcome::Denied).on(request.uri.path())
 }
 
 fn timed_out(is_change: bool) -> Error {

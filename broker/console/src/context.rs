@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use millrace_client::Client;
-use tokio::sync::Semaphore;
+use millrace_http::{Holder, Workers};
 
 use crate::host::Host;
 use crate::params::Params;
@@ -13,9 +13,11 @@ pub struct Cx<'a> {
     /// Authenticated as the user.
     pub client: Client,
     /// The query of a GET, or the form of a POST.
+    /// Whom memory is charged to.
+    pub holder: Holder,
     pub params: &'a Params,
     pub session: Arc<Session>,
     pub host: &'a dyn Host,
     /// One permit for each request that reads records.
-    pub scans: &'a Semaphore,
+    pub scans: &'a Workers,
 }

@@ -7,14 +7,16 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use millrace_client::ClientConfig;
+use millrace_http::Holder;
 use millrace_metadata::Image;
+use millrace_security::Principal;
 use millrace_security::sasl::Mechanism;
 use serde::Serialize;
 
 /// Only the client is subject to ACLs. Before a page shows anything else, it asks the cluster for the user's rights.
 pub trait Host: Send + Sync {
     /// Settings for a client of the console's Kafka listener on behalf of `peer`, without credentials.
-    fn client_config(&self, peer: SocketAddr) -> ClientConfig;
+    fn client(&self, peer: SocketAddr) -> UserClient;
 
     fn image(&self) -> Arc<Image>;
 
@@ -23,7 +25,19 @@ pub trait Host: Send + Sync {
     fn video_streams(&self) -> Vec<VideoStream>;
 
     /// The newest media of a video stream, or the reason why there is none.
-    fn latest_clip<'a>(&'a self, stream: &'a str, seconds: u32) -> BoxFuture<'a, Result<Clip, String>>;
+    fn latest_clip<'a>(
+        &'a self,
+        stream: &'a str,
+        seconds: u32,
+        user: &'a Principal,
+        holder: Holder,
+    ) -> BoxFuture<'a, Result<Clip, String>>;
+}
+
+pub struct UserClient {
+    pub config: ClientConfig,
+    /// Whom this broker has authenticated on a connection of that client. Only the broker can tell that of a token.
+    pub principal: Box<dyn Fn() -> Option<Principal> + Send + Sync>,
 }
 
 /// An MP4 file, produced as it is read.
@@ -65,11 +79,4 @@ pub enum Authentication {
     Loopback,
     /// The listener authenticates by certificate, which the console cannot present for a user.
     Unavailable,
-}
-
-/// The browser's end of a connection.
-#[derive(Debug, Clone, Copy)]
-pub struct Peer {
-    pub address: SocketAddr,
-    pub is_tls: bool,
 }

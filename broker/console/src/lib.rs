@@ -5,6 +5,7 @@ mod access;
 mod console;
 mod context;
 mod files;
+mod form;
 mod host;
 mod lag;
 mod pages;
@@ -20,4 +21,5 @@ mod table;
 mod templates;
 
 pub use console::Console;
-pub use host::{Authentication, Clip, Counters, Host, Options, Peer, VideoStream};
+pub use host::{Authentication, Clip, Counters, Host, Options, UserClient, VideoStream};
+pub use millrace_http::Peer;

@@ -6,9 +6,11 @@ use std::time::{Duration, Instant};
 
 use millrace_admin::error::{Error, Exit};
 use millrace_client::{Client, ClientConfig};
+use millrace_security::Principal;
 use millrace_security::sasl::{Credentials, Mechanism, Secret};
 use parking_lot::Mutex;
 
+use crate::host::UserClient;
 use crate::params::Params;
 use crate::samples::Samples;
 
@@ -23,6 +25,7 @@ const CONNECTION_LIFETIME: Duration = Duration::from_secs(60);
 pub struct Session {
     /// `None` without authentication, and empty with a bearer token.
     pub user: Option<String>,
+    pub principal: Principal,
     pub samples: Mutex<Samples>,
     config: ClientConfig,
     client: Mutex<Option<(Instant, Client)>>,
@@ -33,11 +36,19 @@ pub struct Session {
 impl Session {
     pub fn new(user: Option<String>, config: ClientConfig) -> Session {
         let now = Instant::now();
-        Session { user, samples: Mutex::default(), config, client: Mutex::default(), created: now, used: now.into() }
+        Session {
+            principal: user.as_ref().map_or_else(Principal::anonymous, Principal::user),
+            user,
+            samples: Mutex::default(),
+            config,
+            client: Mutex::default(),
+            created: now,
+            used: now.into(),
+        }
     }
 
     /// Tries the form's password with each mechanism that takes one, or else its bearer token.
-    pub async fn sign_in(config: &ClientConfig, mechanisms: &[Mechanism], form: &Params) -> Result<Session, Error> {
+    pub async fn sign_in(client: &UserClient, mechanisms: &[Mechanism], form: &Params) -> Result<Session, Error> {
         let token = form.get("token").map(str::trim);
         let (user, secret) = match token {
             Some(token) => ("", token),
@@ -49,13 +60,18 @@ impl Session {
             Mechanism::AwsMskIam => false,
         };
         for mechanism in mechanisms.iter().filter(applies) {
-            let mut config = config.clone();
+            let mut config = client.config.clone();
             config.security.sasl =
                 Some((*mechanism, Credentials { user: user.to_owned(), password: Secret::new(secret) }));
             let session = Session::new(Some(user.to_owned()), config);
             match session.client().await {
                 Err(error) if error.exit() == Exit::NotPermitted => {}
-                connected => return connected.map(|_| session),
+                Err(error) => return Err(error),
+                Ok(_) => {
+                    let unknown =
+                        || Error::failed("This broker did not authenticate the connection.", "Sign in again.");
+                    return Ok(Session { principal: (client.principal)().ok_or_else(unknown)?, ..session });
+                }
             }
         }
         let what = if token.is_some() { "The token is invalid or expired." } else { "Wrong user name or password." };
@@ -77,12 +93,6 @@ impl Session {
         self.client.lock().take_if(|(since, _)| since.elapsed() > CONNECTION_LIFETIME);
     }
 
-    /// A bearer token has no user name, so each counts as a user.
-    fn has_user_of(&self, other: &Session) -> bool {
-        let has_token = self.user.as_deref() == Some("");
-        self.user == other.user && (!has_token || self.config.security.sasl == other.config.security.sasl)
-    }
-
     fn is_live(&self) -> bool {
         self.used.lock().elapsed() < IDLE_TIMEOUT && self.created.elapsed() < MAX_LIFETIME
     }
@@ -99,7 +109,7 @@ impl Sessions {
 
     pub fn insert(&self, id: &str, session: Session) -> Result<Arc<Session>, Error> {
         let mut all = self.0.lock();
-        let own = Vec::from_iter(all.iter().filter(|(_, other)| other.has_user_of(&session)));
+        let own = Vec::from_iter(all.iter().filter(|(_, other)| other.principal == session.principal));
         let oldest = own.iter().min_by_key(|(_, other)| other.created).map(|(id, _)| (*id).clone());
         if let Some(oldest) = oldest.filter(|_| own.len() >= MAX_SESSIONS_PER_USER) {
             all.remove(&oldest);

@@ -134,7 +134,7 @@ where
         }
     }
 
-    pub fn conn(&self) -> &Conn {
+    pub fn conn(&self) -> &Arc<Conn> {
         &self.conn
     }
 

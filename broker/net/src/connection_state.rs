@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock, OnceLock};
 
+use millrace_security::audit::{self, Entry, Event};
 use millrace_security::quota::MeterCache;
 use millrace_security::sasl::Session;
 use millrace_security::{AclCache, Principal};
@@ -113,9 +114,12 @@ impl Conn {
         Self { sasl: Some(Mutex::new(session)), ..self }
     }
 
-    /// Attaches the client certificate.
+    /// Attaches the client certificate, and audits the authentication that it provides.
     #[must_use]
     pub fn with_certificate(self, certificate: Option<CertificateDer<'static>>) -> Self {
+        if certificate.is_some() && self.is_authenticated() {
+            audit::record(|| self.authentication("TlsHandshake", audit::Outcome::Success).by(self.principal()));
+        }
         Self { certificate, ..self }
     }
 
@@ -159,6 +163,12 @@ impl Conn {
     pub fn principal(&self) -> &Principal {
         static ANONYMOUS: LazyLock<Principal> = LazyLock::new(Principal::anonymous);
         self.principal.get().unwrap_or(&ANONYMOUS)
+    }
+
+    /// The audit entry for an attempt to authenticate on this connection.
+    pub fn authentication(&self, action: &'static str, outcome: audit::Outcome) -> Entry {
+        Entry::new(Event::Authentication, action, self.peer_addr.ip(), outcome)
+            .on(format!("Listener:{}", self.listener))
     }
 
     pub fn set_server_name(&self, name: &str) {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use millrace_security::audit::{self, Entry, Event};
 use millrace_security::sasl::Session;
 use millrace_security::{LogRateLimit, Principal};
 use millrace_tasks::critical;
@@ -222,29 +223,38 @@ impl<S: Service> Server<S> {
         client
     }
 
-    /// Waits for a connection slot, and serves the connection like one of this server's listeners.
-    pub async fn adopt(&self, io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, adopted: Adopted) {
+    /// Waits for a connection slot, and serves the connection like one of this server's listeners. Returns its state
+    /// unless it is refused.
+    pub async fn adopt(
+        &self,
+        io: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        adopted: Adopted,
+    ) -> Option<Arc<Conn>> {
         let Adopted { listener, local_addr, peer_addr, tls, certificate } = adopted;
         let inner = self.inner.clone();
         let chain = certificate.as_ref().map(std::slice::from_ref);
         let principal = match tls.map(|tls| tls.context().principal(chain)).transpose() {
             Ok(principal) => principal.unwrap_or_else(Principal::anonymous),
             Err(why) => {
-                return inner.log_handshake(&listener, peer_addr, &HandshakeError::NoPrincipal(why.to_string()));
+                inner.log_handshake(&listener, peer_addr, &HandshakeError::NoPrincipal(why.to_string()));
+                return None;
             }
         };
         let slot = inner.limiter.acquire(0).await;
         let Some(ip_slot) = inner.limiter.acquire_ip(peer_addr.ip()) else {
-            return inner.log_refused(peer_addr, "too many connections from this address");
+            inner.log_refused(peer_addr, "too many connections from this address");
+            return None;
         };
         let id = inner.next_id.fetch_add(1, Ordering::Relaxed);
         let conn = inner.conn(id, listener, (local_addr, peer_addr), principal).with_certificate(certificate);
+        let mut connection = inner.connection(io, conn);
+        let state = connection.conn().clone();
         self.tasks.spawn(async move {
-            let mut connection = inner.connection(io, conn);
             inner.run(&mut connection).await;
             connection.send_close_notify().await;
             drop((slot, ip_slot));
         });
+        Some(state)
     }
 
     /// Replaces the connection limits. Existing connections stay open.
@@ -426,6 +436,11 @@ impl<S: Service> Inner<S> {
     }
 
     fn log_handshake(&self, listener: &str, peer: SocketAddr, error: &HandshakeError) {
+        if matches!(error, HandshakeError::Failed(_) | HandshakeError::NoPrincipal(_)) {
+            let failure = || Entry::new(Event::Authentication, "TlsHandshake", peer.ip(), audit::Outcome::Failure);
+            audit::record(|| failure().on(format!("Listener:{listener}")).because(error.to_string()));
+        }
+
         if let HandshakeError::Closed = error {
             return tracing::trace!(%peer, listener, %error, "connection closed");
         }

@@ -5,6 +5,8 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod acl;
+pub mod audit;
+pub mod encryption;
 pub mod iam;
 mod log_rate_limit;
 mod principal;
@@ -14,10 +16,14 @@ mod secret;
 pub mod sigv4;
 pub mod tls;
 
-pub use acl::{AclCache, Authorizer, AuthorizerConfig, Decision, Denials, Denied, Granted, OperationSet, Subject};
+pub use acl::{
+    AclCache, Authorizer, AuthorizerConfig, BackingTopic, Decision, Denials, Denied, FIREHOSE_ID_CHARS, Granted,
+    OperationSet, Subject, VIDEO_ID_CHARS, is_protected_topic,
+};
 pub use log_rate_limit::LogRateLimit;
 pub use millrace_metadata::acl::{CLUSTER_NAME, Operation, ResourceKind};
 pub use principal::Principal;
+pub use secret::Secret;
 
 // Former names.
 #[doc(hidden)]

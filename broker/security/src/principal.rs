@@ -33,7 +33,7 @@ impl Principal {
         Self { kind: IN_PROCESS.to_owned(), name: "aws".to_owned() }
     }
 
-    pub(crate) fn is_in_process(&self) -> bool {
+    pub fn is_in_process(&self) -> bool {
         self.kind == IN_PROCESS
     }
 

@@ -2,8 +2,11 @@
 
 use std::fmt;
 
-/// A string whose `Debug` output is redacted.
-#[derive(Clone, PartialEq, Eq)]
+use serde::{Deserialize, Serialize};
+
+/// A string whose `Debug` output is redacted. It serializes as plain text, for private files.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
 pub struct Secret(String);
 
 impl Secret {

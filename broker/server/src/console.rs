@@ -2,7 +2,7 @@
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -12,17 +12,22 @@ use millrace_client::ClientConfig;
 use millrace_client::transport::{Connector, Stream, TcpConnector};
 use millrace_config::BrokerConfig;
 use millrace_config::listeners::Listener;
-use millrace_console::{Authentication, Clip, Console, Counters, Host, Options, VideoStream};
+use millrace_console::{Authentication, Clip, Console, Counters, Host, Options, UserClient, VideoStream};
 use millrace_core::Broker;
 use millrace_core::metrics::requests::api_slot;
+use millrace_http::Holder;
 use millrace_metadata::Image;
-use millrace_net::{Adopted, Server};
+use millrace_net::{Adopted, Conn, Server};
+use millrace_security::Principal;
 use millrace_security::sasl::Mechanism;
 use millrace_security::tls::{NodeAuth, client_config};
 use millrace_video::{StreamSummary, Video};
+use parking_lot::Mutex;
 use tokio_rustls::rustls::SignatureScheme;
 use tokio_rustls::rustls::client::{ResolvesClientCert, Resumption};
 use tokio_rustls::rustls::sign::CertifiedKey;
+
+use crate::aws::quota_source;
 
 const CLIENT_ID: &str = "millrace-console";
 /// Shorter than a client's usual timeouts, because a person waits for the page.
@@ -118,14 +123,19 @@ impl LocalHost {
 }
 
 impl Host for LocalHost {
-    fn client_config(&self, peer: SocketAddr) -> ClientConfig {
-        ClientConfig {
+    fn client(&self, peer: SocketAddr) -> UserClient {
+        let local = Arc::default();
+        let config = ClientConfig {
             client_id: CLIENT_ID.to_owned(),
             request_timeout: REQUEST_TIMEOUT,
             delivery_timeout: DELIVERY_TIMEOUT,
-            connector: Arc::new(UserConnector { host: self.clone(), peer }),
+            connector: Arc::new(UserConnector { host: self.clone(), peer, local: Arc::downgrade(&local) }),
             ..ClientConfig::new(self.own().address())
-        }
+        };
+
+        let principal =
+            move || local.lock().iter().find(|conn| conn.is_authenticated()).map(|conn| conn.principal().clone());
+        UserClient { config, principal: Box::new(principal) }
     }
 
     fn image(&self) -> Arc<Image> {
@@ -148,10 +158,18 @@ impl Host for LocalHost {
         self.video.iter().flat_map(|video| video.streams()).map(shown).collect()
     }
 
-    fn latest_clip<'a>(&'a self, stream: &'a str, seconds: u32) -> BoxFuture<'a, Result<Clip, String>> {
+    fn latest_clip<'a>(
+        &'a self,
+        stream: &'a str,
+        seconds: u32,
+        user: &'a Principal,
+        holder: Holder,
+    ) -> BoxFuture<'a, Result<Clip, String>> {
         Box::pin(async move {
             let video = self.video.clone()?;
-            let media = video.latest_clip(stream, seconds).await.map_err(|error| error.message)?;
+            let pace = holder.pace.clone();
+            let media = video.latest_clip(stream, seconds, holder).await.map_err(|error| error.message)?;
+            let media = quota_source(&self.broker).throttle_media(user, pace, media).map_err(|error| error.message)?;
             Ok(media.map_err(|error| error.message).boxed())
         })
     }
@@ -161,6 +179,8 @@ impl Host for LocalHost {
 struct UserConnector {
     host: LocalHost,
     peer: SocketAddr,
+    /// The connections to this broker, until the user has signed in.
+    local: Weak<Mutex<Vec<Arc<Conn>>>>,
 }
 
 impl UserConnector {
@@ -172,7 +192,14 @@ impl UserConnector {
         let own = self.host.own();
         let local_ip = own.host.parse().unwrap_or(Ipv4Addr::LOCALHOST.into());
         let local_addr = SocketAddr::new(local_ip, own.port.try_into().unwrap_or_default());
-        self.host.server.adopt(server, Adopted { listener, local_addr, peer_addr, tls: None, certificate: None }).await;
+        let conn = self
+            .host
+            .server
+            .adopt(server, Adopted { listener, local_addr, peer_addr, tls: None, certificate: None })
+            .await;
+        if let Some(local) = self.local.upgrade() {
+            local.lock().extend(conn);
+        }
         Box::new(client)
     }
 

@@ -1,5 +1,8 @@
 //! A small key-value store with its own RocksDB, for the Raft log.
 
+use std::fs::Permissions;
+use std::io::ErrorKind;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use rocksdb::{Cache, ReadOptions, WriteBatch};
@@ -26,6 +29,19 @@ const KV_CACHE: usize = 2 << 20;
 /// Writes are refused below this many free bytes, because RocksDB recovers badly from a full disk.
 const KV_RESERVE: u64 = 8 << 20;
 
+/// The metadata holds password hashes and secrets. Earlier releases left its directory readable by everyone.
+fn create_private_dir(path: &Path) -> std::io::Result<()> {
+    std::fs::create_dir_all(path)?;
+    match std::fs::set_permissions(path, Permissions::from_mode(0o700)) {
+        // The directory belongs to another user, or the file system has no modes.
+        Err(error) if matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::Unsupported) => {
+            tracing::warn!(path = %path.display(), %error, "failed to make the metadata directory private; restrict its volume");
+            Ok(())
+        }
+        result => result,
+    }
+}
+
 impl KvStore {
     /// Opens or creates the store in directory `path`; refused if another process has it open.
     ///
@@ -33,7 +49,7 @@ impl KvStore {
     /// [`StoreError::Corrupt`] if a synced write is gone. The directory is then unchanged.
     pub fn open(path: impl AsRef<Path>) -> Result<KvStore, StoreError> {
         let path = path.as_ref();
-        std::fs::create_dir_all(path)
+        create_private_dir(path)
             .map_err(|e| StoreError::Refused { path: path.display().to_string(), what: e.to_string() })?;
         let (o, state) = (options(), inspect(path)?);
         let db = Db::open(&o, path).map_err(|e| open_failed(path, &e))?;

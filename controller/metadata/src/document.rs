@@ -17,6 +17,14 @@ pub const OPEN_SHARDS_CONFIG: &str = "kinesis.open.shards";
 pub const VIDEO_KEY_PREFIX: &str = "video/";
 /// The name of a video stream's topic starts with this.
 pub const VIDEO_TOPIC_PREFIX: &str = "__video.";
+/// The key of a delivery stream's document is this followed by the stream's name.
+pub const FIREHOSE_KEY_PREFIX: &str = "firehose/";
+/// As above, for the state of its delivery.
+pub const FIREHOSE_PROGRESS_PREFIX: &str = "firehose-progress/";
+/// Followed by `<name>/<id>`, for the document that owns the staging topic.
+pub const FIREHOSE_STAGING_PREFIX: &str = "firehose-staging/";
+/// The names of a delivery stream's topics start with this.
+pub const FIREHOSE_TOPIC_PREFIX: &str = "__firehose.";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Document {

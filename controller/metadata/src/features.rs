@@ -50,6 +50,8 @@ pub const WRITE_ONCE: i16 = 9;
 pub const LOG_REPORTS: i16 = 10;
 /// The [`MILLRACE_VERSION`] level that stores high watermarks in the journal.
 pub const JOURNALED_HIGH_WATERMARKS: i16 = LOG_REPORTS;
+/// The [`MILLRACE_VERSION`] level that encrypts the secrets of delivery streams.
+pub const ENCRYPTED_SECRETS: i16 = 11;
 
 /// Kafka's feature for consumer groups (KIP-848). Earlier versions would ignore their records.
 pub const GROUP_VERSION: &str = "group.version";
@@ -66,7 +68,7 @@ pub const TABLE: &[Feature] = &[
     Feature { name: ELIGIBLE_LEADER_REPLICAS, min: 0, max: 1, default: 1 },
     Feature { name: GROUP_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: METADATA_VERSION, min: 7, max: 30, default: 30 },
-    Feature { name: MILLRACE_VERSION, min: 0, max: LOG_REPORTS, default: LOG_REPORTS },
+    Feature { name: MILLRACE_VERSION, min: 0, max: ENCRYPTED_SECRETS, default: ENCRYPTED_SECRETS },
     Feature { name: SHARE_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: STREAMS_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: TRANSACTION_VERSION, min: 0, max: 2, default: 2 },

@@ -63,3 +63,9 @@ pub const DELETED_TOPICS_KEPT: usize = 20_000;
 pub const DOCUMENT_BYTES_MAX: usize = 8 << 20;
 /// Total bytes of all documents. Every broker keeps all of them in memory.
 pub const DOCUMENTS_BYTES_MAX: usize = 64 << 20;
+/// Further bytes that only running deliveries may use. Each plan repeats its delivery stream's destination.
+pub const DELIVERY_RESERVE_BYTES: usize = DOCUMENTS_BYTES_MAX;
+
+/// A front end's fetch that waits, and asks for at most this many bytes, gets no larger batch. Those of release 0.2.0 ask
+/// for more.
+pub const FRONT_END_WAITING_FETCH_BYTES: usize = 64 << 10;

@@ -144,7 +144,11 @@ impl Configurations {
         now: &ConfigMap,
         to: Option<&RevisionId>,
     ) -> (ConfigMap, BTreeMap<String, Option<String>>) {
-        let (old, new) = (self.live(self.applied.current.as_ref()), self.live(to));
+        let old = self.live(self.applied.current.as_ref());
+        let mut new = self.live(to);
+        // Release 0.2.0 accepted `otlp.endpoint` in a revision.
+        new.retain(|key, _| !revision::is_node_only(key));
+
         let mut values = now.clone();
         for (key, before) in &self.applied.overwritten {
             if now.get(key).is_none() || now.get(key) != old.get(key) {
@@ -212,6 +216,15 @@ mod tests {
         assert_eq!(third, map(&[("log.retention.ms", "7"), ("message.max.bytes", "8")]));
         all.apply(&Applied { current: Some(id(2)), previous: Some(id(1)), overwritten: covered });
         assert_eq!(all.cluster_values(&third, None).0, first);
+    }
+
+    #[test]
+    fn a_rollout_sets_no_endpoint_and_removes_that_of_an_earlier_release() {
+        let mut all = with(&["otlp.endpoint=http://a:1", "otlp.endpoint=http://b:1"]);
+        let overwritten = BTreeMap::from([("otlp.endpoint".to_owned(), None)]);
+        all.apply(&Applied { current: Some(id(1)), previous: None, overwritten });
+
+        assert_eq!(all.cluster_values(&map(&[("otlp.endpoint", "http://a:1")]), Some(&id(2))).0, map(&[]));
     }
 
     #[test]

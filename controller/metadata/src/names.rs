@@ -6,6 +6,11 @@ use crate::limits::TOPIC_NAME_MAX;
 /// The client id with which a broker reads and writes partitions for the callers of its AWS APIs.
 pub const FRONT_END_CLIENT_ID: &str = "__aws";
 
+/// Begins the topics and the group through which the manager's Kafka Connect workers are configured.
+pub const CONNECT_PREFIX: &str = "__millrace_connect_";
+/// Begins the one of those topics that exactly-once tasks write to themselves.
+pub const CONNECT_OFFSETS_PREFIX: &str = "__millrace_connect_offsets_";
+
 /// Holds the committed offsets and the members of consumer groups.
 pub const CONSUMER_OFFSETS: &str = "__consumer_offsets";
 /// Holds the state of transactions.

@@ -42,9 +42,15 @@ impl LogSummary {
             return false;
         }
 
-        let is_current = |position: &LogPosition| position.epoch >= partition.unclean_epoch();
-        let has_missing_record = self.committed.filter(is_current).is_some_and(|committed| other.lacks(committed));
-        partition.elr.contains(&node) || (is_current(last) && self.contains(other)) || has_missing_record
+        let is_current = last.epoch >= partition.unclean_epoch();
+        partition.elr.contains(&node)
+            || (is_current && self.contains(other))
+            || self.has_committed_beyond(other, partition)
+    }
+
+    /// Whether `other` lacks a record of this log that was committed since the last unclean election.
+    pub fn has_committed_beyond(&self, other: &LogSummary, partition: &PartitionImage) -> bool {
+        self.committed.is_some_and(|committed| committed.epoch >= partition.unclean_epoch() && other.lacks(committed))
     }
 
     fn lacks(&self, committed: LogPosition) -> bool {

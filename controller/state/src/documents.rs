@@ -1,8 +1,8 @@
 //! AlterDocuments: compare-and-swap of documents, and of the topics that they own.
 
 use millrace_metadata::command::{DocumentChange, Layout, NewPartitions};
-use millrace_metadata::document::{ABSENT, Document};
-use millrace_metadata::limits::{DOCUMENT_BYTES_MAX, DOCUMENTS_BYTES_MAX};
+use millrace_metadata::document::{ABSENT, Document, FIREHOSE_PROGRESS_PREFIX, FIREHOSE_STAGING_PREFIX};
+use millrace_metadata::limits::{DELIVERY_RESERVE_BYTES, DOCUMENT_BYTES_MAX, DOCUMENTS_BYTES_MAX};
 use millrace_metadata::record::PartitionDelta;
 use millrace_metadata::{ApiError, ErrorCode, Record, TopicId, features};
 
@@ -44,8 +44,11 @@ fn alter_one(draft: &mut Draft, change: &DocumentChange, cx: &mut Cx<'_>) -> Res
     let before = draft.image().documents().bytes();
     let document = Document { key: key.clone(), version: *version, value: value.clone(), topic, shards };
     draft.push(Record::Document(Box::new(document)));
-    if draft.image().documents().bytes() > before.max(DOCUMENTS_BYTES_MAX) {
-        let why = format!("The descriptions of all streams would exceed {DOCUMENTS_BYTES_MAX} bytes; delete some.");
+
+    let is_delivery_state = key.starts_with(FIREHOSE_PROGRESS_PREFIX) || key.starts_with(FIREHOSE_STAGING_PREFIX);
+    let limit = DOCUMENTS_BYTES_MAX + if is_delivery_state { DELIVERY_RESERVE_BYTES } else { 0 };
+    if draft.image().documents().bytes() > before.max(limit) {
+        let why = format!("The descriptions of all streams would exceed {limit} bytes; delete some.");
         return Err(limit_reached(why));
     }
     Ok(())

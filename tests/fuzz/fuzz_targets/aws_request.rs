@@ -14,6 +14,7 @@ use libfuzzer_sys::fuzz_target;
 use millrace_aws::cluster::{Cluster, Node};
 use millrace_aws::{Access, Authentication, Endpoint, paging};
 use millrace_client::Connection;
+use millrace_http::Peer;
 use millrace_kinesis::sequence::SequenceNumber;
 use millrace_kinesis::{API, Kinesis};
 use millrace_metadata::{ApiError, Command, ErrorCode, Image, NodeId, Reply};
@@ -90,6 +91,6 @@ fuzz_target!(init: seed_corpus(), |input: &[u8]| {
         let (method, uri, headers) = (request.method(), request.uri(), request.headers());
         assert!(header.verify(&KEYS, sigv4::Request { method, uri, headers, payload_hash: "" }, Default::default()).is_err());
     }
-    let status = RUNTIME.block_on(ENDPOINT.handle(request, [127, 0, 0, 1].into())).status();
+    let status = RUNTIME.block_on(ENDPOINT.handle(request, Peer::new(([127, 0, 0, 1], 1).into(), false))).status();
     assert!(!status.is_server_error(), "{status}");
 });

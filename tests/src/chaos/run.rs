@@ -18,6 +18,7 @@ use super::table::{TableLoad, check_replicas};
 use super::table_writers::TABLE;
 use crate::checker::{History, Read, check, report};
 use crate::cluster::{Cluster, Plan};
+use crate::harness::{kafka_jars, older_client_jars};
 use crate::raw::Conn;
 
 const TOPIC: &str = "chaos";
@@ -69,6 +70,9 @@ pub fn chaos(chaos: &Chaos) -> anyhow::Result<Summary> {
     eprintln!("=== {}: MILLRACE_CHAOS_SEED={} for {:?}, {:?}", chaos.name, chaos.seed, chaos.length, chaos.kinds);
     let mut cluster = chaos.plan.prepare()?;
     if chaos.has_mixed_load() {
+        // With an empty cache, these downloads would count against the timeouts of the run.
+        kafka_jars()?;
+        older_client_jars()?;
         disks::configure(&mut cluster)?;
     }
     cluster.ids().into_iter().try_for_each(|id| cluster.spawn(id))?;

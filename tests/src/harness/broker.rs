@@ -142,6 +142,11 @@ impl Broker {
         out + &read_from(&self.err_path, self.log_start.1).unwrap_or_default()
     }
 
+    /// Returns the log once it contains `part`. A connection's failure is logged after its last response.
+    pub fn wait_for_log(&self, part: &str) -> anyhow::Result<String> {
+        proc::wait_for(part, STOP_TIMEOUT, || Ok(Some(self.log_text()).filter(|log| log.contains(part))))
+    }
+
     /// WARN and ERROR lines that the spec does not expect. Always empty for Kafka.
     pub fn problems(&self) -> Vec<Problem> {
         match self.spec.peer {

@@ -2,14 +2,18 @@
 //!
 //! A program finds the brokers in its environment, as lists in node order: `AWS_ENDPOINTS`, `KAFKA_BROKERS` and
 //! `METRICS_URLS`. It prints `@kill N`, `@stop N`, `@start N`, `@pause N` or `@resume N` to control a node, and reads a line once that is done.
+//! The reply to `@pid N` is the node's process id.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::{Dir, Peer, free_port, program, require, virtual_environment};
+use millrace_tests::harness::{Dir, Peer, Spec, free_port, program, require, virtual_environment};
+
+const FORM_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub fn source(name: &str) -> PathBuf {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/aws")).join(name)
@@ -28,6 +32,15 @@ impl Aws {
     /// Restarts the test in its own network namespace, so call it after all downloads and before any server starts.
     /// `configure` receives [`Aws::dir`].
     pub fn start(nodes: i32, configure: impl FnOnce(Plan, &Path) -> Result<Plan>) -> Result<Aws> {
+        Aws::start_with(nodes, configure, |_, spec| spec)
+    }
+
+    /// As [`Aws::start`]. `adjust` receives each node's id and spec once its ports are chosen.
+    pub fn start_with(
+        nodes: i32,
+        configure: impl FnOnce(Plan, &Path) -> Result<Plan>,
+        adjust: impl Fn(i32, Spec) -> Spec,
+    ) -> Result<Aws> {
         let python = virtual_environment("py-aws", &source("python/requirements.txt"))?;
         require::loopback_only();
         let (dir, mut plan, mut ports) = (Dir::temp()?, Plan::combined(Peer::Millrace, nodes), Vec::new());
@@ -37,7 +50,15 @@ impl Aws {
             plan = plan.set_on(id, "http.listeners", &format!("127.0.0.1:{http}"));
             ports.push((aws, http));
         }
-        Ok(Aws { cluster: Cluster::start(&configure(plan, dir.path())?)?, dir, python, ports })
+
+        let mut cluster = configure(plan, dir.path())?.prepare()?;
+        for id in cluster.ids() {
+            let spec = cluster.spec_mut(id)?;
+            *spec = adjust(id, spec.clone());
+            cluster.spawn(id)?;
+        }
+        cluster.wait_formed(FORM_TIMEOUT)?;
+        Ok(Aws { cluster, dir, python, ports })
     }
 
     /// A command with dummy keys, node 1 as the endpoint of every service, and nothing of the user's AWS configuration.
@@ -83,6 +104,10 @@ impl Aws {
                 Some(("@start", id)) => self.cluster.start_node(id.parse()?)?,
                 Some(("@pause", id)) => self.cluster.pause(id.parse()?)?,
                 Some(("@resume", id)) => self.cluster.resume(id.parse()?)?,
+                Some(("@pid", id)) => {
+                    writeln!(input, "{}", self.cluster.pid(id.parse()?).context("the node is not running")?)?;
+                    continue;
+                }
                 _ => continue,
             }
             writeln!(input, "done")?;

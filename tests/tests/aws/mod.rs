@@ -4,5 +4,7 @@ mod firehose;
 pub mod fixture;
 pub mod kinesis;
 mod kinesis_memory;
+mod loads;
 mod sdks;
+mod secured;
 mod video;

@@ -5,6 +5,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use millrace_tests::certs::Authority;
 use millrace_tests::harness::{Broker, Peer, Spec, console_get, free_port, http_exchange, http_get, proc, require};
 use millrace_tests::raw::Conn;
@@ -128,6 +130,14 @@ fn a_bearer_token_acts_as_its_subject() -> Result<()> {
         assert_eq!(http_exchange(address, "GET /console/records?name=orders HTTP/1.1", &cookie, "")?.0, expected);
     }
     assert_eq!(sign_in(address, "token=garbage")?, None);
+
+    // All tokens of a subject share its 16 sessions.
+    let oldest = format!("cookie: {}\r\n", sign_in(address, token)?.context("refused")?);
+    for issued in 1_000_000_001..=1_000_000_016 {
+        let claims = URL_SAFE_NO_PAD.encode(format!(r#"{{"sub":"alice","iat":{issued},"exp":4102444800}}"#));
+        sign_in(address, &format!("token=eyJhbGciOiJub25lIn0.{claims}."))?.context("refused")?;
+    }
+    assert_eq!(http_exchange(address, "GET /console/topics HTTP/1.1", &oldest, "")?.0, 303);
     broker.kill9()
 }
 

@@ -10,7 +10,7 @@ use millrace_tests::raw::{FetchPart, ProducePart, sample_batch};
 use rdkafka::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 
-use super::{TIMEOUT, flip, scratch, split_plan, succeed};
+use super::{TIMEOUT, UNHEALTHY, flip, millrace, scratch, split_plan, succeed};
 use crate::compaction::read_committed;
 
 const TOPIC: &str = "t";
@@ -172,7 +172,15 @@ fn restored_snapshots_keep_what_they_committed_before_a_further_crash() -> Resul
     cluster.start_node(2)?;
     wait_for_isr(&mut cluster, &[1, 2])?;
     ensure!(!cluster.log_texts().contains("gives up the leadership"), "{}", cluster.logs());
-    wait_for_keys(&mut cluster, &["a", "x"])
+    wait_for_keys(&mut cluster, &["a", "x"])?;
+
+    cluster.wait("the report", TIMEOUT, |cluster| {
+        Ok(millrace(cluster, &["doctor"])?.1.contains("storage dump").then_some(()))
+    })?;
+    let backup = scratch(&cluster, 1, "backup");
+    let (code, _, printed) = millrace(&cluster, &["backup", "create", &backup.to_string_lossy()])?;
+    ensure!(code == UNHEALTHY && printed.contains("includes damage"), "exit code {code}: {printed}");
+    Ok(())
 }
 
 /// Writes `k` at offset 1, and `x` in an open transaction.

@@ -3,10 +3,15 @@
 mod examples;
 pub mod fixture;
 
-use anyhow::Result;
+use std::process::{Command, Stdio};
+
+use anyhow::{Result, ensure};
 use millrace_tests::harness::{conda_package, debezium_jars, repo_root, require};
 
 use self::fixture::Machine;
+
+/// Release 0.2.0, the first with a manager.
+const PREVIOUS_RELEASE: &str = "8babb661";
 
 #[test]
 fn the_process_driver_keeps_the_contract() -> Result<()> {
@@ -93,4 +98,66 @@ fn all_database_changes_reach_the_sink_across_kills() -> Result<()> {
     require::root();
     let jars = debezium_jars()?;
     Machine::with_connect()?.with("DEBEZIUM_JARS", jars).python("debezium", "pipeline")
+}
+
+#[test]
+fn a_client_id_lifts_no_acl() -> Result<()> {
+    require::program("kcat");
+    Machine::isolated()?.python("access", "client_id")
+}
+
+#[test]
+fn no_acl_opens_connect_topics_to_clients() -> Result<()> {
+    Machine::isolated()?.python("access", "control_topics")
+}
+
+#[test]
+fn iam_rights_come_from_a_policy_for_that_cluster() -> Result<()> {
+    Machine::isolated()?.python("access", "iam_")
+}
+
+#[test]
+fn all_workers_are_protected_and_tasks_keep_their_identity() -> Result<()> {
+    Machine::with_connect()?.python("access", "running_connector")
+}
+
+#[test]
+fn all_exactly_once_sources_can_be_granted_their_offsets() -> Result<()> {
+    Machine::with_connect()?.python("access", "exactly_once")
+}
+
+#[test]
+fn only_the_operator_sets_paths_programs_and_endpoints() -> Result<()> {
+    Machine::isolated()?.python("settings", "test_")
+}
+
+#[test]
+fn only_creators_read_secrets_back() -> Result<()> {
+    Machine::isolated()?.python("secrets", "read_back")
+}
+
+#[test]
+fn master_keys_encrypt_the_records() -> Result<()> {
+    Machine::isolated()?.python("secrets", "encrypted")
+}
+
+#[test]
+fn requests_for_other_hosts_are_refused() -> Result<()> {
+    Machine::isolated()?.python("access", "hosts")
+}
+
+#[test]
+fn the_audit_log_has_authentications_denials_and_changes() -> Result<()> {
+    Machine::isolated()?.python("audit", "test_")
+}
+
+#[test]
+fn all_workloads_of_the_previous_release_survive_an_upgrade() -> Result<()> {
+    let mut build = Command::new("bash");
+    build.arg(repo_root().join("tests/previous.sh")).env("PREVIOUS", PREVIOUS_RELEASE);
+    let built = build.stderr(Stdio::inherit()).output()?;
+    ensure!(built.status.success(), "failed to build release {PREVIOUS_RELEASE}");
+
+    let broker = String::from_utf8(built.stdout)?;
+    Machine::with_connect()?.with("MILLRACE_PREVIOUS_BROKER", broker.trim()).python("upgrade", "rolling")
 }

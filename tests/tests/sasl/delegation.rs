@@ -14,7 +14,7 @@ use millrace_tests::harness::{Broker, Peer, Spec, kafka_tool, proc};
 use millrace_tests::raw::Conn;
 use ring::{digest, hmac, pbkdf2};
 
-use crate::sasl::broker::{SCRAM, java_config, spec, users};
+use crate::sasl::broker::{PLAIN, SCRAM, java_config, spec, users};
 use crate::sasl::requests::metadata;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -25,6 +25,7 @@ const DISABLED: i16 = 61;
 const NOT_FOUND: i16 = 62;
 const NOT_THE_OWNER: i16 = 63;
 const NOT_ALLOWED: i16 = 64;
+const NOT_AUTHORIZED: i16 = 65;
 const NO_PRINCIPAL: i16 = 67;
 
 fn with_tokens() -> anyhow::Result<(Spec, u16)> {
@@ -143,10 +144,34 @@ fn a_token_belongs_to_its_owner_and_cannot_manage_tokens() -> anyhow::Result<()>
     })?;
     assert_eq!(renew(&mut paul, &token.hmac, -1)?.0, NOT_FOUND);
     if spec.peer == Peer::Millrace {
-        let log = broker.log_text();
-        assert!(log.contains("no such delegation token"), "{log}");
+        let log = broker.wait_for_log("no such delegation token")?;
         assert!(!log.contains(SECRET) && !log.contains(&STANDARD.encode(&token.hmac)), "{log}");
     }
+    broker.stop().map(|_| ())
+}
+
+#[test]
+fn the_open_default_gives_nobody_another_users_token() -> anyhow::Result<()> {
+    let (spec, port) = with_tokens()?;
+    let spec = spec
+        .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .set("allow.everyone.if.no.acl.found", "true")
+        .set(
+            "listener.name.sasl_plaintext.plain.sasl.jaas.config",
+            &format!(r#"{PLAIN} required user_paul="p=a,ul" user_admin="admin";"#),
+        )
+        .set("super.users", "User:admin");
+    let broker = Broker::start(&spec)?;
+
+    let mut admin = Conn::open(port)?;
+    admin.sasl_handshake(1, "PLAIN")?;
+    admin.sasl_authenticate(b"\0admin\0admin")?;
+    assert_eq!(create(&mut admin, None, -1)?.error_code, 0);
+
+    let mut paul = paul(port)?;
+    assert_eq!(create(&mut paul, Some("admin"), -1)?.error_code, NOT_AUTHORIZED);
+    let own = create(&mut paul, None, -1)?;
+    assert_eq!(describe(&mut paul)?, (0, vec![own.token_id.to_string()]));
     broker.stop().map(|_| ())
 }
 
@@ -226,9 +251,8 @@ fn kafkas_tools_create_tokens_and_java_clients_use_them() -> anyhow::Result<()> 
     let ended = tokens(&spec, port, alice, &["--expire", "--expiry-time-period", "-1", "--hmac", proof])?;
     assert!(ended.contains("Completed expire operation"), "{ended}");
     assert!(list(&spec, port, "SCRAM-SHA-512", token).is_err());
-    assert!(
-        spec.peer == Peer::Kafka || broker.log_text().contains("no such delegation token"),
-        "it failed for another reason"
-    );
+    if spec.peer == Peer::Millrace {
+        broker.wait_for_log("no such delegation token")?;
+    }
     broker.stop().map(|_| ())
 }

@@ -95,8 +95,8 @@ fn raw_tokens_work_and_oversized_frames_are_rejected() -> anyhow::Result<()> {
     conn.stream().write_all(&(1i32 << 20).to_be_bytes())?;
     assert!(conn.closes_after(0));
     if spec.peer == Peer::Millrace {
-        let log = broker.log_text();
-        assert!(log.contains("authentication of user paul failed") && !log.contains("wrong\\0"), "{log}");
+        let log = broker.wait_for_log("authentication of user paul failed")?;
+        assert!(!log.contains("wrong\\0"), "{log}");
     }
     broker.stop().map(|_| ())
 }

@@ -13,6 +13,8 @@ use crate::files;
 use crate::process::{Launch, Process};
 
 const PROGRAM: &str = "millrace-broker";
+/// A variable, because an image of an earlier release would refuse an unknown setting in its file.
+const ARN_VARIABLE: &str = "KAFKA_MANAGED_CLUSTER_ARN";
 pub const SETTINGS_FILE: &str = "server.properties";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +32,7 @@ pub struct Broker<'a> {
     pub name: &'a str,
     /// The working directory, which holds [`SETTINGS_FILE`]. Its parent holds the certificates.
     pub dir: &'a Path,
+    pub cluster_arn: &'a str,
     pub keys: &'a Path,
     pub http_address: &'a str,
     pub instance_bytes: u64,
@@ -47,7 +50,10 @@ impl Driver {
 
     pub fn launch(&self, broker: &Broker<'_>) -> Launch {
         let settings = broker.dir.join(SETTINGS_FILE);
-        let Driver::Docker { image } = self else { return Launch::new(program()).args([settings]) };
+        let Driver::Docker { image } = self else {
+            let env = vec![(ARN_VARIABLE.into(), broker.cluster_arn.into())];
+            return Launch { env, ..Launch::new(program()).args([settings]) };
+        };
         let mount = |path: &Path, options: &str| {
             let dir = path.parent().unwrap_or(path).display().to_string().replace('"', "\"\"");
             format!(r#"--mount=type=bind,"source={dir}","target={dir}"{options}"#)
@@ -61,6 +67,7 @@ impl Driver {
             .args([format!("--memory={}", broker.instance_bytes), format!("--workdir={}", broker.dir.display())])
             // The image's own value would override the settings file.
             .args([format!("--env=KAFKA_HTTP_LISTENERS={}", broker.http_address)])
+            .args([format!("--env={ARN_VARIABLE}={}", broker.cluster_arn)])
             .args([OsString::from(image), settings.into()]);
         let env = std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("DOCKER_")).collect();
         Launch { env, ..launch }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use millrace_http::origin::Host;
 use millrace_metadata::config::revision;
 
 use super::admin::Admin;
@@ -12,7 +13,7 @@ use super::driver::{Broker, Driver, SETTINGS_FILE};
 use super::record::{Cluster, Node};
 use super::spec::{ConfigurationInfo, Listener, Spec};
 use super::{certificates, properties};
-use crate::error::{Result, ensure};
+use crate::error::{Context, Result, ensure};
 use crate::process::{Process, Status};
 use crate::resource::Meta;
 use crate::settings::Settings;
@@ -48,13 +49,22 @@ pub struct Clusters {
     pub(super) placement: Placement,
     /// The access key file of the IAM listeners.
     keys: PathBuf,
+    /// The operator's settings for all brokers. It may not exist.
+    broker_file: PathBuf,
     http: reqwest::Client,
 }
 
 impl Clusters {
     pub fn open(data_dir: &Path, keys: &Path, placement: Placement) -> Result<Clusters> {
         let (store, configurations) = (Store::open(data_dir, "cluster")?, Store::open(data_dir, "configuration")?);
-        Ok(Clusters { store, configurations, placement, keys: keys.to_owned(), http: http::client(PROBE_TIMEOUT)? })
+        Ok(Clusters {
+            store,
+            configurations,
+            placement,
+            keys: keys.to_owned(),
+            broker_file: data_dir.join("broker.properties"),
+            http: http::client(PROBE_TIMEOUT)?,
+        })
     }
 
     /// Whether no cluster exists.
@@ -64,12 +74,17 @@ impl Clusters {
 
     /// The CA file of the managed cluster that `bootstrap_servers` names, if it names one.
     pub fn ca_file(&self, bootstrap_servers: &str) -> Option<PathBuf> {
-        self.listener(bootstrap_servers).map(|(_, ca_file)| ca_file)
+        self.listener(bootstrap_servers).map(|(_, cluster)| self.dir(&cluster).join(certificates::CA))
+    }
+
+    /// The client settings for the internal listener of the managed cluster that `bootstrap_servers` names.
+    pub fn internal_client(&self, bootstrap_servers: &str) -> Option<Settings> {
+        self.listener(bootstrap_servers).map(|(_, cluster)| properties::admin(&cluster, &self.dir(&cluster)))
     }
 
     /// Completes a Java client's settings with what its listener needs, if they name a managed cluster.
     pub fn complete(&self, given: Settings) -> Settings {
-        let Some((listener, ca_file)) = given.get("bootstrap.servers").and_then(|servers| self.listener(servers))
+        let Some((listener, cluster)) = given.get("bootstrap.servers").and_then(|servers| self.listener(servers))
         else {
             return given;
         };
@@ -82,19 +97,21 @@ impl Clusters {
         let mut settings = Settings::default();
         settings.set("security.protocol", protocol);
         sasl.iter().for_each(|(key, value)| settings.set(*key, value));
-        settings.trust_by_default(&ca_file, &given);
+        settings.trust_by_default(&self.dir(&cluster).join(certificates::CA), &given);
         settings.0.extend(given.0);
         settings
     }
 
-    /// The listener of a managed cluster that `bootstrap_servers` names, and the cluster's CA file.
-    fn listener(&self, bootstrap_servers: &str) -> Option<(Listener, PathBuf)> {
+    /// The listener of a managed cluster that `bootstrap_servers` names, and that cluster.
+    fn listener(&self, bootstrap_servers: &str) -> Option<(Listener, Cluster)> {
         let (host, port) = bootstrap_servers.split(',').next()?.trim().rsplit_once(':')?;
         let port: u16 = port.parse().ok()?;
+        let is_loopback = Host::parse(host) == Host::Loopback;
+
         let clusters = self.store.list();
-        clusters.iter().filter(|cluster| [&*cluster.host, "localhost"].contains(&host)).find_map(|cluster| {
+        clusters.iter().filter(|cluster| is_loopback || cluster.host.eq_ignore_ascii_case(host)).find_map(|cluster| {
             let has_port = |listener: &Listener| cluster.nodes.iter().any(|node| node.port(*listener) == port);
-            Some((Listener::ALL.into_iter().find(has_port)?, self.dir(cluster).join(certificates::CA)))
+            Some((Listener::ALL.into_iter().find(has_port)?, cluster.clone()))
         })
     }
 
@@ -121,11 +138,20 @@ impl Clusters {
         let Some(info) = &spec.configuration_info else { return Ok(()) };
         let (name, properties) = self.revision(info)?;
         let brokers = spec.number_of_broker_nodes;
+        let listeners = revision::parts(&properties).at_start.remove("aws.listeners").unwrap_or_default();
         ensure!(
-            brokers <= 1 || revision::parts(&properties).at_start.get("aws.listeners").is_none_or(String::is_empty),
+            brokers <= 1 || listeners.is_empty(),
             "configuration {name} sets aws.listeners, and {brokers} brokers on one machine cannot share a port; \
              use one broker, or a revision without aws.listeners"
         );
+
+        for (host, _) in listeners.split(',').filter_map(|address| address.trim().rsplit_once(':')) {
+            ensure!(
+                Host::parse(host) == Host::Loopback || Host::parse(&self.placement.host) != Host::Loopback,
+                "configuration {name} opens aws.listeners to the network, and this manager keeps clusters on loopback; \
+                 use 127.0.0.1, or set it in the manager's broker.properties"
+            );
+        }
         Ok(())
     }
 
@@ -158,7 +184,8 @@ impl Clusters {
         cluster.driver.remove_container(&name).await?;
         process.ensure_running(|| {
             let (cluster_dir, dir) = (self.dir(cluster), self.node_dir(cluster, node.id));
-            let settings = properties::node(cluster, node, &cluster_dir, &self.keys)?;
+            let mut settings = self.operator_settings()?;
+            settings.0.extend(properties::node(cluster, node, &cluster_dir, &self.keys)?.0);
             files::write(&dir.join(SETTINGS_FILE), settings.to_file())?;
             files::write(
                 &cluster_dir.join(properties::ADMIN_FILE),
@@ -167,11 +194,20 @@ impl Clusters {
             Ok(cluster.driver.launch(&Broker {
                 name: &name,
                 dir: &dir,
+                cluster_arn: &cluster.meta.arn,
                 keys: &self.keys,
                 http_address: &properties::http_address(node),
                 instance_bytes: cluster.goal().instance_bytes()?,
             }))
         })
+    }
+
+    fn operator_settings(&self) -> Result<Settings> {
+        let path = &self.broker_file;
+        if !path.try_exists().at(path)? {
+            return Ok(Settings::default());
+        }
+        Settings::parse(&std::fs::read(path).at(path)?).at(path)
     }
 
     pub(super) async fn stop(&self, cluster: &Cluster, id: i32, grace: Duration) -> Result<()> {

@@ -115,7 +115,7 @@ impl ConnectClient<'_> {
 
     fn request(&self, method: Method, path: &str) -> reqwest::RequestBuilder {
         let request = self.http.request(method, format!("http://{REST_HOST}:{}/{path}", self.port));
-        request.basic_auth(REST_USER, Some(&self.connector.rest_password))
+        request.basic_auth(REST_USER, Some(self.connector.rest_password.expose()))
     }
 }
 

@@ -69,8 +69,9 @@ async fn workers(connectors: &Connectors, connector: &Connector) -> Result<Optio
     let mut problem = None;
     for (number, worker) in (1..).zip(&connector.workers) {
         // One at a time: the workers before this one are up to date and healthy.
-        if worker.setup != setup.worker && problem.is_none() {
-            connectors.plugin_path(connector, &setup.worker).await?;
+        if problem.is_none() && (worker.setup != setup.worker || connectors.is_outdated(connector, number)?) {
+            // A worker keeps running if its successor lacks Java, a jar or a plugin.
+            connectors.environment(connector, &setup.worker).await?;
             connectors.process(connector, number).stop(SHUTDOWN_GRACE).await?;
             connectors.store.set(name, |connector| connector.workers[number - 1].setup = setup.worker.clone())?;
             return waiting(format!("worker {number} is restarting"));
@@ -101,9 +102,13 @@ async fn request_change(
     client: &ConnectClient<'_>,
 ) -> Result<Option<&'static str>> {
     let name = &connector.meta.name;
-    let mut wanted =
-        secrets::externalize(&connector.setup.configuration, &connectors.dir(connector), &connector.rest_password)?;
+    let mut wanted = secrets::externalize(
+        &connector.setup.configuration,
+        &connectors.dir(connector),
+        connector.rest_password.expose(),
+    )?;
     wanted.set("name", name);
+
     if client.configuration().await?.as_ref() != Some(&wanted) {
         return client.configure(&wanted).await.map(|()| Some("the configuration is being applied"));
     }

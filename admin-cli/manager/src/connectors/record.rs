@@ -1,5 +1,6 @@
 //! A connector's durable record, and its operations.
 
+use millrace_security::Secret;
 use serde::{Deserialize, Serialize};
 
 use super::spec::{Setup, Target, WorkerSetup};
@@ -18,7 +19,7 @@ pub struct Connector {
     pub paused: bool,
     pub deleting: bool,
     /// Protects the workers' REST API from other users of the machine.
-    pub rest_password: String,
+    pub rest_password: Secret,
     /// Worker 1 is first.
     pub workers: Vec<Worker>,
     /// Oldest first. Only the last one can be in progress.
@@ -107,7 +108,7 @@ impl Connector {
             setup,
             paused: false,
             deleting: false,
-            rest_password: format!("{:032x}", rand::random::<u128>()),
+            rest_password: Secret::new(format!("{:032x}", rand::random::<u128>())),
             workers: Vec::new(),
             operations: Vec::new(),
             phase: Phase::Creating,

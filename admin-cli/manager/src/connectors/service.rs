@@ -9,11 +9,12 @@ use super::plugin::{self, ContentType, Plugins};
 use super::record::{Connector, Worker};
 use super::spec::WorkerSetup;
 use super::worker::{self, Environment, JARS};
-use super::worker_configuration::WorkerConfiguration;
+use super::worker_configuration::{CONTROL_PREFIX, WorkerConfiguration};
 use crate::clusters::Clusters;
-use crate::error::{Error, Result};
+use crate::error::{Context, Error, Result};
 use crate::java::{self, Java, Repository};
 use crate::process::{Process, Status};
+use crate::settings::Settings;
 use crate::store::Store;
 use crate::{http, iam};
 
@@ -98,8 +99,21 @@ impl Connectors {
         process.ensure_running(|| worker::launch(connector, worker, environment, &self.worker_dir(connector, number)))
     }
 
+    /// Whether an earlier release started the worker, which then uses a client listener for its control topics.
+    pub(super) fn is_outdated(&self, connector: &Connector, number: usize) -> Result<bool> {
+        let servers = connector.target.bootstrap_servers();
+        if self.clusters.internal_client(servers).is_none() || self.process(connector, number).status()?.pid().is_none()
+        {
+            return Ok(false);
+        }
+
+        let file = self.worker_dir(connector, number).join(worker::SETTINGS_FILE);
+        let settings = Settings::parse(&std::fs::read(&file).at(&file)?)?;
+        Ok(!settings.0.keys().any(|key| key.starts_with(CONTROL_PREFIX)))
+    }
+
     /// Installs the plugins that belong to the connector alone, and returns all entries of `plugin.path`.
-    pub(super) async fn plugin_path(&self, connector: &Connector, setup: &WorkerSetup) -> Result<Vec<PathBuf>> {
+    async fn plugin_path(&self, connector: &Connector, setup: &WorkerSetup) -> Result<Vec<PathBuf>> {
         let mut paths = Vec::new();
         for reference in &setup.plugins {
             let plugin = self.plugins.0.find(&reference.custom_plugin.custom_plugin_arn)?;
@@ -116,7 +130,7 @@ impl Connectors {
         Ok(paths)
     }
 
-    async fn environment(&self, connector: &Connector, setup: &WorkerSetup) -> Result<Environment> {
+    pub(super) async fn environment(&self, connector: &Connector, setup: &WorkerSetup) -> Result<Environment> {
         let unavailable = |error: java::Error| Error::Invalid(error.to_string());
         let (java, uses_iam) = (Java::find().await.map_err(unavailable)?, connector.target.uses_iam());
         let plugin_path = self.plugin_path(connector, setup).await?;
@@ -124,11 +138,19 @@ impl Connectors {
         for lock in [JARS].into_iter().chain(uses_iam.then_some(iam::JARS)) {
             jars.extend(repository.fetch(lock, |_, _| {}).await.map_err(unavailable)?);
         }
+
+        let internal = self.clusters.internal_client(connector.target.bootstrap_servers());
+        if internal.is_some() {
+            let compiled = java.compile("millrace-connect.jar", worker::SOURCES, &jars, repository.cache()).await;
+            jars.push(compiled.map_err(unavailable)?);
+        }
+
         Ok(Environment {
             java: java.program().to_owned(),
             jars,
             plugin_path,
             ca_file: self.clusters.ca_file(connector.target.bootstrap_servers()),
+            internal,
             credentials: uses_iam.then(|| iam::credentials(&self.keys)).transpose()?,
         })
     }

@@ -3,9 +3,12 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
+use millrace_metadata::names::CONNECT_PREFIX;
+
 use super::record::{Connector, Worker};
+use super::worker_configuration::CONTROL_PREFIX;
 use crate::error::Result;
-use crate::java::class_path;
+use crate::java::{Source, class_path};
 use crate::process::Launch;
 use crate::secrets::PROVIDER;
 use crate::settings::Settings;
@@ -13,12 +16,17 @@ use crate::{files, iam};
 
 /// The lock file of Kafka Connect's jars.
 pub const JARS: &str = include_str!("../../connect/jars.lock");
+/// The main class for a managed cluster.
+pub const SOURCES: &[Source] = &[("ManagedWorker.java", include_str!("../../connect/src/ManagedWorker.java"))];
 const DEFAULTS: &[u8] = include_bytes!("../../connect/worker.properties");
 const LOGGING: &str = include_str!("../../connect/log4j2.properties");
 const JAAS: &str = r#"KafkaConnect {
   org.apache.kafka.connect.rest.basic.auth.extension.PropertyFileLoginModule required file="rest-users.properties";
 };
 "#;
+pub const SETTINGS_FILE: &str = "worker.properties";
+/// The prefixes of the settings for the Kafka clients of tasks.
+const TASK_CLIENTS: [&str; 3] = ["admin.", "consumer.", "producer."];
 pub const REST_HOST: &str = "127.0.0.1";
 pub const REST_USER: &str = "manager";
 /// An MCU is one CPU and 4 GiB, of which this much is heap.
@@ -31,16 +39,23 @@ pub struct Environment {
     pub plugin_path: Vec<PathBuf>,
     /// The CA of a managed cluster.
     pub ca_file: Option<PathBuf>,
+    /// The client settings for the internal listener of a managed cluster.
+    pub internal: Option<Settings>,
     /// The variables for IAM authentication.
     pub credentials: Option<[(OsString, OsString); 2]>,
 }
 
 /// Writes a worker's files into `dir`, which is its working directory.
 pub fn launch(connector: &Connector, worker: &Worker, environment: Environment, dir: &Path) -> Result<Launch> {
-    files::write(&dir.join("worker.properties"), settings(connector, worker, &environment)?.to_file())?;
+    files::write(&dir.join(SETTINGS_FILE), settings(connector, worker, &environment)?.to_file())?;
     files::write(&dir.join("log4j2.properties"), LOGGING)?;
     files::write(&dir.join("jaas.conf"), JAAS)?;
-    files::write(&dir.join("rest-users.properties"), format!("{REST_USER}={}\n", connector.rest_password))?;
+    files::write(&dir.join("rest-users.properties"), format!("{REST_USER}={}\n", connector.rest_password.expose()))?;
+
+    let main_class = match environment.internal {
+        Some(_) => "millrace.connect.ManagedWorker",
+        None => "org.apache.kafka.connect.cli.ConnectDistributed",
+    };
     let mcu = worker.setup.mcu_count;
     let mut launch = Launch::new(environment.java)
         .args([
@@ -50,7 +65,7 @@ pub fn launch(connector: &Connector, worker: &Worker, environment: Environment, 
         ])
         .args(["-XX:+ExitOnOutOfMemoryError", "-Djava.awt.headless=true", "-Dfile.encoding=UTF-8"])
         .args(["-Dlog4j2.configurationFile=log4j2.properties", "-Djava.security.auth.login.config=jaas.conf"])
-        .args(["org.apache.kafka.connect.cli.ConnectDistributed", "worker.properties"]);
+        .args([main_class, SETTINGS_FILE]);
     // AWS's libraries would otherwise let a plugin use the role of the machine.
     launch.env =
         vec![("CLASSPATH".into(), class_path(&environment.jars)), ("AWS_EC2_METADATA_DISABLED".into(), "true".into())];
@@ -63,11 +78,10 @@ pub fn launch(connector: &Connector, worker: &Worker, environment: Environment, 
 
 fn settings(connector: &Connector, worker: &Worker, environment: &Environment) -> Result<Settings> {
     let (mut settings, given) = (Settings::parse(DEFAULTS)?, &worker.setup.settings);
-    let unique = format!("{}_{}", connector.meta.name, connector.meta.id());
     for (key, name) in [("config", "configs"), ("offset", "offsets"), ("status", "status")] {
-        settings.set(format!("{key}.storage.topic"), format!("__millrace_connect_{name}_{unique}"));
+        settings.set(format!("{key}.storage.topic"), control_name(connector, name));
     }
-    settings.set("group.id", format!("__millrace_connect_cluster_{unique}"));
+    settings.set("group.id", control_name(connector, "cluster"));
     settings.set("bootstrap.servers", connector.target.bootstrap_servers());
     settings.set("listeners", format!("http://{REST_HOST}:{}", worker.port));
     if !environment.plugin_path.is_empty() {
@@ -77,17 +91,25 @@ fn settings(connector: &Connector, worker: &Worker, environment: &Environment) -
         settings.set("plugin.discovery", "hybrid_warn");
     }
     for (key, value) in security(connector, given, environment).0 {
-        for client in ["", "admin.", "consumer.", "producer."] {
+        for client in [""].into_iter().chain(TASK_CLIENTS) {
             settings.set(format!("{client}{key}"), &value);
         }
     }
     settings.0.extend(given.0.clone());
+    for (key, value) in environment.internal.iter().flat_map(|internal| &internal.0) {
+        settings.set(format!("{CONTROL_PREFIX}{key}"), value);
+    }
+
     let providers =
         given.get("config.providers").into_iter().filter(|names| !names.trim().is_empty()).chain([PROVIDER]);
     settings.set("config.providers", providers.collect::<Vec<_>>().join(","));
     let provider = "org.apache.kafka.common.config.provider.DirectoryConfigProvider";
     settings.set(format!("config.providers.{PROVIDER}.class"), provider);
     Ok(settings)
+}
+
+fn control_name(connector: &Connector, kind: &str) -> String {
+    format!("{CONNECT_PREFIX}{kind}_{}_{}", connector.meta.name, connector.meta.id())
 }
 
 /// The settings that each of the worker's Kafka clients needs.

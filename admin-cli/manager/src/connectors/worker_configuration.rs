@@ -1,5 +1,6 @@
 //! Named settings for Kafka Connect workers. They have one revision, as in MSK Connect.
 
+use millrace_security::Secret;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Result, ensure};
@@ -7,8 +8,11 @@ use crate::resource::{Meta, resource};
 use crate::secrets::PROVIDER;
 use crate::settings::Settings;
 
+/// The prefix of the client settings for the control topics of a managed cluster.
+pub const CONTROL_PREFIX: &str = "millrace.control.";
 /// The settings through which the manager starts and reaches workers. An entry that ends with a dot is a prefix.
-const RESERVED: [&str; 9] = [
+const RESERVED: [&str; 10] = [
+    CONTROL_PREFIX,
     "admin.listeners",
     "bootstrap.servers",
     "config.storage.topic",
@@ -20,13 +24,17 @@ const RESERVED: [&str; 9] = [
     "status.storage.topic",
 ];
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct WorkerConfiguration {
     pub meta: Meta,
     pub description: Option<String>,
     pub settings: Settings,
-    /// The file as descriptions show it, with secrets masked.
+    /// The file with secrets masked. Release 0.2.0 shows it to every caller.
     pub shown: String,
+    /// The file as it was sent. Release 0.2.0 did not keep it.
+    pub sent: Option<Secret>,
+    /// The principal that sent it.
+    pub creator: Option<String>,
 }
 
 resource!(WorkerConfiguration);

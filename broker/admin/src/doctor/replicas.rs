@@ -99,8 +99,10 @@ fn offline(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
         let what =
             format!("offline, unavailable for reads and writes: partition {}", named(partitions.iter().copied()));
         if missing.is_empty() {
-            let remedy = "All their brokers are running. Check the broker logs for a failed or missing data directory.";
-            return Finding::new(Severity::Problem, what, remedy);
+            let remedy = "All their brokers are running. Check the broker logs for a failed or missing data directory. \
+                          Only if no in-sync replica can be recovered, run an unclean election, which may lose records:";
+            let command = format!("millrace leader elect {} --unclean", topics(partitions).join(" "));
+            return Finding::new(Severity::Problem, what, remedy).command(command);
         }
         let electable = topics(partitions.into_iter().filter(|partition| partition.replicas.len() > missing.len()));
         let missing = list(&missing);

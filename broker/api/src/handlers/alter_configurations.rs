@@ -4,9 +4,10 @@ use millrace_metadata::command::{Command, Reply};
 use millrace_metadata::config::revision;
 use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_metadata::named_config::ConfigurationCommand;
+use millrace_security::Operation;
 use millrace_wire::extensions::{AlterConfigurationsRequest, AlterConfigurationsResponse, configuration_action};
 
-use crate::{Cx, Response};
+use crate::{Cx, Response, revision_rights};
 
 /// Checks that this broker could run with the settings, then submits the command. Only brokers know the constraints
 /// between settings.
@@ -18,6 +19,8 @@ pub async fn handle(cx: Cx, request: AlterConfigurationsRequest) -> Response<Alt
 }
 
 async fn alter(cx: &Cx, request: AlterConfigurationsRequest) -> Result<i32, ApiError> {
+    revision_rights::authorize_change(cx, Operation::AlterConfigs)?;
+
     let AlterConfigurationsRequest { action, name, description, properties, validate_only } = request;
     if matches!(action, configuration_action::CREATE | configuration_action::REVISE) {
         revision::check(&properties)?;

@@ -10,7 +10,7 @@ use millrace_wire::extensions::{
     AlterOperationsRequest, AlterOperationsResponse, PartitionPlacement, operation_action,
 };
 
-use crate::{Cx, Response};
+use crate::{Cx, Response, revision_rights};
 
 /// Submits the command. Whichever controller is active runs the operation later.
 pub async fn handle(cx: Cx, request: AlterOperationsRequest) -> Response<AlterOperationsResponse> {
@@ -21,8 +21,10 @@ pub async fn handle(cx: Cx, request: AlterOperationsRequest) -> Response<AlterOp
 }
 
 async fn alter(cx: &Cx, request: &AlterOperationsRequest) -> Result<i64, ApiError> {
-    let (requester, paused) = (cx.conn.principal().to_string(), request.paused);
-    let command = OperationCommand { requester, action: action(cx, request)?, paused };
+    let action = action(cx, request)?;
+    revision_rights::authorize_rollout(cx, &action)?;
+
+    let command = OperationCommand { requester: cx.conn.principal().to_string(), action, paused: request.paused };
     match cx.broker.submit_and_apply(Command::Operation { command, validate_only: request.validate_only }).await? {
         Reply::Operation(result) => result,
         _ => Err(ErrorCode::UnknownServerError.into()),

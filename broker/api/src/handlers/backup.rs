@@ -33,7 +33,7 @@ async fn run(broker: &Arc<Broker>, request: BackupRequest) -> Result<BackupRespo
             let opened =
                 if id == 0 { begin_without_id(broker, request.max_pause_ms).await? } else { open(broker, id).await? };
             // Without an error code, this is a warning.
-            Ok(BackupResponse { error_message: broker.storage.check().err().or(opened.error_message), ..opened })
+            Ok(BackupResponse { error_message: broker.storage.backup_defect().or(opened.error_message), ..opened })
         }
         backup_action::ADD_METADATA => add_metadata(broker, id).await,
         backup_action::READ => {

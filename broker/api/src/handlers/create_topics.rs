@@ -6,7 +6,7 @@ use std::collections::HashSet;
 use millrace_config::topic_configs::{self, TopicSetting};
 use millrace_metadata::command::{Command, CreatedTopic, NewTopic, Reply};
 use millrace_metadata::error::{ApiError, ErrorCode};
-use millrace_security::Operation;
+use millrace_security::{Operation, is_protected_topic};
 use millrace_wire::kp::messages::create_topics_request::CreatableTopic;
 use millrace_wire::kp::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
 use millrace_wire::kp::messages::{CreateTopicsRequest, CreateTopicsResponse};
@@ -61,7 +61,7 @@ fn validate(cx: &NodeCx, request: &CreateTopicsRequest) -> (Vec<CreatableTopicRe
         } else if name == CLUSTER_METADATA {
             let message = format!("Creation of internal topic {CLUSTER_METADATA} is prohibited.");
             Some(ApiError::new(ErrorCode::InvalidRequest, message))
-        } else if !cluster_wide && !cx.allows_topic(Operation::Create, name) {
+        } else if (!cluster_wide || is_protected_topic(name)) && !cx.allows_topic(Operation::Create, name) {
             Some(ApiError::new(ErrorCode::TopicAuthorizationFailed, "Authorization failed."))
         } else {
             let mut set = topic.configs.iter().filter_map(|config| Some((&config.name, config.value.as_ref()?)));

@@ -6,7 +6,7 @@ use millrace_metadata::command::{Command, Reply, TopicRef};
 use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_metadata::ids::TopicId;
 use millrace_metadata::image::Image;
-use millrace_security::Operation;
+use millrace_security::{Operation, is_protected_topic};
 use millrace_wire::kp::messages::delete_topics_response::DeletableTopicResult;
 use millrace_wire::kp::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
 
@@ -98,7 +98,8 @@ fn resolve(
     results: &mut Vec<DeletableTopicResult>,
 ) -> BTreeMap<TopicId, String> {
     let cluster_wide = cx.allows_cluster_wide(Operation::Delete);
-    let allows = |operation, name: &str| cluster_wide || cx.allows_topic(operation, name);
+    let allows =
+        |operation, name: &str| (cluster_wide && !is_protected_topic(name)) || cx.allows_topic(operation, name);
     let denied = ApiError::from(ErrorCode::TopicAuthorizationFailed);
     let mut to_delete = BTreeMap::new();
     for id in requested_topics.ids {

@@ -11,6 +11,7 @@ use millrace_core::fetch_sessions::{
 use millrace_core::throttle;
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::image::{Image, TopicImage};
+use millrace_metadata::limits::FRONT_END_WAITING_FETCH_BYTES;
 use millrace_replica::{ChangeFeed, CompletedTxn, Isolation, Partition};
 use millrace_security::{Granted, Operation};
 use millrace_wire::fetch::{
@@ -211,8 +212,13 @@ fn limits(cx: &Cx, request: &FetchRequest, replica: i32) -> Limits {
     let max_bytes = request.max_bytes.max(0).min(cx.broker.config.current().fetch_max_bytes) as usize;
     let max_bytes = if replica < 0 { cx.cap_fetch_bytes(max_bytes) } else { max_bytes };
     let max_bytes = cx.broker.response_memory.allowance(max_bytes);
+
+    // One large batch would wake all waiting reads of a front end. It fetches that batch again, without waiting.
+    let is_small = request.max_bytes as usize <= FRONT_END_WAITING_FETCH_BYTES;
+    let is_strict = is_small && request.max_wait_ms > 0 && cx.claims_front_end();
     Limits {
         max_bytes,
+        at_least_one: !is_strict,
         throttled_bytes: usize::MAX,
         min_bytes: (request.min_bytes.max(0) as usize).min(max_bytes),
         max_wait: Duration::from_millis(request.max_wait_ms.max(0) as u64),

@@ -11,7 +11,7 @@ use millrace_metadata::error::ErrorCode;
 use millrace_metadata::ids::{NodeId, TopicId};
 use millrace_metadata::image::{Image, PartitionImage, TopicImage};
 use millrace_metadata::names::is_internal;
-use millrace_security::{Operation, OperationSet};
+use millrace_security::{Operation, OperationSet, is_protected_topic};
 use millrace_wire::kp::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
@@ -173,7 +173,7 @@ async fn create_missing(cx: &Cx, names: &BTreeSet<String>) -> AutoCreateFailures
         if !cx.is_topic_visible(name) {
             continue;
         }
-        if cluster_wide || cx.allows_topic(Operation::Create, name) {
+        if (cluster_wide && !is_protected_topic(name)) || cx.allows_topic(Operation::Create, name) {
             requested.push(name.clone());
         } else {
             failures.denied.insert(name.clone());

@@ -193,10 +193,10 @@ impl Appender<'_> {
         // Resharding bumps the leader epoch, which fences the batches that were routed or admitted before it.
         let leader_epoch = match owner {
             None => None,
-            Some(_) if self.cx.is_front_end() => BatchView::new(&records).map(|batch| batch.leader_epoch()),
-            Some(owner) if owner.is_closed(part.index) => {
+            Some(owner) if owner.is_closed(part.index) && !self.cx.is_front_end() => {
                 return State::Done(Outcome::failed(error_codes::closed_partition(topic, part.index)));
             }
+            Some(_) if self.cx.claims_front_end() => BatchView::new(&records).map(|batch| batch.leader_epoch()),
             Some(_) => Some(state.leader_epoch),
         };
         let partition = match self.cx.partition(topic, part.index) {

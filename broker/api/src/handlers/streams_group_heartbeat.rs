@@ -4,7 +4,7 @@ use millrace_groups::streams::{self, Role, Status, StreamsHeartbeat, StreamsHear
 use millrace_metadata::command::{Command, NewTopic, Reply};
 use millrace_metadata::names::{is_internal, validate_topic_name};
 use millrace_metadata::{ApiError, ErrorCode};
-use millrace_security::Operation;
+use millrace_security::{Operation, is_protected_topic};
 use millrace_wire::messages::streams_group_heartbeat_request as sent;
 use millrace_wire::messages::streams_group_heartbeat_response::{self as reply, EndpointToPartitions, TopicPartition};
 use millrace_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};
@@ -52,7 +52,7 @@ async fn heartbeat(cx: &Cx, request: StreamsGroupHeartbeatRequest) -> Result<Str
 async fn create(cx: &Cx, topics: Vec<NewTopic>) -> Result<(), String> {
     let cluster_wide = cx.allows_cluster_wide(Operation::Create);
     for NewTopic { name, configs, partitions, .. } in &topics {
-        if !cluster_wide && !cx.allows_topic(Operation::Create, name) {
+        if (!cluster_wide || is_protected_topic(name)) && !cx.allows_topic(Operation::Create, name) {
             return Err(format!("Unauthorized to CREATE on topic {name}."));
         }
         let mut configs = configs.iter().filter_map(|(key, value)| Some((key, value.as_ref()?)));

@@ -11,16 +11,19 @@ use std::sync::Arc;
 
 use millrace_aws::cluster::{ClusterError, parse};
 use millrace_aws::tags::Tags;
+use millrace_metadata::document::{
+    FIREHOSE_KEY_PREFIX, FIREHOSE_PROGRESS_PREFIX, FIREHOSE_STAGING_PREFIX, FIREHOSE_TOPIC_PREFIX,
+};
 use millrace_metadata::{Image, NodeId, TopicImage};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::config::destination::Destination;
+use crate::config::stored::StoredDestination;
 
-pub const STREAMS: &str = "firehose/";
-pub const PROGRESS: &str = "firehose-progress/";
-pub const STAGING: &str = "firehose-staging/";
+pub const STREAMS: &str = FIREHOSE_KEY_PREFIX;
+pub const PROGRESS: &str = FIREHOSE_PROGRESS_PREFIX;
+pub const STAGING: &str = FIREHOSE_STAGING_PREFIX;
 
 /// Records are deleted after their delivery, and never by age or size. A batch holds one call, or one large record.
 pub const TOPIC_CONFIGS: [(&str, &str); 6] = [
@@ -34,7 +37,7 @@ pub const TOPIC_CONFIGS: [(&str, &str); 6] = [
 
 /// The topic name in the ACLs of a delivery stream. The names of its topics start with it.
 pub fn acl_name(stream: &str) -> String {
-    format!("__firehose.{stream}")
+    format!("{FIREHOSE_TOPIC_PREFIX}{stream}")
 }
 
 /// A document's value and version.
@@ -79,7 +82,7 @@ pub struct DeliveryStream {
     pub created: i64,
     pub updated: Option<i64>,
     pub source: Source,
-    pub destination: Destination,
+    pub destination: StoredDestination,
     pub tags: Tags,
 }
 
@@ -146,7 +149,7 @@ pub struct Plan {
     pub id: String,
     /// The delivery stream's version and destination when the plan was made.
     pub version: u64,
-    pub destination: Destination,
+    pub destination: StoredDestination,
     pub source: Vec<Buffer>,
     /// If present, it is delivered instead of `source`.
     pub staged: Option<Staged>,

@@ -7,6 +7,10 @@ use serde::de::IgnoredAny;
 const MAX_DEPTH: usize = 64;
 /// Parsing an integer takes time quadratic in its length.
 const MAX_DIGITS: usize = 400;
+/// What one document may take when it is parsed, by the estimates below.
+const MAX_PARSED_BYTES: usize = 48 << 20;
+const CONTAINER_BYTES: usize = 128;
+const VALUE_BYTES: usize = 64;
 const BYTE_ORDER_MARK: &[u8] = b"\xEF\xBB\xBF";
 
 /// Splits consecutive JSON documents, which whitespace may separate.
@@ -43,18 +47,29 @@ pub fn text(value: &Val) -> String {
 
 fn check_limits(document: &[u8]) -> Result<(), String> {
     let (mut depth, mut digits, mut in_string, mut escaped) = (0usize, 0, false, false);
+    let mut parsed_bytes = 0;
     for &byte in document {
         digits = if !in_string && byte.is_ascii_digit() { digits + 1 } else { 0 };
         match byte {
             _ if escaped => escaped = false,
             b'\\' => escaped = true,
             b'"' => in_string = !in_string,
-            b'{' | b'[' if !in_string => depth += 1,
+            b'{' | b'[' if !in_string => {
+                depth += 1;
+                parsed_bytes += CONTAINER_BYTES;
+            }
+            b',' | b':' if !in_string => parsed_bytes += VALUE_BYTES,
             b'}' | b']' if !in_string => depth = depth.saturating_sub(1),
             _ => {}
         }
         if depth > MAX_DEPTH {
             return Err(format!("the record is nested more than {MAX_DEPTH} levels deep"));
+        }
+        if parsed_bytes > MAX_PARSED_BYTES {
+            return Err(format!(
+                "the record's values need more than {} MiB of memory; send smaller records",
+                MAX_PARSED_BYTES >> 20
+            ));
         }
         if digits > MAX_DIGITS {
             return Err(format!("the record has a number with more than {MAX_DIGITS} digits"));

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use millrace_aws::Encoding;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsAuthorizer, AwsCredentialProvider};
 use object_store::client::{HttpClient, HttpConnector};
 use reqwest::header::{HeaderMap, HeaderValue};
@@ -13,16 +14,17 @@ use serde_json::Value;
 use tokio_rustls::rustls;
 
 use crate::failure::{Failure, root_cause};
+use crate::request_secrets::RequestSecrets;
 use crate::settings::Settings;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// For requests that set no timeout of their own: uploads of up to 128 MiB.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(300);
 const MAX_IDLE_CONNECTIONS_PER_HOST: usize = 16;
+/// What the objects and lists of a response may take when they are parsed. OpenSearch returns several for each record.
+const MAX_STRUCTURE_BYTES: usize = 64 << 20;
 /// How much of a response an error message quotes.
 const QUOTED_BYTES: usize = 400;
-/// A response may repeat these headers of its request.
-const SECRET_HEADERS: [&str; 3] = ["authorization", "x-amz-firehose-access-key", "x-amz-security-token"];
 
 /// Who chose a URL.
 #[derive(Debug, Clone, Copy)]
@@ -48,7 +50,7 @@ pub struct Response {
     pub status: StatusCode,
     pub headers: HeaderMap,
     pub body: Vec<u8>,
-    secrets: Vec<String>,
+    secrets: RequestSecrets,
 }
 
 impl Response {
@@ -59,8 +61,7 @@ impl Response {
 
     /// The status and the start of the body, without the request's secrets. DescribeDeliveryStream returns it.
     pub fn summary(&self) -> String {
-        let body = String::from_utf8_lossy(&self.body).into_owned();
-        let body = self.secrets.iter().fold(body, |body, secret| body.replace(secret, "*"));
+        let body = self.secrets.mask(&String::from_utf8_lossy(&self.body));
         format!("{}: {}", self.status, &body[..body.floor_char_boundary(QUOTED_BYTES)])
     }
 }
@@ -126,11 +127,7 @@ impl Outbound {
             true => failure("ResponseTimeout", format!("{origin} did not respond within {timeout:?}")),
             false => failure("ConnectionFailed", format!("{origin}: {}", root_cause(&error.without_url()))),
         };
-        let secret = |name: &&str| {
-            let value = String::from_utf8_lossy(headers.get(*name)?.as_bytes());
-            Some(value.trim_start_matches("Splunk ").to_owned()).filter(|secret| !secret.is_empty())
-        };
-        let secrets = SECRET_HEADERS.iter().filter_map(secret).collect();
+        let secrets = RequestSecrets::of(&url, &headers);
         let request = self.connector.0.post(url).headers(headers).body(body).timeout(timeout);
         let mut response = request.send().await.map_err(&failed)?;
         let mut body = Vec::new();
@@ -140,6 +137,11 @@ impl Outbound {
             }
             body.extend_from_slice(&chunk);
         }
+        if matches!(body.trim_ascii_start(), [b'{' | b'[', ..]) {
+            let measured = Encoding::Json.structure_bytes(&body, MAX_STRUCTURE_BYTES);
+            measured.map_err(|error| failure("ResponseTooLarge", error.message))?;
+        }
+
         Ok(Response { status: response.status(), headers: std::mem::take(response.headers_mut()), body, secrets })
     }
 

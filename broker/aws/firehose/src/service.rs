@@ -4,17 +4,25 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use millrace_aws::cluster::Cluster;
-use parking_lot::Mutex;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use millrace_metadata::features::{ENCRYPTED_SECRETS, MILLRACE_VERSION};
+use millrace_security::encryption::{EncryptError, MasterKeys};
+use parking_lot::{Mutex, RwLock};
+use tokio::sync::Semaphore;
 
+use crate::config::destination::Destination;
+use crate::config::stored::StoredDestination;
 use crate::destination::buckets::Buckets;
+use crate::failure::Failure;
+use crate::memory::Memory;
 use crate::outbound::Outbound;
+use crate::process::query_pool::QueryPool;
 use crate::settings::Settings;
 use crate::stats::Stats;
 
 /// Reads that measure buffers. Each holds one response, outside of [`Memory`].
 const MAX_CONCURRENT_SCANS: usize = 4;
-const PERMIT_BYTES: usize = 1024;
+/// Conversions to Parquet. Each holds one parsed record, outside of [`Memory`].
+const MAX_CONCURRENT_CONVERSIONS: usize = 2;
 
 pub struct Firehose {
     pub(crate) cluster: Cluster,
@@ -22,6 +30,9 @@ pub struct Firehose {
     pub(crate) buckets: Buckets,
     pub(crate) memory: Memory,
     pub(crate) scans: Semaphore,
+    pub(crate) conversions: Semaphore,
+    pub(crate) queries: QueryPool,
+    pub(crate) keys: RwLock<MasterKeys>,
     pub(crate) stats: Mutex<BTreeMap<String, Arc<Stats>>>,
 }
 
@@ -29,13 +40,25 @@ impl Firehose {
     /// Deliveries run in [`supervise`](crate::supervise).
     ///
     /// # Errors
-    /// The `AWS_*` environment variables are inconsistent.
+    /// The `AWS_*` environment variables are inconsistent, or the key file cannot be used.
     pub fn new(cluster: Cluster, settings: Settings) -> Result<Arc<Firehose>, String> {
         let memory = Memory::new(settings.memory_bytes);
+        let keys = settings.key_file.as_deref().map(MasterKeys::load).transpose();
+        let keys = keys.map_err(|why| format!("secrets.keys.location or aws.video.keys.location={why}"))?;
         let outbound = Arc::new(Outbound::new(settings)?);
         let buckets = Buckets::new(outbound.clone(), cluster.node_id());
         let scans = Semaphore::new(MAX_CONCURRENT_SCANS);
-        Ok(Arc::new(Firehose { cluster, outbound, buckets, memory, scans, stats: Mutex::default() }))
+        Ok(Arc::new(Firehose {
+            cluster,
+            outbound,
+            buckets,
+            memory,
+            scans,
+            conversions: Semaphore::new(MAX_CONCURRENT_CONVERSIONS),
+            queries: QueryPool::default(),
+            keys: RwLock::new(keys.unwrap_or_default()),
+            stats: Mutex::default(),
+        }))
     }
 
     /// The delivery streams that this broker has received records for or has delivered, by name.
@@ -43,44 +66,37 @@ impl Firehose {
         self.stats.lock().clone()
     }
 
-    /// How much of `aws.firehose.memory.bytes` is reserved.
+    /// The memory that deliveries have reserved.
     pub fn reserved_bytes(&self) -> usize {
-        self.memory.limit(Pool::All) - self.memory.all.available_permits() * PERMIT_BYTES
+        self.memory.reserved_bytes()
+    }
+
+    /// Whether every broker can read encrypted secrets.
+    pub(crate) fn may_encrypt(&self) -> bool {
+        self.cluster.image().level(MILLRACE_VERSION) >= ENCRYPTED_SECRETS
+    }
+
+    pub(crate) fn encrypt(
+        &self,
+        destination: &Destination,
+        stream_id: &str,
+    ) -> Result<StoredDestination, EncryptError> {
+        if self.may_encrypt() {
+            StoredDestination::new(destination, &self.keys.read(), stream_id)
+        } else {
+            StoredDestination::new(destination, &MasterKeys::default(), stream_id)
+        }
+    }
+
+    pub(crate) fn decrypt(&self, stored: &StoredDestination, stream_id: &str) -> Result<Destination, Failure> {
+        stored.with_secrets(&self.keys.read(), stream_id).map_err(|error| {
+            let broker = self.cluster.node_id();
+            let remedy = format!("restore it in secrets.keys.location of broker {broker}, or send the secret again");
+            Failure::new("Secrets.KeyUnavailable", format!("{error}; {remedy}"))
+        })
     }
 
     pub(crate) fn stats_of(&self, name: &str) -> Arc<Stats> {
         self.stats.lock().entry(name.to_owned()).or_default().clone()
-    }
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Pool {
-    All,
-    /// Half of the memory, for work that waits for Lambda or for an endpoint. If those hang, S3 deliveries continue.
-    External,
-}
-
-/// `aws.firehose.memory.bytes`. Reservations are served in order, and no task holds one while it waits for another.
-pub struct Memory {
-    all: Semaphore,
-    external: Semaphore,
-    permits: usize,
-}
-
-impl Memory {
-    fn new(bytes: usize) -> Memory {
-        let permits = (bytes / PERMIT_BYTES).clamp(2, u32::MAX as usize);
-        Memory { all: Semaphore::new(permits), external: Semaphore::new(permits / 2), permits }
-    }
-
-    pub fn limit(&self, pool: Pool) -> usize {
-        (if pool == Pool::All { self.permits } else { self.permits / 2 }) * PERMIT_BYTES
-    }
-
-    /// Reserves `bytes`, or the whole pool if it is smaller.
-    pub async fn reserve(&self, pool: Pool, bytes: usize) -> [Option<SemaphorePermit<'_>>; 2] {
-        let permits = bytes.min(self.limit(pool)).div_ceil(PERMIT_BYTES) as u32;
-        let external = self.external.acquire_many(if pool == Pool::External { permits } else { 0 }).await.ok();
-        [external, self.all.acquire_many(permits).await.ok()]
     }
 }

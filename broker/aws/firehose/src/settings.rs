@@ -22,7 +22,9 @@ pub struct Settings {
     /// Without it, Parquet schemas are inferred.
     pub glue_endpoint: Option<Url>,
     pub allowed_destinations: AllowList,
-    /// Shared by all deliveries of this broker.
+    /// The master keys for the destinations' secrets.
+    pub key_file: Option<PathBuf>,
+    /// Shared by the S3 deliveries of this broker. The others share half as much again.
     pub memory_bytes: usize,
 }
 

@@ -17,6 +17,9 @@ pub struct Stats {
     /// Whether this broker runs the delivery. The members below are valid only then.
     pub is_owner: AtomicBool,
     pub is_failing: AtomicBool,
+    /// Whether the latest response of the destination, or of the Lambda function, was slow.
+    pub is_endpoint_slow: AtomicBool,
+    pub is_lambda_slow: AtomicBool,
     /// Undelivered offsets of the source.
     pub lag: AtomicI64,
     /// The arrival time of the oldest undelivered record in ms since 1970, or 0.

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use millrace_aws::cluster::{self, Cluster, ClusterError, Route};
 use millrace_aws::{Error, Timestamp};
+use millrace_http::Budget;
 use millrace_metadata::command::Layout;
 use millrace_metadata::{Image, TopicImage};
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use crate::stream::{KEY_PREFIX, Shard, ShardId, Stream, document_key};
@@ -25,8 +25,8 @@ pub struct Kinesis {
     pub(crate) is_rate_limited: Box<dyn Fn() -> bool + Send + Sync>,
     /// Cancelled when the broker shuts down.
     pub(crate) stop: CancellationToken,
-    /// Bytes of the large events that subscribers have not read yet, and their total.
-    pub(crate) event_memory: (Arc<Semaphore>, u32),
+    /// Bytes of the large events that subscribers have not read yet.
+    pub(crate) event_memory: Budget,
     /// The latest version of each stream that was used, by name.
     parsed: Mutex<BTreeMap<String, Arc<Parsed>>>,
 }
@@ -124,13 +124,11 @@ impl Kinesis {
         event_bytes: usize,
         stop: CancellationToken,
     ) -> Arc<Kinesis> {
-        let total = u32::try_from(event_bytes).unwrap_or(u32::MAX);
-        let event_memory = (Arc::new(Semaphore::new(total as usize)), total);
         Arc::new(Kinesis {
             cluster,
             is_rate_limited: Box::new(is_rate_limited),
             stop,
-            event_memory,
+            event_memory: Budget::new(event_bytes),
             parsed: Mutex::default(),
         })
     }

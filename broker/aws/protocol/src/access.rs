@@ -4,8 +4,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
-use http::header::HOST;
 use http::request::Parts;
+use millrace_http::origin::{self, Host};
 use millrace_security::iam::AccessKeys;
 use millrace_security::sigv4::{self, Authorization};
 use millrace_security::{Authorizer, Principal};
@@ -65,7 +65,7 @@ impl Access {
                 Ok(Authorization::parse(&request.headers)?.precheck(keys, &request.headers, now)?)
             }
             Authentication::Nobody => denied("The broker requires authentication, and has no access keys"),
-            Authentication::Loopback if !peer.to_canonical().is_loopback() || is_forwarded(request) => {
+            Authentication::Loopback if !origin::is_local(request, peer) => {
                 denied("Without access keys, only clients on the broker's machine are served")
             }
             Authentication::Loopback if is_from_browser(request) => {
@@ -73,6 +73,12 @@ impl Access {
             }
             Authentication::Loopback => Ok(()),
         }
+    }
+
+    /// The user whose key id the request names.
+    pub(crate) fn claimed_principal(&self, request: &Parts) -> Option<Principal> {
+        let Authentication::Keys(keys) = &self.authentication else { return None };
+        keys.claimed_user(Authorization::parse(&request.headers).ok()?.key_id).map(|user| Principal::iam(&*user))
     }
 
     /// Must follow [`Access::precheck`].
@@ -114,15 +120,8 @@ impl Access {
     }
 }
 
-fn is_forwarded(request: &Parts) -> bool {
-    ["forwarded", "x-forwarded-for", "x-real-ip"].iter().any(|name| request.headers.contains_key(*name))
-}
-
 /// Browsers send `Origin` with every request but a GET. A GET after DNS rebinding has a foreign `Host`.
 fn is_from_browser(request: &Parts) -> bool {
-    let host = request.headers.get(HOST).and_then(|host| host.to_str().ok()?.parse::<http::uri::Authority>().ok());
-    let host = host.as_ref().map(http::uri::Authority::host).or(request.uri.host()).unwrap_or_default();
-    let is_local = host == "localhost" || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
     ["origin", "sec-fetch-site"].iter().any(|name| request.headers.contains_key(*name))
-        || (request.method.is_safe() && !is_local)
+        || (request.method.is_safe() && matches!(Host::of(request), Host::Name(_)))
 }

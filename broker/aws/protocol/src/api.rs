@@ -8,6 +8,7 @@ use percent_encoding::percent_decode_str;
 
 use crate::call::{Call, Response};
 use crate::error::Error;
+use crate::row::{Kind, Row, Traffic};
 
 const DEFAULT_MAX_BODY: usize = 1 << 20;
 
@@ -27,27 +28,20 @@ pub struct Operation<S> {
     handler: Option<Handler<S>>,
 }
 
-#[derive(Clone, Copy)]
-pub(crate) struct Row {
-    pub name: &'static str,
-    route: &'static str,
-    pub max_body: usize,
-    pub note: &'static str,
-    pub kind: Kind,
-}
-
-/// How a request is read and authenticated.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
-    Buffered,
-    Upload,
-    Unsigned,
-}
-
 impl<S> Operation<S> {
     /// Use [`operation!`](crate::operation).
     pub const fn new(name: &'static str, handler: Option<Handler<S>>) -> Self {
-        Operation { row: Row { name, route: "", max_body: DEFAULT_MAX_BODY, note: "", kind: Kind::Buffered }, handler }
+        Operation {
+            row: Row {
+                name,
+                route: "",
+                max_body: DEFAULT_MAX_BODY,
+                note: "",
+                kind: Kind::Buffered,
+                traffic: Traffic::None,
+            },
+            handler,
+        }
     }
 
     /// An operation of AWS that is answered with an error.
@@ -66,6 +60,21 @@ impl<S> Operation<S> {
     #[must_use]
     pub const fn max_body(mut self, bytes: usize) -> Self {
         self.row.max_body = bytes;
+        self
+    }
+
+    /// The request holds records, and counts against `producer_byte_rate`. Its parsed size is not measured, so the input
+    /// type must bound its lists and skip unknown members.
+    #[must_use]
+    pub const fn produces(mut self) -> Self {
+        self.row.traffic = Traffic::Produce;
+        self
+    }
+
+    /// The response holds records, and counts against `consumer_byte_rate`.
+    #[must_use]
+    pub const fn consumes(mut self) -> Self {
+        self.row.traffic = Traffic::Consume;
         self
     }
 

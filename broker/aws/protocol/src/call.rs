@@ -1,34 +1,37 @@
 //! What a handler receives and returns.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
-use http::header::{CONTENT_TYPE, HOST};
+use http::header::CONTENT_TYPE;
 use http::request::Parts;
 use http::{HeaderValue, StatusCode};
 use http_body::Frame;
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full, StreamBody};
+use millrace_http::{Budget, Holder, Peer, Reservation, origin};
+use millrace_security::audit::{self, Entry, Event, Outcome};
 use millrace_security::{Authorizer, Operation, Principal, ResourceKind, Subject};
 use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::access::Location;
+use crate::caller::Caller;
+use crate::change::Change;
 use crate::encoding::Encoding;
 use crate::error::Error;
 use crate::event_stream;
+use crate::quotas::Quota;
+use crate::row::Row;
 use crate::upload::Upload;
 
 pub type Response = http::Response<UnsyncBoxBody<Bytes, Error>>;
 
-/// Marks a request that arrived over TLS.
-#[derive(Clone, Copy)]
-pub(crate) struct OverTls;
+/// A smaller response fits in the buffer of its connection, and reserves no memory.
+const SMALL_RESPONSE_BYTES: usize = 16 << 10;
 
 /// An input or output without fields.
 #[derive(Debug, Serialize, Deserialize)]
@@ -48,41 +51,19 @@ pub struct Call {
     pub location: Location,
     pub request: Parts,
     pub(crate) service: &'static str,
-    pub(crate) peer: IpAddr,
+    pub(crate) row: Row,
+    pub(crate) peer: Peer,
+    /// Shared with the endpoint, which charges the response.
+    pub(crate) caller: Arc<Mutex<Caller>>,
     pub(crate) labels: Vec<(&'static str, String)>,
     pub(crate) encoding: Encoding,
     pub(crate) body: Bytes,
     /// The mutex only makes the call `Sync`.
     pub(crate) upload: Mutex<Option<Upload>>,
     pub(crate) authorizer: Arc<Authorizer>,
-    pub(crate) memory: Memory,
-    pub(crate) reserved: Option<OwnedSemaphorePermit>,
-}
-
-/// Bounds the bytes of large requests and responses.
-#[derive(Clone)]
-pub(crate) struct Memory {
-    permits: Arc<Semaphore>,
-    total: usize,
-}
-
-impl Memory {
-    pub fn new(total: usize) -> Memory {
-        Memory { permits: Arc::new(Semaphore::new(total)), total }
-    }
-
-    pub async fn reserve(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
-        self.permits.clone().acquire_many_owned(u32::try_from(bytes.min(self.total)).unwrap_or(u32::MAX)).await.ok()
-    }
-}
-
-/// A response body that returns its memory once it is sent.
-struct Reserved(Vec<u8>, #[expect(dead_code, reason = "held until dropped")] Option<OwnedSemaphorePermit>);
-
-impl AsRef<[u8]> for Reserved {
-    fn as_ref(&self) -> &[u8] {
-        &self.0
-    }
+    pub(crate) responses: Budget,
+    pub(crate) reserved: Option<Reservation>,
+    pub(crate) change: Option<Arc<Change>>,
 }
 
 impl Call {
@@ -103,10 +84,9 @@ impl Call {
 
     /// The scheme and authority that the client used.
     pub fn origin(&self) -> Result<String, Error> {
-        let host = self.header(HOST.as_str()).and_then(|host| host.parse::<http::uri::Authority>().ok());
-        let host = host.or_else(|| self.request.uri.authority().cloned());
+        let host = origin::authority(&self.request);
         let host = host.ok_or_else(|| Error::invalid_argument("The request has no valid Host header."))?;
-        Ok(format!("{}://{host}", if self.request.extensions.get::<OverTls>().is_some() { "https" } else { "http" }))
+        Ok(format!("{}://{host}", if self.peer.is_tls { "https" } else { "http" }))
     }
 
     /// The decoded path segment for `{name}` in the operation's route.
@@ -122,7 +102,7 @@ impl Call {
     }
 
     fn subject(&self) -> Subject<'_> {
-        Subject { principal: &self.principal, host: self.peer, api: self.operation }
+        Subject { principal: &self.principal, host: self.peer.address.ip(), api: self.operation }
     }
 
     /// Authorizes this operation on the resource `arn`. For a user without a policy, ACLs decide on `acl`.
@@ -132,6 +112,7 @@ impl Call {
 
     /// As [`Call::authorize`], for another action that the operation implies, such as `kinesis:GetRecords`.
     pub fn authorize_action(&self, action: &str, arn: &str, acl: (Operation, ResourceKind, &str)) -> Result<(), Error> {
+        self.name_resource(arn);
         if self.authorizer.allows_action(self.subject(), (action, arn), acl) {
             return Ok(());
         }
@@ -167,16 +148,81 @@ impl Call {
         })
     }
 
-    /// Waits for memory for a large response, in place of the request's.
-    pub async fn reserve(&mut self, bytes: usize) {
-        self.reserved = None;
-        self.reserved = self.memory.reserve(bytes).await;
+    /// Whether the user may call another operation of this service. ACLs do not count.
+    pub fn would_allow(&self, operation: &str, arn: &str) -> bool {
+        self.authorizer.would_allow_action(self.subject(), &format!("{}:{operation}", self.service), arn)
     }
 
-    pub fn reply(self, output: &impl Serialize) -> Result<Response, Error> {
+    /// Whether ACLs allow `operation` on a topic. `None` if a policy decides for the user. Does not audit.
+    pub fn would_acls_allow(&self, operation: Operation, topic: &str) -> Option<bool> {
+        let uses_acls = self.authorizer.uses_acls(self.subject());
+        uses_acls.then(|| self.authorizer.would_allow(self.subject(), operation, ResourceKind::Topic, topic))
+    }
+
+    /// Names the changed resource for the audit log, if the authorization could not.
+    pub fn name_resource(&self, arn: &str) {
+        if let Some(change) = &self.change {
+            change.name_resource(arn);
+        }
+    }
+
+    /// Keeps the call out of the audit log's changes. The handler must then change nothing.
+    pub fn mark_dry_run(&self) {
+        if let Some(change) = &self.change {
+            change.mark_dry_run();
+        }
+    }
+
+    /// Concludes the authentication of an [`unsigned`](crate::Operation::unsigned) call, with the user that its token was
+    /// issued to, or with the reason to refuse it. That user's quotas and share of memory then apply.
+    pub fn authenticate_token(&self, issued_to: Result<&Principal, &Error>) -> Result<(), Error> {
+        let entry = |outcome| {
+            Entry::new(Event::Authentication, self.operation, self.peer.address.ip(), outcome)
+                .on(format!("Service:{}", self.service))
+        };
+        let user = issued_to.map_err(Error::clone);
+        let user = user.inspect_err(|error| audit::record(|| entry(Outcome::Failure).because(&error.message)))?;
+        if self.peer.authenticate(user) {
+            audit::record(|| entry(Outcome::Success).by(user));
+        }
+
+        let mut caller = self.caller.lock();
+        *caller = Caller::new(user, self.peer.pace.clone(), caller.charge.for_user(user));
+        caller.charge.admit(Quota::Bytes(self.row.traffic), 0)
+    }
+
+    /// Charges partitions that the call is about to create to `controller_mutation_rate`.
+    pub fn charge_partitions(&self, count: usize) -> Result<(), Error> {
+        self.caller.lock().charge.admit(Quota::Partitions, count)
+    }
+
+    /// For reservations in a service's own budgets.
+    pub fn holder(&self) -> Holder {
+        self.caller.lock().holder.clone()
+    }
+
+    /// Waits for memory for a large response.
+    pub async fn reserve(&mut self, bytes: usize) -> Result<(), Error> {
+        self.reserved = None;
+        let reserved = self.responses.reserve(&self.holder(), bytes).await;
+        self.reserved = Some(reserved.map_err(|_| Error::out_of_memory(self.service))?);
+        Ok(())
+    }
+
+    pub fn reply(mut self, output: &impl Serialize) -> Result<Response, Error> {
         let body = self.encoding.encode(output)?;
-        let reserved = self.reserved.and_then(|mut all| all.split(body.len().min(all.num_permits())));
-        Ok(response(self.encoding.content_type(), full(Bytes::from_owner(Reserved(body, reserved)))))
+
+        // A change has happened by now, so its response cannot be refused.
+        if self.reserved.is_none() && body.len() > SMALL_RESPONSE_BYTES && self.row.is_read_only() {
+            let reserved = self.responses.reserve_or_evict(&self.holder(), body.len());
+            self.reserved = Some(reserved.map_err(|_| Error::out_of_memory(self.service))?);
+        }
+
+        let body = match self.reserved {
+            Some(reserved) => reserved.attach(body),
+            None => body.into(),
+        };
+        Ok(response(self.encoding.content_type(), full(body)))
     }
 
     /// Responds with a stream of events called `name`. It is polled only as fast as the client reads.

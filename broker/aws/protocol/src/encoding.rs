@@ -6,6 +6,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::error::Error;
+use crate::parsed_size::ParsedSize;
 
 /// A parser's message can quote the input.
 const MAX_MESSAGE_CHARS: usize = 300;
@@ -61,6 +62,21 @@ impl Encoding {
         })
     }
 
+    /// The memory that parsing `body` into untyped values can take, besides the text of its strings.
+    ///
+    /// # Errors
+    /// That exceeds `limit`, or the body is malformed and long enough that it could.
+    pub fn structure_bytes(self, body: &[u8], limit: usize) -> Result<usize, Error> {
+        match self.decode(body) {
+            Ok(ParsedSize(bytes)) if bytes <= limit => Ok(bytes),
+            Ok(ParsedSize(bytes)) => Err(Error::validation(format!(
+                "The objects and lists in the body need {bytes} bytes of memory, and the limit is {limit}; send fewer."
+            ))),
+            // A parser builds everything that precedes the mistake.
+            Err(error) => Some(body.len() * ParsedSize::MAX_EXPANSION).filter(|bytes| *bytes <= limit).ok_or(error),
+        }
+    }
+
     pub fn encode(self, value: &impl Serialize) -> Result<Vec<u8>, Error> {
         let mut bytes = Vec::new();
         let encoded = match self {
@@ -68,5 +84,22 @@ impl Encoding {
             Encoding::Cbor => ciborium::into_writer(value, &mut bytes).map_err(|error| error.to_string()),
         };
         encoded.map(|()| bytes).map_err(|why| Error::internal(format!("Failed to encode the response: {why}")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn small_objects_weigh_more_than_text_of_the_same_length() {
+        let objects = serde_json::json!({"a": vec![serde_json::json!({"b": null}); 1000]});
+        let text = serde_json::json!({"a": "{[,".repeat(4000)});
+        for encoding in [Encoding::Json, Encoding::Cbor] {
+            let bytes = |value| encoding.structure_bytes(&encoding.encode(value).unwrap(), 1 << 20).unwrap();
+            assert!(bytes(&objects) > 700_000 && bytes(&text) < 1000);
+        }
+
+        assert!(Encoding::Cbor.structure_bytes(b"\xbf\x69Timestamp\xc1\x01\xff", 1100).is_ok());
     }
 }

@@ -1,146 +1,176 @@
-//! Takes an HTTP request to its handler: selects the operation, reads the body and checks the signature.
+//! Takes an HTTP request to its handler: selects the operation, admits the request, and charges and audits the call.
 
-use std::net::IpAddr;
-use std::time::Duration;
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use bytes::{Bytes, BytesMut};
-use http::header::EXPECT;
+use bytes::Bytes;
+use futures::TryStreamExt;
 use http::request::Parts;
-use http::{HeaderValue, Request};
-use http_body::Body;
+use http::{HeaderValue, Request, Version};
+use http_body::{Body, Frame};
+use http_body_util::{BodyExt, StreamBody};
+use millrace_http::{Budget, Peer};
+use millrace_security::audit::{self, Entry, Event, Outcome};
 use millrace_security::sigv4::Authorization;
 use millrace_security::{LogRateLimit, Principal};
 use parking_lot::Mutex;
-use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{Instant, timeout_at};
 
 use crate::access::Access;
-use crate::api::{Kind, Row, Selected, Service};
-use crate::call::{Call, Memory, Response, error_response};
+use crate::admission::{Admission, Arrival};
+use crate::api::{BoundHandler, Selected, Service};
+use crate::call::{Call, Response, error_response};
+use crate::caller::Caller;
+use crate::change::Change;
 use crate::encoding::Encoding;
 use crate::error::Error;
-use crate::upload::{Upload, incomplete};
-
-/// A smaller body reserves no memory, so that large ones never delay it.
-const SMALL_BODY_BYTES: usize = 64 << 10;
-const BODY_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// An authenticated request.
-struct Admitted {
-    principal: Principal,
-    /// Empty for an upload.
-    body: Bytes,
-    reserved: Option<OwnedSemaphorePermit>,
-}
+use crate::quotas::{Charge, Quota, QuotaSource};
+use crate::row::{Kind, Traffic};
+use crate::upload::Upload;
 
 /// The services behind one or more ports.
 pub struct Endpoint {
     services: Vec<Service>,
     access: Access,
-    memory: Memory,
+    admission: Admission,
+    /// Apart from the requests' budgets, so that slow readers delay no producer.
+    responses: Budget,
+    quotas: Option<QuotaSource>,
     log_limit: LogRateLimit,
 }
 
+/// A request whose user is known, unless its operation is unsigned.
+struct Authenticated<'a> {
+    selected: Selected<'a>,
+    principal: Principal,
+    body: Bytes,
+}
+
 impl Endpoint {
-    /// Large requests and responses wait once they take `memory_bytes` in total.
-    pub fn new(services: Vec<Service>, access: Access, memory_bytes: usize) -> Endpoint {
-        Endpoint { services, access, memory: Memory::new(memory_bytes), log_limit: LogRateLimit::new() }
+    /// The budgets for requests and responses are fractions of `memory_limit`, in bytes.
+    pub fn new(services: Vec<Service>, access: Access, memory_limit: usize) -> Endpoint {
+        let admission = Admission::new(memory_limit);
+        let responses = Budget::new(memory_limit / 8 * 3);
+        Endpoint { services, access, admission, responses, quotas: None, log_limit: LogRateLimit::new() }
     }
 
-    pub async fn handle(&self, request: Request<impl Body<Data = Bytes> + Send + 'static>, peer: IpAddr) -> Response {
+    #[must_use]
+    pub fn with_quotas(self, quotas: QuotaSource) -> Endpoint {
+        Endpoint { quotas: Some(quotas), ..self }
+    }
+
+    pub async fn handle(&self, request: Request<impl Body<Data = Bytes> + Send + 'static>, peer: Peer) -> Response {
         let (request, body) = request.into_parts();
         let encoding = Encoding::of(&request.headers);
-        let mut response = self.dispatch(request, Upload::new(body), peer).await.unwrap_or_else(|error| {
+
+        let mut response = self.dispatch(request, Upload::new(body), &peer).await.unwrap_or_else(|error| {
             if error.status == 403 && self.log_limit.allows() {
-                tracing::info!(target: "millrace::audit", host = %peer, reason = %error, "authentication failed");
+                tracing::info!(target: "millrace::audit", host = %peer.address.ip(), reason = %error, "authentication failed");
             }
+            peer.close_unless_authenticated();
             error_response(&error, encoding)
         });
+
         if let Ok(id) = HeaderValue::try_from(uuid::Uuid::new_v4().to_string()) {
             response.headers_mut().insert("x-amzn-requestid", id);
         }
         response
     }
 
-    async fn dispatch(&self, request: Parts, mut upload: Upload, peer: IpAddr) -> Result<Response, Error> {
-        let (selected, Admitted { principal, body, reserved }) = match self.admit(&request, &mut upload, peer).await {
-            Ok(admitted) => admitted,
-            Err(error) => {
-                upload.discard().await;
-                return Err(error);
+    async fn dispatch(&self, request: Parts, mut upload: Upload, peer: &Peer) -> Result<Response, Error> {
+        let Some(mut arrival) = self.admission.arrive(&request, upload.declared_bytes, peer).await else {
+            // HTTP/2 resets only the stream, and has too many of them to wait for their ends.
+            if request.version == Version::HTTP_2 {
+                upload.abandon()
+            } else {
+                upload.discard().await
             }
+            return Err(Error::out_of_memory(Authorization::parse(&request.headers).map_or("", |scope| scope.service)));
         };
-        let Selected { service, row, handler, labels } = selected;
-        let Some(handler) = handler else {
+
+        let Authenticated { selected, principal, body } =
+            match self.authenticate(&request, &mut upload, &mut arrival, peer).await {
+                Ok(authenticated) => authenticated,
+                Err(error) => {
+                    // Discarding buffers nothing, and a caller without a key could make it last.
+                    drop(arrival);
+                    upload.discard().await;
+                    return Err(error);
+                }
+            };
+        let row = selected.row;
+        let Some(handler) = selected.handler else {
             let message = format!("{} is not implemented by Millrace. {}", row.name, row.note);
             return Err(Error::new("UnsupportedOperationException", message.trim_end()));
         };
-        let location = self.access.location(Authorization::parse(&request.headers).ok().map(|scope| scope.region));
-        let (encoding, authorizer) = (Encoding::of(&request.headers), self.access.authorizer.clone());
-        let (operation, memory) = (row.name, self.memory.clone());
-        let upload = Mutex::new((row.kind == Kind::Upload).then_some(upload));
-        handler(Call {
-            operation,
+
+        let charge = Charge::new(self.quotas.clone(), selected.service, &principal);
+        if row.kind != Kind::Unsigned {
+            charge.admit(Quota::RequestTime, 0)?;
+            charge.admit(Quota::Bytes(row.traffic), if row.traffic == Traffic::Produce { body.len() } else { 0 })?;
+        }
+
+        let caller = Caller::new(&principal, peer.pace.clone(), charge.clone());
+        let _memory = self.admission.reserve(&selected, &request, &body, &caller.holder).await?;
+        drop(arrival);
+
+        let is_audited = audit::is_enabled() && row.traffic == Traffic::None && !row.is_read_only();
+        let entry = || Entry::new(Event::Change, row.name, peer.address.ip(), Outcome::Unknown).by(&principal);
+        let call = Call {
+            operation: row.name,
+            change: is_audited.then(|| Change::begin(entry())),
             principal,
-            location,
+            location: self.access.location(Authorization::parse(&request.headers).ok().map(|scope| scope.region)),
+            encoding: Encoding::of(&request.headers),
             request,
-            service,
-            peer,
-            labels,
-            encoding,
+            row,
+            service: selected.service,
+            peer: peer.clone(),
+            caller: Arc::new(Mutex::new(caller)),
+            labels: selected.labels,
             body,
-            upload,
-            authorizer,
-            memory,
-            reserved,
-        })
-        .await
+            upload: Mutex::new((row.kind == Kind::Upload).then(|| upload.throttled(charge))),
+            authorizer: self.access.authorizer.clone(),
+            responses: self.responses.clone(),
+            reserved: None,
+        };
+        run(handler, call).await
     }
 
-    /// Selects the operation and authenticates the request.
-    async fn admit(
+    /// Selects the operation, reads the body and checks the signature.
+    async fn authenticate(
         &self,
         request: &Parts,
         upload: &mut Upload,
-        peer: IpAddr,
-    ) -> Result<(Selected<'_>, Admitted), Error> {
+        arrival: &mut Arrival,
+        peer: &Peer,
+    ) -> Result<Authenticated<'_>, Error> {
+        let address = peer.address.ip();
         let selected = self.select(request, Authorization::parse(&request.headers).ok().map(|scope| scope.service));
-        if !selected.as_ref().is_ok_and(|selected| selected.row.kind == Kind::Unsigned) {
-            self.access.precheck(request, peer)?;
+        let is_signed = !selected.as_ref().is_ok_and(|selected| selected.row.kind == Kind::Unsigned);
+
+        let (service, action) =
+            selected.as_ref().map_or(("Unknown", "Unknown"), |selected| (selected.service, selected.row.name));
+        let entry =
+            |outcome| Entry::new(Event::Authentication, action, address, outcome).on(format!("Service:{service}"));
+        let audit_failure = |error: &Error| {
+            if error.status == 403 {
+                let claimed = || self.access.claimed_principal(request).map(|user| user.to_string());
+                audit::record(|| Entry { principal: claimed(), ..entry(Outcome::Failure).because(&error.message) });
+            }
+        };
+
+        if is_signed {
+            self.access.precheck(request, address).inspect_err(audit_failure)?;
         }
         let selected = selected?;
-        if selected.row.kind == Kind::Upload {
-            let principal = self.access.authenticate_upload(request)?;
-            if request.headers.contains_key(EXPECT) {
-                upload.send_continue().await;
-            }
-            return Ok((selected, Admitted { principal, body: Bytes::new(), reserved: None }));
-        }
-        let (body, reserved) = self.read(upload, selected.row).await?;
-        let principal = match selected.row.kind {
-            Kind::Unsigned => Principal::anonymous(),
-            Kind::Buffered | Kind::Upload => self.access.authenticate(request, &body)?,
-        };
-        Ok((selected, Admitted { principal, body, reserved }))
-    }
+        let verified = self.admission.authenticate(&self.access, &selected, request, upload, arrival).await;
+        let (principal, body) = verified.inspect_err(audit_failure)?;
 
-    /// Reads a whole body within the operation's limit.
-    async fn read(&self, upload: &mut Upload, row: Row) -> Result<(Bytes, Option<OwnedSemaphorePermit>), Error> {
-        let size = upload.declared_bytes.unwrap_or(row.max_body);
-        let too_large = || Error::validation(format!("A {} request must not exceed {} bytes.", row.name, row.max_body));
-        if size > row.max_body {
-            return Err(too_large());
+        if is_signed && peer.authenticate(&principal) && principal.as_iam().is_some() {
+            audit::record(|| entry(Outcome::Success).by(&principal));
         }
-        let reserved = if size > SMALL_BODY_BYTES { self.memory.reserve(size).await } else { None };
-        let (mut body, deadline) =
-            (BytesMut::with_capacity(upload.declared_bytes.unwrap_or(0)), Instant::now() + BODY_TIMEOUT);
-        while let Some(bytes) = timeout_at(deadline, upload.next()).await.map_err(|_| incomplete())?? {
-            if body.len() + bytes.len() > row.max_body {
-                return Err(too_large());
-            }
-            body.extend_from_slice(&bytes);
-        }
-        Ok((body.freeze(), reserved))
+        Ok(Authenticated { selected, principal, body })
     }
 
     /// Only the signing name distinguishes some REST routes.
@@ -157,4 +187,40 @@ impl Endpoint {
             Error::new("UnknownOperationException", message).with_status(status)
         })
     }
+}
+
+/// Runs the handler, and charges its time and its response.
+async fn run(handler: &BoundHandler, call: Call) -> Result<Response, Error> {
+    let traffic = call.row.traffic;
+    let pace = call.peer.pace.clone();
+    let caller = call.caller.clone();
+    let change = call.change.clone();
+
+    let mut handling = handler(call);
+    let mut busy = Duration::ZERO;
+    let timed = poll_fn(|cx| {
+        let began = Instant::now();
+        let polled = handling.as_mut().poll(cx);
+        busy += began.elapsed();
+        polled
+    });
+    let result = timed.await;
+
+    let charge = caller.lock().charge.clone();
+    charge.add(Quota::RequestTime, busy.as_secs_f64() * 100.0);
+    if let Some(change) = change {
+        change.finish(result.as_ref().err());
+    }
+
+    let response = result?;
+    if traffic != Traffic::Consume {
+        return Ok(response);
+    }
+    if let Some(bytes) = response.size_hint().exact() {
+        charge.add(Quota::Bytes(traffic), bytes as f64);
+        return Ok(response);
+    }
+    Ok(response.map(|body| {
+        StreamBody::new(charge.throttle(traffic, pace, body.into_data_stream()).map_ok(Frame::data)).boxed_unsync()
+    }))
 }

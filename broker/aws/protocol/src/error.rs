@@ -1,5 +1,6 @@
 //! Errors in AWS's form.
 
+use millrace_security::encryption::EncryptError;
 use millrace_security::sigv4::SignatureError;
 
 /// An error response. SDKs retry a status of 500 and above.
@@ -48,9 +49,33 @@ impl Error {
         Error::new("AccessDeniedException", message)
     }
 
+    /// Nothing happened, and the client should retry after a backoff. `service` is a signing name.
+    pub fn throttled(service: &str, message: impl Into<String>) -> Error {
+        let (code, status) = match service {
+            "kinesis" => ("ProvisionedThroughputExceededException", 400),
+            "firehose" => ("ServiceUnavailableException", 503),
+            "kinesisvideo" => ("ClientLimitExceededException", 400),
+            _ => ("TooManyRequestsException", 429),
+        };
+        Error::new(code, message).with_status(status)
+    }
+
+    pub(crate) fn out_of_memory(service: &str) -> Error {
+        Error::throttled(
+            service,
+            "Other calls use the memory, or this caller's share of it; send fewer at once, or raise memory.limit.",
+        )
+    }
+
     /// The request may or may not have taken effect.
     pub fn internal(message: impl Into<String>) -> Error {
         Error::new("InternalFailureException", message).with_status(500)
+    }
+}
+
+impl From<EncryptError> for Error {
+    fn from(error: EncryptError) -> Error {
+        Error::internal(error.to_string())
     }
 }
 
@@ -59,7 +84,9 @@ impl From<SignatureError> for Error {
         let code = match error {
             SignatureError::Missing => "MissingAuthenticationTokenException",
             SignatureError::Malformed(_) => "IncompleteSignatureException",
-            SignatureError::Expired(_) | SignatureError::Mismatch => "InvalidSignatureException",
+            SignatureError::Expired(_) | SignatureError::Mismatch | SignatureError::ForeignHost => {
+                "InvalidSignatureException"
+            }
             SignatureError::UnknownKey => "UnrecognizedClientException",
         };
         Error::new(code, error.to_string()).with_status(403)

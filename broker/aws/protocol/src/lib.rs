@@ -2,14 +2,20 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod access;
+mod admission;
 mod api;
 mod call;
+mod caller;
+mod change;
 pub mod cluster;
 mod encoding;
 mod endpoint;
 mod error;
 mod event_stream;
 pub mod paging;
+mod parsed_size;
+mod quotas;
+mod row;
 mod server;
 pub mod tags;
 mod upload;
@@ -22,6 +28,8 @@ pub use call::{Call, Empty, Response, streaming_response};
 pub use encoding::Encoding;
 pub use endpoint::Endpoint;
 pub use error::Error;
-pub use server::{TlsSource, serve};
+pub use millrace_http::TlsSource;
+pub use quotas::QuotaSource;
+pub use server::{MAX_CONNECTIONS_PER_ADDRESS, serve};
 pub use upload::Upload;
 pub use values::{Blob, IsoTimestamp, List, Timestamp};

@@ -1,6 +1,7 @@
 //! A request body as it arrives.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,10 +9,13 @@ use futures::stream::{BoxStream, Peekable};
 use futures::{StreamExt, TryStreamExt};
 use http_body::Body;
 use http_body_util::BodyExt;
+use millrace_http::Pace;
 use tokio::runtime::Handle;
 use tokio::time::timeout;
 
 use crate::error::Error;
+use crate::quotas::Charge;
+use crate::row::Traffic;
 
 /// A refused request's body is read and discarded for this long. A client that is still sending would otherwise see a
 /// connection reset instead of the error.
@@ -53,6 +57,17 @@ impl Upload {
         if let Some(data) = &mut self.data {
             let _ = timeout(CONTINUE_TIMEOUT, Pin::new(data).peek()).await;
         }
+    }
+
+    /// Reads no faster than the user's quota allows.
+    pub(crate) fn throttled(mut self, charge: Arc<Charge>) -> Upload {
+        self.data = self.data.take().map(|data| charge.throttle(Traffic::Produce, Pace::default(), data).peekable());
+        self
+    }
+
+    /// Leaves the rest unread.
+    pub(crate) fn abandon(mut self) {
+        self.data = None;
     }
 
     pub(crate) async fn discard(mut self) {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use millrace_aws::Error;
+use millrace_http::Holder;
 
 use crate::index::Entry;
 use crate::matroska::{Cluster, Header};
@@ -47,7 +48,7 @@ impl Video {
 
     /// An MP4 file that starts at time 0. It ends before the entry that would exceed its size limit.
     pub(crate) async fn clip(self: &Arc<Self>, stream: OpenStream, entries: Vec<Entry>) -> Result<Media, Error> {
-        let (video, permit) = (self.clone(), self.connect()?);
+        let (video, permit) = (self.clone(), self.connect(&stream)?);
         let mut placed: Vec<(Entry, i64)> = Vec::new();
         for entry in within_limit(entries.into_iter()) {
             let position_ns = match placed.last() {
@@ -74,8 +75,8 @@ impl Video {
     }
 
     /// The newest `seconds` of a stream as MP4, within the limits of GetClip. The caller must authorize its user.
-    pub async fn latest_clip(self: &Arc<Self>, name: &str, seconds: u32) -> Result<Media, Error> {
-        let stream = self.open(View::find(&self.cluster.image(), name)?)?;
+    pub async fn latest_clip(self: &Arc<Self>, name: &str, seconds: u32, holder: Holder) -> Result<Media, Error> {
+        let stream = self.open(View::find(&self.cluster.image(), name)?, holder)?;
         let from = (stream.storage.end().await? - MAX_CLIP_FRAGMENTS as i64).max(0);
         let entries = stream.storage.select(Selector::ALL, Some(from), MAX_CLIP_FRAGMENTS).await?;
         let last = entries.last().ok_or_else(no_fragments)?.clone();

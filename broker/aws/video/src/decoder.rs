@@ -7,10 +7,10 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use futures::{Stream, StreamExt};
 use millrace_aws::Error;
+use millrace_http::{Holder, Worker, Workers};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::unix::pipe;
-use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
 use crate::matroska::{ClusterCollector, Parser};
@@ -36,13 +36,13 @@ pub struct ImageFormat {
 
 pub struct Decoder {
     program: PathBuf,
-    slots: Semaphore,
+    slots: Workers,
 }
 
 /// The right to run one process at a time.
 pub struct Slot<'a> {
     program: &'a PathBuf,
-    _permit: SemaphorePermit<'a>,
+    _permit: Worker,
 }
 
 /// The images of one run, in the order of their timestamps.
@@ -62,12 +62,12 @@ impl Drop for Process {
 
 impl Decoder {
     pub fn new(program: PathBuf) -> Decoder {
-        Decoder { program, slots: Semaphore::new(MAX_PROCESSES) }
+        Decoder { program, slots: Workers::new(MAX_PROCESSES) }
     }
 
-    pub async fn slot(&self) -> Result<Slot<'_>, Error> {
+    pub async fn slot(&self, holder: &Holder) -> Result<Slot<'_>, Error> {
         let busy = format!("This broker serves {MAX_PROCESSES} GetImages requests at a time; retry.");
-        let permit = timeout(QUEUE_TIMEOUT, self.slots.acquire()).await.ok().and_then(Result::ok);
+        let permit = timeout(QUEUE_TIMEOUT, self.slots.acquire(&holder.caller)).await.ok();
         Ok(Slot {
             program: &self.program,
             _permit: permit.ok_or_else(|| Error::new("ClientLimitExceededException", busy))?,

@@ -3,7 +3,6 @@
 use bytes::Bytes;
 
 use crate::ingest::{Action, Ingest};
-use crate::keys::MasterKeys;
 use crate::matroska::{Cluster, ClusterCollector, Parser, sample, write_cluster, write_tags};
 use crate::mp4;
 
@@ -37,7 +36,7 @@ fn ingest(input: &[u8], piece_len: usize) -> Vec<(Bytes, usize)> {
 
 /// Fragments do not depend on how the input arrives, and each is valid Matroska by itself.
 pub fn check(input: &[u8]) {
-    let _ = MasterKeys::parse(input);
+    let _ = millrace_security::encryption::MasterKeys::parse(input);
     let fragments = ingest(input, input.len().max(1));
     assert_eq!(fragments, ingest(input, 3));
     for (bytes, cluster_start) in fragments {

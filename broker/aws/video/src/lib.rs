@@ -2,7 +2,6 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod api;
-mod cipher;
 mod clip;
 mod decoder;
 #[cfg(fuzzing)]

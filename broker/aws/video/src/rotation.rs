@@ -6,7 +6,7 @@ use std::time::Duration;
 use millrace_aws::Error;
 use millrace_security::LogRateLimit;
 
-use crate::keys::MasterKeys;
+use crate::keys::{DataKey, load_master_keys};
 use crate::service::Video;
 use crate::storage::INDEX_PARTITION;
 use crate::stream::{Stream, View};
@@ -20,7 +20,7 @@ pub async fn rotate_keys(video: Arc<Video>) {
     loop {
         tokio::time::sleep(RELOAD_INTERVAL).await;
         let path = path.clone();
-        let Ok(loaded) = tokio::task::spawn_blocking(move || MasterKeys::load(&path)).await else { return };
+        let Ok(loaded) = tokio::task::spawn_blocking(move || load_master_keys(&path)).await else { return };
         let error = loaded.map(|keys| *video.keys.write() = keys).err();
         if let Some(error) = error.as_ref().filter(|_| error != last_error) {
             tracing::warn!(%error, "failed to reload the master keys; the previous ones stay in use");
@@ -56,7 +56,7 @@ pub async fn rotate_keys(video: Arc<Video>) {
 async fn rewrap(video: &Video, view: &View) -> Result<(), Error> {
     let data_key = {
         let keys = video.keys.read();
-        keys.wrap(&view.name, &keys.unwrap_key(&view.name, &view.stream.data_key)?)?
+        DataKey::wrap(&keys, &view.name, &view.stream.data_key.unwrap_key(&keys, &view.name)?)?
     };
     Ok(video.cluster.alter(vec![view.replace(&Stream { data_key, ..view.stream.clone() })?]).await?)
 }

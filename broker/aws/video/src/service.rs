@@ -2,33 +2,26 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use millrace_aws::Error;
 use millrace_aws::cluster::Cluster;
+use millrace_http::{Budget, Holder, Slot, Slots};
+use millrace_security::encryption::{Cipher, MasterKeys};
 use parking_lot::RwLock;
 use serde::Serialize;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::cipher::Cipher;
 use crate::decoder::Decoder;
 use crate::index::Entry;
-use crate::keys::MasterKeys;
+use crate::keys::load_master_keys;
 use crate::storage::Storage;
 use crate::stream::{View, acl_topic};
 use crate::time_ranges::TimeRanges;
 
-/// A broker allows one media connection for this much of `memory.limit`. A connection holds one chunk and its copies.
+/// A user may have one media connection for this much of `memory.limit`. A connection holds one chunk and its copies.
 const BYTES_PER_CONNECTION: usize = 1 << 20;
-/// Whole fragments, for MP4 and images, may use `memory.limit` divided by this.
-const FRAGMENT_MEMORY_DIVISOR: usize = 4;
-/// Fragments above this size share three quarters of that memory.
-const LARGE_FRAGMENT_BYTES: usize = 4 << 20;
-const MEMORY_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A response body that is produced as it is read.
 pub type Media = BoxStream<'static, Result<Bytes, Error>>;
@@ -50,10 +43,9 @@ pub struct Video {
     /// Cancelled when the broker shuts down.
     pub(crate) stop: CancellationToken,
     time_ranges: Arc<TimeRanges>,
-    connections: Arc<Semaphore>,
+    connections: Slots<Arc<str>>,
+    /// For whole fragments, which MP4 and images need.
     fragment_memory: Budget,
-    /// A large fragment waits here first, so that it does not delay small ones in the queue of `fragment_memory`.
-    large_fragment_memory: Budget,
 }
 
 #[derive(Debug, Clone, Serialize)]
@@ -76,38 +68,8 @@ pub struct StreamSummary {
 pub(crate) struct OpenStream {
     pub storage: Storage,
     pub cipher: Arc<Cipher>,
-}
-
-struct Budget {
-    free: Arc<Semaphore>,
-    total_bytes: usize,
-}
-
-impl Budget {
-    fn new(total_bytes: usize) -> Budget {
-        Budget { free: Arc::new(Semaphore::new(total_bytes)), total_bytes }
-    }
-
-    /// A request for more than the budget gets all of it.
-    async fn reserve(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Error> {
-        let permit =
-            self.free.clone().acquire_many_owned(u32::try_from(bytes.min(self.total_bytes)).unwrap_or(u32::MAX));
-        timeout(MEMORY_TIMEOUT, permit).await.ok().and_then(Result::ok).ok_or_else(|| {
-            Error::new(
-                "ClientLimitExceededException",
-                "Other requests hold the memory for fragments; retry, or raise memory.limit.",
-            )
-        })
-    }
-}
-
-/// Returns its memory once the last slice of it is dropped.
-struct Reserved(Vec<u8>, #[expect(dead_code, reason = "held until dropped")] [OwnedSemaphorePermit; 2]);
-
-impl AsRef<[u8]> for Reserved {
-    fn as_ref(&self) -> &[u8] {
-        &self.0
-    }
+    /// Whom connections and memory are charged to.
+    pub holder: Holder,
 }
 
 impl Video {
@@ -115,12 +77,12 @@ impl Video {
     /// The key file cannot be used.
     pub fn new(cluster: Cluster, settings: Settings, stop: CancellationToken) -> Result<Arc<Video>, String> {
         Ok(Arc::new(Video {
-            keys: RwLock::new(settings.key_file.as_deref().map(MasterKeys::load).transpose()?.unwrap_or_default()),
+            keys: RwLock::new(settings.key_file.as_deref().map(load_master_keys).transpose()?.unwrap_or_default()),
             decoder: Decoder::new(settings.ffmpeg.clone()),
             time_ranges: Arc::default(),
-            connections: Arc::new(Semaphore::new(settings.memory_limit / BYTES_PER_CONNECTION)),
-            fragment_memory: Budget::new(settings.memory_limit / FRAGMENT_MEMORY_DIVISOR),
-            large_fragment_memory: Budget::new(settings.memory_limit / FRAGMENT_MEMORY_DIVISOR / 4 * 3),
+            // A quarter more than one user may have.
+            connections: Slots::new(settings.memory_limit / BYTES_PER_CONNECTION * 5 / 4),
+            fragment_memory: Budget::new(settings.memory_limit / 8 * 3),
             cluster,
             settings,
             stop,
@@ -147,16 +109,16 @@ impl Video {
         Storage { view: Arc::new(view), cluster: self.cluster.clone(), time_ranges: self.time_ranges.clone() }
     }
 
-    pub(crate) fn open(&self, view: View) -> Result<OpenStream, Error> {
-        let key = self.keys.read().unwrap_key(&view.name, &view.stream.data_key)?;
+    pub(crate) fn open(&self, view: View, holder: Holder) -> Result<OpenStream, Error> {
+        let key = view.stream.data_key.unwrap_key(&self.keys.read(), &view.name)?;
         let cipher = Cipher::new(&key).ok_or_else(|| Error::internal("The stream's data key has the wrong length."))?;
-        Ok(OpenStream { storage: self.storage(view), cipher: Arc::new(cipher) })
+        Ok(OpenStream { storage: self.storage(view), cipher: Arc::new(cipher), holder })
     }
 
     /// Admits a request that transfers media, until the permit is dropped.
-    pub(crate) fn connect(&self) -> Result<OwnedSemaphorePermit, Error> {
-        self.connections.clone().try_acquire_owned().map_err(|_| {
-            let limit = self.settings.memory_limit / BYTES_PER_CONNECTION;
+    pub(crate) fn connect(&self, stream: &OpenStream) -> Result<Slot<Arc<str>>, Error> {
+        let limit = self.settings.memory_limit / BYTES_PER_CONNECTION;
+        self.connections.try_take(stream.holder.caller.clone(), limit).ok_or_else(|| {
             let why = format!("This broker has {limit} media connections; use another broker, or raise memory.limit.");
             Error::new("ConnectionLimitExceededException", why)
         })
@@ -164,14 +126,15 @@ impl Video {
 
     /// Reads a whole fragment. A task must drop one fragment before it loads the next.
     pub(crate) async fn load(&self, stream: &OpenStream, entry: &Entry) -> Result<Bytes, Error> {
-        let large_bytes = if entry.bytes > LARGE_FRAGMENT_BYTES { entry.bytes } else { 0 };
-        let permits =
-            [self.large_fragment_memory.reserve(large_bytes).await?, self.fragment_memory.reserve(entry.bytes).await?];
+        let busy = "Other requests hold the memory for fragments; retry, or raise memory.limit.";
+        let reserved = self.fragment_memory.reserve(&stream.holder, entry.bytes).await;
+        let reserved = reserved.map_err(|_| Error::new("ClientLimitExceededException", busy))?;
+
         let mut data = Vec::with_capacity(entry.bytes);
         for index in 0..entry.chunks.len() {
             data.extend_from_slice(&stream.chunk(entry, index).await?);
         }
-        Ok(Bytes::from_owner(Reserved(data, permits)))
+        Ok(reserved.attach(data))
     }
 }
 

@@ -9,8 +9,8 @@ use millrace_aws::cluster::{Cluster, ClusterError, Route};
 use millrace_client::leader::{Fetched, Read};
 use millrace_metadata::ErrorCode;
 use millrace_records::BatchBuilder;
+use millrace_security::encryption::Cipher;
 
-use crate::cipher::Cipher;
 use crate::index::Entry;
 use crate::stream::{View, not_found};
 use crate::time_ranges::TimeRanges;

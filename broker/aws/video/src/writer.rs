@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use millrace_aws::{Error, Timestamp, Upload};
+use millrace_security::encryption::random;
 use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use crate::cipher::random;
 use crate::index::{Entry, NUMBERS_PER_MS};
 use crate::ingest::{Action, Ingest};
 use crate::matroska::{ErrorId, MediaError};
@@ -140,7 +140,7 @@ impl Writer {
     }
 
     async fn flush(&mut self) -> Result<(), MediaError> {
-        let OpenStream { storage, cipher } = &self.stream;
+        let OpenStream { storage, cipher, .. } = &self.stream;
         storage.append_chunk(cipher, &mut self.entry, &self.chunk).await.map_err(storage_failure)?;
         self.chunk.clear();
         Ok(())

@@ -43,6 +43,8 @@ pub struct PartitionRecords {
     pub records: Vec<Record>,
     /// The next fetch offset. Control batches and compaction can put it beyond the last record's successor.
     pub next_offset: i64,
+    /// Whether the log lacks an offset of this range, as after compaction. Markers and aborted records are no gaps.
+    pub has_gaps: bool,
 }
 
 #[derive(Default)]
@@ -277,15 +279,19 @@ impl Position {
         let from = self.offset;
         let mut aborted = AbortedFilter::new(data.aborted_transactions.filter(|_| read_committed).unwrap_or_default());
         let mut next_offset = from;
+        let mut has_gaps = false;
         let mut records = decode_filtered(data.records.unwrap_or_default(), from, |batch| {
-            next_offset = next_offset.max(batch.view().last_offset() + 1);
-            !aborted.is_aborted(batch.view())
+            let view = batch.view();
+            let end = view.last_offset() + 1;
+            has_gaps |= end - i64::from(view.count()) > next_offset;
+            next_offset = next_offset.max(end);
+            !aborted.is_aborted(view)
         })?;
         self.offset = next_offset;
         if let Some(to) = self.to {
             records.retain(|record| record.offset < to);
         }
-        Ok((next_offset > from).then_some(PartitionRecords { partition, records, next_offset }))
+        Ok((next_offset > from).then_some(PartitionRecords { partition, records, next_offset, has_gaps }))
     }
 }
 

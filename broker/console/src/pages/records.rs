@@ -140,7 +140,7 @@ async fn list_step(cx: &Cx<'_>, topic: &str) -> Result<Reply, Error> {
         format: Format::named(cx.params.get("format")),
         max_rows: cx.params.number::<usize>("rows")?.unwrap_or(PAGE_RECORDS).clamp(1, PAGE_RECORDS),
     };
-    let _permit = cx.scans.acquire().await;
+    let _permit = cx.scans.acquire(&cx.holder.caller).await;
     let mut step = scan.step(cursor.clone()).await?;
     step.rest.0.extend(cursor.pending().map(|partition| (partition, PENDING)));
     unavailable.extend(&step.unavailable);
@@ -181,7 +181,7 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
     if !(0..cx.client.partition_count(topic).unwrap_or(0)).contains(&partition) {
         return Err(millrace_client::Error::UnknownPartition { topic: topic.into(), partition }.into());
     }
-    let _permit = cx.scans.acquire().await;
+    let _permit = cx.scans.acquire(&cx.holder.caller).await;
     let fetched = fetch(&cx.client, (topic, partition), offset, 1).await?;
     let Some(record) = fetched.records.into_iter().find(|record| record.offset == offset) else {
         let what = format!("Partition {topic}-{partition} has no committed record at offset {offset}.");

@@ -41,6 +41,6 @@ pub async fn player(cx: &Cx<'_>) -> Result<Reply, Error> {
 
 pub async fn clip(cx: &Cx<'_>) -> Result<Reply, Error> {
     let (name, seconds) = authorize(cx).await?;
-    let clip = cx.host.latest_clip(name, seconds).await;
+    let clip = cx.host.latest_clip(name, seconds, &cx.session.principal, cx.holder.clone()).await;
     clip.map(Reply::Video).map_err(|why| Error::failed(why, "`millrace video put` sends media to a stream."))
 }

@@ -29,7 +29,7 @@ pub const LOGGERS: &[(&str, &[&str])] = &[
             "millrace_core::suspect_leaders",
         ],
     ),
-    ("millrace_broker::http", &[]),
+    ("millrace_broker::http", &["millrace_http"]),
     ("millrace_broker::login", &["millrace_api::authentication"]),
     ("millrace_broker::metrics", &["millrace_core::metrics"]),
     ("millrace_broker::net", &["millrace_net"]),

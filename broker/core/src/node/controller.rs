@@ -74,6 +74,7 @@ impl ControllerState {
         }
         self.config.update(&image);
         self.authorizer.follow(image.acls());
+        self.authorizer.follow_topics(&image);
         if let Some(login) = &self.login {
             login.load_users(&self.scram, &image);
         }

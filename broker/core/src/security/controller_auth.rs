@@ -10,11 +10,24 @@ use millrace_controller::{Caller, NodeAuthorizer, NodeSasl, SaslExchange, SaslSt
 use millrace_metadata::Image;
 use millrace_metadata::scram::{MIN_ITERATIONS, ScramUser};
 use millrace_net::tls::ListenerTls;
+use millrace_security::audit::{self, Entry, Event, Outcome};
 use millrace_security::sasl::{
     Login, LoginStep, Mechanism, SaslConfig, ScramCredentialCache, Session, credential, random_text, salted_password,
 };
 use millrace_security::{Authorizer, AuthorizerConfig, CLUSTER_NAME, Operation, Principal, ResourceKind, Subject};
 use parking_lot::Mutex;
+
+const HANDSHAKE: &str = "NodeHandshake";
+
+/// Writes a node's handshake on the controller listener to the audit log.
+pub(super) fn audit_handshake(caller: &Caller<'_>, principal: Option<Principal>, result: Result<(), &str>) {
+    let outcome = if result.is_ok() { Outcome::Success } else { Outcome::Failure };
+    audit::record(|| Entry {
+        principal: principal.map(|principal| principal.to_string()),
+        reason: result.err().map(str::to_owned),
+        ..Entry::new(Event::Authentication, HANDSHAKE, caller.address, outcome).on(format!("Cluster:{CLUSTER_NAME}"))
+    });
+}
 
 /// Requires `ClusterAction`, as Kafka's `ControllerApis` do.
 #[derive(Debug)]
@@ -48,6 +61,9 @@ impl NodeAuthorizer for ControllerAuthorizer {
         if authorizer.would_allow(subject, Operation::ClusterAction, ResourceKind::Cluster, CLUSTER_NAME) {
             return Ok(());
         }
+        let denial = || Entry::new(Event::Denial, HANDSHAKE, caller.address, Outcome::Denied).by(&principal);
+        audit::record(|| denial().on(format!("Cluster:{CLUSTER_NAME}")).because("ClusterAction"));
+
         let remedy = match principal == Principal::anonymous() {
             true => {
                 "use SSL or SASL on the controller listener, or add an ACL for the nodes' hosts; see docs/security.md"
@@ -128,6 +144,10 @@ impl NodeSasl for ControllerLogin {
             .handshake(mechanism, true, Instant::now(), random_text(rand::random()))
             .map_err(|error| error.reason)?;
         Ok(Box::new(Server(session)))
+    }
+
+    fn audit(&self, caller: &Caller<'_>, result: Result<(), &str>) {
+        audit_handshake(caller, caller.user.map(Principal::user), result);
     }
 }
 

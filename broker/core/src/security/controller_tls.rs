@@ -33,6 +33,11 @@ impl NodeTls for NodeCertificates {
         self.tls.context().check_node(caller.certificate, caller.node, caller.hosts).map_err(|error| error.to_string())
     }
 
+    fn audit(&self, caller: &Caller<'_>, result: Result<(), &str>) {
+        let principal = self.tls.context().principal(caller.certificate.map(std::slice::from_ref));
+        super::controller_auth::audit_handshake(caller, principal.ok().filter(|_| result.is_ok()), result);
+    }
+
     fn explain(&self, error: &io::Error) -> String {
         explain(error)
     }

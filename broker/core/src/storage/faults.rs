@@ -97,6 +97,13 @@ impl StorageHealth {
         self.faults.store(Arc::new(faults));
     }
 
+    /// What a backup of this broker cannot restore: damaged records, or a log that conflicts with its leader's.
+    pub fn backup_defect(&self) -> Option<String> {
+        let faults = self.faults.load();
+        let defect = faults.first().filter(|fault| matches!(fault.kind, FaultKind::Damaged | FaultKind::Diverged))?;
+        Some(format!("{}. {}", defect.what(), defect.remedy))
+    }
+
     /// Fails while this broker cannot serve records that it should have.
     pub fn check(&self) -> Result<(), String> {
         let faults = self.faults.load();

@@ -5,15 +5,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
-use millrace_metadata::AclSet;
-use millrace_metadata::acl::{Operation, ResourceKind, WILDCARD_PRINCIPAL};
+use millrace_metadata::acl::{CLUSTER_NAME, Operation, ResourceKind, WILDCARD_PRINCIPAL};
+use millrace_metadata::{AclSet, Image};
 
 use super::cache::AclCache;
 use super::decision::Decision;
 use super::denials::Denials;
 use super::index::AclIndex;
 use super::operation_set::OperationSet;
+use super::protected::{BackingTopic, is_control, may_be_backing_topic};
 use super::subject::Subject;
+use crate::audit::{self, Entry, Event, Outcome};
 use crate::iam::{AccessKeys, IamDecision};
 use crate::principal::Principal;
 
@@ -93,6 +95,8 @@ pub struct Authorizer {
     version: AtomicU64,
     /// IAM policies, which take precedence over ACLs.
     access_keys: Option<Arc<AccessKeys>>,
+    /// Has the owners of backing topics.
+    image: ArcSwap<Image>,
     denials: Denials,
 }
 
@@ -123,7 +127,13 @@ impl Authorizer {
     }
 
     fn with(mode: Mode) -> Self {
-        Self { mode, access_keys: None, version: AtomicU64::new(0), denials: Denials::default() }
+        Self {
+            mode,
+            access_keys: None,
+            version: AtomicU64::new(0),
+            image: ArcSwap::default(),
+            denials: Denials::default(),
+        }
     }
 
     /// Authorizes IAM principals by their policies, regardless of ACLs and `super.users`. ACLs decide for a user
@@ -163,6 +173,11 @@ impl Authorizer {
         }
     }
 
+    /// Learns which topics belong to streams. Call it before any handler can see those topics.
+    pub fn follow_topics(&self, image: &Arc<Image>) {
+        self.image.store(image.clone());
+    }
+
     /// A version that changes with every ACL or policy update. A request that waited after its authorization compares
     /// it to know whether to authorize again.
     pub fn version(&self) -> u64 {
@@ -174,7 +189,7 @@ impl Authorizer {
         self.decide(subject, operation, kind, name, |decision| {
             let allowed = decision.allow();
             if !allowed {
-                self.audit(subject, (operation, kind, name), &decision);
+                self.report_denial(subject, operation, kind, name, decision);
             }
             allowed
         })
@@ -191,11 +206,17 @@ impl Authorizer {
         match self.iam_decision(subject, |keys, user| keys.decide_action(user, action, arn)) {
             Some(decision) if decision.allow() => true,
             Some(decision) => {
-                self.audit(subject, (operation, kind, arn), &decision);
+                self.report_denial(subject, operation, kind, arn, decision);
                 false
             }
             None => self.allows(subject, operation, kind, name),
         }
+    }
+
+    /// Whether the key file lets `subject` call an AWS API that has no equivalent ACL. Does not audit.
+    pub fn would_allow_action(&self, subject: Subject<'_>, action: &str, arn: &str) -> bool {
+        let decision = self.iam_decision(subject, |keys, user| keys.decide_action(user, action, arn));
+        decision.map_or(matches!(self.mode, Mode::AllowAll), |decision| decision.allow())
     }
 
     /// Whether ACLs, and not a policy, decide for `subject`.
@@ -203,12 +224,28 @@ impl Authorizer {
         self.iam_decision(subject, |keys, user| keys.decide_action(user, "", "")).is_none()
     }
 
-    fn audit(
+    /// Whether an ACL for the subject's address or network allows `ClusterAction`. Nothing else can identify a node on a
+    /// listener without authentication.
+    pub fn names_node_address(&self, subject: Subject<'_>) -> bool {
+        let Mode::Acls { index, .. } = &self.mode else { return false };
+        index.load().allows_by_address(subject, Operation::ClusterAction, ResourceKind::Cluster, CLUSTER_NAME)
+    }
+
+    /// Counts a denial, and writes it to the log and to the audit log.
+    pub fn report_denial(
         &self,
         subject: Subject<'_>,
-        (operation, kind, name): (Operation, ResourceKind, &str),
-        why: &Decision<'_>,
+        operation: Operation,
+        kind: ResourceKind,
+        name: &str,
+        why: Decision<'_>,
     ) {
+        audit::record(|| Entry {
+            resource: Some(if name.starts_with("arn:") { name.to_owned() } else { format!("{kind:?}:{name}") }),
+            reason: Some(format!("{operation:?}: {why}")),
+            ..Entry::new(Event::Denial, subject.api, subject.host, Outcome::Denied).by(subject.principal)
+        });
+
         if let Some(count) = self.denials.count(subject.principal) {
             tracing::info!(
                 target: "millrace::audit",
@@ -245,6 +282,45 @@ impl Authorizer {
         name: &str,
         consume: impl FnOnce(Decision<'_>) -> T,
     ) -> T {
+        let is_candidate = kind == ResourceKind::Topic && may_be_backing_topic(name);
+        match is_candidate.then(|| BackingTopic::find(&self.image.load(), name)).flatten() {
+            Some(backing) => self.decide_backing_topic(subject, operation, name, &backing, consume),
+            None => self.decide_by_name(subject, operation, kind, name, consume),
+        }
+    }
+
+    /// [`Authorizer::decide`] for the topic `name`, which belongs to a stream.
+    pub fn decide_backing_topic<T>(
+        &self,
+        subject: Subject<'_>,
+        operation: Operation,
+        name: &str,
+        backing: &BackingTopic,
+        consume: impl FnOnce(Decision<'_>) -> T,
+    ) -> T {
+        let is_data = matches!(operation, Operation::Read | Operation::Write);
+        let is_description = matches!(operation, Operation::Describe | Operation::DescribeConfigs);
+        // A policy protects a stream with its own service's actions, which Kafka's actions must not bypass.
+        if (backing.is_private && is_data) || !(is_description || self.uses_acls(subject)) {
+            return consume(Decision::BackingTopic);
+        }
+
+        // ACLs on the topic's own name can restrict access, and never extend it.
+        let kind = ResourceKind::Topic;
+        let is_denied =
+            self.decide_by_name(subject, operation, kind, name, |found| matches!(found, Decision::Denied(_)));
+        let is_open = self.decide_by_name(subject, operation, kind, &backing.owner, |found| found == Decision::Open);
+        self.decide_by_name(subject, operation, kind, if is_denied || is_open { name } else { &backing.owner }, consume)
+    }
+
+    fn decide_by_name<T>(
+        &self,
+        subject: Subject<'_>,
+        operation: Operation,
+        kind: ResourceKind,
+        name: &str,
+        consume: impl FnOnce(Decision<'_>) -> T,
+    ) -> T {
         if let Some(decision) = self.iam_decision(subject, |keys, owner| keys.decide(owner, operation, kind, name)) {
             return consume(decision);
         }
@@ -257,9 +333,20 @@ impl Authorizer {
             return consume(Decision::SuperUser);
         }
         consume(match index.load().decide(subject, operation, kind, name) {
-            Decision::Uncovered if config.allow_if_no_acl => Decision::Open,
+            Decision::Uncovered if config.allow_if_no_acl => self.open_default(subject, kind, name),
             decision => decision,
         })
+    }
+
+    /// What `allow.everyone.if.no.acl.found` grants on a resource without ACLs.
+    fn open_default(&self, subject: Subject<'_>, kind: ResourceKind, name: &str) -> Decision<'static> {
+        let is_manager_admin = || self.access_keys.as_ref().is_some_and(|keys| keys.are_manager_admins());
+        let needs_policy = subject.principal.as_iam().is_some() && !is_manager_admin();
+
+        // A token authenticates as its owner, who may be a node or a super user.
+        let is_identity = matches!(kind, ResourceKind::User | ResourceKind::DelegationToken);
+
+        if needs_policy || is_identity || is_control(kind, name) { Decision::NeedsAcl } else { Decision::Open }
     }
 
     /// Whether `subject` may perform `operation` on at least one resource of this type
@@ -310,7 +397,8 @@ impl Authorizer {
         cache: &AclCache,
     ) -> Result<Granted<&'a str>, Denied<&'a str>> {
         let check = || self.grant(subject, operation, ResourceKind::Topic, topic);
-        if !self.has_acls() || !matches!(operation, Operation::Read | Operation::Write) {
+        // A topic can get an owner without a change of the version.
+        if !self.has_acls() || !matches!(operation, Operation::Read | Operation::Write) || may_be_backing_topic(topic) {
             return check();
         }
         let version = self.version();

@@ -29,6 +29,12 @@ pub enum Decision<'a> {
     NoKey,
     /// The access key file uses policies, the user has none, and no authorizer is configured.
     NoPolicy,
+    /// No ACL matches, and `allow.everyone.if.no.acl.found` does not apply to this principal or resource.
+    NeedsAcl,
+    /// The topic belongs to a stream, and only that stream's AWS API offers the operation.
+    BackingTopic,
+    /// Only the inter-broker listener serves the request.
+    InterBrokerOnly,
 }
 
 impl Decision<'_> {
@@ -41,6 +47,9 @@ impl Decision<'_> {
             | Decision::Uncovered
             | Decision::Nobody
             | Decision::NoKey
+            | Decision::NeedsAcl
+            | Decision::BackingTopic
+            | Decision::InterBrokerOnly
             | Decision::NoPolicy => false,
             Decision::Policy(allows) => *allows,
         }
@@ -64,6 +73,9 @@ impl fmt::Display for Decision<'_> {
             Decision::Policy(true) => f.write_str("the IAM policy allows it"),
             Decision::Policy(false) => f.write_str("the IAM policy does not allow it"),
             Decision::NoPolicy => f.write_str("the user has no IAM policy, and no authorizer is configured"),
+            Decision::NeedsAcl => f.write_str("no ACL matches, and allow.everyone.if.no.acl.found does not apply here"),
+            Decision::BackingTopic => f.write_str("the topic belongs to a stream; use that stream's AWS API"),
+            Decision::InterBrokerOnly => f.write_str("only the inter-broker listener serves it"),
             Decision::NoKey => f.write_str("the access key was revoked"),
         }
     }

@@ -71,6 +71,21 @@ impl AclIndex {
         decision
     }
 
+    /// Whether an ACL with a host other than `*` allows the operation. It ignores Deny.
+    pub fn allows_by_address(
+        &self,
+        subject: Subject<'_>,
+        operation: Operation,
+        kind: ResourceKind,
+        name: &str,
+    ) -> bool {
+        let Some(names) = self.kinds.get(&kind) else { return false };
+        names.matching(name).flatten().any(|matcher| {
+            let is_specific = matcher.acl.permission == Permission::Allow && matcher.acl.host != WILDCARD;
+            is_specific && matcher.matches_operation(operation) && matcher.matches_subject(subject)
+        })
+    }
+
     /// Whether the operation is allowed on at least one resource of this type (`Authorizer.authorizeByResourceType`):
     /// some ACL allows it, and no Deny covers that ACL's whole pattern.
     pub fn allows_any(&self, subject: Subject<'_>, operation: Operation, kind: ResourceKind) -> bool {

@@ -40,6 +40,8 @@ pub struct AccessKeys {
     table: ArcSwap<Table>,
     /// Incremented by each reload.
     version: AtomicU64,
+    /// Replaces the file's `ClusterArn` in policies, because the manager and all its clusters share one file.
+    managed_arn: Option<String>,
 }
 
 #[derive(Default)]
@@ -158,7 +160,28 @@ impl AccessKeys {
     /// # Errors
     /// The file is malformed or uses an unsupported feature.
     pub fn read(text: &str) -> Result<Self, AccessKeysError> {
-        Ok(Self { table: ArcSwap::from_pointee(table(text)?), version: AtomicU64::new(0) })
+        Self::read_for(text, None)
+    }
+
+    /// As [`AccessKeys::read`]. With `managed_arn`, the file is a manager's, and its policies apply to that cluster.
+    pub fn read_for(text: &str, managed_arn: Option<&str>) -> Result<Self, AccessKeysError> {
+        let table = ArcSwap::from_pointee(table(text, managed_arn)?);
+        Ok(Self { table, version: AtomicU64::new(0), managed_arn: managed_arn.map(str::to_owned) })
+    }
+
+    /// Whether the file is a manager's and has no policies. Each key then has every right on that manager.
+    pub(crate) fn are_manager_admins(&self) -> bool {
+        self.managed_arn.is_some() && !self.uses_policies()
+    }
+
+    /// A host that requests may be signed for. `None` if the file allows any.
+    pub fn example_host(&self) -> Option<String> {
+        self.table.load().hosts.first().map(|pattern| pattern.example("manager"))
+    }
+
+    /// The user that a request with this key id claims to be.
+    pub fn claimed_user(&self, id: &str) -> Option<Arc<str>> {
+        self.find(id).0
     }
 
     /// Reloads the file. On error the previous keys stay in use.
@@ -166,7 +189,7 @@ impl AccessKeys {
     /// # Errors
     /// As [`AccessKeys::read`].
     pub fn replace(&self, text: &str) -> Result<(), AccessKeysError> {
-        self.table.store(Arc::new(table(text)?));
+        self.table.store(Arc::new(table(text, self.managed_arn.as_deref())?));
         self.version.fetch_add(1, Ordering::Release);
         Ok(())
     }
@@ -235,15 +258,15 @@ impl AccessKeys {
     }
 }
 
-fn table(text: &str) -> Result<Table, AccessKeysError> {
+fn table(text: &str, managed_arn: Option<&str>) -> Result<Table, AccessKeysError> {
     let value: Value = serde_json::from_str(text).map_err(|error| {
         // serde's own message could quote a secret.
         AccessKeysError(format!("invalid JSON at line {}, column {}", error.line(), error.column()))
     })?;
-    read(&value).map_err(AccessKeysError)
+    read(&value, managed_arn).map_err(AccessKeysError)
 }
 
-fn read(value: &Value) -> Result<Table, String> {
+fn read(value: &Value, managed_arn: Option<&str>) -> Result<Table, String> {
     let file = Object::read(value, "the file", &["ClusterArn", "Hosts", "AccessKeys", "Users"])?;
     let resources = match file.optional("ClusterArn")? {
         Some(arn) => Some(ArnPrefixes::of(arn).ok_or_else(|| {
@@ -252,6 +275,10 @@ fn read(value: &Value) -> Result<Table, String> {
         None => None,
     };
     let mut table = Table { uses_policies: resources.is_some(), ..Table::default() };
+    let resources = match managed_arn {
+        Some(arn) => Some(ArnPrefixes::of(arn).ok_or("managed.cluster.arn is not the ARN of a cluster")?),
+        None => resources,
+    };
     let mut fields = file.optional("ClusterArn")?.unwrap_or_default().split(':').skip(3).map(str::to_owned);
     table.location = fields.next().zip(fields.next());
     if file.get("Hosts").is_some() {

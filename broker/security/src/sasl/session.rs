@@ -88,13 +88,24 @@ pub struct AuthError {
     pub reason: String,
     /// No authentication was attempted, so the connection stays open and unchanged.
     pub keep_open: bool,
+    /// The user name that the client claimed.
+    pub user: Option<String>,
+    /// Whom that name stands for, if that is known.
+    pub principal: Option<Box<Principal>>,
 }
 
 impl AuthError {
     /// Kafka's error for a SASL request after authentication, or on a listener without SASL.
     pub fn already_authenticated(request: &str) -> AuthError {
         let told = format!("{request} request received after successful authentication");
-        AuthError { code: ErrorCode::IllegalSaslState, reason: told.clone(), message: told, keep_open: true }
+        AuthError {
+            code: ErrorCode::IllegalSaslState,
+            reason: told.clone(),
+            message: told,
+            keep_open: true,
+            user: None,
+            principal: None,
+        }
     }
 }
 
@@ -192,6 +203,8 @@ impl Session {
                 message: told,
                 reason: why,
                 keep_open: false,
+                user: None,
+                principal: None,
             });
         };
         self.phase = Phase::Authenticating { mechanism, exchange, framed };
@@ -242,6 +255,7 @@ impl Session {
                 )),
                 reason: "the mechanism changed",
                 user: None,
+                principal: None,
             }),
             _ => exchange.step(token),
         };
@@ -270,6 +284,7 @@ impl Session {
                 client_message: Some(message),
                 reason: "the principal changed",
                 user: Some(user.name().to_owned()),
+                principal: Some(user),
             };
             return Err(self.fail(mechanism, failure));
         }
@@ -284,17 +299,19 @@ impl Session {
 
     fn fail(&mut self, mechanism: Mechanism, failure: Failure) -> AuthError {
         self.phase = Phase::Failed;
-        let Failure { client_message, reason, user } = failure;
+        let Failure { client_message, reason, user, principal } = failure;
         let stage = if self.identity.is_some() { "re-authentication" } else { "authentication" };
         let generic = || {
             format!("Authentication failed during {stage} due to invalid credentials with SASL mechanism {mechanism}")
         };
-        let user = user.map(|user| format!(" of user {}", sanitize(&user)));
+        let of_user = user.as_ref().map(|user| format!(" of user {}", sanitize(user)));
         AuthError {
             code: ErrorCode::SaslAuthenticationFailed,
             message: client_message.unwrap_or_else(generic),
-            reason: format!("{stage}{} failed: {reason} ({mechanism})", user.unwrap_or_default()),
+            reason: format!("{stage}{} failed: {reason} ({mechanism})", of_user.unwrap_or_default()),
             keep_open: false,
+            user,
+            principal: principal.map(Box::new),
         }
     }
 }

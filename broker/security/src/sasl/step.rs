@@ -28,20 +28,27 @@ pub struct Failure {
     pub reason: &'static str,
     /// The user name that the client claimed, if it got that far.
     pub user: Option<String>,
+    /// Whom that name stands for, if that is known.
+    pub principal: Option<Principal>,
 }
 
 impl Failure {
     /// The client gets only the generic message.
     pub(super) fn hidden(reason: &'static str) -> Self {
-        Self { client_message: None, reason, user: None }
+        Self { client_message: None, reason, user: None, principal: None }
     }
 
     /// The client gets `reason` as the message.
     pub(super) fn disclosed(reason: &'static str) -> Self {
-        Self { client_message: Some(reason.to_owned()), reason, user: None }
+        Self { client_message: Some(reason.to_owned()), reason, user: None, principal: None }
     }
 
     pub(super) fn with_user(self, user: &str) -> Self {
-        Self { user: Some(user.to_owned()), ..self }
+        self.with_claim(user, Some(Principal::user(user)))
+    }
+
+    /// For a name that is not a user's, such as the id of an access key or a token.
+    pub(super) fn with_claim(self, name: &str, principal: Option<Principal>) -> Self {
+        Self { user: Some(name.to_owned()), principal, ..self }
     }
 }

@@ -7,6 +7,7 @@ mod tests;
 use std::time::Duration;
 
 use http::header::{AUTHORIZATION, HOST, InvalidHeaderValue};
+use http::uri::Authority;
 use http::{HeaderMap, HeaderValue, Method, Uri};
 use subtle::ConstantTimeEq;
 use thiserror::Error;
@@ -35,6 +36,8 @@ pub enum SignatureError {
     UnknownKey,
     #[error("The signature does not match the request; check the secret access key.")]
     Mismatch,
+    #[error("The request is signed for another host; use a name that Hosts in the access key file allows.")]
+    ForeignHost,
 }
 
 /// A parsed `Authorization` header. Nothing in it is trustworthy before [`Authorization::verify`] succeeds.
@@ -93,7 +96,16 @@ impl<'a> Authorization<'a> {
         let scope = [self.day, self.region, self.service, TERMINATOR];
         let text = string_to_sign(date(request.headers), &scope, &request.canonical(self.signed_headers));
         let is_valid = bool::from(signature(&signer, &scope, &text).as_bytes().ct_eq(self.signature.as_bytes()));
-        user.filter(|_| is_valid).map(|user| Principal::iam(&*user)).ok_or(SignatureError::Mismatch)
+        let user = user.filter(|_| is_valid).ok_or(SignatureError::Mismatch)?;
+
+        let authority = match request.headers.get(HOST) {
+            Some(host) => Authority::try_from(host.as_bytes()).ok(),
+            None => request.uri.authority().cloned(),
+        };
+        if !keys.accepts_host(authority.as_ref().map_or("", Authority::host)) {
+            return Err(SignatureError::ForeignHost);
+        }
+        Ok(Principal::iam(&*user))
     }
 }
 

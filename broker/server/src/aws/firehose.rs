@@ -21,6 +21,7 @@ pub fn settings(config: &BrokerConfig, region: String) -> Result<Settings, Strin
         opensearch_endpoint: url("aws.opensearch.endpoint", &aws.opensearch_endpoint)?,
         glue_endpoint: url("aws.glue.endpoint", &aws.glue_endpoint)?,
         allowed_destinations: AllowList::parse(&aws.firehose_destinations)?,
+        key_file: aws.secret_keys.clone(),
         memory_bytes: aws.firehose_memory_bytes,
     })
 }

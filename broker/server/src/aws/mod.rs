@@ -7,10 +7,12 @@ use std::sync::Arc;
 
 use millrace_api::dispatch::Dispatcher;
 use millrace_aws::cluster::Cluster;
-use millrace_aws::{Access, Authentication, Endpoint, TlsSource};
+use millrace_aws::{Access, Authentication, Endpoint, MAX_CONNECTIONS_PER_ADDRESS, QuotaSource};
 use millrace_config::{AWS_LISTENER, BrokerConfig};
 use millrace_core::Broker;
+use millrace_core::clock::Clock;
 use millrace_firehose::Firehose;
+use millrace_http::AddressLimit;
 use millrace_kinesis::Kinesis;
 use millrace_net::Server;
 use millrace_security::iam::AccessKeys;
@@ -25,9 +27,7 @@ use self::node::LocalNode;
 use crate::error::StartError;
 use crate::metrics::AwsSources;
 
-/// Large requests and responses may use `memory.limit` divided by this.
-const MEMORY_DIVISOR: usize = 4;
-/// As above, for the events of SubscribeToShard. They have their own share, so that slow subscribers delay no producer.
+/// The events of SubscribeToShard may use `memory.limit` divided by this.
 const EVENT_MEMORY_DIVISOR: u64 = 8;
 
 /// Bound sockets that accept no connections yet.
@@ -39,7 +39,7 @@ impl AwsListeners {
         for address in &config.aws.listeners {
             let failed = |error| format!("cannot listen on {address}: {error}; set another address in aws.listeners");
             listeners
-                .push(crate::http::bind(address).await.map_err(|error| StartError::part("AWS APIs", failed(error)))?);
+                .push(millrace_http::bind(address).await.map_err(|error| StartError::part("AWS APIs", failed(error)))?);
         }
         Ok(AwsListeners(listeners))
     }
@@ -73,20 +73,21 @@ impl AwsListeners {
         let firehose = settings.and_then(|settings| Firehose::new(cluster.clone(), settings));
         let firehose = firehose.map_err(|why| StartError::part("Firehose", why))?;
         tasks.spawn(restarting("firehose-supervisor", firehose.clone(), millrace_firehose::supervise));
+        tasks.spawn(restarting("firehose-key-rotation", firehose.clone(), millrace_firehose::rotate_keys));
         let video = Video::new(cluster, video_settings(&config), stop.clone());
         let video = video.map_err(|why| StartError::part("video streams", why))?;
         tasks.spawn(restarting("video-key-rotation", video.clone(), millrace_video::rotate_keys));
         let mut services = vec![millrace_kinesis::API.serve(&kinesis), millrace_firehose::API.serve(&firehose)];
         services.push(millrace_video::API.serve(&video));
-        let memory = usize::try_from(config.memory_limit).unwrap_or(usize::MAX) / MEMORY_DIVISOR;
-        let endpoint = Arc::new(Endpoint::new(services, access, memory));
-        let tls = broker.tls.get(AWS_LISTENER).cloned();
-        let tls = tls.map(|tls| Arc::new(move || tls.context().server().clone()) as TlsSource);
+        let memory = usize::try_from(config.memory_limit).unwrap_or(usize::MAX);
+        let endpoint = Arc::new(Endpoint::new(services, access, memory).with_quotas(quota_source(broker)));
+        let tls = broker.tls.get(AWS_LISTENER).cloned().map(crate::http::tls_source);
         let mut listeners = JoinSet::new();
         for listener in self.0 {
             let address = listener.local_addr().map(|address| address.to_string()).unwrap_or_default();
             tracing::info!(address, tls = tls.is_some(), "serving the AWS APIs");
-            let serve = millrace_aws::serve(listener, endpoint.clone(), tls.clone(), stop.clone());
+            let serve =
+                millrace_aws::serve(listener, endpoint.clone(), tls.clone(), address_limit(broker), stop.clone());
             listeners.spawn(critical("aws-listener", serve));
         }
         Ok(Some(AwsServer { services: AwsSources { kinesis, firehose }, video, listeners, tasks, stop }))
@@ -110,6 +111,20 @@ impl AwsListeners {
         }
         Authentication::Loopback
     }
+}
+
+pub fn quota_source(broker: &Broker) -> QuotaSource {
+    QuotaSource { quotas: broker.quotas.clone(), now_ms: || Clock.monotonic_ms() }
+}
+
+/// Follows `max.connections.per.ip` and its overrides.
+fn address_limit(broker: &Broker) -> AddressLimit {
+    let live = broker.config.clone();
+    Arc::new(move |address| {
+        let network = &live.current().network;
+        let general = Some(network.max_connections_per_ip).filter(|limit| *limit < i32::MAX as usize);
+        network.per_ip_overrides.get(&address).copied().or(general).unwrap_or(MAX_CONNECTIONS_PER_ADDRESS)
+    })
 }
 
 fn video_settings(config: &BrokerConfig) -> millrace_video::Settings {

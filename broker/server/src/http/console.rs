@@ -3,14 +3,12 @@
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::{ConnectInfo, Request, State};
+use axum::extract::{Extension, Request, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 use millrace_console::{Console, Peer};
 use parking_lot::Mutex;
-
-use super::listener::PeerAddr;
 
 /// Empty until the broker serves clients, and again once it stops.
 pub type Slot = Arc<Mutex<Option<Arc<Console>>>>;
@@ -20,14 +18,10 @@ pub fn routes(path: &str, slot: Slot) -> Router {
     paths.iter().fold(Router::new(), |router, path| router.route(path, any(serve))).with_state(slot)
 }
 
-async fn serve(
-    State(slot): State<Slot>,
-    ConnectInfo(PeerAddr(address, tls)): ConnectInfo<PeerAddr>,
-    request: Request,
-) -> Response {
+async fn serve(State(slot): State<Slot>, Extension(peer): Extension<Peer>, request: Request) -> Response {
     let console = slot.lock().clone();
     match console {
-        Some(console) => console.serve(request, Peer { address, is_tls: tls.get().is_some() }).await,
+        Some(console) => console.serve(request, peer).await,
         None => (StatusCode::SERVICE_UNAVAILABLE, "the broker is starting or stopping; see /readyz\n").into_response(),
     }
 }

@@ -1,19 +1,22 @@
 //! `/debug/…`: CPU, memory and task diagnostics, served only to local clients.
 
 use std::fmt::Write;
-use std::net::IpAddr;
 
 use axum::Router;
-use axum::extract::{ConnectInfo, Request};
-use axum::http::uri::Authority;
-use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::extract::{Extension, Request};
+use axum::http::request::Parts;
+use axum::http::{StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use millrace_http::Peer;
+use millrace_http::origin::{self, Host};
+use millrace_security::Principal;
+use millrace_security::audit::{self, Entry, Event, Outcome};
 use tikv_jemalloc_ctl::{epoch, stats};
 use tokio::runtime::Handle;
 
-use super::{HttpState, PeerAddr, loggers, profile};
+use super::{HttpState, loggers, profile};
 
 const NANOS: f64 = 1e9;
 
@@ -26,34 +29,34 @@ pub fn routes() -> Router<HttpState> {
         .layer(middleware::from_fn(require_local_client))
 }
 
-async fn require_local_client(
-    ConnectInfo(PeerAddr(peer, _)): ConnectInfo<PeerAddr>,
-    request: Request,
-    next: Next,
-) -> Response {
-    if is_local(peer.ip()) && is_direct(request.headers()) {
-        next.run(request).await
-    } else {
-        (StatusCode::FORBIDDEN, "only for direct requests to localhost from the broker's own machine\n").into_response()
+async fn require_local_client(Extension(peer): Extension<Peer>, request: Request, next: Next) -> Response {
+    const REFUSAL: &str = "only for direct requests to localhost from the broker's own machine\n";
+    let (request, body) = request.into_parts();
+    let address = peer.address.ip();
+    let path = request.uri.path().to_owned();
+    let entry = |event, outcome| Entry::new(event, "Debug", address, outcome).by(&Principal::anonymous()).on(&path);
+
+    if !origin::is_unforwarded_loopback(&request, address) || is_from_other_site(&request) {
+        audit::record(|| entry(Event::Denial, Outcome::Denied).because(REFUSAL.trim_end()));
+        return (StatusCode::FORBIDDEN, REFUSAL).into_response();
     }
+
+    let is_change = !request.method.is_safe();
+    let response = next.run(Request::from_parts(request, body)).await;
+    if is_change {
+        audit::record(|| {
+            entry(Event::Change, if response.status().is_success() { Outcome::Success } else { Outcome::Failure })
+        });
+    }
+    response
 }
 
-fn is_local(peer: IpAddr) -> bool {
-    peer.to_canonical().is_loopback()
-}
-
-/// Local proxies, and browsers running another site's page, also connect from loopback. Their headers identify them.
-fn is_direct(headers: &HeaderMap) -> bool {
-    let is_loopback = |host: &HeaderValue| {
-        let Ok(authority) = Authority::try_from(host.as_bytes()) else { return false };
-        let host = authority.host().trim_matches(['[', ']']);
-        host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(is_local)
-    };
-    let is_relayed =
-        |name: &str| name.starts_with("x-forwarded-") || ["forwarded", "origin", "via", "x-real-ip"].contains(&name);
-    headers.get_all(header::HOST).iter().all(is_loopback)
-        && !headers.keys().any(|name| is_relayed(name.as_str()))
-        && headers.get("sec-fetch-site").is_none_or(|site| site == "none" || site == "same-origin")
+/// A browser that runs another site's page also connects from loopback.
+fn is_from_other_site(request: &Parts) -> bool {
+    let headers = &request.headers;
+    (headers.contains_key(header::HOST) && Host::of(request) != Host::Loopback)
+        || headers.contains_key(header::ORIGIN)
+        || headers.get("sec-fetch-site").is_some_and(|site| site != "none" && site != "same-origin")
 }
 
 /// Allocator statistics, in bytes.
@@ -117,16 +120,4 @@ fn threads() -> Vec<Thread> {
     let mut threads: Vec<Thread> = all.filter_map(|entry| read_thread(entry.path())).collect();
     threads.sort_by(|a, b| b.cpu_s.total_cmp(&a.cpu_s));
     threads
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_loopback_addresses_are_local() {
-        let local = |ip: &str| is_local(ip.parse().unwrap());
-        assert!(local("127.0.0.1") && local("127.9.0.1") && local("::1") && local("::ffff:127.0.0.1"));
-        assert!(!local("10.0.0.1") && !local("::ffff:10.0.0.1") && !local("fe80::1") && !local("0.0.0.0"));
-    }
 }

@@ -17,7 +17,6 @@ mod loggers;
 mod metrics;
 mod profile;
 mod readiness;
-mod tls;
 
 use std::io;
 use std::net::SocketAddr;
@@ -26,7 +25,6 @@ use std::sync::Arc;
 use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::get;
-use axum::serve::Listener;
 use millrace_config::BrokerConfig;
 use millrace_console::Console;
 use millrace_core::logging::Loggers;
@@ -35,8 +33,7 @@ use millrace_tasks::critical;
 use tokio::task::JoinSet;
 
 use crate::metrics::{Scraper, Scrapes};
-pub(crate) use listener::bind;
-use listener::{LimitedListener, PeerAddr};
+pub(crate) use listener::tls_source;
 pub use readiness::{Check, Readiness};
 
 const NOT_FOUND_BODY: &str = "not found; try /metrics, /livez, /readyz, /startedz or /version\n";
@@ -90,7 +87,7 @@ impl HttpServer {
         let state = HttpState { loggers, ..HttpState::default() };
         let mut servers = JoinSet::new();
         for address in &config.http_listeners {
-            match LimitedListener::open(address, tls.clone()).await {
+            match millrace_http::bind(address).await {
                 Ok(listener) => {
                     tracing::info!(%address, "serving health checks and metrics");
                     let mut router = router(program, state.clone());
@@ -99,8 +96,7 @@ impl HttpServer {
                         router = router.merge(console::routes(path, console.clone()));
                         console_url = console_url.or(listener.local_addr().ok().map(|at| url(at, tls.is_some(), path)));
                     }
-                    let serve = axum::serve(listener, router.into_make_service_with_connect_info::<PeerAddr>());
-                    servers.spawn(critical("http-listener", async move { drop(serve.await) }));
+                    servers.spawn(critical("http-listener", listener::serve(listener, router, tls.clone())));
                 }
                 Err(why) if config.http_explicit => return Err(HttpBindError { address: address.clone(), why }),
                 Err(why) => tracing::warn!(

@@ -107,7 +107,12 @@ impl LocalRevision {
         };
         match stored {
             Some(stored) => {
-                settings.with_revision(&stored.id().to_string(), revision::parts(&stored.properties).at_start)
+                let id = stored.id();
+                let parts = revision::parts(&stored.properties);
+                for key in parts.node_only.iter().filter(|key| settings.explicit(key).is_none()) {
+                    tracing::warn!("{key} in configuration {id} is ignored; set it in this node's own configuration");
+                }
+                settings.with_revision(&id.to_string(), parts.at_start)
             }
             None => Ok(settings),
         }

@@ -30,14 +30,18 @@ impl KeyFile {
     ///
     /// # Errors
     /// The file is unreadable, world-readable or invalid.
-    pub fn open(path: Option<&Path>, takes_tokens: bool) -> Result<Option<Self>, StartError> {
+    pub fn open(
+        path: Option<&Path>,
+        takes_tokens: bool,
+        managed_arn: Option<&str>,
+    ) -> Result<Option<Self>, StartError> {
         let Some(path) = path else { return Ok(None) };
         let invalid = |why: String| {
             let why = format!("{}: {why}; correct the file or sasl.aws.msk.iam.keys.location", path.display());
             StartError::part("access keys", why)
         };
         let text = read(path).map_err(invalid)?;
-        let keys = AccessKeys::read(&text).map_err(|error| invalid(error.to_string()))?;
+        let keys = AccessKeys::read_for(&text, managed_arn).map_err(|error| invalid(error.to_string()))?;
         if takes_tokens && lists_no_token_host(&text) {
             tracing::warn!(
                 "{}: OAUTHBEARER tokens of IAM clients are signed for kafka.REGION.amazonaws.com; add that name to Hosts",

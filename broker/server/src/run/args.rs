@@ -50,4 +50,8 @@ pub struct Args {
     /// Run a request from `millrace storage`, which cannot read RocksDB itself
     #[arg(long, hide = true, value_name = "JSON")]
     pub storage_tool: Option<String>,
+
+    /// Evaluate a delivery stream's jq query for the parent process
+    #[arg(long, hide = true)]
+    pub query_worker: bool,
 }

@@ -46,6 +46,7 @@ impl MetadataApplier {
         if !added.is_empty() || !removed.is_empty() {
             self.authorizer.follow(image.acls());
         }
+        self.authorizer.follow_topics(&image);
         self.scram.update(image.scram());
         if !Arc::ptr_eq(before.delegation_tokens(), image.delegation_tokens()) {
             self.tokens.update(image.delegation_tokens());

@@ -23,6 +23,11 @@ pub async fn start(settings: Settings, cluster_id: Option<String>, loggers: Arc<
     let config = live.current();
     check_unenforced_security(&config)?;
     warn_about_ignored_settings(&live);
+    if let Some(path) = &config.audit_log {
+        let failed = |error| StartError::path(path, format!("{error}; correct audit.log.location"));
+        millrace_security::audit::open(path).map_err(failed)?;
+    }
+
     if config.roles.broker {
         return Ok(Node::Broker(Box::new(start::start(live, cluster_id, loggers).await?)));
     }

@@ -81,7 +81,7 @@ pub fn unix_time() -> Duration {
     Duration::from_millis(u64::try_from(Clock.now_ms()).unwrap_or_default())
 }
 
-fn conn_limits(config: &BrokerConfig) -> ConnLimits {
+pub fn conn_limits(config: &BrokerConfig) -> ConnLimits {
     let net = &config.network;
     ConnLimits {
         total: net.max_connections.min(file_limit::for_connections(config.log_dirs.len())),
@@ -103,7 +103,7 @@ fn listener_limits(own: &ListenerLimits) -> ConnLimits {
 /// Pushes dynamic configuration to components that do not read it on each use.
 pub async fn follow_settings(live: Arc<LiveConfig>, server: Arc<Server<Dispatcher>>) {
     let mut changes = live.subscribe();
-    // The components were built from the static configuration; the dynamic one is known by now.
+    // The configuration may have changed since the components were built.
     changes.mark_changed();
     while changes.changed().await.is_ok() {
         let config = changes.borrow_and_update().clone();

@@ -124,6 +124,11 @@ pub fn settings(
 }
 
 fn run(program: Program, mut args: Args) -> Result<Exit, StartError> {
+    if args.query_worker {
+        return millrace_firehose::run_query_worker()
+            .map(|()| Exit::Stopped)
+            .map_err(|error| StartError::part("query", error));
+    }
     if let Some(request) = &args.storage_tool {
         return storage_tool::run(request).map(|()| Exit::Stopped);
     }
@@ -204,6 +209,7 @@ fn run_node(node: impl Future<Output = Result<Exit, StartError>>) -> Result<Exit
     });
     // All durable state is on disk by now, so blocked threads need not be joined.
     runtime.shutdown_background();
+    millrace_security::audit::flush();
     result
 }
 

@@ -218,7 +218,11 @@ async fn open_components(
     let has_bearer =
         config.sasl.listeners.values().any(|listener| listener.mechanisms.contains(&Mechanism::OauthBearer));
     let key_file = config.sasl.access_keys.as_deref();
-    let access_keys = KeyFile::open(key_file.or(config.aws.access_keys.as_deref()), has_bearer && key_file.is_some())?;
+    let access_keys = KeyFile::open(
+        key_file.or(config.aws.access_keys.as_deref()),
+        has_bearer && key_file.is_some(),
+        config.managed_cluster_arn.as_deref(),
+    )?;
     let open = || tokio::task::block_in_place(|| stores::open(&claimed.dirs, &config));
     let (controller, attempts) = if claimed.cluster_id.is_some() || config.is_only_controller() {
         // The order matters: opening blocks this task.
@@ -257,6 +261,12 @@ async fn open_components(
         data,
         recorder,
     ))
+}
+
+fn warn_of_ignored_flush_settings(config: &BrokerConfig, image: &Image) {
+    if let Some(topics) = flush::topics_with_ignored_settings(config.flush_policy, image) {
+        tracing::warn!("flush.messages and flush.ms of {topics} have no effect, as flush.policy is os");
+    }
 }
 
 /// Joins the cluster and starts accepting connections.
@@ -298,11 +308,10 @@ async fn serve(
     tasks.critical("metadata-applier", applier.run(base.controller.images()));
     tasks.critical("broker-lifecycle", lifecycle.run());
     handle.wait_until_active(&base.controller, &applied_rx).await;
-    if let Some(topics) = flush::topics_with_ignored_settings(config.flush_policy, &metadata.images.borrow()) {
-        tracing::warn!("flush.messages and flush.ms of {topics} have no effect, as flush.policy is os");
-    }
+    warn_of_ignored_flush_settings(&config, &metadata.images.borrow());
     let addresses = endpoints::display_addresses(&config, &bound);
     let broker = Arc::new(assemble(&base, metadata, handle.epoch.clone(), coordinators, loggers));
+    net.limits = options::conn_limits(&base.live.current());
     let server = Arc::new(Server::start(bound, net, Arc::new(Dispatcher(broker.clone()))));
     tasks.restarting("log-maintenance", broker.clone(), options::maintain);
     tasks.critical("replication", Replication::of(&broker).run());

@@ -1,12 +1,15 @@
 //! Calls every served API as four clients: unauthenticated, without ACLs, with all but a required permission, and with
 //! exactly the required ones. The test fails if the API table lists a permission that has no case in `cases.rs`.
+//! `unauthorized.rs` adds the callers that must be denied under both ACL defaults.
 
 mod cases;
 mod share_cases;
+mod unauthorized;
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -23,7 +26,7 @@ use millrace_metadata::acl::{Acl, CLUSTER_NAME, Operation, Pattern, Permission, 
 use millrace_net::{Conn, Dispatched, Outcome};
 use millrace_security::Principal;
 use millrace_wire::kp::messages::{RequestHeader, ResponseHeader};
-use millrace_wire::kp::protocol::{Decodable, Encodable, HeaderVersion, Request};
+use millrace_wire::kp::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 
 use cases::{Case, Denial, Grant, cases, prepare};
 
@@ -31,22 +34,36 @@ use cases::{Case, Denial, Grant, cases, prepare};
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The authorization error codes for topics, groups, the cluster, transactional ids and tokens.
 const DENIED: [i16; 5] = [29, 30, 31, 53, 65];
+const CLIENT_LISTENER: &str = "PLAINTEXT";
+const INTER_BROKER_LISTENER: &str = "INTERNAL";
+
+/// `allow.everyone.if.no.acl.found`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum AclDefault {
+    Closed,
+    Open,
+}
 
 /// A client with its own connection.
 struct Client {
     broker: Arc<Broker>,
     conn: Arc<Conn>,
+    client_id: &'static str,
 }
 
 impl Client {
     fn connect(broker: &Arc<Broker>, name: Option<&str>) -> Client {
+        Client::connect_to(broker, CLIENT_LISTENER, name.map(Principal::user))
+    }
+
+    fn connect_to(broker: &Arc<Broker>, listener: &str, principal: Option<Principal>) -> Client {
         static NEXT: AtomicU64 = AtomicU64::new(1_000);
         let address = SocketAddr::from(([127, 0, 0, 1], 9092));
-        let conn = Conn::unauthenticated(NEXT.fetch_add(1, Ordering::Relaxed), "PLAINTEXT".into(), address, address);
-        if let Some(name) = name {
-            assert!(conn.set_principal(Principal::user(name)));
+        let conn = Conn::unauthenticated(NEXT.fetch_add(1, Ordering::Relaxed), listener.into(), address, address);
+        if let Some(principal) = principal {
+            assert!(conn.set_principal(principal));
         }
-        Client { broker: broker.clone(), conn: Arc::new(conn) }
+        Client { broker: broker.clone(), conn: Arc::new(conn), client_id: "" }
     }
 
     async fn send(&self, frame: BytesMut) -> Outcome {
@@ -59,6 +76,7 @@ impl Client {
     /// Returns the response's `Debug` text, so that all response types can be inspected alike.
     async fn call<R: Request<Response: Debug>>(&self, version: i16, request: &R) -> String {
         let header = RequestHeader::default().with_request_api_key(R::KEY).with_request_api_version(version);
+        let header = header.with_client_id(Some(StrBytes::from_static_str(self.client_id)));
         let mut frame = BytesMut::new();
         header.encode(&mut frame, R::header_version(version)).unwrap();
         request.encode(&mut frame, version).unwrap();
@@ -117,10 +135,10 @@ fn all_but(principal: &str, but: &[Grant]) -> Vec<Arc<Acl>> {
 }
 
 /// Runs one case and returns its failures.
-async fn try_case(broker: &Arc<Broker>, case: &Case) -> Vec<String> {
+async fn try_case(broker: &Arc<Broker>, case: &Case, default: AclDefault) -> Vec<String> {
     let what = format!("{}, which needs {:?}", row(case.key).unwrap().name, case.needs);
-    let mut failures = Vec::new();
-    if let Some(denial) = case.denial {
+    let mut failures = unauthorized::try_case(broker, case, default).await;
+    if let (Some(denial), AclDefault::Closed) = (case.denial, default) {
         broker.authorizer.follow(&AclSet::default());
         let response = (case.call)(Client::connect(broker, Some("no-acls"))).await;
         if !is_denied(&response, denial) {
@@ -177,10 +195,25 @@ async fn before_authentication(broker: &Arc<Broker>) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_api_requires_exactly_its_permissions() {
-    let dir = tempfile::tempdir().unwrap();
+    call_every_api(AclDefault::Closed).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_api_denies_unauthorized_callers_under_the_open_default() {
+    call_every_api(AclDefault::Open).await;
+}
+
+fn settings(dir: &Path, default: AclDefault) -> Settings {
     let overrides = [
-        "listeners=PLAINTEXT://127.0.0.1:0".to_owned(),
-        format!("log.dirs={}", dir.path().display()),
+        format!("listeners={CLIENT_LISTENER}://127.0.0.1:0,{INTER_BROKER_LISTENER}://127.0.0.1:0"),
+        format!("listener.security.protocol.map={CLIENT_LISTENER}:PLAINTEXT,{INTER_BROKER_LISTENER}:PLAINTEXT"),
+        format!("inter.broker.listener.name={INTER_BROKER_LISTENER}"),
+        format!("log.dirs={}", dir.join("data").display()),
+        "http.listeners=".to_owned(),
+        // The broker reads the key file only if a listener needs it.
+        "aws.listeners=127.0.0.1:0".to_owned(),
+        format!("sasl.aws.msk.iam.keys.location={}", unauthorized::write_key_file(dir).display()),
+        format!("allow.everyone.if.no.acl.found={}", default == AclDefault::Open),
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer".to_owned(),
         "super.users=User:root".to_owned(),
         "group.initial.rebalance.delay.ms=0".to_owned(),
@@ -188,8 +221,12 @@ async fn every_api_requires_exactly_its_permissions() {
         "group.consumer.session.timeout.ms=3600000".to_owned(),
         "delegation.token.secret.key=secret".to_owned(),
     ];
-    let settings = Settings::load(None, std::iter::empty(), &overrides).unwrap();
-    let node = node::start(settings, None, Arc::new(Loggers::default())).await.unwrap();
+    Settings::load(None, std::iter::empty(), &overrides).unwrap()
+}
+
+async fn call_every_api(default: AclDefault) {
+    let dir = tempfile::tempdir().unwrap();
+    let node = node::start(settings(dir.path(), default), None, Arc::new(Loggers::default())).await.unwrap();
     let Node::Broker(running) = &node else { panic!("expected a broker") };
     let broker = running.broker().clone();
     let started = Instant::now();
@@ -214,9 +251,10 @@ async fn every_api_requires_exactly_its_permissions() {
     assert!(mismatches.is_empty(), "the API table and tests/rights/cases.rs differ: {mismatches:?}");
 
     before_authentication(&broker).await;
+    unauthorized::assert_policies_apply(&broker).await;
     let mut failures = Vec::new();
     for case in &cases {
-        failures.extend(try_case(&broker, case).await);
+        failures.extend(try_case(&broker, case, default).await);
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
     drop(broker);

@@ -1,5 +1,9 @@
 //! The definition of one setting: name, type, default, constraints and support level.
 
+use std::borrow::Cow;
+
+use super::url_credentials::{HIDDEN, hide_url_credentials};
+
 /// Value type as Kafka's DescribeConfigs reports it (`DescribeConfigsResponse.ConfigType`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Kind {
@@ -85,6 +89,16 @@ pub enum Support {
     Only(&'static [&'static str], &'static str),
 }
 
+/// Who may set a broker setting.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SetBy {
+    /// The node's own file, variables and flags. If the setting is dynamic, an administrator that the authorizer names
+    /// may change it too. Paths, programs, endpoints and secrets belong here.
+    Node,
+    /// Also a cluster configuration, whose author need not have access to the machine.
+    Configuration,
+}
+
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct ConfigDef {
     pub name: &'static str,
@@ -96,6 +110,7 @@ pub struct ConfigDef {
     pub check: Check,
     pub importance: Importance,
     pub dynamic: Dynamic,
+    pub set_by: SetBy,
     pub support: Support,
     /// Accepted, but hidden from DescribeConfigs and the documentation.
     pub internal: bool,
@@ -103,7 +118,7 @@ pub struct ConfigDef {
 }
 
 impl ConfigDef {
-    /// A read-only, honoured setting of medium importance.
+    /// A read-only, honoured setting of medium importance, which only its node may set.
     pub const fn new(name: &'static str, kind: Kind, default: &'static str, check: Check, doc: &'static str) -> Self {
         ConfigDef {
             name,
@@ -113,6 +128,7 @@ impl ConfigDef {
             check,
             importance: Importance::Medium,
             dynamic: Dynamic::ReadOnly,
+            set_by: SetBy::Node,
             support: Support::Honoured,
             internal: false,
             doc,
@@ -155,6 +171,11 @@ impl ConfigDef {
 
     pub const fn hidden(self) -> Self {
         ConfigDef { internal: true, ..self }
+    }
+
+    /// The value for messages and listings.
+    pub fn display<'a>(&self, value: &'a str) -> Cow<'a, str> {
+        if self.sensitive() { HIDDEN.into() } else { hide_url_credentials(value) }
     }
 
     /// Whether the value must never be displayed.

@@ -10,10 +10,12 @@ pub mod properties;
 pub mod revision;
 pub mod topic;
 pub mod topic_config;
+mod url_credentials;
 
 pub use check::{Invalid, MAX_VALUE_CHARS, check_support, check_value, list_items, parse_bool};
-pub use def::{Check, ConfigDef, Dynamic, Importance, Kind, Support};
+pub use def::{Check, ConfigDef, Dynamic, Importance, Kind, SetBy, Support};
 pub use topic_config::{BrokerDefaults, CleanupPolicy, CompressionType, TimestampType, TopicConfig, check_consistency};
+pub use url_credentials::hide_url_credentials;
 
 use crate::error::{ApiError, ErrorCode};
 
@@ -78,7 +80,7 @@ pub fn validate_broker(key: &str, value: &str, one_broker: bool) -> Result<(), A
         return Ok(());
     };
     check(def, value, true).map_err(|why| {
-        let error = invalid(key, if def.sensitive() { "[hidden]" } else { value }, &why);
+        let error = invalid(key, &def.display(value), &why);
         ApiError::new(ErrorCode::InvalidRequest, error.message)
     })
 }

@@ -2,31 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{Dynamic, Support, broker, properties, topic};
+use super::{Dynamic, SetBy, Support, broker, properties, topic};
 use crate::error::{ApiError, ErrorCode};
 use crate::limits::REVISION_BYTES_MAX;
-
-/// Node-specific settings: addresses, disks and identity.
-const NODE_SPECIFIC: &[&str] = &[
-    "advertised.listeners",
-    "broker.id",
-    "broker.rack",
-    "controller.listener.names",
-    "cordoned.log.dirs",
-    "early.start.listeners",
-    "http.listeners",
-    "inter.broker.listener.name",
-    "listener.security.protocol.map",
-    "listeners",
-    "log.dir",
-    "log.dirs",
-    "metadata.log.dir",
-    "node.id",
-    "process.roles",
-    "security.inter.broker.protocol",
-];
-/// Prefixes of node-specific settings: listeners, TLS, SASL and controller discovery.
-const NODE_SPECIFIC_PREFIXES: &[&str] = &["controller.quorum.", "listener.name.", "sasl.", "ssl."];
 
 /// Synonyms whose unit differs from that of the dynamic setting. Later entries take precedence.
 const UNIT_SYNONYMS: &[(&str, &str, topic::Scale)] = &[
@@ -47,6 +25,8 @@ pub struct Parts {
     pub at_start: Values,
     /// Accepted, but without effect.
     pub without_effect: Vec<String>,
+    /// Ignored, because only a node may set them. Release 0.2.0 accepted some.
+    pub node_only: Vec<String>,
 }
 
 /// Classifies validated properties. Skips anything that does not parse.
@@ -71,6 +51,7 @@ pub fn parts(text: &str) -> Parts {
         }
         match def.dynamic {
             Dynamic::ClusterWide => drop(parts.dynamic.insert(key, value)),
+            Dynamic::ReadOnly | Dynamic::PerBroker if def.set_by == SetBy::Node => parts.node_only.push(key),
             Dynamic::ReadOnly | Dynamic::PerBroker if def.support != Support::KnownUnused => {
                 parts.at_start.insert(key, value);
             }
@@ -108,10 +89,17 @@ pub fn check(text: &str) -> Result<(), ApiError> {
     Ok(())
 }
 
+pub(crate) fn is_node_only(key: &str) -> bool {
+    key.starts_with("listener.name.") || broker::find(key).is_some_and(|def| def.set_by == SetBy::Node)
+}
+
 fn check_setting(key: &str, value: &str) -> Result<(), String> {
-    let node_specific =
-        NODE_SPECIFIC.contains(&key) || NODE_SPECIFIC_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
-    if node_specific {
+    if broker::find(key).is_some_and(|def| def.sensitive()) {
+        return Err(format!(
+            "{key} is a secret, and any principal that may describe the cluster can read a configuration"
+        ));
+    }
+    if is_node_only(key) {
         return Err(format!("{key} belongs to a single node; set it in that node's own configuration"));
     }
     let Some(def) = broker::find(key) else {
@@ -123,11 +111,6 @@ fn check_setting(key: &str, value: &str) -> Result<(), String> {
             }),
         };
     };
-    if def.sensitive() {
-        return Err(format!(
-            "{key} is a secret, and any principal that may describe the cluster can read a configuration"
-        ));
-    }
     if broker::dynamic_only(key) {
         return Err(format!("{key} can only be set dynamically; set it with kafka-configs.sh"));
     }
@@ -137,6 +120,19 @@ fn check_setting(key: &str, value: &str) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_path_program_or_endpoint_can_be_set() {
+        let endings = [".location", ".path", ".dir", ".dirs", ".directory", ".file", ".cmd", ".endpoint", ".url"];
+        let texts = broker::all()
+            .iter()
+            .filter(|def| matches!(def.kind, super::super::Kind::String | super::super::Kind::List));
+        for def in texts.filter(|def| def.name != "console.path" && endings.iter().any(|end| def.name.ends_with(end))) {
+            let text = format!("{}=x", def.name);
+            assert!(check(&text).unwrap_err().message.contains("single node"), "{text}");
+            assert_eq!(parts(&text).at_start, Values::new());
+        }
+    }
 
     fn why(text: &str) -> String {
         check(text).unwrap_err().message

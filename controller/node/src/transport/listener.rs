@@ -79,6 +79,7 @@ impl Acceptor {
         let result = tokio::time::timeout(timeout, self.handshake(stream, address)).await;
         self.handshakes_in_progress.fetch_sub(1, Ordering::Relaxed);
         Ok(result.unwrap_or_else(|_| Err("the handshake timed out".to_owned())).unwrap_or_else(|why| {
+            self.authenticator.audit(address, Err(&why));
             self.authenticator.warn_once(address, format!("the controller listener rejected a connection: {why}"));
             None
         }))
@@ -103,6 +104,7 @@ impl Acceptor {
         let identity =
             PeerIdentity { nodes: NodeIds::Any, user: None, address, certificate: certificate.map(Arc::new) };
         let identity = self.authenticator.admit_node(&mut stream, identity).await?;
+        self.authenticator.audit(address, Ok(&identity));
         Ok(Some(NodeStream { stream, identity }))
     }
 

@@ -19,7 +19,7 @@ use tokio_rustls::rustls::pki_types::ServerName;
 use crate::transport::endpoints::NodeEndpoints;
 use crate::transport::handshake::{Transport, read_message, write_message};
 use crate::transport::peer_identity::{NodeIds, PeerIdentity};
-use crate::transport::security::{NodeAuthorizer, NodeSasl, NodeTls, SaslStep};
+use crate::transport::security::{Caller, NodeAuthorizer, NodeSasl, NodeTls, SaslStep};
 
 /// Rejected peers retry immediately, so each distinct warning is logged only once in this interval.
 const WARN_INTERVAL: Duration = Duration::from_secs(60);
@@ -58,6 +58,19 @@ impl PeerAuthenticator {
         match self.tls() {
             Some(tls) => tls.explain(error),
             None => format!("{error}; give all nodes the same protocol for the controller listener"),
+        }
+    }
+
+    /// Reports a handshake: the accepted node's identity, or why the peer was rejected.
+    pub fn audit(&self, address: IpAddr, result: Result<&PeerIdentity, &str>) {
+        let certificate = result.ok().and_then(|identity| identity.certificate.as_deref());
+        let user = result.ok().and_then(|identity| identity.user.as_deref());
+        let caller = Caller { node: -1, hosts: &[], certificate, user, address };
+
+        if let Some(sasl) = &self.security.sasl {
+            sasl.audit(&caller, result.map(drop));
+        } else if let Some(tls) = self.tls() {
+            tls.audit(&caller, result.map(drop));
         }
     }
 

@@ -26,6 +26,9 @@ pub trait NodeTls: fmt::Debug + Send + Sync {
 
     /// Describes the cause of a handshake failure and its remedy.
     fn explain(&self, error: &io::Error) -> String;
+
+    /// Learns the result of each handshake on a listener without SASL, for the audit log.
+    fn audit(&self, _caller: &Caller<'_>, _result: Result<(), &str>) {}
 }
 
 /// A connecting peer: its claimed identity and its credentials.
@@ -67,6 +70,9 @@ pub trait NodeSasl: fmt::Debug + Send + Sync {
 
     /// The exchange for an incoming connection. SCRAM users come from `image`.
     fn server(&self, mechanism: &str, image: &Image) -> Result<Box<dyn SaslExchange>, String>;
+
+    /// Learns the result of each handshake, for the audit log.
+    fn audit(&self, _caller: &Caller<'_>, _result: Result<(), &str>) {}
 }
 
 /// The authorizer, as the controller listener uses it.

@@ -104,7 +104,14 @@ def test_only_allowed_hosts_are_accepted_and_an_update_repairs_a_delivery():
     put("repair", [b"waits"])
     wait_for("the error", lambda: "ConnectionFailed" in last_error("repair"))
     with fails(INVALID, "aws.firehose.allowed.destinations"):
-        update("repair", HttpEndpointDestinationUpdate={"EndpointConfiguration": {"Url": "http://127.0.0.1:4001/"}})
+        denied = {"Url": "http://127.0.0.1:4001/", "AccessKey": SECRET}
+        update("repair", HttpEndpointDestinationUpdate={"EndpointConfiguration": denied})
+    # Another port needs the secret again, and another path does not.
+    endpoint("/unavailable", lambda: 503)
+    moved = {"Url": f"{STAND_IN}/unavailable"}
+    with fails(INVALID, "give AccessKey again"):
+        update("repair", HttpEndpointDestinationUpdate={"EndpointConfiguration": moved})
+    update("repair", HttpEndpointDestinationUpdate={"EndpointConfiguration": moved | {"AccessKey": SECRET}})
     requests = endpoint("/repaired")
     update("repair", HttpEndpointDestinationUpdate={"EndpointConfiguration": {"Url": f"{STAND_IN}/repaired"}})
     settle("repair", 1)

@@ -5,11 +5,10 @@ import subprocess
 import zipfile
 
 from test_connectors import Connector, worker_configuration
-from test_support import DATA, HOME, Manager, admin, attempt, kill, millrace, pids, wait_for
+from test_support import DATA, HOME, MASK, OFFLINE, Manager, admin, attempt, kill, millrace, pids, wait_for
 
 RESPONSES = HOME / "responses.json"
-# Without jars the connector stays failed, and the test needs no Java.
-OFFLINE = {"MILLRACE_OFFLINE": "1"}
+SECRET = "compat-secret"
 # These differ from run to run.
 VOLATILE = {"ResponseMetadata", "stateDescription"}
 
@@ -59,7 +58,7 @@ def create_resources(manager):
     plugin = {"customPluginArn": plugin["customPluginArn"]}
     wait_for("the plugin", lambda: manager.connect.describe_custom_plugin(**plugin)["customPluginState"] == "ACTIVE")
     worker = worker_configuration(manager, "worker", "offset.flush.interval.ms=1000")
-    settings = {"connector.class": "FileStreamSink", "topics": "orders", "database.password": "compat-secret"}
+    settings = {"connector.class": "FileStreamSink", "topics": "orders", "database.password": SECRET}
     members = {"workerConfiguration": worker, "plugins": [{"customPlugin": {**plugin, "revision": 1}}]}
     connector = Connector(manager, "sink", manager.bootstrap(cluster), settings, **members)
     connector.settle("FAILED")
@@ -103,9 +102,13 @@ def verify():
         servers = "-b", manager.bootstrap(cluster)
         wait_for("the records", lambda: attempt(*servers, "consume", "orders").stdout == "old\n")
         wait_for("the cluster", lambda: manager.cluster(cluster)["State"] == "ACTIVE")
-        for request, recorded in json.loads(RESPONSES.read_text()):
+        # Release 0.2.0 masked the secret for its creator too.
+        for request, recorded in json.loads(RESPONSES.read_text().replace(MASK, SECRET)):
             current = call(manager, *request)
             assert same(recorded, current), (request, recorded, current)
+        connector = manager.connect.list_connectors()["connectors"][0]["connectorArn"]
+        described = manager.reader().describe_connector(connectorArn=connector)
+        assert described["connectorConfiguration"]["database.password"] == MASK
 
         millrace(*servers, "produce", "orders", stdin="new\n")
         assert millrace(*servers, "consume", "orders") == "old\nnew\n"

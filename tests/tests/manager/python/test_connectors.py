@@ -146,16 +146,16 @@ def failures():
         millrace("-b", servers, "produce", "t", stdin="one\n")
         wait_for("the record", lambda: lines(HOME / SECRET / "out") == ["one"])
 
-        described = manager.connect.describe_connector(connectorArn=failed["arn"])
+        described = manager.reader().describe_connector(connectorArn=failed["arn"])
         assert described["connectorConfiguration"]["db.password"] == "********"
         assert "********" in shown and SECRET not in shown.replace(configuration["file"], "")
         assert SECRET not in failed["tasks"][1]["cause"] + (HOME / "manager.log").read_text()
         topic = next(
             name
-            for name in millrace("-b", servers, "topic", "list", "--internal", "-o", "name").split()
+            for name in millrace(*admin("data"), "topic", "list", "--internal", "-o", "name").split()
             if "configs" in name
         )
-        stored = millrace("-b", servers, "consume", topic)
+        stored = millrace(*admin("data"), "consume", topic)
         assert '"db.password":"${millrace:' in stored and f'"{SECRET}"' not in stored
 
         port = json.loads((DATA / "connectors/sink/record.json").read_text())["workers"][0]["port"]
@@ -175,15 +175,16 @@ def secured_by_iam():
         (HOME / "in.txt").write_text("one\n")
         create = "connector", "create", "iam", "--cluster", "safe", "-c", "connector.class=FileStreamSource"
         create += "-c", "topic=t", "-c", f"file={HOME}/in.txt"
+        millrace(*create)
+        wait_for("the record", lambda: millrace(*admin("safe"), "consume", "t") == "one\n")
+        millrace("connector", "delete", "iam", "--yes")
+
         # This cache has Kafka Connect, but not the library for IAM.
         (HOME / "cache/jars").mkdir(parents=True)
         for jars in Path(os.environ["MILLRACE_CACHE"], "jars").iterdir():
             if not list(jars.glob("aws-msk-iam-auth-*")):
                 (HOME / "cache/jars" / jars.name).symlink_to(jars)
         refused("offline", *create, "--offline", env={"MILLRACE_CACHE": "cache", "MILLRACE_MAVEN_REPOSITORY": "empty"})
-        millrace(*create)
-        wait_for("the record", lambda: millrace(*admin("safe"), "consume", "t") == "one\n")
-        millrace("connector", "delete", "iam", "--yes")
         manager.delete(cluster)
 
 

@@ -65,7 +65,8 @@ def pipeline():
         source = Connector(manager, "changes", servers, configuration, **fields)
         configuration = {"connector.class": "FileStreamSink", "topics": "shop.public.orders", "file": str(output)}
         sink = Connector(manager, "archive", servers, configuration)
-        assert PASSWORD not in str(source.settle("RUNNING"))
+        source.settle("RUNNING")
+        assert PASSWORD not in str(manager.reader().describe_connector(connectorArn=source.arn))
         sink.settle("RUNNING")
         with fails("BadRequestException", "in use by connector changes"):
             manager.connect.delete_custom_plugin(**plugin)

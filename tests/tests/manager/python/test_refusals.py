@@ -93,6 +93,11 @@ def aws_listeners():
             manager.begin("update_broker_count", one, TargetNumberOfBrokerNodes=2)
         with fails("BadRequestException", "2 brokers on one machine"):
             manager.begin("update_cluster_configuration", two, **info)
+        for index, listeners in enumerate([":4568", "0.0.0.0:4568", "localhost:4568, [::]:4569"]):
+            public = manager.kafka.create_configuration(Name=f"p{index}", ServerProperties=f"aws.listeners={listeners}")
+            revision = {"Arn": public["Arn"], "Revision": 1}
+            with fails("BadRequestException", "loopback"):
+                manager.begin("update_cluster_configuration", one, ConfigurationInfo=revision)
         for arn in (one, two):
             assert manager.cluster(arn)["State"] == "ACTIVE"
             manager.delete(arn)
@@ -135,7 +140,7 @@ def test_worker_configurations():
             create(name="w", propertiesFileContent=base64.b64encode(b"listeners=http://:80").decode())
         content = base64.b64encode(b"offset.flush.interval.ms=1\nssl.key.password=hush").decode()
         arn = create(name="w", propertiesFileContent=content)["workerConfigurationArn"]
-        shown = manager.connect.describe_worker_configuration(workerConfigurationArn=arn)["latestRevision"]
+        shown = manager.reader().describe_worker_configuration(workerConfigurationArn=arn)["latestRevision"]
         assert (
             base64.b64decode(shown["propertiesFileContent"])
             == b"offset.flush.interval.ms=1\nssl.key.password=********\n"

@@ -18,6 +18,11 @@ HOME = Path.home()
 DATA = HOME / ".local/share/millrace/manager"
 PLAINTEXT = {"EncryptionInTransit": {"ClientBroker": "PLAINTEXT"}}
 ON, OFF = {"Enabled": True}, {"Enabled": False}
+MASK = "********"
+# Without jars a connector stays failed, and the test needs no Java.
+OFFLINE = {"MILLRACE_OFFLINE": "1"}
+MANAGE = ["kafka:*", "kafkaconnect:*", "kinesisanalytics:*"]
+DESCRIBE = ["kafka:Describe*", "kafka:List*", "kafkaconnect:Describe*", "kafkaconnect:List*"]
 
 
 class Manager:
@@ -60,6 +65,21 @@ class Manager:
             config=Config(parameter_validation=False, retries={"total_max_attempts": 1}, **config),
         )
 
+    def set_users(self, users, **fields):
+        """Rewrites the key file with the first key, which may manage everything, and new users as for `key_file`."""
+        file = key_file(users, **fields)
+        file["AccessKeys"].insert(0, self.key)
+        file["Users"].append(policy(self.key["UserName"], [allow(MANAGE)]))
+        write_private(self.key_file, json.dumps(file))
+
+        call = self.client("kafka", file["AccessKeys"][-1]).list_clusters
+        wait_for("the new keys", lambda: error_code(call) != "UnrecognizedClientException")
+
+    def reader(self):
+        """An MSK Connect client that may describe everything and create nothing."""
+        self.set_users({"reader": [allow(DESCRIBE)]})
+        return self.client("kafkaconnect", access_key("reader"))
+
     def cluster(self, arn):
         return self.kafka.describe_cluster_v2(ClusterArn=arn)["ClusterInfo"]
 
@@ -93,6 +113,33 @@ class Manager:
         wait_for("the deletion", lambda: arn not in str(self.kafka.list_clusters()["ClusterInfoList"]))
 
 
+def access_key(user):
+    return {"UserName": user, "AccessKeyId": f"AKIA{user.upper()}", "SecretAccessKey": f"hush-{user}"}
+
+
+def allow(actions, resources="*"):
+    return {"Effect": "Allow", "Action": actions, "Resource": resources}
+
+
+def policy(user, statements):
+    return {"UserName": user, "PolicyDocument": {"Statement": statements}}
+
+
+def key_file(users, **fields):
+    """`users` maps each name to the statements of its policy, or to None."""
+    policies = [policy(user, statements) for user, statements in users.items() if statements]
+    return {"AccessKeys": [access_key(user) for user in users], "Users": policies, **fields}
+
+
+def write_private(path, text):
+    """Atomic, because running processes reload key files."""
+    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    staged = path.with_suffix(".new")
+    staged.touch(mode=0o600)
+    staged.write_text(text)
+    staged.replace(path)
+
+
 def provisioned(brokers=3, subnets=("a",), instance="kafka.t3.small", volume=10, **fields):
     storage = {"EbsStorageInfo": {"VolumeSize": volume}}
     nodes = {"ClientSubnets": list(subnets), "InstanceType": instance, "StorageInfo": storage}
@@ -117,6 +164,14 @@ def fails(code, part=""):
         assert found["Code"] == code and part in found["Message"], found
     else:
         raise AssertionError(f"expected {code}: {part}")
+
+
+def error_code(call):
+    try:
+        call()
+    except ClientError as error:
+        return error.response["Error"]["Code"]
+    return None
 
 
 def attempt(*args, stdin="", env=None):

@@ -50,7 +50,7 @@ fn create_from(clusters: &Clusters, call: &Call, (name, tags): (String, Tags), s
     let driver = rest::query(call, "dockerImage").map(|image| Driver::Docker { image });
     let driver = driver.unwrap_or_else(|| clusters.placement.driver.clone());
     let meta = Meta::new(&call.location, ("kafka", "cluster"), name, tags)?;
-    let cluster = clusters.create(meta, driver, spec, rest::is_dry_run(call))?;
+    let cluster = clusters.create(meta, driver, spec, rest::accept_dry_run(call))?;
     Ok(json!({"clusterArn": cluster.meta.arn, "clusterName": cluster.meta.name, "state": cluster.state()}))
 }
 

@@ -56,7 +56,7 @@ pub fn create(connectors: &Connectors, call: &mut Call) -> Result<Value> {
         Connector::new(Meta::new(&call.location, ("kafkaconnect", "connector"), name.clone(), tags)?, target, setup);
     let output =
         json!({"connectorArn": connector.meta.arn, "connectorName": name, "connectorState": connector.state()});
-    if !rest::is_dry_run(call) {
+    if !rest::accept_dry_run(call) {
         connectors.store.create(&name, connector)?;
     }
     Ok(output)

@@ -9,11 +9,12 @@ use crate::connectors::spec::Setup;
 use crate::error::{Error, Result};
 use crate::rest::{self, merge, time};
 use crate::secrets::mask;
+use crate::settings::Settings;
 
 pub fn describe(connectors: &Connectors, call: &mut Call) -> Result<Value> {
     let connector = connectors.store.find(call.label("arn"))?;
     let details = json!({
-        "connectorConfiguration": mask(&connector.setup.configuration),
+        "connectorConfiguration": shown(call, &connector.setup.configuration),
         "stateDescription": connector.detail().map(|message| json!({"code": connector.state(), "message": message})),
     });
     Ok(merge(summary(&connector), details))
@@ -31,9 +32,9 @@ pub fn describe_operation(connectors: &Connectors, call: &mut Call) -> Result<Va
     let details = json!({
         "connectorArn": connector.meta.arn,
         "errorInfo": operation.error.as_ref().map(|message| json!({"code": "OperationFailed", "message": message})),
-        "originConnectorConfiguration": mask(&operation.origin.configuration),
+        "originConnectorConfiguration": shown(call, &operation.origin.configuration),
         "originWorkerSetting": worker_setting(&operation.origin),
-        "targetConnectorConfiguration": mask(&operation.target.configuration),
+        "targetConnectorConfiguration": shown(call, &operation.target.configuration),
         "targetWorkerSetting": worker_setting(&operation.target),
     });
     Ok(merge(operation_summary(operation), details))
@@ -48,6 +49,12 @@ pub fn list_operations(connectors: &Connectors, call: &mut Call) -> Result<Value
         "connectorOperations",
         operations.map(|operation| (!operation.created_ms, operation_summary(operation))),
     )
+}
+
+/// Terraform compares a description with what it sent. A user who may create a connector can read every secret through
+/// that connector anyway.
+fn shown(call: &Call, configuration: &Settings) -> Settings {
+    if call.would_allow("CreateConnector", "*") { configuration.clone() } else { mask(configuration) }
 }
 
 fn summary(connector: &Connector) -> Value {

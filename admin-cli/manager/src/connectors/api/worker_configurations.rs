@@ -3,6 +3,7 @@
 use millrace_aws::tags::Tags;
 use millrace_aws::{Blob, Call};
 use millrace_metadata::text::decode;
+use millrace_security::Secret;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -11,7 +12,7 @@ use crate::connectors::worker_configuration::{self, WorkerConfiguration};
 use crate::error::Result;
 use crate::resource::Meta;
 use crate::rest::{self, time};
-use crate::secrets::mask;
+use crate::secrets::mask_file;
 use crate::settings::Settings;
 
 #[derive(Deserialize)]
@@ -30,10 +31,11 @@ pub fn create(connectors: &Connectors, call: &mut Call) -> Result<Value> {
     let settings = Settings::parse(&properties_file_content.0)?;
     worker_configuration::check(&settings)?;
     let meta = Meta::new(&call.location, ("kafkaconnect", "worker-configuration"), name.clone(), tags)?;
-    // Tools such as Terraform compare the description with their own file.
-    let masked = mask(&settings);
-    let shown = if masked == settings { decode(&properties_file_content.0) } else { masked.to_file() };
-    let configuration = WorkerConfiguration { meta, description, settings, shown };
+    let sent = decode(&properties_file_content.0);
+    let shown = mask_file(&sent, &settings);
+    let creator = Some(call.principal.to_string());
+    let configuration =
+        WorkerConfiguration { meta, description, settings, shown, sent: Some(Secret::new(sent)), creator };
     let output = summary(&configuration);
     connectors.worker_configurations.create(&name, configuration).map(|()| output)
 }
@@ -41,7 +43,20 @@ pub fn create(connectors: &Connectors, call: &mut Call) -> Result<Value> {
 pub fn describe(connectors: &Connectors, call: &mut Call) -> Result<Value> {
     let configuration = connectors.worker_configurations.find(call.label("arn"))?;
     let mut output = summary(&configuration);
-    output["latestRevision"]["propertiesFileContent"] = json!(Blob(configuration.shown.into()));
+    let WorkerConfiguration { settings, shown, sent, creator, .. } = configuration;
+
+    // Tools such as Terraform compare the description with their own file. Whoever creates connectors can read the
+    // secrets anyway, through a plugin.
+    let is_creator = creator == Some(call.principal.to_string());
+    let may_read_secrets =
+        call.would_allow("CreateWorkerConfiguration", "*") && (is_creator || call.would_allow("CreateConnector", "*"));
+    let file = match sent {
+        _ if !may_read_secrets => mask_file(&shown, &settings),
+        Some(sent) => sent.expose().to_owned(),
+        None if Settings::parse(shown.as_bytes())? == settings => shown,
+        None => settings.to_file(),
+    };
+    output["latestRevision"]["propertiesFileContent"] = json!(Blob(file.into()));
     Ok(output)
 }
 

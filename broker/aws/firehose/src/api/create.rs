@@ -9,7 +9,7 @@ use millrace_aws::{Call, Error, Response};
 use millrace_kinesis::Shards;
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::ABSENT;
-use millrace_security::{Operation, ResourceKind};
+use millrace_security::{FIREHOSE_ID_CHARS, Operation, ResourceKind};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -22,7 +22,6 @@ use crate::record::now_ms;
 use crate::service::Firehose;
 use crate::shape::Members;
 
-const ID_CHARS: usize = 12;
 const SOURCE_MEMBERS: [(SourceKind, &str); 3] = [
     (SourceKind::DirectPut, "DirectPutSourceConfiguration"),
     (SourceKind::Stream, "KinesisStreamSourceConfiguration"),
@@ -33,19 +32,25 @@ pub async fn create(firehose: Arc<Firehose>, mut call: Call) -> Result<Response,
     let request = Value::Object(call.input()?);
     let name = request.text("DeliveryStreamName");
     authorize(&call, name, Operation::Create)?;
+
+    let id = uuid::Uuid::new_v4().simple().to_string()[..FIREHOSE_ID_CHARS].to_owned();
+    let source = source(&request)?;
+    let destination = Destination::create(&request)?;
     let mut stream = DeliveryStream {
         name: name.to_owned(),
-        id: uuid::Uuid::new_v4().simple().to_string()[..ID_CHARS].to_owned(),
         arn: arn(&call, name),
         version: 1,
         created: now_ms(),
         updated: None,
-        source: source(&request)?,
-        destination: Destination::create(&request)?,
+        source,
+        destination: firehose.encrypt(&destination, &id)?,
+        id,
         tags: initial_tags(&call, &request)?,
     };
     let topic = authorize_source(&call, stream.source.kind, &stream.source.members)?;
-    check(&firehose, &stream)?;
+    check(&firehose, &stream, &destination)?;
+    call.charge_partitions(usize::from(topic.is_none()))?;
+
     let mut offsets = BTreeMap::new();
     if let Some(topic) = topic {
         let topic = find_source(&firehose, stream.source.kind, topic).await?;

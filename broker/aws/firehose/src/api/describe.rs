@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::lookup::{arn, authorize, find};
-use crate::config::destination::DESTINATION_ID;
+use crate::config::destination::{DESTINATION_ID, Destination};
 use crate::delivery::source::Topic;
 use crate::documents::{DeliveryStream, PROGRESS, Progress, STREAMS, SourceKind, acl_name, load};
 use crate::service::Firehose;
@@ -40,7 +40,7 @@ pub async fn describe(firehose: Arc<Firehose>, mut call: Call) -> Result<Respons
         "DeliveryStreamType": stream.source.kind,
         "VersionId": stream.version.to_string(),
         "CreateTimestamp": seconds(stream.created),
-        "Destinations": Vec::from_iter(is_listed.then(|| stream.destination.describe())),
+        "Destinations": Vec::from_iter(is_listed.then(|| visible_destination(&firehose, &call, &stream).describe())),
         "HasMoreDestinations": false,
     });
     let failure = failure(&firehose, &stream).await?;
@@ -54,6 +54,19 @@ pub async fn describe(firehose: Arc<Firehose>, mut call: Call) -> Result<Respons
         }
     }
     call.reply(&json!({ "DeliveryStreamDescription": description }))
+}
+
+/// A caller who may create the delivery stream reads the query of its URL back, as Terraform needs.
+fn visible_destination(firehose: &Firehose, call: &Call, stream: &DeliveryStream) -> Destination {
+    let may_create = match call.would_acls_allow(Operation::Create, &acl_name(&stream.name)) {
+        Some(is_allowed) => is_allowed,
+        None => call.would_allow("CreateDeliveryStream", &arn(call, &stream.name)),
+    };
+
+    if may_create && let Ok(destination) = firehose.decrypt(&stream.destination, &stream.id) {
+        return destination;
+    }
+    stream.destination.without_secrets()
 }
 
 fn seconds(ms: i64) -> Value {

@@ -4,16 +4,21 @@ use millrace_aws::cluster::{ClusterError, put};
 use millrace_aws::{Call, Error, Location, validate};
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::VIDEO_TOPIC_PREFIX;
-use millrace_security::{Operation, ResourceKind};
+use millrace_security::{Operation, ResourceKind, is_protected_topic};
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::config::destination::Destination;
 use crate::config::pipeline::Pipeline;
 use crate::documents::{DeliveryStream, STREAMS, SourceKind, acl_name, load};
 use crate::service::Firehose;
 use crate::shape::{Invalid, Members};
 
 pub const MAX_NAME_CHARS: usize = 64;
+/// As JSON.
+const MAX_DESTINATION_BYTES: usize = 128 << 10;
+/// With a copy in each plan, this leaves part of the documents' space to the other services.
+const MAX_TOTAL_BYTES: usize = 24 << 20;
 /// How often a change is tried when others change the same document.
 const MAX_CONFLICTS: usize = 20;
 
@@ -61,14 +66,38 @@ pub fn authorize_source<'a>(call: &Call, kind: SourceKind, members: &'a Value) -
                     "A video stream's topic cannot be a source. Read it with GetMedia.",
                 ));
             }
-            call.authorize_topic(Operation::Read, name).map(|()| Some(name))
+            call.authorize_topic(Operation::Read, name)?;
+            // This broker may not know the topic's owner yet.
+            if is_protected_topic(name) {
+                return Err(Error::invalid_argument(
+                    "The topic of a delivery stream or a connector's worker cannot be a source.",
+                ));
+            }
+            Ok(Some(name))
         }
     }
 }
 
-/// Checks the rules that span several members, and that this broker's settings permit the destination.
-pub fn check(firehose: &Firehose, stream: &DeliveryStream) -> Result<(), Error> {
-    let pipeline = Pipeline::new(&stream.destination, &stream.name, stream.version).map_err(Error::invalid_argument)?;
+/// Checks the rules that span several members, the sizes, and that this broker's settings permit the destination.
+pub fn check(firehose: &Firehose, stream: &DeliveryStream, destination: &Destination) -> Result<(), Error> {
+    let bytes = destination.members.to_string().len();
+    if bytes > MAX_DESTINATION_BYTES {
+        let why = format!(
+            "The destination has {bytes} bytes, and the limit is {MAX_DESTINATION_BYTES}; use fewer mappings and attributes."
+        );
+        return Err(Error::invalid_argument(why));
+    }
+
+    let image = firehose.cluster.image();
+    let total: usize = image.documents().under(STREAMS).map(|document| document.value.len()).sum();
+    let replaced = image.documents().get(&stream.key()).map_or(0, |document| document.value.len());
+    if bytes > replaced && total - replaced + bytes > MAX_TOTAL_BYTES {
+        let why =
+            format!("The descriptions of all delivery streams would exceed {MAX_TOTAL_BYTES} bytes; delete some.");
+        return Err(Error::limit_exceeded(why));
+    }
+
+    let pipeline = Pipeline::new(destination, &stream.name, stream.version).map_err(Error::invalid_argument)?;
     pipeline.check_settings(&firehose.outbound.settings).map_err(Error::invalid_argument)
 }
 

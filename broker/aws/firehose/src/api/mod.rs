@@ -25,8 +25,8 @@ pub static API: Api<Firehose> = Api {
             .note("`FailureDescription` has the last delivery error"),
         operation!("ListDeliveryStreams", describe::list),
         operation!("ListTagsForDeliveryStream", tags::list),
-        operation!("PutRecord", put::record).max_body(MAX_PUT_BODY_BYTES),
-        operation!("PutRecordBatch", put::batch).max_body(MAX_PUT_BODY_BYTES),
+        operation!("PutRecord", put::record).produces().max_body(MAX_PUT_BODY_BYTES),
+        operation!("PutRecordBatch", put::batch).produces().max_body(MAX_PUT_BODY_BYTES),
         operation!("StartDeliveryStreamEncryption", update::start_encryption)
             .note("Always refused, because Millrace does not encrypt stored records"),
         operation!("StopDeliveryStreamEncryption", update::stop_encryption),

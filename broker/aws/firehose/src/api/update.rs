@@ -7,7 +7,7 @@ use millrace_security::Operation;
 use serde_json::Value;
 
 use super::lookup::{Named, alter, authorize, authorize_source, check, find, modify};
-use crate::config::destination::DESTINATION_ID;
+use crate::config::destination::{DESTINATION_ID, Destination};
 use crate::config::model::NO_ENCRYPTION;
 use crate::documents::DeliveryStream;
 use crate::record::now_ms;
@@ -30,9 +30,18 @@ pub async fn destination(firehose: Arc<Firehose>, mut call: Call) -> Result<Resp
         if request.text("DestinationId") != DESTINATION_ID {
             return Err(Error::invalid_argument(format!("DestinationId must be {DESTINATION_ID}.")));
         }
-        stream.destination = stream.destination.update(&request)?;
+
+        let destination = match firehose.decrypt(&stream.destination, &stream.id) {
+            Ok(current) => current.update(&request)?,
+            // Without the master key, only an update that brings its own secret is complete.
+            Err(failure) => {
+                let updated = stream.destination.without_secrets().update(&request)?;
+                Some(updated).filter(Destination::has_credentials).ok_or(Error::invalid_argument(failure.message))?
+            }
+        };
+        stream.destination = firehose.encrypt(&destination, &stream.id)?;
         (stream.version, stream.updated) = (stream.version + 1, Some(now_ms()));
-        check(&firehose, stream)
+        check(&firehose, stream, &destination)
     };
     modify(&firehose, &call, name, update).await?;
     call.reply(&Empty {})

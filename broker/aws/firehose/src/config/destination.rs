@@ -10,6 +10,15 @@ use crate::shape::{Invalid, Shape};
 pub const DESTINATION_ID: &str = "destinationId-000000000001";
 const SECRETS: [&str; 3] = ["AccessKey", "HECToken", "Password"];
 const URLS: [&str; 3] = ["Url", "HECEndpoint", "ClusterEndpoint"];
+/// JSON pointers to the URLs, whose query may hold a secret.
+const URL_POINTERS: [&str; 3] = ["/EndpointConfiguration/Url", "/HECEndpoint", "/ClusterEndpoint"];
+const MASKED_QUERY: &str = "?********";
+/// JSON pointers to each secret, and to the address that it is sent to.
+const RECIPIENTS: [(&str, &str); 3] = [
+    ("/EndpointConfiguration/AccessKey", "/EndpointConfiguration/Url"),
+    ("/HECToken", "/HECEndpoint"),
+    ("/Password", "/ClusterJDBCURL"),
+];
 /// An update changes only the given members of these. It replaces any other structure.
 const MERGED: [&str; 5] = [
     "S3Configuration",
@@ -59,7 +68,7 @@ impl Kind {
 }
 
 /// It holds secrets, so it has no `Debug`.
-#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq)]
 pub struct Destination {
     pub kind: Kind,
     /// The normalized `<kind>DestinationConfiguration`.
@@ -90,13 +99,56 @@ impl Destination {
             members.retain(|name, _| name != "DomainARN" && name != "ClusterEndpoint");
         }
         merge(&mut members, given);
-        Ok(Destination { kind, members: kind.shape().normalize(&members, &path)? })
+        let members = kind.shape().normalize(&members, &path)?;
+
+        let mut urls = URL_POINTERS.iter().filter_map(|pointer| members.pointer(pointer)?.as_str());
+        if urls.any(|url| url.ends_with(MASKED_QUERY)) {
+            return Err("the query of the destination's URL is masked; give the whole URL".to_owned().into());
+        }
+
+        for (secret, address) in RECIPIENTS {
+            let is_inherited = members.pointer(secret).is_some() && given.pointer(secret).is_none_or(Value::is_null);
+            if is_inherited && server(&members, address) != server(&self.members, address) {
+                let name = secret.rsplit('/').next().unwrap_or_default();
+                return Err(format!("the stored {name} is not sent to another host or port; give {name} again").into());
+            }
+        }
+        Ok(Destination { kind, members })
     }
 
-    /// The `DestinationDescription`, without secrets.
+    /// Takes the address and the secret from `other`. `None` if that is of another kind.
+    pub fn with_recipient_of(mut self, other: &Destination) -> Option<Destination> {
+        let pointers = RECIPIENTS.iter().flat_map(|(secret, address)| [secret, address]);
+        for name in pointers.filter_map(|pointer| pointer.split('/').nth(1)) {
+            if let Some(member) = other.members.get(name) {
+                self.members[name] = member.clone();
+            }
+        }
+        (self.kind == other.kind).then_some(self)
+    }
+
+    /// The destination without its secrets, and without the credentials and queries in its URLs.
+    pub fn without_secrets(&self) -> Destination {
+        let mut members = remove_secrets(&self.members);
+        for pointer in URL_POINTERS {
+            if let Some(Value::String(url)) = members.pointer_mut(pointer)
+                && let Some(start) = url.find('?')
+            {
+                url.replace_range(start.., MASKED_QUERY);
+            }
+        }
+        Destination { kind: self.kind, members }
+    }
+
+    /// The query of a URL does not count, because it need not hold a secret.
+    pub fn has_credentials(&self) -> bool {
+        remove_secrets(&self.members) != self.members
+    }
+
+    /// The `DestinationDescription`, without secrets other than the queries of URLs.
     pub fn describe(&self) -> Value {
         let mut description = json!({ "DestinationId": DESTINATION_ID });
-        description[format!("{:?}DestinationDescription", self.kind)] = describe(&self.members);
+        description[format!("{:?}DestinationDescription", self.kind)] = describe(&remove_secrets(&self.members));
         if self.kind == Kind::ExtendedS3 {
             description["S3DestinationDescription"] = model::S3.normalize(&self.members, "").unwrap_or_default();
         }
@@ -135,18 +187,41 @@ fn merge(current: &mut Value, update: &Value) {
     }
 }
 
-fn describe(value: &Value) -> Value {
+/// The scheme, host and port of the URL at `pointer`, or all of its text if it is malformed.
+fn server(members: &Value, pointer: &str) -> String {
+    let text = members.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
+    match reqwest::Url::parse(text) {
+        Ok(url) if url.origin().is_tuple() => url.origin().ascii_serialization(),
+        // A JDBC URL, without its database. Its options can turn TLS off.
+        _ => {
+            let (address, options) = text.split_once('?').unwrap_or((text, ""));
+            format!("{}?{options}", address.rsplit_once('/').map_or(address, |(server, _)| server))
+        }
+    }
+}
+
+fn remove_secrets(value: &Value) -> Value {
     let Some(members) = value.as_object() else { return value.clone() };
-    let described =
-        members.iter().filter(|(name, _)| !SECRETS.contains(&name.as_str())).map(|(name, member)| {
-            match name.as_str() {
-                "S3Configuration" => ("S3DestinationDescription".to_owned(), member.clone()),
-                "S3BackupConfiguration" => ("S3BackupDescription".to_owned(), member.clone()),
-                "EndpointConfiguration" => (name.clone(), describe(member)),
-                url if URLS.contains(&url) => (name.clone(), without_credentials(member)),
-                _ => (name.clone(), member.clone()),
-            }
-        });
+    let public = members.iter().filter(|(name, _)| !SECRETS.contains(&name.as_str())).map(|(name, member)| {
+        let member = match name.as_str() {
+            "EndpointConfiguration" => remove_secrets(member),
+            url if URLS.contains(&url) => without_credentials(member),
+            _ => member.clone(),
+        };
+        (name.clone(), member)
+    });
+    public.collect::<Map<_, _>>().into()
+}
+
+fn describe(value: &Value) -> Value {
+    let described = value.as_object().into_iter().flatten().map(|(name, member)| {
+        let name = match name.as_str() {
+            "S3Configuration" => "S3DestinationDescription",
+            "S3BackupConfiguration" => "S3BackupDescription",
+            other => other,
+        };
+        (name.to_owned(), member.clone())
+    });
     described.collect::<Map<_, _>>().into()
 }
 

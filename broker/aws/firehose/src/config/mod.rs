@@ -3,3 +3,4 @@
 pub mod destination;
 pub mod model;
 pub mod pipeline;
+pub mod stored;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use futures::{StreamExt, TryStreamExt, stream};
@@ -17,8 +18,10 @@ use crate::destination::{Endpoint, MAX_REQUEST_RECORDS};
 use crate::documents::{Buffer, DeliveryStream, Plan};
 use crate::failure::{Failure, blocking};
 use crate::format::layout::{Layout, Naming, Object};
+use crate::memory::{EVICTED, Pool, Reservation};
+use crate::process::Keys;
 use crate::record::{Processed, Record, runs};
-use crate::service::{Firehose, Pool};
+use crate::service::Firehose;
 use crate::stats::{Stats, add};
 
 const MAX_CONCURRENT_BUFFERS: usize = 4;
@@ -90,7 +93,7 @@ impl Attempt<'_> {
     }
 
     async fn back_up(&self, layout: &Layout, buffer: &Buffer, naming: Naming) -> Result<(), Failure> {
-        let _memory = self.firehose.memory.reserve(Pool::All, buffer.weight * COPIES).await;
+        let _memory = self.firehose.memory.reserve(Pool::Local, buffer.weight * COPIES).await;
         let (records, encoder) = (self.load_source(buffer).await?, layout.clone());
         if records.is_empty() {
             return Ok(());
@@ -100,11 +103,20 @@ impl Attempt<'_> {
     }
 
     async fn deliver(&self, buffer: &Buffer, naming: Naming, task: &mut Task) -> Result<(), Failure> {
-        let memory = self.firehose.memory.reserve(pool(self.planned), buffer.weight * COPIES).await;
+        let pool = match pool(self.planned) {
+            Pool::External if self.stats.is_endpoint_slow.load(Ordering::Relaxed) => Pool::Slow,
+            pool => pool,
+        };
+        let mut memory = self.firehose.memory.reserve(pool, buffer.weight * COPIES).await;
         let input = self.load(buffer).await?;
+
+        let is_conversion = matches!(self.planned.target, Target::S3(Some(_)));
+        let conversion = if is_conversion { self.firehose.conversions.acquire().await.ok() } else { None };
         let (pipeline, schema, names) = (self.planned.clone(), self.plan.schema.clone(), naming.clone());
         let Output { data, errors, records, delivered, failed } =
             blocking(move || objects::build(&pipeline, &names, schema.as_deref(), input)).await??;
+        drop(conversion);
+
         let data_objects = data.len();
         let uploads: Vec<_> =
             data.into_iter().chain(errors).map(|it| self.store(&self.planned.s3, &self.current.s3, it)).collect();
@@ -115,7 +127,7 @@ impl Attempt<'_> {
         match (&self.planned.target, &self.current.target) {
             (Target::S3(_), _) => self.count(delivered),
             (Target::Endpoint(_), Target::Endpoint(endpoint)) | (Target::Endpoint(endpoint), _) => {
-                self.send(endpoint, records, naming, task).await?;
+                self.send(endpoint, records, naming, task, &mut memory).await?;
             }
             (Target::Redshift(_), Target::Redshift(redshift)) | (Target::Redshift(redshift), _) => {
                 drop(memory);
@@ -138,7 +150,8 @@ impl Attempt<'_> {
 
     async fn load(&self, buffer: &Buffer) -> Result<Vec<Processed>, Failure> {
         let Some(staged) = &self.plan.staged else {
-            let finish = |record| self.planned.processors.finish(record, &BTreeMap::new(), &self.planned.s3.prefix);
+            let finish =
+                |record| self.planned.processors.finish(record, &Keys::new(), Ok(Keys::new()), &self.planned.s3.prefix);
             return Ok(self.load_source(buffer).await?.into_iter().map(finish).collect());
         };
         let topic =
@@ -178,14 +191,16 @@ impl Attempt<'_> {
         records: Vec<Record>,
         naming: Naming,
         task: &mut Task,
+        memory: &mut Reservation<'_>,
     ) -> Result<(), Failure> {
         let is_unsent =
             |(index, _): &(usize, Record)| task.unsent.as_ref().is_none_or(|it| it.binary_search(index).is_ok());
         let (indexes, records): (Vec<_>, Vec<_>) = records.into_iter().enumerate().filter(is_unsent).unzip();
-        let failures = self.send_runs(endpoint, &records).await;
-        task.attempts += 1;
+        let failures = self.send_runs(endpoint, &records, memory).await;
         task.unsent = Some(failures.keys().map(|position| indexes[*position]).collect());
-        let is_final = !failures.is_empty() && self.is_out_of_time(task);
+        let was_evicted = failures.values().any(|failure| failure.code == EVICTED);
+        task.attempts += u32::from(!was_evicted);
+        let is_final = !failures.is_empty() && !was_evicted && self.is_out_of_time(task);
         let (retried, rejected): (Vec<_>, Vec<_>) = failures.into_iter().partition(|(_, it)| it.retriable && !is_final);
         if let Some((_, last)) = rejected.last() {
             let error = |(position, failure): &(usize, Arc<Failure>)| {
@@ -206,10 +221,16 @@ impl Attempt<'_> {
     }
 
     /// Returns the failures by position. After a request that can be retried fails, no further one is sent.
-    async fn send_runs(&self, endpoint: &Endpoint, records: &[Record]) -> BTreeMap<usize, Arc<Failure>> {
+    async fn send_runs(
+        &self,
+        endpoint: &Endpoint,
+        records: &[Record],
+        memory: &mut Reservation<'_>,
+    ) -> BTreeMap<usize, Arc<Failure>> {
         let (mut failures, mut first) = (BTreeMap::new(), 0);
         for run in runs(records, MAX_REQUEST_RECORDS, self.current.buffer_bytes) {
-            match endpoint.send(&self.firehose.outbound, (&self.stream.arn, &self.stream.id), run).await {
+            let response = endpoint.send(&self.firehose.outbound, (&self.stream.arn, &self.stream.id), run);
+            match memory.wait_for(response, &self.stats.is_endpoint_slow).await.flatten() {
                 Ok(failed) => {
                     let failed_bytes: usize = failed.iter().map(|(index, _)| run[*index].data.len()).sum();
                     self.count((run.len() - failed.len(), volume(run).1 - failed_bytes));

@@ -6,8 +6,8 @@ use std::ops;
 
 use crate::config::pipeline::{Pipeline, Target};
 use crate::documents::{Buffer, Range};
+use crate::memory::{Memory, Pool};
 use crate::record::Record;
-use crate::service::{Memory, Pool};
 
 /// A delivery holds a buffer's records, their encoding and its compressed form.
 pub const COPIES: usize = 3;
@@ -26,7 +26,7 @@ impl Limits {
 }
 
 pub fn pool(pipeline: &Pipeline) -> Pool {
-    if matches!(pipeline.target, Target::Endpoint(_)) { Pool::External } else { Pool::All }
+    if matches!(pipeline.target, Target::Endpoint(_)) { Pool::External } else { Pool::Local }
 }
 
 #[derive(Default)]

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use futures::{StreamExt, stream};
 use millrace_aws::cluster::{ClusterError, Route, put};
@@ -20,9 +21,12 @@ use super::source::{RangeReader, Topic, unpack};
 use crate::config::pipeline::Pipeline;
 use crate::documents::{Buffer, DeliveryStream, Staged, TOPIC_CONFIGS, owned_topic};
 use crate::failure::{Failure, blocking};
+use crate::memory::{Pool, Reservation};
+use crate::process::Keys;
 use crate::process::lambda::{self, Transformed};
 use crate::record::{Origin, Processed, Record, now_ms, runs};
-use crate::service::{Firehose, Pool};
+use crate::service::Firehose;
+use crate::stats::Stats;
 
 /// Records pass the processors in steps of this weight.
 const STEP_BYTES: usize = 4 * 1024 * 1024;
@@ -30,6 +34,8 @@ const STEP_BYTES: usize = 4 * 1024 * 1024;
 const STEP_MEMORY_BYTES: usize = 6 * STEP_BYTES;
 /// Little input reserves this multiple of its weight instead.
 const EXPANSION: usize = 32;
+/// Deflate expands about a thousandfold at most, and the output is copied.
+const GZIP_EXPANSION: usize = 3 * 1024;
 const BATCH_BYTES: usize = 1024 * 1024;
 const MAX_CONCURRENT_INVOCATIONS: usize = 4;
 
@@ -61,6 +67,8 @@ fn encode(processed: Processed) -> Record {
 
 struct Stager<'a> {
     firehose: &'a Firehose,
+    stats: &'a Stats,
+    memory: Reservation<'a>,
     events: StreamEvents<'a>,
     pipeline: &'a Arc<Pipeline>,
     topic: Topic,
@@ -76,13 +84,21 @@ pub async fn stage(
     stream: &DeliveryStream,
     pipeline: &Arc<Pipeline>,
     buffers: &[Buffer],
+    stats: &Stats,
 ) -> Result<(Staged, Option<Failure>), Failure> {
     let (source, topic) = (Topic::source_of(&firehose.cluster, stream)?, staging_topic(firehose, stream).await?);
     let weight: usize = buffers.iter().map(|buffer| buffer.weight).sum();
-    let _memory = firehose.memory.reserve(Pool::External, STEP_MEMORY_BYTES.min(weight * EXPANSION)).await;
+    let expansion = if pipeline.processors.unpacking.gzip { GZIP_EXPANSION } else { EXPANSION };
+    let pool = match pipeline.processors.lambda {
+        None => Pool::Local,
+        Some(_) if stats.is_lambda_slow.load(Ordering::Relaxed) => Pool::Slow,
+        Some(_) => Pool::External,
+    };
+    let memory = firehose.memory.reserve(pool, STEP_MEMORY_BYTES.min(weight * expansion)).await;
+
     let (cutter, input, lambda_failure) = Default::default();
     let events = StreamEvents::new(&firehose.cluster.image(), stream);
-    let mut stager = Stager { firehose, events, pipeline, topic, cutter, input, lambda_failure };
+    let mut stager = Stager { firehose, stats, memory, events, pipeline, topic, cutter, input, lambda_failure };
     let mut reader = RangeReader::new(&source, buffers);
     while let Some((partition, stored)) = reader.next().await? {
         let mut records = Vec::new();
@@ -144,7 +160,8 @@ impl Stager<'_> {
         };
         let invoke = |run| function.transform(&self.firehose.outbound, &self.events, run);
         let invocations: Vec<_> = runs(&records, lambda::MAX_RECORDS, function.buffer_bytes).map(invoke).collect();
-        let results: Vec<_> = stream::iter(invocations).buffered(MAX_CONCURRENT_INVOCATIONS).collect().await;
+        let responses = stream::iter(invocations).buffered(MAX_CONCURRENT_INVOCATIONS).collect();
+        let results: Vec<_> = self.memory.wait_for(responses, &self.stats.is_lambda_slow).await?;
         for (transformed, failure) in results {
             self.lambda_failure = failure.or(self.lambda_failure.take());
             self.finish(transformed).await?;
@@ -154,8 +171,17 @@ impl Stager<'_> {
 
     async fn finish(&mut self, transformed: Vec<Transformed>) -> Result<(), Failure> {
         let pipeline = self.pipeline.clone();
+        let mut results = Vec::new().into_iter();
+        if let Some(query) = &pipeline.processors.query {
+            let records: Vec<&[u8]> = transformed.iter().filter_map(Transformed::data).collect();
+            results = self.firehose.queries.evaluate(query, &pipeline.s3.prefix, &records).await?.into_iter();
+        }
+
         let finish = move |transformed| match transformed {
-            Transformed::Ok(record, keys) => Some(pipeline.processors.finish(record, &keys, &pipeline.s3.prefix)),
+            Transformed::Ok(record, lambda_keys) => {
+                let query_keys = results.next().unwrap_or_else(|| Ok(Keys::new()));
+                Some(pipeline.processors.finish(record, &lambda_keys, query_keys, &pipeline.s3.prefix))
+            }
             Transformed::Dropped => None,
             Transformed::Failed(record) => Some(Processed::Failed(record)),
         };

@@ -121,7 +121,9 @@ impl Worker {
         }
         let loaded = load::<DeliveryStream>(&image, STREAMS, &self.name)?;
         let (stream, _) = loaded.filter(|(stream, _)| stream.id == self.progress.stream_id).ok_or(Stop::Deposed)?;
-        let pipeline = Pipeline::new(&stream.destination, &stream.name, stream.version).map_err(invalid)?;
+        let pipeline =
+            Pipeline::new(&self.firehose.decrypt(&stream.destination, &stream.id)?, &stream.name, stream.version)
+                .map_err(invalid)?;
         Ok(self.configuration.insert(Arc::new(Configuration { version, stream, pipeline: Arc::new(pipeline) })).clone())
     }
 
@@ -155,7 +157,7 @@ impl Worker {
         };
         let mut staged = None;
         if pipeline.processors.need_staging() {
-            let (output, failure) = stage(&self.firehose, stream, pipeline, &self.due).await?;
+            let (output, failure) = stage(&self.firehose, stream, pipeline, &self.due, &self.stats).await?;
             (staged, self.setback) = (Some(output), failure.or(self.setback.take()));
         }
         self.progress.plan = Some(Plan {
@@ -177,15 +179,23 @@ impl Worker {
             self.due = self.progress.plan.take().map(|plan| plan.source).unwrap_or_default();
             return Ok(());
         }
-        let planned = match plan.version == stream.version {
-            true => pipeline.clone(),
-            false => Arc::new(Pipeline::new(&plan.destination, &stream.name, plan.version).map_err(invalid)?),
-        };
+        let planned =
+            if plan.version == stream.version { pipeline.clone() } else { Arc::new(self.planned(plan, stream)?) };
         let is_retry = std::mem::replace(&mut self.is_retry, true);
         let (firehose, stats) = (&*self.firehose, &*self.stats);
         let attempt = Attempt { firehose, stream, stats, plan, planned: &planned, current: pipeline, is_retry };
         attempt.run(&mut self.tasks).await?;
         self.commit(stream).await
+    }
+
+    /// The pipeline of a plan that an update has overtaken. Its master key may be gone, but the current version's
+    /// credentials replace its own anyway.
+    fn planned(&self, plan: &Plan, stream: &DeliveryStream) -> Result<Pipeline, Failure> {
+        let destination = self.firehose.decrypt(&plan.destination, &stream.id).or_else(|failure| {
+            let current = self.firehose.decrypt(&stream.destination, &stream.id)?;
+            plan.destination.without_secrets().with_recipient_of(&current).ok_or(failure)
+        })?;
+        Pipeline::new(&destination, &stream.name, plan.version).map_err(invalid)
     }
 
     async fn commit(&mut self, stream: &DeliveryStream) -> Result<(), Stop> {
@@ -266,6 +276,7 @@ impl Worker {
                 Err(ClusterError::Conflict) => return Err(Stop::Deposed),
                 Err(ClusterError::Rejected(error)) => {
                     tracing::warn!(stream = self.name, "failed to store the delivery's progress: {}", error.message);
+                    self.stats.is_failing.store(true, Ordering::Relaxed);
                     sleep(MAX_BACKOFF).await;
                 }
                 Err(_) => sleep(FIRST_BACKOFF).await,

@@ -1,7 +1,7 @@
 //! `MetadataExtractionQuery`: a jq expression that maps a record to its partition keys.
 //!
-//! The query runs inside the broker, and jq can loop, recurse, allocate without limit and read the environment. Only
-//! expressions are accepted that yield at most one value, whose size is a bounded multiple of the record's.
+//! The broker compiles it, and a worker process runs it. Only expressions are accepted that yield at most one value,
+//! whose size is a bounded multiple of the record's, so that a mistake shows at creation and not in every record.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -34,6 +34,9 @@ const FUNCTIONS: &str = "ascii_downcase ascii_upcase ceil contains empty endswit
 const PRELUDE: &str = r#"def tonumber: if type == "number" then . elif test("^[-+0-9.eE]{1,64}$") then fromjson
     else error("cannot parse as a number") end;"#;
 
+/// Partition keys by name.
+pub type Keys = BTreeMap<String, String>;
+
 pub struct Query(Filter<JustLut<Val>>);
 
 impl Query {
@@ -53,7 +56,7 @@ impl Query {
     }
 
     /// The members of the query's result that are strings, numbers or booleans.
-    pub fn keys(&self, data: &[u8]) -> Result<BTreeMap<String, String>, String> {
+    pub fn keys(&self, data: &[u8]) -> Result<Keys, String> {
         let mut objects = json::objects(data);
         let input = objects.next().ok_or("the record is empty")??;
         if objects.next().is_some() {

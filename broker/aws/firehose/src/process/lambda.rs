@@ -40,6 +40,16 @@ pub enum Transformed {
     Failed(Record),
 }
 
+impl Transformed {
+    /// `None` unless the record continues to the next processor.
+    pub fn data(&self) -> Option<&[u8]> {
+        match self {
+            Transformed::Ok(record, _) => Some(&record.data),
+            Transformed::Dropped | Transformed::Failed(_) => None,
+        }
+    }
+}
+
 #[derive(Deserialize)]
 struct Output {
     records: Vec<OutputRecord>,

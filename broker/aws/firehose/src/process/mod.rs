@@ -4,15 +4,18 @@
 pub mod jq;
 pub mod lambda;
 mod parameters;
+pub mod query_pool;
+pub mod query_worker;
 pub mod split;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde_json::Value;
 
+pub use self::jq::Keys;
 use self::jq::Query;
 use self::lambda::Lambda;
 use self::parameters::Parameters;
@@ -26,7 +29,8 @@ use crate::shape::Members;
 pub struct Processors {
     pub unpacking: Unpacking,
     pub lambda: Option<Lambda>,
-    pub query: Option<Query>,
+    /// A valid jq query. Only a worker process runs it.
+    pub query: Option<String>,
     /// Appended to each record.
     pub delimiter: Option<Bytes>,
 }
@@ -62,7 +66,9 @@ impl Processors {
             "Lambda" => self.lambda = Some(Lambda::new(parameters)?),
             "MetadataExtraction" => {
                 parameters.choice("JsonParsingEngine", &["JQ-1.6"])?;
-                self.query = Some(Query::compile(parameters.required("MetadataExtractionQuery")?)?);
+                let code = parameters.required("MetadataExtractionQuery")?;
+                Query::compile(code)?;
+                self.query = Some(code.to_owned());
             }
             _ => {
                 let delimiter = parameters.get("Delimiter").filter(|text| *text != "Cg==").unwrap_or("\n");
@@ -77,9 +83,15 @@ impl Processors {
         self.unpacking != Unpacking::default() || self.lambda.is_some() || self.query.is_some()
     }
 
-    /// The steps after Lambda, which returned `lambda_keys`.
-    pub fn finish(&self, mut record: Record, lambda_keys: &BTreeMap<String, String>, prefix: &Prefix) -> Processed {
-        match self.partition_keys(&record, lambda_keys, prefix) {
+    /// The steps after Lambda and the query, which returned these keys.
+    pub fn finish(
+        &self,
+        mut record: Record,
+        lambda_keys: &Keys,
+        query_keys: Result<Keys, String>,
+        prefix: &Prefix,
+    ) -> Processed {
+        match query_keys.and_then(|query_keys| partition_keys(lambda_keys, &query_keys, prefix)) {
             Ok(keys) => {
                 if let Some(delimiter) = &self.delimiter {
                     record.data = [&record.data[..], delimiter].concat().into();
@@ -92,23 +104,17 @@ impl Processors {
             }
         }
     }
+}
 
-    fn partition_keys(
-        &self,
-        record: &Record,
-        lambda_keys: &BTreeMap<String, String>,
-        prefix: &Prefix,
-    ) -> Result<Vec<String>, String> {
-        let query_keys = self.query.as_ref().map(|query| query.keys(&record.data)).transpose()?.unwrap_or_default();
-        let value = |(source, name): (KeySource, &str)| {
-            let keys = if source == KeySource::Query { &query_keys } else { lambda_keys };
-            let missing = || format!("the partition key {name} is missing, or not a string, number or boolean");
-            keys.get(name).cloned().ok_or_else(missing)
-        };
-        let keys = prefix.keys().map(value).collect::<Result<Vec<_>, _>>()?;
-        if !keys.is_empty() {
-            prefix.check(&keys)?;
-        }
-        Ok(keys)
+fn partition_keys(lambda_keys: &Keys, query_keys: &Keys, prefix: &Prefix) -> Result<Vec<String>, String> {
+    let value = |(source, name): (KeySource, &str)| {
+        let keys = if source == KeySource::Query { query_keys } else { lambda_keys };
+        let missing = || format!("the partition key {name} is missing, or not a string, number or boolean");
+        keys.get(name).cloned().ok_or_else(missing)
+    };
+    let keys = prefix.keys().map(value).collect::<Result<Vec<_>, _>>()?;
+    if !keys.is_empty() {
+        prefix.check(&keys)?;
     }
+    Ok(keys)
 }

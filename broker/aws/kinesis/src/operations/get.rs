@@ -97,7 +97,7 @@ pub async fn get_records(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Respon
         let record_bytes = page.bytes / page.records.len().max(1) + RECORD_OVERHEAD;
         let max_bytes = (record_bytes * if page.has_more { limit } else { page.records.len() }).min(MAX_RECORD_BYTES);
         (cursor, page) = (start, Page::default());
-        call.reserve(max_bytes * 2).await;
+        call.reserve(max_bytes * 2).await?;
         view = cursor.read(&kinesis, &mut page, limit, (max_bytes, Duration::ZERO)).await?;
     }
     page.count(&view, cursor.shard);

@@ -71,6 +71,7 @@ pub async fn split(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Er
     let name = input.stream.authorize(&call, Operation::Alter)?;
     let id = shard_id("shardToSplit", &input.shard_to_split)?;
     let key = hash_key("newStartingHashKey", &input.new_starting_hash_key)?;
+    call.charge_partitions(1)?;
     let target = |view: &View| {
         let Shard { low, high, .. } = *open_shard(view, id)?;
         if key <= low || key > high {
@@ -117,6 +118,7 @@ pub async fn update_count(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Respo
         }
         Ok(plan::uniform_boundaries(view, target_shard_count))
     };
+    call.charge_partitions(target_shard_count.saturating_sub(current_shard_count).min(current_shard_count))?;
     reshard(&kinesis, stream_name, target).await?;
     let stream_arn = stream_arn(&call, stream_name);
     call.reply(&UpdateOutput { stream_name, stream_arn, current_shard_count, target_shard_count })

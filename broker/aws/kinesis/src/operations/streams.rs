@@ -9,7 +9,7 @@ use millrace_aws::{Call, Empty, Error, Response, Timestamp, paging, validate};
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::ABSENT;
 use millrace_metadata::names::is_internal;
-use millrace_security::Operation;
+use millrace_security::{Operation, is_protected_topic};
 use serde::{Deserialize, Serialize};
 
 use super::names::{self, StreamRef, stream_arn};
@@ -69,11 +69,12 @@ pub async fn create(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, E
     let name = names::check("streamName", &input.stream_name)?.to_owned();
     names::authorize(&call, &name, Operation::Create)?;
     names::authorize_tags(&call, "kinesis:AddTagsToStream", &name, Operation::Create, input.tags.as_ref())?;
-    if is_internal(&name) {
+    if is_internal(&name) || is_protected_topic(&name) {
         return Err(Error::invalid_argument(format!("{name} is the name of an internal topic; choose another.")));
     }
     let stream = input.stream()?;
     let layout = stream.layout();
+    call.charge_partitions(layout.shards.len())?;
     // One batch holds a whole call, with the overhead of its records.
     let (retention, max_batch) = ((24 * HOUR_MS).to_string(), (MAX_RECORD_BYTES + (64 << 10)).to_string());
     let configs = [

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use futures::stream;
 use millrace_aws::{Call, Error, Response};
+use millrace_http::{Holder, Reservation};
 use millrace_security::Operation;
 use serde::{Deserialize, Serialize};
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{sleep, timeout};
 
 use super::names::{self, ConsumerRef, stop_dry_run};
@@ -56,12 +56,13 @@ struct Subscription {
     cursor: Cursor,
     lease: Lease,
     ends: Instant,
-    /// Zero for the first event.
+    /// Zero for the first event, and while the shard has more records.
     wait: Duration,
     /// Each consumer has its own rate.
     rate: TokenBucket,
     /// Held until the connection asks for the next event.
-    reserved: Option<OwnedSemaphorePermit>,
+    reserved: Option<Reservation>,
+    holder: Holder,
 }
 
 pub async fn subscribe(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
@@ -76,8 +77,17 @@ pub async fn subscribe(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response
         Error::in_use(format!("Consumer {} subscribed to {shard} less than 5 seconds ago.", consumer.name))
     })?;
     let (ends, rate) = (Instant::now() + LIFETIME, TokenBucket::for_reads());
-    let subscription =
-        Subscription { kinesis, consumer, cursor, lease, ends, wait: Duration::ZERO, rate, reserved: None };
+    let subscription = Subscription {
+        kinesis,
+        consumer,
+        cursor,
+        lease,
+        ends,
+        wait: Duration::ZERO,
+        rate,
+        reserved: None,
+        holder: call.holder(),
+    };
     let events = stream::unfold(Some(subscription), |subscription| async {
         let mut subscription = subscription?;
         let event = subscription.next().await?;
@@ -113,6 +123,9 @@ impl Subscription {
             self.cursor = start;
             view = self.read(&mut page, limit, Duration::ZERO).await?;
         }
+        if page.has_more {
+            self.wait = Duration::ZERO;
+        }
         let Cursor { created_ms, shard, offset, .. } = self.cursor;
         page.count(&view, shard);
         self.rate.take(if is_rate_limited { page.bytes } else { 0 }, Instant::now());
@@ -126,8 +139,7 @@ impl Subscription {
 
     /// Reserves memory for the page. If there is none, empties the page and returns how many records to send instead.
     async fn reserve(&mut self, page: &mut Page) -> Option<usize> {
-        let (memory, total) = self.kinesis.event_memory.clone();
-        let permits = |bytes: usize| u32::try_from(bytes * EVENT_COPIES).map_or(total, |permits| permits.min(total));
+        let memory = &self.kinesis.event_memory;
         let (mut bytes, mut ends) = (0, Vec::new());
         for record in &page.records {
             bytes += record.encoded_bytes();
@@ -136,14 +148,14 @@ impl Subscription {
         if bytes <= SMALL_EVENT_BYTES {
             return None;
         }
-        self.reserved = memory.clone().try_acquire_many_owned(permits(bytes)).ok();
+        self.reserved = memory.try_reserve(&self.holder, bytes * EVENT_COPIES).ok();
         if self.reserved.is_some() {
             return None;
         }
         *page = Page::default();
         match ends.partition_point(|end| *end <= SMALL_EVENT_BYTES) {
             0 => {
-                let permit = timeout(HEARTBEAT, memory.acquire_many_owned(permits(ends[0]))).await;
+                let permit = timeout(HEARTBEAT, memory.reserve(&self.holder, ends[0] * EVENT_COPIES)).await;
                 self.reserved = permit.ok().and_then(Result::ok);
                 Some(usize::from(self.reserved.is_some()))
             }

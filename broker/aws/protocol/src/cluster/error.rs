@@ -41,6 +41,11 @@ impl From<millrace_client::Error> for ClusterError {
         let is_transient = |code| millrace_client::is_retriable(code) || code == ErrorCode::NotEnoughReplicas;
         match error.code() {
             Some(ErrorCode::OffsetOutOfRange) => ClusterError::OutOfRange,
+            Some(code @ ErrorCode::TopicAuthorizationFailed) => {
+                let remedy =
+                    "add the brokers' principals to super.users, or allow anonymous brokers ClusterAction by host";
+                ClusterError::Rejected(ApiError::new(code, format!("{error}; {remedy}")))
+            }
             Some(code) if !is_transient(code) => ClusterError::Rejected(ApiError::new(code, error.to_string())),
             _ => ClusterError::Retriable(error.to_string()),
         }

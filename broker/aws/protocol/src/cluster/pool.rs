@@ -8,11 +8,14 @@ use futures::future::BoxFuture;
 use millrace_client::Connection;
 use millrace_metadata::{ApiError, Command, Image, NodeId, Reply};
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 const MAX_IDLE_PER_BROKER: usize = 256;
 /// A write on a connection that the broker has closed has an unknown outcome, so connections are dropped well before that.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(30);
+
+/// A read returns at least one batch, whose size is unknown beforehand, so reads are bounded by their number.
+const MAX_READS_PER_BROKER: usize = 8;
 
 /// The broker that hosts the front end.
 pub trait Node: Send + Sync {
@@ -37,11 +40,18 @@ pub struct Pool {
     pub node: Arc<dyn Node>,
     /// Oldest first.
     idle: Mutex<BTreeMap<NodeId, Vec<Idle>>>,
+    reads: Mutex<BTreeMap<NodeId, Arc<Semaphore>>>,
 }
 
 impl Pool {
     pub fn new(node: Arc<dyn Node>) -> Pool {
-        Pool { node, idle: Mutex::default() }
+        Pool { node, idle: Mutex::default(), reads: Mutex::default() }
+    }
+
+    pub async fn admit_read(&self, broker: NodeId) -> Option<OwnedSemaphorePermit> {
+        let reads =
+            self.reads.lock().entry(broker).or_insert_with(|| Arc::new(Semaphore::new(MAX_READS_PER_BROKER))).clone();
+        reads.acquire_owned().await.ok()
     }
 
     pub async fn take(&self, broker: NodeId, broker_epoch: i64) -> Result<Connection, String> {

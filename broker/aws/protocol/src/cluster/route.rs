@@ -1,10 +1,12 @@
 //! Requests to a partition's leader. None is retried.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::BytesMut;
 use futures::future::BoxFuture;
 use millrace_client::leader::{Fetched, Leader, Produced, Read};
+use millrace_metadata::limits::FRONT_END_WAITING_FETCH_BYTES;
 use millrace_metadata::{Image, TopicImage};
 
 use super::error::ClusterError;
@@ -31,6 +33,24 @@ impl Route {
 
     /// `read.wait` must be well below the request timeout of 30 s.
     pub async fn read(&self, read: Read) -> Result<Fetched, ClusterError> {
+        // A read that waits would hold a permit for seconds. It is small instead.
+        if !read.wait.is_zero() {
+            let fetched =
+                self.fetch(Read { max_bytes: read.max_bytes.min(FRONT_END_WAITING_FETCH_BYTES), ..read }).await?;
+            let is_batch_withheld = fetched.next_offset == read.from && read.from < fetched.end_offset;
+            if !is_batch_withheld {
+                return Ok(fetched);
+            }
+        }
+
+        let _permit = match self.topic.partition(self.partition) {
+            Some(state) => self.pool.admit_read(state.leader).await,
+            None => None,
+        };
+        self.fetch(Read { wait: Duration::ZERO, ..read }).await
+    }
+
+    async fn fetch(&self, read: Read) -> Result<Fetched, ClusterError> {
         Ok(self.send(ClusterError::Retriable, |leader| Box::pin(leader.fetch(read))).await??)
     }
 

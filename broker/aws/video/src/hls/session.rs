@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use millrace_aws::{Encoding, Error, Timestamp};
+use millrace_http::Holder;
 use serde::{Deserialize, Serialize};
 
 use crate::index::{Clock, Entry};
@@ -41,6 +42,8 @@ pub enum DiscontinuityMode {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Session {
+    /// Who created it. `None` in the tokens of release 0.2.0.
+    pub user: Option<String>,
     pub mode: PlaybackMode,
     pub selector: Selector,
     /// The index offsets that the session may read. Both are included.
@@ -61,14 +64,14 @@ impl Session {
     }
 
     /// The error does not reveal whether the stream exists.
-    pub fn open(video: &Video, token: &str) -> Result<(Session, OpenStream), Error> {
+    pub fn open(video: &Video, token: &str, holder: Holder) -> Result<(Session, OpenStream), Error> {
         let refused = |why: &str| {
             Error::new("NotAuthorizedException", format!("The session {why}; call GetHLSStreamingSessionURL."))
                 .with_status(403)
         };
         let open = || {
             let (name, encrypted) = token.split_once('~')?;
-            let stream = video.open(View::find(&video.cluster.image(), name).ok()?).ok()?;
+            let stream = video.open(View::find(&video.cluster.image(), name).ok()?, holder).ok()?;
             let session = stream.cipher.decrypt(CONTEXT, &URL_SAFE_NO_PAD.decode(encrypted).ok()?)?;
             Some((Encoding::Cbor.decode::<Session>(&session).ok()?, stream))
         };

@@ -63,7 +63,7 @@ struct ClipInput {
 
 pub async fn get_clip(video: Arc<Video>, mut call: Call) -> Result<Response, Error> {
     let input: ClipInput = call.input()?;
-    let stream = video.open(input.stream.authorize(&video, &call, Operation::Read).await?)?;
+    let stream = video.open(input.stream.authorize(&video, &call, Operation::Read).await?, call.holder())?;
     stream.storage.view.require_retention()?;
     let selector = input.clip_fragment_selector.selector(None)?;
     let entries = selector.ordered(stream.storage.select(selector, None, MAX_CLIP_FRAGMENTS).await?);

@@ -114,8 +114,8 @@ async fn next_entries(storage: &Storage, offset: &mut i64) -> Result<Option<Vec<
 
 pub async fn get_media(video: Arc<Video>, mut call: Call) -> Result<Response, Error> {
     let input: GetMediaInput = call.input()?;
-    let stream = video.open(input.stream.authorize(&video, &call, Operation::Read).await?)?;
-    let (permit, offset) = (video.connect()?, input.start_selector.offset(&stream.storage).await?);
+    let stream = video.open(input.stream.authorize(&video, &call, Operation::Read).await?, call.holder())?;
+    let (permit, offset) = (video.connect(&stream)?, input.start_selector.offset(&stream.storage).await?);
     let pages = stream::try_unfold((stream.storage.clone(), offset), |(storage, mut offset)| async move {
         let entries = next_entries(&storage, &mut offset).await?;
         Ok::<_, Error>(entries.map(|entries| (stream::iter(entries).map(Ok::<_, Error>), (storage, offset))))
@@ -139,9 +139,9 @@ struct ListInput {
 
 pub async fn for_fragment_list(video: Arc<Video>, mut call: Call) -> Result<Response, Error> {
     let input: ListInput = call.input()?;
-    let stream = video.open(input.stream.authorize(&video, &call, Operation::Read).await?)?;
+    let stream = video.open(input.stream.authorize(&video, &call, Operation::Read).await?, call.holder())?;
     validate::length("fragments", input.fragments.0.len(), 1..=MAX_LISTED_FRAGMENTS)?;
-    let (permit, mut entries) = (video.connect()?, Vec::new());
+    let (permit, mut entries) = (video.connect(&stream)?, Vec::new());
     for number in &input.fragments.0 {
         let missing = || Error::not_found(format!("The stream has no fragment {number}.")).with_status(404);
         entries.push(stream.storage.by_number(parse_number(number)?).await?.ok_or_else(missing)?);

@@ -7,7 +7,7 @@ use futures::{StreamExt, stream};
 use http::HeaderValue;
 use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CACHE_CONTROL};
 use millrace_aws::{Call, Error, Response, Timestamp, streaming_response, validate};
-use millrace_security::Operation;
+use millrace_security::{Operation, Principal};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -61,7 +61,7 @@ fn selector(mode: PlaybackMode, input: FragmentSelector) -> Result<Selector, Err
 
 pub async fn create_session(video: Arc<Video>, mut call: Call) -> Result<Response, Error> {
     let input: Input = call.input()?;
-    let stream = video.open(input.stream.authorize(&video, &call, Operation::Read).await?)?;
+    let stream = video.open(input.stream.authorize(&video, &call, Operation::Read).await?, call.holder())?;
     stream.storage.view.require_retention()?;
     if input.container_format.is_some_and(|format| format != "FRAGMENTED_MP4") {
         return Err(Error::invalid_argument("ContainerFormat must be FRAGMENTED_MP4."));
@@ -85,6 +85,7 @@ pub async fn create_session(video: Arc<Video>, mut call: Call) -> Result<Respons
     let (first, last) = entries.first().zip(last).ok_or_else(no_fragments)?;
     stream.init_segment(first, None).await?;
     let session = Session {
+        user: Some(call.principal.to_string()),
         mode,
         selector,
         first: first.offset,
@@ -106,6 +107,16 @@ fn token(call: &Call) -> String {
     call.query("SessionToken").next().unwrap_or_default()
 }
 
+/// Checks the token, and charges the call to the user who created the session.
+fn open_session(video: &Video, call: &Call) -> Result<(Session, OpenStream), Error> {
+    let opened = Session::open(video, &token(call), call.holder());
+    let user = opened.as_ref().ok().and_then(|(session, _)| session.user.as_deref());
+    let user = user.map_or_else(Principal::anonymous, Principal::read);
+    call.authenticate_token(opened.as_ref().map(|_| &user))?;
+
+    opened.map(|(session, stream)| (session, OpenStream { holder: call.holder(), ..stream }))
+}
+
 /// The token is the only credential, so a player on any web page may read the response.
 fn respond(content_type: &'static str, body: Media) -> Result<Response, Error> {
     let mut response = streaming_response(content_type, body);
@@ -119,20 +130,20 @@ fn whole(body: impl Into<Bytes>) -> Media {
 }
 
 pub async fn master(video: Arc<Video>, call: Call) -> Result<Response, Error> {
-    let (session, stream) = Session::open(&video, &token(&call))?;
+    let (session, stream) = open_session(&video, &call)?;
     let (entries, _) = session.window(&stream.storage).await?;
     respond(PLAYLIST_TYPE, whole(master_playlist(&token(&call), &entries)))
 }
 
 pub async fn media(video: Arc<Video>, call: Call) -> Result<Response, Error> {
-    let (session, stream) = Session::open(&video, &token(&call))?;
+    let (session, stream) = open_session(&video, &call)?;
     let (entries, is_final) = session.window(&stream.storage).await?;
     respond(PLAYLIST_TYPE, whole(media_playlist(&session, &token(&call), &entries, is_final)))
 }
 
 /// The requested fragment, and its position in the session.
 async fn requested(video: &Video, call: &Call) -> Result<(OpenStream, Entry, i64), Error> {
-    let (session, stream) = Session::open(video, &token(call))?;
+    let (session, stream) = open_session(video, call)?;
     let offset = call.query("Index").next().and_then(|offset| offset.parse().ok()).ok_or_else(no_fragments)?;
     let entry = stream.storage.entry(offset).await?.filter(|entry| session.allows(entry)).ok_or_else(no_fragments)?;
     let position_ns = entry.position_ns - session.first_position_ns;
@@ -141,12 +152,12 @@ async fn requested(video: &Video, call: &Call) -> Result<(OpenStream, Entry, i64
 
 pub async fn init(video: Arc<Video>, call: Call) -> Result<Response, Error> {
     let (stream, entry, _) = requested(&video, &call).await?;
-    let _permit = video.connect()?;
+    let _permit = video.connect(&stream)?;
     respond(mp4::CONTENT_TYPE, whole(stream.init_segment(&entry, None).await?))
 }
 
 pub async fn segment(video: Arc<Video>, call: Call) -> Result<Response, Error> {
     let (stream, entry, position_ns) = requested(&video, &call).await?;
-    let _permit = video.connect()?;
+    let _permit = video.connect(&stream)?;
     respond(mp4::CONTENT_TYPE, video.media_segment(&stream, &entry, position_ns).await?)
 }

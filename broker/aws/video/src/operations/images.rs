@@ -193,12 +193,13 @@ fn matroska(stream: OpenStream, entries: Vec<Entry>) -> Media {
 
 pub async fn get_images(video: Arc<Video>, mut call: Call) -> Result<Response, Error> {
     let input: Input = call.input()?;
-    let stream = video.open(input.stream.authorize(&video, &call, Operation::Read).await?)?;
+    let stream = video.open(input.stream.authorize(&video, &call, Operation::Read).await?, call.holder())?;
     stream.storage.view.require_retention()?;
     let (clock, format, (times_ms, next_ms)) = (input.image_selector_type, input.image_format()?, input.timestamps()?);
     let start_ms = times_ms.first().map_or(0, |at| at - LOOKBACK_MS);
     let end_ms = times_ms.last().map_or(0, |at| at.saturating_add(LOOKAHEAD_MS));
-    let (slot, selector) = (video.decoder.slot().await?, Selector { clock, start_ms, end_ms });
+    let slot = video.decoder.slot(&stream.holder).await?;
+    let selector = Selector { clock, start_ms, end_ms };
     let entries = selector.ordered(stream.storage.select(selector, None, MAX_PAGE_FRAGMENTS).await?);
     // The entries up to the one that contains a time, or none.
     let prefix = |at: &i64| {
@@ -213,7 +214,7 @@ pub async fn get_images(video: Arc<Video>, mut call: Call) -> Result<Response, E
         }
     }
     // Base64 takes a third more.
-    call.reserve((MAX_PAGE_BYTES - page.free_bytes) / 3 * 4 + (4 << 10)).await;
+    call.reserve((MAX_PAGE_BYTES - page.free_bytes) / 3 * 4 + (4 << 10)).await?;
     let next_token = times_ms.get(page.images.len()).copied().or(next_ms).map(|at| paging::token(&at));
     call.reply(&Output { images: page.images, next_token })
 }

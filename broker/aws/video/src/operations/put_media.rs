@@ -40,9 +40,9 @@ fn origin_ms(call: &Call) -> Result<i64, Error> {
 pub async fn put_media(video: Arc<Video>, mut call: Call) -> Result<Response, Error> {
     let header = |name| call.header(name).map(str::to_owned);
     let target = StreamRef { name: header("x-amzn-stream-name"), arn: header("x-amzn-stream-arn") };
-    let stream = video.open(target.authorize(&video, &call, Operation::Write).await?)?;
+    let stream = video.open(target.authorize(&video, &call, Operation::Write).await?, call.holder())?;
     let ingest = Ingest::new(origin_ms(&call)?, call.header(SPARSE_TRACKS_HEADER) == Some("true"));
-    let (view, permit) = (stream.storage.view.clone(), video.connect()?);
+    let (view, permit) = (stream.storage.view.clone(), video.connect(&stream)?);
     let (sender, mut acks) = mpsc::channel(MAX_QUEUED_ACKS);
     let (writer, upload) = (Writer::new(stream, ingest, sender).await?, call.upload()?);
     tokio::spawn(async move {

@@ -8,13 +8,13 @@ use millrace_aws::{Call, Empty, Error, Location, Response, Timestamp, paging, va
 use millrace_metadata::command::{DocumentChange, NewTopic};
 use millrace_metadata::document::ABSENT;
 use millrace_metadata::features::{self, VIDEO_STREAMS};
-use millrace_security::Operation;
+use millrace_security::encryption::{KEY_BYTES, random};
+use millrace_security::{Operation, VIDEO_ID_CHARS};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::lookup::{MAX_NAME_LEN, SERVICE, StreamRef, authorize_action};
 use super::shapes::{data_endpoint, new_version, next_version, random_id};
-use crate::cipher::{KEY_BYTES, random};
 use crate::keys::{self, DataKey};
 use crate::service::Video;
 use crate::storage::{CHUNK_BYTES, PARTITIONS};
@@ -78,7 +78,7 @@ fn new_data_key(video: &Video, name: &str, requested: Option<&str>) -> Result<Da
         (Some(requested), Some(current)) if requested != current && requested != DEFAULT_KEY_ALIAS => Err(
             Error::invalid_argument(format!("All streams use the first key of {setting}, {current}; omit KmsKeyId.")),
         ),
-        _ => keys.wrap(name, &random::<[u8; KEY_BYTES]>()?),
+        _ => DataKey::wrap(&keys, name, &random::<[u8; KEY_BYTES]>()?),
     }
 }
 
@@ -96,7 +96,7 @@ fn new_topic(video: &Video, name: &str, retention_hours: i64) -> NewTopic {
         ("retention.bytes", "-1"),
         (RETENTION_CONFIG, &retention),
     ];
-    video.cluster.new_topic(&format!("{:.240}.{}", acl_topic(name), random_id(8)), PARTITIONS, &configs)
+    video.cluster.new_topic(&format!("{:.240}.{}", acl_topic(name), random_id(VIDEO_ID_CHARS)), PARTITIONS, &configs)
 }
 
 pub async fn create(video: Arc<Video>, mut call: Call) -> Result<Response, Error> {
@@ -119,6 +119,7 @@ pub async fn create(video: Arc<Video>, mut call: Call) -> Result<Response, Error
     let mut stream =
         Stream { created_ms, version: new_version(), device_name, media_type, tags: Tags::new(), data_key };
     tags::add(&mut stream.tags, input.tags.unwrap_or_default())?;
+    call.charge_partitions(PARTITIONS as usize)?;
     let create_topic = Some(new_topic(&video, name, hours));
     match video
         .cluster

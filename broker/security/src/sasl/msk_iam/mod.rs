@@ -73,7 +73,8 @@ impl IamServer {
 /// Verifies the signature. Checks that depend only on the request come first, so that their errors reveal nothing about
 /// keys.
 fn verify(keys: &Arc<AccessKeys>, request: &Request, now: Duration) -> Result<AuthenticatedKey, Failure> {
-    let failed = |failure: Failure| Err(failure.with_user(&request.key_id));
+    let owner = || keys.claimed_user(&request.key_id).map(|user| Principal::iam(&*user));
+    let failed = |failure: Failure| Err(failure.with_claim(&request.key_id, owner()));
     if !request.is_valid(now) {
         return failed(Failure::disclosed(
             "The signature has expired or is dated in the future; check the clocks of this client and of the broker",

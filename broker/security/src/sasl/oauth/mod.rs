@@ -103,7 +103,7 @@ impl OauthServer {
         let (authzid, token) = parsed.ok_or_else(|| Failure::hidden("malformed client-first message"))?;
         match self.issuers.check(token, (self.clock)(), &mut self.key) {
             Ok((user, _)) if authzid.as_ref().is_some_and(|authzid| authzid != user.name()) => {
-                Err(Failure::disclosed(super::scram::AUTHZID_MISMATCH).with_user(user.name()))
+                Err(Failure::disclosed(super::scram::AUTHZID_MISMATCH).with_claim(user.name(), Some(user.clone())))
             }
             Ok((user, lifetime)) => Ok(Step::Done { last: Vec::new(), user, lifetime }),
             Err(rejected) => {

@@ -99,8 +99,11 @@ impl ScramServer {
 
     /// A valid delegation token authenticates as its owner.
     fn token_credential(&self, id: &str) -> Result<(String, Option<Token>, Lookup), Failure> {
-        let token =
-            self.cache.tokens.find(id, self.mechanism).map_err(|reason| Failure::hidden(reason).with_user(id))?;
+        let token = self
+            .cache
+            .tokens
+            .find(id, self.mechanism)
+            .map_err(|reason| Failure::hidden(reason).with_claim(id, None))?;
         Ok((
             token.owner,
             Some(Token { id: id.to_owned(), lifetime: token.lifetime }),

@@ -1,6 +1,6 @@
 //! Settings of the AWS APIs.
 
-use super::def;
+use super::{def, shared};
 use crate::config::def::Kind::{Bool, Int, List, Long, String};
 use crate::config::def::{Check, ConfigDef};
 
@@ -10,21 +10,21 @@ pub static TABLE: &[ConfigDef] = &[
         "The 12-digit account in ARNs. Defaults to that of the access key file's ClusterArn, or else to zeros.").null(),
     def("aws.firehose.allowed.destinations", List, "", Check::Distinct(true),
         "Hosts that delivery streams may connect to, as host, *.domain or *, each with an optional :port. Empty allows none."),
-    def("aws.firehose.memory.bytes", Long, "134217728", Check::AtLeast(16_777_216),
+    shared("aws.firehose.memory.bytes", Long, "134217728", Check::AtLeast(16_777_216),
         "Memory in bytes for the buffers of all delivery streams on this broker."),
     def("aws.glue.endpoint", String, "", Check::Any,
         "URL of the Glue API that supplies the schemas for Firehose's conversion to Parquet.").null(),
-    def("aws.kinesis.rate.limits.enable", Bool, "false", Check::Any,
+    shared("aws.kinesis.rate.limits.enable", Bool, "false", Check::Any,
         "Applies AWS's rates to each shard: 1 MB and 1,000 records per second in, 2 MB and 5 reads per second out.").cluster_wide(),
     def("aws.lambda.endpoint", String, "", Check::Any,
         "URL of the Lambda Invoke API that transforms Firehose records.").null(),
-    def("aws.listeners", List, "", Check::Distinct(true),
+    shared("aws.listeners", List, "", Check::Distinct(true),
         "Addresses, as host:port, that serve the Kinesis, Firehose and Kinesis Video APIs; empty disables them.").high(),
     def("aws.opensearch.endpoint", String, "", Check::Any,
         "URL of the OpenSearch cluster for delivery streams that name a DomainARN.").null(),
     def("aws.region", String, "", Check::Any,
         "The region in ARNs. Defaults to that of the access key file's ClusterArn, or else to the region of each request.").null(),
-    def("aws.replication.factor", Int, "3", Check::AtLeast(1),
+    shared("aws.replication.factor", Int, "3", Check::AtLeast(1),
         "Replicas of a new stream's topic. A cluster with fewer brokers uses all of them."),
     def("aws.s3.directory", String, "", Check::Any,
         "Directory whose folders serve as S3 buckets if aws.s3.endpoint is not set.").null(),

@@ -17,10 +17,16 @@ pub mod transactions;
 use std::sync::LazyLock;
 
 pub use self::ignored::is_ignored;
-use super::def::{Check, ConfigDef, Dynamic, Kind};
+use super::def::{Check, ConfigDef, Dynamic, Kind, SetBy};
 
+/// A setting that only its node may set.
 const fn def(name: &'static str, kind: Kind, default: &'static str, check: Check, doc: &'static str) -> ConfigDef {
     ConfigDef::new(name, kind, default, check, doc)
+}
+
+/// A setting that a cluster configuration may set too. It must not name a path, a program or an endpoint.
+const fn shared(name: &'static str, kind: Kind, default: &'static str, check: Check, doc: &'static str) -> ConfigDef {
+    ConfigDef { set_by: SetBy::Configuration, ..def(name, kind, default, check, doc) }
 }
 
 /// Settings that Kafka accepts only dynamically, never from a properties file.

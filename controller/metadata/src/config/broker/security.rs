@@ -1,6 +1,6 @@
 //! Authentication and authorization (`BrokerSecurityConfigs.java`, `SaslConfigs.java`, `SslConfigs.java`).
 
-use super::def;
+use super::{def, shared};
 use crate::config::def::Kind::{Bool, Class, Double, Int, List, Long, Password, Short, String};
 use crate::config::def::{Check, ConfigDef};
 
@@ -21,21 +21,21 @@ const STORES: &[&str] = &["JKS", "PKCS12", "PEM"];
 
 #[rustfmt::skip]
 pub static TABLE: &[ConfigDef] = &[
-    def("authorizer.class.name", String, "", Check::Any,
+    shared("authorizer.class.name", String, "", Check::Any,
         "Authorizer class. Setting it enables ACLs.").low().only(&["", STANDARD], NO_CLASSES),
-    def("connections.max.reauth.ms", Long, "0", Check::Any,
+    shared("connections.max.reauth.ms", Long, "0", Check::Any,
         "Time after which a SASL connection must re-authenticate; 0 disables re-authentication."),
-    def("delegation.token.expiry.check.interval.ms", Long, "3600000", Check::AtLeast(1),
+    shared("delegation.token.expiry.check.interval.ms", Long, "3600000", Check::AtLeast(1),
         "How often expired delegation tokens are removed.").low(),
-    def("delegation.token.expiry.time.ms", Long, "86400000", Check::AtLeast(1),
+    shared("delegation.token.expiry.time.ms", Long, "86400000", Check::AtLeast(1),
         "Time after which a delegation token must be renewed."),
     def("delegation.token.master.key", Password, "", Check::Any,
         "Former name of delegation.token.secret.key.").null().hidden(),
-    def("delegation.token.max.lifetime.ms", Long, "604800000", Check::AtLeast(1),
+    shared("delegation.token.max.lifetime.ms", Long, "604800000", Check::AtLeast(1),
         "Maximum lifetime of a delegation token."),
     def("delegation.token.secret.key", Password, "", Check::Any,
         "Secret that signs delegation tokens. Must be the same on all brokers.").null(),
-    def("principal.builder.class", Class, BUILDER, Check::Any,
+    shared("principal.builder.class", Class, BUILDER, Check::Any,
         "Class that builds the principal of a connection.").per_broker().only(&[BUILDER], NO_BUILDERS),
     def("sasl.client.callback.handler.class", Class, "", Check::Any,
         "SASL client callback handler class.").null().unused(),
@@ -137,7 +137,7 @@ pub static TABLE: &[ConfigDef] = &[
         "Maximum message size during authentication."),
     def("security.inter.broker.protocol", String, "PLAINTEXT", Check::OneOf(&["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]),
         "Security protocol between brokers, if inter.broker.listener.name is not set."),
-    def("security.providers", String, "", Check::Any,
+    shared("security.providers", String, "", Check::Any,
         "Classes of Java security providers.").null().low().unused(),
     def("ssl.allow.dn.changes", Bool, "false", Check::Any,
         "Allows a new certificate to have a different distinguished name.").low(),

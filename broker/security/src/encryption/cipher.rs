@@ -1,20 +1,23 @@
-//! AES-256-GCM, for fragments, data keys and session tokens.
+//! AES-256-GCM, for stored secrets, video fragments and session tokens.
 //!
 //! ```text
 //! | random nonce: 12 | ciphertext | tag: 16 |
 //! ```
 
-use millrace_aws::Error;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, MAX_TAG_LEN, NONCE_LEN, Nonce, UnboundKey};
 use ring::rand::{RandomlyConstructable, SystemRandom};
 
 pub const KEY_BYTES: usize = 32;
 
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+#[error("failed to encrypt: the operating system returned no random bytes, or the message is too long")]
+pub struct EncryptError;
+
 pub struct Cipher(LessSafeKey);
 
-pub fn random<T: RandomlyConstructable>() -> Result<T, Error> {
+pub fn random<T: RandomlyConstructable>() -> Result<T, EncryptError> {
     let value = ring::rand::generate(&SystemRandom::new());
-    value.map(|value| value.expose()).map_err(|_| Error::internal("The operating system returned no random bytes."))
+    value.map(|value| value.expose()).map_err(|_| EncryptError)
 }
 
 impl Cipher {
@@ -24,14 +27,14 @@ impl Cipher {
     }
 
     /// The result decrypts only with the same `context`.
-    pub fn encrypt(&self, context: &str, plaintext: &[u8]) -> Result<Vec<u8>, Error> {
+    pub fn encrypt(&self, context: &str, plaintext: &[u8]) -> Result<Vec<u8>, EncryptError> {
         let nonce: [u8; NONCE_LEN] = random()?;
         let mut message = Vec::with_capacity(NONCE_LEN + plaintext.len() + MAX_TAG_LEN);
         message.extend_from_slice(&nonce);
         message.extend_from_slice(plaintext);
         let nonce = Nonce::assume_unique_for_key(nonce);
         let tag = self.0.seal_in_place_separate_tag(nonce, Aad::from(context), &mut message[NONCE_LEN..]);
-        message.extend_from_slice(tag.map_err(|_| Error::internal("Failed to encrypt."))?.as_ref());
+        message.extend_from_slice(tag.map_err(|_| EncryptError)?.as_ref());
         Ok(message)
     }
 

@@ -1,0 +1,121 @@
+//! The memory of deliveries. Reservations are served in order, and no task holds one while it waits for another.
+
+use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use tokio::sync::{Notify, Semaphore, SemaphorePermit};
+use tokio::time::timeout;
+
+use crate::failure::Failure;
+
+const PERMIT_BYTES: usize = 1024;
+/// One reservation takes at most the external pool divided by this.
+const EXTERNAL_SHARES: usize = 3;
+/// A peer is slow if its response takes longer.
+const SLOW_AFTER: Duration = Duration::from_secs(5);
+/// How long a reservation waits before it evicts slow peers.
+const EVICTION_INTERVAL: Duration = Duration::from_secs(1);
+/// The code of a request that was cancelled for its memory. Its records have not failed.
+pub const EVICTED: &str = "SlowResponse";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Pool {
+    /// `aws.firehose.memory.bytes`, for work that waits only for this cluster and for S3.
+    Local,
+    /// Half as much again, for work that waits for Lambda or for a user's endpoint.
+    External,
+    /// The part of `External` for deliveries whose peer is slow. It leaves one share to the others.
+    Slow,
+}
+
+pub struct Memory {
+    local: Semaphore,
+    external: Semaphore,
+    slow: Semaphore,
+    eviction: Notify,
+    local_permits: usize,
+    share_permits: usize,
+}
+
+pub struct Reservation<'a> {
+    memory: &'a Memory,
+    permits: u32,
+    _held: Option<SemaphorePermit<'a>>,
+    slow: Option<SemaphorePermit<'a>>,
+}
+
+impl Memory {
+    pub fn new(bytes: usize) -> Memory {
+        let local_permits = (bytes / PERMIT_BYTES).clamp(2 * EXTERNAL_SHARES, u32::MAX as usize);
+        let share_permits = local_permits / 2 / EXTERNAL_SHARES;
+        Memory {
+            local: Semaphore::new(local_permits),
+            external: Semaphore::new(share_permits * EXTERNAL_SHARES),
+            slow: Semaphore::new(share_permits * (EXTERNAL_SHARES - 1)),
+            eviction: Notify::new(),
+            local_permits,
+            share_permits,
+        }
+    }
+
+    /// The largest reservation, in bytes.
+    pub fn limit(&self, pool: Pool) -> usize {
+        (if pool == Pool::Local { self.local_permits } else { self.share_permits }) * PERMIT_BYTES
+    }
+
+    pub fn reserved_bytes(&self) -> usize {
+        let free = self.local.available_permits() + self.external.available_permits();
+        (self.local_permits + self.share_permits * EXTERNAL_SHARES - free) * PERMIT_BYTES
+    }
+
+    /// Reserves `bytes`, or the pool's limit if that is smaller.
+    pub async fn reserve(&self, pool: Pool, bytes: usize) -> Reservation<'_> {
+        let permits = bytes.min(self.limit(pool)).div_ceil(PERMIT_BYTES) as u32;
+        let slow = if pool == Pool::Slow { self.slow.acquire_many(permits).await.ok() } else { None };
+
+        let semaphore = if pool == Pool::Local { &self.local } else { &self.external };
+        let mut acquired = pin!(semaphore.acquire_many(permits));
+        loop {
+            if let Ok(held) = timeout(EVICTION_INTERVAL, &mut acquired).await {
+                return Reservation { memory: self, permits, _held: held.ok(), slow };
+            }
+            if pool == Pool::External {
+                self.eviction.notify_waiters();
+            }
+        }
+    }
+}
+
+impl Reservation<'_> {
+    /// Waits for a peer's response, and records whether it is slow. The reservation then moves to [`Pool::Slow`].
+    ///
+    /// # Errors
+    /// [`EVICTED`] if that pool is full while another delivery waits for memory.
+    pub async fn wait_for<T>(&mut self, response: impl Future<Output = T>, is_slow: &AtomicBool) -> Result<T, Failure> {
+        let mut response = pin!(response);
+        let early = timeout(SLOW_AFTER, &mut response).await;
+        is_slow.store(early.is_err(), Ordering::Relaxed);
+        if let Ok(output) = early {
+            return Ok(output);
+        }
+
+        if self.slow.is_none() {
+            tokio::select! {
+                biased;
+                output = &mut response => return Ok(output),
+                permit = self.memory.slow.acquire_many(self.permits) => self.slow = permit.ok(),
+                () = self.memory.eviction.notified() => return Err(evicted()),
+            }
+        }
+        Ok(response.await)
+    }
+}
+
+fn evicted() -> Failure {
+    let message = format!(
+        "no response within {SLOW_AFTER:?} while other deliveries needed the memory, so the request will be repeated; \
+         raise aws.firehose.memory.bytes"
+    );
+    Failure::new(EVICTED, message)
+}

@@ -1,0 +1,35 @@
+//! The properties of one operation.
+
+#[derive(Clone, Copy)]
+pub(crate) struct Row {
+    pub name: &'static str,
+    pub route: &'static str,
+    pub max_body: usize,
+    pub note: &'static str,
+    pub kind: Kind,
+    pub traffic: Traffic,
+}
+
+impl Row {
+    /// Whether the operation changes nothing. AWS's names say so.
+    pub fn is_read_only(&self) -> bool {
+        self.traffic == Traffic::Consume
+            || ["Describe", "Discover", "Get", "List"].iter().any(|verb| self.name.starts_with(verb))
+    }
+}
+
+/// Which byte rate quota an operation counts against.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Traffic {
+    None,
+    Produce,
+    Consume,
+}
+
+/// How a request is read and authenticated.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Buffered,
+    Upload,
+    Unsigned,
+}

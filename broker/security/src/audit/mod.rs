@@ -1,0 +1,99 @@
+//! The audit log: one JSON line for each authentication, denial and administrative change.
+//!
+//! A process has at most one, like its ordinary log. Without it, [`record`] costs one atomic load.
+
+mod entry;
+mod summary;
+
+use std::fs::{File, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use millrace_tasks::critical_thread;
+use parking_lot::Mutex;
+
+pub use self::entry::{Entry, Event, Outcome};
+use self::summary::Window;
+
+/// How often summaries are written and the file is reopened.
+const WINDOW: Duration = Duration::from_secs(5);
+
+static LOG: OnceLock<Mutex<Log>> = OnceLock::new();
+
+struct Log {
+    path: PathBuf,
+    file: File,
+    window: Window,
+    /// Lines that could not be written in this window, and the last cause.
+    lost_lines: u64,
+    error: Option<io::Error>,
+}
+
+/// Appends this process's entries to a file. The first call selects it.
+pub fn open(path: &Path) -> io::Result<()> {
+    let log =
+        Log { path: path.to_owned(), file: open_file(path)?, window: Window::default(), lost_lines: 0, error: None };
+    if LOG.set(Mutex::new(log)).is_ok() {
+        std::thread::Builder::new()
+            .name("audit-log".to_owned())
+            .spawn(|| critical_thread("audit-log", flush_periodically))?;
+    }
+    Ok(())
+}
+
+fn flush_periodically() {
+    loop {
+        std::thread::sleep(WINDOW);
+        flush();
+    }
+}
+
+#[inline]
+pub fn is_enabled() -> bool {
+    LOG.get().is_some()
+}
+
+/// Writes the entry before it returns, unless it is part of a flood. No field may hold a secret.
+#[inline]
+pub fn record(entry: impl FnOnce() -> Entry) {
+    let Some(log) = LOG.get() else { return };
+    let entry = entry().truncated();
+
+    let mut log = log.lock();
+    if log.window.admits(&entry) {
+        log.write(&entry);
+    }
+}
+
+/// Writes the summaries, and follows a rotation of the file.
+pub fn flush() {
+    let Some(mut log) = LOG.get().map(Mutex::lock) else { return };
+    for summary in std::mem::take(&mut log.window).summaries() {
+        log.write(&summary);
+    }
+
+    match open_file(&log.path) {
+        Ok(file) => log.file = file,
+        Err(error) => log.error = Some(error),
+    }
+    if let Some(error) = log.error.take() {
+        let lost_lines = std::mem::take(&mut log.lost_lines);
+        tracing::error!(target: "millrace::audit", path = %log.path.display(), %error, lost_lines, "failed to write the audit log");
+    }
+}
+
+fn open_file(path: &Path) -> io::Result<File> {
+    OpenOptions::new().append(true).create(true).mode(0o600).open(path)
+}
+
+impl Log {
+    fn write(&mut self, entry: &Entry) {
+        if let Err(error) = entry.line().and_then(|line| self.file.write_all(&line)) {
+            self.lost_lines += 1;
+            self.error = Some(error);
+        }
+    }
+}
