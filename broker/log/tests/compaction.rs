@@ -393,3 +393,25 @@ fn the_last_record_of_a_committed_transaction_stays() {
     assert_eq!(replica.offsets_after_cleaning(9_000), [1]);
     assert!(!replica.clean(1 << 20, usize::MAX, 9_000));
 }
+
+#[test]
+fn the_last_record_stays_before_any_number_of_aborted_transactions() {
+    for transactions in [1, 700] {
+        let dir = tempfile::tempdir().unwrap();
+        let replica = Replica::open(&dir, config());
+        replica.put(0, "a", Some("1"));
+        replica.put(0, "b", None);
+
+        let mut history = Vec::new();
+        for _ in 0..transactions {
+            let batch = next_batch(&history, &[(1, false), (2, false)], Compression::None, 2);
+            history.push(replica.append(batch, Origin::Client));
+            let marker = Marker { producer_id: 2, producer_epoch: 0, coordinator_epoch: 0, committed: false };
+            replica.append(marker.encode(0), Origin::Coordinator);
+        }
+
+        for now_ms in [1_000, 9_000, 20_000] {
+            assert_eq!(replica.offsets_after_cleaning(now_ms), [0, 1], "{transactions} transactions");
+        }
+    }
+}

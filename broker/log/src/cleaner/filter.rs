@@ -1,30 +1,15 @@
 //! Decides what remains of each batch (`Cleaner.cleanInto`, `CleanedTransactionMetadata.java`).
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 
 use bytes::Bytes;
 use millrace_records::filter::{Unpacked, empty};
 use millrace_records::{BatchView, DecodeError, decompression_limit};
 
+use super::aborted::Aborted;
 use super::key_map::{Hashed, KeyMap};
 use super::plan::NEVER;
 use crate::producer::Producer;
-use crate::transactions::CompletedTxn;
-
-/// The first offset of each aborted transaction, by producer id and marker offset.
-pub struct Aborted(BTreeMap<(i64, i64), i64>);
-
-impl Aborted {
-    pub fn new(txns: Vec<CompletedTxn>) -> Aborted {
-        Aborted(txns.into_iter().map(|txn| ((txn.producer_id, txn.marker_offset), txn.first_offset)).collect())
-    }
-
-    pub fn contains(&self, batch: BatchView<'_>) -> bool {
-        let id = batch.producer_id();
-        let next = || self.0.range((id, batch.last_offset())..=(id, i64::MAX)).next();
-        batch.is_transactional() && next().is_some_and(|(_, first_offset)| *first_offset <= batch.last_offset())
-    }
-}
 
 /// What identifies a producer's last batch.
 pub enum LastWrite {

@@ -1,6 +1,7 @@
 //! Log compaction (`Cleaner.java`). A pass maps the keys of the dirty range, then rewrites the log from its start in
 //! steps. Each step is atomic, and steps go in offset order, so a crash leaves a log with the same latest values.
 
+mod aborted;
 mod filter;
 mod key_map;
 mod plan;
@@ -16,7 +17,8 @@ pub use plan::{CleaningBounds, CleaningPlan};
 
 use crate::partition_log::{LogLocation, PartitionLog, stored_batch};
 use crate::rows;
-use filter::{Aborted, BatchFilter, LastWrite, Progress, unpack};
+use aborted::Aborted;
+use filter::{BatchFilter, LastWrite, Progress, unpack};
 use key_map::KeyMap;
 use plan::Checkpoint;
 

@@ -5,13 +5,12 @@ use std::ops::Range;
 use millrace_records::BatchView;
 use millrace_store::{BatchMeta, KvBatch, ReadSpec, StoreError};
 
+use super::aborted::Aborted;
 use crate::partition_log::{LogLocation, PartitionLog};
 use crate::rows;
 
 /// Extents or batches per lookup.
 const CHUNK: usize = 1024;
-/// Offsets that the search for the last record reads.
-const MAX_TRAILING_MARKERS: usize = 64;
 pub(super) const NEVER: i64 = i64::MAX;
 
 /// The cleaner's stored position in one log.
@@ -154,14 +153,23 @@ impl PartitionLog {
         Ok(Some(CleaningPlan { checkpoint, until, last_offset, expiry_offset, dirty_bytes, dirty_ratio }))
     }
 
-    /// The offset below `until` that only transaction markers follow.
+    /// The offset below `until` that only transaction markers and aborted records follow.
     fn last_data_offset(&self, until: i64) -> Result<i64, StoreError> {
-        let location = self.location();
-        for from in (self.log_start()..until).rev().take(MAX_TRAILING_MARKERS) {
-            let chunk = location.plog.read(ReadSpec { from, until, max_bytes: 1, at_least_one: true, copy: false })?;
-            if !chunk.batches.first().and_then(|bytes| BatchView::new(bytes)).is_some_and(|batch| batch.is_control()) {
-                return Ok(from);
+        let log_start = self.log_start();
+        let mut end = until;
+        while end > log_start {
+            let from = log_start.max(end - CHUNK as i64);
+            let aborted = Aborted::new(self.aborted_txns(from, end).unwrap_or_default());
+
+            for meta in self.index(from, CHUNK)?.iter().rev().filter(|meta| meta.last_offset < end) {
+                let spec = ReadSpec { from: meta.last_offset, until, max_bytes: 1, at_least_one: true, copy: false };
+                let chunk = self.location().plog.read(spec)?;
+                let Some(batch) = chunk.batches.first().and_then(|bytes| BatchView::new(bytes)) else { continue };
+                if batch.count() > 0 && !batch.is_control() && !aborted.contains(batch) {
+                    return Ok(meta.last_offset);
+                }
             }
+            end = from;
         }
         Ok(until - 1)
     }
