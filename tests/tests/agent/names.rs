@@ -10,7 +10,7 @@ use serde_json::json;
 use super::{Host, TOPIC, start_cluster, values, wait_for_value};
 
 /// `#` is the number of the rotation.
-const NAMES: [&str; 15] = [
+const NAMES: [&str; 17] = [
     "app.log.2025-01-31.#.gz",
     "app.log.2025-01-31.#",
     "app-2025-01-31-#.log.gz",
@@ -26,6 +26,8 @@ const NAMES: [&str; 15] = [
     "old/app.log.#.gz",
     "2025-0#/app-0#-31-2025-1.log.gz",
     "day#/app-1.log",
+    "2025-01-1#/app.log",
+    "2025011#/app.log.gz",
 ];
 
 /// Appends a line to `app.log`, and dates the file by the line's number.

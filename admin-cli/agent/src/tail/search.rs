@@ -21,17 +21,20 @@ pub fn candidates(directory: &Path, listed: &[Listed]) -> Vec<PathBuf> {
     all.map(|entry| entry.path()).filter(|path| !listed.contains(path)).take(MAX_CANDIDATES).collect()
 }
 
-/// The candidate that has the file's content, and a number added to its name.
+/// The candidate that has the file's content, and a number added to its name or directory.
 pub fn find<'a>(tail: &Tail, candidates: &'a [PathBuf]) -> Option<&'a PathBuf> {
     let stem = tail.path.file_stem()?.to_string_lossy();
-    let digits = |name: &str| name.bytes().filter(u8::is_ascii_digit).count();
-    let own_digits = digits(&tail.name());
+    let own_digits = digits(&tail.path);
     candidates.iter().find(|path| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         // Logback compresses from a temporary file.
-        let is_plausible = name.contains(&*stem) && digits(&name) > own_digits && !name.ends_with(".tmp");
+        let is_plausible = name.contains(&*stem) && digits(path) > own_digits && !name.ends_with(".tmp");
         is_plausible && has_content(path, name.ends_with(".gz"), tail).unwrap_or(false)
     })
+}
+
+fn digits(path: &Path) -> usize {
+    path.as_os_str().as_encoded_bytes().iter().filter(|byte| byte.is_ascii_digit()).count()
 }
 
 fn has_content(path: &Path, gzip: bool, tail: &Tail) -> io::Result<bool> {

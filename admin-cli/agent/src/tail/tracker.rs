@@ -148,7 +148,8 @@ impl Tracker {
     fn report_disappeared(&mut self) {
         for tail in self.files.iter_mut().filter(|tail| !tail.position.disappeared && tail.is_gone()) {
             let name = tail.name();
-            let is_live = self.pattern.matches(&name) && !name.ends_with(".gz") && before_rotation(&name).is_none();
+            let is_rotated = tail.position.learned || name.ends_with(".gz") || before_rotation(&name).is_some();
+            let is_live = self.pattern.matches(&name) && !is_rotated;
             if (is_live || tail.position.finished.is_none()) && !self.failures.contains_key(&tail.path) {
                 tail.position.disappeared = true;
                 self.disappeared.push(tail.path.clone());
