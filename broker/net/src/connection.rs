@@ -411,6 +411,7 @@ where
                 if self.running.is_empty() && self.is_written() {
                     return Err(CloseReason::Eof);
                 }
+                self.conn.set_closed_by_peer();
                 self.drain(CloseReason::Eof);
                 Ok(true)
             }

@@ -47,6 +47,7 @@ pub struct Conn {
     software: OnceLock<Software>,
     held: AtomicBool,
     redirected: AtomicBool,
+    closed_by_peer: AtomicBool,
     /// Set on SASL listeners.
     sasl: Option<Mutex<Session>>,
 }
@@ -104,8 +105,18 @@ impl Conn {
             software: OnceLock::new(),
             held: AtomicBool::new(false),
             redirected: AtomicBool::new(false),
+            closed_by_peer: AtomicBool::new(false),
             sasl: None,
         }
+    }
+
+    /// Whether the client has closed its side while requests were still running.
+    pub fn is_closed_by_peer(&self) -> bool {
+        self.closed_by_peer.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_closed_by_peer(&self) {
+        self.closed_by_peer.store(true, Ordering::Relaxed);
     }
 
     /// Attaches the SASL session that authenticates the client.

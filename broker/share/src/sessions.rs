@@ -65,6 +65,11 @@ impl<C> Sessions<C> {
         Some(&self.groups.get(group)?.get(member)?.connection)
     }
 
+    pub fn owner(&self, key: SessionKey<'_>) -> Option<Owner> {
+        let (group, member) = key;
+        Some(self.groups.get(group)?.get(member)?.view.owner)
+    }
+
     /// Opens a session without partitions. A member that replaces its session keeps its locks.
     ///
     /// # Errors

@@ -124,6 +124,27 @@ fn a_waiting_fetch_gets_the_records_of_an_expired_lock_and_of_a_closed_connectio
 }
 
 #[test]
+fn the_waiting_fetch_of_a_closed_session_acquires_nothing() -> Result<()> {
+    let mut cluster = start(1, 1, &[])?;
+    produce(&mut cluster, 0, 0..10)?;
+    let mut fetcher = consumer(&cluster, "a")?;
+    let closer = consumer(&cluster, "a")?;
+    assert_eq!(fetcher.fetch(&[], ACCEPT)?, [range(0, 9, 1)]);
+
+    let waiting = std::thread::spawn(move || fetcher.fetch(&[range(0, 4, 1)], ACCEPT));
+    wait_for_start_offsets(&mut cluster, 5)?;
+
+    // This session keeps the share partition loaded.
+    let mut other = consumer(&cluster, "b")?;
+    other.acknowledge(&[], ACCEPT)?;
+    closer.leave()?;
+
+    assert_eq!(waiting.join().map_err(|_| anyhow!("the fetch panicked"))??, []);
+    assert_eq!(other.fetch(&[], ACCEPT)?, [range(5, 9, 2)]);
+    Ok(())
+}
+
+#[test]
 fn a_fetch_waits_for_room_in_the_window() -> Result<()> {
     let mut cluster = start(1, 1, &[])?;
     configure(&cluster, &[("share.partition.max.record.locks", "100")])?;

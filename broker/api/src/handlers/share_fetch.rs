@@ -141,7 +141,8 @@ async fn acquire(
         is_exact: request.share_acquire_mode == RECORD_LIMIT,
     };
     let limits = Limits { demand, min_bytes: max_bytes.min(request.min_bytes.max(0) as usize), max_bytes, deadline };
-    let fetched = fetch(&cx.broker, &hosted, &sender.rules, limits).await;
+    let has_left = || cx.conn.is_closed_by_peer() || !cx.broker.share_partitions.is_open(sender.key, session.owner);
+    let fetched = fetch(&cx.broker, &hosted, &sender.rules, limits, has_left).await;
     cx.record_fetch_bytes(fetched.iter().flatten().map(|found| found.bytes).sum());
     let has_news =
         |(_, result): &(_, Result<Delivered, _>)| !result.as_ref().is_ok_and(|found| found.acquired.is_empty());

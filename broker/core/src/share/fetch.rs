@@ -36,13 +36,17 @@ pub struct Delivered {
 }
 
 /// Returns one result per partition. Earlier partitions are served first.
+///
+/// Acquires nothing once the consumer `has_left`: each attempt counts towards the delivery limit, also if nobody
+/// receives the records.
 pub async fn fetch(
     broker: &Broker,
     partitions: &[Arc<Hosted>],
     rules: &Rules,
     limits: Limits,
+    has_left: impl Fn() -> bool,
 ) -> Vec<Result<Delivered, ErrorCode>> {
-    loop {
+    while !has_left() {
         let (waiter, is_due) = (DelayedFetch::new(1), Instant::now() >= limits.deadline);
         let fetch = Fetch { broker, rules, waiter: &waiter };
         if is_due || limits.min_bytes <= 1 || fetch.available_bytes(partitions).await >= limits.min_bytes {
@@ -56,6 +60,8 @@ pub async fn fetch(
         }
         let _ = tokio::time::timeout_at(limits.deadline, waiter.woken()).await;
     }
+
+    partitions.iter().map(|_| Ok(Delivered::default())).collect()
 }
 
 /// One attempt. `waiter` is woken when another attempt could find more.

@@ -6,7 +6,9 @@ use std::sync::{Arc, Weak};
 
 use millrace_metadata::{ErrorCode, TopicId};
 use millrace_net::Conn;
-use millrace_share::{Closed, Rules, SessionKey, SessionView, Sessions, ShareKey, SharePartition, TopicPartition};
+use millrace_share::{
+    Closed, Owner, Rules, SessionKey, SessionView, Sessions, ShareKey, SharePartition, TopicPartition,
+};
 use parking_lot::Mutex;
 
 use super::hosted::Hosted;
@@ -92,6 +94,11 @@ impl Registry {
             return Err(ErrorCode::ShareSessionNotFound);
         }
         sessions.advance(request, changes, cluster_partitions + MAX_UNKNOWN_PARTITIONS)
+    }
+
+    /// Whether the session whose locks have this owner is still open.
+    pub fn is_open(&self, key: SessionKey<'_>, owner: Owner) -> bool {
+        self.0.lock().sessions.owner(key) == Some(owner)
     }
 
     /// Ends a session and releases its records.
