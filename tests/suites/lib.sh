@@ -44,12 +44,12 @@ kgo_ready() {
   [ -x "$KGO/kgo.test" ] || (cd "$KGO/pkg/kgo" && fetch go test -c -o "$KGO/kgo.test" . >&2)
 }
 
-# Turns what `go test -v` prints into lines. A failure comes with the test's first messages.
+# Turns what `go test -v` prints into lines. A failure comes with the test's messages, the last one first.
 kgo_lines() {
   tee -a "${RAW_LOG:-/dev/null}" | awk '
     /^=== (RUN|CONT|NAME) / { name = $3 }
-    /^ +[a-z0-9_]+\.go:[0-9]+: / && length(why[name]) < 500 { $1 = $1; why[name] = why[name] " " $0 }
-    /^ *--- (PASS|FAIL|SKIP): / { r = tolower($2); sub(":", "", r); print "kgo." $3 "\t" r "\t" (r == "fail" ? $4 why[$3] : "") }'
+    /^ +[a-z0-9_]+\.go:[0-9]+: / { $1 = $1; if (length(why[name]) < 500) why[name] = " " $0 why[name]; else last[name] = " " $0 }
+    /^ *--- (PASS|FAIL|SKIP): / { r = tolower($2); sub(":", "", r); print "kgo." $3 "\t" r "\t" (r == "fail" ? $4 last[$3] why[$3] : "") }'
 }
 
 # crate NAME VERSION: a copy of a published crate with its tests, in the cache folder.
