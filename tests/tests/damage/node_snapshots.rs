@@ -84,6 +84,34 @@ fn a_copied_node_waits_for_the_intact_voter() -> Result<()> {
 }
 
 #[test]
+fn a_copied_controller_does_not_follow_a_deposed_leader() -> Result<()> {
+    let mut cluster = Cluster::start(&Plan::split(Peer::Millrace, 1, 3).namespaces())?;
+    let deposed = cluster.active_controller()?;
+    let others: Vec<i32> = cluster.controllers().into_iter().filter(|id| *id != deposed).collect();
+    let restored = others[0];
+    let intact = others[1];
+    snapshot(&mut cluster, restored)?;
+
+    cluster.isolate(deposed)?;
+    cluster.wait("another active controller", TIMEOUT, |cluster| {
+        Ok(cluster.active_controller().ok().filter(|id| others.contains(id)))
+    })?;
+    cluster.create_topic("late", 1, 1, &[])?;
+    cluster.kill9(intact)?;
+    cluster.kill9(restored)?;
+
+    restore(&cluster, restored)?;
+    cluster.heal()?;
+    cluster.spawn(restored)?;
+    wait_for_log(&mut cluster, restored, &format!("before it has reached controller {intact}"))?;
+
+    cluster.spawn(intact)?;
+    cluster.wait_formed(TIMEOUT)?;
+    cluster.create_topic("later", 1, 1, &[])?;
+    succeed(&cluster, &["topic", "describe", "late"]).map(drop)
+}
+
+#[test]
 fn the_most_recent_metadata_log_wins_if_all_voters_return() -> Result<()> {
     let (mut cluster, end) = crash_one_by_one(&plan(3)?)?;
     restore_undetectably(&cluster, 1)?;

@@ -95,7 +95,7 @@ impl Controller {
             lease: timing.lease(),
             configured_addresses: options.configured_addresses(),
             log: log.clone(),
-            vote_gate: VoteGate::new(is_open),
+            vote_gate: VoteGate::new(is_open, origin.as_ref()),
             store,
         };
 

@@ -3,10 +3,11 @@
 //! A voter that was restored from a snapshot has forgotten entries that it acknowledged. With a second voter that had
 //! stopped earlier, it could elect a leader that lacks them, although the third voter is intact. A restarted voter
 //! therefore compares all voters' logs first, and supports only the most recent. It waits for a missing voter for a
-//! limited time, or without a limit if its own files are a copy.
+//! limited time, or without a limit if its own files are a copy. A copy has also forgotten its terms, so it follows no
+//! leader until the other voters have shown that this leader is not deposed.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
@@ -50,12 +51,24 @@ pub struct VoteGate {
     state: Arc<watch::Sender<State>>,
     /// A candidate may be a voter that this log does not know yet.
     was_asked: Arc<AtomicBool>,
+    /// A leader of an earlier term may be deposed.
+    min_leader_term: Arc<AtomicU64>,
 }
 
 impl VoteGate {
-    pub fn new(is_open: bool) -> VoteGate {
+    pub fn new(is_open: bool, origin: Option<&Origin>) -> VoteGate {
         let state = if is_open { State::Open } else { State::Closed };
-        VoteGate { state: Arc::new(watch::Sender::new(state)), was_asked: Arc::default() }
+        let min_leader_term = if origin.is_some_and(Origin::is_copy) { u64::MAX } else { 0 };
+        VoteGate {
+            state: Arc::new(watch::Sender::new(state)),
+            was_asked: Arc::default(),
+            min_leader_term: Arc::new(min_leader_term.into()),
+        }
+    }
+
+    /// Whether this voter may accept entries from the leader of `term`.
+    pub fn admits_leader(&self, term: u64) -> bool {
+        *self.state.borrow() == State::Open || term >= self.min_leader_term.load(Ordering::Relaxed)
     }
 
     /// [`VoteGate::admits`] for another node's request.
@@ -125,6 +138,11 @@ impl LogComparison {
             self.gate.set(if is_complete { State::AtLeast(newest) } else { State::Closed });
             self.raft.runtime_config().elect(self.gate.admits(self.log.last()));
 
+            // Some voter of every majority has responded.
+            if absent.len() < others.len().div_ceil(2) {
+                self.gate.min_leader_term.fetch_min(newest.0, Ordering::Relaxed);
+            }
+
             // The most recent log gets the whole time to win. That is limited too, because it may be a removed voter's.
             if is_complete && !was_complete {
                 deadline = None;
@@ -132,7 +150,12 @@ impl LogComparison {
             was_complete = is_complete;
 
             let is_alone = absent.len() == others.len() && !self.gate.was_asked.load(Ordering::Relaxed);
-            if !is_complete && (self.origin.is_copy() || is_alone) {
+            let awaits_voter = !is_complete && (self.origin.is_copy() || is_alone);
+            let is_catching_up = round
+                .iter()
+                .flat_map(|(_, info)| info)
+                .any(|info| info.leader == Some(info.id()) && info.last == newest);
+            if awaits_voter || (self.origin.is_copy() && is_catching_up) {
                 deadline = None;
             } else if Instant::now() >= *deadline.get_or_insert(Instant::now() + self.patience) {
                 return self.skip_terms().await;

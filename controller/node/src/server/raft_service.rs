@@ -40,6 +40,13 @@ impl Services {
         Err(Status::unavailable("this controller has restarted, and another voter may have a more recent log"))
     }
 
+    fn require_current_leader(&self, term: u64) -> Result<(), Status> {
+        if self.vote_gate.admits_leader(term) {
+            return Ok(());
+        }
+        Err(Status::unavailable("this controller's log is a copy, and another voter may know a later leader"))
+    }
+
     /// Stops Raft, and with it the node, if the leader's log contradicts the applied metadata.
     async fn stop_if_diverged(&self, request: &AppendEntriesRequest<Types>) -> Result<(), Status> {
         let applied = {
@@ -86,6 +93,7 @@ impl Services {
 impl RaftService for Services {
     async fn append(&self, request: Request<pb::AppendRequest>) -> Result<Response<pb::AppendResponse>, Status> {
         let request = append_from_pb(self.accept_from(request, |r| r.vote.as_ref())?).map_err(malformed)?;
+        self.require_current_leader(request.vote.leader_id.term)?;
         self.stop_if_diverged(&request).await?;
         self.activity.record_append(request.vote.leader_id.term, request.vote.leader_id.voted_for);
 
@@ -123,6 +131,8 @@ impl RaftService for Services {
         let head = chunks.message().await?.ok_or_else(truncated)?;
         let vote = required_vote(head.vote).map_err(malformed)?;
         require_node(identity.as_ref(), controller_id(vote.leader_id.voted_for))?;
+        self.require_current_leader(vote.leader_id.term)?;
+
         let meta = head.meta.ok_or_else(truncated).and_then(|m| snapshot_meta_from_pb(m).map_err(malformed))?;
         let mut image = Image::at(head.index, head.term);
         loop {
