@@ -1,13 +1,15 @@
 //! Reports where the local logs end while their partitions have no ISR, so that the most complete log is elected.
+//! While another log can take over, the leader reports its first append and its deletions.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use millrace_log::PartitionKey;
-use millrace_metadata::features::{LOG_REPORTS, MILLRACE_VERSION};
+use millrace_metadata::features::{LOG_REPORTS, MILLRACE_VERSION, PROVISIONAL_ELECTIONS};
 use millrace_metadata::replica_logs::{Candidate, LogReport, LogStatus};
 use millrace_metadata::{Image, diff};
 
+use crate::error::CommitError;
 use crate::manager::ReplicaManager;
 use crate::partition::Partition;
 
@@ -59,11 +61,63 @@ impl ElectionReports {
     }
 }
 
+impl ReplicaManager {
+    /// Resolves when an append or a deletion waits for a report. Only one task may wait at a time.
+    pub async fn report_due(&self) {
+        self.shared().report_due.notified().await;
+    }
+}
+
+impl Partition {
+    /// Resolves when no replica can take over with the records below `start`.
+    pub(crate) async fn wait_for_reported_start(&self, start: i64) -> Result<(), CommitError> {
+        loop {
+            let changed = self.shared().image_changed.notified();
+            let image = self.shared().image();
+            if image.partition_by_id(self.key()).is_none_or(|known| known.leader != self.shared().node_id) {
+                return Err(CommitError::NotLeader);
+            }
+            if !is_start_unreported(&image, self.key(), start) {
+                return Ok(());
+            }
+
+            self.shared().report_due.notify_one();
+            changed.await;
+        }
+    }
+}
+
+fn is_start_unreported(image: &Image, key: PartitionKey, start: i64) -> bool {
+    image.level(MILLRACE_VERSION) >= PROVISIONAL_ELECTIONS
+        && image.replica_logs(key).elected().is_some_and(|elected| elected.start < start)
+}
+
 /// Also `None` if the log is unreadable: such a replica must not lead.
 fn report(partition: &Partition, image: &Image, has_waited: bool) -> Option<LogReport> {
     // The lock keeps the replica from becoming leader while its epochs are read.
     let state = partition.locked_state();
     let known = image.partition_by_id(partition.key()).filter(|known| known.leader_epoch == state.leader_epoch)?;
+
+    let start = partition.log_start_offset();
+    let status = if partition.needs_confirmation() {
+        LogStatus::Appended
+    } else if partition.is_leader() && is_start_unreported(image, partition.key(), start) {
+        LogStatus::Trimmed { start }
+    } else {
+        log_end(partition, image, has_waited)?
+    };
+
+    Some(LogReport {
+        topic: partition.topic_id(),
+        partition: partition.index(),
+        leader_epoch: known.leader_epoch,
+        status,
+    })
+}
+
+/// `None` if the controller does not need it.
+fn log_end(partition: &Partition, image: &Image, has_waited: bool) -> Option<LogStatus> {
+    let known = image.partition_by_id(partition.key())?;
     if known.has_leader() && !partition.supersedes_leader(image).ok()? {
         return None;
     }
@@ -79,10 +133,5 @@ fn report(partition: &Partition, image: &Image, has_waited: bool) -> Option<LogR
         return None;
     }
 
-    Some(LogReport {
-        topic: partition.topic_id(),
-        partition: partition.index(),
-        leader_epoch: known.leader_epoch,
-        status: LogStatus::End { log: candidate.log, has_waited },
-    })
+    Some(LogStatus::End { log: candidate.log, has_waited })
 }

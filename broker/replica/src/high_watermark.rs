@@ -178,7 +178,14 @@ impl Progress {
     }
 
     /// Becomes leader, or applies a metadata change as leader. `min_isr` is the effective `min.insync.replicas`.
-    pub(crate) fn make_leader(&self, node: NodeId, state: &PartitionState, min_isr: usize, now_ms: i64) {
+    pub(crate) fn make_leader(
+        &self,
+        node: NodeId,
+        state: &PartitionState,
+        min_isr: usize,
+        commit_limit: Option<i64>,
+        now_ms: i64,
+    ) {
         let mut completions = Completions::default();
         let mut locked = self.state.lock();
         locked.role = Role::Leading;
@@ -189,6 +196,10 @@ impl Progress {
             Some(tracker) => tracker.update(state, now_ms),
             None => locked.tracker = Some(Box::new(IsrTracker::new(node, state, now_ms))),
         }
+        if let Some(tracker) = &mut locked.tracker {
+            tracker.commit_limit = commit_limit;
+        }
+
         self.advance(&mut locked, &mut completions);
         drop(locked);
         completions.run();

@@ -3,6 +3,7 @@
 //! Equal offsets and epochs prove equal records only without compaction. A cleaner removes a record because of a later
 //! one, so the prefix of one log and the suffix of another can lack a key's value, or its tombstone.
 
+use millrace_metadata::features::{MILLRACE_VERSION, PROVISIONAL_ELECTIONS};
 use millrace_metadata::replica_logs::{LogPosition, LogSummary, SUMMARY_EPOCHS_MAX};
 use millrace_metadata::{DirId, Image};
 use millrace_records::BatchView;
@@ -66,6 +67,17 @@ impl Partition {
         Ok(self.log_summary(comparison.since_epoch)?.supersedes(elected, node, known))
     }
 
+    /// Before this replica leads, deletes the records that the other replicas deleted while it was down. Blocks on disk.
+    pub(crate) fn adopt_elected_start(&self) -> Result<(), StoreError> {
+        let image = self.shared().image();
+        let Some(elected) = image.replica_logs(self.key()).elected() else { return Ok(()) };
+
+        // Only committed records can be deleted.
+        let start = elected.start.min(self.durable_end_offset());
+        self.progress().restore_high_watermark(start);
+        self.log().set_log_start(start)
+    }
+
     /// Blocks on disk unless the log is empty.
     pub(crate) fn log_summary(&self, since_epoch: i32) -> Result<LogSummary, StoreError> {
         let (end, epoch) = self.log().end_and_last_epoch()?;
@@ -78,7 +90,10 @@ impl Partition {
         if high_watermark > self.log_start_offset() {
             committed = Some(LogPosition { epoch: self.log().epoch_of(high_watermark - 1)?, end: high_watermark });
         }
-        Ok(LogSummary { epochs, last: LogPosition { epoch, end }, committed })
+
+        let has_start = self.shared().image().level(MILLRACE_VERSION) >= PROVISIONAL_ELECTIONS;
+        let start = if has_start { self.log_start_offset() } else { 0 };
+        Ok(LogSummary { start, epochs, last: LogPosition { epoch, end }, committed })
     }
 }
 

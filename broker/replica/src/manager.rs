@@ -417,6 +417,12 @@ impl ReplicaManager {
                 self.leadership_deferred.store(true, Ordering::Release);
                 continue;
             }
+            if image.leader == self.node_id
+                && let Err(error) = partition.adopt_elected_start()
+            {
+                tracing::error!(topic = %topic.name, partition = partition.index(), %error, "failed to advance the log start offset");
+            }
+
             partition.apply(PartitionState::of(image));
             self.fetchers.update(&partition);
         }

@@ -46,6 +46,10 @@ pub struct Partition {
     leading: AtomicBool,
     /// The replica has been in the ISR since the broker started, so its log is not an older copy.
     was_in_sync: AtomicBool,
+    /// This leader needs the controller's confirmation before it commits a new record.
+    is_provisional: AtomicBool,
+    /// This leader has records beyond its commit limit.
+    needs_confirmation: AtomicBool,
     leader_epoch: AtomicI32,
     /// The first epoch of this broker's uninterrupted leadership. The epoch can also increase without a leader change.
     led_since: AtomicI32,
@@ -102,6 +106,8 @@ impl Partition {
             observer: ArcSwap::new(open.observer),
             leading: AtomicBool::new(false),
             was_in_sync: AtomicBool::new(false),
+            is_provisional: AtomicBool::new(false),
+            needs_confirmation: AtomicBool::new(false),
             leader_epoch: AtomicI32::new(-1),
             led_since: AtomicI32::new(-1),
             state: RwLock::new(PartitionState::none()),
@@ -139,10 +145,19 @@ impl Partition {
             self.progress.begin_epoch(self.log.end());
             self.leader_epoch.store(next.leader_epoch, Ordering::Release);
         }
+
+        let commit_limit = self.shared.image().replica_logs(self.key()).commit_limit();
+        let is_provisional = role == Role::Leading && commit_limit.is_some();
+        self.is_provisional.store(is_provisional, Ordering::Release);
+        self.needs_confirmation.fetch_and(is_provisional, Ordering::AcqRel);
+        if commit_limit.is_some_and(|limit| self.log.end() > limit) {
+            self.request_confirmation();
+        }
+
         self.leading.store(role == Role::Leading, Ordering::Release);
         if role == Role::Leading {
             let needed = self.effective_min_isr(next.replicas.len());
-            self.progress.make_leader(self.shared.node_id, &next, needed, self.shared.now_ms());
+            self.progress.make_leader(self.shared.node_id, &next, needed, commit_limit, self.shared.now_ms());
         } else if !same_leader || self.progress.role() != role {
             self.progress.step_down(role);
         }
@@ -151,6 +166,17 @@ impl Partition {
             self.was_in_sync.store(true, Ordering::Relaxed);
         }
         *state = next;
+    }
+
+    /// Asks the controller to confirm this leader, if it is provisional.
+    fn request_confirmation(&self) {
+        if self.is_provisional.load(Ordering::Acquire) && !self.needs_confirmation.swap(true, Ordering::AcqRel) {
+            self.shared.report_due.notify_one();
+        }
+    }
+
+    pub(crate) fn needs_confirmation(&self) -> bool {
+        self.needs_confirmation.load(Ordering::Acquire)
     }
 
     pub(crate) fn was_in_sync(&self) -> bool {
@@ -346,6 +372,7 @@ impl Partition {
         }
         let appended = self.log.append_as_leader(records, cx)?;
         if appended.bytes > 0 {
+            self.request_confirmation();
             self.topic.appended(appended.bytes, appended.last_offset + 1 - appended.base_offset);
         }
         if origin == Origin::Coordinator {
@@ -440,11 +467,14 @@ impl Partition {
 
     /// Resolves when every live replica's log start offset is at least `start` (`DelayedDeleteRecords.scala`).
     pub async fn wait_for_low_watermark(&self, start: i64, timeout: Duration) -> Result<(), CommitError> {
-        let brokers = self.shared.brokers();
-        match self.progress.wait_for_low_watermark(start, &brokers)? {
-            None => Ok(()),
-            Some(wait) => wait.within(timeout).await,
-        }
+        let followers = self.progress.wait_for_low_watermark(start, &self.shared.brokers())?;
+        let everywhere = async {
+            if let Some(followers) = followers {
+                followers.wait().await?;
+            }
+            self.wait_for_reported_start(start).await
+        };
+        tokio::time::timeout(timeout, everywhere).await.unwrap_or(Err(CommitError::TimedOut))
     }
 
     /// Adds a high watermark checkpoint to `out` if it changed. A single replica needs none: its high watermark is its

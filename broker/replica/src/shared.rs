@@ -87,6 +87,9 @@ pub(crate) struct Shared {
     now_ms: AtomicI64,
     pub isr: IsrQueue,
     pub conflicts: Conflicts,
+    /// A client waits for a leader's report to the controller.
+    pub report_due: Notify,
+    pub image_changed: Notify,
 }
 
 impl Shared {
@@ -101,6 +104,8 @@ impl Shared {
             now_ms: AtomicI64::new(0),
             isr: IsrQueue::default(),
             conflicts: Conflicts::default(),
+            report_due: Notify::new(),
+            image_changed: Notify::new(),
         })
     }
 
@@ -123,6 +128,7 @@ impl Shared {
     /// Returns whether the broker registrations changed.
     pub(crate) fn set_image(&self, image: &Arc<Image>) -> bool {
         *self.image.write() = image.clone();
+        self.image_changed.notify_waiters();
 
         let next = Brokers::of(image);
         let mut brokers = self.brokers.write();

@@ -52,6 +52,8 @@ pub const LOG_REPORTS: i16 = 10;
 pub const JOURNALED_HIGH_WATERMARKS: i16 = LOG_REPORTS;
 /// The [`MILLRACE_VERSION`] level that encrypts the secrets of delivery streams.
 pub const ENCRYPTED_SECRETS: i16 = 11;
+/// The [`MILLRACE_VERSION`] level at which an election after an empty ISR is provisional until the first write.
+pub const PROVISIONAL_ELECTIONS: i16 = ENCRYPTED_SECRETS;
 
 /// Kafka's feature for consumer groups (KIP-848). Earlier versions would ignore their records.
 pub const GROUP_VERSION: &str = "group.version";

@@ -14,9 +14,11 @@ pub struct LogPosition {
     pub end: i64,
 }
 
-/// The end of a log.
+/// The start and the end of a log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogSummary {
+    /// The log start offset; 0 below [`crate::features::PROVISIONAL_ELECTIONS`].
+    pub start: i64,
     /// The last epochs before [`LogComparison::since_epoch`], ascending. Only they can have committed records.
     pub epochs: Vec<LogPosition>,
     /// The end of the whole log.
@@ -50,7 +52,25 @@ impl LogSummary {
 
     /// Whether `other` lacks a record of this log that was committed since the last unclean election.
     pub fn has_committed_beyond(&self, other: &LogSummary, partition: &PartitionImage) -> bool {
-        self.committed.is_some_and(|committed| committed.epoch >= partition.unclean_epoch() && other.lacks(committed))
+        let unclean_epoch = partition.unclean_epoch();
+        // Only committed records can be deleted.
+        let has_deleted_beyond = self.start > other.last.end && self.last.epoch >= unclean_epoch;
+
+        has_deleted_beyond
+            || self.committed.is_some_and(|committed| committed.epoch >= unclean_epoch && other.lacks(committed))
+    }
+
+    /// One past the last record that may be committed.
+    fn committable_end(&self) -> i64 {
+        self.epochs.last().map_or(self.start, |last| last.end)
+    }
+
+    /// Moves the start to that of `other`, if the records that `other` has deleted are the same as in this log.
+    fn adopt_start(&mut self, other: &LogSummary, partition: &PartitionImage) {
+        let is_emptied = other.start == other.last.end && other.last.epoch >= partition.unclean_epoch();
+        if (is_emptied || self.contains(other)) && other.start <= self.committable_end() {
+            self.start = self.start.max(other.start);
+        }
     }
 
     fn lacks(&self, committed: LogPosition) -> bool {
@@ -77,21 +97,33 @@ pub struct Candidate {
     pub has_waited: bool,
 }
 
-/// The comparison of a partition's logs. It begins when the ISR is empty, and lasts until the partition has a leader
-/// and no ELR. The high watermark cannot advance before that, so a more complete log that returns can still take over.
+/// The comparison of a partition's logs. It begins when the ISR is empty, and lasts until the partition has a
+/// confirmed leader and no ELR. No new record commits before that, so a more complete log that returns can take over.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogComparison {
     /// No record of this leader epoch or a later one is committed.
     pub since_epoch: i32,
     /// The reports of the current leader epoch.
     pub candidates: Vec<Candidate>,
-    /// The leader's log at its election.
+    /// The leader's log at its election, without the records that other replicas have deleted.
     pub elected: Option<LogSummary>,
+    /// The leader may commit only the records with which it was elected. Ends with [`LogStatus::Appended`], or when all
+    /// replicas are in the ISR.
+    pub is_provisional: bool,
 }
 
 impl LogComparison {
     pub fn candidate(&self, node: NodeId) -> Option<&Candidate> {
         self.candidates.iter().find(|candidate| candidate.node == node)
+    }
+
+    /// The log of the partition's new leader, if it has reported one.
+    fn winner(&self, partition: &PartitionImage) -> Option<LogSummary> {
+        let mut winner = self.candidate(partition.leader)?.log.clone();
+        for other in self.candidates.iter().map(|candidate| &candidate.log).chain(&self.elected) {
+            winner.adopt_start(other, partition);
+        }
+        Some(winner)
     }
 }
 
@@ -122,6 +154,17 @@ impl ReplicaLogs {
         reported.copied().unwrap_or(CleanerProgress { node, clean_end: 0, is_waiting: false })
     }
 
+    /// See [`LogComparison::elected`].
+    pub fn elected(&self) -> Option<&LogSummary> {
+        self.comparison.as_ref()?.elected.as_ref()
+    }
+
+    /// The highest high watermark of a provisional leader; `None` if there is no such leader.
+    pub fn commit_limit(&self) -> Option<i64> {
+        let comparison = self.comparison.as_ref().filter(|comparison| comparison.is_provisional)?;
+        comparison.elected.as_ref().map(LogSummary::committable_end)
+    }
+
     /// The expiry offset that the reports allow now. It never passes the log end offset of a replica.
     pub fn next_expiry_offset(&self, partition: &PartitionImage) -> i64 {
         let clean_end = |node: &NodeId| if partition.isr.contains(node) { self.cleaner(*node).clean_end } else { 0 };
@@ -142,13 +185,15 @@ impl ReplicaLogs {
         }
         self.cleaners.retain(|cleaner| partition.replicas.contains(&cleaner.node));
 
-        if partition.has_leader() && partition.elr.is_empty() {
-            self.comparison = None;
-        }
         if let Some(comparison) = self.comparison.as_mut().filter(|_| is_new_epoch) {
-            let winner = comparison.candidate(partition.leader).map(|candidate| candidate.log.clone());
+            let winner = comparison.winner(partition);
             comparison.elected = winner.or(comparison.elected.take()).filter(|_| partition.has_leader());
             comparison.candidates.clear();
+        }
+
+        let awaits_replica = self.commit_limit().is_some() && partition.isr.len() < partition.replicas.len();
+        if partition.has_leader() && partition.elr.is_empty() && !awaits_replica {
+            self.comparison = None;
         }
     }
 }
@@ -167,6 +212,10 @@ pub struct LogReport {
 pub enum LogStatus {
     /// See [`Candidate`].
     End { log: LogSummary, has_waited: bool },
+    /// A provisional leader has appended records, and asks for its confirmation.
+    Appended,
+    /// The leader has deleted the records below `start`, so a replica that takes over must delete them too.
+    Trimmed { start: i64 },
     /// See [`CleanerProgress`].
     Cleaned { clean_end: i64, is_waiting: bool },
 }

@@ -10,10 +10,10 @@ use crate::{DecodeError, pb};
 
 message!(LogPosition { epoch, end } <=> LogPosition);
 required!(LogPosition, LogPosition, "log position");
-message!(LogSummary { epochs, last, committed } <=> LogSummary);
+message!(LogSummary { start, epochs, last, committed } <=> LogSummary);
 required!(LogSummary, LogSummary, "log summary");
 message!(Candidate { node, broker_epoch, log, has_waited } <=> LogCandidate);
-message!(LogComparison { since_epoch, candidates, elected } <=> LogComparison);
+message!(LogComparison { since_epoch, candidates, elected, is_provisional } <=> LogComparison);
 message!(CleanerProgress { node, clean_end, is_waiting } <=> CleanerProgress);
 message!(ReplicaLogs { comparison, cleaners, expiry_offset } <=> ReplicaLogs);
 required!(ReplicaLogs, ReplicaLogs, "replica logs");
@@ -22,5 +22,7 @@ message!(LogReport { topic, partition, leader_epoch, status } <=> LogReport);
 oneof! {
     LogStatus <=> Status, "log status";
     End { log, has_waited } <=> End(pb::LogEndReport { log, has_waited }),
+    Appended <=> Appended(pb::LogAppendReport {}),
+    Trimmed { start } <=> Trimmed(pb::LogTrimReport { start }),
     Cleaned { clean_end, is_waiting } <=> Cleaned(pb::CleanerReport { clean_end, is_waiting }),
 }

@@ -140,6 +140,7 @@ pub fn commands() -> impl Iterator<Item = Command> {
 
 fn log_summary() -> LogSummary {
     LogSummary {
+        start: 2,
         epochs: vec![LogPosition { epoch: 1, end: 2 }],
         last: LogPosition { epoch: -1, end: 3 },
         committed: Some(LogPosition { epoch: 4, end: 5 }),
@@ -149,7 +150,12 @@ fn log_summary() -> LogSummary {
 fn replica_logs() -> Record {
     let candidates = vec![Candidate { node: 1, broker_epoch: 2, log: log_summary(), has_waited: true }];
     let logs = ReplicaLogs {
-        comparison: Some(LogComparison { since_epoch: 3, candidates, elected: Some(log_summary()) }),
+        comparison: Some(LogComparison {
+            since_epoch: 3,
+            candidates,
+            elected: Some(log_summary()),
+            is_provisional: true,
+        }),
         cleaners: vec![CleanerProgress { node: 4, clean_end: 5, is_waiting: true }],
         expiry_offset: 6,
     };
@@ -160,6 +166,8 @@ fn report_logs() -> Command {
     let topic = millrace_metadata::TopicId([7; 16]);
     let statuses = [
         LogStatus::End { log: log_summary(), has_waited: true },
+        LogStatus::Appended,
+        LogStatus::Trimmed { start: 3 },
         LogStatus::Cleaned { clean_end: 5, is_waiting: true },
     ];
     let reports = statuses.map(|status| LogReport { topic, partition: 3, leader_epoch: 4, status }).into();

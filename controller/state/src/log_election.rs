@@ -75,7 +75,7 @@ impl<'a> LogElection<'a> {
 
     /// A replica that returned after the election with a more complete log than the leader's.
     pub fn successor(&self) -> Option<Elected> {
-        let elected = self.logs.comparison.as_ref()?.elected.as_ref()?;
+        let elected = self.logs.elected()?;
         let winner = self.most_complete(|other| other.log.supersedes(elected, other.node, self.partition))?;
         Some(Elected { node: winner.node, unclean: false })
     }

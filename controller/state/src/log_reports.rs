@@ -1,11 +1,12 @@
 //! ReportLogs: stores what a broker reports about its logs, then elects leaders and advances expiry offsets.
 
-use millrace_metadata::features::{self, LOG_REPORTS};
+use millrace_metadata::features::{self, LOG_REPORTS, MILLRACE_VERSION, PROVISIONAL_ELECTIONS};
 use millrace_metadata::replica_logs::{
     Candidate, CleanerProgress, LogComparison, LogReport, LogStatus, ReplicaLogs, SUMMARY_EPOCHS_MAX,
 };
 use millrace_metadata::{ApiError, NodeId, PartitionImage, Record};
 
+use crate::draft::elr_enabled;
 use crate::partition_change::ChangeBuilder;
 use crate::{Defaults, Draft};
 
@@ -28,16 +29,31 @@ pub(crate) fn report(
         }
 
         let mut logs = draft.image().replica_logs(key).clone();
+        let was_provisional = logs.commit_limit().is_some();
         match report.status.clone() {
+            // Without the ELR feature no log takes over, so the replica must follow the leader.
+            LogStatus::End { .. } if was_provisional && !elr_enabled(draft.image()) => confirm_leader(&mut logs),
             LogStatus::End { log, has_waited } => {
-                add_candidate(&mut logs, partition, Candidate { node, broker_epoch, log, has_waited });
+                if partition.isr.is_empty() {
+                    open_comparison(&mut logs, partition, draft.image().level(MILLRACE_VERSION));
+                }
+                add_candidate(&mut logs, Candidate { node, broker_epoch, log, has_waited });
             }
+            LogStatus::Appended if node == partition.leader => confirm_leader(&mut logs),
+            LogStatus::Trimmed { start } if node == partition.leader => advance_start(&mut logs, start),
+            LogStatus::Appended | LogStatus::Trimmed { .. } => {}
             LogStatus::Cleaned { clean_end, is_waiting } => {
                 add_cleaner(&mut logs, partition, CleanerProgress { node, clean_end, is_waiting });
             }
         }
+
+        let is_confirmed = was_provisional && logs.commit_limit().is_none();
         if logs != *draft.image().replica_logs(key) {
             draft.push(Record::ReplicaLogs { topic: report.topic, index: report.partition, logs: Box::new(logs) });
+        }
+        if is_confirmed {
+            // The new partition epoch makes the replicas apply the confirmation.
+            draft.push(Record::PartitionChange { topic: report.topic, index: report.partition, delta: Box::default() });
         }
 
         if let Some(election) = elect(draft, report, defaults) {
@@ -47,12 +63,30 @@ pub(crate) fn report(
     Ok(())
 }
 
-fn add_candidate(logs: &mut ReplicaLogs, partition: &PartitionImage, candidate: Candidate) {
-    if partition.isr.is_empty() && logs.comparison.is_none() {
-        let since_epoch = partition.leader_epoch;
-        logs.comparison = Some(LogComparison { since_epoch, candidates: Vec::new(), elected: None });
-    }
+fn open_comparison(logs: &mut ReplicaLogs, partition: &PartitionImage, level: i16) {
+    logs.comparison.get_or_insert_with(|| LogComparison {
+        since_epoch: partition.leader_epoch,
+        candidates: Vec::new(),
+        elected: None,
+        is_provisional: level >= PROVISIONAL_ELECTIONS,
+    });
+}
 
+fn confirm_leader(logs: &mut ReplicaLogs) {
+    if let Some(comparison) = &mut logs.comparison {
+        comparison.is_provisional = false;
+    }
+}
+
+fn advance_start(logs: &mut ReplicaLogs, start: i64) {
+    if let Some(comparison) = &mut logs.comparison
+        && let Some(elected) = &mut comparison.elected
+    {
+        elected.start = elected.start.max(start);
+    }
+}
+
+fn add_candidate(logs: &mut ReplicaLogs, candidate: Candidate) {
     if let Some(comparison) = &mut logs.comparison
         && candidate.log.epochs.len() <= SUMMARY_EPOCHS_MAX
     {

@@ -241,7 +241,8 @@ impl<'a> ChangeBuilder<'a> {
         let target = PartitionImage { elr: self.elr.clone(), ..self.partition.clone() };
         let mut election = self.log_election(&target);
         if !self.isr.is_empty() {
-            return election.successor().filter(|_| !self.elr.is_empty()).unwrap_or(by_metadata);
+            let may_yield = !self.elr.is_empty() || election.logs.commit_limit().is_some();
+            return election.successor().filter(|_| may_yield).unwrap_or(by_metadata);
         }
         if self.election == Election::Forced {
             election.awaits_running = false;
@@ -325,7 +326,7 @@ impl<'a> ChangeBuilder<'a> {
             return;
         }
         if elected.node != NO_NODE && !elected.unclean && !self.isr.contains(&elected.node) {
-            // A leader that yields to a more complete log stays eligible, as do its followers.
+            // A leader that yields to a more complete log stays eligible, as do its followers, unless min ISR is 1.
             self.elr.extend(self.isr.iter().copied());
             self.isr = Nodes::from_slice(&[elected.node]);
             self.elr.retain(|r| *r != elected.node);

@@ -150,6 +150,107 @@ fn a_restored_snapshot_that_leads_alone_yields_to_a_replica_with_committed_recor
 }
 
 #[test]
+fn a_restored_snapshot_that_leads_alone_yields_to_the_last_batch() -> Result<()> {
+    let mut cluster = crash_one_by_one("1", 1)?;
+    start_from_snapshot(&mut cluster, 1)?;
+    wait_for_keys_once_led(&mut cluster, &["a"])?;
+
+    cluster.start_node(3)?;
+    wait_for_isr(&mut cluster, &[1, 3])?;
+    put(&cluster, &[("c", Some("1"))])?;
+    cluster.start_node(2)?;
+    expect_everywhere(&mut cluster, &[("a", "1"), ("b", "1"), ("c", "1")])
+}
+
+#[test]
+fn two_restored_snapshots_yield_to_the_last_batch_after_a_leader_change() -> Result<()> {
+    let plan = plan().set("replica.high.watermark.checkpoint.interval.ms", NEVER);
+    let mut cluster = start(&plan, &[1, 2, 3], "compact", "2")?;
+    put(&cluster, &[("a", Some("1")), ("k", Some("1"))])?;
+    [1, 2].into_iter().try_for_each(|id| snapshot(&mut cluster, id))?;
+    put(&cluster, &[("k", None), ("b", Some("1"))])?;
+    cluster.kill9(3)?;
+    wait_for_isr(&mut cluster, &[1, 2])?;
+    [2, 1].into_iter().try_for_each(|id| cluster.kill9(id))?;
+
+    [1, 2].into_iter().try_for_each(|id| start_from_snapshot(&mut cluster, id))?;
+    wait_for_isr(&mut cluster, &[1, 2])?;
+    let leader = cluster.leader(TOPIC, 0)?;
+    cluster.restart(leader)?;
+    wait_for_isr(&mut cluster, &[1, 2])?;
+
+    cluster.start_node(3)?;
+    expect_everywhere(&mut cluster, &[("a", "1"), ("b", "1")])
+}
+
+#[test]
+fn a_leader_that_was_elected_alone_commits_while_the_others_stay_down() -> Result<()> {
+    let mut cluster = crash_one_by_one("1", 1)?;
+    cluster.start_node(1)?;
+    wait_for_keys_once_led(&mut cluster, &["a", "b"])?;
+
+    put(&cluster, &[("c", Some("1"))])?;
+    wait_for_keys(&mut cluster, &["a", "b", "c"])?;
+    [2, 3].into_iter().try_for_each(|id| cluster.start_node(id))?;
+    expect_everywhere(&mut cluster, &[("a", "1"), ("b", "1"), ("c", "1")])
+}
+
+#[test]
+fn an_elected_replica_deletes_the_records_that_were_trimmed_while_it_was_down() -> Result<()> {
+    for (offset, table) in [("1", &[("b", "1"), ("c", "1")][..]), ("2", &[("c", "1")])] {
+        let mut cluster = start(&plan(), &[1, 2], "delete", "2")?;
+        put(&cluster, &[("a", Some("1"))])?;
+        put(&cluster, &[("b", Some("1"))])?;
+        cluster.stop(1)?;
+        wait_for_isr(&mut cluster, &[2])?;
+        succeed(&cluster, &["topic", "trim", TOPIC, "--before", offset, "--yes"])?;
+        cluster.stop(2)?;
+
+        [2, 1].into_iter().try_for_each(|id| cluster.start_node(id))?;
+        wait_for_isr(&mut cluster, &[1, 2])?;
+        put(&cluster, &[("c", Some("1"))])?;
+        expect_everywhere(&mut cluster, table)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_replica_that_takes_over_deletes_what_the_snapshot_has_trimmed() -> Result<()> {
+    let mut cluster = crash_one_by_one("1", 1)?;
+    start_from_snapshot(&mut cluster, 1)?;
+    wait_for_keys_once_led(&mut cluster, &["a"])?;
+    succeed(&cluster, &["topic", "trim", TOPIC, "--before", "1", "--yes"])?;
+
+    [2, 3].into_iter().try_for_each(|id| cluster.start_node(id))?;
+    expect_everywhere(&mut cluster, &[("b", "1")])
+}
+
+#[test]
+fn a_restored_snapshot_loses_the_election_to_a_replica_whose_records_are_all_deleted() -> Result<()> {
+    let mut cluster = start(&plan(), &[1, 2], "delete", "1")?;
+    put(&cluster, &[("a", Some("1"))])?;
+    snapshot(&mut cluster, 1)?;
+    lead(&mut cluster, TOPIC, 2)?;
+    put(&cluster, &[("b", Some("1"))])?;
+    succeed(&cluster, &["topic", "trim", TOPIC, "--before", "2", "--yes"])?;
+    cluster.stop(2)?;
+    wait_for_isr(&mut cluster, &[1])?;
+    cluster.kill9(1)?;
+
+    cluster.start_node(2)?;
+    start_from_snapshot(&mut cluster, 1)?;
+    wait_for_isr(&mut cluster, &[1, 2])?;
+    put(&cluster, &[("c", Some("1"))])?;
+    expect_everywhere(&mut cluster, &[("c", "1")])
+}
+
+/// Waits until broker 1 leads alone and serves these keys.
+fn wait_for_keys_once_led(cluster: &mut Cluster, keys: &[&str]) -> Result<()> {
+    wait_for_isr(cluster, &[1])?;
+    wait_for_keys(cluster, keys)
+}
+
+#[test]
 fn restored_snapshots_keep_what_they_committed_before_a_further_crash() -> Result<()> {
     let plan = plan().set("replica.high.watermark.checkpoint.interval.ms", NEVER);
     let mut cluster = start(&plan, &[1, 2, 3], "delete", "2")?;
@@ -299,8 +400,17 @@ fn wait_for_repair(cluster: &mut Cluster, id: i32) -> Result<()> {
 
 #[test]
 fn damage_in_a_batch_that_the_other_replicas_removed_is_repaired() -> Result<()> {
+    damage_a_removed_batch("superseded")
+}
+
+#[test]
+fn damage_in_a_large_batch_that_the_other_replicas_removed_is_repaired() -> Result<()> {
+    damage_a_removed_batch(&format!("superseded{}", " ".repeat(70_000)))
+}
+
+fn damage_a_removed_batch(value: &str) -> Result<()> {
     let mut cluster = start(&plan().set_on(1, BACKOFF, NEVER), &[2, 3, 1], "compact", "2")?;
-    for record in [("a", Some("1")), ("b", Some("superseded")), ("b", Some("2"))] {
+    for record in [("a", Some("1")), ("b", Some(value)), ("b", Some("2"))] {
         put(&cluster, &[record])?;
     }
     fill_journal(&mut cluster, 1)?;
@@ -353,6 +463,25 @@ fn a_repair_from_an_uncleaned_replica_revives_no_deleted_key() -> Result<()> {
     enable_cleaner(&mut cluster, 2)?;
     lead(&mut cluster, TOPIC, 1)?;
     wait_for_keys(&mut cluster, &["j", "z"])?;
+    expect_everywhere(&mut cluster, &[("j", &value), ("z", "1")])
+}
+
+#[test]
+fn damage_in_the_tombstone_of_an_uncleaned_replica_revives_no_deleted_key() -> Result<()> {
+    let mut cluster = start(&plan().set_on(1, BACKOFF, NEVER), &[2, 3, 1], "compact", "2")?;
+    let padding = " ".repeat(70_000);
+    let value = format!("searchable{padding}");
+    put(&cluster, &[("k", Some(&padding))])?;
+    put(&cluster, &[("k", None), ("j", Some(&value))])?;
+    // Each overwrite takes another pass, so the tombstone is past its retention.
+    for _ in 0..3 {
+        put(&cluster, &[("z", Some("1"))])?;
+        cluster.wait("a pass", TIMEOUT, |cluster| Ok((read_committed(cluster, TOPIC, 0)?.len() <= 3).then_some(())))?;
+    }
+    fill_journal(&mut cluster, 1)?;
+
+    cluster.stop(1)?;
+    damage_and_start(&mut cluster, 1, "searchable")?;
     expect_everywhere(&mut cluster, &[("j", &value), ("z", "1")])
 }
 

@@ -16,7 +16,7 @@ const BATCH_DELAY: Duration = Duration::from_millis(20);
 /// Checks run at least this often, so that election waits end and a lower cleaner backoff applies.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Reports after each metadata change, and while an election waits.
+/// Reports after each metadata change, while an election waits, and at a provisional leader's first write.
 pub async fn report_log_ends(replication: Replication) {
     let mut elections = ElectionReports::default();
     let mut applied = replication.served.clone();
@@ -31,6 +31,7 @@ pub async fn report_log_ends(replication: Replication) {
         sleep(BATCH_DELAY).await;
         tokio::select! {
             changed = applied.changed() => if changed.is_err() { return },
+            () = replication.replicas.report_due() => {}
             () = sleep(POLL_INTERVAL), if !elections.is_idle() => {}
         }
     }

@@ -153,6 +153,8 @@ pub(crate) struct IsrTracker {
     isr: Nodes,
     pending: Option<PendingChange>,
     followers: Vec<FollowerState>,
+    /// The high watermark of a provisional leader stops here.
+    pub commit_limit: Option<i64>,
 }
 
 impl IsrTracker {
@@ -165,6 +167,7 @@ impl IsrTracker {
             isr: state.isr.clone(),
             pending: None,
             followers: Vec::new(),
+            commit_limit: None,
         };
         tracker.set_replicas(state, now_ms);
         tracker
@@ -227,6 +230,7 @@ impl IsrTracker {
             .iter()
             .filter(|follower| self.limits_high_watermark(follower))
             .map(|follower| follower.end)
+            .chain(self.commit_limit)
             .fold(leader_end, i64::min)
     }
 

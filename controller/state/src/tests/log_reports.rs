@@ -10,7 +10,7 @@ use crate::snapshot_records;
 fn log_end(epochs: &[(i32, i64)], has_waited: bool) -> LogStatus {
     let epochs: Vec<_> = epochs.iter().map(|&(epoch, end)| LogPosition { epoch, end }).collect();
     let last = epochs.last().copied().unwrap_or(LogPosition { epoch: -1, end: 0 });
-    LogStatus::End { log: LogSummary { epochs, last, committed: None }, has_waited }
+    LogStatus::End { log: LogSummary { start: 0, epochs, last, committed: None }, has_waited }
 }
 
 /// The reports of running brokers whose logs are all empty.
@@ -105,8 +105,69 @@ fn a_longer_log_takes_over_until_records_can_be_committed() {
     assert_eq!(cluster.partition("a").elr[..], [2, 1]);
 
     cluster.alter_partition(3, cluster.isr_change("a", &[3, 1])).unwrap();
+    report(&mut cluster, 3, LogStatus::Appended);
     assert_eq!(report(&mut cluster, 2, log_end(&[(0, 9)], true)), 3);
     assert_eq!(cluster.image.all_replica_logs().count(), 0);
+}
+
+fn commit_limit(cluster: &Cluster) -> Option<i64> {
+    cluster.image.replica_logs((cluster.image.topic_id("a").unwrap(), 0)).commit_limit()
+}
+
+/// Broker 1 leads alone with 5 records, and there is no ELR.
+fn provisional() -> Cluster {
+    let mut cluster = running();
+    cluster.set("a", "min.insync.replicas", "1");
+    let mut cluster = stopped(cluster);
+
+    assert_eq!(report(&mut cluster, 1, log_end(&[(0, 5)], true)), 1);
+    assert_eq!(commit_limit(&cluster), Some(5));
+    cluster
+}
+
+#[test]
+fn a_longer_log_replaces_a_provisional_leader_whose_confirmation_is_late() {
+    let mut cluster = provisional();
+    let late = command(&cluster, 1, LogStatus::Appended);
+
+    assert_eq!(report(&mut cluster, 2, log_end(&[(0, 6)], false)), 2);
+    assert_eq!(cluster.decide(&late).0, []);
+    assert_eq!(commit_limit(&cluster), Some(6));
+}
+
+#[test]
+fn the_winner_adopts_the_start_offset_only_of_its_own_history() {
+    for (epochs, expected) in [([(2, 6)], 4), ([(1, 6)], 0)] {
+        let mut cluster = stopped(running());
+        let LogStatus::End { log, has_waited } = log_end(&epochs, false) else { unreachable!() };
+        report(&mut cluster, 3, LogStatus::End { log: LogSummary { start: 4, ..log }, has_waited });
+        assert_eq!(report(&mut cluster, 1, log_end(&[(0, 2), (2, 9)], true)), 1);
+
+        let logs = cluster.image.replica_logs((cluster.image.topic_id("a").unwrap(), 0));
+        assert_eq!(logs.elected().unwrap().start, expected);
+    }
+}
+
+#[test]
+fn only_the_leader_confirms_an_election() {
+    let mut cluster = provisional();
+    report(&mut cluster, 2, LogStatus::Appended);
+    assert_eq!(commit_limit(&cluster), Some(5));
+
+    let partition_epoch = cluster.partition("a").partition_epoch;
+    report(&mut cluster, 1, LogStatus::Appended);
+    assert_eq!(cluster.partition("a").partition_epoch, partition_epoch + 1);
+    assert_eq!(cluster.image.all_replica_logs().count(), 0);
+}
+
+#[test]
+fn a_complete_isr_ends_a_provisional_election() {
+    let mut cluster = provisional();
+    for (broker, isr, limit) in [(2, &[1, 2][..], Some(5)), (3, &[1, 2, 3], None)] {
+        cluster.heartbeat(broker, |_| {});
+        cluster.alter_partition(1, cluster.isr_change("a", isr)).unwrap();
+        assert_eq!(commit_limit(&cluster), limit);
+    }
 }
 
 #[test]

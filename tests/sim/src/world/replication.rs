@@ -3,6 +3,7 @@
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use futures::FutureExt;
 use millrace_log::{AppendError as LogAppendError, Origin};
 use millrace_metadata::command::IsrChange;
 use millrace_metadata::{Command, NodeId, Reply};
@@ -152,6 +153,9 @@ impl World {
         }
         self.settle_parked(id);
         self.propose_isr(id);
+        if self.node(id).manager().is_some_and(|manager| manager.report_due().now_or_never().is_some()) {
+            self.report_log_ends(id);
+        }
         self.fetch(id);
         self.check.observe(&self.nodes[id as usize - 1])
     }
