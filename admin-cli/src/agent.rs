@@ -71,14 +71,16 @@ impl Subcommand for Agent {
         let checkpoint_file = config.checkpoint_file.clone().map_or_else(default_checkpoint_file, Ok)?;
         let kafka = config.has_topics().then(|| cx.access().client_config()).transpose()?;
         let options = Options { checkpoint_file, kafka, once: self.once };
-        let (mut stop, stopped) = (cx.stop()?, std::cell::Cell::new(false));
+        let mut stop = cx.stop()?;
+        let stopped = std::cell::Cell::new(false);
         let asked = async {
             stop.asked().await;
             stopped.set(true);
         };
-        let flows = match self.dry_run {
-            true => millrace_agent::dry_run(&config, &options)?,
-            false => millrace_agent::run(&config, &options, asked).await?,
+        let flows = if self.dry_run {
+            millrace_agent::dry_run(&config, &options)?
+        } else {
+            millrace_agent::run(&config, &options, asked).await?
         };
         if self.once && stopped.get() {
             return Err(Error::Interrupted);

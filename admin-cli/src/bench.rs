@@ -220,7 +220,9 @@ impl Bench {
         let led: Vec<(i32, &Broker)> = led.collect();
         let mut letters = vec![0; POOL + self.size as usize];
         let mut rng = rand::rng();
-        letters.iter_mut().for_each(|letter| *letter = rng.random_range(b'A'..=b'Z'));
+        for letter in letters.iter_mut() {
+            *letter = rng.random_range(b'A'..=b'Z');
+        }
         let pool = Bytes::from(letters);
         let mut clients = Vec::new();
         for (_, (partition, broker)) in (0..self.clients).zip(led.iter().cycle()) {
@@ -243,7 +245,8 @@ impl Bench {
         let mut work: JoinSet<Result<Histogram<u64>, Error>> =
             clients.into_iter().map(|client| client.write(begun, until)).collect();
         let mut all = histogram()?;
-        let (mut progress, mut tick) = (Progress::share(self.seconds), tokio::time::interval(TICK));
+        let mut progress = Progress::share(self.seconds);
+        let mut tick = tokio::time::interval(TICK);
         loop {
             let done = tokio::select! {
                 done = work.join_next() => done,

@@ -30,7 +30,9 @@ pub struct Done {
 fn settle(
     contexts: &Contexts,
     only: DryRun,
-    (name, current, reported): (String, bool, String),
+    name: String,
+    current: bool,
+    reported: String,
 ) -> Result<Summary<Done>, Error> {
     if !only.dry_run {
         contexts.write()?;
@@ -78,11 +80,12 @@ impl Subcommand for Add {
         }
         contexts.contexts.insert(self.name.clone(), properties);
         let current = contexts.current.get_or_insert_with(|| self.name.clone()) == &self.name;
-        let reported = match current {
-            true => "in use".to_owned(),
-            false => format!("there; `millrace context use {}` chooses it", self.name),
+        let reported = if current {
+            "in use".to_owned()
+        } else {
+            format!("there; `millrace context use {}` chooses it", self.name)
         };
-        settle(&contexts, self.only, (self.name, current, reported))
+        settle(&contexts, self.only, self.name, current, reported)
     }
 }
 
@@ -111,7 +114,7 @@ impl Subcommand for Use {
             None => "in use".to_owned(),
         };
         contexts.current = Some(self.name.clone());
-        settle(&contexts, self.only, (self.name, true, reported))
+        settle(&contexts, self.only, self.name, true, reported)
     }
 }
 
@@ -136,7 +139,7 @@ impl Subcommand for Remove {
         }
         self.guard.confirm(&format!("The settings and credentials of context {} will be deleted.", self.name))?;
         contexts.current = contexts.current.filter(|current| *current != self.name);
-        settle(&contexts, self.guard.only, (self.name, false, "forgotten".to_owned()))
+        settle(&contexts, self.guard.only, self.name, false, "forgotten".to_owned())
     }
 }
 

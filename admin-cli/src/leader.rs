@@ -52,7 +52,9 @@ impl Render for Elected {
             page.line("every partition is led as it should be");
         }
         let would = if self.dry_run { "would have" } else { "has" };
-        self.names().iter().for_each(|name| page.line(format_args!("partition {name} {would} a new leader")));
+        for name in self.names().iter() {
+            page.line(format_args!("partition {name} {would} a new leader"));
+        }
     }
 
     fn names(&self) -> Vec<String> {
@@ -71,9 +73,10 @@ impl Subcommand for Elect {
     async fn run(self, cx: &mut Cx) -> Result<Elected, Error> {
         let client = cx.cluster().await?;
         let dry_run = self.guard.dry_run();
-        let response = match dry_run {
-            true => dry_run::elect(client, self.unclean, &self.topics).await?,
-            false => self.elect(client).await?,
+        let response = if dry_run {
+            dry_run::elect(client, self.unclean, &self.topics).await?
+        } else {
+            self.elect(client).await?
         };
         let mut elected = Elected { dry_run, partitions: Vec::new(), refused: 0 };
         for topic in &response.replica_election_results {

@@ -80,8 +80,10 @@ impl Subcommand for Start {
 
     async fn run(self, cx: &mut Cx) -> Result<Started, Error> {
         let wanted = Placement { topic: self.topic, partition: self.partition, replicas: self.replicas };
-        let (these, rate) = (std::slice::from_ref(&wanted), self.pace.rate());
-        let (dry_run, leaves) = (self.submit.only.dry_run, self.submit.leaves());
+        let these = std::slice::from_ref(&wanted);
+        let rate = self.pace.rate();
+        let dry_run = self.submit.only.dry_run;
+        let leaves = self.submit.leaves();
         let mut operation = None;
         if exist(cx.cluster().await?).await? {
             operation = place(cx, these, ApplyOptions { at_once: 1 }, rate, self.submit).await?.pop();

@@ -8,8 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+/// Blank lines, comments and tests count towards no limit.
 const MAX_FILE_LINES: usize = 620;
 const MAX_FUNCTION_LINES: usize = 90;
+/// Each member of a tuple pattern counts as a parameter.
 const MAX_PARAMETERS: usize = 6;
 
 /// Each crate's directory and the workspace crates that it may depend on, lowest first.
@@ -297,7 +299,7 @@ fn files_and_functions_fit() {
         "the parser found too few functions"
     );
     for (name, _, code) in sources() {
-        let lines = code.trim_end().lines().count();
+        let lines = code.lines().filter(|line| !line.is_empty()).count();
         if lines > MAX_FILE_LINES {
             findings.push(format!("{name} file: {lines} lines without tests"));
         }
@@ -313,9 +315,42 @@ fn files_and_functions_fit() {
     assert_only_exceptions("size", findings);
 }
 
+#[test]
+fn each_let_binds_one_value() {
+    let mut findings = Vec::new();
+    for (name, _, code) in
+        sources().into_iter().filter(|(name, ..)| !name.starts_with("tests/") && !name.ends_with("_tests.rs"))
+    {
+        for (at, _) in code.match_indices("  let (").filter(|(at, _)| binds_tuple_literal(&code[*at..])) {
+            findings.push(format!("{name} {}: use one `let` for each value", code[..at].lines().count()));
+        }
+    }
+    assert_only_exceptions("bindings", findings);
+}
+
+/// Whether the `let` statement at the start of `code` has a tuple literal as its value, and no `else`.
+fn binds_tuple_literal(code: &str) -> bool {
+    let value = code.split_once(" =").map_or("", |(_, value)| value.trim_start());
+    let mut depth = 0;
+    for (at, c) in value.char_indices() {
+        depth += i32::from(c == '(') - i32::from(c == ')');
+        if depth == 0 {
+            return value[at..].starts_with(");");
+        }
+    }
+    false
+}
+
+#[test]
+fn only_tuple_literals_are_packed_bindings() {
+    assert!(binds_tuple_literal("let (a, b) =\n (f(1), 2);"));
+    assert!(!binds_tuple_literal("let (a, b) = channel();"));
+    assert!(!binds_tuple_literal("let (Some(a), Some(b)) = (c, d) else { return };"));
+}
+
 /// Functions with their length in lines and their number of parameters; relies on rustfmt's indentation.
 fn functions(code: &str) -> Vec<(String, usize, usize)> {
-    let lines: Vec<&str> = code.lines().collect();
+    let lines: Vec<&str> = code.lines().filter(|line| !line.is_empty()).collect();
     let mut out = Vec::new();
     for (at, line) in lines.iter().enumerate() {
         let trimmed = line.trim_start();
@@ -350,8 +385,13 @@ fn function_name(line: &str) -> Option<String> {
 
 /// Counts the parameters of the first function in `head`, without `self`.
 fn parameters(head: &str) -> usize {
+    // The first parenthesis may be that of `pub(crate)`.
+    let head = &head[head.find("fn ").unwrap_or(0)..];
     let Some(open) = head.find('(') else { return 0 };
-    let (mut depth, mut count, mut some) = (0i32, 0, false);
+
+    let mut depth = 0i32;
+    let mut count = 0;
+    let mut some = false;
     let mut last = ' ';
     for c in head[open..].chars() {
         match c {
@@ -362,6 +402,8 @@ fn parameters(head: &str) -> usize {
                 count += usize::from(some);
                 some = false;
             }
+            // Only a tuple pattern can precede a parameter's first character.
+            ',' if !some => count += 1,
             c if depth == 1 && !c.is_whitespace() => some = true,
             _ => {}
         }
@@ -458,4 +500,5 @@ fn parameters_are_counted_without_self() {
     assert_eq!(parameters("fn a(&self)"), 0);
     assert_eq!(parameters("fn a(&mut self, b: Map<A, B>, c: impl Fn(A, B) -> C,\n)"), 2);
     assert_eq!(parameters("fn a(b: [u8; 4], c: (A, B))"), 2);
+    assert_eq!(parameters("pub(crate) fn a((b, (c, d)): (B, (C, D)), e: E)"), 4);
 }

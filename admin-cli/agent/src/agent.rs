@@ -78,7 +78,9 @@ pub fn dry_run(config: &Config, options: &Options) -> Result<Vec<Summary>, Error
 /// # Errors
 /// The agent cannot start or store its last checkpoint, or with `once` a destination keeps failing.
 pub async fn run(config: &Config, options: &Options, stop: impl Future<Output = ()>) -> Result<Vec<Summary>, Error> {
-    let (path, registry, stopping) = (checkpoint_path(options)?, Registry::new(), Arc::default());
+    let path = checkpoint_path(options)?;
+    let registry = Registry::new();
+    let stopping = Arc::default();
     let (file, mut checkpoints) = CheckpointFile::open(&path)?;
     if let Some(address) = &config.metrics_listener {
         let failed = |error| Error::failed(format!("cannot listen on {address}: {error}"), "Check metrics.listener.");
@@ -91,7 +93,7 @@ pub async fn run(config: &Config, options: &Options, stop: impl Future<Output = 
     if !options.once {
         log(&format!("agent ready; checkpoints are in {}", file.path.display()));
     }
-    let observed = Vec::from_iter(flows.iter().map(|flow| (flow.reader.flow.clone(), flow.reader.metrics.clone())));
+    let observed: Vec<_> = flows.iter().map(|flow| (flow.reader.flow.clone(), flow.reader.metrics.clone())).collect();
     let store = Store { checkpoints: RefCell::new(checkpoints), changed: Cell::new(false), closed: Notify::new() };
     let sending = async {
         let flows = join_all(flows.into_iter().map(|flow| send(flow, config, options.once, &store)));
@@ -126,7 +128,7 @@ fn start(
     registry: &Registry,
     stop: &Arc<AtomicBool>,
 ) -> Result<Vec<Started>, Error> {
-    let ids = Vec::from_iter(config.flows.iter().map(Flow::id));
+    let ids: Vec<_> = config.flows.iter().map(Flow::id).collect();
     let start = |flow: &Flow| {
         let sink = Sink::new(flow, options.kafka.as_ref())?;
         let metrics = FlowMetrics::register(flow, registry).map_err(|error| Error::failed(error.to_string(), ""))?;
@@ -159,11 +161,14 @@ async fn send(
     once: bool,
     store: &Store,
 ) -> Result<(), Error> {
-    let (flow, metrics, stop) = (reader.flow.clone(), reader.metrics.clone(), reader.stop.clone());
+    let flow = reader.flow.clone();
+    let metrics = reader.metrics.clone();
+    let stop = reader.stop.clone();
     let failed = |cause: &dyn std::fmt::Display| Error::failed(format!("{}: {cause}", flow.destination), NOTHING_LOST);
     let (sender, mut receiver) = mpsc::channel(QUEUED_BATCHES);
     let read = move || {
-        let (flow, mut send) = (reader.flow.clone(), |batch| sender.blocking_send(batch).map_err(|_| Stopped));
+        let flow = reader.flow.clone();
+        let mut send = |batch| sender.blocking_send(batch).map_err(|_| Stopped);
         reader.run(&mut Batcher::new(&flow, &mut send), once)
     };
     let thread = std::thread::Builder::new().name("reader".to_owned()).spawn(read).map_err(|error| failed(&error))?;
@@ -215,7 +220,8 @@ impl Store {
         loop {
             let closed = tokio::time::timeout(CHECKPOINT_INTERVAL, self.closed.notified()).await.is_ok();
             if self.changed.take() || outcome.is_err() {
-                let (file, bytes) = (file.clone(), self.checkpoints.borrow().encode());
+                let file = file.clone();
+                let bytes = self.checkpoints.borrow().encode();
                 let written = tokio::task::spawn_blocking(move || file.write(&bytes)).await;
                 let written = written.unwrap_or_else(|error| Err(Error::failed(error.to_string(), "")));
                 if let (Ok(()), Err(error)) = (&outcome, &written) {

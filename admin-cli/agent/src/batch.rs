@@ -89,7 +89,8 @@ impl<'a> Batcher<'a> {
         if self.batch.records.is_empty() && self.batch.changes.is_empty() {
             return Ok(());
         }
-        (self.bytes, self.first_record) = (0, None);
+        self.bytes = 0;
+        self.first_record = None;
         (self.send)(std::mem::take(&mut self.batch))
     }
 }

@@ -140,7 +140,8 @@ impl CheckpointFile {
             // A copy, because a crash that left no file would look like the first start.
             let copy = with_suffix(&path, ".damaged");
             fs::copy(&path, &copy).map_err(failed)?;
-            let (path, copy) = (path.display(), copy.display());
+            let path = path.display();
+            let copy = copy.display();
             log(&format!("{path} is damaged, so all files are sent again from their start; its content is in {copy}"));
         }
         Ok((CheckpointFile { path, _lock: lock }, checkpoints))

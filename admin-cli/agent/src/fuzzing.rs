@@ -13,8 +13,10 @@ use crate::tail::{Cursor, State};
 /// The records of a file that grows by `step` bytes at a time until it holds `data`, and the flow's counters.
 pub fn records(flow: &Flow, data: &[u8], step: usize) -> (Vec<Vec<u8>>, FlowMetrics) {
     let metrics = FlowMetrics::register(flow, &prometheus::Registry::new()).expect("the registry is new");
-    let (parser, mut records) = (Parser { flow, metrics: &metrics, path: Path::new("file") }, Vec::new());
-    let (mut cursor, mut written) = (Cursor { header_lines: flow.header_lines, ..Cursor::default() }, 0);
+    let parser = Parser { flow, metrics: &metrics, path: Path::new("file") };
+    let mut records = Vec::new();
+    let mut cursor = Cursor { header_lines: flow.header_lines, ..Cursor::default() };
+    let mut written = 0;
     loop {
         written = data.len().min(step.saturating_add(written));
         let end = written.min(cursor.offset as usize + parser.chunk_bytes());

@@ -71,9 +71,10 @@ impl Format {
             out.extend(self.either(":", " : "));
             self.value(value, depth + 1, out);
         }
-        match empty {
-            true => out.extend(self.either("", " ")),
-            false => self.new_line(depth, out),
+        if empty {
+            out.extend(self.either("", " "));
+        } else {
+            self.new_line(depth, out);
         }
         out.push(b'}');
     }

@@ -7,7 +7,8 @@ const POSIX_CLASSES: [&str; 13] = [
 
 /// Rewrites the escapes whose meaning differs. Java's classes hold only ASCII characters, and `\<` is a literal.
 pub fn translate(java: &str) -> String {
-    let (mut out, mut rest) = (String::new(), java);
+    let mut out = String::new();
+    let mut rest = java;
     while let Some((before, after)) = rest.split_once('\\') {
         out += before;
         let mut chars = after.chars();

@@ -82,9 +82,12 @@ impl Reader {
         let start = Instant::now();
         self.tracker.scan(Initial::Start);
         let mut pass = Pass { scan_time: start.elapsed(), ..Pass::default() };
-        self.tracker.changes.drain(..).for_each(|change| batcher.add_change(change));
+        for change in self.tracker.changes.drain(..) {
+            batcher.add_change(change);
+        }
         self.update_metrics();
-        let (mut budget, mut errors) = (self.tracker.open_file_budget(), Vec::new());
+        let mut budget = self.tracker.open_file_budget();
+        let mut errors = Vec::new();
         let reading = Reading { flow: &self.flow, metrics: &self.metrics, stop: &self.stop };
         let failures = &self.tracker.failures;
         let is_due = |tail: &&mut Tail| !tail.is_lost() && !tail.is_finished() && !failures.contains_key(&tail.path);

@@ -46,7 +46,8 @@ impl Parser<'_> {
                 if rest.len() < UTF8_BOM.len() && UTF8_BOM.starts_with(rest) {
                     break;
                 }
-                (cursor.header_lines, cursor.state) = (cursor.header_lines - 1, State::InLine);
+                cursor.header_lines -= 1;
+                cursor.state = State::InLine;
             }
             if cursor.state == State::InLine {
                 let end = memchr(b'\n', rest);
@@ -133,7 +134,8 @@ impl Parser<'_> {
 
 /// Ends every line with a single line feed.
 fn with_line_feeds(raw: &[u8]) -> Vec<u8> {
-    let (mut record, mut start) = (Vec::with_capacity(raw.len() + 1), 0);
+    let mut record = Vec::with_capacity(raw.len() + 1);
+    let mut start = 0;
     if memchr(b'\r', raw).is_some() {
         for at in memmem::find_iter(raw, b"\r\n") {
             record.extend_from_slice(&raw[start..at]);

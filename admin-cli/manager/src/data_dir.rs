@@ -118,8 +118,10 @@ impl DataDir {
     /// Returns the running manager, or starts one as `millrace manager --exit-when-idle`. It runs at least until the lock
     /// is dropped.
     pub async fn find_or_start_manager(&self) -> Result<(Endpoint, Lock)> {
-        let (start, log_file) = (Instant::now(), self.0.join("manager.log"));
-        let (mut lock, mut started) = (None, None::<Child>);
+        let start = Instant::now();
+        let log_file = self.0.join("manager.log");
+        let mut lock = None;
+        let mut started = None::<Child>;
         while start.elapsed() < START_TIMEOUT {
             if lock.is_none() {
                 lock = self.try_lock("clients.lock", File::try_lock_shared)?;

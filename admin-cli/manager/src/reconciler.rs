@@ -49,7 +49,8 @@ pub trait Workload: Send + Sync + 'static {
 /// Reconciles all resources of a workload until the future is dropped.
 pub async fn run<W: Workload>(workload: Arc<W>) {
     let mut changes = workload.store().subscribe();
-    let (mut tasks, mut names) = (JoinSet::new(), BTreeMap::new());
+    let mut tasks = JoinSet::new();
+    let mut names = BTreeMap::new();
     loop {
         for name in workload.store().names() {
             if !names.values().any(|running| *running == name) {

@@ -138,7 +138,9 @@ pub fn tags<T: Resource>(store: &Store<T>, call: &mut Call) -> Result<Value> {
         _ => Tags::new(),
     };
     change(store, call, |record| {
-        call.query("tagKeys").for_each(|key| drop(record.meta_mut().tags.remove(&key)));
+        for key in call.query("tagKeys") {
+            drop(record.meta_mut().tags.remove(&key));
+        }
         record.meta_mut().add_tags(added).map(|()| json!({}))
     })
 }

@@ -79,7 +79,8 @@ impl Manager {
 
     /// Serves requests and reconciles. Returns only if the manager exits when idle, or after a panic. Dropping it stops no workload.
     pub async fn run(self) -> Result<()> {
-        let (clusters, connectors) = (&self.clusters, &self.connectors);
+        let clusters = &self.clusters;
+        let connectors = &self.connectors;
         let services = vec![
             clusters::api::API.serve(clusters),
             connectors::api::API.serve(connectors),

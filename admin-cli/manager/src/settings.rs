@@ -84,7 +84,9 @@ fn escape(out: &mut String, text: &str, is_special: impl Fn(usize, char) -> bool
             out.push(c);
         } else {
             // Writing to a string cannot fail.
-            c.encode_utf16(&mut [0; 2]).iter().for_each(|unit| write!(out, "\\u{unit:04x}").unwrap_or_default());
+            for unit in c.encode_utf16(&mut [0; 2]).iter() {
+                write!(out, "\\u{unit:04x}").unwrap_or_default();
+            }
         }
     }
 }

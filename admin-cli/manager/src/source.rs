@@ -152,11 +152,10 @@ impl Writer {
     }
 
     fn check_size(&self, bytes: u64) -> Result<()> {
-        match bytes <= self.max_bytes {
-            true => Ok(()),
-            false => {
-                Err(self.source.unreadable(format_args!("it is larger than the limit of {} bytes", self.max_bytes)))
-            }
+        if bytes <= self.max_bytes {
+            Ok(())
+        } else {
+            Err(self.source.unreadable(format_args!("it is larger than the limit of {} bytes", self.max_bytes)))
         }
     }
 

@@ -52,7 +52,8 @@ impl<T: Record> Store<T> {
         let mut records = BTreeMap::new();
         for entry in fs::read_dir(&root).at(&root)? {
             let entry = entry.at(&root)?;
-            let (name, dir) = (entry.file_name().to_string_lossy().into_owned(), entry.path());
+            let name = entry.file_name().to_string_lossy().into_owned();
+            let dir = entry.path();
             if name.starts_with(TEMPORARY) {
                 files::remove_dir(&dir)?;
             } else if dir.is_dir() {

@@ -121,7 +121,8 @@ impl Subcommand for Test {
         let by_cluster = self.operation == Operation::Create
             && self.resource.kind == acl::ResourceKind::Topic
             && !is_protected_topic(&name);
-        let (mut of_cluster, mut hidden) = (Vec::new(), Vec::new());
+        let mut of_cluster = Vec::new();
+        let mut hidden = Vec::new();
         let (authorizer, rules) = match client.describe_acls(&covering).await.map_err(Error::from) {
             Ok(mut rules) => {
                 if let Some(backing) = &backing {

@@ -88,13 +88,17 @@ impl<'a> Plan<'a> {
         let weights: Vec<Load> = input.all.iter().map(weight).collect();
         let mut loads: BTreeMap<i32, Load> = input.targets.keys().map(|id| (*id, Load::default())).collect();
         for (placed, weight) in input.all.iter().zip(&weights) {
-            placed.replicas.iter().for_each(|id| add(loads.entry(*id).or_default(), weight, 1));
+            for id in placed.replicas.iter() {
+                add(loads.entry(*id).or_default(), weight, 1);
+            }
         }
         Plan { input, now: input.all.to_vec(), weights, loads, stuck: BTreeSet::new() }
     }
 
     fn replace(&mut self, at: usize, from: i32, to: i32) {
-        self.now[at].replicas.iter_mut().filter(|id| **id == from).for_each(|id| *id = to);
+        for id in self.now[at].replicas.iter_mut().filter(|id| **id == from) {
+            *id = to;
+        }
         let weight = self.weights[at];
         add(self.loads.entry(from).or_default(), &weight, -1);
         add(self.loads.entry(to).or_default(), &weight, 1);
@@ -157,7 +161,8 @@ impl<'a> Plan<'a> {
     fn fitting(&self, goal: usize, from: i32, to: i32) -> Option<usize> {
         let racks = self.input.targets;
         let load = |id: &i32| self.loads.get(id).copied().unwrap_or_default();
-        let (much, little) = (load(&from), load(&to));
+        let much = load(&from);
+        let little = load(&to);
         let fits = |at: &usize| {
             let replicas = &self.now[*at].replicas;
             let others = || replicas.iter().copied().filter(|id| *id != from).collect::<Vec<_>>();
@@ -179,7 +184,9 @@ impl<'a> Plan<'a> {
     /// Changes one partition's preferred leader if that improves the balance. Copies no data.
     fn swap_one_leader(&mut self) -> bool {
         let mut led: BTreeMap<i32, usize> = self.input.targets.keys().map(|id| (*id, 0)).collect();
-        self.now.iter().filter_map(|placed| placed.replicas.first()).for_each(|id| *led.entry(*id).or_default() += 1);
+        for id in self.now.iter().filter_map(|placed| placed.replicas.first()) {
+            *led.entry(*id).or_default() += 1;
+        }
         let led_by = |id: &i32| led.get(id).copied().unwrap_or(0);
         let may = |id: &i32| self.input.targets.contains_key(id) && self.input.only_to.is_none_or(|only| only == *id);
         let gain = |placed: &Placement| {
@@ -198,7 +205,9 @@ impl<'a> Plan<'a> {
 }
 
 fn add(to: &mut Load, weight: &Load, times: i64) {
-    to.iter_mut().zip(weight).for_each(|(sum, part)| *sum += part * times);
+    for (sum, part) in to.iter_mut().zip(weight) {
+        *sum += part * times;
+    }
 }
 
 #[cfg(test)]

@@ -69,10 +69,11 @@ pub async fn reassign(client: &Client, wanted: &Placement) -> Result<(), Error> 
 /// The request-level error. Partition errors are in the result.
 pub async fn elect(client: &Client, unclean: bool, names: &[String]) -> Result<ElectLeadersResponse, Error> {
     Preflight::ask(client, "elections").await?;
-    let metadata = match names.is_empty() {
+    let metadata = if names.is_empty() {
         // Include internal topics.
-        true => client.metadata(None).await?,
-        false => client.topics(names).await?,
+        client.metadata(None).await?
+    } else {
+        client.topics(names).await?
     };
     let result = |topic: &MetadataResponseTopic| {
         let partitions = topic.partitions.iter().map(|partition| {

@@ -32,7 +32,9 @@ pub async fn elect(
 /// Elects preferred leaders where possible. Other partitions keep their leader.
 pub async fn prefer(client: &Client, partitions: &[Placement]) -> Result<(), Error> {
     let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
-    partitions.iter().for_each(|placed| topics.entry(&placed.topic).or_default().push(placed.partition));
+    for placed in partitions.iter() {
+        topics.entry(&placed.topic).or_default().push(placed.partition);
+    }
     let wanted = topics
         .into_iter()
         .map(|(topic, indexes)| TopicPartitions::default().with_topic(topic_name(topic)).with_partitions(indexes));

@@ -61,7 +61,8 @@ pub async fn forecast(client: &Client, mut operation: Operation) -> Operation {
     if !operation.copies() || operation.state != "running" {
         return operation;
     }
-    let (begun, before) = (Instant::now(), left_bytes(client, &operation).await);
+    let begun = Instant::now();
+    let before = left_bytes(client, &operation).await;
     tokio::time::sleep(SAMPLE).await;
     operation.left_bytes = left_bytes(client, &operation).await;
     if let (Some(before), Some(left)) = (before, operation.left_bytes) {
@@ -90,7 +91,9 @@ pub async fn follow(cx: &mut Cx, id: i64) -> Result<Operation, Error> {
     let client = cx.cluster().await?;
     // Learn the other brokers now, as fallbacks during restarts.
     client.brokers().await?;
-    let (mut heard, mut shown, mut most) = (Instant::now(), None, 0);
+    let mut heard = Instant::now();
+    let mut shown = None;
+    let mut most = 0;
     let mut waits = Stall { since: Instant::now(), reported: None };
     let end = loop {
         match operations(client, Some(id)).await {

@@ -20,7 +20,8 @@ pub async fn execute(client: &Client, partitions: &[Placement], at_once: usize, 
     let ours: Vec<Placement> =
         partitions.iter().cloned().chain(begun.iter().filter(is_new).map(Moving::then)).collect();
     let keys: BTreeSet<(&str, i32)> = ours.iter().map(|placed| (placed.topic.as_str(), placed.partition)).collect();
-    let (mut progress, mut before) = (Progress::bytes(0), None);
+    let mut progress = Progress::bytes(0);
+    let mut before = None;
     let mut to_come = partitions;
     loop {
         let under_way = moving(client).await?;

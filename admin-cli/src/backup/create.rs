@@ -170,7 +170,9 @@ async fn copy(sources: &mut [Source], target: &Path) -> Result<Vec<Entry>, Error
         first.list(backup_action::ADD_METADATA).await?;
     }
     let total = sources.iter().flat_map(|source| &source.left).map(|file| file.size.cast_unsigned()).sum();
-    let (mut progress, mut done, mut files) = (Progress::bytes(total), 0, Vec::new());
+    let mut progress = Progress::bytes(total);
+    let mut done = 0;
+    let mut files = Vec::new();
     // In turns, because a broker releases a snapshot that is not being read.
     while sources.iter().any(|source| !source.left.is_empty()) {
         for source in &mut *sources {

@@ -86,9 +86,10 @@ pub fn check_empty(dir: &Path) -> Result<(), Error> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         entries => entries.map_err(io_error(dir))?.flatten(),
     };
-    match entries.all(|entry| entry.file_name() == "lost+found") {
-        true => Ok(()),
-        false => Err(Error::failed(format!("{} is not empty", dir.display()), "Name a new or empty directory.")),
+    if entries.all(|entry| entry.file_name() == "lost+found") {
+        Ok(())
+    } else {
+        Err(Error::failed(format!("{} is not empty", dir.display()), "Name a new or empty directory."))
     }
 }
 

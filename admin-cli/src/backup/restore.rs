@@ -58,7 +58,8 @@ impl Render for Restored {
     fn page(&self, page: &mut Page) {
         let node = self.node.map_or("a controller".to_owned(), |id| format!("node {id}"));
         let done = if self.dry_run { "would be restored" } else { "restored" };
-        let (size, places) = (BinaryBytes(self.bytes), self.names().join(", "));
+        let size = BinaryBytes(self.bytes);
+        let places = self.names().join(", ");
         page.line(format_args!("{node} of cluster {} {done} to {places}: {size}", self.cluster_id));
     }
 
@@ -126,12 +127,14 @@ impl Subcommand for Restore {
         let targets = || self.directories.iter().chain(&self.metadata_dir);
         targets().try_for_each(|dir| manifest::check_empty(dir))?;
         let bytes = files.iter().map(|(entry, ..)| entry.bytes).sum();
-        let (mut progress, mut done) = (Progress::bytes(2 * bytes), 0);
+        let mut progress = Progress::bytes(2 * bytes);
+        let mut done = 0;
         for writes in if self.only.dry_run { &[false][..] } else { &[false, true] } {
             for (entry, dir, name) in &files {
-                match writes {
-                    true => copy(&self.backup, entry, &mut manifest::create_file(dir, name)?)?,
-                    false => copy(&self.backup, entry, &mut io::sink())?,
+                if writes {
+                    copy(&self.backup, entry, &mut manifest::create_file(dir, name)?)?;
+                } else {
+                    copy(&self.backup, entry, &mut io::sink())?;
                 }
                 done += entry.bytes;
                 progress.at(done);
@@ -144,7 +147,8 @@ impl Subcommand for Restore {
         for warning in &manifest.warnings {
             report_error(&Error::failed(warning, "Check the restored data, or use another backup."));
         }
-        let (dry_run, directories) = (self.only.dry_run, self.directories.clone());
+        let dry_run = self.only.dry_run;
+        let directories = self.directories.clone();
         Ok(Restored { dry_run, cluster_id: manifest.cluster_id.clone(), node, directories, bytes })
     }
 }
@@ -153,16 +157,19 @@ impl Subcommand for Restore {
 fn copy(backup: &Path, entry: &Entry, out: &mut dyn Write) -> Result<(), Error> {
     let path = backup.join(&entry.path);
     let mut input = BufReader::with_capacity(BUFFER_BYTES, File::open(&path).map_err(io_error(&path))?);
-    let (mut bytes, mut crc) = (0, 0);
+    let mut bytes = 0;
+    let mut crc = 0;
     while let chunk @ [_, ..] = input.fill_buf().map_err(io_error(&path))? {
         out.write_all(chunk)
             .map_err(|error| Error::failed(format!("failed to restore {}: {error}", entry.path), ""))?;
         let length = chunk.len();
-        (bytes, crc) = (bytes + length as u64, crc32c::crc32c_append(crc, chunk));
+        bytes += length as u64;
+        crc = crc32c::crc32c_append(crc, chunk);
         input.consume(length);
     }
-    match (bytes, crc) == (entry.bytes, entry.crc32c) {
-        true => Ok(()),
-        false => Err(Error::failed(format!("{} fails its checksum", path.display()), "Use another backup.")),
+    if (bytes, crc) == (entry.bytes, entry.crc32c) {
+        Ok(())
+    } else {
+        Err(Error::failed(format!("{} fails its checksum", path.display()), "Use another backup."))
     }
 }

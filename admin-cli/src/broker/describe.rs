@@ -76,7 +76,8 @@ impl Render for Described {
 impl Described {
     /// Adds what only the broker itself knows.
     async fn ask_broker(&mut self, client: &Client) -> Result<(), Error> {
-        let (id, brokers) = (self.broker.id, client.brokers().await?);
+        let id = self.broker.id;
+        let brokers = client.brokers().await?;
         let dirs = client.describe_log_dirs(running(&brokers, id.into())?).await?;
         self.log_dirs = dirs.into_iter().map(|dir| LogDir::new(dir, None)).collect();
         let all = settings(client, &ConfigResource::new(ResourceKind::Broker, id.to_string()), &[]).await?;
@@ -92,7 +93,8 @@ impl Subcommand for Describe {
     const EXAMPLES: &'static [Example] = &[example("millrace broker describe 1")];
 
     async fn run(self, cx: &mut Cx) -> Result<Described, Error> {
-        let (client, id) = (cx.cluster().await?, self.broker);
+        let client = cx.cluster().await?;
+        let id = self.broker;
         let cluster = cluster(client).await?;
         let unknown = || Error::failed(format!("there is no broker {id}"), "Run `millrace broker list` to see them.");
         let broker = cluster.brokers.into_iter().find(|broker| broker.id == id).ok_or_else(unknown)?;

@@ -73,7 +73,8 @@ impl Row for Held {
 
 impl Render for Drained {
     fn page(&self, page: &mut Page) {
-        let (broker, count) = (self.broker, self.partitions.len());
+        let broker = self.broker;
+        let count = self.partitions.len();
         let place = self.directory.iter().map(|path| format!("{path} of ")).collect::<String>() + "broker";
         let id = self.operation.unwrap_or_default();
         match (self.state, count) {
@@ -117,7 +118,8 @@ impl Subcommand for Drain {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Drained, Error> {
-        let (broker, submit) = (self.broker, self.submit);
+        let broker = self.broker;
+        let submit = self.submit;
         let partitions = held(cx.cluster().await?, broker, self.directory.as_deref()).await?;
         let request = AlterOperationsRequest {
             action: operation_action::DRAIN,
@@ -163,7 +165,9 @@ async fn held(client: &Client, broker: i32, directory: Option<&str>) -> Result<V
 async fn plan(client: &Client, broker: i32, under_way: &[Moving]) -> Result<Vec<Placement>, Error> {
     let metadata = client.metadata(None).await?;
     drain(&placed(&metadata, under_way), broker, &targets(&metadata)).map_err(|stuck| {
-        let (topic, partition, factor) = (stuck.topic, stuck.partition, stuck.replicas.len());
+        let topic = stuck.topic;
+        let partition = stuck.partition;
+        let factor = stuck.replicas.len();
         Error::failed(
             format!(
                 "partition {topic}-{partition} has {factor} replica(s), and no broker is available to \

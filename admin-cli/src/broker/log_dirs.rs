@@ -87,7 +87,8 @@ impl Subcommand for LogDirs {
         self.brokers.iter().try_for_each(|id| running(&brokers, (*id).into()).map(drop))?;
         brokers.retain(|broker| self.brokers.is_empty() || self.brokers.contains(&broker.id));
         let client = cx.cluster().await?;
-        let (metadata, working) = (client.metadata(None).await?, client.brokers().await?);
+        let metadata = client.metadata(None).await?;
+        let working = client.brokers().await?;
         // The user may be allowed to describe directories but not topics.
         let growth = Growth::fetch(client, &metadata, &working).await.ok();
         let mut dirs = Vec::new();

@@ -57,7 +57,8 @@ impl Subcommand for Remove {
         &[example("millrace broker remove 3 --yes").given(&["millrace broker drain 3", "stop 3"]).on(Stage::Cluster)];
 
     async fn run(self, cx: &mut Cx) -> Result<Removed, Error> {
-        let (id, client) = (self.broker, cx.cluster().await?);
+        let id = self.broker;
+        let client = cx.cluster().await?;
         let metadata = client.metadata(None).await?;
         let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
         let held = partitions.filter(|partition| partition.replica_nodes.contains(&BrokerId(id))).count();

@@ -80,7 +80,8 @@ impl Subcommand for AddController {
         &[example("millrace cluster add-controller 4 --address node4:9093").on(Stage::Observer)];
 
     async fn run(self, cx: &mut Cx) -> Result<Summary<Voter>, Error> {
-        let (id, client) = (self.controller, cx.cluster().await?);
+        let id = self.controller;
+        let client = cx.cluster().await?;
         let mut known = known(client).await?;
         let subject = format!("controller {id}");
         let is_voter = known.iter().any(|controller| controller.id == id && controller.role != Role::Observer);
@@ -138,7 +139,8 @@ impl Subcommand for RemoveController {
     const EXAMPLES: &'static [Example] = &[example("millrace cluster remove-controller 3 --yes").on(Stage::Cluster)];
 
     async fn run(self, cx: &mut Cx) -> Result<Summary<Voter>, Error> {
-        let (id, client) = (self.controller, cx.cluster().await?);
+        let id = self.controller;
+        let client = cx.cluster().await?;
         let mut voters = known(client).await?;
         voters.retain(|controller| controller.role != Role::Observer);
         let is_meant = |voter: &&Controller| {
@@ -150,7 +152,8 @@ impl Subcommand for RemoveController {
                  between two with the same ID.";
             return Err(Error::failed(format!("{} voters have the id {id}", found.len()), remedy));
         };
-        let (subject, left) = (format!("controller {id}"), voters.len() - 1);
+        let subject = format!("controller {id}");
+        let left = voters.len() - 1;
         if self.guard.dry_run() {
             Preflight::ask(client, &subject).await?;
             if left == 0 {

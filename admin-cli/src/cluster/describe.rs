@@ -52,7 +52,8 @@ impl Subcommand for Describe {
         if controllers.as_ref().is_some_and(Vec::is_empty) {
             cx.mark_unhealthy();
         }
-        let (cluster_id, controller_id) = (cluster.id, cluster.controller);
+        let cluster_id = cluster.id;
+        let controller_id = cluster.controller;
         Ok(Described { cluster_id, controller_id, brokers: cluster.brokers, controllers })
     }
 }

@@ -58,9 +58,10 @@ impl Render for Report {
             State::Unavailable => Cell::bad("unavailable: some partitions cannot serve requests"),
             State::NoController => Cell::bad(NO_LEADER),
         };
-        let brokers = match self.brokers_missing.is_empty() {
-            true => Cell::good(list(&self.brokers)),
-            false => Cell::warning(format!("{}; missing {}", list(&self.brokers), list(&self.brokers_missing))),
+        let brokers = if self.brokers_missing.is_empty() {
+            Cell::good(list(&self.brokers))
+        } else {
+            Cell::warning(format!("{}; missing {}", list(&self.brokers), list(&self.brokers_missing)))
         };
         let partitions = match (self.partitions_offline, self.partitions_under_replicated) {
             (0, 0) => Cell::good(format!("{} in {} topics", self.partitions, self.topics)),

@@ -77,7 +77,9 @@ impl Render for Changed {
         page.line(format_args!("{} {would} {} changed setting(s)", self.resource, self.settings.len()));
         page.table(&self.settings);
         if self.dry_run {
-            self.losses.iter().for_each(|loss| page.line(loss));
+            for loss in self.losses.iter() {
+                page.line(loss);
+            }
         }
     }
 
@@ -118,7 +120,8 @@ impl Subcommand for Unset {
             let listed = settings(cx.cluster().await?, &of, &unset).await?;
             unset.retain(|key| may_have(of.kind, key) || listed.iter().any(|setting| setting.key == *key));
             if unset.is_empty() {
-                let (resource, dry_run) = (subject(&of), self.guard.dry_run());
+                let resource = subject(&of);
+                let dry_run = self.guard.dry_run();
                 return Ok(Changed { resource, dry_run, settings: Vec::new(), losses: Vec::new() });
             }
         }

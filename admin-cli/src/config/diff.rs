@@ -48,7 +48,8 @@ impl Row for Difference {
 
 impl Render for Differences {
     fn page(&self, page: &mut Page) {
-        let (count, other) = (self.settings.len(), self.other.as_deref().unwrap_or("the defaults"));
+        let count = self.settings.len();
+        let other = self.other.as_deref().unwrap_or("the defaults");
         page.line(format_args!("{} differs from {other} in {count} setting(s)", self.resource));
         page.rows(&self.settings);
     }
@@ -86,7 +87,8 @@ impl Subcommand for Diff {
         let mut ours = by_key(found);
         let keys: BTreeSet<String> = ours.keys().chain(theirs.keys()).cloned().collect();
         let differences = keys.into_iter().filter_map(|key| {
-            let (value, other) = (ours.remove(&key).flatten(), theirs.remove(&key).flatten());
+            let value = ours.remove(&key).flatten();
+            let other = theirs.remove(&key).flatten();
             differs(key, value, other)
         });
         Ok(Differences { resource: subject(&of), other: Some(subject(&with)), settings: differences.collect() })
@@ -100,6 +102,7 @@ fn by_key(settings: Vec<Setting>) -> BTreeMap<String, Option<String>> {
 /// An empty value counts as unset.
 fn differs(key: String, value: Option<String>, other: Option<String>) -> Option<Difference> {
     let some = |value: Option<String>| value.filter(|text| !text.is_empty());
-    let (value, other) = (some(value), some(other));
+    let value = some(value);
+    let other = some(other);
     (value != other).then_some(Difference { key, value, other })
 }

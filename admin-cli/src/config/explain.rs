@@ -55,7 +55,9 @@ impl Render for Explained {
         page.gap();
         page.line(format_args!("{} of {}", self.key, self.resource));
         if let Some(documentation) = &self.documentation {
-            documentation.lines().for_each(|line| page.line(format_args!("  {line}")));
+            for line in documentation.lines() {
+                page.line(format_args!("  {line}"));
+            }
         }
         let hidden = if self.secret { "(hidden)" } else { "" };
         let change = if self.read_only { "only in the broker's static configuration" } else { "at any time" };
@@ -88,10 +90,8 @@ impl Subcommand for Explain {
     async fn run(self, cx: &mut Cx) -> Result<Each<Explained>, Error> {
         let (of, keys) = self.kind.split(self.words)?;
         let client = cx.cluster().await?;
-        let found = match keys.is_empty() {
-            true => settings(client, &of, &[]).await?,
-            false => chosen(client, &of, &keys).await?,
-        };
+        let found =
+            if keys.is_empty() { settings(client, &of, &[]).await? } else { chosen(client, &of, &keys).await? };
         Ok(Each(found.into_iter().map(|setting| explained(&of, setting)).collect()))
     }
 }

@@ -91,7 +91,7 @@ async fn shared_by_brokers(client: &Client, key: &str) -> Result<Option<Setting>
     let mut synonyms = topic::TABLE.iter().map(|def| topic::synonyms(def.name));
     let alone = [(key, Scale::Same)];
     let chain = synonyms.find(|chain| chain.first().is_some_and(|(name, _)| *name == key)).unwrap_or(&alone);
-    let names = Vec::from_iter(chain.iter().map(|(name, _)| (*name).to_owned()));
+    let names: Vec<_> = chain.iter().map(|(name, _)| (*name).to_owned()).collect();
     let mut shared: Option<(i32, Setting)> = None;
     for broker in client.brokers().await? {
         let found = settings(client, &Kind::Broker.resource(&broker.id.to_string()), &names).await?;
@@ -100,7 +100,8 @@ async fn shared_by_brokers(client: &Client, key: &str) -> Result<Option<Setting>
         let set = chain.iter().find_map(|(name, scale)| Some((named(name).filter(|one| one.value.is_some())?, *scale)));
         if let Some((set, scale)) = set {
             setting.value = set.value.as_deref().map(|value| topic::scale(value, scale));
-            (setting.source, setting.synonyms) = (set.source, set.synonyms.clone());
+            setting.source = set.source;
+            setting.synonyms = set.synonyms.clone();
         }
         let (first, expected) = shared.get_or_insert_with(|| (broker.id, setting.clone()));
         if expected.value != setting.value {

@@ -91,7 +91,8 @@ impl Applied {
         mut self,
         cx: &mut Cx,
         request: AlterOperationsRequest,
-        (submit, confirmation): (SubmitOptions, Confirmation),
+        submit: SubmitOptions,
+        confirmation: Confirmation,
     ) -> Result<Applied, Error> {
         let guard = Destructive { confirmation, only: submit.only };
         if guard.shows_losses() {
@@ -122,7 +123,9 @@ impl Render for Applied {
                     page.table(&self.changes);
                     page.gap();
                 }
-                self.losses.iter().for_each(|loss| page.line(loss));
+                for loss in self.losses.iter() {
+                    page.line(loss);
+                }
                 page.line(match &self.restarting[..] {
                     [] => "no broker restarts".to_owned(),
                     [only] => format!("broker {only} restarts"),
@@ -159,7 +162,7 @@ impl Subcommand for Apply {
             number: number.into(),
             ..Default::default()
         };
-        plan.execute(cx, request, (self.submit, self.confirmation)).await
+        plan.execute(cx, request, self.submit, self.confirmation).await
     }
 }
 
@@ -177,6 +180,6 @@ impl Subcommand for Rollback {
         let before = before.map(|id| id.parse::<RevisionRef>()).transpose().map_err(|why| Error::failed(why, ""))?;
         let plan = Applied::plan(client, before).await?;
         let request = AlterOperationsRequest { action: operation_action::ROLL_BACK, ..Default::default() };
-        plan.execute(cx, request, (self.submit, self.confirmation)).await
+        plan.execute(cx, request, self.submit, self.confirmation).await
     }
 }

@@ -74,7 +74,9 @@ impl Render for Described {
             ("in force", self.in_force.clone().into()),
         ]);
         page.gap();
-        self.properties.trim_end().lines().for_each(|line| page.line(line));
+        for line in self.properties.trim_end().lines() {
+            page.line(line);
+        }
         page.gap();
         page.table(&self.revisions);
         page.gap();

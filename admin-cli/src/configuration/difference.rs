@@ -32,8 +32,10 @@ impl Row for Difference {
 
 /// Compares the properties of two revisions.
 pub fn differences(from: &str, to: &str) -> Vec<Difference> {
-    let (old, new) = (settings(from), settings(to));
-    let (old_start, new_start) = (revision::parts(from).at_start, revision::parts(to).at_start);
+    let old = settings(from);
+    let new = settings(to);
+    let old_start = revision::parts(from).at_start;
+    let new_start = revision::parts(to).at_start;
     let keys: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
     let differ = keys.into_iter().filter(|key| old.get(*key) != new.get(*key));
     let difference = |key: &String| Difference {

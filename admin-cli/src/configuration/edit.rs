@@ -45,7 +45,9 @@ impl RevisionInput {
         for key in self.config.iter().map(|(key, _)| key).chain(unset) {
             text = properties::without(&text, key).map_err(|why| Error::failed(format!("settings: {why}"), ""))?;
         }
-        self.config.iter().for_each(|(key, value)| properties::append(&mut text, key, value));
+        for (key, value) in self.config.iter() {
+            properties::append(&mut text, key, value);
+        }
         Ok(text)
     }
 }
@@ -74,10 +76,12 @@ pub struct CreatedRevision {
 
 impl Render for CreatedRevision {
     fn page(&self, page: &mut Page) {
-        let (name, number) = (&self.configuration, self.revision);
-        page.line(match self.dry_run {
-            true => format!("revision {name}:{number} could be made"),
-            false => format!("revision {name}:{number} created; apply it with `millrace configuration apply {name}`"),
+        let name = &self.configuration;
+        let number = self.revision;
+        page.line(if self.dry_run {
+            format!("revision {name}:{number} could be made")
+        } else {
+            format!("revision {name}:{number} created; apply it with `millrace configuration apply {name}`")
         });
         if !self.need_restart.is_empty() {
             page.line(format_args!("brokers restart for {}", self.need_restart.join(", ")));

@@ -59,7 +59,8 @@ impl InForce {
 
     /// The changes from the applied revision to these properties, and the brokers that restart for them.
     pub fn changes(&self, new: &str) -> (Vec<Difference>, Vec<i32>) {
-        let (mut changes, mut restarting) = (differences(&self.properties, new), self.broker_ids());
+        let mut changes = differences(&self.properties, new);
+        let mut restarting = self.broker_ids();
         restarting.retain(|id| changes.iter().any(|change| self.restarts(*id, change)));
         for change in &mut changes {
             change.restart = restarting.iter().any(|id| self.restarts(*id, change));
@@ -105,12 +106,14 @@ impl InForce {
 
     /// Describes the data that the retention of these properties deletes.
     pub fn losses(&self, new: &str) -> Vec<String> {
-        let (old, new) = (settings(&self.properties), settings(new));
+        let old = settings(&self.properties);
+        let new = settings(new);
         let lost = |key: &&str| {
             let first = |value: &dyn Fn(&str) -> Option<String>| {
                 topic::synonyms(key).iter().find_map(|(name, unit)| Some(topic::scale(&value(name)?, *unit)))
             };
-            let (old, new) = (first(&|name| old.get(name).cloned()), first(&|name| new.get(name).cloned()));
+            let old = first(&|name| old.get(name).cloned());
+            let new = first(&|name| new.get(name).cloned());
             // A revision's value is also the cluster-wide dynamic one.
             let is_own = |value: &&Synonym| {
                 !is_from_revision(value)

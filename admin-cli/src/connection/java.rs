@@ -46,7 +46,8 @@ pub fn settings(mut properties: Properties, security: &Security, servers: &str) 
         }
         Some((mechanism, credentials)) => {
             let escaped = |text: &str| text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
-            let (user, password) = (escaped(&credentials.user), escaped(credentials.password.expose()));
+            let user = escaped(&credentials.user);
+            let password = escaped(credentials.password.expose());
             let login = format!("{} required username=\"{user}\" password=\"{password}\";", jaas::module(*mechanism));
             properties.extend([(MECHANISM.into(), mechanism.name().into()), (JAAS.into(), login)]);
         }

@@ -28,8 +28,8 @@ pub fn as_client(properties: Properties) -> Properties {
     let of_client = |key: &str| key.starts_with("ssl.") || [PROTOCOL, MECHANISM, JAAS, TOKEN].contains(&key);
     client.extend(properties.iter().filter(|(key, _)| of_client(key)).map(|(key, value)| (key.clone(), value.clone())));
     // Mechanism settings override listener settings, which override global ones.
-    let (of_listener, of_mechanism) =
-        (format!("listener.name.{}.", name.to_lowercase()), mechanism.to_lowercase() + ".");
+    let of_listener = format!("listener.name.{}.", name.to_lowercase());
+    let of_mechanism = mechanism.to_lowercase() + ".";
     let own = properties.iter().filter_map(|(key, value)| Some((key.strip_prefix(&of_listener)?, value)));
     let (exact, general): (Vec<_>, Vec<_>) = own.partition(|(key, _)| key.starts_with(&of_mechanism));
     let exact = exact.into_iter().map(|(key, value)| (&key[of_mechanism.len()..], value));

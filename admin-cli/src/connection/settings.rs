@@ -162,7 +162,8 @@ impl RawSettings {
                 return Err(format!("{class}={value}: classes cannot be loaded; remove the setting"));
             }
         }
-        let (tls, sasl) = (tls.then(|| self.tls()).transpose()?, login.then(|| self.login()).transpose()?);
+        let tls = tls.then(|| self.tls()).transpose()?;
+        let sasl = login.then(|| self.login()).transpose()?;
         let aws = sasl.as_ref().filter(|(mechanism, _)| self.uses_iam(*mechanism));
         let text = |key| self.text(key).unwrap_or_default();
         let aws = aws.map(|_| aws::credentials(text(JAAS), text("bootstrap.servers"))).transpose()?;

@@ -105,9 +105,10 @@ impl Consume {
 
     /// The end offsets when not following.
     async fn ends(&self, client: &Client, metadata: &MetadataResponse, bounds: &Bounds) -> Result<Offsets, Error> {
-        match self.follow {
-            true => Ok(Offsets::new()),
-            false => bounds.find(client, metadata, self.to.unwrap_or(Position::End)).await,
+        if self.follow {
+            Ok(Offsets::new())
+        } else {
+            bounds.find(client, metadata, self.to.unwrap_or(Position::End)).await
         }
     }
 
@@ -155,7 +156,9 @@ impl Consume {
                 let before = from.insert(portion.partition, portion.next_offset).unwrap_or(portion.next_offset);
                 passed += u64::try_from(portion.next_offset - before).unwrap_or(0);
             }
-            progress.iter_mut().for_each(|progress| progress.at(passed));
+            for progress in progress.iter_mut() {
+                progress.at(passed);
+            }
         }
     }
 }
@@ -193,7 +196,9 @@ fn seconds(text: &str) -> Result<Duration, String> {
 
 /// Starts from the group's committed offsets where they exist.
 fn resume_from_committed(from: &mut Offsets, committed: &Offsets) {
-    from.iter_mut().for_each(|(key, offset)| *offset = committed.get(key).copied().unwrap_or(*offset));
+    for (key, offset) in from.iter_mut() {
+        *offset = committed.get(key).copied().unwrap_or(*offset);
+    }
 }
 
 /// Consumes as a group member.

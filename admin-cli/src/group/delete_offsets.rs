@@ -54,7 +54,8 @@ impl Subcommand for DeleteOffsets {
         let indexes = committed.keys().filter(|key| key.0 == topic).map(|key| key.1);
         let entries =
             Vec::from_iter(indexes.map(|at| OffsetDeleteRequestPartition::default().with_partition_index(at)));
-        let (partitions, subject) = (entries.len(), format!("offsets of group {name} in topic {topic}"));
+        let partitions = entries.len();
+        let subject = format!("offsets of group {name} in topic {topic}");
         if partitions == 0 {
             return Err(Error::failed(format!("there are no {subject}"), "Run `millrace group describe` to see them."));
         }

@@ -152,7 +152,7 @@ pub async fn describe(client: &Client, coordinator: &Broker, name: String) -> Re
         client_id: member.client_id,
         host: member.host,
     };
-    let offsets = Vec::from_iter(committed.iter().map(offset));
+    let offsets: Vec<_> = committed.iter().map(offset).collect();
     Ok(Described {
         state: group.state,
         assignor: group.assignor,

@@ -59,7 +59,8 @@ impl Subcommand for List {
     async fn run(self, cx: &mut Cx) -> Result<Vec<Listed>, Error> {
         let names_only = cx.format() == Format::Name;
         let client = cx.cluster().await?;
-        let (mut groups, mut failures) = (Vec::new(), Vec::new());
+        let mut groups = Vec::new();
+        let mut failures = Vec::new();
         for broker in client.brokers().await? {
             match of_broker(client, &broker, names_only).await {
                 Ok(listed) => groups.extend(listed),

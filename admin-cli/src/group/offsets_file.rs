@@ -10,7 +10,8 @@ const COLUMNS: [&str; 3] = ["topic", "partition", "offset"];
 /// # Errors
 /// If the text is empty, or has an invalid line or two offsets for one partition.
 pub fn parse(text: &str) -> Result<BTreeMap<(String, i32), i64>, String> {
-    let (mut offsets, mut header) = (BTreeMap::new(), None);
+    let mut offsets = BTreeMap::new();
+    let mut header = None;
     for (number, line) in (1..).zip(text.lines()) {
         // Topic names contain no separators, quotes or spaces. Spreadsheets also separate with semicolons and tabs.
         let mut fields = Vec::from_iter(line.split([',', ';', '\t']).map(|field| field.trim().trim_matches('"')));

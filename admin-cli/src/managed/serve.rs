@@ -58,7 +58,8 @@ impl Subcommand for Serve {
     async fn run(self, cx: &mut Cx) -> Result<Silent, Error> {
         let Serve { listen, keys, tls_keystore, audit_log, exit_when_idle, .. } = self;
         let driver = self.docker_image.map_or(Driver::Process, |image| Driver::Docker { image });
-        let (placement, data_dir) = (Placement { driver, host: self.broker_host }, self.manager.data_dir()?);
+        let placement = Placement { driver, host: self.broker_host };
+        let data_dir = self.manager.data_dir()?;
         if self.only.dry_run {
             placement.check()?;
             return print(&format!("the manager would serve {} on {listen}\n", data_dir.path().display()))

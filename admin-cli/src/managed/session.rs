@@ -97,7 +97,9 @@ pub struct Log(Vec<String>);
 
 impl Render for Log {
     fn page(&self, page: &mut Page) {
-        self.0.iter().for_each(|line| page.line(line.replace('\t', "    ")));
+        for line in self.0.iter() {
+            page.line(line.replace('\t', "    "));
+        }
     }
 
     fn names(&self) -> Vec<String> {
@@ -143,7 +145,8 @@ impl<W: Workload> Session<W> {
         detail: impl FnOnce(&W) -> String,
     ) -> Result<Summary<Changed<W>>, Error> {
         let Change { name, method, mut path, body, dry_run } = change;
-        let (noun, is_deletion) = (W::NOUN, method == Method::DELETE);
+        let noun = W::NOUN;
+        let is_deletion = method == Method::DELETE;
         if dry_run {
             path += if path.contains('?') { "&dryRun=true" } else { "?dryRun=true" };
         }
@@ -179,7 +182,8 @@ impl<W: Workload> Session<W> {
 
     /// Waits until no change is in progress. `None` once the workload is gone.
     async fn wait(&self, name: &str) -> Result<Option<W>, Error> {
-        let (mut reported_at, mut reported) = (Instant::now(), String::new());
+        let mut reported_at = Instant::now();
+        let mut reported = String::new();
         loop {
             let Some(status) = self.find(name).await? else { return Ok(None) };
             let (state, detail, _) = status.progress();
@@ -188,7 +192,8 @@ impl<W: Workload> Session<W> {
             }
             if let Some(detail) = detail.filter(|detail| *detail != reported && reported_at.elapsed() > REPORT_INTERVAL)
             {
-                (reported_at, reported) = (Instant::now(), detail.to_owned());
+                reported_at = Instant::now();
+                reported = detail.to_owned();
                 eprintln!("{state}: {}", visible(reported.clone()));
             }
             tokio::time::sleep(POLL_INTERVAL).await;

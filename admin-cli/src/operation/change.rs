@@ -28,7 +28,8 @@ pub struct Changed {
 
 impl OperationId {
     async fn change(self, cx: &mut Cx, action: i8, reported: &str) -> Result<Summary<Changed>, Error> {
-        let (id, dry_run) = (self.id, self.only.dry_run);
+        let id = self.id;
+        let dry_run = self.only.dry_run;
         let request = AlterOperationsRequest { action, number: id, validate_only: dry_run, ..Default::default() };
         alter(cx.cluster().await?, &request).await.map_err(unknown)?;
         let line = format!("operation {id} {}", if dry_run { "could be changed" } else { reported });

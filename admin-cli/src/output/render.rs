@@ -48,7 +48,9 @@ pub struct Each<T>(pub Vec<T>);
 
 impl<T: Render> Render for Each<T> {
     fn page(&self, page: &mut Page) {
-        self.0.iter().for_each(|one| one.page(page));
+        for one in self.0.iter() {
+            one.page(page);
+        }
     }
 
     fn names(&self) -> Vec<String> {

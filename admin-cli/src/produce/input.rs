@@ -151,7 +151,8 @@ impl LineOptions {
             sink.push((None, self.record(self.key.clone(), all.into())), length);
             return Ok(());
         }
-        let (mut first_blank, mut mentioned_cr) = (None, false);
+        let mut first_blank = None;
+        let mut mentioned_cr = false;
         for number in 1u64.. {
             let mut line = Vec::new();
             let length = input.read_until(b'\n', &mut line).map_err(|error| error.to_string())?;

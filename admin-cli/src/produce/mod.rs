@@ -132,7 +132,8 @@ impl Subcommand for Produce {
         };
         let mut input = Input::open(self.file.filter(|path| path.as_os_str() != "-"), shape);
         let mut progress = input.length.map(Progress::bytes);
-        let (mut written, mut read): (BTreeMap<i32, Part>, u64) = (BTreeMap::new(), 0);
+        let mut written: BTreeMap<i32, Part> = BTreeMap::new();
+        let mut read: u64 = 0;
         // Vary the first partition, so that many one-line runs spread out.
         let mut turn = now_ms();
         loop {
@@ -159,16 +160,19 @@ impl Subcommand for Produce {
             turn += 1;
             read += chunk.read;
             let placed = place(chunk.drafts, self.partition, producer.partitions(), turn);
-            let offsets = match self.only.dry_run {
-                true => placed.keys().map(|partition| (*partition, -1)).collect(),
-                false => producer.send(&placed).await?,
+            let offsets = if self.only.dry_run {
+                placed.keys().map(|partition| (*partition, -1)).collect()
+            } else {
+                producer.send(&placed).await?
             };
             for (partition, offset) in offsets {
                 let first_offset = (offset >= 0).then_some(offset);
                 let part = written.entry(partition).or_insert(Part { partition, records: 0, first_offset });
                 part.records += placed.get(&partition).map_or(0, Vec::len);
             }
-            progress.iter_mut().for_each(|progress| progress.at(read));
+            for progress in progress.iter_mut() {
+                progress.at(read);
+            }
         }
         let partitions: Vec<Part> = written.into_values().collect();
         let records = partitions.iter().map(|part| part.records).sum();

@@ -81,7 +81,8 @@ impl ClusterSnapshot {
                 *size = (*size).max(u64::try_from(held.bytes).unwrap_or(0));
             }
         }
-        let (mut targets, drained) = (targets(&metadata), drained(client).await?);
+        let mut targets = targets(&metadata);
+        let drained = drained(client).await?;
         targets.retain(|id, _| filled == Some(*id) || !drained.contains(id));
         Ok(ClusterSnapshot { all: placed(&metadata, &moving), bytes, targets })
     }
@@ -124,14 +125,19 @@ impl ClusterSnapshot {
             count(&mut brokers, placed, |broker| &mut broker.before, size(placed));
             count(&mut brokers, now, |broker| &mut broker.then, size(placed));
         }
-        let (mut moves, mut flows) = (Vec::new(), BTreeMap::<i32, u64>::new());
+        let mut moves = Vec::new();
+        let mut flows = BTreeMap::<i32, u64>::new();
         for now in moved {
             let old = before.get(&(now.topic.clone(), now.partition)).map_or(&[][..], |placed| &placed.replicas);
             let new: Vec<i32> = now.replicas.iter().copied().filter(|id| !old.contains(id)).collect();
             // The leader sends the data for all new replicas.
             let bytes = size(&now) * new.len() as u64;
-            new.iter().for_each(|id| *flows.entry(*id).or_default() += size(&now));
-            old.first().into_iter().for_each(|id| *flows.entry(-1 - *id).or_default() += bytes);
+            for id in new.iter() {
+                *flows.entry(*id).or_default() += size(&now);
+            }
+            for id in old.first() {
+                *flows.entry(-1 - *id).or_default() += bytes;
+            }
             moves.push(Move { replicas: old.to_vec(), bytes, to: now });
         }
         let longest = flows.values().max().copied().unwrap_or(0);
@@ -238,7 +244,8 @@ impl Render for Plan {
         let time = self
             .seconds
             .map(|seconds| format!(", at least {}", indicatif::HumanDuration(Duration::from_secs(seconds))));
-        let (count, size) = (self.moves.len(), indicatif::BinaryBytes(self.bytes));
+        let count = self.moves.len();
+        let size = indicatif::BinaryBytes(self.bytes);
         page.line(format_args!("{count} partition(s) change, {size} to copy{}", time.unwrap_or_default()));
         for id in &self.operations {
             page.line(format_args!("submitted as operation {id}; check it with `millrace operation describe {id}`"));

@@ -61,8 +61,8 @@ impl Subcommand for Status {
         let progress = |moving: Moving| {
             let key = (moving.topic.clone(), moving.partition);
             let size = |id: &i32| sizes.of(&key, *id);
-            let (bytes, copied_bytes) =
-                (moving.replicas.iter().filter_map(size).max(), moving.adding.iter().filter_map(size).min());
+            let bytes = moving.replicas.iter().filter_map(size).max();
+            let copied_bytes = moving.adding.iter().filter_map(size).min();
             Progress { bytes, copied_bytes, moving }
         };
         Ok(under_way.into_iter().map(progress).collect())
@@ -107,7 +107,8 @@ impl Render for Cancelled {
 
 /// Lists the reassignments that are not part of a drain.
 async fn non_drain_moves(client: &Client) -> Result<Vec<Moving>, Error> {
-    let (mut all, drained) = (moving(client).await?, drained(client).await?);
+    let mut all = moving(client).await?;
+    let drained = drained(client).await?;
     all.retain(|moving| !moving.removing.iter().any(|broker| drained.contains(broker)));
     Ok(all)
 }

@@ -87,7 +87,9 @@ impl Acls {
         for (at, (kind, names)) in self.named().into_iter().enumerate() {
             let shorthands = [(self.producer, PRODUCER[at]), (self.consumer, CONSUMER[at])];
             let granted = shorthands.into_iter().filter(|(is_one, operations)| *is_one && !operations.is_empty());
-            granted.for_each(|(_, operations)| add(operations, kind, names));
+            for (_, operations) in granted {
+                add(operations, kind, names);
+            }
             if !(self.producer || self.consumer) {
                 add(&typed, kind, names);
             }
@@ -183,9 +185,10 @@ impl Script for Acls {
             }
             false => self.add(),
         };
-        match lines.is_empty() {
-            true => Err("specify a resource: --topic, --group, --transactional-id or --cluster".to_owned()),
-            false => Ok(lines),
+        if lines.is_empty() {
+            Err("specify a resource: --topic, --group, --transactional-id or --cluster".to_owned())
+        } else {
+            Ok(lines)
         }
     }
 }

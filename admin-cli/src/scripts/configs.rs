@@ -101,7 +101,8 @@ impl Configs {
 
 /// Splits at commas, except inside brackets.
 fn entries(text: &str) -> Result<Vec<(String, String)>, String> {
-    let (mut entries, mut depth) = (vec![String::new()], 0);
+    let mut entries = vec![String::new()];
+    let mut depth = 0;
     for letter in text.chars() {
         match letter {
             '[' => depth += 1,

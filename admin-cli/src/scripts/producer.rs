@@ -25,7 +25,8 @@ pub struct Producer {
 
 impl Script for Producer {
     fn lines(self) -> Result<Vec<Line>, String> {
-        let (mut has_key, mut separator) = (false, "\t".to_owned());
+        let mut has_key = false;
+        let mut separator = "\t".to_owned();
         for property in &self.property {
             match property.split_once('=') {
                 Some(("parse.key", value)) => has_key = value == "true",

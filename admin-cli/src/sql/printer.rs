@@ -73,9 +73,10 @@ impl Printer {
     }
 
     pub fn plan(&mut self, plan: &str) -> Result<(), Error> {
-        match self.json {
-            true => self.text.extend([serde_json::json!({ "plan": plan }).to_string(), "\n".to_owned()]),
-            false => self.text.extend(plan.lines().map(|line| visible(line.to_owned()) + "\n")),
+        if self.json {
+            self.text.extend([serde_json::json!({ "plan": plan }).to_string(), "\n".to_owned()]);
+        } else {
+            self.text.extend(plan.lines().map(|line| visible(line.to_owned()) + "\n"));
         }
         self.flush()
     }

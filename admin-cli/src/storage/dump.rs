@@ -83,7 +83,8 @@ impl Subcommand for Dump {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Silent, Error> {
-        let (format, mut printer) = (cx.format(), self.show.printer(cx.format(), None)?);
+        let format = cx.format();
+        let mut printer = self.show.printer(cx.format(), None)?;
         let request =
             json!({"action": "dump", "topic": self.topic, "partition": self.partition, "with_data": self.records});
         tool::stream(&self.directory, request, &mut |line: Line| {

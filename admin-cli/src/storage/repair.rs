@@ -46,8 +46,12 @@ pub struct Repaired {
 
 impl Render for Repaired {
     fn page(&self, page: &mut Page) {
-        self.losses.iter().for_each(|loss| page.line(format!("lost: {loss}")));
-        self.recovered.iter().for_each(|range| page.line(range));
+        for loss in self.losses.iter() {
+            page.line(format!("lost: {loss}"));
+        }
+        for range in self.recovered.iter() {
+            page.line(range);
+        }
         match (&self.kept, self.dry_run) {
             _ if self.losses.is_empty() && self.recovered.is_empty() => page.line("nothing to repair"),
             (_, true) if self.losses.is_empty() => page.line("would be repaired"),
@@ -71,7 +75,8 @@ impl Subcommand for Repair {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Repaired, Error> {
-        let (report, Repair { accept_stale, delete_unknown, .. }) = (Report::of(&self.directory)?, &self);
+        let report = Report::of(&self.directory)?;
+        let Repair { accept_stale, delete_unknown, .. } = &self;
         for problem in &report.other_problems {
             cx.report_error(&Error::failed(problem, "This command cannot repair that; see docs/recovery.md."));
         }

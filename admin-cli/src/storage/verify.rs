@@ -121,7 +121,9 @@ impl Render for Report {
         page.rows(&self.partitions);
         page.gap();
         let damage = self.damage();
-        damage.iter().chain(&self.other_problems).for_each(|line| page.fields([("DAMAGE", Cell::bad(line))]));
+        for line in damage.iter().chain(&self.other_problems) {
+            page.fields([("DAMAGE", Cell::bad(line))]);
+        }
         if !self.store_problems.is_empty() {
             page.line("Records after a partition's END may be lost too.");
         }

@@ -48,7 +48,9 @@ impl Render for Altered {
     fn page(&self, page: &mut Page) {
         let would = if self.dry_run { "would have" } else { "has" };
         if self.partitions != self.partitions_before {
-            let (name, now, before) = (&self.name, self.partitions, self.partitions_before);
+            let name = &self.name;
+            let now = self.partitions;
+            let before = self.partitions_before;
             page.line(format_args!("topic {name} {would} {now} partitions instead of {before}"));
         }
         let settings = self.set.len() + self.deleted.len();
@@ -56,7 +58,9 @@ impl Render for Altered {
             page.line(format_args!("topic {} {would} {settings} changed setting(s)", self.name));
         }
         if self.dry_run {
-            self.losses.iter().for_each(|loss| page.line(loss));
+            for loss in self.losses.iter() {
+                page.line(loss);
+            }
         }
     }
 

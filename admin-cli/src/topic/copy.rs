@@ -65,10 +65,8 @@ pub struct Copied {
 impl Render for Copied {
     fn page(&self, page: &mut Page) {
         let Copied { topic, to, records, partitions, .. } = self;
-        let (copied, has, tells) = match self.dry_run {
-            true => ("would be copied", "would have", "would tell"),
-            false => ("copied", "has", "tells"),
-        };
+        let (copied, has, tells) =
+            if self.dry_run { ("would be copied", "would have", "would tell") } else { ("copied", "has", "tells") };
         page.line(format_args!(
             "{records} record(s) of {topic} {copied} to {to}, which {has} {partitions} partition(s)"
         ));

@@ -109,7 +109,8 @@ impl Subcommand for Create {
         if let [name] = &self.topics[..] {
             return self.create(cx.cluster().await?, name).await.map(Report::One);
         }
-        let (mut created, mut errors) = (Vec::new(), Vec::new());
+        let mut created = Vec::new();
+        let mut errors = Vec::new();
         for name in &self.topics {
             match self.create(cx.cluster().await?, name).await {
                 Ok(topic) => created.push(topic),
@@ -117,7 +118,9 @@ impl Subcommand for Create {
             }
         }
         let failure = if created.is_empty() { errors.pop() } else { None };
-        errors.iter().for_each(|error| cx.report_error(error));
+        for error in errors.iter() {
+            cx.report_error(error);
+        }
         failure.map_or(Ok(Report::Several(Each(created))), Err)
     }
 }

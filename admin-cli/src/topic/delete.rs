@@ -74,9 +74,10 @@ impl Subcommand for Delete {
                 Err(error) => return Err(error),
             }
         }
-        let records = match self.guard.confirmation.is_given() && !self.guard.dry_run() {
-            true => None,
-            false => records(cx.cluster().await?, &found).await.ok(),
+        let records = if self.guard.confirmation.is_given() && !self.guard.dry_run() {
+            None
+        } else {
+            records(cx.cluster().await?, &found).await.ok()
         };
         let to_delete = found.topics.iter().map(|topic| Deleted {
             name: name_of(topic).to_owned(),

@@ -55,7 +55,7 @@ impl Subcommand for List {
             |name: &str| self.patterns.is_empty() || self.patterns.iter().any(|pattern| matches(pattern, name));
         metadata.topics.retain(|topic| is_named(name_of(topic)) && (self.internal || !topic.is_internal));
         let extents = if names_only { Extents::default() } else { Extents::fetch(client, &metadata).await? };
-        let mut topics = Vec::from_iter(metadata.topics.iter().map(|topic| Listed::new(topic, &extents)));
+        let mut topics: Vec<_> = metadata.topics.iter().map(|topic| Listed::new(topic, &extents)).collect();
         topics.retain(|topic| !self.unhealthy || topic.offline + topic.under_replicated > 0);
         topics.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(topics)

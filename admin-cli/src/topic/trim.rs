@@ -119,7 +119,8 @@ impl Subcommand for Trim {
         if self.guard.dry_run() || trimmed.records() == 0 {
             return Ok(trimmed);
         }
-        let (records, topic) = (trimmed.records(), &self.topic);
+        let records = trimmed.records();
+        let topic = &self.topic;
         let everything = trimmed.partitions.iter().all(|part| part.begin == part.end);
         let which = if everything { "which leaves these partitions empty" } else { "the oldest of each partition" };
         self.guard.confirm(&format!("{records} record(s) of {topic} will be deleted, {which}."))?;

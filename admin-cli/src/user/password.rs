@@ -88,8 +88,8 @@ impl Subcommand for Create {
     async fn run(self, cx: &mut Cx) -> Result<Summary<PasswordSet>, Error> {
         let mut there = cx.cluster().await?.describe_scram_users(Some(std::slice::from_ref(&self.user))).await?;
         match there.remove(&self.user) {
-            None => settle(cx, self.user, self.options, ScramCredentials::new(), (self.only, "created")).await,
-            Some(before) if self.replace => settle(cx, self.user, self.options, before, (self.only, "changed")).await,
+            None => settle(cx, self.user, self.options, ScramCredentials::new(), self.only, "created").await,
+            Some(before) if self.replace => settle(cx, self.user, self.options, before, self.only, "changed").await,
             Some(_) => {
                 let remedy = format!("Use `millrace user password {}` to change the password.", self.user);
                 Err(Error::failed(format!("user {} already exists", self.user), remedy))
@@ -110,7 +110,7 @@ impl Subcommand for Password {
             let remedy = "Run `millrace user list` to see the users.";
             return Err(Error::failed(format!("user {} does not exist", self.user), remedy));
         };
-        settle(cx, self.user, self.options, before, (self.only, "changed")).await
+        settle(cx, self.user, self.options, before, self.only, "changed").await
     }
 }
 
@@ -119,7 +119,8 @@ async fn settle(
     name: String,
     options: PasswordOptions,
     before: ScramCredentials,
-    (only, done): (DryRun, &'static str),
+    only: DryRun,
+    done: &'static str,
 ) -> Result<Summary<PasswordSet>, Error> {
     let credentials = credentials(&before, &options.mechanism, options.iterations);
     if !only.dry_run {

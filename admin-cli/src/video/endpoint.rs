@@ -87,7 +87,8 @@ impl Endpoint {
         let url = format!("{}/{path}", self.url.as_str().trim_end_matches('/'));
         if let Some(credentials) = &self.credentials {
             let uri = url.parse().map_err(|_| Error::usage("--endpoint-url is not a valid URL", ""))?;
-            let (signed, now) = (body.as_bytes().unwrap_or_default(), UNIX_EPOCH.elapsed().unwrap_or_default());
+            let signed = body.as_bytes().unwrap_or_default();
+            let now = UNIX_EPOCH.elapsed().unwrap_or_default();
             sigv4::sign((credentials, "kinesisvideo"), (&Method::POST, &uri), &mut headers, signed, now)
                 .map_err(|_| Error::usage("an AWS_* variable contains a control character", ""))?;
         }
@@ -107,14 +108,15 @@ impl Endpoint {
         let code = body["__type"].as_str().unwrap_or(status.as_str()).to_owned();
         let what =
             visible(format!("{code}: {}", body["message"].as_str().unwrap_or("the server is not an AWS listener")));
-        let error = match status.as_u16() == 403 || code == "AccessDeniedException" {
-            true => Error::Handshake {
+        let error = if status.as_u16() == 403 || code == "AccessDeniedException" {
+            Error::Handshake {
                 server: self.url.to_string(),
                 why: what,
                 remedy: "Check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and their user's policy.".to_owned(),
                 exit: Exit::NotPermitted,
-            },
-            false => Error::failed(what, ""),
+            }
+        } else {
+            Error::failed(what, "")
         };
         Err(Refusal { code, error })
     }

@@ -79,12 +79,15 @@ impl Range {
         let range = json!({"StartTimestamp": seconds(self.from.unwrap_or(0)), "EndTimestamp": seconds(self.to.unwrap_or(i64::MAX))});
         let selector = json!({"FragmentSelectorType": "SERVER_TIMESTAMP", "TimestampRange": range});
         let mut input = json!({"StreamName": self.stream, "MaxResults": 1000, "FragmentSelector": selector});
-        let (mut first, mut last, mut bytes) = (None, None, 0);
+        let mut first = None;
+        let mut last = None;
+        let mut bytes = 0;
         loop {
             let listing: Listing = endpoint.call("listFragments", &input).await?;
             for fragment in listing.fragments {
                 first = first.or(Some(fragment.server_timestamp));
-                (last, bytes) = (Some(fragment.fragment_number), bytes + fragment.fragment_size_in_bytes);
+                last = Some(fragment.fragment_number);
+                bytes += fragment.fragment_size_in_bytes;
             }
             let Some(token) = listing.next_token else { return Ok((first, last, bytes)) };
             input["NextToken"] = token.into();
@@ -104,12 +107,14 @@ impl Range {
         }
         let start = first.or(self.from.map(|ms| ms as f64 / 1000.0)).unwrap_or(0.0);
         let mut selector: Value = json!({"StartSelectorType": "SERVER_TIMESTAMP", "StartTimestamp": start});
-        let (mut progress, mut received, mut tags) =
-            (shows_progress.then(|| Progress::bytes(total)), 0, Tags::default());
+        let mut progress = shows_progress.then(|| Progress::bytes(total));
+        let mut received = 0;
+        let mut tags = Tags::default();
         loop {
             let mut response =
                 endpoint.post("getMedia", &json!({"StreamName": self.stream, "StartSelector": selector})).await?;
-            let (mut parser, mut collector) = (Parser::default(), ClusterCollector::default());
+            let mut parser = Parser::default();
+            let mut collector = ClusterCollector::default();
             while let Some(bytes) = response.chunk().await.map_err(|error| disconnected(&error))? {
                 parser.push(&bytes);
                 received += bytes.len() as u64;

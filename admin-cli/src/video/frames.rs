@@ -45,7 +45,8 @@ impl Line<'_> {
             Format::Yaml => format!("- {}\n", json()),
             Format::Name => format!("{sha256}\n"),
             Format::Table | Format::Wide => {
-                let (fragment, key) = (visible((*fragment).to_owned()), if *keyframe { "yes" } else { "no" });
+                let fragment = visible((*fragment).to_owned());
+                let key = if *keyframe { "yes" } else { "no" };
                 format!("{fragment:19}  {:24}  {track:5}  {key:3}  {bytes:8}  {sha256}\n", time(*timestamp))
             }
         }

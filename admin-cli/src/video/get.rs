@@ -80,7 +80,8 @@ impl Subcommand for Get {
         }
         let failed =
             |error: io::Error| Error::failed(visible(format!("cannot write {}: {error}", self.file.display())), "");
-        let (mut muxer, mut file) = (Muxer::default(), None);
+        let mut muxer = Muxer::default();
+        let mut file = None;
         let write = |_: &_, cluster: Cluster| {
             let bytes = muxer.add(&cluster);
             // An existing file is replaced only once there is media.

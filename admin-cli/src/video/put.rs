@@ -88,7 +88,8 @@ struct Input {
 impl Input {
     /// Passes on each fragment, and returns their number. The complete clusters before an error are sent too.
     fn read(&self, source: impl Read, mut send: impl FnMut(Bytes) -> bool) -> Result<u64, String> {
-        let (mut regrouper, mut fragments) = (Regrouper::default(), 0);
+        let mut regrouper = Regrouper::default();
+        let mut fragments = 0;
         let mut forward = |complete: Vec<Vec<u8>>| {
             fragments += complete.len() as u64;
             let is_open = complete.into_iter().all(|fragment| send(fragment.into()));
@@ -104,7 +105,8 @@ impl Input {
     }
 
     fn parse(&self, mut source: impl Read, mut consume: impl FnMut(Event) -> Result<(), String>) -> Result<(), String> {
-        let (mut parser, mut buffer) = (Parser::default(), vec![0; READ_BYTES]);
+        let mut parser = Parser::default();
+        let mut buffer = vec![0; READ_BYTES];
         loop {
             let length = source.read(&mut buffer).map_err(|error| format!("cannot read the input: {error}"))?;
             self.bytes.fetch_add(length as u64, Ordering::Relaxed);
@@ -158,8 +160,8 @@ impl Put {
                 _ => {}
             }
         }
-        let (mut headers, start) =
-            (HeaderMap::new(), format!("{:.3}", self.start.unwrap_or_else(now_ms) as f64 / 1000.0));
+        let mut headers = HeaderMap::new();
+        let start = format!("{:.3}", self.start.unwrap_or_else(now_ms) as f64 / 1000.0);
         for (name, value) in [
             ("x-amzn-stream-name", self.stream.as_str()),
             ("x-amzn-fragment-timecode-type", "RELATIVE"),
@@ -179,7 +181,8 @@ impl Put {
 
 /// Counts the stored fragments until the response ends.
 async fn follow_acks(mut response: Response, input: &Input, total: u64, sent: &mut Sent) -> Result<(), String> {
-    let (mut progress, mut text) = (Progress::bytes(total), Vec::new());
+    let mut progress = Progress::bytes(total);
+    let mut text = Vec::new();
     while let Some(bytes) = response.chunk().await.map_err(|error| disconnected(&error).what())? {
         text.extend_from_slice(&bytes);
         while let Some(end) = text.iter().position(|byte| *byte == b'\n') {
@@ -189,7 +192,8 @@ async fn follow_acks(mut response: Response, input: &Input, total: u64, sent: &m
                 return Err(format!("error {id}: {}", ack.error_message.unwrap_or_default()));
             }
             if ack.event_type == "PERSISTED" {
-                (sent.fragments, sent.last_fragment) = (sent.fragments + 1, ack.fragment_number);
+                sent.fragments += 1;
+                sent.last_fragment = ack.fragment_number;
             }
         }
         let bytes = input.bytes.load(Ordering::Relaxed);
@@ -214,7 +218,9 @@ impl Subcommand for Put {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Summary<Sent>, Error> {
-        let (endpoint, (source, total), input) = (self.endpoint.connect()?, self.open()?, Arc::new(Input::default()));
+        let endpoint = self.endpoint.connect()?;
+        let (source, total) = self.open()?;
+        let input = Arc::new(Input::default());
         let mut sent = Sent { stream: self.stream.clone(), dry_run: self.dry_run.dry_run, ..Sent::default() };
         if sent.dry_run {
             if !self.create {

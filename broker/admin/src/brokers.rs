@@ -72,11 +72,15 @@ pub fn may_alter(cluster: &DescribeClusterResponse) -> bool {
 
 pub async fn cluster(client: &Client) -> Result<Cluster, Error> {
     let (response, _) = describe(client).await?;
-    let (metadata, drained) = (client.metadata(None).await?, drained(client).await?);
-    let (mut leaders, mut replicas) = (BTreeMap::<i32, usize>::new(), BTreeMap::<i32, usize>::new());
+    let metadata = client.metadata(None).await?;
+    let drained = drained(client).await?;
+    let mut leaders = BTreeMap::<i32, usize>::new();
+    let mut replicas = BTreeMap::<i32, usize>::new();
     for partition in metadata.topics.iter().flat_map(|topic| &topic.partitions) {
         *leaders.entry(partition.leader_id.0).or_default() += 1;
-        partition.replica_nodes.iter().for_each(|id| *replicas.entry(id.0).or_default() += 1);
+        for id in partition.replica_nodes.iter() {
+            *replicas.entry(id.0).or_default() += 1;
+        }
     }
     let brokers = response.brokers.iter().map(|broker| Registered {
         id: broker.broker_id.0,

@@ -150,7 +150,8 @@ const RETENTION: [(&str, &str); 4] = [
 /// Describes the data loss that this change causes, if any.
 pub fn loss(key: &str, before: Option<&str>, now: Option<&str>) -> Option<String> {
     let (_, default) = RETENTION.iter().find(|(name, _)| *name == key)?;
-    let (before, now) = (before.unwrap_or(default), now.unwrap_or(default));
+    let before = before.unwrap_or(default);
+    let now = now.unwrap_or(default);
     let limit =
         |value: &str| Some(value.trim().parse().ok()?).map(|value: i64| if value < 0 { i64::MAX } else { value });
     (limit(now)? < limit(before)?)
@@ -215,7 +216,9 @@ async fn trace(client: &Client, found: &mut [Setting]) -> Result<(), Error> {
             Err(Error::Refused { .. }) => return Ok(()),
             Err(error) => return Err(error),
         };
-    unreported.into_iter().for_each(|setting| setting.inherit(&reported));
+    for setting in unreported {
+        setting.inherit(&reported);
+    }
     Ok(())
 }
 

@@ -82,7 +82,8 @@ impl From<OperationDescription> for Operation {
 
 /// The replica count is a poor basis for estimating copy time.
 fn expected_end(reported: &OperationDescription, now_ms: i64) -> Option<i64> {
-    let (took, percent) = (now_ms - reported.begun_ms, i64::from(reported.percent));
+    let took = now_ms - reported.begun_ms;
+    let percent = i64::from(reported.percent);
     let known = reported.kind == APPLY
         && reported.state == "running"
         && reported.waits_for.is_none()

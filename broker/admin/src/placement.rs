@@ -54,8 +54,12 @@ impl BrokerLoads<'_> {
     fn new<'a>(all: &[Placement], targets: &'a Racks) -> BrokerLoads<'a> {
         let mut loads = BrokerLoads { targets, replicas: BTreeMap::new(), leaders: BTreeMap::new() };
         for placed in all {
-            placed.replicas.iter().for_each(|id| *loads.replicas.entry(*id).or_default() += 1);
-            placed.replicas.first().into_iter().for_each(|id| *loads.leaders.entry(*id).or_default() += 1);
+            for id in placed.replicas.iter() {
+                *loads.replicas.entry(*id).or_default() += 1;
+            }
+            for id in placed.replicas.first() {
+                *loads.leaders.entry(*id).or_default() += 1;
+            }
         }
         loads
     }

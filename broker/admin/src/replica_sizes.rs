@@ -36,7 +36,8 @@ impl Sizes {
 
     /// The current and the final bytes of these partitions on their brokers.
     pub fn arrived(&self, placed: &[Placement]) -> (u64, u64) {
-        let (mut here, mut all) = (0, 0);
+        let mut here = 0;
+        let mut all = 0;
         for placed in placed {
             let key = (placed.topic.clone(), placed.partition);
             let held = self.0.range((key.clone(), i32::MIN)..=(key.clone(), i32::MAX));

@@ -43,7 +43,8 @@ pub fn check(cx: &NodeCx) -> Result<(), ApiError> {
 
 /// Without an authorizer, an admitted client may do everything. It must then meet the brokers' rules.
 fn check_without_authorizer(cx: &NodeCx) -> Result<(), ApiError> {
-    let (node, image) = (cx.node(), cx.node().image());
+    let node = cx.node();
+    let image = cx.node().image();
     if node.authorizer().has_acls() {
         return Ok(());
     }

@@ -260,12 +260,11 @@ pub async fn read_once(items: &[PartitionRead], limits: Limits, memory: &Respons
     let mut at_least_one = limits.at_least_one;
     let mut all = Vec::with_capacity(items.len());
     for item in items {
-        let result = match item.throttled {
-            true => {
-                let first = remaining > 0 && throttled_remaining == limits.throttled_bytes;
-                read_one(item, limits, remaining.min(throttled_remaining), at_least_one || first).await
-            }
-            false => read_one(item, limits, remaining, at_least_one).await,
+        let result = if item.throttled {
+            let first = remaining > 0 && throttled_remaining == limits.throttled_bytes;
+            read_one(item, limits, remaining.min(throttled_remaining), at_least_one || first).await
+        } else {
+            read_one(item, limits, remaining, at_least_one).await
         };
         if item.throttled {
             throttled_remaining = throttled_remaining.saturating_sub(result.bytes);
@@ -283,10 +282,8 @@ async fn read_one(item: &PartitionRead, limits: Limits, remaining: usize, at_lea
         Err(error) => return ReadResult::failed(*error, !item.looked_up),
     };
     let max_bytes = usize::try_from(item.params.max_bytes).unwrap_or(0);
-    let (remaining, at_least_one) = match item.paused || item.preferred_replica.is_some() {
-        true => (0, false),
-        false => (remaining, at_least_one),
-    };
+    let (remaining, at_least_one) =
+        if item.paused || item.preferred_replica.is_some() { (0, false) } else { (remaining, at_least_one) };
     let subscriber = item.feed.as_ref().map(|(feed, slot)| Subscriber { feed, slot: *slot });
     let spec = FetchSpec {
         offset: item.params.offset,
@@ -317,10 +314,11 @@ async fn read_one(item: &PartitionRead, limits: Limits, remaining: usize, at_lea
         Err(error) => {
             let mut result = ReadResult::failed(error_codes::read(&error), false);
             if let ReadError::OutOfRange { offset, log_start, .. } = error {
-                match is_consumer {
-                    true => result.needs_leader_check = offset >= log_start,
+                if is_consumer {
+                    result.needs_leader_check = offset >= log_start;
+                } else {
                     // A follower behind the log start offset restarts from it.
-                    false => result.log_start_offset = log_start,
+                    result.log_start_offset = log_start;
                 }
             }
             result

@@ -65,7 +65,8 @@ pub(crate) fn frame_rule(row: Option<&Row>) -> FrameRule {
 /// Dispatches one frame, given without its size prefix.
 pub fn dispatch(node: &Arc<impl Node>, conn: &Arc<Conn>, mut frame: BytesMut) -> Dispatched {
     if conn.sasl_session().is_some_and(|session| session.lock().takes_raw_token()) {
-        let (node, conn) = (node.clone(), conn.clone());
+        let node = node.clone();
+        let conn = conn.clone();
         return Dispatched::Running(Box::pin(async move { authentication::raw_token(&*node, &conn, &frame).await }));
     }
     let (header, body_offset) = match RequestHeader::parse(&frame) {
@@ -141,9 +142,10 @@ fn charge(node: &Arc<impl Node>, cx: &NodeCx, quota: Quota, bytes: usize) -> Opt
 /// Sends the error and closes the connection. An admin client starts with DescribeCluster, so that response carries the
 /// reason.
 fn refuse_client(row: &Row, cx: &NodeCx, body: BytesMut, error: &ApiError) -> Dispatched {
-    let frame = match row.key == ApiKey::DescribeCluster as i16 {
-        true => describe_cluster::failure(error).encode_frame(row.key, cx.version(), cx.header.correlation_id),
-        false => (row.refuse)(cx, body, error.code),
+    let frame = if row.key == ApiKey::DescribeCluster as i16 {
+        describe_cluster::failure(error).encode_frame(row.key, cx.version(), cx.header.correlation_id)
+    } else {
+        (row.refuse)(cx, body, error.code)
     };
     match frame {
         Ok(frame) => Dispatched::Done(Outcome::Last(frame, error.message.to_string())),

@@ -33,7 +33,8 @@ where
     S: WireResponse + SetThrottleTime + 'static,
     F: Future<Output = Response<S>> + Send + 'static,
 {
-    let (version, correlation_id) = (cx.header.api_version, cx.header.correlation_id);
+    let version = cx.header.api_version;
+    let correlation_id = cx.header.correlation_id;
     let mut timer = cx.charge.clone().map(Stopwatch::start);
     let request = decode::<R>(&cx, body)?;
     let change = Change::begin(&cx, &request);

@@ -19,13 +19,15 @@ impl Plan {
     where
         P: Iterator<Item = CommitPartition>,
     {
-        let (mut errors, mut commits) = (Vec::new(), Vec::new());
+        let mut errors = Vec::new();
+        let mut commits = Vec::new();
         for (name, partitions) in topics {
             let Some(name) = name else {
                 errors.extend(partitions.map(|_| Some(ErrorCode::UnknownTopicId)));
                 continue;
             };
-            let (allowed, known) = (cx.allows_topic(Operation::Read, name), image.topic(name));
+            let allowed = cx.allows_topic(Operation::Read, name);
+            let known = image.topic(name);
             let accepted = partitions.filter(|partition| {
                 let error = match known.and_then(|known| known.partition(partition.index)) {
                     _ if !allowed => Some(ErrorCode::TopicAuthorizationFailed),

@@ -26,7 +26,8 @@ pub(crate) use topics;
 
 /// Runs all requests together. Dispatch has checked the ACL.
 pub async fn execute(cx: &Cx, group: &str, topics: Topics<Result<StateRequest, ErrorCode>>) -> Topics<Outcome> {
-    let (group, enabled) = (&group.into(), &features::require_share_groups(&cx.broker.image()));
+    let group = &group.into();
+    let enabled = &features::require_share_groups(&cx.broker.image());
     let run = |topic: [u8; 16], (partition, request): (i32, Result<StateRequest, ErrorCode>)| async move {
         let key = ShareKey { group: std::sync::Arc::clone(group), topic: topic.into(), partition };
         let outcome = async {

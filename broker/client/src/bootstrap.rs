@@ -34,8 +34,10 @@ fn with_port(server: &str) -> String {
 /// After a [`Error::Handshake`] no further server is tried, and that error is returned unless an attempt that has
 /// already started succeeds. Every other failure is reported as [`Error::Unreachable`].
 pub(crate) async fn connect_any(servers: &[String], config: &Arc<ClientConfig>) -> Result<Connection, Error> {
-    let (mut untried, mut attempts) = (servers.iter(), FuturesUnordered::new());
-    let (mut fatal, mut cause) = (None, UnreachableCause::NoAddress);
+    let mut untried = servers.iter();
+    let mut attempts = FuturesUnordered::new();
+    let mut fatal = None;
+    let mut cause = UnreachableCause::NoAddress;
     loop {
         if fatal.is_none()
             && let Some(server) = untried.next()

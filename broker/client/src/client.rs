@@ -37,7 +37,8 @@ struct Inner {
 impl Client {
     /// Connects to the first bootstrap server that responds.
     pub async fn connect(config: ClientConfig) -> Result<Client, Error> {
-        let (servers, config) = (parse_servers(&config.bootstrap_servers), Arc::new(config));
+        let servers = parse_servers(&config.bootstrap_servers);
+        let config = Arc::new(config);
         let bootstrap = connect_any(&servers, &config).await?;
         Ok(Client(Arc::new(Inner {
             config,

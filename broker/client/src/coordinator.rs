@@ -30,9 +30,10 @@ impl Client {
 
     async fn find_coordinator(&self, (key_type, kind): (i8, &str), key: &str) -> Result<Broker, Error> {
         let connection = self.any_broker().await?;
-        let request = match connection.version::<FindCoordinatorRequest>()? >= FIRST_BATCHED_VERSION {
-            true => FindCoordinatorRequest::default().with_coordinator_keys(vec![str_bytes(key)]),
-            false => FindCoordinatorRequest::default().with_key(str_bytes(key)),
+        let request = if connection.version::<FindCoordinatorRequest>()? >= FIRST_BATCHED_VERSION {
+            FindCoordinatorRequest::default().with_coordinator_keys(vec![str_bytes(key)])
+        } else {
+            FindCoordinatorRequest::default().with_key(str_bytes(key))
         };
         let response = connection.send(&request.with_key_type(key_type)).await?;
         let (code, message, id, host, port) = match response.coordinators.into_iter().next() {

@@ -88,7 +88,7 @@ impl Pipeline {
             let (reader, writer) = tokio::io::split(&mut self.stream);
             // The reader holds one more request outside the channel.
             let (written, in_flight) = mpsc::channel(MAX_IN_FLIGHT_REQUESTS - 1);
-            let writing = write_requests(writer, (first, &mut *queue), written, timeout, self.reauthenticate_at);
+            let writing = write_requests(writer, first, &mut *queue, written, timeout, self.reauthenticate_at);
             (next, ()) = tokio::try_join!(writing, read_responses(reader, in_flight, timeout))?;
         }
         Ok(())
@@ -102,7 +102,8 @@ fn is_due(deadline: Option<Instant>) -> bool {
 /// Returns the first request that must wait for re-authentication, or `None` once the queue is closed.
 async fn write_requests(
     mut writer: impl AsyncWrite + Unpin,
-    (mut request, queue): (Outgoing, &mut mpsc::Receiver<Outgoing>),
+    mut request: Outgoing,
+    queue: &mut mpsc::Receiver<Outgoing>,
     in_flight: mpsc::Sender<Pending>,
     timeout: Duration,
     reauthenticate_at: Option<Instant>,

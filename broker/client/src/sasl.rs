@@ -37,7 +37,8 @@ where
         return Err(rejected(response.error, message));
     }
     let mut login = Login::new(*mechanism, credentials.clone(), random_text(rand::random()));
-    let (mut challenge, mut id_matches) = (Bytes::new(), response_id == id);
+    let mut challenge = Bytes::new();
+    let mut id_matches = response_id == id;
     let mut lifetime_ms = 0;
     loop {
         if !id_matches {
@@ -61,7 +62,9 @@ where
         if response.error != 0 {
             return Err(rejected(response.error, response.message));
         }
-        (challenge, id_matches, lifetime_ms) = (response.token, response_id == id, response.lifetime_ms);
+        challenge = response.token;
+        id_matches = response_id == id;
+        lifetime_ms = response.lifetime_ms;
     }
 }
 

@@ -20,7 +20,9 @@ pub async fn send(
     key: &ShareKey,
     request: &StateRequest,
 ) -> Result<Result<ShareState, ApiError>, Error> {
-    let (group_id, topic_id, partition) = (key.group.to_string(), key.topic.0, key.partition);
+    let group_id = key.group.to_string();
+    let topic_id = key.topic.0;
+    let partition = key.partition;
     let malformed = || Error::InvalidMessage("the share coordinator's response is invalid".to_owned());
     macro_rules! exchange {
         ($api:ident::{$request:ident, $topic:ident}, $partition:expr) => {{
@@ -50,7 +52,8 @@ pub async fn send(
             if !state.batches.windows(2).all(|pair| pair[0].last < pair[1].first) {
                 return Err(malformed());
             }
-            (state.state_epoch, state.start_offset) = (found.state_epoch, found.start_offset);
+            state.state_epoch = found.state_epoch;
+            state.start_offset = found.start_offset;
         }
         StateRequest::Write(ref change) => {
             exchange!(write::{WriteShareGroupStateRequest, WriteStateData}, written(partition, change));
@@ -61,8 +64,10 @@ pub async fn send(
         StateRequest::Summary => {
             let data = summary::PartitionData { partition, leader_epoch: -1 };
             let found = exchange!(summary::{ReadShareGroupStateSummaryRequest, ReadStateSummaryData}, data);
-            (state.state_epoch, state.leader_epoch) = (found.state_epoch, found.leader_epoch);
-            (state.start_offset, state.delivery_complete_count) = (found.start_offset, found.delivery_complete_count);
+            state.state_epoch = found.state_epoch;
+            state.leader_epoch = found.leader_epoch;
+            state.start_offset = found.start_offset;
+            state.delivery_complete_count = found.delivery_complete_count;
         }
     }
     Ok(Ok(state))

@@ -278,7 +278,8 @@ fn check_group(change: &ConfigChange, image: &Image, live: &LiveConfig) -> Resul
 /// A member must be able to send more than one heartbeat within its session.
 fn check_sessions(values: &BTreeMap<String, String>, number: &dyn Fn(&str) -> Option<i64>) -> Result<(), ApiError> {
     for kind in ["consumer", "share", "streams"] {
-        let (session, heartbeat) = (format!("{kind}.session.timeout.ms"), format!("{kind}.heartbeat.interval.ms"));
+        let session = format!("{kind}.session.timeout.ms");
+        let heartbeat = format!("{kind}.heartbeat.interval.ms");
         let value = |key: &str| {
             let inherited = || group::synonym(key).and_then(number);
             values.get(key).and_then(|v| v.trim().parse::<i64>().ok()).or_else(inherited)

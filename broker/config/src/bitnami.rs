@@ -35,7 +35,8 @@ impl Users {
                     .map(|text| text.split(separators).filter(|s| !s.is_empty()).collect())
                     .unwrap_or_default()
             };
-            let (names, secrets) = (list(users), list(passwords));
+            let names = list(users);
+            let secrets = list(passwords);
             if names.len() != secrets.len() {
                 return Err(format!(
                     "{users} has {} entries, and {passwords} has {}; give each user one password",
@@ -57,7 +58,9 @@ impl Users {
     pub fn login_modules(&self, controller_listeners: &[&str]) -> JaasFile {
         let mut file = JaasFile::default();
         file.add_server(None, self.inter_broker.as_ref(), &self.clients);
-        controller_listeners.iter().for_each(|name| file.add_server(Some(name), self.controller.as_ref(), &[]));
+        for name in controller_listeners.iter() {
+            file.add_server(Some(name), self.controller.as_ref(), &[]);
+        }
         file
     }
 

@@ -223,8 +223,9 @@ fn endpoints(
     let aws = (roles.broker && aws::has_tls(read)).then(|| (aws::AWS_LISTENER.to_owned(), Protocol::SaslSsl));
     let console =
         (roles.broker && console::has_tls(read)).then(|| (console::CONSOLE_LISTENER.to_owned(), Protocol::SaslSsl));
-    let own = Vec::from_iter(aws.into_iter().chain(console).chain(tls_listeners));
-    let declared = Vec::from_iter(map.keys().map(String::as_str).chain([aws::AWS_LISTENER, console::CONSOLE_LISTENER]));
+    let own: Vec<_> = aws.into_iter().chain(console).chain(tls_listeners).collect();
+    let declared: Vec<_> =
+        map.keys().map(String::as_str).chain([aws::AWS_LISTENER, console::CONSOLE_LISTENER]).collect();
     crate::listener_prefix::check(settings, &declared, &own)?;
     let tls_listeners = own.into_iter().filter(|(_, protocol)| protocol.has_tls()).collect();
     let (controllers_advertised, advertised) = advertised.into_iter().partition(is_controller);
@@ -299,7 +300,8 @@ const ORDERED: &[(&str, &str)] = &[
 
 fn check_ranges(read: &Reader<'_>) -> Result<(), String> {
     for (low, high) in ORDERED {
-        let (a, b): (i64, i64) = (read.number(low), read.number(high));
+        let a: i64 = read.number(low);
+        let b: i64 = read.number(high);
         if a > b {
             return Err(format!("{low}={a} must not be greater than {high}={b}"));
         }
@@ -310,15 +312,15 @@ fn check_ranges(read: &Reader<'_>) -> Result<(), String> {
             return Err(format!("{key}={}: must be -1 for no limit, or at least 1", value.unwrap_or_default()));
         }
     }
-    let (heartbeat, session): (i64, i64) =
-        (read.number("broker.heartbeat.interval.ms"), read.number("broker.session.timeout.ms"));
+    let heartbeat: i64 = read.number("broker.heartbeat.interval.ms");
+    let session: i64 = read.number("broker.session.timeout.ms");
     if heartbeat < 1 || heartbeat * 2 > session {
         return Err(format!(
             "broker.heartbeat.interval.ms={heartbeat} must be between 1 and half of broker.session.timeout.ms={session}"
         ));
     }
-    let (queued, largest): (i64, i64) =
-        (read.number("queued.max.request.bytes"), read.number("socket.request.max.bytes"));
+    let queued: i64 = read.number("queued.max.request.bytes");
+    let largest: i64 = read.number("socket.request.max.bytes");
     if queued > 0 && queued < largest {
         return Err(format!(
             "queued.max.request.bytes={queued} must not be less than socket.request.max.bytes={largest}; use -1 to derive it"

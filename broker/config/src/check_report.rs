@@ -9,7 +9,8 @@ use crate::settings::{Settings, definition};
 /// One line for each setting, and whether the node accepts them. `refused` are the errors of single settings. Values
 /// are left out, because a provider may have supplied a secret.
 pub fn check_report(settings: Settings, mut refused: Vec<ConfigError>) -> (String, bool) {
-    let (mut lines, without_effect) = (Vec::new(), settings.without_effect());
+    let mut lines = Vec::new();
+    let without_effect = settings.without_effect();
     for (key, set) in settings.iter() {
         if without_effect.contains(&key) {
             lines.push(("ignored", format!("{key} ({}): has no effect in Millrace", set.source)));

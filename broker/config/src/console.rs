@@ -22,7 +22,8 @@ pub struct ConsoleConfig {
 }
 
 pub(super) fn console(read: &Reader<'_>, listeners: &[Listener]) -> Result<ConsoleConfig, String> {
-    let allowed_hosts = Vec::from_iter(read.list("console.allowed.hosts").iter().map(|host| host.to_ascii_lowercase()));
+    let allowed_hosts: Vec<_> =
+        read.list("console.allowed.hosts").iter().map(|host| host.to_ascii_lowercase()).collect();
     if let Some(bad) = allowed_hosts.iter().find(|host| !is_name(host)) {
         return Err(format!("console.allowed.hosts: {bad} is not a host name; omit the scheme, port and wildcards"));
     }

@@ -120,7 +120,8 @@ pub fn broker(config: &LiveConfig) -> Vec<Entry> {
             entry(def, def.name, value, synonyms, def.dynamic == Dynamic::ReadOnly)
         })
         .collect();
-    let (own, dynamic) = (config.settings().iter().map(|(key, _)| key.to_owned()), config.broker_values());
+    let own = config.settings().iter().map(|(key, _)| key.to_owned());
+    let dynamic = config.broker_values();
     let is_authorizer_key = |key: &str| AUTHORIZER_KEYS.contains(&key);
     let is_other = |key: &String| broker::find(key).is_none() || is_authorizer_key(key);
     let others: BTreeSet<String> = own.chain(dynamic.into_keys()).filter(is_other).collect();

@@ -89,7 +89,8 @@ impl LiveConfig {
     pub fn update(&self, image: &Image) -> bool {
         let old = self.dynamic.load_full();
         let same = |a: &Values, b: Option<&Values>| b.map_or(a.is_empty(), |b| Arc::ptr_eq(a, b));
-        let (broker, cluster) = (image.broker_config(self.node_id), image.cluster_config());
+        let broker = image.broker_config(self.node_id);
+        let cluster = image.cluster_config();
         let pending_revision = revision_overlay::pending_revision(image, self.node_id);
         if same(&old.broker, broker) && same(&old.committed, cluster) && old.pending_revision == pending_revision {
             return false;
@@ -213,8 +214,10 @@ impl LiveConfig {
 
 /// A warning if the cluster-wide `min.insync.replicas` overrides a different static value.
 pub(super) fn min_isr_warning(settings: &Settings, cluster: &BTreeMap<String, String>) -> Option<String> {
-    let (own, committed) = (settings.explicit(MIN_ISR)?, cluster.get(MIN_ISR)?);
-    let (value, source) = (own.value.trim(), &own.source);
+    let own = settings.explicit(MIN_ISR)?;
+    let committed = cluster.get(MIN_ISR)?;
+    let value = own.value.trim();
+    let source = &own.source;
     (value != committed.trim()).then(|| {
         format!(
             "{MIN_ISR}={value} ({source}) has no effect, the cluster's is {committed}; change that one: kafka-configs.sh --alter --entity-type brokers --entity-default --add-config {MIN_ISR}={value}"

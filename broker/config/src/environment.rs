@@ -98,7 +98,8 @@ fn unescaped(key: &str, value: String) -> String {
     if !key.ends_with("sasl.jaas.config") {
         return value;
     }
-    let (mut in_quotes, mut is_escaped) = (false, false);
+    let mut in_quotes = false;
+    let mut is_escaped = false;
     let is_kept = |c: &char| {
         in_quotes ^= *c == '"' && !is_escaped;
         is_escaped = in_quotes && *c == '\\' && !is_escaped;

@@ -54,7 +54,8 @@ fn addresses(values: &mut BTreeMap<String, Setting>) -> Vec<(String, String)> {
     let applies = !values.contains_key("listeners") && values.get("advertised.listeners").is_none_or(is_plaintext);
     let mut notice = "has no effect, because listeners are set".to_owned();
     if let Some(Setting { source, .. }) = old.iter().flatten().next().filter(|_| applies) {
-        let (host, port) = (host.unwrap_or_default(), port.unwrap_or("9092"));
+        let host = host.unwrap_or_default();
+        let port = port.unwrap_or("9092");
         let mut set = |key: &str, host: &str, port: &str| {
             let host = if host.contains(':') && !host.starts_with('[') { format!("[{host}]") } else { host.to_owned() };
             let new = Setting { value: format!("PLAINTEXT://{host}:{port}"), source: source.clone() };

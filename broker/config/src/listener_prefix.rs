@@ -16,9 +16,12 @@ pub(super) fn check(settings: &Settings, declared: &[&str], own: &[(String, Prot
         if declared.iter().any(|known| known.eq_ignore_ascii_case(name)) {
             continue;
         }
-        let applies = |protocol: Protocol| match setting.starts_with("ssl.") {
-            true => protocol.has_tls(),
-            false => protocol.has_sasl() && (setting.contains("sasl.") || setting.ends_with("reauth.ms")),
+        let applies = |protocol: Protocol| {
+            if setting.starts_with("ssl.") {
+                protocol.has_tls()
+            } else {
+                protocol.has_sasl() && (setting.contains("sasl.") || setting.ends_with("reauth.ms"))
+            }
         };
         for (listener, _) in own.iter().filter(|(_, protocol)| applies(*protocol)) {
             let intended = format!("listener.name.{}.{setting}", listener.to_ascii_lowercase());

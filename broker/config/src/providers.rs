@@ -34,7 +34,8 @@ pub fn resolve(
     let names = own.get(PROVIDERS).map(|set| list_items(&set.value)).unwrap_or_default();
     let mut keys = Vec::new();
     for (key, set) in values {
-        let (mut resolved, mut rest) = (String::new(), &*set.value);
+        let mut resolved = String::new();
+        let mut rest = &*set.value;
         while let Some((before, (placeholder, after))) =
             rest.split_once("${").and_then(|(a, b)| Some((a, b.split_once('}')?)))
         {

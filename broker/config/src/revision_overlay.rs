@@ -12,7 +12,8 @@ pub(super) const MIN_ISR: &str = "min.insync.replicas";
 
 /// This broker's revision, if it differs from the cluster's. The inner `None` means no configuration.
 pub fn pending_revision(image: &Image, node_id: NodeId) -> Option<Option<RevisionId>> {
-    let (own, all) = (image.revision_for(node_id), image.configurations().applied().current.as_ref());
+    let own = image.revision_for(node_id);
+    let all = image.configurations().applied().current.as_ref();
     (own != all).then(|| own.cloned())
 }
 

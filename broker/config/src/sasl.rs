@@ -117,9 +117,10 @@ fn listener(read: &Reader<'_>, name: &str) -> Result<SaslListener, String> {
             "listener {name} has PLAIN enabled and no users for it; name them in {key}, as user_alice=\"…\", or leave PLAIN out of {MECHANISMS}"
         ));
     }
-    let tokens = match mechanisms.contains(&Mechanism::OauthBearer) {
-        true => tokens(read, name, mechanisms.contains(&Mechanism::AwsMskIam))?,
-        false => None,
+    let tokens = if mechanisms.contains(&Mechanism::OauthBearer) {
+        tokens(read, name, mechanisms.contains(&Mechanism::AwsMskIam))?
+    } else {
+        None
     };
     Ok(SaslListener { lifetimes: lifetimes(read, name, &mechanisms), mechanisms, plain, tokens })
 }

@@ -97,7 +97,7 @@ impl Settings {
     fn correct_listener_variables(&mut self) {
         let lists = ["listeners", "advertised.listeners", "controller.listener.names"].map(|key| self.value(key));
         let items = lists.into_iter().flat_map(config::list_items);
-        let names = Vec::from_iter(items.filter_map(|item| item.split("://").next()).map(str::to_ascii_lowercase));
+        let names: Vec<_> = items.filter_map(|item| item.split("://").next()).map(str::to_ascii_lowercase).collect();
         let variables = self.iter().filter(|(_, set)| matches!(set.source, Source::Environment(_)));
         let corrected =
             variables.filter_map(|(key, _)| Some((key.to_owned(), environment::listener_key(key, &names)?)));

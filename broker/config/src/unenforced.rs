@@ -37,7 +37,8 @@ pub(super) fn find(settings: &Settings, read: &Reader<'_>, protocols: &[Protocol
     let is_set = |key: &str| settings.explicit(key).is_some_and(|set| !set.value.is_empty());
     let no_authorizer = read.optional("authorizer.class.name").is_none();
     let no_listener = |has: fn(Protocol) -> bool| !protocols.is_empty() && !protocols.iter().copied().any(has);
-    let (no_tls, no_sasl) = (no_listener(Protocol::has_tls), no_listener(Protocol::has_sasl));
+    let no_tls = no_listener(Protocol::has_tls);
+    let no_sasl = no_listener(Protocol::has_sasl);
     let sasl = "a SASL_SSL or SASL_PLAINTEXT listener";
     let is_alone = is_alone(read);
     let rules = [

@@ -50,7 +50,7 @@ impl Plot {
                 points.iter().filter_map(|point| Some((-(now - point.at).as_secs_f64(), value(point)? / unit))),
             )
         };
-        let lines = Vec::from_iter(self.series.iter().map(line));
+        let lines: Vec<_> = self.series.iter().map(line).collect();
         let span = (now - points.front()?.at).as_secs_f64().clamp(MIN_SPAN_SECONDS, WINDOW.as_secs_f64());
         let area = SVGBackend::with_string(svg, SIZE).into_drawing_area();
         let mut chart = ChartBuilder::on(&area);

@@ -29,7 +29,8 @@ impl Reading {
     pub async fn take(client: &Client, host: &dyn Host) -> Result<Reading, Error> {
         let metadata = client.topics(&[]).await?;
         let ends = client.list_offsets(&metadata, |_, _| true, LATEST).await.ok();
-        let (at, counters) = (Instant::now(), host.counters());
+        let at = Instant::now();
+        let counters = host.counters();
         let mut dirs = Vec::new();
         for broker in client.brokers().await? {
             dirs.extend(client.describe_log_dirs(&broker).await.unwrap_or_default());
@@ -110,13 +111,15 @@ fn appended(before: &Offsets, now: &Offsets) -> i64 {
 /// Of the requests between two readings, interpolated within a bucket. `None` if there were none.
 fn quantile_ms(before: &[(f64, u64)], now: &[(f64, u64)], share: f64) -> Option<f64> {
     let earlier = before.iter().map(|(_, count)| *count).chain(std::iter::repeat(0));
-    let buckets = Vec::from_iter(now.iter().zip(earlier).map(|((bound, b), a)| (*bound, b.saturating_sub(a) as f64)));
-    let (mut rank, mut lower) = (share * buckets.iter().map(|(_, count)| count).sum::<f64>(), 0.0);
+    let buckets: Vec<_> = now.iter().zip(earlier).map(|((bound, b), a)| (*bound, b.saturating_sub(a) as f64)).collect();
+    let mut rank = share * buckets.iter().map(|(_, count)| count).sum::<f64>();
+    let mut lower = 0.0;
     for (upper, count) in buckets {
         if count > 0.0 && rank <= count {
             return Some(1000.0 * (lower + (upper - lower) * rank / count));
         }
-        (rank, lower) = (rank - count, upper);
+        rank -= count;
+        lower = upper;
     }
     None
 }

@@ -109,7 +109,7 @@ impl Sessions {
 
     pub fn insert(&self, id: &str, session: Session) -> Result<Arc<Session>, Error> {
         let mut all = self.0.lock();
-        let own = Vec::from_iter(all.iter().filter(|(_, other)| other.principal == session.principal));
+        let own: Vec<_> = all.iter().filter(|(_, other)| other.principal == session.principal).collect();
         let oldest = own.iter().min_by_key(|(_, other)| other.created).map(|(id, _)| (*id).clone());
         if let Some(oldest) = oldest.filter(|_| own.len() >= MAX_SESSIONS_PER_USER) {
             all.remove(&oldest);
@@ -131,7 +131,9 @@ impl Sessions {
     pub fn expire(&self) {
         let mut all = self.0.lock();
         all.retain(|_, session| session.is_live());
-        all.values().for_each(|session| session.close_old_connections());
+        for session in all.values() {
+            session.close_old_connections();
+        }
     }
 }
 

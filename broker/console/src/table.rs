@@ -35,7 +35,8 @@ impl Table {
             Some(column) => rows.sort_by(|a, b| compare(&b[column], &a[column])),
             None => rows.sort_by(|a, b| compare(&a[sort], &b[sort])),
         }
-        let (matching, pages) = (rows.len(), rows.len().div_ceil(ROWS_PER_PAGE).max(1));
+        let matching = rows.len();
+        let pages = rows.len().div_ceil(ROWS_PER_PAGE).max(1);
         let page = params.number("page")?.unwrap_or(1_usize).clamp(1, pages);
         let rows = rows.into_iter().skip((page - 1) * ROWS_PER_PAGE).take(ROWS_PER_PAGE).collect();
         Ok(Table { rows, all, matching, page, pages, sort: sort.to_owned() })

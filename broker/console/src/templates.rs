@@ -47,14 +47,15 @@ fn with(url: &str, fields: Kwargs) -> Result<String, Error> {
 /// Exact, with thousands separators.
 fn count(value: i64) -> String {
     let digits = value.unsigned_abs().to_string();
-    let groups = Vec::from_iter(digits.as_bytes().rchunks(3).rev().map(String::from_utf8_lossy));
+    let groups: Vec<_> = digits.as_bytes().rchunks(3).rev().map(String::from_utf8_lossy).collect();
     format!("{}{}", if value < 0 { "-" } else { "" }, groups.join(","))
 }
 
 fn scaled(mut value: f64, step: f64, units: &[&str]) -> String {
     let mut unit = 0;
     while value.abs() >= step && unit + 1 < units.len() {
-        (value, unit) = (value / step, unit + 1);
+        value = value / step;
+        unit += 1;
     }
     let decimals = if value.abs() < 1.0 { 2 } else { usize::from(value.abs() < 100.0) };
     let number = format!("{value:.decimals$}");

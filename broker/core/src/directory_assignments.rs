@@ -98,7 +98,8 @@ impl DirectoryAssignments {
                  `millrace operation cancel <ID>`"
             );
         }
-        (self.had_space, self.operation) = (has_space, operation);
+        self.had_space = has_space;
+        self.operation = operation;
     }
 
     /// The local replicas of the topics that have changed since the verified image.
@@ -113,7 +114,8 @@ impl DirectoryAssignments {
     /// Replicas whose directory in the metadata is wrong or unassigned.
     fn unreported(&self, image: &Image) -> Vec<DirAssignment> {
         let mut dirs: BTreeMap<DirId, Vec<(TopicId, i32)>> = BTreeMap::new();
-        let (mut count, withdrawn) = (0, self.withdrawn.borrow());
+        let mut count = 0;
+        let withdrawn = self.withdrawn.borrow();
         // A replica that failed on its own keeps its assignment. One in a failed directory is still reported, because
         // the controller takes only the replicas assigned to that directory offline.
         let offline: BTreeSet<DirId> =

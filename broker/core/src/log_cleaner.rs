@@ -59,7 +59,8 @@ impl Drop for Cleaner {
 
 impl Worker {
     fn run(mut self) {
-        let (mut ended, mut has_more) = (Instant::now(), false);
+        let mut ended = Instant::now();
+        let mut has_more = false;
         while self.sleep_until(Instant::now()) {
             let options = self.broker.config.current().cleaner;
             let due = ended
@@ -88,7 +89,8 @@ impl Worker {
     /// Gives each due log one pass. Returns whether any needs another.
     fn round(&mut self) -> bool {
         let broker = self.broker.clone();
-        let (stats, mut due) = (&broker.metrics.cleaner, Vec::new());
+        let stats = &broker.metrics.cleaner;
+        let mut due = Vec::new();
         let mut compacted = broker.replicas.partitions();
         compacted.retain(|partition| partition.log().config().cleanup_policy.compact && partition.failure().is_none());
         let keys: BTreeSet<PartitionKey> = compacted.iter().map(|partition| partition.key()).collect();

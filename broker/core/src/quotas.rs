@@ -28,7 +28,8 @@ impl Charge {
         let client = client.unwrap_or_default();
         let now_ms = || Clock.monotonic_ms();
         let meters = node.quotas().meters(&conn.meters, conn.principal().name(), client, now_ms)?;
-        let (node, conn) = (node.clone(), conn.clone());
+        let node = node.clone();
+        let conn = conn.clone();
         Some(Arc::new(Self { node, conn, meters, waived: AtomicBool::new(false) }))
     }
 

@@ -22,8 +22,11 @@ impl Waiters for Nobody {
 pub fn load(records: impl Iterator<Item = (Bytes, Option<Bytes>)>) {
     let images = watch::Sender::default();
     let mut shard = Shard::<Nobody>::new(Arc::new(GroupSettings::default()), Box::new(|| [1; 16]), images.subscribe());
-    let (now, mut out) = (Now { wall_ms: 0, monotonic_ms: 0 }, Effects::default());
-    records.for_each(|(key, value)| drop(shard.replay(Some(key), value, now.wall_ms)));
+    let now = Now { wall_ms: 0, monotonic_ms: 0 };
+    let mut out = Effects::default();
+    for (key, value) in records {
+        drop(shard.replay(Some(key), value, now.wall_ms));
+    }
     shard.loaded(now, &mut out);
     for group in shard.list(&ListFilter::default()) {
         let id = &group.group_id;

@@ -59,7 +59,8 @@ impl PartitionLog {
     /// The updated marks, or none if retention does not need them: a batch between two with timestamps expires with the
     /// later one.
     pub(crate) fn append_times_if_needed(&self, high_watermark: i64, now_ms: i64) -> Result<AppendTimes, StoreError> {
-        let (config, log_start) = (self.config(), self.log_start());
+        let config = self.config();
+        let log_start = self.log_start();
         if config.cleanup_policy.delete && config.retention_ms >= 0 && high_watermark > log_start {
             for offset in [high_watermark - 1, log_start] {
                 if self.batch_from(offset)?.is_some_and(|batch| batch.max_timestamp < 0) {
@@ -73,11 +74,14 @@ impl PartitionLog {
     /// Marks the batches below `high_watermark` as appended by now, and returns all marks. `None` until the cluster's
     /// feature level allows storing them.
     pub(crate) fn append_times(&self, high_watermark: i64, now_ms: i64) -> Result<Option<AppendTimes>, StoreError> {
-        let (location, config, log_start) = (self.location(), self.config(), self.log_start());
+        let location = self.location();
+        let config = self.config();
+        let log_start = self.log_start();
         if !location.dir.stores_append_times() {
             return Ok(None);
         }
-        let (rows, plog) = (location.dir.rows()?, location.plog.id());
+        let rows = location.dir.rows()?;
+        let plog = location.plog.id();
         let stored = rows::get_append_times(&*rows, plog)?;
         let decode =
             |&[end, epoch, time_ms]: &[i64; 3]| Some(Mark { end, leader_epoch: epoch.try_into().ok()?, time_ms });

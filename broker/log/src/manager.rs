@@ -259,7 +259,9 @@ impl LogManager {
             from = Some(current);
             Ok(plog)
         })?;
-        from.iter().for_each(|slot| self.discard(slot));
+        for slot in from.iter() {
+            self.discard(slot);
+        }
         Ok(())
     }
 

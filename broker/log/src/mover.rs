@@ -154,10 +154,11 @@ impl LogCopy {
             })?;
             rows::put_assignment(&mut batch, self.plog.id(), &current);
             let to = self.slot();
-            match manager.replace_slot(self.key, &self.from, to, || self.dir.rows()?.write(batch, true))? {
-                true => Ok(LogLocation::new(self.dir.clone(), self.plog.clone())),
+            if manager.replace_slot(self.key, &self.from, to, || self.dir.rows()?.write(batch, true))? {
+                Ok(LogLocation::new(self.dir.clone(), self.plog.clone()))
+            } else {
                 // The log was concurrently removed, recreated or moved.
-                false => Err(StoreError::Closed),
+                Err(StoreError::Closed)
             }
         })
     }

@@ -31,8 +31,11 @@ impl LogManager {
         logs: impl Iterator<Item = &'a Arc<PartitionLog>>,
         limit_bytes: u64,
     ) -> Result<(), StoreError> {
-        self.dirs().iter().for_each(|dir| dir.reset_producer_count());
-        let (mut waiting, mut unstored) = (Vec::new(), 0);
+        for dir in self.dirs().iter() {
+            dir.reset_producer_count();
+        }
+        let mut waiting = Vec::new();
+        let mut unstored = 0;
         for log in logs {
             log.try_state(|state, end| {
                 if state.producers.is_empty() {
@@ -79,7 +82,9 @@ impl PartitionLog {
     /// Visits all producers in no order; may block on disk. Appends continue while the cold ones are read.
     pub(crate) fn for_each_producer(&self, visit: &mut dyn FnMut(i64, &Producer)) -> Result<(), StoreError> {
         let (producers, location) = self.with_state(|state| (state.producers.clone(), self.location()))?;
-        producers.iter().for_each(|(id, producer)| visit(id, producer));
+        for (id, producer) in producers.iter() {
+            visit(id, producer);
+        }
         for_each_cold(&producers, &location, visit)
     }
 
@@ -90,7 +95,8 @@ impl PartitionLog {
             (state.producers.expire(now_ms, expiration_ms, stored_end), state.producers.has_cold())
         });
         let (mut removed, may_have_rows) = in_memory.unwrap_or((0, true));
-        let (location, mut next) = (self.location(), may_have_rows.then_some(0));
+        let location = self.location();
+        let mut next = may_have_rows.then_some(0);
         while let Some(from) = next.take() {
             let mut expired = Vec::new();
             rows::visit_producers(&*location.dir.rows()?, (location.plog.id(), from), &mut |id, producer| {
@@ -135,7 +141,9 @@ fn delete_cold(
     ids: &[i64],
     is_expired: impl Fn(Producer) -> bool,
 ) -> Result<usize, StoreError> {
-    let (rows, plog, mut out) = (location.dir.rows()?, location.plog.id(), KvBatch::default());
+    let rows = location.dir.rows()?;
+    let plog = location.plog.id();
+    let mut out = KvBatch::default();
     for id in ids.iter().filter(|id| producers.is_cold(**id)) {
         if rows::get_producer(&*rows, plog, *id)?.is_some_and(&is_expired) {
             rows::delete_producer(&mut out, plog, *id);

@@ -37,7 +37,8 @@ impl LogState {
     /// Loads the state at the end of `plog`. The flag is true if the rows describe offsets beyond the end; they must
     /// then be rewritten before the next append, and no producer is cold.
     pub fn load(plog: &dyn Plog, rows: &dyn Kv) -> Result<(LogState, bool), StoreError> {
-        let (bounds, tail) = (plog.bounds(), plog.tail());
+        let bounds = plog.bounds();
+        let tail = plog.tail();
         // Starts again if a segment is ingested meanwhile, because the rows that were read may then not fit together.
         for _ in 0..LOAD_ATTEMPTS {
             let before = rows::get_state(rows, plog.id())?;
@@ -49,7 +50,7 @@ impl LogState {
                 // The log was truncated, and the rows have not been rewritten yet, possibly because of a crash.
                 state.truncate(plog, bounds.end)?;
             } else {
-                state.replay((plog, rows), &tail, rows_end, bounds)?;
+                state.replay(plog, rows, &tail, rows_end, bounds)?;
             }
             if rows::get_state(rows, plog.id())? == before {
                 state.epochs.truncate_start(bounds.log_start);
@@ -65,7 +66,8 @@ impl LogState {
     /// Applies the batches from offset `from` on.
     fn replay(
         &mut self,
-        (plog, rows): (&dyn Plog, &dyn Kv),
+        plog: &dyn Plog,
+        rows: &dyn Kv,
         tail: &[Bytes],
         from: i64,
         bounds: Bounds,
@@ -133,7 +135,9 @@ impl LogState {
             rows::put_producer(out, plog, id, producer);
         }
         rows::put_marker_spans(out, plog, &self.transactions.spans);
-        self.transactions.aborted(0, i64::MAX).for_each(|txn| rows::put_aborted(out, plog, txn));
+        for txn in self.transactions.aborted(0, i64::MAX) {
+            rows::put_aborted(out, plog, txn);
+        }
     }
 }
 
@@ -188,7 +192,8 @@ pub struct LogDerive;
 impl Derive for LogDerive {
     fn derive(&self, plog: PlogId, batches: &[Bytes], rows: &dyn Kv, out: &mut KvBatch) -> Result<(), StoreError> {
         let mut state = rows::get_state(rows, plog)?.unwrap_or_default();
-        let (mut touched, mut completed) = (Producers::default(), Vec::new());
+        let mut touched = Producers::default();
+        let mut completed = Vec::new();
         for bytes in batches {
             let Some(batch) = BatchView::new(bytes) else {
                 continue;
@@ -212,7 +217,9 @@ impl Derive for LogDerive {
         rows::put_state(out, plog, &state);
         if !completed.is_empty() {
             let mut spans = rows::get_marker_spans(rows, plog)?;
-            completed.iter().enumerate().for_each(|(index, txn)| spans.add(*txn, index == 0));
+            for (index, txn) in completed.iter().enumerate() {
+                spans.add(*txn, index == 0);
+            }
             rows::put_marker_spans(out, plog, &spans);
             completed
                 .into_iter()

@@ -75,7 +75,8 @@ fn check(
 ) -> Result<Option<Validated>, AppendError> {
     let size = single_batch_size(records, spec.api_version)?;
     let view = validate_header(&records[..size], spec)?;
-    let (codec, control) = (view.codec(), view.is_control());
+    let codec = view.codec();
+    let control = view.is_control();
     let target = topic_compression(spec.config).filter(|to| to.id() != codec && !(control && codec == 0));
     let max_scanned = if target.is_some() { max_recompressed } else { max_scanned };
     let summary = match codec {
@@ -179,7 +180,8 @@ fn validate_header<'a>(bytes: &'a [u8], spec: ValidateSpec<'_>) -> Result<BatchV
     }
     if client && view.has_producer_id() && view.producer_epoch() < 0 {
         // Kafka reports a negative epoch as older than "no epoch".
-        let (producer_id, epoch) = (view.producer_id(), view.producer_epoch());
+        let producer_id = view.producer_id();
+        let epoch = view.producer_epoch();
         return Err(AppendError::InvalidProducerEpoch { producer_id, epoch, current: -1 });
     }
     if view.is_log_append_time() {
@@ -302,9 +304,10 @@ fn recompress(
     let mut out = BytesMut::with_capacity(records.len());
     out.extend_from_slice(header);
     let max_payload = limit.saturating_sub(HEADER_LEN);
-    let encoded = match summary.has_consecutive_deltas {
-        true => compression::recompress((codec, payload), summary.bytes, to, &mut out, max_payload),
-        false => compression::recompress_renumbered((codec, payload), to, &mut out, max_payload),
+    let encoded = if summary.has_consecutive_deltas {
+        compression::recompress((codec, payload), summary.bytes, to, &mut out, max_payload)
+    } else {
+        compression::recompress_renumbered((codec, payload), to, &mut out, max_payload)
     };
     encoded.map_err(|error| match error.kind() {
         // Compression stopped at the limit, so the final size, which Kafka reports, is unknown.

@@ -104,7 +104,8 @@ where
     S: Service,
 {
     pub fn new(io: IO, conn: Arc<Conn>, shared: Arc<Shared<S>>) -> Self {
-        let (now, times) = (Instant::now(), shared.times);
+        let now = Instant::now();
+        let times = shared.times;
         let first_check = if conn.is_authenticated() { times.idle } else { times.idle.min(times.auth) };
         Self {
             io,
@@ -182,7 +183,8 @@ where
     }
 
     fn count_written(&mut self, bytes: usize) {
-        let (service, conn) = (&self.shared.service, &self.conn);
+        let service = &self.shared.service;
+        let conn = &self.conn;
         self.timings.on_written(bytes, self.now, |timing| service.served(conn, &timing));
     }
 
@@ -460,7 +462,8 @@ where
         let frame: BytesMut = self.reader.take();
         let reservation = self.reservation.take();
         self.progress = None;
-        let (service, conn) = (&self.shared.service, &self.conn);
+        let service = &self.shared.service;
+        let conn = &self.conn;
         let started = catch_unwind(AssertUnwindSafe(|| service.dispatch(conn, frame)));
         match started {
             Err(_) => self.complete_in_order(Outcome::Panicked),

@@ -60,7 +60,8 @@ impl ConnectionLimiter {
 
     fn with_window(limits: ConnLimits, window: Duration) -> Arc<Self> {
         let counts = Counts { open: 0, per_ip: HashMap::new(), window: Instant::now(), accepted: 0 };
-        let (limits, counts) = (ArcSwap::from_pointee(limits), Mutex::new(counts));
+        let limits = ArcSwap::from_pointee(limits);
+        let counts = Mutex::new(counts);
         Arc::new(Self { limits, counts, capacity_changed: Notify::new(), window, log_limit: LogRateLimit::new() })
     }
 

@@ -205,7 +205,9 @@ impl<S: Service> Server<S> {
             let is_inter_broker = inner.options.inter_broker_listener.as_deref() == Some(&*name);
             let reserve = if is_inter_broker { INTER_BROKER_RESERVE } else { 0 };
             for socket in sockets {
-                let (listener, listener_limiter, tls) = (name.clone(), listener_limiter.clone(), tls.clone());
+                let listener = name.clone();
+                let listener_limiter = listener_limiter.clone();
+                let tls = tls.clone();
                 let acceptor = Acceptor { listener, socket, listener_limiter, reserve, tls };
                 tasks.spawn(critical("kafka-listener", accept_loop(inner.clone(), tasks.clone(), acceptor)));
             }
@@ -217,7 +219,8 @@ impl<S: Service> Server<S> {
     pub fn connect_in_process(&self) -> DuplexStream {
         let (client, server) = tokio::io::duplex(IN_PROCESS_BUFFER_BYTES);
         let inner = self.inner.clone();
-        let (id, address) = (inner.next_id.fetch_add(1, Ordering::Relaxed), SocketAddr::from(([127, 0, 0, 1], 0)));
+        let id = inner.next_id.fetch_add(1, Ordering::Relaxed);
+        let address = SocketAddr::from(([127, 0, 0, 1], 0));
         let conn = inner.conn(id, IN_PROCESS_LISTENER.into(), (address, address), Principal::in_process());
         self.tasks.spawn(async move { inner.run(&mut inner.connection(server, conn)).await });
         client
@@ -317,14 +320,15 @@ async fn accept_loop<S: Service>(inner: Arc<Inner<S>>, tasks: TaskTracker, accep
                     continue;
                 };
                 let inner = inner.clone();
-                let (listener, tls) = (acceptor.listener.clone(), acceptor.tls.clone());
+                let listener = acceptor.listener.clone();
+                let tls = acceptor.tls.clone();
                 // Taken here, because tasks start in any order and ids tell which of a follower's connections is newer.
                 let id = inner.next_id.fetch_add(1, Ordering::Relaxed);
                 tasks.spawn(async move {
                     match tls {
-                        None => serve(&inner, (id, listener), stream, peer).await,
+                        None => serve(&inner, id, listener, stream, peer).await,
                         // Boxed, so that plaintext connections do not pay for the size of this future.
-                        Some(tls) => Box::pin(serve_tls(&inner, &tls, (id, listener), (stream, peer))).await,
+                        Some(tls) => Box::pin(serve_tls(&inner, &tls, id, listener, stream, peer)).await,
                     }
                     drop((slots, ip_slot));
                 });
@@ -354,12 +358,7 @@ impl Acceptor {
     }
 }
 
-async fn serve<S: Service>(
-    inner: &Arc<Inner<S>>,
-    (id, listener): (u64, Arc<str>),
-    stream: TcpStream,
-    peer: SocketAddr,
-) {
+async fn serve<S: Service>(inner: &Arc<Inner<S>>, id: u64, listener: Arc<str>, stream: TcpStream, peer: SocketAddr) {
     let Ok(local) = configure_socket(&stream, &inner.options) else {
         // The peer disconnected after the accept.
         return;
@@ -370,8 +369,10 @@ async fn serve<S: Service>(
 async fn serve_tls<S: Service>(
     inner: &Arc<Inner<S>>,
     tls: &ListenerTls,
-    (id, listener): (u64, Arc<str>),
-    (stream, peer): (TcpStream, SocketAddr),
+    id: u64,
+    listener: Arc<str>,
+    stream: TcpStream,
+    peer: SocketAddr,
 ) {
     let Ok(local) = configure_socket(&stream, &inner.options) else {
         return;
@@ -425,7 +426,8 @@ impl<S: Service> Inner<S> {
 
     /// Serves a connection until it closes.
     async fn run<IO: AsyncRead + AsyncWrite + Unpin>(&self, connection: &mut Connection<IO, S>) {
-        let (id, peer) = (connection.conn().id, connection.conn().peer_addr);
+        let id = connection.conn().id;
+        let peer = connection.conn().peer_addr;
         let stats = &self.shared.stats;
         let listener = connection.conn().listener.clone();
         stats.count_open(&listener);

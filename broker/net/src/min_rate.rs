@@ -33,7 +33,8 @@ impl Progress {
         let new = received.saturating_sub(self.received);
         let earned = Duration::from_secs_f64(new as f64 / f64::from(min_rate.bytes_per_second));
         self.lag = (self.lag + (now - self.checked_at)).saturating_sub(earned);
-        (self.checked_at, self.received) = (now, received);
+        self.checked_at = now;
+        self.received = received;
         self.lag <= min_rate.grace
     }
 }

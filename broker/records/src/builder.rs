@@ -35,7 +35,9 @@ impl BatchBuilder {
 
     /// Marks the batch as written by an idempotent producer (KIP-98). May be called before or after appending.
     pub fn producer(mut self, id: i64, epoch: i16, base_sequence: i32) -> BatchBuilder {
-        (self.header.producer_id, self.header.producer_epoch, self.header.base_sequence) = (id, epoch, base_sequence);
+        self.header.producer_id = id;
+        self.header.producer_epoch = epoch;
+        self.header.base_sequence = base_sequence;
         self
     }
 
@@ -75,7 +77,8 @@ impl BatchBuilder {
         let header = &mut self.header;
         if header.count == 0 {
             self.buf.resize(HEADER_LEN, 0);
-            (header.base_timestamp, header.max_timestamp) = (timestamp, timestamp);
+            header.base_timestamp = timestamp;
+            header.max_timestamp = timestamp;
         }
         let timestamp_delta = timestamp.wrapping_sub(header.base_timestamp);
         encode_record(&mut self.buf, Record { timestamp_delta, offset_delta: header.count, key, value }, headers);

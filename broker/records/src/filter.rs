@@ -45,7 +45,9 @@ impl<'a> Unpacked<'a> {
             header.base_timestamp = horizon;
         }
         let shift = self.batch.base_timestamp().wrapping_sub(header.base_timestamp);
-        let (mut out, mut max_timestamp, mut records) = (BytesMut::zeroed(HEADER_LEN), NO_TIMESTAMP, self.records());
+        let mut out = BytesMut::zeroed(HEADER_LEN);
+        let mut max_timestamp = NO_TIMESTAMP;
+        let mut records = self.records();
         for keep in keep {
             let start = records.position();
             let record = records.next().ok_or(DecodeError::Truncated)??;
@@ -87,7 +89,8 @@ fn copy_record(out: &mut BytesMut, encoded: &[u8], record: Record<'_>, shift: i6
     read_varint(&mut source)?;
     let attributes = source.byte()?;
     read_varlong(&mut source)?;
-    let (delta, rest) = (record.timestamp_delta.wrapping_add(shift), &encoded[source.position() as usize..]);
+    let delta = record.timestamp_delta.wrapping_add(shift);
+    let rest = &encoded[source.position() as usize..];
     put_varint(out, (1 + varlong_len(delta) + rest.len()) as i32);
     out.put_u8(attributes);
     put_varlong(out, delta);

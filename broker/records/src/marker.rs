@@ -33,17 +33,21 @@ impl Marker {
             _ => return None,
         };
         let coordinator_epoch = i32::from_be_bytes(*record.value?.get(2..)?.first_chunk()?);
-        let (producer_id, producer_epoch) = (batch.producer_id(), batch.producer_epoch());
+        let producer_id = batch.producer_id();
+        let producer_epoch = batch.producer_epoch();
         Some(Marker { producer_id, producer_epoch, coordinator_epoch, committed })
     }
 
     /// Encodes the control batch. `timestamp` is in ms since 1970.
     pub fn encode(self, timestamp: i64) -> BytesMut {
-        let (key, [a, b, c, d]) = ([0, 0, 0, u8::from(self.committed)], self.coordinator_epoch.to_be_bytes());
-        let (mut payload, value) = (Vec::new(), [0, 0, a, b, c, d]);
+        let key = [0, 0, 0, u8::from(self.committed)];
+        let [a, b, c, d] = self.coordinator_epoch.to_be_bytes();
+        let mut payload = Vec::new();
+        let value = [0, 0, a, b, c, d];
         let record = Record { timestamp_delta: 0, offset_delta: 0, key: Some(&key), value: Some(&value) };
         put_record(&mut payload, record, &[]);
-        let (Marker { producer_id, producer_epoch, .. }, attributes) = (self, TRANSACTIONAL_BIT | CONTROL_BIT);
+        let Marker { producer_id, producer_epoch, .. } = self;
+        let attributes = TRANSACTIONAL_BIT | CONTROL_BIT;
         BatchHeader { attributes, producer_id, producer_epoch, ..BatchHeader::new(1, timestamp) }.encode(&payload)
     }
 }

@@ -30,14 +30,17 @@ pub(crate) struct Window {
 
 /// Decompresses one page of a payload of `count` records, starting at offset delta `first_delta`.
 pub(crate) fn decompress_window(
-    (codec, payload, count): (u8, &[u8], i32),
+    codec: u8,
+    payload: &[u8],
+    count: i32,
     first_delta: i64,
     limits: PageLimits,
 ) -> Result<Window, DecodeError> {
     let mut source = BufReader::new(decompressed(codec, payload).map_err(|_| DecodeError::Compression)?);
     let mut window = Window::default();
     for _ in 0..count {
-        let (start, out) = (window.bytes.len(), &mut window.bytes);
+        let start = window.bytes.len();
+        let out = &mut window.bytes;
         if window.count > 0 && start >= limits.bytes {
             window.is_partial = true;
             break;
@@ -46,7 +49,8 @@ pub(crate) fn decompress_window(
             copy(&mut source, 1, out)?;
         }
         let size = read_varint(&mut SliceSource::new(&out[start..]))?;
-        let (size, head_at) = (u64::try_from(size).map_err(|_| DecodeError::NegativeLength)?, out.len());
+        let size = u64::try_from(size).map_err(|_| DecodeError::NegativeLength)?;
+        let head_at = out.len();
         copy(&mut source, size.min(HEAD_BYTES), out)?;
         let mut head = SliceSource::new(&out[head_at..]);
         head.skip(1)?;

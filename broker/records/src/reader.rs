@@ -110,19 +110,21 @@ impl Batch {
     /// # Errors
     /// A record is malformed, or the first one exceeds `limits.record_bytes`.
     pub fn page(&self, from: i64, limits: PageLimits) -> Result<Page, DecodeError> {
-        let (view, mut page) = (self.view(), Page::default());
+        let view = self.view();
+        let mut page = Page::default();
         let first_delta = from.saturating_sub(view.base_offset());
         let (payload, count) = match view.codec() {
             _ if view.count() <= 0 => return Ok(page),
             0 => (self.bytes.slice_ref(view.payload()), view.count()),
             codec => {
-                let window = decompress_window((codec, view.payload(), view.count()), first_delta, limits)?;
+                let window = decompress_window(codec, view.payload(), view.count(), first_delta, limits)?;
                 page.is_partial = window.is_partial;
                 (window.bytes.into(), window.count)
             }
         };
         // Empty records and headers take many times their encoded size once they are decoded.
-        let (mut records, mut overhead) = (Records::new(&payload, count), 0);
+        let mut records = Records::new(&payload, count);
+        let mut overhead = 0;
         while let Some((record, headers)) = records.next_with_headers().transpose()? {
             if i64::from(record.offset_delta) < first_delta {
                 continue;

@@ -273,7 +273,9 @@ where
     put_nullable(out, record.key);
     put_nullable(out, record.value);
     put_varint(out, headers.len() as i32);
-    header_fields().for_each(|field| put_nullable(out, field));
+    for field in header_fields() {
+        put_nullable(out, field);
+    }
 }
 
 #[inline]

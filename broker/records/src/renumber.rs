@@ -24,7 +24,8 @@ impl<R: Read> Renumbered<R> {
     fn start_record(&mut self) -> Result<(), DecodeError> {
         let size = u64::try_from(read_varint(&mut self.from)?).map_err(|_| DecodeError::NegativeLength)?;
         let end = self.from.position() + size;
-        let (attributes, timestamp_delta) = (self.from.byte()?, read_varlong(&mut self.from)?);
+        let attributes = self.from.byte()?;
+        let timestamp_delta = read_varlong(&mut self.from)?;
         read_varint(&mut self.from)?;
         self.rest = end.checked_sub(self.from.position()).ok_or(DecodeError::Size)?;
         let fields = 1 + varlong_len(timestamp_delta) + varlong_len(self.next_delta.into());
@@ -49,7 +50,8 @@ impl<R: Read> Read for Renumbered<R> {
             filled += self.head.read(&mut out[filled..])?;
             let count = (out.len() - filled).min(usize::try_from(self.rest).unwrap_or(usize::MAX));
             self.from.reader.read_exact(&mut out[filled..filled + count])?;
-            (filled, self.rest) = (filled + count, self.rest - count as u64);
+            filled += count;
+            self.rest -= count as u64;
             if filled == out.len() || self.from.at_end().map_err(io::Error::other)? {
                 break;
             }

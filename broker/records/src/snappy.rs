@@ -141,7 +141,9 @@ impl<'a> Elements<'a> {
             out.extend_from_within(from..from + len);
         } else {
             // The copy overlaps its own output.
-            (from..from + len).for_each(|at| out.push(out[at]));
+            for at in from..from + len {
+                out.push(out[at]);
+            }
         }
         Ok(())
     }

@@ -54,7 +54,8 @@ impl ReplicaManager {
             let (isr, partition_epoch) = partition.progress().propose(&brokers)?;
             // A leader is always recovered: after an unclean election its own log is authoritative
             // (`Partition.makeLeader`).
-            let (leader_epoch, recovering) = (state.leader_epoch, false);
+            let leader_epoch = state.leader_epoch;
+            let recovering = false;
             Some(IsrChange { topic, partition: index, leader_epoch, partition_epoch, isr, recovering })
         };
         keys.into_iter().filter_map(propose).collect()
@@ -77,7 +78,9 @@ impl ReplicaManager {
                     partition.progress().with_isr_tracker(|tracker, _| tracker.on_accepted(state));
                 }
                 Some(Err(error)) => {
-                    let (topic, index, code) = (partition.topic(), partition.index(), error.code);
+                    let topic = partition.topic();
+                    let index = partition.index();
+                    let code = error.code;
                     tracing::info!(%topic, partition = index, ?code, "the controller rejected an ISR change");
                     retry |= self.handle_isr_error(&partition, change, error_action(error.code));
                 }
@@ -88,7 +91,8 @@ impl ReplicaManager {
     }
 
     fn handle_isr_error(&self, partition: &Partition, change: &IsrChange, action: ErrorAction) -> bool {
-        let (leader_epoch, partition_epoch) = (change.leader_epoch, change.partition_epoch);
+        let leader_epoch = change.leader_epoch;
+        let partition_epoch = change.partition_epoch;
         let retry = partition.progress().with_isr_tracker(|tracker, _| match action {
             ErrorAction::AwaitMetadata => false,
             ErrorAction::Discard => tracker.on_rejected(leader_epoch, partition_epoch),

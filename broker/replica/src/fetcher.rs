@@ -244,7 +244,8 @@ impl Fetcher {
             if !matches!(tokio::time::timeout(SYNC_TIMEOUT, partition.stored(offset)).await, Ok(Ok(()))) {
                 // Its role changed or its storage failed, and it will be reassigned or removed. Or its disk has
                 // stalled, which must not delay partitions in other directories.
-                let (now_ms, max_backoff_ms) = (self.shared.now_ms(), self.shared.settings().fetch_backoff_ms);
+                let now_ms = self.shared.now_ms();
+                let max_backoff_ms = self.shared.settings().fetch_backoff_ms;
                 let mut inner = self.inner.lock();
                 inner.pause(partition.key(), now_ms, max_backoff_ms);
                 while let Some((partition, _)) = inner.first_unsynced() {
@@ -324,7 +325,9 @@ impl Fetcher {
     /// Pauses the partitions until `until_ms`, for replication throttling.
     pub fn throttle_until(&self, keys: &BTreeSet<PartitionKey>, until_ms: i64) {
         let mut inner = self.inner.lock();
-        keys.iter().for_each(|key| inner.pause_until(*key, until_ms));
+        for key in keys.iter() {
+            inner.pause_until(*key, until_ms);
+        }
     }
 
     /// When the next pause ends, in monotonic ms.
@@ -384,7 +387,8 @@ impl Fetcher {
         match outcome {
             Ok(Outcome::Idle) => following.failures = 0,
             Ok(Outcome::Moved(end)) => {
-                (following.failures, following.committed) = (0, None);
+                following.failures = 0;
+                following.committed = None;
                 following.offset = end.offset;
                 following.last_epoch = end.epoch;
                 inner.due.insert(key);
@@ -392,7 +396,8 @@ impl Fetcher {
             }
             Ok(Outcome::Retry(error)) => {
                 if following.failures % WARN_EVERY == WARN_EVERY - 1 {
-                    let (topic, offset) = (following.partition.topic(), following.offset);
+                    let topic = following.partition.topic();
+                    let offset = following.offset;
                     tracing::warn!(%topic, partition = key.1, offset, leader = self.leader, ?error, "the leader keeps refusing a fetch");
                 }
                 inner.pause(key, now_ms, max_backoff_ms);
@@ -403,7 +408,8 @@ impl Fetcher {
                 inner.pause(key, now_ms, max_backoff_ms);
             }
             Err(error) => {
-                let (topic, index) = (following.partition.topic().clone(), key.1);
+                let topic = following.partition.topic().clone();
+                let index = key.1;
                 if following.failures.is_multiple_of(WARN_EVERY) {
                     tracing::warn!(%topic, partition = index, leader = self.leader, %error, "failed to apply a fetch response; retrying");
                 }

@@ -57,9 +57,10 @@ impl Partition {
         if let Some(error) = self.progress().failure() {
             return Err(FollowError::Storage(error));
         }
-        match state.leader_epoch == epoch && self.progress().role() == Role::Following {
-            true => Ok(()),
-            false => Err(FollowError::Stale),
+        if state.leader_epoch == epoch && self.progress().role() == Role::Following {
+            Ok(())
+        } else {
+            Err(FollowError::Stale)
         }
     }
 
@@ -200,7 +201,8 @@ impl Partition {
         let state = self.locked_state();
         self.check_following(&state, leader_epoch)?;
         if log_start > self.log().end() {
-            let (topic, partition) = (self.topic(), self.index());
+            let topic = self.topic();
+            let partition = self.index();
             tracing::info!(%topic, partition, end = self.log().end(), log_start, "discarding the log to resume at the leader's log start offset");
             self.log().truncate_fully_and_start_at(log_start)?;
             self.after_truncation();

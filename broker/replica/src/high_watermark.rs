@@ -271,7 +271,9 @@ impl Progress {
             completions.commits.push((wait, Err(error)));
         }
         completions.run();
-        queues.watchers.iter().filter_map(Weak::upgrade).for_each(|w| w.fire());
+        for w in queues.watchers.iter().filter_map(Weak::upgrade) {
+            w.fire();
+        }
     }
 
     /// Records an append of `bytes` that ends at offset `end`.

@@ -138,7 +138,8 @@ impl ReplicaManager {
         for (partition, dir) in moves {
             let path = dir.path().display().to_string();
             if let Err(error) = self.move_to_dir(partition.topic(), partition.index(), &path).await {
-                let (topic, partition) = (partition.topic(), partition.index());
+                let topic = partition.topic();
+                let partition = partition.index();
                 tracing::warn!(%topic, partition, %error, "failed to start moving a replica out of its drained directory");
             }
         }
@@ -174,7 +175,8 @@ impl ReplicaManager {
     }
 
     fn run_move(&self, job: &Arc<Move>) {
-        let (topic, partition) = (job.partition.topic(), job.partition.index());
+        let topic = job.partition.topic();
+        let partition = job.partition.index();
         let dir = job.dir.path().display();
         let copied = loop {
             let from = job.partition.log().stable_location();

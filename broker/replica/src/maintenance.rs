@@ -47,16 +47,19 @@ impl ReplicaManager {
                 // A new log start offset would make the backup repeat its snapshots. The next check continues.
                 break;
             }
-            let (log, high_watermark) = (partition.log(), partition.high_watermark());
-            let applied = match partition.is_leader() {
-                true => log.apply_retention(high_watermark, now_ms),
-                false => log.note_append_times(high_watermark, now_ms).map(|()| None),
+            let log = partition.log();
+            let high_watermark = partition.high_watermark();
+            let applied = if partition.is_leader() {
+                log.apply_retention(high_watermark, now_ms)
+            } else {
+                log.note_append_times(high_watermark, now_ms).map(|()| None)
             };
             match applied {
                 Ok(Some(log_start)) => {
                     shortened += 1;
                     partition.progress().log_start_moved();
-                    let (topic, index) = (partition.topic(), partition.index());
+                    let topic = partition.topic();
+                    let index = partition.index();
                     tracing::debug!(%topic, partition = index, log_start, "retention moved the log start");
                 }
                 Ok(None) => {}
@@ -123,7 +126,8 @@ impl ReplicaManager {
         let eviction = async {
             loop {
                 sleep_ms(EVICTION_INTERVAL_MS).await;
-                let (manager, limit_bytes) = (self.clone(), options().producer_state_bytes);
+                let manager = self.clone();
+                let limit_bytes = options().producer_state_bytes;
                 if self.logs().producer_bytes() > limit_bytes {
                     run_blocking(move || manager.evict_producers(limit_bytes)).await;
                 }
@@ -131,14 +135,16 @@ impl ReplicaManager {
         };
         let retention = async {
             loop {
-                let (manager, now) = (self.clone(), now_ms());
+                let manager = self.clone();
+                let now = now_ms();
                 run_blocking(move || manager.apply_retention(now)).await;
                 sleep_ms(options().retention_check_interval_ms).await;
             }
         };
         let expiry = async {
             loop {
-                let (manager, now) = (self.clone(), now_ms());
+                let manager = self.clone();
+                let now = now_ms();
                 let expiration_ms = options().producer_expiration_ms;
                 run_blocking(move || manager.expire_producers(now, expiration_ms)).await;
                 sleep_ms(options().producer_expiry_check_interval_ms).await;

@@ -206,7 +206,9 @@ impl ReplicaManager {
         let topics = table.names.values().filter_map(|id| table.ids.get(id));
         let topics: Vec<_> = topics.map(|replicas| (replicas.topic.clone(), replicas.topic.traffic())).collect();
         let mut all = table.past_traffic;
-        topics.iter().for_each(|(_, traffic)| all += *traffic);
+        for (_, traffic) in topics.iter() {
+            all += *traffic;
+        }
         (topics, all)
     }
 
@@ -231,7 +233,8 @@ impl ReplicaManager {
         for id in &changes.removed {
             self.remove_topic(id);
         }
-        let (created, changed) = (changes.created.iter(), changes.changed.iter().map(|(_, now)| now));
+        let created = changes.created.iter();
+        let changed = changes.changed.iter().map(|(_, now)| now);
         let topics: Vec<&Arc<TopicImage>> = created.chain(changed).collect();
         if first {
             *self.unknown.lock() = reconcile::remove_deleted_logs(self.logs(), image, self.node_id);
@@ -249,7 +252,9 @@ impl ReplicaManager {
             let is_new = |index| was(index) != topic.partition(index) || opened.contains(&(topic.id, index));
             self.apply_partition_states(topic, is_new);
         }
-        reconfigured.iter().for_each(|partition| partition.reconfigured());
+        for partition in reconfigured.iter() {
+            partition.reconfigured();
+        }
         self.resume_deferred_leadership(image);
         if brokers_changed {
             // A follower may become eligible for the ISR as soon as its broker is unfenced.
@@ -387,7 +392,9 @@ impl ReplicaManager {
     fn resume_deferred_leadership(&self, image: &Image) {
         if self.leadership_deferred.load(Ordering::Acquire) && self.shared.may_lead() {
             self.leadership_deferred.store(false, Ordering::Release);
-            image.topics_by_id().for_each(|topic| self.apply_partition_states(topic, |_| true));
+            for topic in image.topics_by_id() {
+                self.apply_partition_states(topic, |_| true);
+            }
         }
     }
 
@@ -395,7 +402,9 @@ impl ReplicaManager {
     pub(crate) fn rebalance_fetchers(&self) {
         // Excludes concurrent leader changes from `apply`.
         let _applied = self.applied.lock();
-        self.partitions().iter().for_each(|partition| self.fetchers.update(partition));
+        for partition in self.partitions().iter() {
+            self.fetchers.update(partition);
+        }
     }
 
     fn apply_partition_states(&self, topic: &TopicImage, selects: impl Fn(i32) -> bool) {
@@ -431,13 +440,16 @@ impl ReplicaManager {
     /// Updates the configuration of the logs that the image may affect. Returns the partitions whose configuration
     /// changed.
     fn apply_configs(&self, before: &Image, image: &Image, configs: Configs<'_>) -> Vec<Arc<Partition>> {
-        let (was, is) = (before, image);
+        let was = before;
+        let is = image;
         let same_defaults = same(was.cluster_config(), is.cluster_config())
             && same(was.broker_config(self.node_id), is.broker_config(self.node_id));
         let table = self.table.read();
         let mut changed = Vec::new();
         if !same_defaults {
-            table.ids.values().for_each(|replicas| replicas.configure(configs, &mut changed));
+            for replicas in table.ids.values() {
+                replicas.configure(configs, &mut changed);
+            }
             return changed;
         }
         for resource in diff::configs(was, is).filter(|resource| resource.kind == ResourceKind::Topic) {

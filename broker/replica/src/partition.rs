@@ -359,7 +359,8 @@ impl Partition {
             return Err(millrace_log::AppendError::Storage(error).into());
         }
         if cx.acks == -1 {
-            let (in_sync, needed) = (state.isr.len(), self.effective_min_isr(state.replicas.len()));
+            let in_sync = state.isr.len();
+            let needed = self.effective_min_isr(state.replicas.len());
             if in_sync < needed {
                 return Err(AppendError::NotEnoughReplicas { in_sync, needed });
             }
@@ -461,7 +462,8 @@ impl Partition {
     /// Smallest log start offset among live replicas, −1 until each has reported its own
     /// (`Partition.lowWatermarkIfLeader`).
     pub fn low_watermark(&self) -> i64 {
-        let (own, brokers) = (self.log_start_offset(), self.shared.brokers());
+        let own = self.log_start_offset();
+        let brokers = self.shared.brokers();
         self.progress.with_isr_tracker(|tracker, _| tracker.lowest_log_start(&brokers)).map_or(own, |low| low.min(own))
     }
 

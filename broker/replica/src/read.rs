@@ -257,7 +257,8 @@ impl Partition {
         if spec.offset == until || no_records_wanted {
             return Ok(ReadStep::Done(data));
         }
-        let (max_bytes, at_least_one) = (spec.max_bytes, spec.at_least_one);
+        let max_bytes = spec.max_bytes;
+        let at_least_one = spec.at_least_one;
         let read = ReadSpec { from: spec.offset, until, max_bytes, at_least_one, copy: false };
         match self.log().read_tail(read)? {
             TailRead::Hit(chunk) => Ok(ReadStep::Done(with_batches(data, chunk, read))),
@@ -295,7 +296,8 @@ impl Partition {
             return Ok(None);
         };
         if found.epoch < 0 {
-            let (log_start, end) = (self.log_start_offset(), self.log_end_offset());
+            let log_start = self.log_start_offset();
+            let end = self.log_end_offset();
             return Err(ReadError::OutOfRange { offset: spec.offset, log_start, end });
         }
         let diverges = found.epoch < spec.last_fetched_epoch || found.end < spec.offset;
@@ -313,7 +315,8 @@ impl Partition {
     /// The end offset of `epoch` in this log; (−1, −1) if unknown.
     pub async fn end_offset_for_epoch(&self, current_leader_epoch: i32, epoch: i32) -> Result<EpochEnd, ReadError> {
         self.check_leader(current_leader_epoch)?;
-        let (log, current) = (self.log().clone(), self.led_epoch());
+        let log = self.log().clone();
+        let current = self.led_epoch();
         let found = run_blocking(move || {
             log.assign_epoch(current)?;
             Ok(log.end_offset_for_epoch(epoch)?)

@@ -29,7 +29,8 @@ impl PartitionState {
     }
 
     pub(crate) fn none() -> PartitionState {
-        let (isr, replicas) = (Nodes::new(), Nodes::new());
+        let isr = Nodes::new();
+        let replicas = Nodes::new();
         PartitionState { leader: -1, leader_epoch: -1, partition_epoch: -1, isr, replicas, unclean_epoch: -1 }
     }
 }

@@ -180,7 +180,9 @@ impl Value for Records {
 
     fn put(&self, out: &mut dyn Output, format: Format) {
         put_length(out, Some(self.0.iter().map(Bytes::len).sum()), 4, format);
-        self.0.iter().for_each(|piece| out.write_shared(piece));
+        for piece in self.0.iter() {
+            out.write_shared(piece);
+        }
     }
 
     fn get(reader: &mut Reader, format: Format) -> Result<Self> {
@@ -202,7 +204,9 @@ impl<T: Value> Value for Vec<T> {
 
     fn put_nullable(value: Option<&Self>, out: &mut dyn Output, format: Format) {
         put_length(out, value.map(Vec::len), 4, format);
-        value.into_iter().flatten().for_each(|item| item.put(out, format));
+        for item in value.into_iter().flatten() {
+            item.put(out, format);
+        }
     }
 
     fn get_nullable(reader: &mut Reader, format: Format) -> Result<Option<Self>> {

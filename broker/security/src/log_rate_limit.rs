@@ -31,7 +31,8 @@ impl LogRateLimit {
 
     fn allows_at(&self, second: u64) -> bool {
         let next = |state: u64| {
-            let (then, lines) = (state >> 24, state & 0xff_ffff);
+            let then = state >> 24;
+            let lines = state & 0xff_ffff;
             if then != second {
                 Some(second << 24 | 1)
             } else if lines < LINES_PER_SECOND {

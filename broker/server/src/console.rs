@@ -110,7 +110,8 @@ struct LocalHost {
 impl LocalHost {
     /// This broker's advertised address on the console's listener.
     fn own(&self) -> millrace_client::Broker {
-        let (image, id) = (self.broker.image(), self.broker.node_id);
+        let image = self.broker.image();
+        let id = self.broker.node_id;
         let endpoint = image.broker(id).and_then(|own| own.endpoint(&self.listener));
         let (host, port) = endpoint.map(|at| (at.host.clone(), at.port.into())).unwrap_or_default();
         millrace_client::Broker { id, host, port }
@@ -187,8 +188,8 @@ impl UserConnector {
     /// In process, so that it works even if the advertised address is not reachable from here, as in a container.
     async fn connect_locally(&self) -> Box<dyn Stream> {
         let (client, server) = tokio::io::duplex(BUFFER_BYTES);
-        let (listener, peer_addr) =
-            (self.host.listener.clone(), SocketAddr::new(self.peer.ip().to_canonical(), self.peer.port()));
+        let listener = self.host.listener.clone();
+        let peer_addr = SocketAddr::new(self.peer.ip().to_canonical(), self.peer.port());
         let own = self.host.own();
         let local_ip = own.host.parse().unwrap_or(Ipv4Addr::LOCALHOST.into());
         let local_addr = SocketAddr::new(local_ip, own.port.try_into().unwrap_or_default());
@@ -215,7 +216,8 @@ impl UserConnector {
             tls.context().client().cloned().map_or_else(|| client_config(settings), Ok).map_err(io::Error::other)?;
         if *is_anonymous {
             let tls = Arc::make_mut(&mut tls);
-            (tls.client_auth_cert_resolver, tls.resumption) = (Arc::new(NoCertificate), Resumption::disabled());
+            tls.client_auth_cert_resolver = Arc::new(NoCertificate);
+            tls.resumption = Resumption::disabled();
         }
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         Ok(Box::new(millrace_client::tls::secure(&tls, host, stream).await.map_err(io::Error::other)?))

@@ -30,10 +30,12 @@ pub fn build(
     max_bytes: usize,
     now_ms: i64,
 ) -> (Option<BytesMut>, Vec<DeadLetters>) {
-    let (mut out, mut end) = (BatchBuilder::new(), 0);
+    let mut out = BatchBuilder::new();
+    let mut end = 0;
     let from = |offset: i64| &pending[pending.partition_point(|letters| letters.last < offset)..];
     'log: for batch in log.iter().flat_map(|bytes| Batches::new(bytes.clone())).map_while(Result::ok) {
-        let (view, last) = (batch.view(), batch.view().last_offset());
+        let view = batch.view();
+        let last = batch.view().last_offset();
         let overlapping = from(view.base_offset()).iter().take_while(|letters| letters.first <= last);
         if !view.is_control() && overlapping.clone().next().is_some() {
             // A batch that cannot be decoded may be why consumers failed. Its dead letters have only headers.
@@ -45,7 +47,9 @@ pub fn build(
                 let found =
                     records.as_ref().map(|all| all.binary_search_by_key(&offset, |r| r.offset).map(|at| &all[at]));
                 let Ok(record) = found.transpose() else { continue };
-                if !append(&mut out, source, (offset, cause), record, (max_bytes, now_ms)) {
+                let (delivery_count, was_rejected) = cause;
+                let letter = Letter { offset, delivery_count, was_rejected, record };
+                if !append(&mut out, source, letter, max_bytes, now_ms) {
                     end = offset;
                     break 'log;
                 }
@@ -60,14 +64,16 @@ pub fn build(
     ((!out.is_empty()).then(|| out.finish()), covered.collect())
 }
 
+struct Letter<'a> {
+    offset: i64,
+    delivery_count: i16,
+    was_rejected: bool,
+    record: Option<&'a OwnedRecord>,
+}
+
 /// Returns false if the batch is full. A record that no batch could hold is not copied.
-fn append(
-    out: &mut BatchBuilder,
-    source: &Source,
-    (offset, (delivery_count, was_rejected)): (i64, (i16, bool)),
-    record: Option<&OwnedRecord>,
-    (max_bytes, now_ms): (usize, i64),
-) -> bool {
+fn append(out: &mut BatchBuilder, source: &Source, letter: Letter<'_>, max_bytes: usize, now_ms: i64) -> bool {
+    let Letter { offset, delivery_count, was_rejected, record } = letter;
     let fixed_bytes = LETTER_BYTES + source.group.len();
     let size = |record: &OwnedRecord| record.key.iter().chain(&record.value).map(Bytes::len).sum::<usize>();
     let record = record.filter(|record| source.copy_records && fixed_bytes + size(record) <= max_bytes);
@@ -77,7 +83,9 @@ fn append(
     // Kafka's texts, which consumers of the topic compare.
     let message =
         if was_rejected { "Offset rejected by client." } else { "Offset delivery count exceeded the threshold." };
-    let (partition, offset, count) = (source.partition.to_string(), offset.to_string(), delivery_count.to_string());
+    let partition = source.partition.to_string();
+    let offset = offset.to_string();
+    let count = delivery_count.to_string();
     let headers = [
         ("__dlq.errors.topic", Some(&*source.topic)),
         ("__dlq.errors.partition", Some(&partition)),

@@ -23,7 +23,8 @@ pub struct AbortedTxn {
 pub fn log_batches(batches: &[Bytes], mut aborted: Vec<AbortedTxn>) -> Option<Vec<LogBatch>> {
     aborted.sort_unstable_by_key(|txn| (txn.producer_id, txn.marker_offset));
     let describe = |view: BatchView<'_>| {
-        let (producer_id, first) = (view.producer_id(), view.base_offset());
+        let producer_id = view.producer_id();
+        let first = view.base_offset();
         let next =
             aborted.get(aborted.partition_point(|txn| (txn.producer_id, txn.marker_offset) < (producer_id, first)));
         let in_aborted_txn = next.is_some_and(|txn| txn.producer_id == producer_id && txn.first_offset <= first);

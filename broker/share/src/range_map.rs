@@ -83,7 +83,9 @@ impl<V: Copy + PartialEq> RangeMap<V> {
     }
 
     fn copy(&mut self, source: &Self, first: i64, last: i64) {
-        source.pieces(first, last).filter_map(|piece| Some(piece.with(piece.value?))).for_each(|span| self.push(span));
+        for span in source.pieces(first, last).filter_map(|piece| Some(piece.with(piece.value?))) {
+            self.push(span);
+        }
     }
 
     fn push(&mut self, span: Span<V>) {

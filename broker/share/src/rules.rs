@@ -79,7 +79,8 @@ impl OffsetReset {
 /// Reads a valid `PnDTnHnMn.nS`.
 fn duration_ms(text: &str) -> Option<i64> {
     let text = text.to_ascii_uppercase().replace(['P', 'T'], "");
-    let (mut rest, mut total_ms) = (text.as_str(), 0.0);
+    let mut rest = text.as_str();
+    let mut total_ms = 0.0;
     for (unit, unit_ms) in [('D', 86_400_000.0), ('H', 3_600_000.0), ('M', 60_000.0), ('S', 1_000.0)] {
         if let Some((number, after)) = rest.split_once(unit) {
             total_ms += number.parse::<f64>().ok()? * unit_ms;

@@ -32,7 +32,8 @@ impl FromStr for ShareKey {
         let parse = || {
             // A group id may contain colons.
             let mut parts = text.rsplitn(3, ':');
-            let (partition, topic) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+            let partition = parts.next()?.parse().ok()?;
+            let topic = parts.next()?.parse().ok()?;
             let group = parts.next().filter(|group| !group.trim().is_empty())?;
             Some(ShareKey { group: group.into(), topic, partition })
         };

@@ -83,7 +83,8 @@ pub(crate) fn extents_of(metas: impl Iterator<Item = BatchMeta>) -> Vec<Extent> 
 
 /// The error for an append below the log end, which is a bug in the caller.
 pub(crate) fn misplaced(id: PlogId, batch: &Batch, end: i64) -> StoreError {
-    let (base, last) = (batch.base_offset, batch.last_offset);
+    let base = batch.base_offset;
+    let last = batch.last_offset;
     StoreError::Corrupt {
         path: format!("log {id}"),
         what: format!("batch {base}..={last} is invalid or below the log end offset {end}"),

@@ -12,7 +12,8 @@ const MAX_BIT_CORRECTION_BYTES: usize = 256 << 10;
 
 /// x^(8 · 2^i) at index i.
 const POWERS: [u32; 32] = {
-    let (mut powers, mut at) = ([1 << (31 - 8); 32], 1);
+    let mut powers = [1 << (31 - 8); 32];
+    let mut at = 1;
     while at < powers.len() {
         powers[at] = multiply(powers[at - 1], powers[at - 1]);
         at += 1;

@@ -97,7 +97,7 @@ impl Handle {
                 Stored::Full | Stored::Exhausted => return Ok(Some(chunk)),
                 Stored::Moved => return Ok(None),
                 Stored::Failed(offset, error) => {
-                    self.core.damaged.examine(&engine, self.log.id, (offset, from))?;
+                    self.core.damaged.examine(&engine, self.log.id, offset, from)?;
                     return if chunk.batches.is_empty() { Err(error) } else { Ok(Some(chunk)) };
                 }
             }
@@ -287,7 +287,7 @@ impl Plog for Handle {
                 return Ok(chunk);
             }
         }
-        self.core.damaged.examine(&*self.core.engine()?, self.log.id, (spec.from, spec.from))?;
+        self.core.damaged.examine(&*self.core.engine()?, self.log.id, spec.from, spec.from)?;
         Err(corrupt(&self.core.path, format!("batches of log {} from offset {} are missing", self.log.id, spec.from)))
     }
 

@@ -271,7 +271,8 @@ impl LogStore for RocksLogStore {
         stats.full = self.core.status.is_full();
         stats.buckets = catalogue.buckets.len() as u64;
         let bytes = catalogue.bytes();
-        (stats.bucket_bytes, stats.bucket_live_bytes) = (bytes.total, bytes.live);
+        stats.bucket_bytes = bytes.total;
+        stats.bucket_live_bytes = bytes.live;
         stats.unreadable_files = catalogue.unreadable.len() as u64;
         drop(catalogue);
         if let Ok(engine) = self.core.engine() {
@@ -323,7 +324,8 @@ impl StoreFiles for RocksLogStore {
     fn snapshot(&self) -> Result<Snapshot, StoreError> {
         // With the journal ingested, RocksDB alone is a complete store.
         self.roll()?;
-        let (engine, path) = (self.core.engine()?, self.core.path.join(SNAPSHOT_DIR));
+        let engine = self.core.engine()?;
+        let path = self.core.path.join(SNAPSHOT_DIR);
         let failed = |error: &dyn std::fmt::Display| refused(&path, format!("failed to create a snapshot: {error}"));
         std::fs::create_dir(&path).map_err(|e| failed(&e))?;
         let snapshot = Snapshot(path.clone());

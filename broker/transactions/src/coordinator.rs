@@ -148,9 +148,8 @@ impl TransactionCoordinator {
         (commit, epoch_per_txn): (bool, bool),
         new_id: impl Fn() -> F,
     ) -> Result<ProducerEpoch> {
-        let end = |txn: &mut Transaction, spare_id| match epoch_per_txn {
-            true => txn.end_and_bump(producer, commit, spare_id),
-            false => txn.end(producer, commit),
+        let end = |txn: &mut Transaction, spare_id| {
+            if epoch_per_txn { txn.end_and_bump(producer, commit, spare_id) } else { txn.end(producer, commit) }
         };
         let accepted = self.accepted.filter(|_| !epoch_per_txn);
         self.write(id, new_id, |shard, spare_id, now, out| {
@@ -248,7 +247,8 @@ impl TransactionCoordinator {
         new_id: impl Fn() -> F,
         transition: impl Fn(&mut Shard, Option<i64>, Now, &mut Effects) -> std::result::Result<T, Refusal>,
     ) -> Result<T> {
-        let (mut deadline, mut spare_id) = (std::pin::pin!(sleep(COMPLETION_WAIT)), None);
+        let mut deadline = std::pin::pin!(sleep(COMPLETION_WAIT));
+        let mut spare_id = None;
         loop {
             let completed = self.completion(id).notified();
             let partition = self.partition(id)?.writable()?;

@@ -40,7 +40,9 @@ pub fn put_value(out: &mut Vec<u8>, txn: &Transaction) {
     for (topic, indexes) in &txn.partitions {
         put_compact_string(out, topic);
         put_uvarint(out, indexes.len() as u32 + 1);
-        indexes.iter().for_each(|index| out.put_i32(*index));
+        for index in indexes.iter() {
+            out.put_i32(*index);
+        }
         out.put_u8(0);
     }
     out.put_i64(txn.update_ms);

@@ -143,9 +143,12 @@ impl Transaction {
             self.bump();
         }
         if expected.is_none() {
-            (self.last_epoch, self.previous_id) = (NO_EPOCH, None);
+            self.last_epoch = NO_EPOCH;
+            self.previous_id = None;
         }
-        (self.state, self.timeout_ms, self.start_ms) = (State::Empty, timeout_ms, -1);
+        self.state = State::Empty;
+        self.timeout_ms = timeout_ms;
+        self.start_ms = -1;
         Ok(self.producer)
     }
 
@@ -175,7 +178,8 @@ impl Transaction {
     /// AddPartitionsToTxn, after [`Transaction::check_writer`].
     pub(crate) fn add(&mut self, partitions: &Partitions, epoch_per_txn: bool, now_ms: i64) {
         if self.state != State::Ongoing {
-            (self.state, self.start_ms) = (State::Ongoing, now_ms);
+            self.state = State::Ongoing;
+            self.start_ms = now_ms;
         }
         self.epoch_per_txn = epoch_per_txn;
         for (topic, indexes) in partitions {
@@ -232,7 +236,8 @@ impl Transaction {
         if self.producer.epoch == LAST_CLIENT_EPOCH {
             self.next_id = Some(spare_id.ok_or(Refusal::NeedsProducerId)?);
         }
-        (self.state, self.epoch_per_txn) = (prepared(commit), true);
+        self.state = prepared(commit);
+        self.epoch_per_txn = true;
         self.bump();
         Ok(self.next_id.map_or(self.producer, |id| ProducerEpoch { id, epoch: 0 }))
     }

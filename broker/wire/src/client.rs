@@ -198,7 +198,7 @@ pub fn encode_request<R: Request>(
     client_id: StrBytes,
 ) -> Result<Bytes, ClientError> {
     let header_version = request_header_version(R::KEY, version).ok_or(ClientError::Unsupported(R::KEY))?;
-    Ok(frame_request(request, (version, header_version), correlation_id, client_id)?)
+    Ok(frame_request(request, version, header_version, correlation_id, client_id)?)
 }
 
 /// Reads one response frame and strips its size field.
@@ -215,7 +215,8 @@ pub async fn read_frame(reader: &mut (impl AsyncRead + Unpin)) -> Result<Bytes, 
 
 /// The highest version of `R` that both sides support, given the broker's version range for each API key.
 pub fn common_version<R: Request>(versions: &BTreeMap<i16, (i16, i16)>) -> Result<i16, ClientError> {
-    let (request, response) = (R::VERSIONS, <R::Response as Message>::VERSIONS);
+    let request = R::VERSIONS;
+    let response = <R::Response as Message>::VERSIONS;
     let common = versions.get(&R::KEY).and_then(|&(min, max)| {
         Some(max.min(request.max).min(response.max)).filter(|best| *best >= min.max(request.min).max(response.min))
     });

@@ -59,7 +59,8 @@ pub fn encode_response<R: Encodable>(
 /// Encodes a request, with size field and header.
 pub(crate) fn frame_request<R: Request>(
     request: &R,
-    (version, header_version): (i16, i16),
+    version: i16,
+    header_version: i16,
     correlation_id: i32,
     client_id: StrBytes,
 ) -> Result<Bytes, CodecError> {

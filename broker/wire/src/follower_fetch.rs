@@ -146,7 +146,9 @@ fn put_topics<T>(buf: &mut BytesMut, all: &[T], topic: impl Fn(&T) -> [u8; 16], 
             buf.put_slice(&topic(first));
         }
         put_uvarint(buf, group.len() as u32 + 1);
-        group.iter().for_each(|one| put(one, buf));
+        for one in group.iter() {
+            put(one, buf);
+        }
         buf.put_u8(0);
     }
 }
@@ -252,7 +254,8 @@ fn partition(reader: &mut Reader<'_>, topic_id: [u8; 16], frame: &Bytes) -> Resu
 }
 
 fn partition_tags(reader: &mut Reader<'_>) -> Result<(Option<EpochEnd>, Option<Leader>), WireError> {
-    let (mut diverging, mut leader) = (None, None);
+    let mut diverging = None;
+    let mut leader = None;
     for _ in 0..reader.uvarint()? {
         let tag = reader.uvarint()?;
         let len = reader.uvarint()? as usize;

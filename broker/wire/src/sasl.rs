@@ -80,7 +80,7 @@ pub fn decode_authenticate(frame: Bytes) -> Result<(i32, AuthenticateResponse), 
 
 fn encode<R: Request>(request: &R, version: i16, correlation_id: i32, client_id: &str) -> Result<Bytes, CodecError> {
     let header_version = request_header_version(R::KEY, version).unwrap_or_default();
-    frame_request(request, (version, header_version), correlation_id, StrBytes::from_string(client_id.to_owned()))
+    frame_request(request, version, header_version, correlation_id, StrBytes::from_string(client_id.to_owned()))
 }
 
 fn decode<R: Request>(mut frame: Bytes, version: i16) -> Result<(i32, R::Response), CodecError> {

@@ -51,7 +51,8 @@ impl KvStore {
         let path = path.as_ref();
         create_private_dir(path)
             .map_err(|e| StoreError::Refused { path: path.display().to_string(), what: e.to_string() })?;
-        let (o, state) = (options(), inspect(path)?);
+        let o = options();
+        let state = inspect(path)?;
         let db = Db::open(&o, path).map_err(|e| open_failed(path, &e))?;
         // A leftover is still a lower bound.
         let _ = std::fs::remove_file(path.join(CLOSED));

@@ -47,8 +47,10 @@ impl AclSet {
         };
         let mut found = Vec::new();
         for pattern in [Pattern::Literal, Pattern::Prefixed] {
-            let (principal, host, operation, permission) =
-                (String::new(), String::new(), Operation::All, Permission::Deny);
+            let principal = String::new();
+            let host = String::new();
+            let operation = Operation::All;
+            let permission = Permission::Deny;
             let lowest = Acl { kind, pattern, name: name.clone(), principal, host, operation, permission };
             let later = self.0.range::<Acl, _>((Bound::Included(lowest), Bound::Unbounded)).map(|(acl, ())| acl);
             found.extend(
@@ -68,7 +70,9 @@ impl AclSet {
 impl FromIterator<Arc<Acl>> for AclSet {
     fn from_iter<I: IntoIterator<Item = Arc<Acl>>>(acls: I) -> AclSet {
         let mut set = AclSet::default();
-        acls.into_iter().for_each(|acl| set.insert(acl));
+        for acl in acls {
+            set.insert(acl);
+        }
         set
     }
 }

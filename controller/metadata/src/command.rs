@@ -31,7 +31,8 @@ pub struct NewTopic {
 impl NewTopic {
     /// A topic with automatic placement and default configs.
     pub fn new(name: impl Into<String>, partitions: i32, replication_factor: i16) -> NewTopic {
-        let (assignments, configs) = (Vec::new(), Vec::new());
+        let assignments = Vec::new();
+        let configs = Vec::new();
         NewTopic { name: name.into(), partitions, replication_factor, assignments, configs }
     }
 }

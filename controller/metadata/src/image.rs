@@ -448,7 +448,9 @@ impl Image {
         }
         if let Some(topic) = self.topics.get(id).cloned() {
             self.partition_count -= topic.partitions.len();
-            topic.partitions.iter().for_each(|p| count_replicas(&mut self.replica_counts, &p.replicas, -1));
+            for p in topic.partitions.iter() {
+                count_replicas(&mut self.replica_counts, &p.replicas, -1);
+            }
             for (index, _) in (0..).zip(&topic.partitions) {
                 self.replica_logs.remove_mut(&(*id, index));
             }

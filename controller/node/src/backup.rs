@@ -15,7 +15,9 @@ pub fn export_metadata(image: &Image) -> Result<Vec<u8>, ApiError> {
     let records = snapshot_records(image).map(|mut record| {
         // The new log begins at index 0, and restored stores carry the zero incarnation.
         if let Record::RegisterBroker { registration, index, shutdown_at, .. } = &mut record {
-            (registration.incarnation, *index, *shutdown_at) = (IncarnationId([0; 16]), 0, 0);
+            registration.incarnation = IncarnationId([0; 16]);
+            *index = 0;
+            *shutdown_at = 0;
         }
         if let Record::Counters { features_index, .. } = &mut record {
             *features_index = 1;

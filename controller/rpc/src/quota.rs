@@ -26,7 +26,8 @@ fn limit_from_pb(
 
 impl Convert<pb::ClientQuota> for ClientQuota {
     fn to_pb(&self) -> pb::ClientQuota {
-        let (key, value) = (self.key.name().to_owned(), self.value.map(QuotaValue::get));
+        let key = self.key.name().to_owned();
+        let value = self.value.map(QuotaValue::get);
         pb::ClientQuota { entity: entity_to_pb(&self.entity), key, value }
     }
 

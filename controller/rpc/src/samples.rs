@@ -41,8 +41,11 @@ pub fn records() -> Vec<Record> {
     let covered = [("a".to_owned(), Some("b".to_owned())), ("c".to_owned(), None)].into();
     let operation = |state, kind| {
         let steps = StepState::ALL.map(|state| Step { broker: 1, state, since_ms: 4 }).to_vec();
-        let (reason, requester) = ("why".into(), "User:a".into());
-        let (created_ms, begun_ms, ended_ms) = (1, 2, 3);
+        let reason = "why".into();
+        let requester = "User:a".into();
+        let created_ms = 1;
+        let begun_ms = 2;
+        let ended_ms = 3;
         Operation {
             id: 9,
             kind,
@@ -58,7 +61,8 @@ pub fn records() -> Vec<Record> {
         }
     };
     let apply = OperationKind::Apply { to: Some(revision(3)) };
-    let (bytes_per_second, held) = (4, vec!["t".to_owned()]);
+    let bytes_per_second = 4;
+    let held = vec!["t".to_owned()];
     let drain = |holder| OperationKind::Drain {
         location: holder,
         path: "/d".into(),
@@ -92,7 +96,9 @@ pub fn records() -> Vec<Record> {
 }
 
 fn configurations() -> [ConfigurationCommand; 4] {
-    let (name, description, properties) = ("c".to_owned(), "d".to_owned(), "a=b".to_owned());
+    let name = "c".to_owned();
+    let description = "d".to_owned();
+    let properties = "a=b".to_owned();
     [
         ConfigurationCommand::Create {
             name: name.clone(),

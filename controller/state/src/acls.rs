@@ -53,7 +53,9 @@ pub(crate) fn delete(draft: &mut Draft, filters: &[AclFilter]) -> Vec<Result<Vec
         if removed > ACLS_PER_REQUEST_MAX {
             return Err(too_many_acls());
         }
-        matching.iter().for_each(|acl| draft.push(Record::RemoveAcl(Box::new((**acl).clone()))));
+        for acl in matching.iter() {
+            draft.push(Record::RemoveAcl(Box::new((**acl).clone())));
+        }
         Ok(matching.into_iter().map(Arc::unwrap_or_clone).collect())
     };
     filters.iter().map(each).collect()

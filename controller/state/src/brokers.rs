@@ -121,9 +121,8 @@ fn drop_lost_replicas(draft: &mut Draft, id: NodeId, changes: DirChanges, defaul
         Some(dir) => !broker.dirs.contains(&dir),
         None => false,
     };
-    sweep(draft, defaults, lost, |change| match changes.replaced {
-        true => change.lost(id).dir(id, DirId::UNASSIGNED),
-        false => change.lost(id),
+    sweep(draft, defaults, lost, |change| {
+        if changes.replaced { change.lost(id).dir(id, DirId::UNASSIGNED) } else { change.lost(id) }
     });
 }
 
@@ -165,7 +164,9 @@ fn fence_with_suspects(draft: &mut Draft, id: NodeId, cx: &Cx<'_>) -> bool {
     if ids.len() < 2 || !elr_enabled(draft.image()) {
         return false;
     }
-    records.into_iter().for_each(|record| draft.push(record));
+    for record in records {
+        draft.push(record);
+    }
     let affected = |p: &PartitionImage| ids.iter().any(|id| p.isr.contains(id) || p.leader == *id);
     sweep(draft, cx.defaults, affected, |change| ids.iter().fold(change, |change, id| change.without(*id)));
     true
@@ -201,7 +202,7 @@ pub(crate) fn heartbeat(draft: &mut Draft, request: &Heartbeat, cx: &mut Cx<'_>)
         (false, true) => BrokerState::ControlledShutdown,
         (false, false) => BrokerState::Unfenced,
     };
-    let next = next_state(draft.image(), current, request, (caught_up, cx));
+    let next = next_state(draft.image(), current, request, caught_up, cx);
     match next {
         _ if next == current => {}
         BrokerState::ShutdownNow if broker.fenced => {}
@@ -215,12 +216,7 @@ pub(crate) fn heartbeat(draft: &mut Draft, request: &Heartbeat, cx: &mut Cx<'_>)
     Ok(HeartbeatState { caught_up, fenced, should_shutdown: next == BrokerState::ShutdownNow })
 }
 
-fn next_state(
-    image: &Image,
-    current: BrokerState,
-    request: &Heartbeat,
-    (caught_up, cx): (bool, &Cx<'_>),
-) -> BrokerState {
+fn next_state(image: &Image, current: BrokerState, request: &Heartbeat, caught_up: bool, cx: &Cx<'_>) -> BrokerState {
     let leads = || image.topics_by_id().any(|t| t.partitions.iter().any(|p| p.leader == request.broker));
     match current {
         BrokerState::Fenced if request.want_shutdown => BrokerState::ShutdownNow,

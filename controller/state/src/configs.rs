@@ -65,7 +65,7 @@ fn alter_one(draft: &mut Draft, change: &ConfigChange, defaults: &Defaults) -> R
     for key in before.keys().filter(|key| !after.contains_key(*key)) {
         draft.push(Record::config(resource.clone(), key, None));
     }
-    update_partitions(draft, resource, (&before, &after), defaults);
+    update_partitions(draft, resource, &before, &after, defaults);
     Ok(())
 }
 
@@ -86,12 +86,15 @@ pub(crate) fn init_cluster_min_isr(draft: &mut Draft, beat: &Heartbeat, defaults
     let per_broker: Vec<ConfigResource> = per_broker.map(|(resource, _)| resource.clone()).collect();
     let value = reported.max(defaults.topic.0.min_insync_replicas).to_string();
     draft.push(Record::config(ConfigResource::new(ResourceKind::Broker, ""), MIN_ISR, Some(value)));
-    per_broker.into_iter().for_each(|resource| draft.push(Record::config(resource, MIN_ISR, None)));
+    for resource in per_broker {
+        draft.push(Record::config(resource, MIN_ISR, None));
+    }
 }
 
 /// Rejects changes that would let `min.insync.replicas` differ between brokers.
 fn check_min_isr_scope(resource: &ConfigResource, before: &Values, after: &Values) -> Result<(), ApiError> {
-    let (was, is) = (before.get(MIN_ISR), after.get(MIN_ISR));
+    let was = before.get(MIN_ISR);
+    let is = after.get(MIN_ISR);
     let why = match (resource.kind, resource.name.is_empty()) {
         (ResourceKind::Broker, true) if was.is_some() && is.is_none() => {
             "The cluster's min.insync.replicas cannot be removed; set it to another number."
@@ -110,7 +113,8 @@ fn check_min_isr_scope(resource: &ConfigResource, before: &Values, after: &Value
 fn update_partitions(
     draft: &mut Draft,
     resource: &ConfigResource,
-    (before, after): (&Values, &Values),
+    before: &Values,
+    after: &Values,
     defaults: &Defaults,
 ) {
     let affected = match resource.kind {

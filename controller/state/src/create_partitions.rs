@@ -15,7 +15,7 @@ pub(crate) fn topics(draft: &mut Draft, requested: &[NewPartitions], cx: &mut Cx
     let mut remaining = PARTITIONS_PER_REQUEST_MAX;
     let results = distinct(requested, "topic", |topic| &topic.name).into_iter().map(|(topic, unique)| {
         let result = unique.and_then(|()| check_unowned(draft, &topic.name));
-        let result = result.and_then(|()| expand_topic(draft, topic, (&mut loads, &mut remaining), cx));
+        let result = result.and_then(|()| expand_topic(draft, topic, &mut loads, &mut remaining, cx));
         result.map(|()| topic.name.clone()).map_err(|error| (topic.name.clone(), error))
     });
     results.collect()
@@ -23,7 +23,7 @@ pub(crate) fn topics(draft: &mut Draft, requested: &[NewPartitions], cx: &mut Cx
 
 /// Adds partitions to the topic of a document.
 pub(crate) fn for_owner(draft: &mut Draft, requested: &NewPartitions, cx: &mut Cx<'_>) -> Result<(), ApiError> {
-    expand_topic(draft, requested, (&mut Loads::of(draft.image()), &mut { PARTITIONS_PER_REQUEST_MAX }), cx)
+    expand_topic(draft, requested, &mut Loads::of(draft.image()), &mut { PARTITIONS_PER_REQUEST_MAX }, cx)
 }
 
 fn check_unowned(draft: &Draft, name: &str) -> Result<(), ApiError> {
@@ -39,7 +39,8 @@ fn check_unowned(draft: &Draft, name: &str) -> Result<(), ApiError> {
 fn expand_topic(
     draft: &mut Draft,
     requested: &NewPartitions,
-    (loads, remaining): (&mut Loads, &mut usize),
+    loads: &mut Loads,
+    remaining: &mut usize,
     cx: &mut Cx<'_>,
 ) -> Result<(), ApiError> {
     let topic = draft.image().topic(&requested.name).ok_or(ErrorCode::UnknownTopicOrPartition)?.clone();

@@ -21,11 +21,12 @@ pub(crate) fn topics(draft: &mut Draft, requested: &[NewTopic], cx: &mut Cx<'_>)
     let too_many = partitions(requested, cx.defaults.num_partitions) > PARTITIONS_PER_REQUEST_MAX;
     let mut loads = Loads::of(draft.image());
     let results = distinct(requested, "topic", |topic| &topic.name).into_iter().map(|(topic, unique)| {
-        let result = unique.and_then(|()| match too_many {
-            true => {
+        let result = unique.and_then(|()| {
+            if too_many {
                 Err(limit_reached(format!("The request creates more than {PARTITIONS_PER_REQUEST_MAX} partitions.")))
+            } else {
+                create_one(draft, topic, &mut loads, cx)
             }
-            false => create_one(draft, topic, &mut loads, cx),
         });
         result.map_err(|error| (topic.name.clone(), error))
     });

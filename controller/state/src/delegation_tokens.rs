@@ -63,7 +63,8 @@ fn create(
         return Err(limit_reached(why));
     }
     check_limits(draft, &requester)?;
-    let (issued_ms, defaults) = (cx.wall_ms, cx.defaults);
+    let issued_ms = cx.wall_ms;
+    let defaults = cx.defaults;
     let max_ms = issued_ms.saturating_add(capped(defaults.token_lifetime_ms, max_lifetime_ms));
     let expires_ms = max_ms.min(issued_ms.saturating_add(defaults.token_renewal_ms));
     let mut random = [0; 16];
@@ -95,10 +96,7 @@ fn find(draft: &Draft, id: TokenId) -> Result<Arc<DelegationToken>, ApiError> {
 }
 
 fn check_renewer(token: &DelegationToken, requester: &str) -> Result<(), ApiError> {
-    match token.is_renewable_by(requester) {
-        true => Ok(()),
-        false => Err(ErrorCode::DelegationTokenOwnerMismatch.into()),
-    }
+    if token.is_renewable_by(requester) { Ok(()) } else { Err(ErrorCode::DelegationTokenOwnerMismatch.into()) }
 }
 
 fn extend(draft: &mut Draft, token: &DelegationToken, now_ms: i64, period_ms: i64) -> DelegationToken {
@@ -111,5 +109,7 @@ fn extend(draft: &mut Draft, token: &DelegationToken, now_ms: i64, period_ms: i6
 pub fn remove_expired(draft: &mut Draft, wall_ms: i64) {
     let tokens = Arc::clone(draft.image().delegation_tokens());
     let expired = tokens.values().filter(|token| token.is_expired(wall_ms)).take(RECORDS_PER_DECISION_MAX);
-    expired.for_each(|token| draft.push(Record::RemoveDelegationToken { id: token.id }));
+    for token in expired {
+        draft.push(Record::RemoveDelegationToken { id: token.id });
+    }
 }

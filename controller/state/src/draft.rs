@@ -71,7 +71,8 @@ impl Draft {
 
     /// Runs a decision, and discards its records if it fails.
     pub(crate) fn atomically<E>(&mut self, decide: impl FnOnce(&mut Draft) -> Result<(), E>) -> Result<(), E> {
-        let (image, len) = (self.image.clone(), self.records.len());
+        let image = self.image.clone();
+        let len = self.records.len();
         decide(self).inspect_err(|_| {
             self.image = image;
             self.records.truncate(len);
@@ -106,7 +107,7 @@ fn dynamic<'a>(image: &'a Image, topic: &str, key: &str) -> Option<&'a str> {
 
 /// The partition's effective min ISR, capped at its replica count. Kafka's `getTopicEffectiveMinIsr` uses the topic's
 /// first partition while leaders use their own; here the controller and leaders agree.
-pub(crate) fn min_isr(image: &Image, (topic, partition): (&TopicImage, &PartitionImage), defaults: &Defaults) -> usize {
+pub(crate) fn min_isr(image: &Image, topic: &TopicImage, partition: &PartitionImage, defaults: &Defaults) -> usize {
     min_isr_of(image, topic, defaults).min(partition.replicas.len())
 }
 

@@ -78,7 +78,9 @@ pub(crate) fn sweep_topics(
     let topics = only.map_or_else(|| Vec::from_iter(image.topics_by_id()), |name| Vec::from_iter(image.topic(name)));
     let selected = indexed(topics.into_iter()).filter(|(_, _, partition)| selects(partition));
     let changes = selected.filter_map(|(topic, index, _)| ChangeBuilder::new(draft, (topic, index), defaults)?.build());
-    Vec::from_iter(changes).into_iter().for_each(|record| draft.push(record));
+    for record in Vec::from_iter(changes) {
+        draft.push(record);
+    }
 }
 
 /// Adds the first `limit` records that `make` returns. All are derived from the draft as it was before the first.
@@ -90,7 +92,9 @@ fn change_partitions(
     let changes = indexed(draft.image().topics_by_id())
         .filter_map(|(topic, index, partition)| make(draft, topic, index, partition));
     let records: Vec<Record> = changes.take(limit).collect();
-    records.into_iter().for_each(|record| draft.push(record));
+    for record in records {
+        draft.push(record);
+    }
 }
 
 /// Moves leadership back to in-sync preferred replicas (`auto.leader.rebalance.enable`), for at most

@@ -60,7 +60,7 @@ fn check(image: &Image, change: &FeatureChange, cx: &Cx<'_>) -> Result<(), Strin
         return Err(format!("The controllers support levels {} to {}.", feature.min, feature.max));
     }
     let current = image.level(&change.name);
-    check_nodes(image, change, (current, cx.quorum))?;
+    check_nodes(image, change, current, cx.quorum)?;
     if level < current && change.kind == FeatureChangeKind::Upgrade {
         return Err("Lowering a level requires a safe or an unsafe downgrade.".to_owned());
     }
@@ -83,13 +83,14 @@ fn check(image: &Image, change: &FeatureChange, cx: &Cx<'_>) -> Result<(), Strin
 
 /// Every registered broker, fenced or not, and every quorum member must support the level
 /// (`FeatureControlManager.reasonNotSupported`).
-fn check_nodes(image: &Image, change: &FeatureChange, (current, quorum): (i16, &[QuorumMember])) -> Result<(), String> {
+fn check_nodes(image: &Image, change: &FeatureChange, current: i16, quorum: &[QuorumMember]) -> Result<(), String> {
     let level = change.level;
     let check_range = |what: &str, id: NodeId, ranges: &[FeatureRange]| {
         let (min, max) = features::range_of(ranges, &change.name);
-        match level == 0 || (min..=max).contains(&level) {
-            true => Ok(()),
-            false => Err(format!("{what} {id} supports levels {min} to {max}.")),
+        if level == 0 || (min..=max).contains(&level) {
+            Ok(())
+        } else {
+            Err(format!("{what} {id} supports levels {min} to {max}."))
         }
     };
     for broker in image.brokers() {

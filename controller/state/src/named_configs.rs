@@ -25,7 +25,7 @@ pub(crate) fn decide(draft: &mut Draft, command: &ConfigurationCommand, cx: &Cx<
                 return Err(limit_reached(format!("The limit of {CONFIGURATIONS_MAX} configurations is reached.")));
             }
             let id = RevisionId { configuration: name.clone(), number: 1 };
-            add(draft, id, (description, properties), cx.wall_ms)
+            add(draft, id, description, properties, cx.wall_ms)
         }
         ConfigurationCommand::Revise { name, description, properties } => {
             let revisions = draft.image().configurations().revisions(name).ok_or_else(|| not_found(name))?;
@@ -37,7 +37,7 @@ pub(crate) fn decide(draft: &mut Draft, command: &ConfigurationCommand, cx: &Cx<
             }
             let number = revisions.last_key_value().map_or(1, |(last, _)| last.saturating_add(1));
             let id = RevisionId { configuration: name.clone(), number };
-            add(draft, id, (description, properties), cx.wall_ms)
+            add(draft, id, description, properties, cx.wall_ms)
         }
         ConfigurationCommand::Delete { name } => delete(draft, name).map(|()| 0),
         ConfigurationCommand::Report(report) => record_report(draft, report).map(|()| 0),
@@ -62,7 +62,8 @@ fn check_name(name: &str) -> Result<(), ApiError> {
 fn add(
     draft: &mut Draft,
     id: RevisionId,
-    (description, properties): (&str, &str),
+    description: &str,
+    properties: &str,
     created_ms: i64,
 ) -> Result<i32, ApiError> {
     revision::check(properties)?;

@@ -52,7 +52,8 @@ impl<'a> ChangeBuilder<'a> {
         (topic, index): (&'a TopicImage, i32),
         defaults: &Defaults,
     ) -> Option<ChangeBuilder<'a>> {
-        let (image, partition) = (draft.image(), topic.partition(index)?);
+        let image = draft.image();
+        let partition = topic.partition(index)?;
         let election = if unclean_allowed(image, topic, defaults) { Election::Unclean } else { Election::Online };
         Some(ChangeBuilder {
             draft,
@@ -60,7 +61,7 @@ impl<'a> ChangeBuilder<'a> {
             topic,
             index,
             partition,
-            min_isr: min_isr(image, (topic, partition), defaults),
+            min_isr: min_isr(image, topic, partition, defaults),
             elr_enabled: elr_enabled(image),
             election,
             isr: partition.isr.clone(),
@@ -111,7 +112,9 @@ impl<'a> ChangeBuilder<'a> {
     }
 
     pub fn assignment(mut self, replicas: Nodes, adding: Nodes, removing: Nodes) -> Self {
-        (self.replicas, self.adding, self.removing) = (replicas, adding, removing);
+        self.replicas = replicas;
+        self.adding = adding;
+        self.removing = removing;
         self
     }
 
@@ -164,11 +167,13 @@ impl<'a> ChangeBuilder<'a> {
             return;
         }
         let keep = |nodes: &Nodes| -> Nodes { nodes.iter().copied().filter(|r| !self.removing.contains(r)).collect() };
-        let (isr, replicas) = (keep(&self.isr), keep(&self.replicas));
+        let isr = keep(&self.isr);
+        let replicas = keep(&self.replicas);
         if isr.is_empty() || replicas.is_empty() || !replicas.iter().all(|r| isr.contains(r)) {
             return;
         }
-        (self.isr, self.replicas) = (isr, replicas);
+        self.isr = isr;
+        self.replicas = replicas;
         self.adding.clear();
         self.removing.clear();
     }

@@ -49,8 +49,12 @@ impl Loads {
 
     /// Starts placing a topic that already has these partitions.
     pub fn begin_topic(&mut self, partitions: &[PartitionImage]) {
-        self.brokers.iter_mut().for_each(|b| b.topic = ReplicaCounts::default());
-        partitions.iter().for_each(|p| self.count(p));
+        for b in self.brokers.iter_mut() {
+            b.topic = ReplicaCounts::default();
+        }
+        for p in partitions.iter() {
+            self.count(p);
+        }
     }
 
     fn count(&mut self, partition: &PartitionImage) {
@@ -103,7 +107,9 @@ impl Loads {
 
     /// Excludes these brokers as replacement targets.
     pub fn exclude(&mut self, which: impl Fn(NodeId) -> bool) {
-        self.brokers.iter_mut().for_each(|b| b.drained |= which(b.id));
+        for b in self.brokers.iter_mut() {
+            b.drained |= which(b.id);
+        }
     }
 
     /// Replaces `leaving` with another broker and counts the move. Returns the new replicas, or `None` if no broker is
@@ -116,7 +122,9 @@ impl Loads {
     ) -> Option<Vec<NodeId>> {
         let mut on_rack = vec![0u32; self.racks];
         let stays = |b: &&Load| b.id != leaving && partition.replicas.contains(&b.id);
-        self.brokers.iter().filter(stays).for_each(|b| on_rack[b.rack] += 1);
+        for b in self.brokers.iter().filter(stays) {
+            on_rack[b.rack] += 1;
+        }
         let leads = partition.replicas.first() == Some(&leaving);
         let start = rng.next_u32() as usize % self.brokers.len().max(1);
         let best = (0..self.brokers.len())

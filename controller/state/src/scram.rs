@@ -47,7 +47,9 @@ pub(crate) fn alter(
         rng.fill_bytes(&mut decoy.0);
         draft.push(Record::ScramDecoy(Box::new(decoy)));
     }
-    records.into_iter().for_each(|record| draft.push(record));
+    for record in records {
+        draft.push(record);
+    }
     results.into_iter().collect()
 }
 
@@ -124,6 +126,7 @@ fn removal(deletion: &ScramDeletion) -> Option<Record> {
 
 fn addition(upsertion: &ScramUpsertion) -> Option<Record> {
     let mechanism = ScramMechanism::from_code(upsertion.mechanism)?;
-    let (name, credential) = (upsertion.name.clone(), upsertion.credential.clone());
+    let name = upsertion.name.clone();
+    let credential = upsertion.credential.clone();
     Some(Record::ScramUser(Box::new(ScramUser { name, mechanism, credential })))
 }

@@ -90,7 +90,9 @@ impl Sessions {
 
     /// Extends every session by `ms`, the time during which the controller itself was stalled.
     pub fn extend_all(&mut self, ms: i64) {
-        self.brokers.values_mut().chain(self.presumed.values_mut()).for_each(|s| s.last_heartbeat_ms += ms);
+        for s in self.brokers.values_mut().chain(self.presumed.values_mut()) {
+            s.last_heartbeat_ms += ms;
+        }
     }
 
     /// Whether the broker sent a heartbeat within the session timeout.

@@ -59,7 +59,8 @@ fn configurations(image: &Image) -> impl Iterator<Item = Record> + '_ {
 fn scram_users(image: &Image) -> impl Iterator<Item = Record> + '_ {
     image.scram().iter().flat_map(|(name, credentials)| {
         credentials.iter().map(|(mechanism, credential)| {
-            let (name, credential) = (name.clone(), (**credential).clone());
+            let name = name.clone();
+            let credential = (**credential).clone();
             Record::ScramUser(Box::new(ScramUser { name, mechanism: *mechanism, credential }))
         })
     })

@@ -18,7 +18,8 @@ pub(crate) fn distinct<'a, T, K: Ord>(
     what: &str,
     key: impl Fn(&'a T) -> K,
 ) -> Vec<(&'a T, Result<(), ApiError>)> {
-    let (mut positions, mut first) = (BTreeMap::new(), Vec::with_capacity(items.len()));
+    let mut positions = BTreeMap::new();
+    let mut first = Vec::with_capacity(items.len());
     for item in items {
         let position = *positions.entry(key(item)).or_insert(first.len());
         match first.get_mut(position) {

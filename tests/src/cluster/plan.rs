@@ -293,9 +293,10 @@ impl Plan {
     }
 
     fn configure(&self, node: &NodePlan, spec: Spec, voters: &str) -> Spec {
-        let client = match self.named {
-            true => format!("PLAINTEXT://localhost:{}", spec.port),
-            false => format!("PLAINTEXT://{}", spec.addr()),
+        let client = if self.named {
+            format!("PLAINTEXT://localhost:{}", spec.port)
+        } else {
+            format!("PLAINTEXT://{}", spec.addr())
         };
         let controller = format!("CONTROLLER://{}:{}", spec.host, spec.controller_port);
         let listeners = match node.roles {

@@ -81,12 +81,11 @@ fn run(cluster: &mut Cluster, home: &Path, line: &str) -> anyhow::Result<()> {
         std::os::unix::fs::symlink(cluster.spec(node.parse()?).data_dir(), home.join(format!("node{node}")))?;
         return cluster.stop(node.parse()?).map(|_| ());
     }
-    let line = match cluster.ids().contains(&4) {
-        true => {
-            let spec = cluster.spec(4);
-            line.replace(OBSERVER, &format!("{}:{}", spec.host, spec.controller_port))
-        }
-        false => line.to_owned(),
+    let line = if cluster.ids().contains(&4) {
+        let spec = cluster.spec(4);
+        line.replace(OBSERVER, &format!("{}:{}", spec.host, spec.controller_port))
+    } else {
+        line.to_owned()
     };
     let folder = program("millrace").parent().context("no folder")?.canonicalize()?;
     let path = format!("{}:{}", folder.display(), std::env::var("PATH")?);

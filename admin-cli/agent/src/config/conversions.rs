@@ -43,7 +43,8 @@ fn csv(section: &mut Section) -> Result<Conversion, String> {
 
 fn log(section: &mut Section) -> Result<Conversion, String> {
     let base = section.choice("logFormat", &LOG_FORMATS)?.ok_or_else(|| section.error("logFormat", "is missing"))?;
-    let (custom, names) = (section.text("matchPattern")?, names(section)?);
+    let custom = section.text("matchPattern")?;
+    let names = names(section)?;
     if custom.is_some() && names.is_none() {
         return Err(section.error(NAMES, "is missing; list a name for each group of matchPattern"));
     }
@@ -69,7 +70,8 @@ fn format(section: &mut Section) -> Result<Format, String> {
 }
 
 fn names(section: &mut Section) -> Result<Option<Vec<String>>, String> {
-    let (names, mut seen) = (section.texts(NAMES)?.filter(|names| !names.is_empty()), BTreeSet::new());
+    let names = section.texts(NAMES)?.filter(|names| !names.is_empty());
+    let mut seen = BTreeSet::new();
     match names.iter().flatten().find(|name| !seen.insert(*name)) {
         Some(name) => Err(section.error(NAMES, format!("has {name} twice, so one value would be lost; rename one"))),
         None => Ok(names),

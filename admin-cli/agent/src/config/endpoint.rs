@@ -44,7 +44,8 @@ impl Endpoints {
         let connect_timeout = timeout("connectionTimeoutMillis")?.unwrap_or(CONNECT_TIMEOUT);
         let socket_timeout = timeout("socketTimeoutMillis")?.unwrap_or(SOCKET_TIMEOUT);
         let mut endpoint = |service: &str| {
-            let (key, region) = (format!("{service}.endpoint"), section.text(&format!("{service}.region")));
+            let key = format!("{service}.endpoint");
+            let region = section.text(&format!("{service}.region"));
             let missing = || format!("needs {key}; set it to an AWS listener, such as http://localhost:4566");
             let address = section.text(&key)?.ok_or_else(missing)?;
             let url = url(&address).ok_or_else(|| format!("needs {key} as a host, host:port or URL, not {address}"))?;

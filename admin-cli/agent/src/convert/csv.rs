@@ -53,7 +53,9 @@ impl Dialect {
     /// The first `count` values of a row, and its number of fields. As in the Kinesis Agent, empty fields at the end of
     /// the row have no value.
     pub fn values<'a>(&self, row: &'a str, count: usize) -> Result<(Vec<Json<'a>>, usize), &'static str> {
-        let (mut values, mut present, mut fields) = (Vec::with_capacity(count), 0, 0);
+        let mut values = Vec::with_capacity(count);
+        let mut present = 0;
+        let mut fields = 0;
         let quotes = match self.quoting {
             Quoting::None => false,
             Quoting::Line => self.check_line(row.as_bytes(), false).is_ok(),
@@ -102,7 +104,8 @@ impl Dialect {
         let mut start = 0;
         loop {
             if quotes && !in_quotes && row.get(start) == Some(&b'"') {
-                (in_quotes, start) = (true, start + 1);
+                in_quotes = true;
+                start += 1;
             }
             let close = if std::mem::take(&mut in_quotes) { Some(closing_quote(row, start)?) } else { None };
             let from = close.map_or(start, |close| close + 1);

@@ -48,7 +48,8 @@ impl Conversion {
             }
             Conversion::Log { parser, names, format } => Ok(object(format, names, parser.values(text)?)),
             Conversion::AddMetadata { metadata, timestamp, format } => {
-                let (now, data) = (timestamp.then(now), Json::Text(Cow::Borrowed(text)));
+                let now = timestamp.then(now);
+                let data = Json::Text(Cow::Borrowed(text));
                 let entries = now.iter().map(|now| ("ts", now)).chain([("metadata", metadata), ("data", &data)]);
                 Ok(format.record(entries, size_hint))
             }

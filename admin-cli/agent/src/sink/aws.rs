@@ -125,7 +125,8 @@ impl AwsSink {
         let mut headers = HeaderMap::new();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-amz-json-1.1"));
         headers.insert("x-amz-target", HeaderValue::from_static(self.service.target));
-        let (signer, now) = ((&self.endpoint.credentials, self.service.signing_name), UNIX_EPOCH.elapsed());
+        let signer = (&self.endpoint.credentials, self.service.signing_name);
+        let now = UNIX_EPOCH.elapsed();
         sigv4::sign(signer, (&Method::POST, &self.uri), &mut headers, &body, now.unwrap_or_default())
             .map_err(|_| "the access key, the session token or the region has a control character")?;
         let request = self.http.post(self.endpoint.url.clone()).headers(headers).body(body);
@@ -148,9 +149,10 @@ impl AwsSink {
 
     fn describe(&self, error: &reqwest::Error) -> String {
         let cause = std::iter::successors(error.source(), |error| (*error).source()).last();
-        let hint = match error.is_connect() && self.endpoint.url.scheme() == "https" {
-            true => "; for a listener without TLS write http://, and for a private CA set ssl.truststore.location",
-            false => "",
+        let hint = if error.is_connect() && self.endpoint.url.scheme() == "https" {
+            "; for a listener without TLS write http://, and for a private CA set ssl.truststore.location"
+        } else {
+            ""
         };
         format!("{}: {}{hint}", self.uri, cause.map_or_else(|| error.to_string(), ToString::to_string))
     }

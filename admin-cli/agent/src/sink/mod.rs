@@ -45,11 +45,14 @@ impl Sink {
         on_progress: impl Fn(usize),
     ) -> Result<(), String> {
         if matches!(self, Sink::Topic(_)) {
-            records.iter_mut().for_each(|record| record.truncate(record.len() - usize::from(record.ends_with(b"\n"))));
+            for record in records.iter_mut() {
+                record.truncate(record.len() - usize::from(record.ends_with(b"\n")));
+            }
         }
-        let mut records =
-            Vec::from_iter(records.into_iter().enumerate().map(|(index, data)| Unsent { index, data: data.into() }));
-        let (mut backoff, mut attempts) = (flow.initial_backoff, 0);
+        let mut records: Vec<_> =
+            records.into_iter().enumerate().map(|(index, data)| Unsent { index, data: data.into() }).collect();
+        let mut backoff = flow.initial_backoff;
+        let mut attempts = 0;
         let size = |records: &[Unsent]| {
             (records.len() as u64, records.iter().map(|record| record.data.len() as u64).sum::<u64>())
         };

@@ -76,7 +76,8 @@ impl Tail {
             self.path.clone_from(&file.path);
             self.position.path = file.path.to_string_lossy().into_owned();
         }
-        (self.position.identity, self.presence) = (file.identity, Presence::Listed);
+        self.position.identity = file.identity;
+        self.presence = Presence::Listed;
         self.position.learned = file.naming == Naming::Learned;
         self.position.disappeared = false;
         self.scheme_searched = false;
@@ -129,7 +130,9 @@ impl Tail {
 
     pub fn lose(&mut self, truncated: bool) {
         self.presence = Presence::Lost { since: Instant::now(), truncated };
-        (self.content, self.seen, self.waiting) = (None, None, None);
+        self.content = None;
+        self.seen = None;
+        self.waiting = None;
     }
 
     pub fn open(&mut self) -> io::Result<&mut Content> {
@@ -141,7 +144,8 @@ impl Tail {
     }
 
     pub fn close(&mut self) {
-        (self.content, self.history) = (None, VecDeque::new());
+        self.content = None;
+        self.history = VecDeque::new();
     }
 
     pub fn move_to(&mut self, cursor: Cursor) {
@@ -182,6 +186,7 @@ pub fn cursor_at_end(content: &mut Content, size: u64, header_lines: u32) -> io:
     let offset = start + end as u64;
     let window = offset.min(WINDOW);
     let mut checksum = |from| content.read(from, window as usize).map(|bytes| crc32_iscsi(&bytes));
-    let (head, tail) = (checksum(0)?, checksum(offset - window)?);
+    let head = checksum(0)?;
+    let tail = checksum(offset - window)?;
     Ok(Cursor { offset, head, tail, header_lines: header_lines.saturating_sub(lines), state })
 }

@@ -191,7 +191,8 @@ impl fmt::Display for FilePattern {
 
 /// Expands `{a,b}`, which Java's patterns have.
 fn alternatives(name: &str) -> Result<Vec<String>, String> {
-    let (mut names, mut rest) = (vec![String::new()], name);
+    let mut names = vec![String::new()];
+    let mut rest = name;
     while let Some((before, after)) = rest.split_once('{') {
         let (choices, after) = after.split_once('}').ok_or("a { has no }")?;
         if names.len() * choices.split(',').count() > MAX_ALTERNATIVES {

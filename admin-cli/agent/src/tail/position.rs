@@ -94,7 +94,8 @@ impl Cursor {
 
     /// Moves over `bytes` of `chunk`, which starts at the tail window.
     pub fn advance(&mut self, chunk: &[u8], bytes: usize) {
-        let (end, head_is_short) = (self.window() + bytes, self.offset < WINDOW);
+        let end = self.window() + bytes;
+        let head_is_short = self.offset < WINDOW;
         self.offset += bytes as u64;
         self.tail = crc32_iscsi(&chunk[end - self.window()..end]);
         if head_is_short {

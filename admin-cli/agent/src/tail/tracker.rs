@@ -58,7 +58,9 @@ impl Tracker {
     pub fn new(pattern: FilePattern, exclude: &Path, header_lines: u32, saved: BTreeMap<u64, Position>) -> Tracker {
         let next_id = saved.keys().next_back().map_or(0, |last| last.wrapping_add(1));
         let files = saved.into_iter().map(|(id, position)| Tail::new(id, position)).collect();
-        let (exclude, changes, errors) = (exclude.to_owned(), Vec::new(), Vec::new());
+        let exclude = exclude.to_owned();
+        let changes = Vec::new();
+        let errors = Vec::new();
         Tracker {
             pattern,
             exclude,
@@ -100,7 +102,8 @@ impl Tracker {
             let listed = self.list();
             (new, _) = self.match_known(listed, initial);
         }
-        let mut sources = Vec::from_iter((0..self.files.len()).filter(|i| self.files[*i].presence != Presence::Listed));
+        let mut sources: Vec<_> =
+            (0..self.files.len()).filter(|i| self.files[*i].presence != Presence::Listed).collect();
         new.retain(|file| !self.failures.contains_key(&file.path));
         for file in new {
             let Err(error) = self.admit(&file, initial, &mut sources) else { continue };
@@ -178,7 +181,9 @@ impl Tracker {
             // The new file may be the compressed form of a known one that was deleted during the listing.
             listed.retain_mut(|file| file.update_stamp() || !known.contains_key(&file.identity));
         }
-        let (mut missing, mut new, mut truncated) = (BTreeSet::from_iter(known.values().copied()), Vec::new(), false);
+        let mut missing: BTreeSet<_> = known.values().copied().collect();
+        let mut new = Vec::new();
+        let mut truncated = false;
         for file in listed {
             let index = known.get(&file.identity).and_then(|index| missing.take(index));
             match index.map_or(Ok(false), |index| self.refresh(index, &file)) {
@@ -242,13 +247,16 @@ impl Tracker {
             if tail.content.is_none() && (tail.presence == Presence::Listed || restored) {
                 let directory = tail.path.parent().unwrap_or(Path::new("/")).to_owned();
                 let paths = directories.entry(directory).or_insert_with_key(|directory| identities(directory));
-                let (identity, gzip) = (tail.position.identity, tail.position.path.ends_with(".gz"));
+                let identity = tail.position.identity;
+                let gzip = tail.position.path.ends_with(".gz");
                 tail.content = paths.get(&identity).and_then(|path| Content::open(path, identity, gzip).ok());
-                (tail.gzip, tail.searched) = (gzip, true);
+                tail.gzip = gzip;
+                tail.searched = true;
             }
             match tail.content.as_ref().and_then(|content| content.stamp().ok()) {
                 Some(stamp) => {
-                    (tail.presence, tail.replaced) = (Presence::Unlisted, true);
+                    tail.presence = Presence::Unlisted;
+                    tail.replaced = true;
                     tail.observe(stamp);
                 }
                 None if tail.is_lost() => {}
@@ -268,7 +276,8 @@ impl Tracker {
         let skipped = file.stamp.modified_ns < since_ns
             || initial == Initial::End
             || initial == Initial::StartOfMatching && !file.matches;
-        let (mut best, mut head) = (None::<(usize, Cursor)>, None);
+        let mut best = None::<(usize, Cursor)>;
+        let mut head = None;
         for index in sources.iter().copied().filter(|index| may_be_copy(file, &self.files[*index])) {
             let head = match &mut head {
                 Some(head) => head,
@@ -291,7 +300,8 @@ impl Tracker {
                 (true, false) => cursor_at_end(&mut content, file.stamp.size, self.header_lines)?,
                 (true, true) => Cursor { state: State::Ended, ..Cursor::default() },
             };
-            let (path, finished) = (file.path.to_string_lossy().into(), (skipped && file.gzip).then_some(file.stamp));
+            let path = file.path.to_string_lossy().into();
+            let finished = (skipped && file.gzip).then_some(file.stamp);
             self.next_id = self.next_id.wrapping_add(1);
             let position =
                 Position { path, identity: file.identity, cursor, finished, learned: false, disappeared: false };
@@ -321,7 +331,8 @@ impl Tracker {
 
 /// Equal content is not enough: a new log may start with the same lines as a deleted one.
 fn may_be_copy(file: &Listed, source: &Tail) -> bool {
-    let (old, new) = (source.position.identity, file.identity);
+    let old = source.position.identity;
+    let new = file.identity;
     let truncated = matches!(source.presence, Presence::Lost { truncated: true, .. });
     let other_device = old != new && Identity { device: new.device, ..old } == new;
     other_device || old != new && (file.rotated || truncated)

@@ -169,12 +169,16 @@ impl Application {
         let previous = std::mem::replace(&mut self.spec, spec);
         if self.status == Status::Running {
             self.add_automatic_snapshot("UPDATE", now_ms)?;
-            (self.status, self.previous) = (Status::Updating, Some(previous));
+            self.status = Status::Updating;
+            self.previous = Some(previous);
         }
         let number = self.begin("UpdateApplication", now_ms);
         let versions = Some((self.version, self.version + 1));
-        self.operations.last_mut().into_iter().for_each(|operation| operation.versions = versions);
-        (self.version, self.updated_ms) = (self.version + 1, now_ms);
+        for operation in self.operations.last_mut() {
+            operation.versions = versions;
+        }
+        self.version += 1;
+        self.updated_ms = now_ms;
         if self.status == Status::Ready {
             self.end(Outcome::Successful, None, now_ms);
         }
@@ -202,7 +206,8 @@ impl Application {
     /// The run's job is running.
     pub fn started(&mut self, now_ms: u64) {
         if matches!(self.status, Status::Starting | Status::Updating | Status::RollingBack) && !self.is_stopping() {
-            (self.status, self.previous) = (Status::Running, None);
+            self.status = Status::Running;
+            self.previous = None;
             self.end(Outcome::Successful, None, now_ms);
         }
     }
@@ -238,7 +243,9 @@ impl Application {
                 self.revert(now_ms);
                 self.status = Status::Running;
                 let version = self.version;
-                self.run.iter_mut().for_each(|run| run.version = version);
+                for run in self.run.iter_mut() {
+                    run.version = version;
+                }
             }
             (None, true) if self.status == Status::Updating => {
                 let named = self.restored_snapshot().ok().flatten();
@@ -254,7 +261,8 @@ impl Application {
             self.set_snapshot_status(number, SnapshotStatus::Failed);
         }
         self.end(Outcome::Successful, None, now_ms);
-        (self.run, self.previous) = (None, None);
+        self.run = None;
+        self.previous = None;
         if self.status != Status::Deleting {
             self.status = Status::Ready;
         }
@@ -275,8 +283,8 @@ impl Application {
 
     /// Forgets the snapshots that are deleted or have served their update.
     pub fn prune_snapshots(&mut self) {
-        let (restored, is_settled) =
-            (self.run.and_then(|run| run.snapshot), matches!(self.status, Status::Ready | Status::Running));
+        let restored = self.run.and_then(|run| run.snapshot);
+        let is_settled = matches!(self.status, Status::Ready | Status::Running);
         self.snapshots.retain(|snapshot| match snapshot.name {
             Some(_) => snapshot.status != SnapshotStatus::Deleting,
             None => !is_settled || restored == Some(snapshot.number),
@@ -290,14 +298,15 @@ impl Application {
 
     fn require(&self, allowed: &[Status]) -> Result<()> {
         let names = |statuses: &[Status]| serde_json::json!(statuses).to_string().replace(['[', ']', '"'], "");
-        match allowed.contains(&self.status) {
-            true => Ok(()),
-            false => Err(Error::Conflict(format!(
+        if allowed.contains(&self.status) {
+            Ok(())
+        } else {
+            Err(Error::Conflict(format!(
                 "application {} is {}, and this request needs {}",
                 self.name,
                 names(&[self.status]),
                 names(allowed).replace(',', " or ")
-            ))),
+            )))
         }
     }
 
@@ -337,19 +346,24 @@ impl Application {
         if self.snapshots.len() >= MAX_SNAPSHOTS {
             return Err(Error::Invalid(format!("the limit of {MAX_SNAPSHOTS} snapshots is reached; delete one first")));
         }
-        let (number, status) = (self.next_number(), SnapshotStatus::Creating);
+        let number = self.next_number();
+        let status = SnapshotStatus::Creating;
         self.snapshots.push(Snapshot { name, number, status, version: self.version, created_ms: now_ms });
         Ok(())
     }
 
     fn set_snapshot_status(&mut self, number: u64, status: SnapshotStatus) {
-        self.snapshots.iter_mut().filter(|snapshot| snapshot.number == number).for_each(|found| found.status = status);
+        for found in self.snapshots.iter_mut().filter(|snapshot| snapshot.number == number) {
+            found.status = status;
+        }
     }
 
     fn begin(&mut self, name: &str, now_ms: u64) -> u64 {
-        let (number, outcome) = (self.next_number(), Outcome::InProgress);
+        let number = self.next_number();
+        let outcome = Outcome::InProgress;
         self.operations.drain(..(self.operations.len() + 1).saturating_sub(MAX_OPERATIONS));
-        let (started_ms, ended_ms) = (now_ms, now_ms);
+        let started_ms = now_ms;
+        let ended_ms = now_ms;
         self.operations.push(Operation {
             number,
             name: name.into(),
@@ -366,7 +380,9 @@ impl Application {
     fn end(&mut self, outcome: Outcome, error: Option<String>, now_ms: u64) {
         let error = error.map(|error| self.redact(&error));
         if let Some(operation) = self.operations.last_mut().filter(|last| last.outcome == Outcome::InProgress) {
-            (operation.outcome, operation.error, operation.ended_ms) = (outcome, error, now_ms);
+            operation.outcome = outcome;
+            operation.error = error;
+            operation.ended_ms = now_ms;
         }
     }
 }

@@ -68,11 +68,13 @@ impl Applications {
 
     async fn advance(&self, application: &Application, run: Run) -> Result<Next> {
         let name = &application.name;
-        let (files, process) = (RunFiles::new(&self.store.dir(name), run), self.process(name));
+        let files = RunFiles::new(&self.store.dir(name), run);
+        let process = self.process(name);
         // Observed first, so that the files below are final if the runner has exited.
         let before = process.status()?;
         let status = process.observe()?;
-        let (is_running, has_ended) = (status.pid().is_some(), files.has_ended());
+        let is_running = status.pid().is_some();
+        let has_ended = files.has_ended();
 
         if let Some(number) = application.pending_snapshot() {
             if let Some(result) = files.snapshot_result(number)? {
@@ -100,7 +102,9 @@ impl Applications {
         if files.has_started() {
             self.store.set(name, |record| {
                 record.started(now_ms());
-                cause.into_iter().for_each(|cause| record.record_failure(cause, now_ms()));
+                for cause in cause {
+                    record.record_failure(cause, now_ms());
+                }
             })?;
         } else if let Some(cause) = cause.filter(|_| failure.is_some() || status.failures >= MAX_START_ATTEMPTS) {
             return self.fail_start(name, cause).await;
@@ -146,7 +150,8 @@ impl Applications {
     /// Ends the run without a savepoint. A job on an existing cluster outlives its runner, so it needs one to cancel it.
     async fn cancel(&self, application: &Application, run: Run) -> Result<()> {
         let name = &application.name;
-        let (files, process) = (RunFiles::new(&self.store.dir(name), run), self.process(name));
+        let files = RunFiles::new(&self.store.dir(name), run);
+        let process = self.process(name);
         if files.is_prepared() {
             files.request(Request::Cancel)?;
             let is_orphaned = || run.on_existing_cluster && !files.has_ended();
@@ -198,7 +203,8 @@ fn unavailable(error: java::Error) -> Error {
 
 /// Gives up after [`CANCEL_TIMEOUT`].
 async fn wait_for_exit(process: &Process) -> Result<()> {
-    let (status, start) = (process.status()?, Instant::now());
+    let status = process.status()?;
+    let start = Instant::now();
     while status.pid().is_some() && start.elapsed() < CANCEL_TIMEOUT {
         tokio::time::sleep(POLL_INTERVAL).await;
     }

@@ -24,7 +24,8 @@ pub fn source(table: &str, location: &str) -> Result<Source> {
 pub async fn load(tables: &BTreeMap<String, String>, dir: &Path) -> Result<BTreeMap<String, PathBuf>> {
     let mut loaded = BTreeMap::new();
     for (table, location) in tables {
-        let (source, file) = (source(table, location)?, dir.join(format!("reference-{table}.jsonl")));
+        let source = source(table, location)?;
+        let file = dir.join(format!("reference-{table}.jsonl"));
         source.copy_to(&file, MAX_REFERENCE_BYTES as u64).await?;
         loaded.insert(table.clone(), file.clone());
         files::blocking(move || {
@@ -37,11 +38,10 @@ pub async fn load(tables: &BTreeMap<String, String>, dir: &Path) -> Result<BTree
 }
 
 fn check_size(bytes: usize) -> Result<(), String> {
-    match bytes <= MAX_REFERENCE_BYTES {
-        true => Ok(()),
-        false => {
-            Err(format!("a reference table holds at most {MAX_REFERENCE_BYTES} bytes; put larger ones in a topic"))
-        }
+    if bytes <= MAX_REFERENCE_BYTES {
+        Ok(())
+    } else {
+        Err(format!("a reference table holds at most {MAX_REFERENCE_BYTES} bytes; put larger ones in a topic"))
     }
 }
 
@@ -99,7 +99,8 @@ fn from_csv(text: &str) -> Result<String, String> {
     if names.iter().any(str::is_empty) || BTreeSet::from_iter(&names).len() < names.len() {
         return Err("the first line must give each column its own name".to_owned());
     }
-    let (mut numbers, mut booleans) = (vec![true; names.len()], vec![true; names.len()]);
+    let mut numbers = vec![true; names.len()];
+    let mut booleans = vec![true; names.len()];
     for row in rows().skip(1) {
         if row.len() < names.len() || filled(&row) > names.len() {
             let line = row.position().map_or(0, csv::Position::line);

@@ -96,9 +96,10 @@ impl Admin {
             return Ok(same.number);
         }
         let request = AlterConfigurationsRequest {
-            action: match known.configurations.is_empty() {
-                true => configuration_action::CREATE,
-                false => configuration_action::REVISE,
+            action: if known.configurations.is_empty() {
+                configuration_action::CREATE
+            } else {
+                configuration_action::REVISE
             },
             name: name.to_owned(),
             properties: properties.to_owned(),

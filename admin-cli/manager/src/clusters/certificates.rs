@@ -49,7 +49,8 @@ fn create(cluster_id: &str, host: &str) -> Result<[(&'static str, String); 6], r
 }
 
 fn authority(name: &str) -> Result<(Issuer<'static, KeyPair>, String), rcgen::Error> {
-    let (mut params, key) = (params(name, &[])?, KeyPair::generate()?);
+    let mut params = params(name, &[])?;
+    let key = KeyPair::generate()?;
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     let pem = params.self_signed(&key)?.pem();
@@ -57,7 +58,8 @@ fn authority(name: &str) -> Result<(Issuer<'static, KeyPair>, String), rcgen::Er
 }
 
 fn issue(issuer: &Issuer<'_, KeyPair>, name: &str, hosts: &[&str]) -> Result<String, rcgen::Error> {
-    let (mut params, key) = (params(name, hosts)?, KeyPair::generate()?);
+    let mut params = params(name, hosts)?;
+    let key = KeyPair::generate()?;
     // Python's strict verification requires it.
     params.use_authority_key_identifier_extension = true;
     Ok(key.serialize_pem() + &params.signed_by(&key, issuer)?.pem())
@@ -68,6 +70,7 @@ fn params(name: &str, hosts: &[&str]) -> Result<CertificateParams, rcgen::Error>
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, name);
     let now = OffsetDateTime::now_utc();
-    (params.not_before, params.not_after) = (now - DAY, now + DAY * VALID_DAYS);
+    params.not_before = now - DAY;
+    params.not_after = now + DAY * VALID_DAYS;
     Ok(params)
 }

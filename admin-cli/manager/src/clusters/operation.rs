@@ -130,12 +130,16 @@ impl Operation {
 
     /// Fails the current step. The first failure also replaces the later steps with a rollback.
     pub fn fail(&mut self, cause: String) {
-        self.step_mut().into_iter().for_each(|step| step.status = StepStatus::Failed);
+        for step in self.step_mut() {
+            step.status = StepStatus::Failed;
+        }
         if self.error.is_some() {
             return;
         }
         self.error = Some(cause);
-        self.steps.iter_mut().filter(|step| step.is_open()).for_each(|step| step.status = StepStatus::Cancelled);
+        for step in self.steps.iter_mut().filter(|step| step.is_open()) {
+            step.status = StepStatus::Cancelled;
+        }
         let begun = self.steps.iter().rev().filter(|step| step.status != StepStatus::Cancelled);
         let rollback: Vec<Step> = begun.filter_map(|step| step.action.undo()).map(Step::new).collect();
         self.steps.extend(rollback);

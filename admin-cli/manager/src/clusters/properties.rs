@@ -58,7 +58,7 @@ pub fn node(cluster: &Cluster, node: &Node, dir: &Path, keys: &Path) -> Result<S
     let mut listeners = vec![format!("INTERNAL://{INTERNAL_HOST}:{}", node.internal_port)];
     listeners.extend(is_controller.then(|| format!("CONTROLLER://{INTERNAL_HOST}:{}", node.controller_port)));
     for listener in spec.listeners() {
-        let (name, protocol) = add_listener(&mut settings, spec, listener, (dir, keys));
+        let (name, protocol) = add_listener(&mut settings, spec, listener, dir, keys);
         // By default the nodes' certificates would close the console, although no client needs one.
         if !spec.client_authentication.any() {
             settings.set("console.listener.name", name);
@@ -91,7 +91,8 @@ fn add_listener(
     settings: &mut Settings,
     spec: &Spec,
     listener: Listener,
-    (dir, keys): (&Path, &Path),
+    dir: &Path,
+    keys: &Path,
 ) -> (&'static str, &'static str) {
     let (name, mechanisms) = match listener {
         Listener::Plaintext => return ("CLIENT", "PLAINTEXT"),

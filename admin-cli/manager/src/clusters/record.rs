@@ -137,7 +137,8 @@ impl Cluster {
     /// Starts an operation towards `target` and returns its ARN. `reboot` lists the brokers of a [`Kind::RebootNode`].
     pub fn begin(&mut self, kind: Kind, target: Spec, reboot: &[i32], taken: BTreeSet<u16>) -> Result<String> {
         if !matches!(self.state(), "ACTIVE" | "HEALING") {
-            let (name, state) = (&self.meta.name, self.state());
+            let name = &self.meta.name;
+            let state = self.state();
             return Err(Error::Invalid(format!("cluster {name} is {state}, and only an ACTIVE cluster can change")));
         }
         target.check()?;
@@ -148,7 +149,8 @@ impl Cluster {
             Kind::Create if target.configuration_info.is_some() => vec![Action::Start, Action::Configure],
             Kind::Create | Kind::IncreaseBrokerCount => vec![Action::Start],
             Kind::DecreaseBrokerCount => {
-                let (count, minimum) = (target.number_of_broker_nodes, self.replication_factor());
+                let count = target.number_of_broker_nodes;
+                let minimum = self.replication_factor();
                 ensure!(
                     count >= minimum,
                     "the cluster keeps {minimum} replicas, so it needs {minimum} brokers or more"

@@ -56,7 +56,8 @@ pub struct Clusters {
 
 impl Clusters {
     pub fn open(data_dir: &Path, keys: &Path, placement: Placement) -> Result<Clusters> {
-        let (store, configurations) = (Store::open(data_dir, "cluster")?, Store::open(data_dir, "configuration")?);
+        let store = Store::open(data_dir, "cluster")?;
+        let configurations = Store::open(data_dir, "configuration")?;
         Ok(Clusters {
             store,
             configurations,
@@ -96,7 +97,9 @@ impl Clusters {
         };
         let mut settings = Settings::default();
         settings.set("security.protocol", protocol);
-        sasl.iter().for_each(|(key, value)| settings.set(*key, value));
+        for (key, value) in sasl.iter() {
+            settings.set(*key, value);
+        }
         settings.trust_by_default(&self.dir(&cluster).join(certificates::CA), &given);
         settings.0.extend(given.0);
         settings
@@ -176,14 +179,16 @@ impl Clusters {
 
     /// Starts a broker with the current settings, unless it is running or backing off.
     pub(super) async fn ensure_running(&self, cluster: &Cluster, node: &Node) -> Result<Status> {
-        let (process, name) = (self.process(cluster, node.id), container_name(cluster, node.id));
+        let process = self.process(cluster, node.id);
+        let name = container_name(cluster, node.id);
         let status = process.observe()?;
         if !status.is_due() {
             return Ok(status);
         }
         cluster.driver.remove_container(&name).await?;
         process.ensure_running(|| {
-            let (cluster_dir, dir) = (self.dir(cluster), self.node_dir(cluster, node.id));
+            let cluster_dir = self.dir(cluster);
+            let dir = self.node_dir(cluster, node.id);
             let mut settings = self.operator_settings()?;
             settings.0.extend(properties::node(cluster, node, &cluster_dir, &self.keys)?.0);
             files::write(&dir.join(SETTINGS_FILE), settings.to_file())?;
@@ -216,7 +221,8 @@ impl Clusters {
 
     /// Asks a broker's health endpoint, such as `readyz`. Returns the problem if there is one.
     pub(super) async fn probe(&self, cluster: &Cluster, node: &Node, endpoint: &str) -> Result<Option<String>> {
-        let (id, status) = (node.id, self.process(cluster, node.id).status()?);
+        let id = node.id;
+        let status = self.process(cluster, node.id).status()?;
         let response = self.http.get(format!("http://{}/{endpoint}", properties::http_address(node))).send().await;
         Ok(match (response, status.last_exit.as_ref().filter(|_| status.failures > 0)) {
             (Ok(response), _) if response.status().is_success() && status.pid().is_some() => None,

@@ -188,7 +188,8 @@ impl Spec {
 
     /// The enabled listeners.
     pub fn listeners(&self) -> Vec<Listener> {
-        let (auth, transit) = (&self.client_authentication, self.client_broker());
+        let auth = &self.client_authentication;
+        let transit = self.client_broker();
         let all = [
             (Listener::Plaintext, transit != ClientBroker::Tls && auth.anonymous()),
             (Listener::Tls, transit != ClientBroker::Plaintext && (auth.anonymous() || auth.mutual_tls())),
@@ -225,7 +226,9 @@ impl Spec {
     }
 
     fn check_size(&self) -> Result<()> {
-        let (brokers, subnets, volume) = (self.number_of_broker_nodes, self.subnets(), self.volume_gib());
+        let brokers = self.number_of_broker_nodes;
+        let subnets = self.subnets();
+        let volume = self.volume_gib();
         ensure!((1..=MAX_BROKERS).contains(&brokers), "a cluster has 1 to {MAX_BROKERS} brokers, not {brokers}");
         let is_rack =
             |id: &String| (1..=MAX_SUBNET_BYTES).contains(&id.len()) && id.bytes().all(|b| b.is_ascii_graphic());

@@ -35,7 +35,8 @@ pub async fn run(clusters: &Clusters, cluster: &Cluster, operation: &Operation, 
         Action::Restart(id) | Action::Resize(id) => restart(clusters, cluster, cluster.node(id)?, step).await,
         Action::Configure => {
             let Some(info) = &spec.configuration_info else { return Ok(Progress::Done) };
-            let ((name, properties), admin) = (clusters.revision(info)?, clusters.admin(cluster).await?);
+            let (name, properties) = clusters.revision(info)?;
+            let admin = clusters.admin(cluster).await?;
             let number = admin.revision(&name, &properties).await?;
             let target = format!("{name}:{number}");
             if step.baseline.is_none() && admin.applied_revision().await?.as_ref() == Some(&target) {
@@ -49,7 +50,8 @@ pub async fn run(clusters: &Clusters, cluster: &Cluster, operation: &Operation, 
             clusters.admin(cluster).await?.set_defaults(&settings).await.map(|()| Progress::Done)
         }
         Action::Drain(id) => {
-            let (admin, brokers) = (clusters.admin(cluster).await?, spec.number_of_broker_nodes);
+            let admin = clusters.admin(cluster).await?;
+            let brokers = spec.number_of_broker_nodes;
             // A partition that is moving has extra replicas, so this holds only before the drain.
             if step.baseline.is_none() {
                 let topic = admin.topic_with_more_replicas(brokers).await?.unwrap_or_default();
@@ -119,9 +121,10 @@ async fn remove(clusters: &Clusters, cluster: &Cluster, id: i32, step: &Step) ->
         return Ok(Progress::Done);
     }
     if step.baseline.is_none() {
-        return Ok(match clusters.admin(cluster).await?.has_replicas(id).await? {
-            true => Progress::Waiting(format!("broker {id} has replicas again; run `millrace broker drain {id}`")),
-            false => Progress::Baseline(0),
+        return Ok(if clusters.admin(cluster).await?.has_replicas(id).await? {
+            Progress::Waiting(format!("broker {id} has replicas again; run `millrace broker drain {id}`"))
+        } else {
+            Progress::Baseline(0)
         });
     }
     clusters.stop(cluster, id, SHUTDOWN_GRACE).await?;

@@ -44,7 +44,8 @@ pub async fn step(connectors: &Connectors, connector: &Connector) -> Result<Prog
     let tasks = client.tasks().await?;
     let connector = connectors.store.update(&connector.meta.name, |connector| {
         if connector.tasks != tasks {
-            (connector.tasks, connector.changed_ms) = (tasks, now_ms());
+            connector.tasks = tasks;
+            connector.changed_ms = now_ms();
         }
         Ok(connector.clone())
     })?;
@@ -53,7 +54,9 @@ pub async fn step(connectors: &Connectors, connector: &Connector) -> Result<Prog
 
 /// `None` once the right workers are running and healthy.
 async fn workers(connectors: &Connectors, connector: &Connector) -> Result<Option<Progress>> {
-    let (name, setup, count) = (&connector.meta.name, &connector.setup, connector.workers.len());
+    let name = &connector.meta.name;
+    let setup = &connector.setup;
+    let count = connector.workers.len();
     let waiting = |what: String| Ok(Some(Progress::Waiting(what)));
     if count < setup.worker_count {
         let worker = Worker { port: ports::allocate(&mut connectors.ports())?, setup: setup.worker.clone() };
@@ -85,9 +88,10 @@ async fn workers(connectors: &Connectors, connector: &Connector) -> Result<Optio
             Some(exit) => {
                 let cause = format!("worker {number} {}", connector.redactor().redact(&exit.cause));
                 let failed_at_once = connector.phase == Phase::Creating && exit.code.is_some();
-                match failed_at_once || status.failures >= MAX_START_FAILURES {
-                    true => Progress::Rejected(cause),
-                    false => Progress::Waiting(format!("{cause}, and is restarting")),
+                if failed_at_once || status.failures >= MAX_START_FAILURES {
+                    Progress::Rejected(cause)
+                } else {
+                    Progress::Waiting(format!("{cause}, and is restarting"))
                 }
             }
         });
@@ -137,8 +141,9 @@ fn judge(connector: &Connector) -> Progress {
     if let Some(task) = tasks.iter().find(|task| task.state != wanted || task.worker.is_none()) {
         return Progress::Waiting(format!("{} is not {wanted} yet", name(task.id)));
     }
-    match !tasks.is_empty() && has_settled(if tasks.len() > 1 { SETTLE_MS } else { SETTLE_DOUBTFUL_MS }) {
-        true => Progress::Done,
-        false => Progress::Waiting("the tasks are starting".to_owned()),
+    if !tasks.is_empty() && has_settled(if tasks.len() > 1 { SETTLE_MS } else { SETTLE_DOUBTFUL_MS }) {
+        Progress::Done
+    } else {
+        Progress::Waiting("the tasks are starting".to_owned())
     }
 }

@@ -76,7 +76,9 @@ pub fn path(dir: &Path) -> PathBuf {
 
 /// Copies and unpacks a plugin into `dir`.
 pub async fn install(source: &Source, content_type: ContentType, dir: &Path) -> Result<Copied> {
-    let (download, staged, complete) = (dir.join("download"), dir.join("staged"), path(dir));
+    let download = dir.join("download");
+    let staged = dir.join("staged");
+    let complete = path(dir);
     files::create_dir(dir)?;
     let copied = source.copy_to(&download, MAX_FILE_BYTES).await?;
     let unpacked = files::blocking(move || {

@@ -80,7 +80,8 @@ fn record(connector: &mut Connector, progress: Progress) {
         Progress::Rejected(cause) => {
             let is_update = |kind| matches!(kind, Kind::Update { .. });
             if let Some(operation) = connector.operation_mut().filter(|o| is_update(o.kind) && !o.rolled_back) {
-                (operation.rolled_back, operation.error) = (true, Some(cause));
+                operation.rolled_back = true;
+                operation.error = Some(cause);
                 return connector.setup = operation.origin.clone();
             }
             (Phase::Created, Some(cause))
@@ -93,5 +94,6 @@ fn record(connector: &mut Connector, progress: Progress) {
     }
     // A connector that was never created cannot be paused.
     connector.paused &= phase == Phase::Created;
-    (connector.phase, connector.failure) = (phase, failure);
+    connector.phase = phase;
+    connector.failure = failure;
 }

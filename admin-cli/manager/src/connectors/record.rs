@@ -160,7 +160,8 @@ impl Connector {
 
     /// Starts an operation towards `target`, and returns its ARN.
     pub fn begin(&mut self, kind: Kind, target: Setup) -> Result<String> {
-        let (name, state) = (&self.meta.name, self.state());
+        let name = &self.meta.name;
+        let state = self.state();
         let allowed: &[&str] = match kind {
             Kind::Pause => &["RUNNING", "FAILED"],
             Kind::Resume => &["PAUSED", "FAILED"],
@@ -171,7 +172,8 @@ impl Connector {
         if self.phase == Phase::Rejected {
             self.phase = Phase::Creating;
         }
-        (self.failure, self.changed_ms) = (None, now_ms());
+        self.failure = None;
+        self.changed_ms = now_ms();
         let arn = self.meta.operation_arn();
         self.operations.push(Operation {
             arn: arn.clone(),

@@ -132,9 +132,11 @@ impl Connectors {
 
     pub(super) async fn environment(&self, connector: &Connector, setup: &WorkerSetup) -> Result<Environment> {
         let unavailable = |error: java::Error| Error::Invalid(error.to_string());
-        let (java, uses_iam) = (Java::find().await.map_err(unavailable)?, connector.target.uses_iam());
+        let java = Java::find().await.map_err(unavailable)?;
+        let uses_iam = connector.target.uses_iam();
         let plugin_path = self.plugin_path(connector, setup).await?;
-        let (repository, mut jars) = (Repository::from_env().map_err(unavailable)?, Vec::new());
+        let repository = Repository::from_env().map_err(unavailable)?;
+        let mut jars = Vec::new();
         for lock in [JARS].into_iter().chain(uses_iam.then_some(iam::JARS)) {
             jars.extend(repository.fetch(lock, |_, _| {}).await.map_err(unavailable)?);
         }

@@ -111,10 +111,12 @@ impl Setup {
         let Capacity { auto_scaling: None, provisioned_capacity: Some(capacity) } = capacity else {
             return Err(Error::Invalid("automatic scaling is not supported: set only ProvisionedCapacity".into()));
         };
-        let (workers, mcu) = (capacity.worker_count, capacity.mcu_count.unwrap_or(self.worker.mcu_count.max(1)));
+        let workers = capacity.worker_count;
+        let mcu = capacity.mcu_count.unwrap_or(self.worker.mcu_count.max(1));
         ensure!((1..=MAX_WORKERS).contains(&workers), "a connector has 1 to {MAX_WORKERS} workers, not {workers}");
         ensure!((1..=MAX_MCU).contains(&mcu), "a worker has 1 to {MAX_MCU} MCUs, not {mcu}");
-        (self.worker_count, self.worker.mcu_count) = (workers, mcu);
+        self.worker_count = workers;
+        self.worker.mcu_count = mcu;
         Ok(())
     }
 }

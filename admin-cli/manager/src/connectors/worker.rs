@@ -77,7 +77,8 @@ pub fn launch(connector: &Connector, worker: &Worker, environment: Environment, 
 }
 
 fn settings(connector: &Connector, worker: &Worker, environment: &Environment) -> Result<Settings> {
-    let (mut settings, given) = (Settings::parse(DEFAULTS)?, &worker.setup.settings);
+    let mut settings = Settings::parse(DEFAULTS)?;
+    let given = &worker.setup.settings;
     for (key, name) in [("config", "configs"), ("offset", "offsets"), ("status", "status")] {
         settings.set(format!("{key}.storage.topic"), control_name(connector, name));
     }
@@ -120,7 +121,9 @@ fn security(connector: &Connector, given: &Settings, environment: &Environment) 
     }
     if connector.target.uses_iam() {
         settings.set("security.protocol", "SASL_SSL");
-        iam::SETTINGS.into_iter().for_each(|(key, value)| settings.set(key, value));
+        for (key, value) in iam::SETTINGS {
+            settings.set(key, value);
+        }
     }
     if let Some(file) = &environment.ca_file {
         settings.trust_by_default(file, given);

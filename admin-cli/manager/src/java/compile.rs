@@ -29,7 +29,9 @@ impl Java {
         let libraries = class_path(jars);
         let mut digest = Context::new(&SHA256);
         digest.update(libraries.as_encoded_bytes());
-        sources.iter().flat_map(|(path, text)| [path, text]).for_each(|part| digest.update(part.as_bytes()));
+        for part in sources.iter().flat_map(|(path, text)| [path, text]) {
+            digest.update(part.as_bytes());
+        }
         let dir = cache.join("jars").join(&hex(digest.finish())[..SHORT_DIGEST_DIGITS]);
         let jar = dir.join(name);
         if jar.is_file() {

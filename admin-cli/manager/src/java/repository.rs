@@ -104,7 +104,8 @@ impl Repository {
         let jars = lock::parse(lock)?;
         let is_cached = |jar: &Jar| fs::metadata(jar.cached(&self.cache)).is_ok_and(|file| file.len() == jar.bytes);
         let missing: Vec<&Jar> = jars.iter().filter(|jar| !is_cached(jar)).collect();
-        let (done, total) = (AtomicU64::new(0), missing.iter().map(|jar| jar.bytes).sum());
+        let done = AtomicU64::new(0);
+        let total = missing.iter().map(|jar| jar.bytes).sum();
         let advance = |bytes| progress(done.fetch_add(bytes, Ordering::Relaxed) + bytes, total);
         let mut downloads = Vec::new();
         for jar in missing {
@@ -128,7 +129,8 @@ impl Repository {
                 }
             }
             (Remote::Http(root, login), _) => {
-                let (client, remote) = (client()?, (root, login.as_ref()));
+                let client = client()?;
+                let remote = (root, login.as_ref());
                 let downloads: Vec<_> =
                     downloads.iter().map(|jar| self.download(&client, remote, jar, &advance)).collect();
                 stream::iter(downloads).buffer_unordered(MAX_CONCURRENT_DOWNLOADS).try_collect::<()>().await?;
@@ -138,7 +140,8 @@ impl Repository {
     }
 
     fn unavailable(&self, first: &Jar, count: usize) -> Error {
-        let (cache, local) = (self.cache.display(), self.local.display());
+        let cache = self.cache.display();
+        let local = self.local.display();
         Error::new(
             format!("offline, and {local} has no intact copy of {} ({count} jars are missing)", first.path),
             format!("Run once online, or copy {cache}/jars from a machine that did."),
@@ -150,7 +153,8 @@ impl Repository {
         let Ok(file) = fs::File::open(source) else { return Ok(false) };
         let target = jar.cached(&self.cache);
         let copy = || {
-            let (mut file, mut partial) = (file.take(jar.bytes + 1), Partial::create(&target)?);
+            let mut file = file.take(jar.bytes + 1);
+            let mut partial = Partial::create(&target)?;
             let mut buffer = vec![0; COPY_BUFFER_BYTES];
             loop {
                 match file.read(&mut buffer)? {
@@ -169,7 +173,8 @@ impl Repository {
         jar: &Jar<'_>,
         advance: &(impl Fn(u64) + Sync),
     ) -> Result<(), Error> {
-        let (url, target) = (format!("{root}{}", jar.path), jar.cached(&self.cache));
+        let url = format!("{root}{}", jar.path);
+        let target = jar.cached(&self.cache);
         let failed = |error: reqwest::Error| {
             let error = error.without_url();
             let cause = std::iter::successors(error.source(), |&cause| cause.source()).last();

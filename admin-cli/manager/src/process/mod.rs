@@ -183,7 +183,9 @@ impl Process {
         command.process_group(0).stdin(Stdio::piped()).stdout(log.try_clone().at(&self.dir)?).stderr(log);
         let mut child = command.spawn().context(format_args!("failed to start {}", launch.program.display()))?;
         let recorded = Identity::of(child.id()).and_then(|identity| {
-            (status.identity, status.stopping, status.started_ms) = (Some(identity), false, now_ms());
+            status.identity = Some(identity);
+            status.stopping = false;
+            status.started_ms = now_ms();
             files::write_json(&self.status_file(), &status)
         });
         if let Err(error) = recorded {
@@ -198,7 +200,8 @@ impl Process {
 
     fn exit(&self, identity: &Identity, log_start: u64) -> Result<Exit> {
         let status = reap(identity);
-        let (code, signal) = (status.and_then(|status| status.code()), status.and_then(|status| status.signal()));
+        let code = status.and_then(|status| status.code());
+        let signal = status.and_then(|status| status.signal());
         let line = log::cause(&log::tail(&self.log_file(), log_start, CAUSE_LINES)?);
         let line = |label: &str| line.map(|line| format!("{label}{line}")).unwrap_or_default();
         let cause = match (code, signal) {

@@ -92,7 +92,8 @@ impl Subcommand for Create {
             "encryptionInfo": {"encryptionInTransit": {"clientBroker": client_broker}},
         });
         let image = self.docker_image.map(|image| format!("?dockerImage={}", encode(&image))).unwrap_or_default();
-        let (path, dry_run) = (format!("/v1/clusters{image}"), self.only.dry_run);
+        let path = format!("/v1/clusters{image}");
+        let dry_run = self.only.dry_run;
         let change = Change { name: &self.name, method: Method::POST, path, body, dry_run };
         self.manager.connect().await?.change(cx, change, "created", |cluster| format!(": {}", listeners(cluster))).await
     }

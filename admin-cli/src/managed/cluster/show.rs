@@ -100,7 +100,9 @@ pub struct HelmValues {
 
 impl Render for HelmValues {
     fn page(&self, page: &mut Page) {
-        self.yaml.lines().for_each(|line| page.line(line));
+        for line in self.yaml.lines() {
+            page.line(line);
+        }
     }
 
     fn names(&self) -> Vec<String> {

@@ -27,7 +27,7 @@ struct Selection {
 }
 
 impl Selection {
-    async fn request(self, cx: &mut Cx, (method, route): (Method, &str), done: &str) -> Result<Output, Error> {
+    async fn request(self, cx: &mut Cx, method: Method, route: &str, done: &str) -> Result<Output, Error> {
         let session = self.manager.connect::<ConnectorStatus>().await?;
         let path = format!("{}/{route}", Session::path(&session.status(&self.name).await?));
         let change = Change { name: &self.name, method, path, body: Value::Null, dry_run: self.only.dry_run };
@@ -48,7 +48,7 @@ impl Subcommand for Pause {
     const EXAMPLES: &'static [Example] = &[example("millrace connector pause archive").given(GIVEN).on(Stage::Manager)];
 
     async fn run(self, cx: &mut Cx) -> Result<Output, Error> {
-        self.connector.request(cx, (Method::PUT, "pause"), "paused").await
+        self.connector.request(cx, Method::PUT, "pause", "paused").await
     }
 }
 
@@ -66,7 +66,7 @@ impl Subcommand for Resume {
         &[example("millrace connector resume archive").given(PAUSED).on(Stage::Manager)];
 
     async fn run(self, cx: &mut Cx) -> Result<Output, Error> {
-        self.connector.request(cx, (Method::PUT, "resume"), "resumed").await
+        self.connector.request(cx, Method::PUT, "resume", "resumed").await
     }
 }
 
@@ -88,7 +88,7 @@ impl Subcommand for Restart {
 
     async fn run(self, cx: &mut Cx) -> Result<Output, Error> {
         self.connector
-            .request(cx, (Method::POST, &format!("restart?onlyFailedTasks={}", self.only_failed)), "restarted")
+            .request(cx, Method::POST, &format!("restart?onlyFailedTasks={}", self.only_failed), "restarted")
             .await
     }
 }

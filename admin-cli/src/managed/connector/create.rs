@@ -60,7 +60,8 @@ impl Subcommand for Create {
     .on(Stage::Manager)];
 
     async fn run(self, cx: &mut Cx) -> Result<Self::Output, Error> {
-        let (configuration, plugins) = (self.setup.configuration(Settings::default())?, self.setup.plugins()?);
+        let configuration = self.setup.configuration(Settings::default())?;
+        let plugins = self.setup.plugins()?;
         // Connected first, so that a manager that is started for the look-up below stays.
         let session = self.manager.connect::<ConnectorStatus>().await?;
         let worker_settings = self.setup.worker_settings()?.unwrap_or_default();

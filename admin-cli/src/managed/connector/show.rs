@@ -83,7 +83,9 @@ impl Render for ConnectorStatus {
         page.section(&self.tasks);
         page.section(&self.workers);
         page.gap();
-        self.configuration.iter().for_each(|(key, value)| page.line(format_args!("{key}={value}")));
+        for (key, value) in self.configuration.iter() {
+            page.line(format_args!("{key}={value}"));
+        }
     }
 
     fn names(&self) -> Vec<String> {

@@ -154,10 +154,7 @@ async fn probe_listener(listener: &Listener) -> Result<Option<i64>, String> {
         Ok(stream) => stream.map_err(|error| error.to_string())?,
         Err(_) => return Err(format!("no response within {PROBE_TIMEOUT:?}")),
     };
-    match listener.has_tls {
-        true => Ok(peer_certificate_expiry(&listener.address, stream).await),
-        false => Ok(None),
-    }
+    if listener.has_tls { Ok(peer_certificate_expiry(&listener.address, stream).await) } else { Ok(None) }
 }
 
 /// The expiry, in epoch seconds, of the certificate at `host:port`, whoever signed it. Disconnects after the handshake.
@@ -179,7 +176,8 @@ fn ends(certificate: &[u8]) -> Option<i64> {
 pub fn findings(reached: &[BrokerProbe], cluster: &Cluster) -> Vec<Finding> {
     let mut findings = Vec::new();
     for reported in reached {
-        let (id, address) = (reported.broker.id, reported.broker.address());
+        let id = reported.broker.id;
+        let address = reported.broker.address();
         if let Err(error) = &reported.outcome {
             findings.push(unreachable(id, &address, error));
             continue;
@@ -212,7 +210,8 @@ fn closed(reached: &[BrokerProbe]) -> Vec<Finding> {
     }
     let note = |((name, why), places): ((&str, &str), Vec<(i32, &str)>)| {
         let (brokers, addresses): (Vec<i32>, Vec<&str>) = places.into_iter().unzip();
-        let (brokers, addresses) = (list(brokers), addresses.join(", "));
+        let brokers = list(brokers);
+        let addresses = addresses.join(", ");
         Finding::new(
             Severity::Note,
             format!("listener {name} of broker {brokers} cannot be reached from here ({addresses}): {why}"),

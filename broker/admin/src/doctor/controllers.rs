@@ -61,7 +61,8 @@ pub fn prioritize_lost_quorum(findings: &mut Vec<Finding>, probes: &[BrokerProbe
 fn wrong_clock(node: &str, now: i64, between: (i64, i64)) -> Option<Finding> {
     let off = if now < between.0 { now - between.0 } else { (now - between.1).max(0) };
     (off.abs() > CLOCK_MS).then(|| {
-        let (seconds, direction) = ((off.abs() + 500) / 1000, if off > 0 { "ahead of" } else { "behind" });
+        let seconds = (off.abs() + 500) / 1000;
+        let direction = if off > 0 { "ahead of" } else { "behind" };
         Finding::new(
             Severity::Warning,
             format!("the clock of {node} is {seconds} s {direction} the local clock"),
@@ -84,7 +85,8 @@ fn evaluate(quorum: &[Controller], between: (i64, i64), brokers: usize) -> Vec<F
         let late = voter.last_caught_up_ms.map(|at| now - at);
         if late.is_none_or(|late| late > BEHIND_MS) {
             let since = late.map_or("is not responding".to_owned(), |late| format!("is {} s behind", late / 1000));
-            let (id, lag) = (voter.id, voter.lag.map(|lag| format!(" and lacks {lag} record(s)")).unwrap_or_default());
+            let id = voter.id;
+            let lag = voter.lag.map(|lag| format!(" and lacks {lag} record(s)")).unwrap_or_default();
             let remedy = format!(
                 "Start it, or look into its log. If it does not come back, replace it: `millrace cluster add-controller`, then `millrace cluster remove-controller {id}`."
             );

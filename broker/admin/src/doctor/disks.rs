@@ -22,7 +22,8 @@ const MIN_TOPIC_PERCENT: i128 = 1;
 const REMEDY: &str = "Add disk space, move replicas away, or shorten retention";
 
 pub async fn check(client: &Client, cluster: &Cluster, brokers: &[Broker]) -> Result<Vec<Finding>, Error> {
-    let (mut dirs, mut findings) = (Vec::new(), Vec::new());
+    let mut dirs = Vec::new();
+    let mut findings = Vec::new();
     for broker in brokers {
         let described = client.describe_log_dirs(broker).await?;
         let faults = client.broker_faults(broker).await?;
@@ -51,8 +52,8 @@ pub async fn check(client: &Client, cluster: &Cluster, brokers: &[Broker]) -> Re
 /// The topics in `dirs` whose retention is longer than one day. Excludes internal topics: those of a delivery stream,
 /// for example, hold undelivered records.
 async fn topics_with_long_retention(client: &Client, dirs: &[LogDir]) -> Result<BTreeSet<String>, Error> {
-    let held = BTreeSet::from_iter(dirs.iter().flat_map(|dir| &dir.replicas).map(|held| &held.partition.0));
-    let names = Vec::from_iter(held.into_iter().filter(|name| !name.starts_with("__")).cloned());
+    let held: BTreeSet<_> = dirs.iter().flat_map(|dir| &dir.replicas).map(|held| &held.partition.0).collect();
+    let names: Vec<_> = held.into_iter().filter(|name| !name.starts_with("__")).cloned().collect();
     if names.is_empty() {
         return Ok(BTreeSet::new());
     }
@@ -76,7 +77,8 @@ fn evaluate(dir: &LogDir, growth: &Growth, topics: &BTreeSet<String>) -> Option<
             "Replace the disk and restart the broker. It copies the missing data from other replicas.",
         ));
     }
-    let (total, free) = (dir.total_bytes.filter(|total| *total > 0)?, dir.free_bytes?);
+    let total = dir.total_bytes.filter(|total| *total > 0)?;
+    let free = dir.free_bytes?;
     let percent = free.saturating_mul(100) / total;
     let hours = growth.hours_left(dir);
     let severity = match (percent, hours.unwrap_or(i64::MAX)) {

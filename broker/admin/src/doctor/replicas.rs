@@ -34,10 +34,7 @@ struct Brokers {
 
 pub async fn check(client: &Client, cluster: &Cluster) -> Result<Vec<Finding>, Error> {
     let topics: Vec<String> = cluster.metadata.topics.iter().map(|topic| name_of(topic).to_owned()).collect();
-    let minimum = match topics.is_empty() {
-        true => BTreeMap::new(),
-        false => client.topic_config(&topics, MIN_IN_SYNC).await?,
-    };
+    let minimum = if topics.is_empty() { BTreeMap::new() } else { client.topic_config(&topics, MIN_IN_SYNC).await? };
     let moves: BTreeSet<TopicPartition> =
         moving(client).await.unwrap_or_default().into_iter().map(|moving| (moving.topic, moving.partition)).collect();
     let mut partitions = Vec::new();
@@ -127,7 +124,8 @@ fn behind(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
         }
     }
     let finding = |(id, partitions): (i32, Vec<&Partition>)| {
-        let (count, names) = (partitions.len(), named(partitions.iter().copied()));
+        let count = partitions.len();
+        let names = named(partitions.iter().copied());
         if brokers.working.contains(&id) {
             let what = format!("broker {id} is running but has {count} out-of-sync replica(s): {names}");
             let remedy = format!(

@@ -27,8 +27,8 @@ pub struct Shard {
 /// The open shards of each stream that has several. Other checks report a cluster that does not respond.
 pub async fn list(client: &Client) -> BTreeMap<String, Vec<Shard>> {
     let topics = client.metadata(None).await.map(|metadata| metadata.topics).unwrap_or_default();
-    let topics =
-        Vec::from_iter(topics.iter().filter(|topic| topic.partitions.len() > 1).map(|topic| name_of(topic).to_owned()));
+    let topics: Vec<_> =
+        topics.iter().filter(|topic| topic.partitions.len() > 1).map(|topic| name_of(topic).to_owned()).collect();
     let parse = |entry: &str| match Vec::from_iter(entry.split(':').flat_map(str::parse::<i64>))[..] {
         [partition, id, first_offset] => Some(Shard { partition: partition.try_into().ok()?, id, first_offset }),
         _ => None,
@@ -55,7 +55,8 @@ pub async fn check(client: &Client, streams: &BTreeMap<String, Vec<Shard>>) -> R
 /// `received` has each shard's number of records and its id.
 fn hot(stream: &str, mut received: Vec<(i64, i64)>) -> Vec<Finding> {
     received.sort_unstable_by(|a, b| b.cmp(a));
-    let (total, shards) = (received.iter().map(|(records, _)| records).sum::<i64>(), received.len());
+    let total = received.iter().map(|(records, _)| records).sum::<i64>();
+    let shards = received.len();
     let is_hot = |(records, _): &(i64, i64)| is_hot(*records, total, shards);
     let finding = |(records, id): (i64, i64)| {
         let what = format!(

@@ -45,12 +45,13 @@ async fn dead_letters(client: &Client, group: &str) -> Result<Option<Finding>, E
 }
 
 async fn progress(client: &Client, coordinator: &Broker, name: &str) -> Result<Vec<Finding>, Error> {
-    let (positions, mut findings) = (client.positions(coordinator, name, true).await?, Vec::new());
+    let positions = client.positions(coordinator, name, true).await?;
+    let mut findings = Vec::new();
     let lag: i64 = positions.lags.values().sum();
     if lag == 0 {
         return Ok(findings);
     }
-    let mut topics = Vec::from_iter(positions.offsets.keys().map(|(topic, _)| topic.clone()));
+    let mut topics: Vec<_> = positions.offsets.keys().map(|(topic, _)| topic.clone()).collect();
     topics.dedup();
     let begins = client.list_offsets(&client.metadata(Some(&topics)).await?, |_, _| true, EARLIEST).await?;
     let overtaken =

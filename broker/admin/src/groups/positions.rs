@@ -57,7 +57,8 @@ pub async fn positions(
     let last = behind.keys().filter_map(|key| Some((key.clone(), ends.get(key)? - 1))).collect();
     let newest = client.batch_timestamps(&metadata, &last).await?;
     let position = |key: (String, i32)| {
-        let (committed, end) = (committed.get(&key).copied(), ends.get(&key).copied());
+        let committed = committed.get(&key).copied();
+        let end = ends.get(&key).copied();
         let waits_since = oldest.get(&key).map(|stamps| stamps.first);
         let span = |newest: &BatchTimestamps| Some((newest.max - waits_since?).max(0));
         let lag = committed.zip(end).map(|(committed, end)| (end - committed).max(0));

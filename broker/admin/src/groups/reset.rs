@@ -141,9 +141,10 @@ async fn partitions(
     committed: &Offsets,
     chosen: &[TopicSelection],
 ) -> Result<(MetadataResponse, BTreeSet<(String, i32)>), Error> {
-    let names: BTreeSet<String> = match chosen.is_empty() {
-        true => committed.keys().map(|(topic, _)| topic.clone()).collect(),
-        false => chosen.iter().map(|one| one.topic.clone()).collect(),
+    let names: BTreeSet<String> = if chosen.is_empty() {
+        committed.keys().map(|(topic, _)| topic.clone()).collect()
+    } else {
+        chosen.iter().map(|one| one.topic.clone()).collect()
     };
     if names.is_empty() {
         return Ok((MetadataResponse::default(), BTreeSet::new()));
@@ -152,9 +153,12 @@ async fn partitions(
     let mut keys = BTreeSet::new();
     for topic in &metadata.topics {
         let all = topic.partitions.iter().map(|partition| (name_of(topic).to_owned(), partition.partition_index));
-        keys.extend(all.filter(|(topic, partition)| match chosen.is_empty() {
-            true => committed.contains_key(&(topic.clone(), *partition)),
-            false => chosen.iter().any(|one| one.has(topic, *partition)),
+        keys.extend(all.filter(|(topic, partition)| {
+            if chosen.is_empty() {
+                committed.contains_key(&(topic.clone(), *partition))
+            } else {
+                chosen.iter().any(|one| one.has(topic, *partition))
+            }
         }));
     }
     Ok((metadata, keys))

@@ -48,7 +48,8 @@ impl Extents {
 
     pub fn of(&self, topic: &str, partition: &MetadataResponsePartition) -> Extent {
         let key = (topic.to_owned(), partition.partition_index);
-        let (begin, end) = (self.begins.get(&key).copied(), self.ends.get(&key).copied());
+        let begin = self.begins.get(&key).copied();
+        let end = self.ends.get(&key).copied();
         let records = begin.zip(end).map(|(begin, end)| (end - begin).max(0));
         Extent { begin, end, records, bytes: self.sizes.of(&key, partition.leader_id.0) }
     }

@@ -26,7 +26,7 @@ pub struct Listed {
 
 impl Listed {
     pub fn new(topic: &MetadataResponseTopic, extents: &Extents) -> Listed {
-        let extents = Vec::from_iter(topic.partitions.iter().map(|partition| extents.of(name_of(topic), partition)));
+        let extents: Vec<_> = topic.partitions.iter().map(|partition| extents.of(name_of(topic), partition)).collect();
         let (led, offline): (Vec<_>, Vec<_>) = topic.partitions.iter().partition(|p| p.leader_id.0 >= 0);
         Listed {
             name: name_of(topic).to_owned(),

@@ -61,7 +61,9 @@ async fn for_broker(cx: &Cx, txn: &AddPartitionsToTxnTransaction) -> Result<Refu
 
 /// One bad partition fails all of them.
 fn check(cx: &Cx, topics: &[AddPartitionsToTxnTopic], may_write: impl Fn(&str) -> bool) -> Result<Partitions, Refused> {
-    let (image, mut partitions, mut codes) = (cx.broker.image(), Partitions::new(), Refused::new());
+    let image = cx.broker.image();
+    let mut partitions = Partitions::new();
+    let mut codes = Refused::new();
     for topic in topics.iter().filter(|topic| !topic.partitions.is_empty()) {
         let is_allowed = may_write(&topic.name);
         // Markers go to the topic that has this name here, which must be the one that the leader writes to.

@@ -21,7 +21,8 @@ pub async fn handle(cx: NodeCx, request: AlterClientQuotasRequest) -> Response<A
     let mut replies = if changes.is_empty() {
         Vec::new()
     } else {
-        let (count, validate_only) = (changes.len(), request.validate_only);
+        let count = changes.len();
+        let validate_only = request.validate_only;
         match cx.node().submit_and_apply(Command::AlterClientQuotas { changes, validate_only }).await {
             Ok(Reply::AlterClientQuotas(results)) => results,
             Ok(_) => vec![Err(ErrorCode::UnknownServerError.into()); count],
@@ -55,7 +56,8 @@ fn change(entry: &EntryData, seen: &mut BTreeSet<QuotaEntity>) -> Result<QuotaCh
     if !seen.insert(entity.clone()) {
         return Err(invalid("Duplicate entity in the request; only the first entry is applied.".to_owned()));
     }
-    let (mut limits, mut keys) = (Vec::with_capacity(entry.ops.len()), BTreeSet::new());
+    let mut limits = Vec::with_capacity(entry.ops.len());
+    let mut keys = BTreeSet::new();
     for op in &entry.ops {
         if !keys.insert(&*op.key) {
             return Err(invalid(format!("Duplicate quota key {} for this entity.", &*op.key)));

@@ -33,7 +33,8 @@ fn response(topics: Result<Vec<Topic>, ApiError>) -> AlterShareGroupOffsetsRespo
 }
 
 async fn alter(cx: &Cx, request: &AlterShareGroupOffsetsRequest) -> Result<Vec<Topic>, ApiError> {
-    let (groups, image) = (cx.authorize_share_group(Operation::Read, &request.group_id)?, cx.broker.image());
+    let groups = cx.authorize_share_group(Operation::Read, &request.group_id)?;
+    let image = cx.broker.image();
     let lookup = |name: &str| {
         cx.authorize_topic(Operation::Read, name)?;
         image.topic_id(name).ok_or(ErrorCode::UnknownTopicOrPartition)
@@ -42,7 +43,7 @@ async fn alter(cx: &Cx, request: &AlterShareGroupOffsetsRequest) -> Result<Vec<T
         let partition = (topic?, asked.partition_index);
         image.partition_by_id(partition).map(|_| partition).ok_or(ErrorCode::UnknownTopicOrPartition)
     };
-    let topics = Vec::from_iter(request.topics.iter().map(|topic| (topic, lookup(&topic.topic_name))));
+    let topics: Vec<_> = request.topics.iter().map(|topic| (topic, lookup(&topic.topic_name))).collect();
     let mut offsets = BTreeMap::new();
     for (topic, id) in &topics {
         offsets.extend(topic.partitions.iter().filter_map(|asked| Some((check(*id, asked).ok()?, asked.start_offset))));

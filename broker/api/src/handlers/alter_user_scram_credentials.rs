@@ -34,7 +34,8 @@ pub async fn handle(
 
 /// An unknown mechanism gets empty keys; the controller rejects it.
 fn upsertion(requested: &ScramCredentialUpsertion) -> ScramUpsertion {
-    let (salt, iterations) = (&requested.salt[..], requested.iterations);
+    let salt = &requested.salt[..];
+    let iterations = requested.iterations;
     let credential = match ScramMechanism::from_code(requested.mechanism) {
         Some(mechanism) => credential(mechanism, &requested.salted_password, salt, iterations),
         None => ScramCredential { salt: salt.into(), stored_key: [].into(), server_key: [].into(), iterations },

@@ -29,7 +29,7 @@ pub async fn handle(cx: Cx, request: ConsumerGroupDescribeRequest) -> Response<C
 fn describe(cx: &Cx, id: &GroupId) -> Result<DescribedGroup, ApiError> {
     let group = cx.authorize_consumer_group(Operation::Describe, id)?.describe_consumer_group(id)?;
     let image = cx.broker.image();
-    let members = Vec::from_iter(group.members.into_iter().map(|member| described(member, &image)));
+    let members: Vec<_> = group.members.into_iter().map(|member| described(member, &image)).collect();
     let mut topics =
         members.iter().flat_map(|m| m.assignment.topic_partitions.iter().chain(&m.target_assignment.topic_partitions));
     if !topics.all(|topic| cx.allows_topic(Operation::Describe, &topic.topic_name)) {
@@ -65,7 +65,8 @@ fn described(member: ConsumerDescription, image: &Image) -> Member {
 fn assignment(partitions: types::Assignment, image: &Image) -> Assignment {
     let partitions = Vec::from_iter(partitions);
     let topics = partitions.chunk_by(|a, b| a.0 == b.0).filter_map(|topic| {
-        let (id, indexes) = (topic[0].0, topic.iter().map(|(_, index)| *index).collect());
+        let id = topic[0].0;
+        let indexes = topic.iter().map(|(_, index)| *index).collect();
         let name = topic_name(image.topic_name(&id)?);
         Some(TopicPartitions::default().with_topic_id(uuid(id)).with_topic_name(name).with_partitions(indexes))
     });

@@ -97,6 +97,7 @@ impl Principals {
 /// Reports the anonymous principal as owner and requester.
 pub fn refuse(_: &CreateDelegationTokenRequest, version: i16, error: ErrorCode) -> CreateDelegationTokenResponse {
     let anonymous = Principal::anonymous();
-    let (kind, name) = (anonymous.kind().to_owned(), anonymous.name().to_owned());
+    let kind = anonymous.kind().to_owned();
+    let name = anonymous.name().to_owned();
     Principals { kind, name, requester: anonymous }.error_response(version, error)
 }

@@ -52,7 +52,9 @@ fn validate(cx: &NodeCx, request: &CreateTopicsRequest) -> (Vec<CreatableTopicRe
     let mut seen = HashSet::new();
     let duplicates: HashSet<&str> =
         request.topics.iter().map(|topic| &**topic.name).filter(|name| !seen.insert(*name)).collect();
-    let (mut results, mut accepted, mut reported) = (Vec::new(), Vec::new(), HashSet::new());
+    let mut results = Vec::new();
+    let mut accepted = Vec::new();
+    let mut reported = HashSet::new();
     let cluster_wide = cx.allows_cluster_wide(Operation::Create);
     for topic in &request.topics {
         let name: &str = &topic.name;

@@ -20,9 +20,12 @@ pub fn handle(
     let distinct = request.groups_names.into_iter().filter(|id| seen.insert(id.clone()));
     let deletions: Vec<_> = distinct
         .map(|id| {
-            let deleted = cx.authorize_group(Operation::Delete, &id).map(|groups| match groups.is_share_group(&id) {
-                true => Either::Left(group_state::delete_group(cx.broker.clone(), id.to_string())),
-                false => Either::Right(groups.delete_group(&id)),
+            let deleted = cx.authorize_group(Operation::Delete, &id).map(|groups| {
+                if groups.is_share_group(&id) {
+                    Either::Left(group_state::delete_group(cx.broker.clone(), id.to_string()))
+                } else {
+                    Either::Right(groups.delete_group(&id))
+                }
             });
             async move {
                 let error = match deleted {

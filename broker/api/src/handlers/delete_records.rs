@@ -30,7 +30,7 @@ pub fn handle(
             let mut advanced = Vec::with_capacity(partitions.len());
             for (index, offset) in partitions {
                 let outcome = match &granted {
-                    Ok(topic) => advance_log_start(&cx, &image, topic, (index, offset)).await,
+                    Ok(topic) => advance_log_start(&cx, &image, topic, index, offset).await,
                     Err(error) => Err(*error),
                 };
                 advanced.push((index, outcome));
@@ -68,7 +68,8 @@ async fn advance_log_start(
     cx: &Cx,
     image: &Image,
     topic: &Granted<&str>,
-    (index, offset): (i32, i64),
+    index: i32,
+    offset: i64,
 ) -> Result<(Arc<Partition>, i64), ErrorCode> {
     image.partition(topic, index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     if is_internal(topic) {

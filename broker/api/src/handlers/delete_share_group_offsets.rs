@@ -30,15 +30,16 @@ fn response(topics: Result<Vec<Topic>, ApiError>) -> DeleteShareGroupOffsetsResp
 }
 
 async fn delete(cx: &Cx, request: &DeleteShareGroupOffsetsRequest) -> Result<Vec<Topic>, ApiError> {
-    let (groups, image) = (cx.authorize_share_group(Operation::Delete, &request.group_id)?, cx.broker.image());
+    let groups = cx.authorize_share_group(Operation::Delete, &request.group_id)?;
+    let image = cx.broker.image();
     let lookup = |name: &str| {
         cx.authorize_topic(Operation::Read, name)?;
         image.topic_id(name).ok_or(ErrorCode::UnknownTopicOrPartition)
     };
-    let topics = Vec::from_iter(request.topics.iter().map(|topic| (&topic.topic_name, lookup(&topic.topic_name))));
+    let topics: Vec<_> = request.topics.iter().map(|topic| (&topic.topic_name, lookup(&topic.topic_name))).collect();
     let ids = topics.iter().filter_map(|(_, id)| id.ok()).collect();
     let change = groups.delete_share_offsets(&request.group_id, Some(ids)).await?;
-    let with_state = BTreeSet::from_iter(change.partitions.keys().map(|(topic, _)| *topic));
+    let with_state: BTreeSet<_> = change.partitions.keys().map(|(topic, _)| *topic).collect();
     let failures = group_state::apply(&cx.broker, change).await?;
     let outcome = |id: TopicId| match failures.range((id, 0)..=(id, i32::MAX)).next() {
         Some((_, error)) => Err(error.clone()),

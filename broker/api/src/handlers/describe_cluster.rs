@@ -51,9 +51,10 @@ fn response(cx: &NodeCx, request: &DescribeClusterRequest) -> Result<DescribeClu
     response.controller_id = BrokerId(controller.unwrap_or(NO_NODE));
     response.brokers = brokers.collect();
     response.endpoint_type = endpoint_type;
-    response.cluster_authorized_operations = match request.include_cluster_authorized_operations {
-        true => cx.cluster_operations(),
-        false => OperationSet::NOT_REQUESTED,
+    response.cluster_authorized_operations = if request.include_cluster_authorized_operations {
+        cx.cluster_operations()
+    } else {
+        OperationSet::NOT_REQUESTED
     };
     Ok(response)
 }
@@ -61,10 +62,8 @@ fn response(cx: &NodeCx, request: &DescribeClusterRequest) -> Result<DescribeClu
 /// The brokers, and the one to report as the controller. Any live one will do, because each forwards requests.
 fn brokers(cx: &Cx, include_fenced: bool) -> (Vec<Node>, Option<NodeId>) {
     let image = cx.broker.image();
-    let nodes = match include_fenced {
-        true => broker_endpoints::registered(cx, &image),
-        false => broker_endpoints::live(cx, &image),
-    };
+    let nodes =
+        if include_fenced { broker_endpoints::registered(cx, &image) } else { broker_endpoints::live(cx, &image) };
     let controller = nodes.iter().find(|node| !node.fenced).map(|node| node.id);
     (nodes, controller)
 }

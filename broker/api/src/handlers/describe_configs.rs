@@ -71,9 +71,12 @@ fn entries(cx: &NodeCx, resource: &DescribeConfigsResource) -> Result<Vec<Entry>
     let image = cx.node().image();
     let overrides =
         image.config(&ConfigResource::new(kind, name)).map(|overrides| (**overrides).clone()).unwrap_or_default();
-    let require_name = |what: &str| match name.is_empty() {
-        true => Err(ApiError::new(ErrorCode::InvalidRequest, format!("{what} must not be empty."))),
-        false => Ok(()),
+    let require_name = |what: &str| {
+        if name.is_empty() {
+            Err(ApiError::new(ErrorCode::InvalidRequest, format!("{what} must not be empty.")))
+        } else {
+            Ok(())
+        }
     };
     match kind {
         ResourceKind::Topic => {

@@ -23,7 +23,8 @@ pub async fn handle(cx: Cx, request: DescribeLogDirsRequest) -> Response<Describ
 }
 
 fn faults(cx: &Cx) -> Vec<BrokerFault> {
-    let (storage, config) = (cx.broker.storage.faults(), cx.broker.config.current());
+    let storage = cx.broker.storage.faults();
+    let config = cx.broker.config.current();
     let storage = storage.iter().map(|fault| (fault.kind.is_problem(), fault.what(), fault.remedy.clone()));
     let security = config.unenforced.iter().map(|setting| (false, setting.what(), setting.remedy()));
     storage.chain(security).map(|(is_problem, what, remedy)| BrokerFault { is_problem, what, remedy }).collect()

@@ -124,7 +124,8 @@ fn move_progress(image: &Image, operation: &Operation) -> Vec<OperationStep> {
                 let is_placed = usize::from(placement.is_complete(image));
                 for broker in &placement.replicas {
                     let (placed, all) = per_broker.entry(*broker).or_default();
-                    (*placed, *all) = (*placed + is_placed, *all + 1);
+                    *placed += is_placed;
+                    *all += 1;
                 }
             }
             let steps = per_broker.into_iter();

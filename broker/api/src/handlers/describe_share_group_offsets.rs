@@ -16,7 +16,8 @@ use crate::share_requests::{by_topic, status};
 use crate::{Cx, Response};
 
 pub async fn handle(cx: Cx, request: DescribeShareGroupOffsetsRequest) -> Response<DescribeShareGroupOffsetsResponse> {
-    let (mut groups, mut described_in_full) = (Vec::new(), BTreeSet::new());
+    let mut groups = Vec::new();
+    let mut described_in_full = BTreeSet::new();
     for asked in
         request.groups.iter().filter(|asked| asked.topics.is_some() || described_in_full.insert(&asked.group_id))
     {
@@ -40,7 +41,8 @@ fn group(asked: &Asked, topics: Result<Vec<Topic>, ApiError>) -> Group {
 }
 
 async fn describe(cx: &Cx, asked: &Asked) -> Result<Vec<Topic>, ApiError> {
-    let (id, image) = (&asked.group_id, cx.broker.image());
+    let id = &asked.group_id;
+    let image = cx.broker.image();
     let groups = cx.authorize_share_group(Operation::Describe, id)?;
     let topics: Vec<(&str, Vec<i32>)> = match &asked.topics {
         Some(topics) => topics.iter().map(|topic| (&*topic.topic_name, topic.partitions.clone())).collect(),
@@ -53,7 +55,7 @@ async fn describe(cx: &Cx, asked: &Asked) -> Result<Vec<Topic>, ApiError> {
         }
     };
     let lookup = |name| cx.authorize_topic(Operation::Describe, name).map(|_| image.topic_id(name).unwrap_or_default());
-    let topics = Vec::from_iter(topics.into_iter().map(|(name, indexes)| (name, lookup(name), indexes)));
+    let topics: Vec<_> = topics.into_iter().map(|(name, indexes)| (name, lookup(name), indexes)).collect();
     let named =
         topics.iter().flat_map(|(_, topic, indexes)| indexes.iter().filter_map(|index| Some((topic.ok()?, *index))));
     let existing = BTreeSet::from_iter(named.filter(|partition| image.partition_by_id(*partition).is_some()));

@@ -12,7 +12,8 @@ const PRODUCER_FENCED: i16 = 2;
 const EPOCH_PER_TXN: i16 = 5;
 
 pub async fn handle(cx: Cx, request: EndTxnRequest) -> Response<EndTxnResponse> {
-    let (id, bumps) = (&request.transactional_id, cx.version() >= EPOCH_PER_TXN);
+    let id = &request.transactional_id;
+    let bumps = cx.version() >= EPOCH_PER_TXN;
     let ended = async {
         let coordinator = cx.authorize_transactional_id(Operation::Write, id).map_err(|error| error.code)?;
         let coordinator = coordinator.for_connection(cx.conn.accepted);

@@ -72,9 +72,10 @@ pub fn handle(cx: Cx, request: FetchRequest) -> impl Future<Output = Response<Fe
             Ok(context) => {
                 let feed = context.feed();
                 let response = fetch(&cx, context, params).await;
-                match feed.is_some_and(|feed| feed.was_superseded()) {
-                    true => Response::SendAndClose(response, "the follower has a newer connection".to_owned()),
-                    false => Response::Send(response),
+                if feed.is_some_and(|feed| feed.was_superseded()) {
+                    Response::SendAndClose(response, "the follower has a newer connection".to_owned())
+                } else {
+                    Response::Send(response)
                 }
             }
             Err((error, reason)) => {
@@ -164,7 +165,8 @@ struct ReplicationThrottle {
 
 impl ReplicationThrottle {
     fn now(cx: &Cx) -> Self {
-        let (throttles, now_ms) = (&cx.broker.throttles, cx.broker.clock.monotonic_ms());
+        let throttles = &cx.broker.throttles;
+        let now_ms = cx.broker.clock.monotonic_ms();
         let wait = |ms: u64| (ms > 0).then(|| Duration::from_millis(ms));
         let rate = cx.broker.config.current().replication.leader_rate;
         Self {
@@ -233,10 +235,7 @@ fn limits(cx: &Cx, request: &FetchRequest, replica: i32) -> Limits {
 
 fn session_request(cx: &Cx, request: &FetchRequest, is_broker: bool) -> SessionRequest {
     let by_topic_id = cx.version() >= TOPIC_IDS;
-    let key = |name: &str, id| match by_topic_id {
-        true => TopicKey::Id(topic_id(id)),
-        false => TopicKey::Name(name.into()),
-    };
+    let key = |name: &str, id| if by_topic_id { TopicKey::Id(topic_id(id)) } else { TopicKey::Name(name.into()) };
     let mut wanted = Vec::with_capacity(request.topics.iter().map(|topic| topic.partitions.len()).sum());
     for topic in &request.topics {
         let key = key(&topic.topic, topic.topic_id);
@@ -344,7 +343,9 @@ async fn fetch_for_follower(
 fn record_replicated_bytes(cx: &Cx, targets: &Targets, found: &[ReadResult], params: &FetchParams) {
     let rate = cx.broker.config.current().replication.leader_rate;
     let image = cx.broker.image();
-    let (mut all, mut behind, mut throttled) = (0, 0, 0);
+    let mut all = 0;
+    let mut behind = 0;
+    let mut throttled = 0;
     for (target, found) in targets.partitions.iter().zip(found).filter(|(_, found)| found.bytes > 0) {
         all += found.bytes;
         let topic = match &targets.topics[target.topic as usize].key {
@@ -571,7 +572,9 @@ impl LeaderHints<'_> {
         if !self.nodes.iter().any(|node| node.node_id == leader.id)
             && let Some(node) = broker_endpoints::live_one(self.cx, image, leader.id)
         {
-            let (host, port, rack) = (node.host, node.port, node.rack);
+            let host = node.host;
+            let port = node.port;
+            let rack = node.rack;
             self.nodes.push(NodeEndpoint { node_id: node.id, host, port, rack });
         }
         Some(leader)

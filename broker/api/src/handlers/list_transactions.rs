@@ -28,7 +28,8 @@ fn list(cx: &Cx, request: &ListTransactionsRequest) -> Result<ListTransactionsRe
         .map_err(|error| error.code)?;
     let states: HashSet<&str> = request.state_filters.iter().map(|state| &**state).collect();
     let producers: HashSet<i64> = request.producer_id_filters.iter().map(|id| id.0).collect();
-    let (now_ms, mut found) = (cx.broker.clock.now_ms(), Vec::new());
+    let now_ms = cx.broker.clock.now_ms();
+    let mut found = Vec::new();
     cx.broker.transactions.for_each(|id, txn| {
         if (states.is_empty() || states.contains(txn.state.name()))
             && (producers.is_empty() || producers.contains(&txn.producer.id))

@@ -33,7 +33,7 @@ pub fn handle(
             };
             for requested in &topic.partitions {
                 let found = match &granted {
-                    Ok(topic) => find_confirmed(&cx, &image, (topic, requested), &mut is_current).await,
+                    Ok(topic) => find_confirmed(&cx, &image, topic, requested, &mut is_current).await,
                     Err(error) => Err(*error),
                 };
                 out.partitions.push(result(requested.partition, found));
@@ -50,7 +50,8 @@ pub fn handle(
 async fn find_confirmed(
     cx: &Cx,
     image: &Image,
-    (topic, requested): (&Granted<&str>, &OffsetForLeaderPartition),
+    topic: &Granted<&str>,
+    requested: &OffsetForLeaderPartition,
     is_current: &mut Option<bool>,
 ) -> Result<(i32, i64), ErrorCode> {
     let found = find(cx, image, topic, requested).await?;

@@ -151,17 +151,15 @@ struct Appender<'a> {
 impl Appender<'_> {
     fn topic(&self, topic: ProduceTopic) -> Topic {
         let by_id = self.cx.version() >= TOPIC_IDS;
-        let name = match by_id {
-            false => Some(topic.name.as_str()),
-            true => self.image.topic_name(&TopicId(topic.topic_id)),
-        };
+        let name = if by_id { self.image.topic_name(&TopicId(topic.topic_id)) } else { Some(topic.name.as_str()) };
         let granted = match (self.refused, name) {
             (Some(error), _) => Err(error),
             (None, None) => Err(ErrorCode::UnknownTopicId),
             (None, Some(name)) => self.cx.authorize_topic(Operation::Write, name),
         };
         let slots = topic.partitions.into_iter().map(|partition| {
-            let (index, place) = (partition.index, place(&topic.name, &topic.topic_id, &partition));
+            let index = partition.index;
+            let place = place(&topic.name, &topic.topic_id, &partition);
             let state = match &granted {
                 Ok(topic) => self.partition(topic, partition, place),
                 Err(error) => (*error).into(),
@@ -206,7 +204,9 @@ impl Appender<'_> {
         let after_gap = place.is_some_and(|place| {
             self.cx.conn.gaps.has_gap_before(place) || self.skips_first_batch(&partition, &records)
         });
-        let (acks, api_version, now_ms) = (self.acks, self.cx.version(), self.now_ms);
+        let acks = self.acks;
+        let api_version = self.cx.version();
+        let now_ms = self.now_ms;
         let append_cx = AppendCx { acks, origin: Origin::Client, api_version, now_ms, after_gap, leader_epoch };
         if let Some(batch) = BatchView::new(&records).filter(BatchView::is_transactional) {
             if !batch.has_producer_id() {
@@ -309,7 +309,8 @@ impl PendingProduce {
 
     /// Asks the coordinator about all batches that begin a transaction, and rejects those that it does not confirm.
     async fn verify(&mut self, cx: &Cx) {
-        let (mut partitions, mut producer) = (Partitions::new(), None);
+        let mut partitions = Partitions::new();
+        let mut producer = None;
         for (partition, writer) in self.slots().filter_map(PartitionAppend::unverified) {
             partitions.entry(partition.0).or_default().insert(partition.1);
             producer.get_or_insert(writer);
@@ -342,7 +343,8 @@ impl PendingProduce {
         match failed.into_iter().next() {
             None => Response::NoResponse,
             Some((topic, slot, error)) => {
-                let (name, index) = (&topic.name, slot.index);
+                let name = &topic.name;
+                let index = slot.index;
                 Response::Close(format!("produce with acks=0 to {name}-{index} failed: {}", error.code))
             }
         }
@@ -397,7 +399,10 @@ impl PartitionAppend {
         let State::Deferred { partition, records, append_cx, guard, .. } = &mut self.state else {
             return;
         };
-        let (partition, records, append_cx, guard) = (partition.clone(), std::mem::take(records), *append_cx, *guard);
+        let partition = partition.clone();
+        let records = std::mem::take(records);
+        let append_cx = *append_cx;
+        let guard = *guard;
         let is_cheap = records.len() <= MAX_INLINE_BYTES && BatchView::new(&records).is_some_and(|b| b.codec() == 0);
         let target = partition.clone();
         let work = move || target.append_as_leader(target.check(records, append_cx)?.guarded(guard), append_cx);
@@ -483,10 +488,8 @@ impl LeaderHints<'_> {
         if self.cx.version() < LEADER_HINTS {
             return;
         }
-        let known = match topic.name.is_empty() {
-            false => image.topic(&topic.name),
-            true => image.topic_by_id(&TopicId(topic.id)),
-        };
+        let known =
+            if topic.name.is_empty() { image.topic_by_id(&TopicId(topic.id)) } else { image.topic(&topic.name) };
         let Some(current) = known.and_then(|topic| topic.partition(partition.index)) else {
             return;
         };

@@ -41,28 +41,31 @@ async fn serve(cx: &Cx, mut request: ShareFetchRequest) -> Result<ShareFetchResp
     let deadline = Instant::now() + Duration::from_millis(request.max_wait_ms.max(0) as u64);
     let named = acknowledgements!(std::mem::take(&mut request.topics));
     let sender = Sender::authorize(cx, request.group_id.as_deref(), request.member_id.as_deref())?;
-    let (epoch, has_acknowledgements) = (request.share_session_epoch, named.values().any(|all| !all.is_empty()));
+    let epoch = request.share_session_epoch;
+    let has_acknowledgements = named.values().any(|all| !all.is_empty());
     check(&request, has_acknowledgements)?;
     if epoch == INITIAL_EPOCH {
         open_session(&cx.broker, sender.key, &cx.conn, deadline).await?;
     }
     let forgotten = request.forgotten_topics_data.iter();
-    let forgotten =
-        Vec::from_iter(forgotten.flat_map(|t| t.partitions.iter().map(|index| (t.topic_id.into(), *index))));
+    let forgotten: Vec<_> =
+        forgotten.flat_map(|t| t.partitions.iter().map(|index| (t.topic_id.into(), *index))).collect();
     let [before, session] = sender.advance(epoch, &Vec::from_iter(named.keys().copied()), &forgotten)?;
 
     // The response has the partitions that are new to the session, and those with something to report.
     let is_reported =
         |partition: &&TopicPartition| has_acknowledgements || before.partitions.binary_search(partition).is_err();
-    let mut entries = BTreeMap::from_iter(named.keys().filter(is_reported).map(|p| (*p, PartitionData::default())));
+    let mut entries: BTreeMap<_, _> =
+        named.keys().filter(is_reported).map(|p| (*p, PartitionData::default())).collect();
     let (acknowledged, is_contended) = sender.acknowledge(&session, &named, request.is_renew_ack);
     let fetched = async {
         let may_fetch = epoch != FINAL_EPOCH && !request.is_renew_ack && !cx.is_fetch_throttled();
-        if may_fetch { acquire(cx, (&sender, &session), &request, deadline).await } else { Vec::new() }
+        if may_fetch { acquire(cx, &sender, &session, &request, deadline).await } else { Vec::new() }
     };
-    let (acknowledged, fetched) = match is_contended {
-        true => (acknowledged.await, fetched.await),
-        false => futures::future::join(acknowledged, fetched).await,
+    let (acknowledged, fetched) = if is_contended {
+        (acknowledged.await, fetched.await)
+    } else {
+        futures::future::join(acknowledged, fetched).await
     };
     for (partition, result) in acknowledged {
         if let Some(entry) = entries.get_mut(&partition) {
@@ -112,11 +115,14 @@ fn check(request: &ShareFetchRequest, has_acknowledgements: bool) -> Result<(), 
 /// The session's partitions that have records or an error.
 async fn acquire(
     cx: &Cx,
-    (sender, session): (&Sender<'_>, &SessionView),
+    sender: &Sender<'_>,
+    session: &SessionView,
     request: &ShareFetchRequest,
     deadline: Instant,
 ) -> Vec<(TopicPartition, Result<Delivered, ErrorCode>)> {
-    let (mut results, mut readable, mut hosted) = (Vec::new(), Vec::new(), Vec::new());
+    let mut results = Vec::new();
+    let mut readable = Vec::new();
+    let mut hosted = Vec::new();
     // Each request starts with another partition, so that none starves.
     let first = (request.share_session_epoch as usize).checked_rem(session.partitions.len()).unwrap_or(0);
     for &(topic, partition) in session.partitions[first..].iter().chain(&session.partitions[..first]) {
@@ -161,7 +167,8 @@ fn fill(entry: &mut PartitionData, result: Result<Delivered, ErrorCode>, leader:
                 last_offset: span.last,
                 delivery_count: span.value,
             });
-            (entry.acquired_records, entry.records) = (ranges.collect(), Records(batches));
+            entry.acquired_records = ranges.collect();
+            entry.records = Records(batches);
         }
         Err(error) => entry.error_code = error.code(),
     }

@@ -10,7 +10,8 @@ use crate::share_requests::{brief_status, by_topic};
 use crate::{Cx, Response};
 
 pub async fn handle(cx: Cx, request: ShareGroupDescribeRequest) -> Response<ShareGroupDescribeResponse> {
-    let (mut groups, mut seen) = (Vec::new(), std::collections::BTreeSet::new());
+    let mut groups = Vec::new();
+    let mut seen = std::collections::BTreeSet::new();
     for id in request.group_ids.iter().filter(|id| seen.insert(*id)) {
         groups.push(match describe(&cx, id).await {
             Ok(group) if request.include_authorized_operations => {
@@ -37,7 +38,7 @@ fn failed(id: &str, error: ApiError) -> DescribedGroup {
 async fn describe(cx: &Cx, id: &str) -> Result<DescribedGroup, ApiError> {
     let group = cx.authorize_share_group(Operation::Describe, id)?.describe_share_group(id).await?;
     let image = cx.broker.image();
-    let members = Vec::from_iter(group.members.into_iter().map(|member| described(member, &image)));
+    let members: Vec<_> = group.members.into_iter().map(|member| described(member, &image)).collect();
     let mut topics = members.iter().flat_map(|member| &member.assignment.topic_partitions);
     if !topics.all(|topic| cx.allows_topic(Operation::Describe, &topic.topic_name)) {
         let why = "The group has topics that this client may not describe.";

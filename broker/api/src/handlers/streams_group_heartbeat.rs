@@ -43,7 +43,9 @@ async fn heartbeat(cx: &Cx, request: StreamsGroupHeartbeatRequest) -> Result<Str
         && let Err(why) = create(cx, std::mem::take(&mut result.missing_topics)).await
     {
         let missing = result.statuses.iter_mut().filter(|(status, _)| *status == Status::MissingInternalTopics);
-        missing.for_each(|(_, detail)| *detail += &format!("; Creation failed: {why}"));
+        for (_, detail) in missing {
+            *detail += &format!("; Creation failed: {why}");
+        }
     }
     Ok(result)
 }

@@ -19,9 +19,10 @@ const PROTOCOL: i16 = 5;
 pub fn handle(cx: Cx, request: SyncGroupRequest) -> impl Future<Output = Response<SyncGroupResponse>> + Send + 'static {
     let version = cx.version();
     let unnamed = request.protocol_type.is_none() || request.protocol_name.is_none();
-    let groups = match version >= PROTOCOL && unnamed {
-        true => Err(ErrorCode::InconsistentGroupProtocol),
-        false => cx.authorize_group(Operation::Read, &request.group_id),
+    let groups = if version >= PROTOCOL && unnamed {
+        Err(ErrorCode::InconsistentGroupProtocol)
+    } else {
+        cx.authorize_group(Operation::Read, &request.group_id)
     };
     let groups = match groups {
         Ok(groups) => groups,

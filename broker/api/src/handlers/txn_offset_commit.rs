@@ -54,7 +54,8 @@ async fn commit(
     request: &TxnOffsetCommitRequest,
     topics: Vec<CommitTopic>,
 ) -> Result<Vec<TopicResult>, ErrorCode> {
-    let (group, writer) = (&*request.group_id, producer(request.producer_id, request.producer_epoch));
+    let group = &*request.group_id;
+    let writer = producer(request.producer_id, request.producer_epoch);
     let mode = if cx.version() >= EPOCH_PER_TXN { Mode::Add } else { Mode::Verify };
     let verified_at = Some(groups.begin_verification(group)?).filter(|_| mode == Mode::Verify);
     let partition = one_partition(CONSUMER_OFFSETS, groups.partition_for(group));

@@ -49,7 +49,8 @@ pub fn unsupported_version(correlation_id: i32) -> Outcome {
 
 fn response(cx: &NodeCx, request: &ApiVersionsRequest) -> ApiVersionsResponse {
     if cx.version() >= FIRST_WITH_SOFTWARE {
-        let (name, version) = (&*request.client_software_name, &*request.client_software_version);
+        let name = &*request.client_software_name;
+        let version = &*request.client_software_version;
         if !is_valid_software_field(name) || !is_valid_software_field(version) {
             return refuse(request, cx.version(), ErrorCode::InvalidRequest);
         }

@@ -33,7 +33,8 @@ impl AllowList {
 
     /// Checks the host of the parsed URL, which is the one that a client connects to.
     pub(crate) fn check(&self, url: &Url) -> Result<(), String> {
-        let (host, port) = (url.host_str().unwrap_or_default(), url.port_or_known_default().unwrap_or_default());
+        let host = url.host_str().unwrap_or_default();
+        let port = url.port_or_known_default().unwrap_or_default();
         let matches = |(hosts, allowed_port): &(Hosts, Option<u16>)| {
             allowed_port.is_none_or(|allowed| allowed == port)
                 && match hosts {

@@ -13,7 +13,8 @@ use crate::time_pattern::zoned;
 /// Lines: `Prefix`, `ErrorOutputPrefix`, and the values of the partition keys. What is accepted gives a valid key.
 pub fn prefix(input: &str) {
     let mut lines = input.split('\n');
-    let (data, errors) = (lines.next().unwrap_or_default(), lines.next().unwrap_or_default());
+    let data = lines.next().unwrap_or_default();
+    let errors = lines.next().unwrap_or_default();
     let Ok((prefix, error_prefix)) = Prefix::parse_pair(data, errors, 80) else { return };
     let keys: Vec<_> = prefix.keys().map(|_| lines.next().unwrap_or("x").to_owned()).collect();
     let time = zoned(input.len() as i64 * 987_654_321_987, &TimeZone::UTC);
@@ -37,7 +38,9 @@ pub fn records(input: &str) {
     let records: Vec<_> =
         rest.lines().map(|line| Record { data: line.to_owned().into(), ..Record::default() }).collect();
     if let Ok(query) = Query::compile(first) {
-        records.iter().for_each(|record| drop(query.keys(&record.data)));
+        for record in records.iter() {
+            drop(query.keys(&record.data));
+        }
     }
     let Ok(Some(conversion)) = Conversion::new(&json!({ "Enabled": true })) else { unreachable!() };
     for schema in [None, Some(first)] {

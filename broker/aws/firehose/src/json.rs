@@ -46,7 +46,10 @@ pub fn text(value: &Val) -> String {
 }
 
 fn check_limits(document: &[u8]) -> Result<(), String> {
-    let (mut depth, mut digits, mut in_string, mut escaped) = (0usize, 0, false, false);
+    let mut depth = 0usize;
+    let mut digits = 0;
+    let mut in_string = false;
+    let mut escaped = false;
     let mut parsed_bytes = 0;
     for &byte in document {
         digits = if !in_string && byte.is_ascii_digit() { digits + 1 } else { 0 };

@@ -123,9 +123,12 @@ impl Outbound {
         }
         // The rest of the URL may hold secrets.
         let origin = url.origin().ascii_serialization();
-        let failed = |error: reqwest::Error| match error.is_timeout() && !error.is_connect() {
-            true => failure("ResponseTimeout", format!("{origin} did not respond within {timeout:?}")),
-            false => failure("ConnectionFailed", format!("{origin}: {}", root_cause(&error.without_url()))),
+        let failed = |error: reqwest::Error| {
+            if error.is_timeout() && !error.is_connect() {
+                failure("ResponseTimeout", format!("{origin} did not respond within {timeout:?}"))
+            } else {
+                failure("ConnectionFailed", format!("{origin}: {}", root_cause(&error.without_url())))
+            }
         };
         let secrets = RequestSecrets::of(&url, &headers);
         let request = self.connector.0.post(url).headers(headers).body(body).timeout(timeout);

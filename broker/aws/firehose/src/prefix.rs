@@ -96,7 +96,8 @@ impl Prefix {
     }
 
     pub fn evaluate(&self, values: &Values<'_>) -> String {
-        let (mut out, mut keys) = (String::new(), values.keys.iter());
+        let mut out = String::new();
+        let mut keys = values.keys.iter();
         for (index, part) in self.parts.iter().enumerate() {
             match part {
                 Part::Text(text) => out.push_str(text),

@@ -82,7 +82,9 @@ pub fn now_ms() -> i64 {
 /// The data of all records, without delimiters.
 pub fn concatenate(records: &[Record]) -> Vec<u8> {
     let mut body = Vec::with_capacity(records.iter().map(|record| record.data.len()).sum());
-    records.iter().for_each(|record| body.extend_from_slice(&record.data));
+    for record in records.iter() {
+        body.extend_from_slice(&record.data);
+    }
     body
 }
 

@@ -23,7 +23,8 @@ pub struct TimePattern(Vec<Token>);
 
 impl TimePattern {
     pub fn parse(pattern: &str) -> Result<TimePattern, String> {
-        let (mut tokens, mut quoted) = (Vec::new(), false);
+        let mut tokens = Vec::new();
+        let mut quoted = false;
         let mut chars = pattern.chars().peekable();
         while let Some(c) = chars.next() {
             match c {

@@ -23,7 +23,8 @@ impl Kinesis {
     /// Runs until dropped.
     pub async fn maintain(self: Arc<Self>) {
         // One task for each stream, so that a partition without a leader delays no other stream.
-        let (mut tasks, mut busy) = (FuturesUnordered::new(), BTreeSet::new());
+        let mut tasks = FuturesUnordered::new();
+        let mut busy = BTreeSet::new();
         let mut ticks = tokio::time::interval(INTERVAL);
         loop {
             tokio::select! {
@@ -67,9 +68,12 @@ async fn advance(kinesis: &Kinesis, view: View, splits: Vec<u128>) -> millrace_m
             Err(error) => tracing::warn!(stream, %error, "failed to finish resharding; retrying"),
         }
     } else if view.open_shards().len() + splits.len() <= MAX_ON_DEMAND_SHARDS {
-        let target = |now: &View| match now.parsed.version == view.parsed.version {
-            true => Ok(plan::boundaries(now).into_iter().chain(splits.iter().copied()).collect()),
-            false => Err(Error::in_use("The stream has changed.")),
+        let target = |now: &View| {
+            if now.parsed.version == view.parsed.version {
+                Ok(plan::boundaries(now).into_iter().chain(splits.iter().copied()).collect())
+            } else {
+                Err(Error::in_use("The stream has changed."))
+            }
         };
         if reshard::reshard(kinesis, stream, target).await.is_ok() {
             tracing::info!(stream, shards = splits.len(), "split the throttled shards of an on-demand stream");

@@ -64,8 +64,12 @@ pub fn begin(stream: &mut Stream, target: &BTreeSet<u128>) -> Vec<i32> {
         remaining.extend(merged.map(|(id, ..)| id));
     }
     let closes = |shard: &&mut Shard| shard.state == State::Open && !remaining.contains(&shard.id);
-    stream.shards.iter_mut().filter(closes).for_each(|shard| shard.state = State::Closing);
-    new.iter_mut().filter(|shard| !remaining.contains(&shard.id)).for_each(|shard| shard.state = State::Closing);
+    for shard in stream.shards.iter_mut().filter(closes) {
+        shard.state = State::Closing;
+    }
+    for shard in new.iter_mut().filter(|shard| !remaining.contains(&shard.id)) {
+        shard.state = State::Closing;
+    }
     stream.pending = new;
     assign_partitions(stream);
     closing_partitions(stream)
@@ -77,7 +81,7 @@ pub fn closing_partitions(stream: &Stream) -> Vec<i32> {
 
 /// Takes the partitions of the closing shards first, then closed partitions, then new ones.
 fn assign_partitions(stream: &mut Stream) {
-    let used = BTreeSet::from_iter(stream.open_shards().iter().filter_map(|shard| shard.partition));
+    let used: BTreeSet<_> = stream.open_shards().iter().filter_map(|shard| shard.partition).collect();
     let mut closing = closing_partitions(stream);
     closing.sort_unstable();
     let mut free = closing.into_iter().chain((0..).filter(|partition| !used.contains(partition)));

@@ -116,7 +116,8 @@ impl Position {
                 let offset = number.map(|number| number.offset(self.kind == AfterSequenceNumber));
                 let range = shard.first_offset..=shard.end_offset().unwrap_or(i64::MAX);
                 offset.filter(|offset| range.contains(offset)).map(Start::Offset).ok_or_else(|| {
-                    let (id, name) = (ShardId(shard.id), view.name());
+                    let id = ShardId(shard.id);
+                    let name = view.name();
                     Error::invalid_argument(format!(
                         "The sequence number {text} does not come from {id} of stream {name}."
                     ))
@@ -159,9 +160,12 @@ impl Cursor {
 
     /// A view that has the cursor's shard.
     pub async fn view(&self, kinesis: &Kinesis) -> Result<View, Error> {
-        let check = |view: &View| match view.created_ms == self.created_ms {
-            true => view.retained(ShardId(self.shard)).map(drop),
-            false => Err(Error::not_found(format!("Stream {} was deleted and created again.", self.stream))),
+        let check = |view: &View| {
+            if view.created_ms == self.created_ms {
+                view.retained(ShardId(self.shard)).map(drop)
+            } else {
+                Err(Error::not_found(format!("Stream {} was deleted and created again.", self.stream)))
+            }
         };
         kinesis.local(&self.stream, check).await
     }
@@ -192,7 +196,8 @@ impl Cursor {
         let end = shard.end_offset().unwrap_or(i64::MAX);
         self.offset = fetched.next_offset.min(end);
         for record in fetched.records.into_iter().take_while(|record| record.offset < end) {
-            let (key, data) = (partition_key(record.key.as_deref(), record.offset), record.value.unwrap_or_default());
+            let key = partition_key(record.key.as_deref(), record.offset);
+            let data = record.value.unwrap_or_default();
             let bytes = page.bytes + key.len() + data.len();
             if page.records.len() >= limit || (bytes > MAX_RECORD_BYTES && !page.records.is_empty()) {
                 self.offset = record.offset;
@@ -207,7 +212,8 @@ impl Cursor {
                 encryption_type: "NONE",
             });
         }
-        (page.has_more, page.is_last) = (self.offset < fetched.end_offset.min(end), self.offset >= end);
+        page.has_more = self.offset < fetched.end_offset.min(end);
+        page.is_last = self.offset >= end;
     }
 }
 

@@ -75,9 +75,10 @@ async fn committed_end(kinesis: &Kinesis, view: &View, partition: i32) -> Result
                 Some((of, end)) if of == epoch => end,
                 _ => known.insert((epoch, route.log_end().await?)).1,
             };
-            match route.end().await? >= end {
-                true => Ok((partition, end)),
-                false => Err(ClusterError::Retriable(format!("partition {partition} has uncommitted records"))),
+            if route.end().await? >= end {
+                Ok((partition, end))
+            } else {
+                Err(ClusterError::Retriable(format!("partition {partition} has uncommitted records")))
             }
         };
         match attempt.await {

@@ -59,13 +59,15 @@ impl SequenceNumber {
             let mut carry = u128::from(digit.to_digit(10)?);
             for limb in limbs.iter_mut().rev() {
                 let product = u128::from(*limb) * 10 + carry;
-                (*limb, carry) = (product as u64, product >> 64);
+                *limb = product as u64;
+                carry = product >> 64;
             }
             if carry > 0 {
                 return None;
             }
         }
-        let (high, low) = (limbs[0], u128::from(limbs[1]) << 64 | u128::from(limbs[2]));
+        let high = limbs[0];
+        let low = u128::from(limbs[1]) << 64 | u128::from(limbs[2]);
         let number = SequenceNumber {
             created: high >> 20 & CREATED_MASK,
             shard: (low >> 4) as u32,
@@ -86,7 +88,9 @@ impl fmt::Display for SequenceNumber {
                 dividend % CHUNK
             }) as u64
         };
-        let (last, middle, first) = (next_chunk(), next_chunk(), next_chunk());
+        let last = next_chunk();
+        let middle = next_chunk();
+        let first = next_chunk();
         write!(f, "{first}{middle:019}{last:019}")
     }
 }

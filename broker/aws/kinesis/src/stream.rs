@@ -98,7 +98,7 @@ impl Stream {
 
     /// The open and closing shards, sorted by hash key. They cover all keys.
     pub fn open_shards(&self) -> Vec<&Shard> {
-        let mut open = Vec::from_iter(self.shards.iter().filter(|shard| shard.end_offset().is_none()));
+        let mut open: Vec<_> = self.shards.iter().filter(|shard| shard.end_offset().is_none()).collect();
         open.sort_by_key(|shard| shard.low);
         open
     }

@@ -24,7 +24,8 @@ pub struct Lease {
 
 impl Subscriptions {
     pub fn acquire(&self, consumer: &str, shard: u32) -> Option<Lease> {
-        let (mut all, key) = (self.0.lock(), (consumer.to_owned(), shard));
+        let mut all = self.0.lock();
+        let key = (consumer.to_owned(), shard);
         if let Some((since, previous)) = all.get(&key).filter(|(_, token)| !token.is_cancelled()) {
             if since.elapsed() < MIN_AGE {
                 return None;

@@ -117,9 +117,10 @@ impl Call {
             return Ok(());
         }
         let (operation, kind, name) = acl;
-        let missing = match self.authorizer.uses_acls(self.subject()) {
-            true => format!("no ACL allows {operation:?} on {kind:?} {name}"),
-            false => "no IAM policy allows it".to_owned(),
+        let missing = if self.authorizer.uses_acls(self.subject()) {
+            format!("no ACL allows {operation:?} on {kind:?} {name}")
+        } else {
+            "no IAM policy allows it".to_owned()
         };
         let user = &self.principal;
         Err(Error::access_denied(format!(

@@ -48,7 +48,8 @@ impl Video {
 
     /// An MP4 file that starts at time 0. It ends before the entry that would exceed its size limit.
     pub(crate) async fn clip(self: &Arc<Self>, stream: OpenStream, entries: Vec<Entry>) -> Result<Media, Error> {
-        let (video, permit) = (self.clone(), self.connect(&stream)?);
+        let video = self.clone();
+        let permit = self.connect(&stream)?;
         let mut placed: Vec<(Entry, i64)> = Vec::new();
         for entry in within_limit(entries.into_iter()) {
             let position_ns = match placed.last() {
@@ -68,7 +69,9 @@ impl Video {
         let ((first, _), (last, last_ns)) = placed.first().zip(placed.last()).ok_or_else(no_fragments)?;
         let init = stream.init_segment(first, Some(last_ns + last.extent_ns)).await?;
         let segments = stream::iter(placed).then(move |(entry, position_ns)| {
-            let (video, stream, _) = (video.clone(), stream.clone(), &permit);
+            let video = video.clone();
+            let stream = stream.clone();
+            let _ = &permit;
             async move { video.media_segment(&stream, &entry, position_ns).await }
         });
         Ok(stream::iter([Ok(init)]).chain(segments.try_flatten()).boxed())

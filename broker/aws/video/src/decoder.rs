@@ -101,7 +101,8 @@ impl Slot<'_> {
             drop(stdin);
             std::future::pending::<Result<(), Error>>().await
         };
-        let (mut stdout, mut output) = (stdout.take(max_bytes as u64), BytesMut::new());
+        let mut stdout = stdout.take(max_bytes as u64);
+        let mut output = BytesMut::new();
         let read = async { while stdout.read_buf(&mut output).await.is_ok_and(|read| read > 0) {} };
         tokio::select! {
             failed = write => failed?,
@@ -145,7 +146,9 @@ impl Slot<'_> {
 
 /// The complete frames of a Matroska stream that may be truncated.
 fn frames(output: &[u8]) -> Vec<Bytes> {
-    let (mut parser, mut reader, mut frames) = (Parser::default(), ClusterCollector::default(), Vec::new());
+    let mut parser = Parser::default();
+    let mut reader = ClusterCollector::default();
+    let mut frames = Vec::new();
     parser.push(output);
     while let Ok(Some(event)) = parser.next_event() {
         frames.extend(

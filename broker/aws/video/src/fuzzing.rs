@@ -14,7 +14,9 @@ pub fn seeds() -> Vec<Vec<u8>> {
 
 /// The committed fragments, each with the start of its cluster.
 fn ingest(input: &[u8], piece_len: usize) -> Vec<(Bytes, usize)> {
-    let (mut ingest, mut committed, mut open) = (Ingest::new(0, true), Vec::new(), (Vec::new(), 0));
+    let mut ingest = Ingest::new(0, true);
+    let mut committed = Vec::new();
+    let mut open = (Vec::new(), 0);
     for piece in input.chunks(piece_len).map(Some).chain([None]) {
         match piece {
             Some(piece) => ingest.parser.push(piece),
@@ -45,8 +47,9 @@ pub fn check(input: &[u8]) {
         let Ok(cluster) = Cluster::read(&bytes, cluster_start) else { continue };
         let _ = mp4::init_segment(&cluster.header, Some(1));
         let _ = mp4::media_segment(&cluster, 1, -cluster.timestamp_ns);
-        let (mut parser, mut collector, mut rewritten) =
-            (Parser::default(), ClusterCollector::default(), cluster.header.without_duration());
+        let mut parser = Parser::default();
+        let mut collector = ClusterCollector::default();
+        let mut rewritten = cluster.header.without_duration();
         write_cluster(cluster.header.scale_ns, cluster.timestamp_ns, &cluster.blocks, 0, &mut rewritten);
         parser.push(&rewritten);
         let again = std::iter::from_fn(|| parser.next_event().ok()?).find_map(|event| collector.add(event).ok()?);

@@ -93,7 +93,8 @@ impl Ingest {
     }
 
     fn add(&mut self, block: &Block) -> Result<(), MediaError> {
-        let (at, starts_with_keyframe) = (block.timestamp_ns, block.is_keyframe);
+        let at = block.timestamp_ns;
+        let starts_with_keyframe = block.is_keyframe;
         let fixed = self.header.as_ref().and_then(|header| header.tracks[block.track].fixed_frame_ns());
         let span =
             self.spans[block.track].get_or_insert(Span { first_ns: at, last_ns: at, frames: 0, starts_with_keyframe });
@@ -118,7 +119,8 @@ impl Ingest {
         let mut tracks = std::iter::once(header.main_track()).chain(0..self.spans.len());
         let (track, span) =
             tracks.find_map(|track| Some((track, self.spans[track]?))).ok_or_else(|| missing(String::new()))?;
-        let (mut start_ns, mut ends_ns) = (span.first_ns, vec![i64::MIN; self.spans.len()]);
+        let mut start_ns = span.first_ns;
+        let mut ends_ns = vec![i64::MIN; self.spans.len()];
         for (track, span) in self.spans.iter().enumerate().filter_map(|(track, span)| Some((track, (*span)?))) {
             if span.frames > 1 {
                 self.frame_ns[track] = (span.last_ns - span.first_ns) / (span.frames - 1);

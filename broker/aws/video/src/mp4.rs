@@ -75,18 +75,26 @@ fn codec(track: &Track) -> Result<Codec, Error> {
 }
 
 fn trak(track_id: u32, track: &Track) -> Result<Trak, Error> {
-    let (mut trak, codec) = (Trak::default(), codec(track)?);
-    (trak.tkhd.track_id, trak.tkhd.enabled, trak.tkhd.in_movie) = (track_id, true, true);
-    (trak.mdia.mdhd.timescale, trak.mdia.mdhd.language) = (TIMESCALE, "und".to_owned());
+    let mut trak = Trak::default();
+    let codec = codec(track)?;
+    trak.tkhd.track_id = track_id;
+    trak.tkhd.enabled = true;
+    trak.tkhd.in_movie = true;
+    trak.mdia.mdhd.timescale = TIMESCALE;
+    trak.mdia.mdhd.language = "und".to_owned();
     if let Codec::Avc1(Avc1 { visual, .. }) | Codec::Hvc1(Hvc1 { visual, .. }) = &codec {
-        (trak.tkhd.width, trak.tkhd.height) = (visual.width.into(), visual.height.into());
-        (trak.mdia.hdlr.handler, trak.mdia.minf.vmhd) = (b"vide".into(), Some(Default::default()));
+        trak.tkhd.width = visual.width.into();
+        trak.tkhd.height = visual.height.into();
+        trak.mdia.hdlr.handler = b"vide".into();
+        trak.mdia.minf.vmhd = Some(Default::default());
     } else {
         trak.tkhd.volume = 1.into();
-        (trak.mdia.hdlr.handler, trak.mdia.minf.smhd) = (b"soun".into(), Some(Default::default()));
+        trak.mdia.hdlr.handler = b"soun".into();
+        trak.mdia.minf.smhd = Some(Default::default());
     }
     trak.mdia.minf.dinf.dref = Dref { entries: vec![DrefEntry::Url(Url::default())] };
-    (trak.mdia.minf.stbl.stsd.codecs, trak.mdia.minf.stbl.stco) = (vec![codec], Some(Stco::default()));
+    trak.mdia.minf.stbl.stsd.codecs = vec![codec];
+    trak.mdia.minf.stbl.stco = Some(Stco::default());
     Ok(trak)
 }
 
@@ -100,7 +108,10 @@ pub fn init_segment(header: &Header, duration_ns: Option<i64>) -> Result<Bytes, 
         mvex.trex.push(Trex { track_id, default_sample_description_index: 1, ..Trex::default() });
         moov.mvhd.next_track_id = track_id + 1;
     }
-    (moov.mvhd.timescale, moov.mvhd.rate, moov.mvhd.volume, moov.mvex) = (TIMESCALE, 1.into(), 1.into(), Some(mvex));
+    moov.mvhd.timescale = TIMESCALE;
+    moov.mvhd.rate = 1.into();
+    moov.mvhd.volume = 1.into();
+    moov.mvex = Some(mvex);
     let ftyp =
         Ftyp { major_brand: b"iso6".into(), minor_version: 0, compatible_brands: vec![b"iso6".into(), b"mp41".into()] };
     Ok([encode(&ftyp)?, encode(&moov)?].concat().into())
@@ -109,9 +120,10 @@ pub fn init_segment(header: &Header, duration_ns: Option<i64>) -> Result<Bytes, 
 /// Matroska has only presentation times. In ascending order they serve as decoding times, with signed offsets.
 fn traf(track_id: u32, track: &Track, frames: &[&Frame], shift_ns: i64) -> Traf {
     let presentation = |frame: &&Frame| ticks(frame.timestamp_ns.saturating_add(shift_ns).max(0));
-    let mut decoding = Vec::from_iter(frames.iter().map(presentation));
+    let mut decoding: Vec<_> = frames.iter().map(presentation).collect();
     decoding.sort_unstable();
-    let (first, last) = (decoding.first().copied().unwrap_or(0), decoding.last().copied().unwrap_or(0));
+    let first = decoding.first().copied().unwrap_or(0);
+    let last = decoding.last().copied().unwrap_or(0);
     decoding.push(last + track.fixed_frame_ns().map_or((last - first) / (frames.len() as i64 - 1).max(1), ticks));
     let sample = |(frame, times): (&&Frame, &[i64])| TrunEntry {
         duration: Some(u32::try_from(times[1] - times[0]).unwrap_or(u32::MAX)),
@@ -131,9 +143,11 @@ fn traf(track_id: u32, track: &Track, frames: &[&Frame], shift_ns: i64) -> Traf 
 /// The pieces of a media segment, whose timestamps are the cluster's plus `shift_ns`. Frames are not copied.
 pub fn media_segment(cluster: &Cluster, sequence_number: u32, shift_ns: i64) -> Result<Vec<Bytes>, Error> {
     let mut moof = Moof { mfhd: Mfhd { sequence_number }, traf: Vec::new() };
-    let (mut pieces, mut starts, mut data_bytes) = (vec![Bytes::new()], Vec::new(), 0);
+    let mut pieces = vec![Bytes::new()];
+    let mut starts = Vec::new();
+    let mut data_bytes = 0;
     for (index, track) in cluster.header.tracks.iter().enumerate() {
-        let frames = Vec::from_iter(cluster.frames.iter().filter(|frame| frame.track == index));
+        let frames: Vec<_> = cluster.frames.iter().filter(|frame| frame.track == index).collect();
         if !frames.is_empty() {
             moof.traf.push(traf(index as u32 + 1, track, &frames, shift_ns));
             starts.push(data_bytes);

@@ -16,7 +16,9 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 /// Runs until it is dropped. Without a key file, it returns at once.
 pub async fn rotate_keys(video: Arc<Video>) {
     let Some(path) = video.settings.key_file.clone() else { return };
-    let (log_limit, mut last_error, mut rotated) = (LogRateLimit::new(), None, None);
+    let log_limit = LogRateLimit::new();
+    let mut last_error = None;
+    let mut rotated = None;
     loop {
         tokio::time::sleep(RELOAD_INTERVAL).await;
         let path = path.clone();
@@ -26,7 +28,8 @@ pub async fn rotate_keys(video: Arc<Video>) {
             tracing::warn!(%error, "failed to reload the master keys; the previous ones stay in use");
         }
         last_error = error;
-        let (image, current_id) = (video.cluster.image(), video.keys.read().current_id().map(str::to_owned));
+        let image = video.cluster.image();
+        let current_id = video.keys.read().current_id().map(str::to_owned);
         if rotated.as_ref().is_some_and(|(seen, id)| Arc::ptr_eq(seen, &image) && *id == current_id) {
             continue;
         }

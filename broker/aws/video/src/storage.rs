@@ -48,7 +48,8 @@ impl Storage {
     where
         F: Future<Output = Result<T, ClusterError>>,
     {
-        let (id, request) = (self.view.topic.id, &request);
+        let id = self.view.topic.id;
+        let request = &request;
         let attempt = |image: Arc<millrace_metadata::Image>| async move {
             let topic = image.topic_by_id(&id).ok_or(ClusterError::Rejected(ErrorCode::UnknownTopicId.into()))?;
             request(self.cluster.route(topic, partition)).await.map_err(|error| match error {
@@ -67,7 +68,8 @@ impl Storage {
 
     /// Stores the entry's next chunk. A retry may leave a copy that no entry refers to.
     pub async fn append_chunk(&self, cipher: &Cipher, entry: &mut Entry, data: &[u8]) -> Result<(), Error> {
-        let (value, timestamp) = (cipher.encrypt(&chunk_context(entry, entry.chunks.len()), data)?, entry.server_ms());
+        let value = cipher.encrypt(&chunk_context(entry, entry.chunks.len()), data)?;
+        let timestamp = entry.server_ms();
         let offset = self.append(MEDIA_PARTITION, timestamp, &value, None).await?;
         entry.chunks.push(offset);
         entry.bytes += data.len();
@@ -141,7 +143,8 @@ impl Storage {
             }
         };
         let Fetched { records, next_offset, end_offset } = self.request(INDEX_PARTITION, fetch).await?;
-        let (horizon_ms, mut entries) = (self.view.horizon_ms(), Vec::new());
+        let horizon_ms = self.view.horizon_ms();
+        let mut entries = Vec::new();
         for record in records.into_iter().filter(|record| record.timestamp >= horizon_ms) {
             let entry = serde_json::from_slice(&record.value.unwrap_or_default());
             let entry =
@@ -163,7 +166,8 @@ impl Storage {
     /// The offset of the first retained entry with this server timestamp or a later one, or else the end.
     pub async fn offset_at(&self, server_ms: i64) -> Result<i64, Error> {
         // Read first, so that an entry that is committed in between is not skipped.
-        let (end, server_ms) = (self.end().await?, server_ms.max(self.view.horizon_ms()));
+        let end = self.end().await?;
+        let server_ms = server_ms.max(self.view.horizon_ms());
         Ok(self.request(INDEX_PARTITION, |route| async move { route.offset_at(server_ms).await }).await?.unwrap_or(end))
     }
 }

@@ -163,8 +163,8 @@ impl Writer {
 
     async fn acknowledge(&self, event_type: &str, error: Option<AckError>) -> Result<(), MediaError> {
         let number = Some(self.entry.number).filter(|number| *number > 0);
-        let (fragment_timecode, fragment_number) =
-            (number.and(self.ingest.timecode_ms()), number.map(|it| it.to_string()));
+        let fragment_timecode = number.and(self.ingest.timecode_ms());
+        let fragment_number = number.map(|it| it.to_string());
         self.send(&Ack { event_type, fragment_timecode, fragment_number, error }).await
     }
 

@@ -36,7 +36,8 @@ fn pattern_code(pattern: PatternFilter) -> i8 {
 }
 
 /// `None` if this version does not know one of the codes.
-fn decode_acl([kind, pattern, operation, permission]: [i8; 4], [name, principal, host]: [&StrBytes; 3]) -> Option<Acl> {
+fn decode_acl(codes: [i8; 4], name: &StrBytes, principal: &StrBytes, host: &StrBytes) -> Option<Acl> {
+    let [kind, pattern, operation, permission] = codes;
     Some(Acl {
         kind: ResourceKind::from_code(kind)?,
         pattern: Pattern::from_code(pattern)?,
@@ -68,7 +69,7 @@ impl Client {
         for resource in &response.resources {
             acls.extend(resource.acls.iter().filter_map(|acl| {
                 let codes = [resource.resource_type, resource.pattern_type, acl.operation, acl.permission_type];
-                decode_acl(codes, [&resource.resource_name, &acl.principal, &acl.host])
+                decode_acl(codes, &resource.resource_name, &acl.principal, &acl.host)
             }));
         }
         acls.sort();
@@ -111,7 +112,7 @@ impl Client {
             for acl in &result.matching_acls {
                 check(RESOURCE, acl.error_code, acl.error_message.as_deref())?;
                 let codes = [acl.resource_type, acl.pattern_type, acl.operation, acl.permission_type];
-                removed.extend(decode_acl(codes, [&acl.resource_name, &acl.principal, &acl.host]));
+                removed.extend(decode_acl(codes, &acl.resource_name, &acl.principal, &acl.host));
             }
         }
         Ok(removed)

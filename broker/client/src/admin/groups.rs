@@ -141,7 +141,8 @@ impl Client {
             host: member.client_host,
             partitions: member.assignment.topic_partitions.into_iter().map(|t| (t.topic_name, t.partitions)).collect(),
         });
-        let (state, assignor) = (result.group_state, result.assignor_name);
+        let state = result.group_state;
+        let assignor = result.assignor_name;
         Ok(Group { is_share: true, state, assignor, last_rebalance: None, members: members.collect() })
     }
 

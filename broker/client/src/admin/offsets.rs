@@ -51,20 +51,19 @@ impl Client {
         filter: impl Fn(&str, i32) -> bool,
         timestamp: i64,
     ) -> Result<BTreeMap<TopicPartition, (i64, i64)>, Error> {
-        self.query_offsets(metadata, filter, (CONSUMER, timestamp, IsolationLevel::ReadUncommitted)).await
+        self.query_offsets(metadata, filter, CONSUMER, timestamp, IsolationLevel::ReadUncommitted).await
     }
 
     /// The first offset of the oldest open transaction, or else the high watermark.
     pub async fn last_stable_offsets(&self, metadata: &MetadataResponse) -> Result<Offsets, Error> {
-        let found =
-            self.query_offsets(metadata, |_, _| true, (CONSUMER, LATEST, IsolationLevel::ReadCommitted)).await?;
+        let found = self.query_offsets(metadata, |_, _| true, CONSUMER, LATEST, IsolationLevel::ReadCommitted).await?;
         Ok(found.into_iter().map(|(key, (offset, _))| (key, offset)).collect())
     }
 
     /// The leaders' log end offsets, which include the records above the high watermark.
     pub async fn log_end_offsets(&self, metadata: &MetadataResponse) -> Result<Offsets, Error> {
         let found =
-            self.query_offsets(metadata, |_, _| true, (DEBUGGING, LATEST, IsolationLevel::ReadUncommitted)).await?;
+            self.query_offsets(metadata, |_, _| true, DEBUGGING, LATEST, IsolationLevel::ReadUncommitted).await?;
         Ok(found.into_iter().map(|(key, (offset, _))| (key, offset)).collect())
     }
 
@@ -72,7 +71,9 @@ impl Client {
         &self,
         metadata: &MetadataResponse,
         filter: impl Fn(&str, i32) -> bool,
-        (replica_id, timestamp, isolation): (i32, i64, IsolationLevel),
+        replica_id: i32,
+        timestamp: i64,
+        isolation: IsolationLevel,
     ) -> Result<BTreeMap<TopicPartition, (i64, i64)>, Error> {
         let mut by_leader: BTreeMap<i32, Vec<ListOffsetsTopic>> = BTreeMap::new();
         for topic in &metadata.topics {

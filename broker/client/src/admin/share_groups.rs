@@ -44,7 +44,8 @@ impl Client {
         let groups = vec![DescribeShareGroupOffsetsRequestGroup { group_id: group.to_owned(), topics: None }];
         let response = self.broker(coordinator).send(&DescribeShareGroupOffsetsRequest { groups }).await?;
         let result = response.groups.into_iter().next().ok_or(Error::MissingEntry("group"))?;
-        let (resource, mut positions) = (format!("offsets of group {group}"), Positions::default());
+        let resource = format!("offsets of group {group}");
+        let mut positions = Positions::default();
         check(&resource, result.error_code, result.error_message.as_deref())?;
         for topic in &result.topics {
             for partition in &topic.partitions {

@@ -51,7 +51,8 @@ pub(super) async fn assign(
 
 /// Contiguous ranges. The first ones each take one partition of the remainder.
 fn ranges(partitions: &[i32], members: usize) -> impl Iterator<Item = &[i32]> {
-    let (each, remainder) = (partitions.len() / members.max(1), partitions.len() % members.max(1));
+    let each = partitions.len() / members.max(1);
+    let remainder = partitions.len() % members.max(1);
     (0..members).map(move |index| {
         let start = index * each + index.min(remainder);
         &partitions[start..start + each + usize::from(index < remainder)]

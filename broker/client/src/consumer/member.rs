@@ -116,9 +116,10 @@ impl GroupMember {
         }
         self.check(joined.error_code)?;
         self.generation = joined.generation_id;
-        let assignments = match joined.leader == joined.member_id {
-            true => assignor::assign(&self.client, joined.members).await?,
-            false => Vec::new(),
+        let assignments = if joined.leader == joined.member_id {
+            assignor::assign(&self.client, joined.members).await?
+        } else {
+            Vec::new()
         };
         let request = SyncGroupRequest::default()
             .with_group_id(group_id(&self.group))
@@ -195,9 +196,10 @@ impl GroupMember {
     pub async fn leave(&self) -> Result<(), Error> {
         let connection = self.coordinator.connection().await?;
         let request = LeaveGroupRequest::default().with_group_id(group_id(&self.group));
-        let request = match connection.version::<LeaveGroupRequest>()? >= FIRST_BATCHED_LEAVE_VERSION {
-            true => request.with_members(vec![MemberIdentity::default().with_member_id(self.member_id.clone())]),
-            false => request.with_member_id(self.member_id.clone()),
+        let request = if connection.version::<LeaveGroupRequest>()? >= FIRST_BATCHED_LEAVE_VERSION {
+            request.with_members(vec![MemberIdentity::default().with_member_id(self.member_id.clone())])
+        } else {
+            request.with_member_id(self.member_id.clone())
         };
         let response = connection.send(&request).await?;
         self.check(response.error_code).or_else(|error| if must_rejoin(&error) { Ok(()) } else { Err(error) })

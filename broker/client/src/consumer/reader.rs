@@ -185,7 +185,8 @@ impl PartitionReader {
         for (partition, start) in starts {
             if let Some(position) = self.positions.get_mut(&partition) {
                 (self.client.config().on_event)(Event::OffsetReset { partition, from: position.offset, to: start });
-                (position.offset, position.out_of_range) = (start, false);
+                position.offset = start;
+                position.out_of_range = false;
             }
         }
         self.remove_finished();
@@ -221,7 +222,9 @@ impl PartitionReader {
             Err(error @ Error::Handshake { .. }) => return Err(error),
             Err(error) => {
                 let affected = self.positions.values_mut().filter(|position| position.leader == Some(fetch.leader));
-                affected.for_each(|position| position.fail(error.clone()));
+                for position in affected {
+                    position.fail(error.clone());
+                }
                 return Ok(Vec::new());
             }
         };
@@ -251,7 +254,8 @@ impl Position {
     /// Records a failure, and forces a metadata refresh.
     fn fail(&mut self, error: Error) {
         let since = self.failure.take().map_or_else(Instant::now, |(since, _)| since);
-        (self.leader, self.failure) = (None, Some((since, error)));
+        self.leader = None;
+        self.failure = Some((since, error));
     }
 
     fn advance(

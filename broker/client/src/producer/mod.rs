@@ -184,7 +184,9 @@ impl Producer {
         batches: &mut BTreeMap<i32, Bytes>,
         offsets: &mut BTreeMap<i32, i64>,
     ) -> Result<(), Error> {
-        let (config, start, mut warned) = (self.client.config(), Instant::now(), false);
+        let config = self.client.config();
+        let start = Instant::now();
+        let mut warned = false;
         while let Some(cause) = self.attempt(batches, offsets).await? {
             if start.elapsed() > config.delivery_timeout {
                 return Err(cause);
@@ -206,7 +208,8 @@ impl Producer {
         offsets: &mut BTreeMap<i32, i64>,
     ) -> Result<Option<Error>, Error> {
         let topic = &self.topic;
-        let (mut by_leader, mut leaderless) = (BTreeMap::new(), Vec::new());
+        let mut by_leader = BTreeMap::new();
+        let mut leaderless = Vec::new();
         for (&partition, batch) in batches.iter() {
             match self.client.leader(topic, partition) {
                 Some(leader) => {

@@ -24,7 +24,8 @@ pub(super) fn substitute(variables: &mut Variables) -> Result<(), String> {
 
 /// Replaces `_{NAME}` in the `KAFKA_…` variables with the output of the command in the variable `NAME`, and returns it.
 fn replace(variables: &mut Variables, name: &str) -> Result<Option<String>, String> {
-    let (found, placeholder) = (output(variables, name)?, format!("_{{{name}}}"));
+    let found = output(variables, name)?;
+    let placeholder = format!("_{{{name}}}");
     for (variable, value) in variables {
         if variable.starts_with("KAFKA_") && value.contains(&placeholder) {
             let found = found.as_ref().ok_or_else(|| format!("{variable} contains {placeholder}; set {name}"))?;

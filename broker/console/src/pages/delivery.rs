@@ -33,7 +33,8 @@ async fn describe(client: &Client, image: &Image, name: &str) -> Value {
         let document = image.documents().get(&format!("{prefix}{name}"));
         document.and_then(|document| serde_json::from_str(&document.value).ok()).unwrap_or_default()
     };
-    let (stream, progress) = (load(KEY_PREFIX), load(PROGRESS_PREFIX));
+    let stream = load(KEY_PREFIX);
+    let progress = load(PROGRESS_PREFIX);
     let topic = match stream["source"]["topic"].as_str() {
         Some(id) => id.parse().ok().and_then(|id| image.topic_by_id(&id)).map(|topic| topic.name.to_string()),
         None => stream["id"].as_str().map(|id| format!("{ACL_PREFIX}{name}.{id}.records")),

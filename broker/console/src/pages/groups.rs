@@ -25,7 +25,7 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
         row["topics"] = json!(Vec::from_iter(group.topics.keys()));
         row
     });
-    let problems = Vec::from_iter(lags.errors.iter().map(problem));
+    let problems: Vec<_> = lags.errors.iter().map(problem).collect();
     Reply::page("groups.html", json!({ "table": Table::new(rows.collect(), cx.params, "name")?, "problems": problems }))
 }
 
@@ -51,7 +51,7 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
     for one in &mut partitions {
         one.lag = committed.lags.get(&(one.topic.clone(), one.partition)).copied().or(one.lag);
     }
-    let mut topics = Vec::from_iter(partitions.iter().map(|one| &one.topic));
+    let mut topics: Vec<_> = partitions.iter().map(|one| &one.topic).collect();
     topics.dedup();
     let members = group.members.iter().map(|member| {
         let partitions = member.partitions.values().map(Vec::len).sum::<usize>();

@@ -15,7 +15,8 @@ use crate::records::format::parse_hex;
 use crate::reply::Reply;
 
 pub async fn produce(cx: &Cx<'_>) -> Result<Reply, Error> {
-    let (topic, record) = (cx.params.required("name")?, record(cx.params)?);
+    let topic = cx.params.required("name")?;
+    let record = record(cx.params)?;
     let mut producer = Producer::new(&cx.client, topic, Acks::All, Compression::None).await?;
     let partition = match (cx.params.number("partition")?, &record.key) {
         (Some(partition), _) => partition,

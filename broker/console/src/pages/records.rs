@@ -94,7 +94,9 @@ async fn select(cx: &Cx<'_>, topic: &str, start: Start) -> Result<Selection, Err
         let key = (topic.to_owned(), partition);
         let is_new = earlier == PENDING;
         let resolve = || {
-            let (begin, end, high_watermark) = (*begins.get(&key)?, *ends.get(&key)?, *high_watermarks.get(&key)?);
+            let begin = *begins.get(&key)?;
+            let end = *ends.get(&key)?;
+            let high_watermark = *high_watermarks.get(&key)?;
             let range = match start {
                 Start::Live if !is_new => earlier.start..end,
                 Start::Live if time.is_none() => end..end,
@@ -176,7 +178,8 @@ async fn list_step(cx: &Cx<'_>, topic: &str) -> Result<Reply, Error> {
 
 pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
     let topic = cx.params.required("name")?;
-    let (partition, offset) = (cx.params.number("partition")?.unwrap_or(0), cx.params.number("offset")?.unwrap_or(0));
+    let partition = cx.params.number("partition")?.unwrap_or(0);
+    let offset = cx.params.number("offset")?.unwrap_or(0);
     cx.client.topics(&[topic.to_owned()]).await?;
     if !(0..cx.client.partition_count(topic).unwrap_or(0)).contains(&partition) {
         return Err(millrace_client::Error::UnknownPartition { topic: topic.into(), partition }.into());

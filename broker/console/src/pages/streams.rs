@@ -43,7 +43,7 @@ impl Stream {
 
     /// Sorted by hash key.
     fn open_shards(&self) -> Vec<&Shard> {
-        let mut open = Vec::from_iter(self.shards.iter().filter(|shard| shard.state.is_string()));
+        let mut open: Vec<_> = self.shards.iter().filter(|shard| shard.state.is_string()).collect();
         open.sort_by_key(|shard| shard.low);
         open
     }
@@ -51,7 +51,8 @@ impl Stream {
 
 pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     let metadata = cx.client.metadata(None).await?;
-    let (visible, image) = (BTreeSet::from_iter(metadata.topics.iter().map(name_of)), cx.host.image());
+    let visible: BTreeSet<_> = metadata.topics.iter().map(name_of).collect();
+    let image = cx.host.image();
     let rows = image.documents().under(KEY_PREFIX).filter_map(|document| {
         let name = document.key.strip_prefix(KEY_PREFIX).filter(|name| visible.contains(name))?;
         let stream = Stream::parse(document)?;
@@ -72,22 +73,25 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
         range.map(|range| (range.end - shard.first_offset.max(range.start)).max(0))
     };
     let open = stream.open_shards();
-    let known = Vec::from_iter(open.iter().filter_map(|shard| received(shard)));
+    let known: Vec<_> = open.iter().filter_map(|shard| received(shard)).collect();
     let total = known.iter().sum();
     let percent = |key: u128| key as f64 / u128::MAX as f64 * 100.0;
-    let shards = Vec::from_iter(open.iter().map(|shard| {
-        json!({
-            "name": format!("shardId-{:012}", shard.id),
-            "id": shard.id,
-            "parents": shard.parents,
-            "partition": shard.partition,
-            "keys": [shard.low.to_string(), shard.high.to_string()],
-            "start": percent(shard.low),
-            "width": percent(shard.high.saturating_sub(shard.low)),
-            "records": received(shard),
-            "is_hot": received(shard).is_some_and(|records| is_hot_shard(records, total, known.len())),
+    let shards: Vec<_> = open
+        .iter()
+        .map(|shard| {
+            json!({
+                "name": format!("shardId-{:012}", shard.id),
+                "id": shard.id,
+                "parents": shard.parents,
+                "partition": shard.partition,
+                "keys": [shard.low.to_string(), shard.high.to_string()],
+                "start": percent(shard.low),
+                "width": percent(shard.high.saturating_sub(shard.low)),
+                "records": received(shard),
+                "is_hot": received(shard).is_some_and(|records| is_hot_shard(records, total, known.len())),
+            })
         })
-    }));
+        .collect();
     Reply::page(
         "stream.html",
         json!({

@@ -52,7 +52,7 @@ pub async fn consumers(cx: &Cx<'_>) -> Result<Reply, Error> {
         row["lag"] = json!(group.topics.get(name)?);
         Some(row)
     });
-    let problems = Vec::from_iter(lags.errors.iter().map(problem));
+    let problems: Vec<_> = lags.errors.iter().map(problem).collect();
     let table = Table::new(rows.collect(), cx.params, "-lag")?;
     Reply::page("topic_consumers.html", json!({ "table": table, "problems": problems }))
 }
@@ -78,7 +78,8 @@ pub async fn settings(cx: &Cx<'_>) -> Result<Reply, Error> {
 
 /// Adds partitions, sets `key` to `value`, or with `unset` resets it.
 pub async fn alter(cx: &Cx<'_>) -> Result<Reply, Error> {
-    let (topic, partitions) = (cx.params.required("name")?, cx.params.number("partitions")?);
+    let topic = cx.params.required("name")?;
+    let partitions = cx.params.number("partitions")?;
     let mut changes = Changes::default();
     if partitions.is_none() {
         let key = cx.params.required("key")?;

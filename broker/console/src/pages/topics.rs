@@ -34,11 +34,13 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     let extents =
         async { if sorts_by_extent { Extents::fetch(&cx.client, &metadata).await } else { Ok(Extents::default()) } };
     let (extents, lags) = futures::join!(extents, lag::fetch(&cx.client));
-    let (extents, lags) = (extents?, lags?);
+    let extents = extents?;
+    let lags = lags?;
     let mut readers: HashMap<&str, (usize, Option<i64>)> = HashMap::new();
     for (topic, lag) in lags.groups.iter().flat_map(|group| &group.topics) {
         let (groups, sum) = readers.entry(topic).or_insert((0, Some(0)));
-        (*groups, *sum) = (*groups + 1, lag::add(*sum, *lag));
+        *groups += 1;
+        *sum = lag::add(*sum, *lag);
     }
     let rows = metadata.topics.iter().map(|topic| {
         let Listed { name, partitions, replication_factor, offline, under_replicated, records, bytes, .. } =

@@ -23,9 +23,11 @@ async fn existing(cx: &Cx<'_>, name: &str) -> Result<ScramCredentials, Error> {
 
 /// With the field `new`, creates the user.
 pub async fn set_password(cx: &Cx<'_>) -> Result<Reply, Error> {
-    let (name, is_new) = (cx.params.required("name")?, cx.params.get("new").is_some());
+    let name = cx.params.required("name")?;
+    let is_new = cx.params.get("new").is_some();
     let name = if is_new { name.trim() } else { name };
-    let (password, before) = (Secret::new(cx.params.required("password")?), existing(cx, name).await?);
+    let password = Secret::new(cx.params.required("password")?);
+    let before = existing(cx, name).await?;
     if is_new != before.is_empty() {
         let what = format!("user {name} {}", if is_new { "already exists" } else { "does not exist" });
         return Err(Error::failed(what, "Reload the list of users."));

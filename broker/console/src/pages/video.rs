@@ -26,7 +26,8 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
 
 /// The stream's name and the length of the clip, if the user may play it.
 async fn authorize<'a>(cx: &Cx<'a>) -> Result<(&'a str, u32), Error> {
-    let (name, seconds) = (cx.params.required("name")?, cx.params.number("seconds")?.unwrap_or(DEFAULT_CLIP_SECONDS));
+    let name = cx.params.required("name")?;
+    let seconds = cx.params.number("seconds")?.unwrap_or(DEFAULT_CLIP_SECONDS);
     if !(1..=MAX_CLIP_SECONDS).contains(&seconds) {
         return Err(invalid("seconds", format!("must be between 1 and {MAX_CLIP_SECONDS}")));
     }

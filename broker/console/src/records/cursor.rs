@@ -16,7 +16,9 @@ impl Cursor {
         let entry = |entry: &str| {
             let (partition, range) = entry.split_once('.')?;
             let (from, to) = range.split_once('.')?;
-            let (partition, from, to) = (partition.parse().ok()?, from.parse().ok()?, to.parse().ok()?);
+            let partition = partition.parse().ok()?;
+            let from = from.parse().ok()?;
+            let to = to.parse().ok()?;
             (0 <= from && from <= to).then_some((partition, from..to))
         };
         text.split('_').map(entry).collect::<Option<_>>().map(Cursor)
@@ -34,7 +36,8 @@ impl Cursor {
     /// Where a live listing continues after a step that left `rest` unread, and how many offsets it skips.
     /// An unavailable partition keeps its position, unless the step has listed some of its records.
     pub fn follow(&self, rest: &Cursor, unavailable: &[i32]) -> (Cursor, i64) {
-        let (mut next, mut skipped) = (Cursor::default(), rest.clone());
+        let mut next = Cursor::default();
+        let mut skipped = rest.clone();
         for (partition, range) in &self.0 {
             let mut from = range.end;
             if unavailable.contains(partition) && rest.0.get(partition) == Some(range) {

@@ -40,7 +40,8 @@ pub struct Shown {
 
 /// Shows the first `limit` bytes.
 pub fn show(bytes: &[u8], wanted: Format, limit: usize) -> Shown {
-    let (head, truncated) = (&bytes[..bytes.len().min(limit)], bytes.len() > limit);
+    let head = &bytes[..bytes.len().min(limit)];
+    let truncated = bytes.len() > limit;
     let utf8 = match std::str::from_utf8(head) {
         // The limit split a character.
         Err(error) if truncated && error.error_len().is_none() => {
@@ -80,8 +81,11 @@ pub fn parse_hex(text: &str) -> Option<Vec<u8>> {
 
 /// `json` must be valid.
 fn indent(json: &str) -> String {
-    let (mut out, mut depth) = (String::new(), 0_usize);
-    let (mut in_string, mut is_escaped, mut just_opened) = (false, false, false);
+    let mut out = String::new();
+    let mut depth = 0_usize;
+    let mut in_string = false;
+    let mut is_escaped = false;
+    let mut just_opened = false;
     let new_line = |out: &mut String, depth: usize| {
         out.push('\n');
         out.extend(std::iter::repeat_n("  ", depth.min(MAX_INDENT_LEVELS)));

@@ -139,7 +139,8 @@ impl Scan<'_> {
             scanned_bytes: 0,
             has_failed: false,
         };
-        let (mut partitions, mut step) = (Vec::from_iter(cursor.0.into_iter().map(partition)), Step::default());
+        let mut partitions: Vec<_> = cursor.0.into_iter().map(partition).collect();
+        let mut step = Step::default();
         if self.search.is_some() {
             // A step may not reach every partition, so the next one starts with those that are furthest behind.
             partitions.sort_by_key(|one| Reverse(one.unread.end - one.unread.start));
@@ -194,7 +195,9 @@ impl Scan<'_> {
     async fn read_window(&self, partition: &mut Partition, deadline: Instant) -> Result<(), Error> {
         let Range { start, end } = partition.unread;
         let first = start.max(end - partition.window);
-        let (mut from, before, mut newest) = (first, partition.scanned_bytes, VecDeque::new());
+        let mut from = first;
+        let before = partition.scanned_bytes;
+        let mut newest = VecDeque::new();
         while from < end {
             // A first window is always completed, so that every step makes progress.
             if partition.window > partition.capacity as i64 && Instant::now() > deadline {

@@ -114,7 +114,8 @@ impl<S: StateMachine> Partition<S> {
         let result = transition(state, now, &mut inner.effects);
         let deadline_ms = state.next_deadline().unwrap_or(NO_DEADLINE);
         let wrote = !inner.effects.records.is_empty() || inner.effects.marker.is_some();
-        let (Effects { records, transaction, marker, .. }, queue) = (&mut inner.effects, &mut inner.queue);
+        let Effects { records, transaction, marker, .. } = &mut inner.effects;
+        let queue = &mut inner.queue;
         let transaction = transaction.take();
         if wrote {
             let max_batch_bytes = shared.runtime_config().max_batch_bytes;
@@ -122,7 +123,9 @@ impl<S: StateMachine> Partition<S> {
                 None => queue.push(records, now.wall_ms, max_batch_bytes),
                 Some(producer) => queue.push_transactional(records, producer, now.wall_ms, max_batch_bytes),
             }
-            marker.take().into_iter().for_each(|marker| queue.push_marker(marker, now.wall_ms));
+            for marker in marker.take() {
+                queue.push_marker(marker, now.wall_ms);
+            }
             records.clear();
             inner.queued_seq += 1;
         }
@@ -137,7 +140,9 @@ impl<S: StateMachine> Partition<S> {
         if deadline_ms < previous_ms {
             shared.timers.wake_by(deadline_ms);
         }
-        ready.into_iter().for_each(|response| response.send(Ok(())));
+        for response in ready {
+            response.send(Ok(()));
+        }
         Ok((result, commit))
     }
 
@@ -214,8 +219,12 @@ impl<S: StateMachine> Partition<S> {
         let deferred = std::mem::take(&mut inner.deferred);
         self.next_deadline_ms.store(NO_DEADLINE, Ordering::Release);
         drop(inner);
-        deferred.into_iter().for_each(|(_, deferred)| deferred.complete(Err(error)));
-        effects.responses.into_iter().for_each(|(response, _)| response.send(Ok(())));
+        for (_, deferred) in deferred {
+            deferred.complete(Err(error));
+        }
+        for (response, _) in effects.responses {
+            response.send(Ok(()));
+        }
     }
 
     /// Empties the queue; `None` if it was empty.
@@ -231,7 +240,9 @@ impl<S: StateMachine> Partition<S> {
         let end = inner.deferred.partition_point(|(seq, _)| *seq <= last_seq);
         let ready: Vec<_> = inner.deferred.drain(..end).collect();
         drop(inner);
-        ready.into_iter().for_each(|(_, deferred)| deferred.complete(Ok(())));
+        for (_, deferred) in ready {
+            deferred.complete(Ok(()));
+        }
     }
 }
 

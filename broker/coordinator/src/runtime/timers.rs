@@ -41,7 +41,9 @@ pub async fn run<S: StateMachine>(shared: Weak<Shared<S>>) {
         let expiration_ms = next_expiration_ms.get_or_insert(now_ms + interval_ms);
         if *expiration_ms <= now_ms {
             *expiration_ms = now_ms + interval_ms;
-            partitions.iter().for_each(|partition| partition.run_if_active(&shared, S::expire));
+            for partition in partitions.iter() {
+                partition.run_if_active(&shared, S::expire);
+            }
         }
         for partition in &partitions {
             if partition.next_deadline_ms.load(Ordering::Acquire) <= now_ms {

@@ -39,11 +39,13 @@ impl Broker {
     pub async fn confirm_metadata_current(&self) -> bool {
         let called_at = Instant::now();
         let heartbeat = u64::try_from(self.config.current().heartbeat_interval_ms).unwrap_or_default();
-        let (mut lease, mut served) = (self.lease.clone(), self.applied_index.clone());
+        let mut lease = self.lease.clone();
+        let mut served = self.applied_index.clone();
         let current = async {
-            let index = match self.controller.is_sole_controller() {
-                true => self.controller.images().borrow().index,
-                false => lease.wait_for(|lease| lease.at > called_at).await.ok()?.index,
+            let index = if self.controller.is_sole_controller() {
+                self.controller.images().borrow().index
+            } else {
+                lease.wait_for(|lease| lease.at > called_at).await.ok()?.index
             };
             served.wait_for(|served| *served >= index).await.ok().map(|_| ())
         };

@@ -147,7 +147,8 @@ impl Clients {
     fn expire(&mut self, now: Instant) {
         if self.expired_at.is_none_or(|at| now >= at + Duration::from_secs(1)) {
             self.by_key.retain(|_, client| now < client.expires);
-            (self.bytes, self.expired_at) = (self.by_key.values().map(|client| client.bytes).sum(), Some(now));
+            self.bytes = self.by_key.values().map(|client| client.bytes).sum();
+            self.expired_at = Some(now);
         }
     }
 }

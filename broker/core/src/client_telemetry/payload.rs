@@ -117,7 +117,8 @@ impl Samples {
         let labels: usize = series.1.iter().map(|(name, value)| ENTRY_BYTES + name.len() + value.len()).sum();
         let bytes = ENTRY_BYTES + series.0.len() + labels;
         if self.bytes + bytes > max_bytes {
-            (self.dropped, self.is_full) = (self.dropped + 1, true);
+            self.dropped += 1;
+            self.is_full = true;
         } else {
             // A duplicate counts too, which bounds the work.
             self.values.insert(series, value);

@@ -50,7 +50,9 @@ impl InternalLog {
 
 impl CoordinatorLog for InternalLog {
     fn append(&self, partition: i32, led_since: i32, batch: BytesMut) -> BoxFuture<'static, Result<i64, LogError>> {
-        let (origin, api_version, now_ms) = (Origin::Coordinator, i16::MAX, self.clock.now_ms());
+        let origin = Origin::Coordinator;
+        let api_version = i16::MAX;
+        let now_ms = self.clock.now_ms();
         let cx = AppendCx { acks: -1, origin, api_version, now_ms, after_gap: false, leader_epoch: None };
         let append = |p: Arc<Partition>| p.append_at(Some(led_since), batch, cx).map_err(|error| append_error(&error));
         let accepted = self.partition(partition).and_then(append);

@@ -55,7 +55,9 @@ pub async fn ensure(broker: &Broker, name: &str) -> Result<(), ErrorCode> {
 /// starting cluster would leave the topic with one replica permanently. A node that is the only controller caps the
 /// factor at the number of brokers, unless the factor is set explicitly.
 fn new_topic(name: &str, config: &BrokerConfig, brokers: usize) -> NewTopic {
-    let (groups, txns, share) = (&config.groups, &config.transactions, &config.share);
+    let groups = &config.groups;
+    let txns = &config.transactions;
+    let share = &config.share;
     let (partitions, configured, is_explicit, segment_bytes) = match name {
         TRANSACTION_STATE => {
             (txns.log_partitions, txns.log_replication_factor, txns.log_replication_explicit, txns.log_segment_bytes)

@@ -108,7 +108,8 @@ impl PartitionMap {
     pub fn upsert(&mut self, key: &TopicKey, partition: i32, wanted: PartitionRequest) -> u32 {
         let topic = self.topic_slot(key);
         let hash = self.hasher.hash_one((topic, partition));
-        let (rows, hasher) = (&mut self.rows, &self.hasher);
+        let rows = &mut self.rows;
+        let hasher = &self.hasher;
         let same = |slot: &u32| row(rows, *slot).is_some_and(|r| (r.topic, r.partition) == (topic, partition));
         let rehash = |slot: &u32| row(rows, *slot).map_or(0, |r| hasher.hash_one((r.topic, r.partition)));
         match self.index.entry(hash, same, rehash) {

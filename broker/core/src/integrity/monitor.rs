@@ -82,7 +82,8 @@ impl StorageMonitor {
         if replaced.is_empty() {
             return Vec::new();
         }
-        let (image, node) = (self.broker.image(), self.broker.node_id);
+        let image = self.broker.image();
+        let node = self.broker.node_id;
         let awaits_election = |key: &PartitionKey| {
             let known = image.partition_by_id(*key);
             known.is_some_and(|p| !p.has_leader() && !p.isr.contains(&node) && !p.elr.contains(&node))

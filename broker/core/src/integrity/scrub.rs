@@ -36,7 +36,8 @@ pub async fn scrub(broker: Arc<Broker>, dir: Arc<LogDir>) {
 async fn pass(broker: &Broker, dir: &Arc<LogDir>, from: ScrubPosition) {
     let mut next = Some(from);
     while let Some(from) = next {
-        let (rate, dir) = (broker.config.current().scrub_rate, dir.clone());
+        let rate = broker.config.current().scrub_rate;
+        let dir = dir.clone();
         if rate == 0 || dir.is_offline() {
             return;
         }

@@ -102,17 +102,16 @@ impl Loggers {
         }
         let (filter, handle) = reload::Layer::new(loggers.targets());
         let output = fmt::layer().with_writer(std::io::stderr);
-        let output = match json {
-            true => output.json().flatten_event(true).map_event_format(|format| ShowLogger { format, json }).boxed(),
-            false => {
-                let ansi = std::io::stderr().is_terminal();
-                let format = fmt::format().with_ansi(ansi);
-                output
-                    .with_ansi(ansi)
-                    .fmt_fields(debug_fn(escaped).delimited(" "))
-                    .event_format(ShowLogger { format, json })
-                    .boxed()
-            }
+        let output = if json {
+            output.json().flatten_event(true).map_event_format(|format| ShowLogger { format, json }).boxed()
+        } else {
+            let ansi = std::io::stderr().is_terminal();
+            let format = fmt::format().with_ansi(ansi);
+            output
+                .with_ansi(ansi)
+                .fmt_fields(debug_fn(escaped).delimited(" "))
+                .event_format(ShowLogger { format, json })
+                .boxed()
         };
         // A second call, as in tests, leaves the first subscriber installed.
         if tracing_subscriber::registry().with(filter).with(output).try_init().is_ok() {

@@ -70,7 +70,8 @@ impl HistogramSnapshot {
 
 /// Sums the shards. `total` is the number of durations including zeros; `None` means that there were no zeros.
 pub fn sum<'a>(shards: impl Iterator<Item = &'a Histogram>, total: Option<u64>) -> HistogramSnapshot {
-    let (mut counts, mut sum_us) = ([0; BUCKETS + 1], 0);
+    let mut counts = [0; BUCKETS + 1];
+    let mut sum_us = 0;
     for shard in shards {
         for (sum, count) in counts.iter_mut().zip(&shard.counts) {
             *sum += count.load(Ordering::Relaxed);

@@ -42,7 +42,8 @@ impl Tracer {
     pub fn sample(&self, conn: &Conn, spent: &RequestTiming) {
         let threshold = self.threshold.load(Ordering::Relaxed);
         if threshold > 0 && rand::random::<u64>() <= threshold {
-            let (from_follower, client) = (conn.is_follower(), conn.peer_addr);
+            let from_follower = conn.is_follower();
+            let client = conn.peer_addr;
             self.enqueue(TracedRequest { spent: *spent, from_follower, client, ended: SystemTime::now() });
         }
     }

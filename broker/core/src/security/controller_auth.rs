@@ -55,7 +55,8 @@ impl ControllerAuthorizer {
 
 impl NodeAuthorizer for ControllerAuthorizer {
     fn authorize(&self, caller: &Caller<'_>, image: &Image) -> Result<(), String> {
-        let (principal, authorizer) = (self.principal(caller)?, self.authorizer.lock());
+        let principal = self.principal(caller)?;
+        let authorizer = self.authorizer.lock();
         authorizer.follow(image.acls());
         let subject = Subject { principal: &principal, host: caller.address, api: "" };
         if authorizer.would_allow(subject, Operation::ClusterAction, ResourceKind::Cluster, CLUSTER_NAME) {
@@ -64,11 +65,10 @@ impl NodeAuthorizer for ControllerAuthorizer {
         let denial = || Entry::new(Event::Denial, HANDSHAKE, caller.address, Outcome::Denied).by(&principal);
         audit::record(|| denial().on(format!("Cluster:{CLUSTER_NAME}")).because("ClusterAction"));
 
-        let remedy = match principal == Principal::anonymous() {
-            true => {
-                "use SSL or SASL on the controller listener, or add an ACL for the nodes' hosts; see docs/security.md"
-            }
-            false => "add the nodes to super.users",
+        let remedy = if principal == Principal::anonymous() {
+            "use SSL or SASL on the controller listener, or add an ACL for the nodes' hosts; see docs/security.md"
+        } else {
+            "add the nodes to super.users"
         };
         Err(format!("{principal} may not do ClusterAction; {remedy}"))
     }
@@ -106,7 +106,9 @@ impl ControllerLogin {
                 users.set(user);
             }
         }
-        self.own_user.iter().for_each(|own_user| users.set(own_user));
+        for own_user in self.own_user.iter() {
+            users.set(own_user);
+        }
         scram.update(&users);
     }
 

@@ -30,7 +30,8 @@ const MAX_BACKOFF: Duration = Duration::from_secs(5);
 pub async fn run(broker: &Broker, hosted: &Hosted) -> Infallible {
     let mut backoff = MIN_BACKOFF;
     loop {
-        let pending = Vec::from_iter(hosted.inner.lock().state.iter().flat_map(|s| s.dead_letters().take(MAX_RANGES)));
+        let pending: Vec<_> =
+            hosted.inner.lock().state.iter().flat_map(|s| s.dead_letters().take(MAX_RANGES)).collect();
         if pending.is_empty() {
             hosted.wake_dead_letters.notified().await;
             continue;

@@ -47,7 +47,8 @@ pub async fn fetch(
     has_left: impl Fn() -> bool,
 ) -> Vec<Result<Delivered, ErrorCode>> {
     while !has_left() {
-        let (waiter, is_due) = (DelayedFetch::new(1), Instant::now() >= limits.deadline);
+        let waiter = DelayedFetch::new(1);
+        let is_due = Instant::now() >= limits.deadline;
         let fetch = Fetch { broker, rules, waiter: &waiter };
         if is_due || limits.min_bytes <= 1 || fetch.available_bytes(partitions).await >= limits.min_bytes {
             let results = fetch.acquire_all(partitions, limits).await;
@@ -86,12 +87,15 @@ impl Fetch<'_> {
     }
 
     async fn acquire_all(&self, partitions: &[Arc<Hosted>], limits: Limits) -> Vec<Result<Delivered, ErrorCode>> {
-        let (mut results, mut demand, mut bytes) = (Vec::with_capacity(partitions.len()), limits.demand, 0);
+        let mut results = Vec::with_capacity(partitions.len());
+        let mut demand = limits.demand;
+        let mut bytes = 0;
         for hosted in partitions {
             let is_full = demand.max_records <= 0 || (bytes > 0 && bytes >= limits.max_bytes);
-            let result = match is_full {
-                true => Ok(Delivered::default()),
-                false => self.acquire(hosted, demand, (limits.max_bytes - bytes, bytes == 0)).await,
+            let result = if is_full {
+                Ok(Delivered::default())
+            } else {
+                self.acquire(hosted, demand, (limits.max_bytes - bytes, bytes == 0)).await
             };
             if let Ok(found) = &result {
                 demand.max_records -= found.acquired.iter().map(Acquired::count).sum::<i64>();

@@ -89,7 +89,8 @@ async fn call_all(
     group: &str,
     requests: Vec<(TopicPartition, StateRequest)>,
 ) -> BTreeMap<TopicPartition, Result<ShareState, ApiError>> {
-    let (group, deadline) = (&Arc::<str>::from(group), Instant::now() + TIMEOUT);
+    let group = &Arc::<str>::from(group);
+    let deadline = Instant::now() + TIMEOUT;
     let call = |((topic, partition), request)| async move {
         let key = ShareKey { group: group.clone(), topic, partition };
         let is_in_time = Instant::now() < deadline;
@@ -102,7 +103,8 @@ async fn call_all(
 
 /// The high watermarks of those partitions whose leaders respond.
 async fn end_offsets(broker: &Broker, partitions: Vec<TopicPartition>) -> BTreeMap<TopicPartition, i64> {
-    let (image, mut ends) = (broker.image(), BTreeMap::new());
+    let image = broker.image();
+    let mut ends = BTreeMap::new();
     let mut remote: BTreeMap<i32, Vec<(String, i32)>> = BTreeMap::new();
     for (topic, index) in partitions {
         let leader = image.partition_by_id((topic, index)).map_or(-1, |partition| partition.leader);

@@ -27,7 +27,8 @@ pub fn is_retriable(error: ErrorCode) -> bool {
 
 /// Retries while the coordinator moves or loads. After a retriable error the request may have taken effect.
 pub async fn call(broker: &Broker, key: &ShareKey, request: &StateRequest) -> Result<ShareState, ApiError> {
-    let (deadline, mut backoff) = (Instant::now() + RETRY_TIME, MIN_BACKOFF);
+    let deadline = Instant::now() + RETRY_TIME;
+    let mut backoff = MIN_BACKOFF;
     loop {
         match attempt(broker, key, request).await {
             Err(error) if is_retriable(error.code) && Instant::now() < deadline => tokio::time::sleep(backoff).await,

@@ -53,7 +53,9 @@ pub fn host(broker: &Arc<Broker>, key: ShareKey, replica: Arc<Partition>) -> Res
     }
     let hosted = Arc::new(Hosted::new(key.clone(), replica, led_since));
     let previous = state.partitions.insert(key, hosted.clone());
-    previous.iter().filter(|previous| !previous.is_led()).for_each(|old| old.close(ErrorCode::NotLeaderOrFollower));
+    for old in previous.iter().filter(|previous| !previous.is_led()) {
+        old.close(ErrorCode::NotLeaderOrFollower);
+    }
     start_sweeper(broker, &mut state);
     tokio::spawn(critical("share-partition", run(broker.clone(), hosted.clone(), previous)));
     Ok(hosted)

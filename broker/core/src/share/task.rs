@@ -58,7 +58,8 @@ async fn load(broker: &Broker, hosted: &Hosted) -> Result<bool, ErrorCode> {
         return Err(ErrorCode::NotLeaderOrFollower);
     }
     let mut state = ShareState { leader_epoch, ..call(broker, hosted, &StateRequest::Read { leader_epoch }).await? };
-    let (rules, is_new) = (broker.share_rules(&hosted.key.group), state.start_offset < 0);
+    let rules = broker.share_rules(&hosted.key.group);
+    let is_new = state.start_offset < 0;
     if is_new {
         state.start_offset = reset_offset(broker, hosted, rules.offset_reset).await?;
     }
@@ -148,7 +149,8 @@ async fn detect_reset(broker: &Broker, hosted: &Hosted) -> std::convert::Infalli
 
 async fn expire_locks(broker: &Broker, hosted: &Hosted) -> std::convert::Infallible {
     loop {
-        let (timer_ms, now_ms) = (hosted.inner.lock().timer_ms, broker.clock.monotonic_ms());
+        let timer_ms = hosted.inner.lock().timer_ms;
+        let now_ms = broker.clock.monotonic_ms();
         match timer_ms.map(|at_ms| u64::try_from(at_ms - now_ms).unwrap_or(0)) {
             None => hosted.wake_timer.notified().await,
             Some(0) => {

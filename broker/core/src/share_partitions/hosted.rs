@@ -61,7 +61,9 @@ pub(crate) struct Inner {
 
 impl Inner {
     pub fn wake_fetches(&mut self) {
-        self.waiters.drain(..).filter_map(|waiter| waiter.upgrade()).for_each(|waiter| waiter.fire());
+        for waiter in self.waiters.drain(..).filter_map(|waiter| waiter.upgrade()) {
+            waiter.fire();
+        }
     }
 }
 
@@ -91,8 +93,8 @@ impl Hosted {
         batches: &[AcknowledgementBatch],
         rules: &Rules,
     ) -> impl Future<Output = Result<(), ApiError>> + Send + use<> {
-        let (deadline, only_renews) =
-            (Instant::now() + ACKNOWLEDGE_TIMEOUT, batches.iter().all(AcknowledgementBatch::only_renews));
+        let deadline = Instant::now() + ACKNOWLEDGE_TIMEOUT;
+        let only_renews = batches.iter().all(AcknowledgementBatch::only_renews);
         let applied = self.change(rules, |state| {
             state.acknowledge(owner, batches, rules, Clock.monotonic_ms())?;
             Ok(if only_renews { 0 } else { state.version() })

@@ -45,14 +45,20 @@ impl State {
 
     fn retire_unused(&self, group: &Arc<str>) {
         if !self.sessions.has_group(group) {
-            self.of_group(group).for_each(|hosted| hosted.retire());
+            for hosted in self.of_group(group) {
+                hosted.retire();
+            }
         }
     }
 
     pub fn close_disconnected(&mut self, rules: RulesOf<'_>) {
         let closed = self.sessions.close_disconnected(has_ended);
-        closed.iter().for_each(|session| self.release(session, &rules(&session.group)));
-        closed.iter().for_each(|session| self.retire_unused(&session.group));
+        for session in closed.iter() {
+            self.release(session, &rules(&session.group));
+        }
+        for session in closed.iter() {
+            self.retire_unused(&session.group);
+        }
     }
 
     /// Opens a session, which lasts no longer than `conn`.
@@ -125,6 +131,8 @@ impl Registry {
     pub fn shutdown(&self) {
         let mut state = self.0.lock();
         state.is_stopped = true;
-        state.partitions.values().for_each(|hosted| hosted.close(ErrorCode::NotLeaderOrFollower));
+        for hosted in state.partitions.values() {
+            hosted.close(ErrorCode::NotLeaderOrFollower);
+        }
     }
 }

@@ -175,7 +175,8 @@ impl Backups {
         self.with(id, |session| {
             let unknown = || ApiError::new(ErrorCode::InvalidRequest, "The snapshot has no such file.");
             let (content, size) = session.files.get(name).ok_or_else(unknown)?;
-            let (from, to) = (position.min(*size), position.saturating_add(CHUNK_BYTES).min(*size));
+            let from = position.min(*size);
+            let to = position.saturating_add(CHUNK_BYTES).min(*size);
             match content {
                 Content::Memory(bytes) => Ok(bytes.slice(from as usize..to as usize)),
                 Content::File(path) => {

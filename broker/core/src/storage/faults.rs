@@ -51,7 +51,9 @@ pub struct Fault {
 
 impl Fault {
     pub fn new(kind: FaultKind, file: &std::path::Path, cause: impl Into<String>, remedy: impl Into<String>) -> Fault {
-        let (file, partition, offsets) = (file.display().to_string(), String::new(), String::new());
+        let file = file.display().to_string();
+        let partition = String::new();
+        let offsets = String::new();
         Fault { kind, file, partition, offsets, cause: cause.into(), remedy: remedy.into() }
     }
 

@@ -69,7 +69,8 @@ impl CatchUpThrottle {
         if elapsed_ms >= WINDOW_MS {
             let written = self.written.load(Ordering::Relaxed);
             sample.rate = (written - sample.written).saturating_mul(1000) / elapsed_ms.unsigned_abs();
-            (sample.written, sample.at_ms) = (written, now_ms);
+            sample.written = written;
+            sample.at_ms = now_ms;
         }
         (sample.rate > 0).then(|| MIN_RATE.max(sample.rate.saturating_mul(RATE_FACTOR)))
     }

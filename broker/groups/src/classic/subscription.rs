@@ -47,7 +47,8 @@ pub struct EmbeddedSubscription {
 }
 
 pub fn read_subscription(metadata: &Bytes, image: &Image) -> Result<EmbeddedSubscription, DecodeError> {
-    let (mut reader, mut found) = (Reader::new(metadata.clone()), EmbeddedSubscription::default());
+    let mut reader = Reader::new(metadata.clone());
+    let mut found = EmbeddedSubscription::default();
     let version = read_prefix(&mut reader, &mut found.topics)?;
     if version >= 1 {
         skip_user_data(&mut reader)?;
@@ -78,13 +79,16 @@ pub fn encode_assignment<'a>(
     let partitions = Vec::from_iter(partitions);
     let topics =
         partitions.chunk_by(|a, b| a.0 == b.0).filter_map(|topic| Some((image.topic_name(&topic[0].0)?, topic)));
-    let (topics, mut out) = (Vec::from_iter(topics), Vec::new());
+    let topics = Vec::from_iter(topics);
+    let mut out = Vec::new();
     out.put_i16(Reader::new(metadata.clone()).i16().unwrap_or(0).clamp(0, MAX_VERSION));
     out.put_i32(topics.len() as i32);
     for (name, partitions) in topics {
         put_string(&mut out, name);
         out.put_i32(partitions.len() as i32);
-        partitions.iter().for_each(|(_, index)| out.put_i32(*index));
+        for (_, index) in partitions.iter() {
+            out.put_i32(*index);
+        }
     }
     out.put_i32(-1);
     out.into()

@@ -33,7 +33,8 @@ pub fn find(name: &str) -> Option<(&'static str, Assignor)> {
 fn range(topics: &[Topic], previous: &[&Assignment]) -> Vec<Assignment> {
     let mut targets = vec![Assignment::new(); previous.len()];
     for topic in topics {
-        let (count, mut indexes) = (topic.partitions as usize, 0..topic.partitions);
+        let count = topic.partitions as usize;
+        let mut indexes = 0..topic.partitions;
         for (rank, member) in topic.members.iter().enumerate().take(count) {
             let share = count / topic.members.len() + usize::from(rank < count % topic.members.len());
             targets[*member].extend(indexes.by_ref().take(share).map(|index| (topic.id, index)));
@@ -54,7 +55,8 @@ struct Pool<'a> {
 fn uniform(topics: &[Topic], previous: &[&Assignment]) -> Vec<Assignment> {
     let owned = previous.iter().enumerate().flat_map(|(member, target)| target.iter().map(move |p| (*p, member)));
     let owners: BTreeMap<Partition, usize> = owned.collect();
-    let (mut pools, mut loads) = (BTreeMap::new(), vec![0; previous.len()]);
+    let mut pools = BTreeMap::new();
+    let mut loads = vec![0; previous.len()];
     for Topic { id, partitions, members } in topics {
         let new = || Pool { members, held: vec![Vec::new(); members.len()], free: Vec::new() };
         // Topics with few subscribers leave the least choice, so they go first.
@@ -76,7 +78,9 @@ fn uniform(topics: &[Topic], previous: &[&Assignment]) -> Vec<Assignment> {
     }
     let mut targets = vec![Assignment::new(); previous.len()];
     for pool in pools.into_values() {
-        pool.members.iter().zip(pool.held).for_each(|(member, held)| targets[*member].extend(held));
+        for (member, held) in pool.members.iter().zip(pool.held) {
+            targets[*member].extend(held);
+        }
     }
     targets
 }
@@ -86,7 +90,9 @@ impl Pool<'_> {
     /// most one. Returns how many partitions it gave.
     fn balance(&mut self, loads: &mut [usize]) -> usize {
         // A member then gives up partitions of all topics in turn.
-        self.held.iter_mut().for_each(|held| held.sort_by_key(|(topic, index)| (*index, *topic)));
+        for held in self.held.iter_mut() {
+            held.sort_by_key(|(topic, index)| (*index, *topic));
+        }
         let mut all: BTreeSet<(usize, usize)> = self.members.iter().map(|member| loads[*member]).zip(0..).collect();
         let mut holders: BTreeSet<_> = all.iter().copied().filter(|(_, at)| !self.held[*at].is_empty()).collect();
         let mut given = 0;

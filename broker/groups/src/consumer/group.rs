@@ -59,7 +59,9 @@ impl ConsumerGroup {
 
     /// Derives the indexes after `members` was filled directly.
     pub fn reindex(&mut self) {
-        std::mem::take(&mut self.members).into_iter().for_each(|(id, member)| self.insert(id, member));
+        for (id, member) in std::mem::take(&mut self.members) {
+            self.insert(id, member);
+        }
         self.topics = self.all_topics();
     }
 
@@ -72,7 +74,9 @@ impl ConsumerGroup {
     pub fn remove(&mut self, id: &str) -> Option<Member> {
         let member = self.members.remove(id)?;
         let Member { subscription, current: Current { assigned, revoking, .. }, .. } = &member;
-        subscription.instance_id.iter().for_each(|instance| drop(self.static_members.remove(instance)));
+        for instance in subscription.instance_id.iter() {
+            drop(self.static_members.remove(instance));
+        }
         for partition in assigned.keys().chain(revoking.keys()) {
             self.taken.remove(partition);
         }
@@ -110,13 +114,15 @@ impl ConsumerGroup {
 
     /// Covers the ids and partition counts of `topics`. Another hash function would cost one needless assignment.
     pub fn hash_topics(&self, image: &Image) -> i64 {
-        let (mut hasher, mut topics) =
-            (DefaultHasher::new(), self.topics.iter().filter_map(|name| image.topic(name)).peekable());
+        let mut hasher = DefaultHasher::new();
+        let mut topics = self.topics.iter().filter_map(|name| image.topic(name)).peekable();
         // The hash of a new group.
         if topics.peek().is_none() {
             return 0;
         }
-        topics.for_each(|topic| (topic.id, topic.partitions.len()).hash(&mut hasher));
+        for topic in topics {
+            (topic.id, topic.partitions.len()).hash(&mut hasher);
+        }
         hasher.finish() as i64
     }
 

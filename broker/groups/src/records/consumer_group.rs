@@ -59,7 +59,9 @@ impl ConsumerKey<&str> {
             ConsumerKey::Regex(regex) => (16, Some(regex)),
         };
         out.put_i16(version);
-        [group].into_iter().chain(name).for_each(|text| put_string(out, text));
+        for text in [group].into_iter().chain(name) {
+            put_string(out, text);
+        }
     }
 }
 
@@ -214,13 +216,15 @@ impl Value for Current {
     }
 
     fn read(reader: &mut Reader) -> Result<Self> {
-        let (epoch, previous_epoch) = (reader.i32()?, reader.i32()?);
+        let epoch = reader.i32()?;
+        let previous_epoch = reader.i32()?;
         let state = match reader.i8()? {
             0 => MemberState::Stable,
             2 => MemberState::Waiting,
             _ => MemberState::Revoking,
         };
-        let (assigned, revoking) = (read_partitions(reader, epoch)?, read_partitions(reader, epoch)?);
+        let assigned = read_partitions(reader, epoch)?;
+        let revoking = read_partitions(reader, epoch)?;
         Ok(Current { epoch, previous_epoch, state, assigned, revoking })
     }
 }
@@ -261,7 +265,8 @@ fn put_partitions(out: &mut Vec<u8>, partitions: Vec<(Partition, Option<i32>)>) 
 fn read_partitions(reader: &mut Reader, default_epoch: i32) -> Result<Owned> {
     let mut owned = Owned::new();
     for _ in 0..reader.array(true)? {
-        let (high, low) = (reader.i64()? as u64, reader.i64()? as u64);
+        let high = reader.i64()? as u64;
+        let low = reader.i64()? as u64;
         let id = TopicId((u128::from(high) << 64 | u128::from(low)).to_be_bytes());
         let indexes: Vec<i32> = array(reader, Reader::i32)?;
         let epochs: Vec<i32> = read_tag(reader, |reader| array(reader, Reader::i32))?.unwrap_or_default();
@@ -278,7 +283,9 @@ fn put_array<I: IntoIterator<IntoIter: ExactSizeIterator>>(
 ) {
     let items = items.into_iter();
     put_uvarint(out, items.len() as u32 + 1);
-    items.for_each(|item| put(out, item));
+    for item in items {
+        put(out, item);
+    }
 }
 
 fn array<T, C: FromIterator<T>>(reader: &mut Reader, item: impl Fn(&mut Reader) -> Result<T>) -> Result<C> {

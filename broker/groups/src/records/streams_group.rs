@@ -56,7 +56,8 @@ impl StreamsKey<&str> {
 pub fn target_value(target: &Tasks) -> StreamsGroupTargetAssignmentMemberValue {
     let ids =
         |role| by_subtopology(role, target).map(|(subtopology_id, partitions)| TaskIds { subtopology_id, partitions });
-    let (active_tasks, standby_tasks) = (ids(Role::Active).collect(), ids(Role::Standby).collect());
+    let active_tasks = ids(Role::Active).collect();
+    let standby_tasks = ids(Role::Standby).collect();
     StreamsGroupTargetAssignmentMemberValue { active_tasks, standby_tasks, warmup_tasks: Vec::new() }
 }
 

@@ -19,15 +19,13 @@ impl<W: Waiters> Shard<W> {
             allowed.is_empty() || allowed.iter().any(|allowed| allowed.trim().eq_ignore_ascii_case(name))
         };
         let listed = |(id, entry): (&Arc<str>, &Entry<W>)| {
-            let (state, (group_type, protocol_type)) = (
-                entry.group.state(),
-                match &entry.group {
-                    Group::Share(_) => ("share", "share"),
-                    Group::Classic(group) => ("classic", group.protocol_type.as_deref().unwrap_or_default()),
-                    Group::Consumer(_) => ("consumer", CONSUMER),
-                    Group::Streams(_) => ("streams", "streams"),
-                },
-            );
+            let state = entry.group.state();
+            let (group_type, protocol_type) = match &entry.group {
+                Group::Share(_) => ("share", "share"),
+                Group::Classic(group) => ("classic", group.protocol_type.as_deref().unwrap_or_default()),
+                Group::Consumer(_) => ("consumer", CONSUMER),
+                Group::Streams(_) => ("streams", "streams"),
+            };
             let listing = || GroupListing {
                 group_id: id.to_string(),
                 protocol_type: protocol_type.to_owned(),

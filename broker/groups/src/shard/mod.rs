@@ -167,7 +167,9 @@ impl<W: Waiters> Shard<W> {
 
     /// Rejects every parked request before the shard is unloaded.
     pub fn reject_all(&mut self, error: ErrorCode, out: &mut Effects<W>) {
-        Vec::from_iter(self.groups.keys().cloned()).iter().for_each(|id| self.reject_parked(id, error, out));
+        for id in Vec::from_iter(self.groups.keys().cloned()).iter() {
+            self.reject_parked(id, error, out);
+        }
     }
 
     fn reject_parked(&mut self, group_id: &str, error: ErrorCode, out: &mut Effects<W>) {

@@ -71,7 +71,9 @@ impl<W: Waiters> Shard<W> {
         let ids: Vec<Arc<str>> = self.groups.keys().cloned().collect();
         for id in ids {
             if self.is_share_group(&id) {
-                self.share_change(&id, now, &mut out.records).iter_mut().for_each(|change| change.loaded());
+                for change in self.share_change(&id, now, &mut out.records).iter_mut() {
+                    change.loaded();
+                }
             }
             if let Some(mut change) = self.change(&id, now, &mut out.records) {
                 change.loaded();

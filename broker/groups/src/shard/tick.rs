@@ -22,13 +22,13 @@ impl<W: Waiters> Shard<W> {
             let group = group.clone();
             match (key, self.transition(&group, now, out)) {
                 (TimerKey::Share { member, .. }, _) => {
-                    self.on_share_timeout((&group, &member), timer, now, &mut out.records)
+                    self.on_share_timeout(&group, &member, timer, now, &mut out.records)
                 }
                 (TimerKey::Session { member, .. }, Some(mut classic)) => classic.on_session_timeout(timer, &member),
                 (TimerKey::Join { .. }, Some(mut classic)) => classic.on_join_timeout(timer),
                 (TimerKey::Sync { .. }, Some(mut classic)) => classic.on_sync_timeout(timer),
-                (TimerKey::Consumer { member, .. }, _) => self.on_consumer_timeout((&group, &member), timer, now, out),
-                (TimerKey::Streams { member, .. }, _) => self.on_streams_timeout((&group, &member), timer, now, out),
+                (TimerKey::Consumer { member, .. }, _) => self.on_consumer_timeout(&group, &member, timer, now, out),
+                (TimerKey::Streams { member, .. }, _) => self.on_streams_timeout(&group, &member, timer, now, out),
                 (_, None) => {}
             }
             self.remove_if_unused(&group);

@@ -66,7 +66,8 @@ impl Producers {
     pub fn loaded(&mut self, now: Now) {
         self.marker_clock = now.monotonic_ms << 20;
         for producer in self.by_id.values_mut() {
-            (producer.last_marker, producer.last_marker_ms) = (self.marker_clock, now.wall_ms);
+            producer.last_marker = self.marker_clock;
+            producer.last_marker_ms = now.wall_ms;
         }
     }
 

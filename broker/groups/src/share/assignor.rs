@@ -21,9 +21,9 @@ pub fn assign(pools: &Pools, current: &[&Assignment]) -> Vec<Assignment> {
 fn assign_pool(members: &[usize], partitions: &[Partition], current: &[&Assignment], targets: &mut [Assignment]) {
     let sharing = members.len().div_ceil(partitions.len());
     let places = sharing * partitions.len();
-    let mut free = BTreeMap::from_iter(partitions.iter().map(|partition| (*partition, sharing)));
+    let mut free: BTreeMap<_, _> = partitions.iter().map(|partition| (*partition, sharing)).collect();
     let held = |member: usize| Vec::from_iter(current[member].iter().filter(|partition| free.contains_key(partition)));
-    let mut members = Vec::from_iter(members.iter().map(|member| (*member, held(*member))));
+    let mut members: Vec<_> = members.iter().map(|member| (*member, held(*member))).collect();
     // The larger quotas go to the members that can keep the most.
     members.sort_by_key(|(_, held)| Reverse(held.len()));
     let mut unfilled = VecDeque::new();
@@ -31,7 +31,8 @@ fn assign_pool(members: &[usize], partitions: &[Partition], current: &[&Assignme
         let mut quota = places / members.len() + usize::from(rank < places % members.len());
         for partition in held {
             if let Some(left) = free.get_mut(partition).filter(|left| quota > 0 && **left > 0) {
-                (*left, quota) = (*left - 1, quota - 1);
+                *left -= 1;
+                quota -= 1;
                 targets[*member].insert(**partition);
             }
         }

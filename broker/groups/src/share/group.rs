@@ -55,7 +55,7 @@ impl ShareGroup {
 
     /// The subscribed topics that exist, by name.
     pub fn topics<'a>(&self, image: &'a Image) -> Vec<&'a Arc<TopicImage>> {
-        let names = BTreeSet::from_iter(self.members.values().flat_map(|member| &member.subscription.topics));
+        let names: BTreeSet<_> = self.members.values().flat_map(|member| &member.subscription.topics).collect();
         names.into_iter().filter_map(|name| image.topic(name)).collect()
     }
 
@@ -66,7 +66,9 @@ impl ShareGroup {
     /// Covers the ids and partition counts of the subscribed topics. Another hash function would cost one epoch.
     pub fn hash_topics(&self, image: &Image) -> i64 {
         let mut hasher = DefaultHasher::new();
-        self.topics(image).into_iter().for_each(|topic| (topic.id, topic.partitions.len()).hash(&mut hasher));
+        for topic in self.topics(image) {
+            (topic.id, topic.partitions.len()).hash(&mut hasher);
+        }
         hasher.finish() as i64
     }
 

@@ -85,7 +85,8 @@ impl ShareKey<&str> {
                 ShareGroupMetadataValue { epoch: group.epoch, metadata_hash: group.topics_hash }.encode(out)
             }
             ShareKey::AssignmentEpoch => {
-                let (assignment_epoch, assignment_timestamp) = (group.assignment_epoch, group.assigned_at_ms);
+                let assignment_epoch = group.assignment_epoch;
+                let assignment_timestamp = group.assigned_at_ms;
                 ShareGroupTargetAssignmentMetadataValue { assignment_epoch, assignment_timestamp }.encode(out);
             }
             ShareKey::Target(id) => {
@@ -151,11 +152,13 @@ pub fn replay(group: &mut ShareGroup, key: ShareKey<String>, value: Bytes) -> Re
         }
         ShareKey::Epoch => {
             let value = ShareGroupMetadataValue::decode(value)?;
-            (group.epoch, group.topics_hash) = (value.epoch, value.metadata_hash);
+            group.epoch = value.epoch;
+            group.topics_hash = value.metadata_hash;
         }
         ShareKey::AssignmentEpoch => {
             let value = ShareGroupTargetAssignmentMetadataValue::decode(value)?;
-            (group.assignment_epoch, group.assigned_at_ms) = (value.assignment_epoch, value.assignment_timestamp);
+            group.assignment_epoch = value.assignment_epoch;
+            group.assigned_at_ms = value.assignment_timestamp;
         }
         ShareKey::Target(id) => {
             let value = ShareGroupTargetAssignmentMemberValue::decode(value)?;
@@ -164,7 +167,8 @@ pub fn replay(group: &mut ShareGroup, key: ShareKey<String>, value: Bytes) -> Re
         ShareKey::Current(id) => {
             let value = ShareGroupCurrentMemberAssignmentValue::decode(value)?;
             let member = group.members.entry(id.into()).or_default();
-            (member.epoch, member.previous_epoch) = (value.member_epoch, value.previous_member_epoch);
+            member.epoch = value.member_epoch;
+            member.previous_epoch = value.previous_member_epoch;
             member.assigned = flatten!(value.assigned_partitions);
         }
         ShareKey::Partitions => {

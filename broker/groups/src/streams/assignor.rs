@@ -13,7 +13,9 @@ pub fn assign(members: &[(&str, &Tasks)], tasks: &[(Task, usize)]) -> Vec<Tasks>
     }
     let mut previous: BTreeMap<&Task, Vec<usize>> = BTreeMap::new();
     for (at, (_, target)) in members.iter().enumerate() {
-        target.iter().for_each(|task| previous.entry(task).or_default().push(at));
+        for task in target.iter() {
+            previous.entry(task).or_default().push(at);
+        }
     }
     let holders = |task: &Task, role| previous.get(&task.with_role(role)).into_iter().flatten().copied();
     let mut targets = Targets::new(members);
@@ -22,7 +24,8 @@ pub fn assign(members: &[(&str, &Tasks)], tasks: &[(Task, usize)]) -> Vec<Tasks>
     let mut total = 0;
     for mut left in [Vec::from_iter(tasks.iter().map(|(task, _)| task.clone())), standbys.collect()] {
         total += left.len();
-        let (share, mut extra) = (total / members.len(), total % members.len());
+        let share = total / members.len();
+        let mut extra = total % members.len();
         extra = extra.saturating_sub(targets.tasks.iter().filter(|tasks| tasks.len() > share).count());
         // A member that must give up tasks keeps some of every subtopology.
         left.sort_by_key(|task| task.partition);
@@ -40,7 +43,9 @@ pub fn assign(members: &[(&str, &Tasks)], tasks: &[(Task, usize)]) -> Vec<Tasks>
         left.sort();
         for task in left {
             let least_loaded = targets.by_load.iter().map(|(_, _, at)| *at).find(|at| targets.may_hold(*at, &task));
-            least_loaded.into_iter().for_each(|at| targets.add(at, task.clone()));
+            for at in least_loaded {
+                targets.add(at, task.clone());
+            }
         }
     }
     targets.tasks
@@ -61,7 +66,7 @@ impl<'a> Targets<'a> {
         let mut sizes: BTreeMap<&str, usize> = BTreeMap::new();
         let place =
             |(process, _): &(&'a str, _)| (*process, *sizes.entry(process).and_modify(|n| *n += 1).or_default());
-        let places = Vec::from_iter(members.iter().map(place));
+        let places: Vec<_> = members.iter().map(place).collect();
         let by_load = places.iter().enumerate().map(|(at, (_, rank))| (0, *rank, at)).collect();
         Targets { tasks: vec![Tasks::new(); members.len()], places, by_load, held: BTreeSet::new() }
     }
@@ -71,7 +76,8 @@ impl<'a> Targets<'a> {
     }
 
     fn add(&mut self, at: usize, task: Task) {
-        let ((process, rank), load) = (self.places[at], self.tasks[at].len());
+        let (process, rank) = self.places[at];
+        let load = self.tasks[at].len();
         self.by_load.remove(&(load, rank, at));
         self.by_load.insert((load + 1, rank, at));
         self.held.insert((process, task.with_role(Role::Active)));

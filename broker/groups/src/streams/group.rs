@@ -42,7 +42,8 @@ pub struct StreamsGroup {
 impl StreamsGroup {
     pub fn new() -> StreamsGroup {
         let mut group = StreamsGroup::default();
-        (group.metadata.epoch, group.assignment.assignment_epoch) = (1, 1);
+        group.metadata.epoch = 1;
+        group.assignment.assignment_epoch = 1;
         group
     }
 
@@ -121,7 +122,8 @@ impl StreamsGroup {
         };
         let of_member = |member: &Member| {
             let endpoint = member.metadata.user_endpoint.clone()?;
-            let (active, standby) = (partitions(member, Role::Active), partitions(member, Role::Standby));
+            let active = partitions(member, Role::Active);
+            let standby = partitions(member, Role::Standby);
             Some(EndpointPartitions { endpoint, active, standby })
         };
         self.members.values().filter_map(of_member).collect()
@@ -145,7 +147,8 @@ impl StreamsGroup {
 
     fn has_owned(&self, current: &Current, commit: &OffsetCommit) -> bool {
         let subtopologies = self.topology.iter().flat_map(|topology| &topology.subtopologies);
-        let readers = BTreeMap::from_iter(subtopologies.flat_map(|sub| inputs(sub).map(|t| (t, &sub.subtopology_id))));
+        let readers: BTreeMap<_, _> =
+            subtopologies.flat_map(|sub| inputs(sub).map(|t| (t, &sub.subtopology_id))).collect();
         commit.topics.iter().all(|topic| {
             let Some(subtopology) = readers.get(&topic.name).map(|id| Arc::from(id.as_str())) else { return false };
             topic.partitions.iter().all(|partition| {
@@ -160,6 +163,8 @@ impl StreamsGroup {
 /// Covers the ids and partition counts of a topology's topics. Another hash function would cost one needless assignment.
 pub fn hash_topics(topology: &Topology, image: &Image) -> i64 {
     let mut hasher = DefaultHasher::new();
-    topics_of(topology).for_each(|name| image.topic(name).map(|t| (t.id, t.partitions.len())).hash(&mut hasher));
+    for name in topics_of(topology) {
+        image.topic(name).map(|t| (t.id, t.partitions.len())).hash(&mut hasher);
+    }
     hasher.finish() as i64
 }

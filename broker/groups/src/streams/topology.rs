@@ -58,7 +58,8 @@ pub fn validate(topology: &Topology) -> Result<(), ApiError> {
             return Err(invalid(why));
         }
         let exist = |indexes: &[i16], len| indexes.iter().all(|index| usize::try_from(*index).is_ok_and(|at| at < len));
-        let (sources, repartitions) = (sub.source_topics.len(), sub.repartition_source_topics.len());
+        let sources = sub.source_topics.len();
+        let repartitions = sub.repartition_source_topics.len();
         let mut groups = sub.copartition_groups.iter();
         if !ids.insert(&sub.subtopology_id) {
             return Err(invalid("Two subtopologies have the same id."));
@@ -103,7 +104,7 @@ impl<'a> Planner<'a> {
         }
         self.decide_repartition_topics()?;
         subtopologies.iter().try_for_each(|sub| self.copartition(sub))?;
-        let task_counts = Vec::from_iter(subtopologies.iter().map(|sub| self.widest_input(sub).unwrap_or(0)));
+        let task_counts: Vec<_> = subtopologies.iter().map(|sub| self.widest_input(sub).unwrap_or(0)).collect();
         let mut missing = BTreeMap::new();
         for (sub, tasks) in subtopologies.iter().zip(&task_counts) {
             let repartitions = sub.repartition_source_topics.iter().map(|t| (t, self.count(&t.name).unwrap_or(0)));
@@ -122,7 +123,8 @@ impl<'a> Planner<'a> {
             return Ok(Plan { task_counts, ..Plan::default() });
         }
         let why = format!("Internal topics are missing: {}", summarize(missing.keys().copied()));
-        let (obstacle, missing_topics) = (Some((Status::MissingInternalTopics, why)), missing.into_values().collect());
+        let obstacle = Some((Status::MissingInternalTopics, why));
+        let missing_topics = missing.into_values().collect();
         Ok(Plan { obstacle, missing_topics, task_counts: Vec::new() })
     }
 
@@ -171,7 +173,7 @@ impl<'a> Planner<'a> {
             let sources = group.source_topics.iter().map(|at| &sub.source_topics[*at as usize]);
             let repartitions =
                 group.repartition_source_topics.iter().map(|at| &sub.repartition_source_topics[*at as usize]);
-            let mut fixed = BTreeMap::from_iter(sources.filter_map(|name| Some((name, self.existing(name)?))));
+            let mut fixed: BTreeMap<_, _> = sources.filter_map(|name| Some((name, self.existing(name)?))).collect();
             fixed.extend(repartitions.clone().filter(|t| t.partitions > 0).map(|t| (&t.name, t.partitions)));
             let widest = repartitions.clone().filter_map(|topic| self.count(&topic.name)).max();
             let Some(count) = fixed.values().next().copied().or(widest) else { continue };

@@ -56,7 +56,8 @@ impl KeyMap {
     /// Offsets must ascend. Returns false and changes nothing if the entry does not fit.
     pub fn insert(&mut self, key: KeyHash, offset: i64) -> bool {
         let Ok(distance) = u32::try_from(offset - self.base_offset + 1) else { return false };
-        let (index, [a, b, c, d]) = (self.find(key), key);
+        let index = self.find(key);
+        let [a, b, c, d] = key;
         if self.slots[index][4] == 0 {
             let Some(free) = self.free.checked_sub(1) else { return false };
             self.free = free;

@@ -82,7 +82,8 @@ impl PartitionLog {
         (map_bytes, now_ms): (usize, i64),
         throttle: Throttle<'_>,
     ) -> Result<Cleaned, CleanError> {
-        let (config, location) = (self.config(), self.location());
+        let config = self.config();
+        let location = self.location();
         location.plog.flush(plan.until)?;
         let last_batch = self.index(plan.until - 1, 1)?.pop();
         let mut pass = Pass { log: self, location, last_batch, throttle };
@@ -104,7 +105,8 @@ impl PartitionLog {
         filter.until = pass.map_keys(from, &mut filter)?;
         let cleaned = pass.rewrite(&mut filter)?;
         pass.check()?;
-        let (clean_end, next_horizon_ms) = (filter.until, filter.progress.next_horizon_ms);
+        let clean_end = filter.until;
+        let next_horizon_ms = filter.progress.next_horizon_ms;
         Checkpoint { clean_end, next_horizon_ms, ..plan.checkpoint }.store(&pass.location)?;
         Ok(Cleaned { is_partial: clean_end < plan.until, ..cleaned })
     }
@@ -158,9 +160,12 @@ impl Pass<'_> {
     }
 
     fn rewrite(&mut self, filter: &mut BatchFilter) -> Result<Cleaned, CleanError> {
-        let (mut cleaned, mut step, mut at) = (Cleaned::default(), Step::default(), self.log.log_start());
+        let mut cleaned = Cleaned::default();
+        let mut step = Step::default();
+        let mut at = self.log.log_start();
         while at < filter.until {
-            let (mut extents, until) = (self.location.plog.extents(at, EXTENT_CHUNK)?, filter.until);
+            let mut extents = self.location.plog.extents(at, EXTENT_CHUNK)?;
+            let until = filter.until;
             extents.retain(|extent| extent.first_offset < until);
             if extents.is_empty() {
                 break;
@@ -209,7 +214,9 @@ impl Pass<'_> {
             return Ok(());
         }
         let mut out = KvBatch::default();
-        markers.iter().for_each(|offset| rows::delete_aborted(&mut out, self.location.plog.id(), *offset));
+        for offset in markers.iter() {
+            rows::delete_aborted(&mut out, self.location.plog.id(), *offset);
+        }
         self.location.dir.rows()?.write(out, true)?;
         self.log.try_state(|state, _| state.transactions.remove_aborted(markers));
         Ok(())

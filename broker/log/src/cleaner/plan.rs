@@ -84,7 +84,9 @@ impl PartitionLog {
         max_segment_bytes: u64,
         now_ms: i64,
     ) -> Result<Option<CleaningPlan>, StoreError> {
-        let (config, location, bounds) = (self.config(), self.location(), self.bounds());
+        let config = self.config();
+        let location = self.location();
+        let bounds = self.bounds();
         if !config.cleanup_policy.compact || bounds.bytes == 0 {
             return Ok(None);
         }
@@ -103,7 +105,8 @@ impl PartitionLog {
                 || self.bytes_between(checkpoint.active_start, bounds.end)? >= max_bytes
                 || is_overdue(checkpoint.active_start)?
             {
-                (checkpoint.active_start, checkpoint.active_since_ms) = (bounds.end, NEVER);
+                checkpoint.active_start = bounds.end;
+                checkpoint.active_since_ms = NEVER;
             }
         }
         if checkpoint != stored {
@@ -212,7 +215,8 @@ impl PartitionLog {
         newest_ms: i64,
         old_end: impl Fn() -> Result<i64, StoreError>,
     ) -> Result<i64, StoreError> {
-        let (mut at, mut known_old_end) = (from, None);
+        let mut at = from;
+        let mut known_old_end = None;
         while at < until {
             let batches = self.index(at, CHUNK)?;
             if known_old_end.is_none() && batches.iter().any(|batch| batch.max_timestamp < 0) {

@@ -115,7 +115,8 @@ impl Producer {
         if batch.producer_epoch() != self.epoch {
             return None;
         }
-        let (first, last) = (batch.base_sequence(), batch.last_sequence());
+        let first = batch.base_sequence();
+        let last = batch.last_sequence();
         self.batches().iter().find(|m| m.last_sequence == last && m.first_sequence() == first).copied()
     }
 
@@ -125,7 +126,8 @@ impl Producer {
 
     /// Checks epoch, sequence and transaction state. The caller checks for duplicates first.
     fn check(&self, batch: BatchView<'_>, origin: Origin, guard: TxnGuard) -> Result<(), AppendError> {
-        let (producer_id, epoch) = (batch.producer_id(), batch.producer_epoch());
+        let producer_id = batch.producer_id();
+        let epoch = batch.producer_epoch();
         // A marker with the epoch of the open transaction belongs to the one before (KIP-1228).
         let is_late_marker = batch.is_control() && guard == TxnGuard::EpochPerTxn && self.has_open_txn(epoch);
         if epoch < self.epoch || is_late_marker {

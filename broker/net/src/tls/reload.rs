@@ -23,7 +23,8 @@ pub async fn watch(listeners: Arc<TlsListeners>, live: Arc<LiveConfig>) {
     let mut last_warning: Option<Instant> = None;
     loop {
         let warning_due = last_warning.is_none_or(|last| last.elapsed() >= WARNING_INTERVAL);
-        let (all, config) = (listeners.clone(), live.current());
+        let all = listeners.clone();
+        let config = live.current();
         let check = tokio::task::spawn_blocking(move || {
             for tls in all.iter() {
                 let reloaded = config.tls.get(tls.listener()).is_some_and(|settings| refresh(tls, settings));
@@ -60,7 +61,8 @@ fn refresh(tls: &ListenerTls, settings: &millrace_security::tls::TlsSettings) ->
 
 fn warn_if_expiring(tls: &ListenerTls) {
     let context = tls.context();
-    let (listener, subject) = (tls.listener(), context.subject());
+    let listener = tls.listener();
+    let subject = context.subject();
     match context.expires().duration_since(SystemTime::now()) {
         Err(_) => tracing::warn!(listener, subject, "the certificate has expired; replace its file"),
         Ok(left) if left < EXPIRY_WARNING_PERIOD => {

@@ -243,9 +243,10 @@ impl IsrTracker {
     pub(crate) fn check(&self, position: FollowerPosition<'_>) -> Result<(), InvalidFollower> {
         let follower =
             self.followers.iter().find(|follower| follower.id == position.id).ok_or(InvalidFollower::Unknown)?;
-        match position.broker_epoch != -1 && position.broker_epoch < follower.broker_epoch {
-            true => Err(InvalidFollower::Stale),
-            false => Ok(()),
+        if position.broker_epoch != -1 && position.broker_epoch < follower.broker_epoch {
+            Err(InvalidFollower::Stale)
+        } else {
+            Ok(())
         }
     }
 
@@ -296,7 +297,9 @@ impl IsrTracker {
     }
 
     pub(crate) fn notify_all(&self, change: Change) {
-        self.followers.iter().for_each(|follower| follower.notify(change));
+        for follower in self.followers.iter() {
+            follower.notify(change);
+        }
     }
 
     /// Smallest log start offset among live followers; `i64::MAX` if there are none.

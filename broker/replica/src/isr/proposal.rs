@@ -58,7 +58,8 @@ impl IsrTracker {
         let Some(pending) = self.pending.as_mut().filter(|pending| pending.in_flight) else {
             return false;
         };
-        (pending.in_flight, pending.outcome_unknown) = (false, true);
+        pending.in_flight = false;
+        pending.outcome_unknown = true;
         true
     }
 
@@ -69,10 +70,13 @@ impl IsrTracker {
         if self.is_stale(leader_epoch, partition_epoch) {
             return false;
         }
-        self.followers.iter_mut().for_each(|follower| follower.joining = false);
+        for follower in self.followers.iter_mut() {
+            follower.joining = false;
+        }
         match &mut self.pending {
             Some(pending) if pending.expands && pending.outcome_unknown => {
-                (pending.in_flight, pending.withdrawn) = (false, true);
+                pending.in_flight = false;
+                pending.withdrawn = true;
                 true
             }
             pending => {

@@ -236,10 +236,7 @@ impl Cluster {
                 node.session.insert((partition.topic_id, partition.index), partition);
             }
             let partitions = self.serve_fetch(id, leader);
-            match deliver {
-                true => fetcher.response(now_ms, ReplicaFetched { partitions }),
-                false => fetcher.failed(now_ms),
-            }
+            if deliver { fetcher.response(now_ms, ReplicaFetched { partitions }) } else { fetcher.failed(now_ms) }
         }
     }
 

@@ -33,13 +33,12 @@ pub fn start(disks: &[MemoryDisk], broken: &[usize]) -> (Vec<MemoryStore>, Arc<R
     let mut stores = Vec::new();
     let mut dirs = Vec::new();
     for (i, disk) in disks.iter().enumerate() {
-        let store: Result<Arc<dyn LogStore>, StoreError> = match broken.contains(&i) {
-            true => Err(StoreError::Refused { path: path(i), what: "broken".into() }),
-            false => {
-                let store = MemoryStore::open_manual(disk, Arc::new(LogDerive)).unwrap();
-                stores.push(store.clone());
-                Ok(Arc::new(store))
-            }
+        let store: Result<Arc<dyn LogStore>, StoreError> = if broken.contains(&i) {
+            Err(StoreError::Refused { path: path(i), what: "broken".into() })
+        } else {
+            let store = MemoryStore::open_manual(disk, Arc::new(LogDerive)).unwrap();
+            stores.push(store.clone());
+            Ok(Arc::new(store))
         };
         dirs.push(DirSetup { path: path(i).into(), id: DirId([i as u8 + 9; 16]), store });
     }

@@ -149,7 +149,8 @@ impl Authorizer {
         subject: Subject<'_>,
         check: impl FnOnce(&AccessKeys, &str) -> IamDecision,
     ) -> Option<Decision<'static>> {
-        let (keys, owner) = (self.access_keys.as_ref()?, subject.principal.as_iam()?);
+        let keys = self.access_keys.as_ref()?;
+        let owner = subject.principal.as_iam()?;
         match check(keys, owner) {
             IamDecision::Open => None,
             IamDecision::NoPolicy => (!self.has_acls()).then_some(Decision::NoPolicy),

@@ -34,9 +34,10 @@ impl Denials {
     pub(crate) fn count(&self, principal: &Principal) -> Option<u64> {
         let mut counters = self.counters.lock();
         let Counters { named, others } = &mut *counters;
-        let counter = match named.len() < MAX_PRINCIPALS && !named.contains_key(principal) {
-            true => named.entry(principal.clone()).or_default(),
-            false => named.get_mut(principal).unwrap_or(others),
+        let counter = if named.len() < MAX_PRINCIPALS && !named.contains_key(principal) {
+            named.entry(principal.clone()).or_default()
+        } else {
+            named.get_mut(principal).unwrap_or(others)
         };
         counter.count += 1;
         counter.lines.allows().then_some(counter.count)

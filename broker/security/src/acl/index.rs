@@ -114,7 +114,8 @@ impl AclIndex {
 impl ByName {
     /// Adds those of `toggled` that `acls` has, and removes the others. They are sorted and have one resource pattern.
     fn toggle(&mut self, toggled: &[&Arc<Acl>], acls: &AclSet) {
-        let (pattern, name) = (toggled[0].pattern, toggled[0].name.as_str());
+        let pattern = toggled[0].pattern;
+        let name = toggled[0].name.as_str();
         let before = if pattern == Pattern::Literal { self.literal.get(name) } else { self.prefixed.get(name) };
         let kept = before.into_iter().flatten().filter(|matcher| toggled.binary_search(&&matcher.acl).is_err());
         let added =

@@ -47,7 +47,8 @@ fn without_comment(line: &str) -> &str {
 impl MasterKeys {
     pub fn load(path: &Path) -> Result<MasterKeys, String> {
         let read = || {
-            let (file, mut bytes) = (File::open(path)?, Vec::new());
+            let file = File::open(path)?;
+            let mut bytes = Vec::new();
             if file.metadata()?.mode() & READ_BY_OTHERS != 0 {
                 return Err(std::io::Error::other("every user can read it; run chmod o-r"));
             }
@@ -63,7 +64,8 @@ impl MasterKeys {
     /// An error never quotes the file.
     pub fn parse(bytes: &[u8]) -> Result<MasterKeys, String> {
         const FORM: &str = "write ID=KEY, with a KEY from `openssl rand -base64 32`";
-        let (text, mut keys) = (millrace_metadata::text::decode(bytes), MasterKeys::default());
+        let text = millrace_metadata::text::decode(bytes);
+        let mut keys = MasterKeys::default();
         let lines = (1..)
             .zip(text.lines())
             .flat_map(|(number, line)| line.split('\r').map(move |line| (number, without_comment(line))));

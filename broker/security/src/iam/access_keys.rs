@@ -307,7 +307,9 @@ const FIELDS: [&str; 6] = ["UserName", "AccessKeyId", "SecretAccessKey", "Status
 impl Table {
     fn add(&mut self, value: &Value, at: String, resources: Option<&ArnPrefixes>) -> Result<(), String> {
         let key = Object::read(value, at, &FIELDS)?;
-        let (user, id, secret) = (key.text("UserName")?, key.text("AccessKeyId")?, key.text("SecretAccessKey")?);
+        let user = key.text("UserName")?;
+        let id = key.text("AccessKeyId")?;
+        let secret = key.text("SecretAccessKey")?;
         let active = match key.optional("Status")? {
             None | Some("Active") => true,
             Some("Inactive") => false,

@@ -92,7 +92,8 @@ impl Quotas {
             return None;
         }
         cache.get(version, client, || {
-            let (config, now_ms) = (self.config.load(), now_ms());
+            let config = self.config.load();
+            let now_ms = now_ms();
             let meter = |key| {
                 let found = resolver::find(&config.clients, key, user, client)?;
                 let (limit, start) = self.limit(key, found.rate);
@@ -111,7 +112,8 @@ impl Quotas {
         }
         let ip = ip.to_canonical();
         let Some(rate) = config.addresses.get(ip) else { return Ok(()) };
-        let (key, now_ms) = (QuotaKey::ConnectionCreationRate, now_ms());
+        let key = QuotaKey::ConnectionCreationRate;
+        let now_ms = now_ms();
         let (limit, start) = self.limit(key, rate);
         let bucket = self.buckets.bucket((key, Some(&ip.to_string()), None), (limit, start), now_ms);
         Meter::new(bucket, limit, self.max_wait_ms(key)).take_if_available(1.0, now_ms)

@@ -18,8 +18,10 @@ pub struct Resolved<'a> {
 
 /// The most specific quota for the user and client id. A default quota applies to each user or client id separately.
 pub fn find<'a>(quotas: &Quotas, key: QuotaKey, user: &'a str, client: &'a str) -> Option<Resolved<'a>> {
-    let (by_user, by_client): (EntityName, EntityName) = (Some(user.to_owned()), Some(client.to_owned()));
-    let (one, all) = ((Some(user), Some(client)), (Some(user), None));
+    let by_user: EntityName = Some(user.to_owned());
+    let by_client: EntityName = Some(client.to_owned());
+    let one = (Some(user), Some(client));
+    let all = (Some(user), None);
     let both =
         |user: &EntityName, client: &EntityName| QuotaEntity::UserClient { user: user.clone(), client: client.clone() };
     let ranked = [

@@ -99,7 +99,8 @@ impl Entry {
 
     /// The `username` and `password` options, with which this side authenticates as a client.
     pub fn own(&self) -> Option<Credentials> {
-        let (user, password) = (self.options.get("username")?, self.options.get("password")?);
+        let user = self.options.get("username")?;
+        let password = self.options.get("password")?;
         Some(Credentials { user: user.expose().to_owned(), password: password.clone() })
     }
 
@@ -121,7 +122,8 @@ impl JaasFile {
     /// # Errors
     /// The syntax is wrong, or a property is undefined. No error quotes a value.
     pub fn read(text: &str, system_properties: &BTreeMap<String, String>) -> Result<JaasFile, String> {
-        let (mut tokens, mut sections) = (tokens(text)?.into_iter(), BTreeMap::new());
+        let mut tokens = tokens(text)?.into_iter();
+        let mut sections = BTreeMap::new();
         while let Some(first) = tokens.next() {
             let (Token::Word(name), Some(Token::Symbol('{'))) = (first, tokens.next()) else {
                 return Err("a section must begin with `Name {`".to_owned());

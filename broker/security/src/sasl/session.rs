@@ -263,7 +263,7 @@ impl Session {
         self.access_key = exchange.take_access_key();
         match step {
             Ok(Step::Challenge(token)) => Ok(AuthProgress { token, user: None, lifetime_ms: 0 }),
-            Ok(Step::Done { last, user, lifetime }) => self.complete(mechanism, (last, user), lifetime, now),
+            Ok(Step::Done { last, user, lifetime }) => self.complete(mechanism, last, user, lifetime, now),
             Err(failure) => Err(self.fail(mechanism, failure)),
         }
     }
@@ -272,7 +272,8 @@ impl Session {
     fn complete(
         &mut self,
         mechanism: Mechanism,
-        (token, user): (Vec<u8>, Principal),
+        token: Vec<u8>,
+        user: Principal,
         credential_lifetime: Option<Duration>,
         now: Instant,
     ) -> Result<AuthProgress, AuthError> {

@@ -54,7 +54,8 @@ impl Request<'_> {
         query.sort_unstable();
         let query: Vec<String> = query.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let headers: String = signed_headers.split(';').map(|name| format!("{name}:{}\n", self.header(name))).collect();
-        let (path, query) = (path.join("/"), query.join("&"));
+        let path = path.join("/");
+        let query = query.join("&");
         format!("{}\n{path}\n{query}\n{headers}\n{signed_headers}\n{}", self.method, self.payload_hash)
     }
 

@@ -21,9 +21,10 @@ use super::verifier::ServerVerifier;
 pub fn client_config(settings: &TlsSettings) -> Result<Arc<ClientConfig>, TlsError> {
     let versions = cipher_suites::versions(&settings.protocols)?;
     let provider = Arc::new(cipher_suites::provider(&settings.cipher_suites)?);
-    let identity = match settings.has_identity() {
-        true => Some(Arc::new(SingleCertAndKey::from(keystore::certified(keystore::identity(settings)?, &provider)?))),
-        false => None,
+    let identity = if settings.has_identity() {
+        Some(Arc::new(SingleCertAndKey::from(keystore::certified(keystore::identity(settings)?, &provider)?)))
+    } else {
+        None
     };
     let algorithms = provider.signature_verification_algorithms;
     let trust = match keystore::trusted(settings)? {

@@ -108,7 +108,8 @@ impl TlsContext {
     /// # Errors
     /// The subject changed or an alternative name was removed, and no setting allows that.
     pub fn may_replace(&self, old: &Self, settings: &TlsSettings) -> Result<(), TlsError> {
-        let (new, old) = (&self.certificate, &old.certificate);
+        let new = &self.certificate;
+        let old = &old.certificate;
         if !settings.allow_dn_changes && new.subject != old.subject {
             let reason = format!(
                 "the new certificate is for {}, and the one in use for {}; restart the broker, or set ssl.allow.dn.changes=true",

@@ -46,7 +46,7 @@ impl Store<'_> {
             parts.last().and_then(|last| last.value().split_first_chunk::<SHA1_OUTPUT_LEN>()).ok_or(MALFORMED)?;
         let (encrypted, checksum) = rest.split_last_chunk::<SHA1_OUTPUT_LEN>().ok_or(MALFORMED)?;
         let blocks = std::iter::successors(Some(salt.to_vec()), |block| Some(sha1(password, &[block]))).skip(1);
-        let plain = Vec::from_iter(encrypted.iter().zip(blocks.flatten()).map(|(byte, mask)| byte ^ mask));
+        let plain: Vec<_> = encrypted.iter().zip(blocks.flatten()).map(|(byte, mask)| byte ^ mask).collect();
         if sha1(password, &[&plain]) == checksum {
             Ok(plain)
         } else {
@@ -56,7 +56,7 @@ impl Store<'_> {
 }
 
 fn sha1(password: &str, parts: &[&[u8]]) -> Vec<u8> {
-    let input = Vec::from_iter(password.encode_utf16().flat_map(u16::to_be_bytes).chain(parts.concat()));
+    let input: Vec<_> = password.encode_utf16().flat_map(u16::to_be_bytes).chain(parts.concat()).collect();
     digest(&SHA1_FOR_LEGACY_USE_ONLY, &input).as_ref().to_vec()
 }
 
@@ -67,7 +67,9 @@ impl<'a> Cursor<'a> {
         let mut store = Store { is_jks: self.0.split_off(..JKS.len())? == JKS, ..Store::default() };
         self.number(4).filter(|version| *version == 2)?;
         for _ in 0..self.number(4)? {
-            let (kind, _alias, _time) = (self.number(4)?, self.sized(2)?, self.number(8)?);
+            let kind = self.number(4)?;
+            let _alias = self.sized(2)?;
+            let _time = self.number(8)?;
             match kind {
                 1 => store
                     .keys

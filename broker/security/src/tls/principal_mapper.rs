@@ -96,7 +96,8 @@ impl Replace {
                 "the pattern cannot be used; look-around, backreferences and possessive quantifiers are not supported";
             Regex::new(pattern).map_err(|_| reason.to_owned())
         };
-        let (whole, pattern) = (read(&format!(r"\A(?:{pattern})\z"))?, read(pattern)?);
+        let whole = read(&format!(r"\A(?:{pattern})\z"))?;
+        let pattern = read(pattern)?;
         let replacement = pieces(replacement, pattern.captures_len() - 1)?;
         Ok(Self { whole, pattern, replacement, case })
     }
@@ -115,7 +116,9 @@ impl Replace {
 
     /// Like Java's `replaceAll`, which also finds an empty match directly after another match.
     fn replace_all(&self, name: &str) -> String {
-        let (mut out, mut copied, mut from) = (String::new(), 0, 0);
+        let mut out = String::new();
+        let mut copied = 0;
+        let mut from = 0;
         while let Some(found) = self.pattern.captures_at(name, from) {
             let range = found.get_match().range();
             out += &name[copied..range.start];

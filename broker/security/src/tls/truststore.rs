@@ -39,7 +39,8 @@ impl Trust {
         certificates: Vec<CertificateDer<'static>>,
         algorithms: WebPkiSupportedAlgorithms,
     ) -> Result<Self, Error> {
-        let (mut all, mut roots) = (RootCertStore::empty(), RootCertStore::empty());
+        let mut all = RootCertStore::empty();
+        let mut roots = RootCertStore::empty();
         for certificate in &certificates {
             all.add(certificate.clone())?;
             if parse(certificate).is_some_and(|parsed| is_ca(&parsed)) {
@@ -97,10 +98,7 @@ impl Trust {
             let mut algorithms = algorithms.iter().flat_map(|(_, algorithms)| algorithms.iter());
             algorithms.any(|algorithm| key.verify_signature(*algorithm, message, signed.signature()).is_ok())
         });
-        match is_valid {
-            true => Ok(HandshakeSignatureValid::assertion()),
-            false => Err(CertificateError::BadSignature.into()),
-        }
+        if is_valid { Ok(HandshakeSignatureValid::assertion()) } else { Err(CertificateError::BadSignature.into()) }
     }
 
     /// The same for TLS 1.3.

@@ -29,7 +29,8 @@ impl Connector for InProcess {
 
 impl LocalNode {
     pub fn new(broker: Arc<Broker>, server: Arc<Server<Dispatcher>>) -> LocalNode {
-        let (client_id, connector) = (FRONT_END_CLIENT_ID.to_owned(), Arc::new(InProcess(server)));
+        let client_id = FRONT_END_CLIENT_ID.to_owned();
+        let connector = Arc::new(InProcess(server));
         LocalNode { broker, in_process: Arc::new(ClientConfig { client_id, connector, ..ClientConfig::new("") }) }
     }
 }
@@ -52,7 +53,8 @@ impl Node for LocalNode {
             if id == self.id() {
                 return Connection::open("this broker", &self.in_process).await.map_err(|error| error.to_string());
             }
-            let (image, config) = (self.broker.image(), self.broker.config.current());
+            let image = self.broker.image();
+            let config = self.broker.config.current();
             let peer = image.broker(id).ok_or_else(|| format!("broker {id} is not registered"))?;
             peers::connect(peer, FRONT_END_CLIENT_ID.to_owned(), &config, &self.broker.tls).await
         })

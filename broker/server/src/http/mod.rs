@@ -83,7 +83,8 @@ impl HttpServer {
         loggers: Arc<Loggers>,
         tls: Option<Arc<ListenerTls>>,
     ) -> Result<HttpServer, HttpBindError> {
-        let (console, mut console_url) = (console::Slot::default(), None);
+        let console = console::Slot::default();
+        let mut console_url = None;
         let state = HttpState { loggers, ..HttpState::default() };
         let mut servers = JoinSet::new();
         for address in &config.http_listeners {

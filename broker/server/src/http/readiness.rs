@@ -54,8 +54,9 @@ pub async fn show(State(state): State<HttpState>) -> (StatusCode, String) {
 }
 
 pub async fn show_started(State(state): State<HttpState>) -> (StatusCode, &'static str) {
-    match matches!(&*state.ready.0.read(), Stage::Running(_)) {
-        true => (StatusCode::OK, "started\n"),
-        false => (StatusCode::SERVICE_UNAVAILABLE, "not started\n"),
+    if matches!(&*state.ready.0.read(), Stage::Running(_)) {
+        (StatusCode::OK, "started\n")
+    } else {
+        (StatusCode::SERVICE_UNAVAILABLE, "not started\n")
     }
 }

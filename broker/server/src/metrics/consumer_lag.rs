@@ -105,7 +105,8 @@ impl Lags {
     /// Adds the lag of each group in each topic.
     pub fn collect(&mut self, page: &mut Page<'_>, broker: &Broker, groups: &[GroupReport], shared: &[ShareReport]) {
         let image = broker.image();
-        let (mut rows, mut uncommitted) = (Vec::new(), Vec::new());
+        let mut rows = Vec::new();
+        let mut uncommitted = Vec::new();
         for group in groups {
             for report in group.topics.iter().filter(|report| page.shows_topic(&report.topic)) {
                 let positions = positions(broker, &image, report);
@@ -225,7 +226,9 @@ fn write_series(page: &mut Page<'_>, rows: &[Row<'_>], now_ms: i64) {
     let seconds = |position: &Position| position.ms.map_or(0.0, |ms| (now_ms - ms).max(0) as f64 / MS);
     let mut each = |series: &Series, value: &dyn Fn(&Row<'_>) -> f64| {
         page.many(series, |out| {
-            rows.iter().for_each(|row| out.put(&[("group", row.group), ("topic", row.topic)], value(row)));
+            for row in rows.iter() {
+                out.put(&[("group", row.group), ("topic", row.topic)], value(row));
+            }
         });
     };
     each(&SUM, &|row| row.positions.iter().map(|position| position.lag).sum::<i64>() as f64);

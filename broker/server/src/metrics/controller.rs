@@ -72,7 +72,9 @@ pub fn collect(page: &mut Page<'_>, link: &ControllerLink, counted: &mut PerImag
     if page.shows(TOPIC_PARTITIONS.level) {
         let shown: Vec<_> = image.topics_by_id().filter(|topic| page.shows_topic(&topic.name)).collect();
         page.many(&TOPIC_PARTITIONS, |out| {
-            shown.iter().for_each(|topic| out.put(&[("topic", &topic.name)], topic.partitions.len()));
+            for topic in shown.iter() {
+                out.put(&[("topic", &topic.name)], topic.partitions.len());
+            }
         });
     }
     page.many(&LAG, |out| {
@@ -93,5 +95,7 @@ fn cluster_gauges(page: &mut Page<'_>, all: ClusterCounts) {
         (&BROKERS, all.active),
         (&FENCED, all.fenced),
     ];
-    gauges.into_iter().for_each(|(series, value)| page.one(series, value));
+    for (series, value) in gauges {
+        page.one(series, value);
+    }
 }

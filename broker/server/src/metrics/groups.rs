@@ -23,8 +23,12 @@ pub fn collect(page: &mut Page<'_>, groups: &[GroupReport]) {
     page.one(&GROUPS, groups.len());
     page.many(&STATES, |out| {
         let mut states: BTreeMap<&str, u64> = BTreeMap::new();
-        groups.iter().for_each(|group| *states.entry(group.state).or_default() += 1);
-        states.into_iter().for_each(|(state, count)| out.put(&[("state", state)], count));
+        for group in groups.iter() {
+            *states.entry(group.state).or_default() += 1;
+        }
+        for (state, count) in states {
+            out.put(&[("state", state)], count);
+        }
     });
     page.many(&MEMBERS, |out| groups.iter().for_each(|group| out.put(&[("group", &group.group_id)], group.members)));
 }

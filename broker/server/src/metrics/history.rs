@@ -66,7 +66,9 @@ impl History {
     fn since(&mut self, series: &str, metric: &Metric, values: Vec<f64>) -> Vec<f64> {
         let mut hasher = DefaultHasher::new();
         series.hash(&mut hasher);
-        metric.get_label().iter().for_each(|pair| (pair.name(), pair.value()).hash(&mut hasher));
+        for pair in metric.get_label().iter() {
+            (pair.name(), pair.value()).hash(&mut hasher);
+        }
         let key = hasher.finish();
         let baseline = self.baseline.values.get(&key);
         let before = |at: usize| baseline.and_then(|values| values.get(at)).copied().unwrap_or(0.0);
@@ -105,12 +107,14 @@ impl Change {
             return 0.0;
         }
         let rank = quantile * count;
-        let (mut lower, mut below) = (0.0, 0.0);
+        let mut lower = 0.0;
+        let mut below = 0.0;
         for (bound, reached) in self.bounds.iter().zip(buckets) {
             if *reached >= rank {
                 return lower + (bound - lower) * (rank - below) / (reached - below).max(f64::MIN_POSITIVE);
             }
-            (lower, below) = (*bound, *reached);
+            lower = *bound;
+            below = *reached;
         }
         lower
     }

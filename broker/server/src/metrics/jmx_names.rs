@@ -54,10 +54,10 @@ impl<'a> Aliases<'a> {
             };
             for bean in series.bean.into_iter().chain(series.also) {
                 if self.names.jmx {
-                    self.add_jmx((series, bean), metric, &change, budget);
+                    self.add_jmx(series, bean, metric, &change, budget);
                 }
                 if self.names.msk {
-                    self.add_msk((series, bean), metric, &change, budget);
+                    self.add_msk(series, bean, metric, &change, budget);
                 }
             }
         }
@@ -67,7 +67,7 @@ impl<'a> Aliases<'a> {
         self.families.into_values()
     }
 
-    fn add_jmx(&mut self, (series, bean): (&Series, Bean), metric: &Metric, change: &Change, budget: &mut Budget) {
+    fn add_jmx(&mut self, series: &Series, bean: Bean, metric: &Metric, change: &Change, budget: &mut Budget) {
         let mut put = |name: String, kind, labels, value| {
             if budget.take(1) {
                 self.put(name, kind, labels, value);
@@ -118,7 +118,7 @@ impl<'a> Aliases<'a> {
         }
     }
 
-    fn add_msk(&mut self, (series, bean): (&Series, Bean), metric: &Metric, change: &Change, budget: &mut Budget) {
+    fn add_msk(&mut self, series: &Series, bean: Bean, metric: &Metric, change: &Change, budget: &mut Budget) {
         let prefix = format!("{}_{}", bean.domain.replace('.', "_"), bean.kind);
         if bean.kind == EXPORTER {
             return;

@@ -49,7 +49,9 @@ pub fn collect(page: &mut Page<'_>, kinesis: &Kinesis) {
         }
     });
     page.many(&SHARD_AGE, |out| {
-        shards().for_each(|(stream, id, counters)| out.put(&[("stream", stream), ("shard", id)], seconds(counters)));
+        for (stream, id, counters) in shards() {
+            out.put(&[("stream", stream), ("shard", id)], seconds(counters));
+        }
     });
     for (of_stream, of_shard, value) in &COUNTERS {
         page.many(of_stream, |out| {
@@ -58,7 +60,9 @@ pub fn collect(page: &mut Page<'_>, kinesis: &Kinesis) {
             }
         });
         page.many(of_shard, |out| {
-            shards().for_each(|(stream, id, counters)| out.put(&[("stream", stream), ("shard", id)], value(counters)));
+            for (stream, id, counters) in shards() {
+                out.put(&[("stream", stream), ("shard", id)], value(counters));
+            }
         });
     }
 }

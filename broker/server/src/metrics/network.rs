@@ -39,7 +39,9 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker, server: &Server<Dispatcher>
     let net = server.stats();
     let get = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
     page.many(&OPEN, |out| {
-        net.listeners.iter().for_each(|(listener, open)| out.put(&[("listener", listener)], get(open)));
+        for (listener, open) in net.listeners.iter() {
+            out.put(&[("listener", listener)], get(open));
+        }
     });
     let counters = [
         (&ACCEPTED, &net.accepted),
@@ -50,7 +52,9 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker, server: &Server<Dispatcher>
         (&RECEIVED, &net.bytes_in),
         (&SENT, &net.bytes_out),
     ];
-    counters.into_iter().for_each(|(series, counter)| page.one(series, get(counter)));
+    for (series, counter) in counters {
+        page.one(series, get(counter));
+    }
     page.one(&REQUEST_MEMORY, server.request_bytes());
     page.one(&RESPONSE_MEMORY, broker.response_memory.waiting());
 }

@@ -64,13 +64,15 @@ pub struct BrokerCounts {
 impl BrokerCounts {
     pub fn of(image: &Image, node: NodeId) -> BrokerCounts {
         // The minimum ISR is in the cluster's metadata, so the defaults are not used.
-        let (mut share, defaults) = (BrokerCounts::default(), Defaults::default());
+        let mut share = BrokerCounts::default();
+        let defaults = Defaults::default();
         for topic in image.topics_by_id() {
             let min_isr = min_isr_of(image, topic, &defaults);
             for partition in topic.partitions.iter().filter(|partition| partition.replicas.contains(&node)) {
                 share.replicas += 1;
                 if partition.leader == node {
-                    let (in_sync, replicas) = (partition.isr.len(), partition.replicas.len());
+                    let in_sync = partition.isr.len();
+                    let replicas = partition.replicas.len();
                     let required = min_isr.min(replicas);
                     share.led += 1;
                     share.under_replicated += u64::from(in_sync < replicas);

@@ -63,7 +63,8 @@ fn snapshot(partition: Arc<Partition>) -> Snapshot {
     let bounds = partition.log().bounds();
     let led = partition.is_leader().then(|| {
         let state = partition.state();
-        let (in_sync, replicas) = (state.isr.len(), state.replicas.len());
+        let in_sync = state.isr.len();
+        let replicas = state.replicas.len();
         let min_isr = usize::try_from(partition.log().config().min_insync_replicas).unwrap_or(1).min(replicas);
         (in_sync, replicas, min_isr)
     });

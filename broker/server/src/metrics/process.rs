@@ -77,7 +77,8 @@ impl Process {
             let busy: Duration = (0..workers).map(|worker| metrics.worker_total_busy_duration(worker)).sum();
             let share = (busy - self.busy.min(busy)).as_secs_f64() / (elapsed.as_secs_f64() * workers.max(1) as f64);
             self.idle = (1.0 - share).clamp(0.0, 1.0);
-            (self.sampled_at, self.busy) = (Instant::now(), busy);
+            self.sampled_at = Instant::now();
+            self.busy = busy;
         }
         self.idle
     }
@@ -88,7 +89,9 @@ fn with_exact_cpu(mut family: MetricFamily) -> MetricFamily {
     if family.name() == "process_cpu_seconds_total" {
         let spent = clock_gettime(ClockId::ProcessCPUTime);
         let seconds = spent.tv_sec as f64 + spent.tv_nsec as f64 / NANOS;
-        family.mut_metric().iter_mut().for_each(|metric| set_value(metric, MetricType::COUNTER, seconds));
+        for metric in family.mut_metric().iter_mut() {
+            set_value(metric, MetricType::COUNTER, seconds);
+        }
     }
     family
 }

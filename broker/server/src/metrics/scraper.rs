@@ -98,7 +98,8 @@ impl Scraper {
         let state = &mut *self.state.lock();
         let started = Instant::now();
         let text = self.fill(state, |page| page.text(open_metrics));
-        (state.took, state.bytes) = (started.elapsed(), text.len());
+        state.took = started.elapsed();
+        state.bytes = text.len();
         text
     }
 

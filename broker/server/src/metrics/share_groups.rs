@@ -26,7 +26,8 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker) -> Vec<ShareReport> {
     let (sessions, partitions) = broker.share_partitions.counts();
     page.one(&SESSIONS, sessions);
     page.one(&PARTITIONS, partitions);
-    let (image, mut reports) = (broker.image(), BTreeMap::<(Arc<str>, TopicId), ShareReport>::new());
+    let image = broker.image();
+    let mut reports = BTreeMap::<(Arc<str>, TopicId), ShareReport>::new();
     for (key, state) in broker.share_coordinator.summaries() {
         let Some(name) = image.topic_name(&key.topic).filter(|_| state.start_offset >= 0) else { continue };
         let report = reports.entry((key.group.clone(), key.topic)).or_insert_with(|| ShareReport {

@@ -140,12 +140,16 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker) {
         page.many(series, |out| dirs.iter().for_each(|dir| out.put(&[("dir", &dir.path)], value(dir))));
     };
     each(&FULL, &|dir| u64::from(dir.stats.full));
-    STORE.iter().for_each(|(series, value)| each(series, &|dir| value(&dir.stats)));
+    for (series, value) in STORE.iter() {
+        each(series, &|dir| value(&dir.stats));
+    }
     let times: [(&Series, Timed); 3] =
         [(&SYNC, |stats| &stats.sync), (&WRITE, |stats| &stats.write), (&INGEST, |stats| &stats.ingest)];
     for (series, latency) in times {
         page.many(series, |out| {
-            dirs.iter().for_each(|dir| out.spread(&[("dir", &dir.path)], &spread(latency(&dir.stats))));
+            for dir in dirs.iter() {
+                out.spread(&[("dir", &dir.path)], &spread(latency(&dir.stats)));
+            }
         });
     }
 }

@@ -93,7 +93,9 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker) {
     for (total, per_topic, value) in &SERIES {
         page.one(total, value(&all));
         page.many(per_topic, |out| {
-            shown.iter().for_each(|(topic, traffic)| out.put(&[("topic", topic.name())], value(traffic)));
+            for (topic, traffic) in shown.iter() {
+                out.put(&[("topic", topic.name())], value(traffic));
+            }
         });
     }
 }

@@ -15,7 +15,9 @@ const OLDEST: Series = Series::gauge(
 );
 
 pub fn collect(page: &mut Page<'_>, broker: &Broker) {
-    let (now_ms, mut open, mut oldest_ms) = (broker.clock.now_ms(), 0u64, 0);
+    let now_ms = broker.clock.now_ms();
+    let mut open = 0u64;
+    let mut oldest_ms = 0;
     // Partitions that are still loading count from the next scrape on.
     let _ = broker.transactions.for_each(|_, txn| {
         if txn.state.is_open() {
@@ -30,10 +32,12 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker) {
 /// Covers hanging transactions, which no coordinator knows. Record timestamps come from clients, so the age counts from
 /// the first scrape that saw the transaction.
 fn oldest_in_partitions(broker: &Broker) -> Duration {
-    let (mut seen, now) = (broker.metrics.open_transactions.lock(), Instant::now());
+    let mut seen = broker.metrics.open_transactions.lock();
+    let now = Instant::now();
     let open =
         broker.replicas.partitions().into_iter().filter(|partition| partition.is_leader()).filter_map(|partition| {
-            let (key, offset) = (partition.key(), partition.log().first_open_txn()?);
+            let key = partition.key();
+            let offset = partition.log().first_open_txn()?;
             Some((key, seen.get(&key).copied().filter(|(known, _)| *known == offset).unwrap_or((offset, now))))
         });
     *seen = open.collect();

@@ -59,8 +59,11 @@ struct Drawing {
 impl Drawing {
     fn call(&mut self, name: &str, call: &Call, from: u64, row: usize) {
         let part = |count: u64| count as f64 * 100.0 / self.count.max(1) as f64;
-        let (x, width, y) = (part(from), part(call.count), (self.rows - row - 1) * ROW);
-        let (name, seconds) = (escape(name), call.count as f64 * self.period_s);
+        let x = part(from);
+        let width = part(call.count);
+        let y = (self.rows - row - 1) * ROW;
+        let name = escape(name);
+        let seconds = call.count as f64 * self.period_s;
         // Writing to a string cannot fail.
         let _ = writeln!(
             self.text,
@@ -102,7 +105,8 @@ pub fn draw(report: &Report) -> String {
     let rows = all.depth(least);
     let period_s = 1.0 / f64::from(report.timing.frequency);
     let mut drawing = Drawing { text: String::new(), count: all.count, least, rows, period_s };
-    let (took, cpu) = (report.timing.duration.as_secs_f64(), all.count as f64 * period_s);
+    let took = report.timing.duration.as_secs_f64();
+    let cpu = all.count as f64 * period_s;
     drawing.call(&format!("{cpu:.2} s of CPU time in {took:.0} s"), &all, 0, 0);
     format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"100%\" height=\"{}\" font-family=\"monospace\" font-size=\"12\">\n\

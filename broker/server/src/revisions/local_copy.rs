@@ -176,7 +176,8 @@ impl LocalRevision {
 
     /// Records a revision that was applied without a restart.
     pub(super) fn set_running(&mut self, revision: Option<StoredRevision>) -> Result<(), StartError> {
-        (self.state.runs, self.state.refused) = (revision, None);
+        self.state.runs = revision;
+        self.state.refused = None;
         self.write()
     }
 

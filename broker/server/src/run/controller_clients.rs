@@ -75,7 +75,8 @@ impl ClientQueue {
     async fn forward(&mut self, first: ClientConnection, server: &Server<ControllerDispatcher>, listener: Arc<str>) {
         let mut next = Some(first);
         while let Some(ClientConnection { stream, local_addr, peer_addr, certificate }) = next {
-            let (listener, tls) = (listener.clone(), self.tls.clone());
+            let listener = listener.clone();
+            let tls = self.tls.clone();
             server.adopt(stream, Adopted { listener, local_addr, peer_addr, tls, certificate }).await;
             next = self.connections.recv().await;
         }

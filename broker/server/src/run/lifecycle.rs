@@ -269,7 +269,8 @@ impl LifecycleHandle {
             }
             if last_logged.elapsed() >= LOG_INTERVAL {
                 last_logged = Instant::now();
-                let (applied_index, committed_index) = (*applied_index.borrow(), controller.images().borrow().index);
+                let applied_index = *applied_index.borrow();
+                let committed_index = controller.images().borrow().index;
                 tracing::info!(
                     applied_index,
                     committed_index,

@@ -54,7 +54,9 @@ impl MetadataApplier {
         if !Arc::ptr_eq(before.quotas(), image.quotas()) {
             self.quotas.update(image.quotas());
         }
-        let (replicas, config, target) = (self.replicas.clone(), self.config.clone(), image.clone());
+        let replicas = self.replicas.clone();
+        let config = self.config.clone();
+        let target = image.clone();
         let applied = blocking(move || {
             let settings = |topic: &str| Arc::new(config.topic_config(&target, topic));
             replicas.apply(&target, &settings);

@@ -248,7 +248,8 @@ pub fn group_settings(config: &BrokerConfig, topic: &TopicConfig) -> GroupSettin
 
 /// Runs retention, producer expiry and other periodic maintenance until dropped.
 pub async fn maintain(broker: Arc<Broker>) {
-    let (live, clock) = (broker.config.clone(), broker.clock);
+    let live = broker.config.clone();
+    let clock = broker.clock;
     let options = move || {
         let config = live.current();
         MaintenanceOptions {

@@ -132,12 +132,14 @@ fn run(program: Program, mut args: Args) -> Result<Exit, StartError> {
     if let Some(request) = &args.storage_tool {
         return storage_tool::run(request).map(|()| Exit::Stopped);
     }
-    let (mut variables, mut new_cluster_id) = (utf8_variables(std::env::vars_os())?, None);
+    let mut variables = utf8_variables(std::env::vars_os())?;
+    let mut new_cluster_id = None;
     if args.container {
         let container = Container::read(Path::new("/"), variables)?;
         args.file = args.file.or(container.file);
         args.add_scram.extend(container.add_scram);
-        (variables, new_cluster_id) = (container.variables, container.new_cluster_id);
+        variables = container.variables;
+        new_cluster_id = container.new_cluster_id;
     }
     let loaded = settings(program, args.file.as_deref(), &variables, &args.overrides);
     if args.check_config {

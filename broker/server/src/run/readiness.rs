@@ -47,7 +47,8 @@ impl BrokerReadiness {
     /// Combines this check with the storage check.
     pub fn check(self, storage: Arc<StorageHealth>) -> Check {
         Arc::new(move || {
-            let (intact, readiness) = (storage.check(), self.clone());
+            let intact = storage.check();
+            let readiness = self.clone();
             async move { intact.and(readiness.evaluate().await) }.boxed()
         })
     }

@@ -47,7 +47,9 @@ impl Recorder {
 
     fn set(&self, index: u64, confirmed: bool) {
         let registration = Registration { index, incarnation: Registration::short_id(self.incarnation.0), confirmed };
-        self.stores.iter().for_each(|store| store.registration().set(registration));
+        for store in self.stores.iter() {
+            store.registration().set(registration);
+        }
     }
 
     /// Follows the metadata of a registered broker until it is dropped.

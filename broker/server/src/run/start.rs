@@ -179,9 +179,11 @@ pub async fn start(
     // Reload certificates while waiting for the controllers too: a bad certificate may be what blocks the connection.
     let mut certificates = Tasks(vec![tokio::spawn(options::reload_certificates(tls.clone(), live.clone()))]);
     let (mut base, data, recorder) = within(deadline, open_components(live, claimed, transport)).await?;
-    (base.deadline, base.tls, base.keys) = (deadline, tls, keys);
+    base.deadline = deadline;
+    base.tls = tls;
+    base.keys = keys;
     let clients = clients.serve((base.live.clone(), net.clone()), base.controller.clone(), loggers.clone());
-    let mut running = serve(base, (data, recorder), (bound, http, aws), net, loggers).await?;
+    let mut running = serve(base, data, recorder, Ports { bound, http, aws }, net, loggers).await?;
     running.controller_clients = Some(clients);
     running.tasks.0.append(&mut certificates.0);
     Ok(running)
@@ -269,14 +271,23 @@ fn warn_of_ignored_flush_settings(config: &BrokerConfig, image: &Image) {
     }
 }
 
+/// The sockets of a broker, bound before it joins the cluster.
+struct Ports {
+    bound: Vec<BoundListener>,
+    http: HttpServer,
+    aws: AwsListeners,
+}
+
 /// Joins the cluster and starts accepting connections.
 async fn serve(
     mut base: Components,
-    (data, recorder): (DataDirs, Recorder),
-    (bound, http, aws): (Vec<BoundListener>, HttpServer, AwsListeners),
+    data: DataDirs,
+    recorder: Recorder,
+    ports: Ports,
     mut net: NetOptions,
     loggers: Arc<Loggers>,
 ) -> Result<Running, StartError> {
+    let Ports { bound, http, aws } = ports;
     let config = base.config.clone();
     let scram = Arc::new(ScramCredentialCache::new(rand::random()).with_tokens(base.tokens.clone()));
     let keys = std::mem::take(&mut base.keys);
@@ -302,7 +313,7 @@ async fn serve(
     let lease = LeaderLease::channel();
     let metadata = Metadata { images: images_rx, applied_index: applied_rx.clone(), lease: lease.subscribe() };
     let registration = options::registration(&config, base.replicas.dirs(), &bound, recorder.incarnation);
-    let (lifecycle, mut handle) = lifecycle(&base, registration, (applied_rx.clone(), lease));
+    let (lifecycle, mut handle) = lifecycle(&base, registration, applied_rx.clone(), lease);
     within(base.deadline, lifecycle.register(!base.clean)).await?;
     let mut tasks = Tasks(Vec::new());
     tasks.critical("metadata-applier", applier.run(base.controller.images()));
@@ -375,7 +386,8 @@ fn start_storage_tasks(tasks: &mut Tasks, broker: &Arc<Broker>, data: &DataDirs)
 fn lifecycle(
     base: &Components,
     registration: BrokerRegistration,
-    (applied_index, lease): (watch::Receiver<u64>, watch::Sender<LeaderLease>),
+    applied_index: watch::Receiver<u64>,
+    lease: watch::Sender<LeaderLease>,
 ) -> (Lifecycle, LifecycleHandle) {
     let (epoch, epoch_rx) = watch::channel(-1);
     let (state, state_rx) = watch::channel(BrokerState::Fenced);

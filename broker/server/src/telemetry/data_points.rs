@@ -17,7 +17,8 @@ const MAX_POINTS: usize = 4_000;
 /// Splits the series into messages of at most [`MAX_POINTS`] points. `started` is when the counters were 0.
 pub fn messages(families: Vec<MetricFamily>, started: u64) -> Vec<Vec<Metric>> {
     let times = Times { started, now: nanos(SystemTime::now()) };
-    let (mut messages, mut remaining) = (Vec::new(), 0);
+    let mut messages = Vec::new();
+    let mut remaining = 0;
     for family in &families {
         let mut samples = family.get_metric();
         while !samples.is_empty() {
@@ -26,7 +27,9 @@ pub fn messages(families: Vec<MetricFamily>, started: u64) -> Vec<Vec<Metric>> {
                 remaining = MAX_POINTS;
             }
             let (now, later) = samples.split_at(remaining.min(samples.len()));
-            messages.last_mut().into_iter().for_each(|message| message.push(times.metric(family, now)));
+            for message in messages.last_mut() {
+                message.push(times.metric(family, now));
+            }
             remaining -= now.len();
             samples = later;
         }

@@ -46,7 +46,9 @@ macro_rules! batches {
 }
 
 fn put_key(out: &mut Vec<u8>, kind: Kind, key: &ShareKey) {
-    let (group_id, topic_id, partition) = (key.group.to_string(), key.topic.0, key.partition);
+    let group_id = key.group.to_string();
+    let topic_id = key.topic.0;
+    let partition = key.partition;
     match kind {
         Kind::Snapshot => ShareSnapshotKey { group_id, topic_id, partition }.encode(out),
         Kind::Update => ShareUpdateKey { group_id, topic_id, partition }.encode(out),
@@ -77,7 +79,9 @@ pub fn put(records: &mut Records, (kind, key): (Kind, &ShareKey), (snapshot_epoc
 }
 
 pub fn delete(records: &mut Records, key: &ShareKey) {
-    [Kind::Snapshot, Kind::Update].into_iter().for_each(|kind| records.delete(|out| put_key(out, kind, key)));
+    for kind in [Kind::Snapshot, Kind::Update] {
+        records.delete(|out| put_key(out, kind, key));
+    }
 }
 
 pub fn decode_key(bytes: Bytes) -> Result<(Kind, ShareKey), DecodeError> {

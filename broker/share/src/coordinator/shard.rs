@@ -85,7 +85,9 @@ impl Shard {
     pub fn drop_deleted_topics(&mut self, out: &mut Records) {
         let image = self.images.borrow().clone();
         let deleted = self.entries.extract_if(.., |key, _| image.topic_by_id(&key.topic).is_none());
-        deleted.for_each(|(key, _)| records::delete(out, &key));
+        for (key, _) in deleted {
+            records::delete(out, &key);
+        }
     }
 
     fn entry(&self, key: &ShareKey) -> Result<&Entry, ApiError> {
@@ -132,7 +134,8 @@ impl Shard {
             return Err(invalid("The state batches must be sorted by offset."));
         }
         entry.update(change);
-        let (all, changed) = (entry.batches.spans().len(), entry.changes.spans().len());
+        let all = entry.batches.spans().len();
+        let changed = entry.changes.spans().len();
         if all.max(changed) * STATE_BATCH_BYTES + FIXED_BYTES + key.group.len() > self.settings.max_batch_bytes {
             let why = "The state exceeds max.message.bytes of __share_group_state.";
             return Err(ApiError::new(ErrorCode::MessageTooLarge, why));
@@ -183,7 +186,9 @@ impl StateMachine for Shard {
             // After compaction, an update may precede the only snapshot, which includes it.
             (Kind::Update, Some((epoch, change))) => {
                 let entry = self.entries.get_mut(&key).filter(|entry| entry.snapshot_epoch == epoch);
-                entry.into_iter().for_each(|entry| entry.update(&change));
+                for entry in entry {
+                    entry.update(&change);
+                }
             }
             (Kind::Update, None) => {}
         }

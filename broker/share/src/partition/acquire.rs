@@ -34,7 +34,7 @@ impl SharePartition {
         now_ms: i64,
     ) -> Vec<Acquired> {
         let last = self.skip_undeliverable(from, batches, rules);
-        let mut chosen = self.choose((from.max(self.start_offset), last), batches, demand, rules);
+        let mut chosen = self.choose(from.max(self.start_offset), last, batches, demand, rules);
         for Span { value, .. } in &mut chosen {
             *value = Delivery { count: value.count.saturating_add(1), ..value.locked(demand.owner, rules, now_ms) };
         }
@@ -44,7 +44,8 @@ impl SharePartition {
 
     /// Archives what compaction removed and what was aborted. Returns the last offset that it examined.
     fn skip_undeliverable(&mut self, from: i64, batches: &[LogBatch], rules: &Rules) -> i64 {
-        let (mut next, mut edits) = (from.max(self.start_offset), Vec::new());
+        let mut next = from.max(self.start_offset);
+        let mut edits = Vec::new();
         // The first batch may be a redelivery from beyond a limit that has been lowered.
         let end = self.window_end(rules).max(next.saturating_add(1));
         for batch in batches {
@@ -69,12 +70,14 @@ impl SharePartition {
 
     fn choose(
         &self,
-        (first, last): (i64, i64),
+        first: i64,
+        last: i64,
         batches: &[LogBatch],
         demand: Demand,
         rules: &Rules,
     ) -> Vec<Span<Delivery>> {
-        let (mut chosen, mut missing) = (Vec::<Span<Delivery>>::new(), demand.max_records);
+        let mut chosen = Vec::<Span<Delivery>>::new();
+        let mut missing = demand.max_records;
         let window_end = self.window_end(rules);
         for piece in self.records.pieces(first, last) {
             let at_most = |count: i64| piece.last.min(piece.first.saturating_add(count - 1));
@@ -88,7 +91,7 @@ impl SharePartition {
                         last = last.min(window_end.saturating_add(MAX_OVERSHOOT_RECORDS));
                     }
                     let size = if demand.is_exact { i64::MAX } else { demand.batch_size };
-                    split((piece.first, last), batches, size, &mut chosen);
+                    split(piece.first, last, batches, size, &mut chosen);
                     last
                 }
                 Some(known) if known.phase != Phase::Available => continue,
@@ -116,7 +119,7 @@ impl SharePartition {
 }
 
 /// Cuts new records into ranges of at least `size` records that end with a batch.
-fn split((mut first, last): (i64, i64), batches: &[LogBatch], size: i64, out: &mut Vec<Span<Delivery>>) {
+fn split(mut first: i64, last: i64, batches: &[LogBatch], size: i64, out: &mut Vec<Span<Delivery>>) {
     let mut push = |first, last| {
         out.push(Span {
             first,

@@ -76,9 +76,10 @@ impl Delivery {
     }
 
     pub fn released(self, rules: &Rules) -> Delivery {
-        match self.count < rules.delivery_count_limit {
-            true => Delivery { phase: Phase::Available, ..self },
-            false => self.failed(false, rules),
+        if self.count < rules.delivery_count_limit {
+            Delivery { phase: Phase::Available, ..self }
+        } else {
+            self.failed(false, rules)
         }
     }
 

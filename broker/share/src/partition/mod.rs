@@ -132,7 +132,7 @@ impl SharePartition {
     /// Archives dead letters that have been written. `written` must be sorted.
     pub fn archive(&mut self, written: &[DeadLetters]) {
         let pieces = written.iter().flat_map(|span| self.records.pieces(span.first, span.last));
-        let edits = Vec::from_iter(pieces.filter_map(|piece| Some(piece.with(piece.value?.end(Phase::Archived)))));
+        let edits: Vec<_> = pieces.filter_map(|piece| Some(piece.with(piece.value?.end(Phase::Archived)))).collect();
         self.apply(&edits);
     }
 
@@ -150,7 +150,7 @@ impl SharePartition {
     /// `edits` must be sorted and disjoint.
     fn apply(&mut self, edits: &[Span<Delivery>]) {
         self.records.overlay(edits);
-        let stored = Vec::from_iter(edits.iter().filter_map(|edit| Some(edit.with(edit.value.stored()?))));
+        let stored: Vec<_> = edits.iter().filter_map(|edit| Some(edit.with(edit.value.stored()?))).collect();
         if !stored.is_empty() {
             self.unwritten.overlay(&stored);
             self.advance(self.start_offset);

@@ -30,7 +30,9 @@ pub(crate) struct Row<'a> {
 /// segment can still be replayed. Returns the bytes of all batches in the file.
 pub(crate) fn finish<'a>(segment: &Segment, rows: impl Iterator<Item = Row<'a>>) -> Result<u64, StoreError> {
     let start = segment.position.next_multiple_of(ALIGN as u64);
-    let (mut table, mut evictions, mut bytes) = (TableEnd::at(start), Vec::new(), segment.batch_bytes);
+    let mut table = TableEnd::at(start);
+    let mut evictions = Vec::new();
+    let mut bytes = segment.batch_bytes;
     for Row { log, batch, block, evict } in rows {
         let key = internal_key(data_key(segment.number, log, batch.last_offset));
         match block {
@@ -44,13 +46,16 @@ pub(crate) fn finish<'a>(segment: &Segment, rows: impl Iterator<Item = Row<'a>>)
             }
         }
     }
-    let (end, path) = (table.finish(), &segment.source.path);
+    let end = table.finish();
+    let path = &segment.source.path;
     let write = || {
         let file = OpenOptions::new().write(true).open(path)?;
         file.write_all_at(&end, start)?;
         file.set_len(start + end.len() as u64)?;
         file.sync_data()?;
-        joined(evictions).into_iter().for_each(|bytes| page_cache::evict(&file, bytes));
+        for bytes in joined(evictions) {
+            page_cache::evict(&file, bytes);
+        }
         Ok(bytes)
     };
     write().map_err(|error| failed(path, &error))

@@ -68,7 +68,9 @@ impl<'a> SstFile<'a> {
         file.writer.finish().map_err(|e| write_failed(path, &e))?;
         file.evictions.extend(file.evict_from.map(|from| from..file.writer.file_size()));
         if let Some(writeback) = &file.writeback {
-            file.evictions.drain(..).for_each(|bytes| page_cache::evict(&writeback.file, bytes));
+            for bytes in file.evictions.drain(..) {
+                page_cache::evict(&writeback.file, bytes);
+            }
         }
         Ok(out)
     }
@@ -118,7 +120,8 @@ pub(crate) fn ingest(
 /// Removes a file from its bucket, if present. RocksDB unlinks it after the last reader finishes.
 pub(crate) fn remove(engine: &Engine, (bucket, file): FileId) -> Result<(), StoreError> {
     let family = engine.family(&bucket.name())?;
-    let (from, to) = (data_key(file, 0, 0), data_key(file, u64::MAX, i64::MAX));
+    let from = data_key(file, 0, 0);
+    let to = data_key(file, u64::MAX, i64::MAX);
     engine.db.delete_file_in_range_cf(&family, from, to).map_err(|e| write_failed(engine.path(), &e))
 }
 

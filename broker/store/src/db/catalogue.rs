@@ -145,7 +145,9 @@ fn list_files(engine: &Engine, buckets: &mut BTreeMap<BucketId, BucketRow>) -> R
         let Some(row) = buckets.get_mut(&id) else { continue };
         // The row does not say which file holds the dead bytes, so they are spread evenly.
         let dead = sums.total.saturating_sub(row.live()) / row.files.len().max(1) as u64;
-        row.files.values_mut().for_each(|size| size.total += dead);
+        for size in row.files.values_mut() {
+            size.total += dead;
+        }
     }
     Ok(())
 }

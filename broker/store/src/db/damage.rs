@@ -31,7 +31,7 @@ impl DamagedExtents {
     }
 
     /// Records the unreadable batches, from offset `from` on, of the extent that contains `offset`.
-    pub(crate) fn examine(&self, engine: &Engine, log: PlogId, (offset, from): (i64, i64)) -> Result<(), StoreError> {
+    pub(crate) fn examine(&self, engine: &Engine, log: PlogId, offset: i64, from: i64) -> Result<(), StoreError> {
         let Some((last, row)) = extent_at(engine, log, offset)? else { return Ok(()) };
         let first = row.batches.first().map_or(last, |batch| batch.base_offset);
         {
@@ -40,7 +40,8 @@ impl DamagedExtents {
                 return Ok(());
             }
         }
-        let (mut batches, mut cause) = (Vec::new(), None);
+        let mut batches = Vec::new();
+        let mut cause = None;
         for batch in row.batches.iter().filter(|batch| batch.last_offset >= from) {
             if let Err(StoreError::Corrupt { what, .. }) = read_batch(engine, log, &row, batch) {
                 cause.get_or_insert(what);

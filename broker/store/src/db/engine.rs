@@ -87,9 +87,10 @@ impl Engine {
         let cache = Cache::new_lru_cache(STATE_CACHE);
         let blocks = Cache::new_lru_cache(DATA_CACHE);
         let data = data_options(&blocks);
-        let mut names = match path.join("CURRENT").exists() {
-            true => Db::list_cf(&base, path).map_err(|e| open_failed(path, &e))?,
-            false => vec!["default".into()],
+        let mut names = if path.join("CURRENT").exists() {
+            Db::list_cf(&base, path).map_err(|e| open_failed(path, &e))?
+        } else {
+            vec!["default".into()]
         };
         if ledger.is_some() && !names.iter().any(|name| name.starts_with("d.")) {
             // The store has never held data. The first start creates these, or the next one if that was interrupted.
@@ -108,7 +109,8 @@ impl Engine {
             None => Db::open_cf_descriptors_read_only(&base, path, families, false),
         };
         let db = db.map_err(|e| open_failed(path, &e))?;
-        let (path, index_damage) = (path.to_owned(), OnceLock::new());
+        let path = path.to_owned();
+        let index_damage = OnceLock::new();
         Ok((Engine { db, data_options: data, path, caches: [cache, blocks], ledger, index_damage }, names))
     }
 
@@ -177,7 +179,8 @@ impl Engine {
 
     /// The path of a data file, or of the database if the manifest lacks the file.
     pub(crate) fn path_of(&self, (bucket, file): FileId) -> PathBuf {
-        let (files, family) = (self.db.live_files().unwrap_or_default(), bucket.name());
+        let files = self.db.live_files().unwrap_or_default();
+        let family = bucket.name();
         let found = files.iter().find(|sst| sst.column_family_name == family && file_number(sst) == Some(file));
         found.map_or_else(|| self.path.clone(), |sst| self.path.join(sst.name.trim_start_matches('/')))
     }

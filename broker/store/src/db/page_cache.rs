@@ -102,7 +102,9 @@ unsafe extern "C" fn end_read(fd: RawFd, offset: u64, len: u64) {
 
 /// Whether byte `at` of the file is in the page cache. True if that cannot be determined.
 fn is_cached(file: &OwnedFd, at: u64) -> bool {
-    let (len, start, mut page) = (PAGE as usize, (at / PAGE * PAGE) as libc::off_t, 1u8);
+    let len = PAGE as usize;
+    let start = (at / PAGE * PAGE) as libc::off_t;
+    let mut page = 1u8;
     // SAFETY: maps one page of an open file, never reads it, and unmaps it before returning. The kernel writes one byte
     // per page.
     unsafe {

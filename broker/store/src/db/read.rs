@@ -87,7 +87,7 @@ pub(crate) fn fetch(
     while at < batches.len() {
         let small = batches[at..].iter().take_while(|b| (b.size as usize) < LARGE_BATCH).count();
         if small >= ITERATE_FROM {
-            if !iterate(engine, &family, log, (row, &batches[at..at + small]), chunk)? {
+            if !iterate(engine, &family, log, row, &batches[at..at + small], chunk)? {
                 return Ok(false);
             }
             at += small;
@@ -112,7 +112,8 @@ fn iterate(
     engine: &Engine,
     family: &Arc<BoundColumnFamily<'_>>,
     log: PlogId,
-    (row, batches): (&ExtentRow, &[BatchMeta]),
+    row: &ExtentRow,
+    batches: &[BatchMeta],
     chunk: &mut ReadChunk,
 ) -> Result<bool, StoreError> {
     let mut options = scan_options(data_key(row.file, log, batches[batches.len() - 1].last_offset + 1));

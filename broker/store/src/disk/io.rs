@@ -192,7 +192,8 @@ impl JournalFile for DiskFile {
 
 /// Calls `sync_file_range`. Errors are ignored, so `flags` may wait only if the file is synced through another descriptor.
 pub(crate) fn sync_range(file: &File, bytes: Range<u64>, flags: libc::c_uint) {
-    let (from, len) = (bytes.start as libc::off64_t, (bytes.end - bytes.start) as libc::off64_t);
+    let from = bytes.start as libc::off64_t;
+    let len = (bytes.end - bytes.start) as libc::off64_t;
     // SAFETY: the descriptor is open.
     let _ = unsafe { libc::sync_file_range(file.as_raw_fd(), from, len, flags) };
 }

@@ -18,7 +18,8 @@ pub(crate) fn header_at(file: &dyn JournalFile, position: u64) -> io::Result<Opt
     if position >= file.size() {
         return Ok(None);
     }
-    let (mut block, within) = (AlignedBuf::new(ALIGN), position % ALIGN as u64);
+    let mut block = AlignedBuf::new(ALIGN);
+    let within = position % ALIGN as u64;
     file.read_at(block.as_mut_slice(), position - within)?;
     Ok(Header::decode(&block.as_slice()[within as usize..]))
 }

@@ -60,7 +60,9 @@ pub(crate) fn scan(store: &Path, options: &StoreOptions, checkpoint: Checkpoint)
     };
     let mut files = open_files(&dir, options).map_err(unreadable)?;
     let mut chain = Chain { next_group: checkpoint.next_group, incarnation: 0 };
-    let (mut expected_group, mut next_segment, mut written_incarnation) = (marked_group, checkpoint.next_segment, 0);
+    let mut expected_group = marked_group;
+    let mut next_segment = checkpoint.next_segment;
+    let mut written_incarnation = 0;
     let mut end = None;
     for scanned in &mut files {
         let Some(header) = scanned.header else { continue };
@@ -85,7 +87,9 @@ pub(crate) fn scan(store: &Path, options: &StoreOptions, checkpoint: Checkpoint)
         // A run syncs its incarnation to RocksDB before it writes a group.
         Some(corrupt(&store.join("db"), "RocksDB is older than the journal: a *.log file is damaged or missing"))
     } else if chain.next_group < expected_group {
-        let (first, last, end) = (chain.next_group, expected_group - 1, end.unwrap_or_default());
+        let first = chain.next_group;
+        let last = expected_group - 1;
+        let end = end.unwrap_or_default();
         Some(corrupt(&dir, format!("the journal is damaged: synced groups {first} to {last} are unreadable{end}")))
     } else {
         None

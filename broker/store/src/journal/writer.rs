@@ -111,9 +111,10 @@ impl GroupWriter {
             self.block.clear();
             self.written_back = 0;
         }
-        match self.write_once {
-            true => self.write_buffered(&header, bodies, file, position)?,
-            false => self.write_direct(&header, bodies, file, position)?,
+        if self.write_once {
+            self.write_buffered(&header, bodies, file, position)?;
+        } else {
+            self.write_direct(&header, bodies, file, position)?;
         }
         Ok(position + self.len())
     }
@@ -131,7 +132,8 @@ impl GroupWriter {
         small.extend_from_slice(&header.encode());
         small.extend_from_slice(&self.directory);
         // Each large batch, with its place in `small`.
-        let (mut large, mut large_bytes) = (Vec::new(), 0);
+        let mut large = Vec::new();
+        let mut large_bytes = 0;
         let mut frames = self.directory.chunks_exact(ENTRY).map_while(Entry::decode).zip(bodies).peekable();
         while let Some((entry, body)) = frames.next() {
             if entry.in_block {
@@ -147,7 +149,8 @@ impl GroupWriter {
             if large_bytes < WRITEBACK_STEP && frames.peek().is_some() {
                 continue;
             }
-            let (mut parts, mut from) = (Vec::with_capacity(2 * large.len() + 1), 0);
+            let mut parts = Vec::with_capacity(2 * large.len() + 1);
+            let mut from = 0;
             for (to, body) in large.drain(..) {
                 parts.extend([IoSlice::new(&small[from..to]), IoSlice::new(body)]);
                 from = to;

@@ -61,7 +61,7 @@ fn apply_some(
     let mut done = Vec::new();
     for log in dirty {
         log.state.lock().dirty = false;
-        done.push(apply(core, engine, (catalogue, &mut changes), log)?);
+        done.push(apply(core, engine, catalogue, &mut changes, log)?);
         if changes.batch.size_in_bytes() > STEP_BYTES {
             break;
         }
@@ -90,7 +90,8 @@ struct Effect {
 fn apply(
     core: &Core,
     engine: &Engine,
-    (catalogue, changes): (&Catalogue, &mut Changes),
+    catalogue: &Catalogue,
+    changes: &mut Changes,
     log: &Arc<Log>,
 ) -> Result<Effect, StoreError> {
     let (mut head, truncation, deleted) = {

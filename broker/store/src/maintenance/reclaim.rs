@@ -58,7 +58,7 @@ pub(crate) fn step(core: &Core, merge_after: Option<Duration>) -> Result<Option<
         return Ok(None);
     };
     let Some(MergePlan { sources, step, urgent }) =
-        plan_merge(catalogue, &core.options, (core.refresh_available(), spare))
+        plan_merge(catalogue, &core.options, core.refresh_available(), spare)
     else {
         catalogue.merge_due_since = None;
         return Ok(None);
@@ -123,7 +123,7 @@ struct MergePlan {
     urgent: bool,
 }
 
-fn plan_merge(catalogue: &Catalogue, options: &StoreOptions, (available, spare): (u64, u64)) -> Option<MergePlan> {
+fn plan_merge(catalogue: &Catalogue, options: &StoreOptions, available: u64, spare: u64) -> Option<MergePlan> {
     let usable = |file: &(FileId, FileBytes)| !catalogue.unreadable.contains(&file.0);
     let FileBytes { total, live } = catalogue.bytes();
     // The less space is available, the less may be dead.
@@ -186,7 +186,7 @@ fn merge(
     let bucket = catalogue.active(engine, &mut changes, class, core.options.bucket_bytes)?;
     let path = core.path.join("ingest").join(format!("{file:x}.sst"));
     let pacing = Pacing::per_mib(&core.pool, step);
-    let copied = copy(engine, pacing, sources, &extents, (file, &path))
+    let copied = copy(engine, pacing, sources, &extents, file, &path)
         .and_then(|()| writer::ingest(&core.deleter, engine, (bucket, file), &path));
     remove_leftover(&path)?;
     copied?;
@@ -228,7 +228,8 @@ fn copy(
     pacing: Pacing<'_>,
     sources: &[FileId],
     extents: &[(PlogId, i64, ExtentRow)],
-    (number, path): (u64, &Path),
+    number: u64,
+    path: &Path,
 ) -> Result<(), StoreError> {
     remove_leftover(path)?;
     let mut readers = BTreeMap::new();

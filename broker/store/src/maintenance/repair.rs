@@ -22,7 +22,8 @@ pub(crate) fn repair(core: &Core, damage: &Damage, copies: &[Bytes]) -> Result<(
         let Some((_, mut old)) = extent_at(&engine, log.id, *damage.offsets().start())? else { return Ok(()) };
         let start = log.state.lock().durable_start;
         old.batches.retain(|batch| batch.last_offset >= start);
-        let (mut new, mut replaced) = (Vec::new(), false);
+        let mut new = Vec::new();
+        let mut replaced = false;
         for meta in &old.batches {
             let (meta, bytes) = match read_batch(&engine, log.id, &old, meta) {
                 Ok(bytes) => (*meta, Bytes::from(bytes)),

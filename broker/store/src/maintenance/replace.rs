@@ -35,7 +35,7 @@ pub(crate) fn replace(core: &Core, log: &Log, old: &[BatchMeta], new: &[Batch]) 
                     .try_for_each(|batch| sst.put(&data_key(file, log.id, batch.last_offset), &batch.bytes, false))
             })?;
         }
-        commit(core, &engine, log, (old, new), (file, &path))
+        commit(core, &engine, log, old, new, NewFile { file, path: &path })
     };
     let replaced = write_and_commit();
     remove_leftover(&path)?;
@@ -46,13 +46,21 @@ pub(crate) fn replace(core: &Core, log: &Log, old: &[BatchMeta], new: &[Batch]) 
     replaced
 }
 
+/// The data file that holds the new batches.
+struct NewFile<'a> {
+    file: u64,
+    path: &'a std::path::Path,
+}
+
 fn commit(
     core: &Core,
     engine: &Engine,
     log: &Log,
-    (old, new): (&[BatchMeta], &[Batch]),
-    (file, path): (u64, &std::path::Path),
+    old: &[BatchMeta],
+    new: &[Batch],
+    written: NewFile<'_>,
 ) -> Result<bool, StoreError> {
+    let NewFile { file, path } = written;
     let catalogue = &mut *core.catalogue();
     core.status.check()?;
     pending::apply_pending(core, engine, catalogue)?;
@@ -66,7 +74,8 @@ fn commit(
     if !new.is_empty() {
         let bucket = catalogue.active(engine, &mut changes, log.class(), core.options.bucket_bytes)?;
         writer::ingest(&core.deleter, engine, (bucket, file), path)?;
-        let (mut contents, mut bytes) = (Vec::new(), 0);
+        let mut contents = Vec::new();
+        let mut bytes = 0;
         for run in runs(new) {
             let row = ExtentRow { bucket, file, batches: run.iter().map(Batch::meta).collect() };
             changes.put(engine, &ExtentRow::key(log.id, run[run.len() - 1].last_offset), &row.encode())?;
@@ -78,8 +87,8 @@ fn commit(
     }
     let mut head = log.state.lock().head(log.class(), core.truncation_of(log.id));
     let counted = |batch: BatchMeta| if batch.last_offset >= head.counted_from { u64::from(batch.size) } else { 0 };
-    let (removed, added): (u64, u64) =
-        (old.iter().copied().map(counted).sum(), new.iter().map(Batch::meta).map(counted).sum());
+    let removed: u64 = old.iter().copied().map(counted).sum();
+    let added: u64 = new.iter().map(Batch::meta).map(counted).sum();
     head.stored_bytes = (head.stored_bytes + added).saturating_sub(removed);
     changes.put(engine, &Head::key(log.id), &head.encode())?;
     changes.commit(engine, catalogue, true)?;

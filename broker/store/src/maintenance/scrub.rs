@@ -18,7 +18,9 @@ pub(crate) fn scrub(
     max_bytes: u64,
 ) -> Result<(u64, Option<ScrubPosition>), StoreError> {
     let engine = core.engine()?;
-    let (mut extents, mut bytes, mut next) = (Vec::new(), 0, None);
+    let mut extents = Vec::new();
+    let mut bytes = 0;
+    let mut next = None;
     engine.scan(META, &log_key(b'X', from.0, from.1), b"Y", &mut |key, value| {
         let (Some(([log, last], [])), Some(row)) = (key.get(1..).map(<[u8]>::as_chunks), ExtentRow::decode(value))
         else {
@@ -38,7 +40,7 @@ pub(crate) fn scrub(
         let live = &row.batches[row.batches.partition_point(|batch| batch.last_offset < start)..];
         let read = page_cache::uncached(|| read::fetch(&engine, log, &row, live, &mut ReadChunk::default()));
         if !matches!(read, Ok(true)) {
-            core.damaged.examine(&engine, log, (last, start))?;
+            core.damaged.examine(&engine, log, last, start)?;
         }
     }
     if next.is_none() {

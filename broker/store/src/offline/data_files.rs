@@ -130,7 +130,9 @@ pub(super) fn find_batches(file: &Bytes) -> Vec<Found> {
     // In the file of another class, these frames were dead from the start, and can outlive their tombstones.
     let bytes = |list: &[Found]| list.iter().map(|found| found.range.len()).sum::<usize>();
     if bytes(&compacted) < bytes(&batches) {
-        compacted.iter_mut().for_each(|found| found.meta = None);
+        for found in compacted.iter_mut() {
+            found.meta = None;
+        }
     }
     batches.extend(compacted);
     batches

@@ -58,7 +58,8 @@ pub(crate) fn inspect(path: &Path, options: &StoreOptions) -> Result<Inspection,
 
 /// `None` if the store is new.
 pub(crate) fn open_existing(path: &Path, access: Access, expect: Expect) -> Result<Option<Engine>, StoreError> {
-    let (db, current) = (path.join("db"), path.join("db/CURRENT"));
+    let db = path.join("db");
+    let current = path.join("db/CURRENT");
     if current.try_exists().map_err(|error| refused(&db, format!("cannot read the database: {error}")))? {
         return Ok(Some(Engine::open(&db, access)?.0));
     }
@@ -69,7 +70,8 @@ pub(crate) fn open_existing(path: &Path, access: Access, expect: Expect) -> Resu
 }
 
 pub(crate) fn check_ledger(path: &Path, engine: Option<&Engine>) -> Result<LedgerState, StoreError> {
-    let (db, marked) = (path.join("db"), LedgerState::marked(&path.join(DB_MARK)));
+    let db = path.join("db");
+    let marked = LedgerState::marked(&path.join(DB_MARK));
     let ledger = LedgerState::check(engine.map(|e| &e.db), marked).map_err(|e| read_failed(&db, &e))?;
     ledger.loss().map_or(Ok(ledger), |loss| Err(corrupt(&db, loss)))
 }

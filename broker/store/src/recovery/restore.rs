@@ -72,7 +72,8 @@ pub(crate) fn reconcile_buckets(
 pub(crate) fn journal(core: &Arc<Core>, engine: &Engine, scan: Scan) -> Result<Committer, StoreError> {
     let dir = core.path.join("journal");
     let io_error = |e: std::io::Error| refused(&dir, format!("cannot read the journal: {e}"));
-    let (mut used, mut free) = (Vec::new(), Vec::new());
+    let mut used = Vec::new();
+    let mut free = Vec::new();
     for scanned in scan.files {
         let source = core.pool.adopt(&scanned.path, scanned.file);
         let Some(header) = scanned.header.filter(|_| scanned.position > 0) else {
@@ -81,10 +82,13 @@ pub(crate) fn journal(core: &Arc<Core>, engine: &Engine, scan: Scan) -> Result<C
         };
         let mut segment = Segment::empty(source, header.segment, scanned.next_group);
         segment.position = scanned.position;
-        scanned.frames.into_iter().for_each(|(entry, body)| apply(core, &mut segment, entry, body));
+        for (entry, body) in scanned.frames {
+            apply(core, &mut segment, entry, body);
+        }
         used.push(segment);
     }
-    let (incarnation, mut next_segment) = (scan.incarnation + 1, scan.next_segment);
+    let incarnation = scan.incarnation + 1;
+    let mut next_segment = scan.next_segment;
     if scan.synced_group < scan.next_group {
         scan::sync_segments(&core.path).map_err(io_error)?;
     }
@@ -103,8 +107,12 @@ pub(crate) fn journal(core: &Arc<Core>, engine: &Engine, scan: Scan) -> Result<C
             Segment::empty(file, next_segment - 1, scan.next_group)
         }
     };
-    free.into_iter().for_each(|file| core.pool.release(file));
-    used.into_iter().for_each(|segment| core.pool.seal(segment));
+    for file in free {
+        core.pool.release(file);
+    }
+    for segment in used {
+        core.pool.seal(segment);
+    }
     let open_block = replay::open_block(&*active.source.file, active.position).map_err(io_error)?;
     Ok(Committer {
         core: core.clone(),

@@ -60,7 +60,9 @@ impl ExtentRow {
         let file = u64::from_le_bytes(reader.take()?);
         let count = reader.varint()? as usize;
         let mut batches = Vec::with_capacity(count.min(bytes.len()));
-        let (mut last, mut epoch, mut timestamp) = (-1i64, 0i64, 0i64);
+        let mut last = -1i64;
+        let mut epoch = 0i64;
+        let mut timestamp = 0i64;
         for _ in 0..count {
             let base = last + 1 + unzigzag(reader.varint()?);
             last = base + unzigzag(reader.varint()?);

@@ -84,7 +84,8 @@ impl Block {
 
     /// Appends the block with its trailer to `out`, and starts an empty one.
     pub(crate) fn finish(&mut self, out: &mut Vec<u8>) {
-        let (start, count) = (out.len(), self.rows.len() as u32);
+        let start = out.len();
+        let count = self.rows.len() as u32;
         out.append(&mut self.bytes);
         out.extend(self.rows.drain(..).chain([count]).flat_map(u32::to_le_bytes));
         out.push(0);

@@ -79,7 +79,8 @@ impl TableEnd {
 
     fn finish_small(&mut self) {
         if self.small.len() > 0 {
-            let (mut small, key) = (std::mem::take(&mut self.small), self.last_small);
+            let mut small = std::mem::take(&mut self.small);
+            let key = self.last_small;
             let block = self.append(&mut small);
             self.add_to_index(&key, &block);
             self.small = small;
@@ -121,7 +122,9 @@ impl TableEnd {
             ("tail.start.offset", number(index.start)),
         ];
         let mut block = Block::default();
-        sorted.iter().for_each(|(name, value)| block.put(format!("rocksdb.{name}").as_bytes(), value));
+        for (name, value) in sorted.iter() {
+            block.put(format!("rocksdb.{name}").as_bytes(), value);
+        }
         block
     }
 }

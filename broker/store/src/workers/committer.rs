@@ -18,6 +18,13 @@ use crate::journal::writer::{GroupWriter, len, padded_len};
 use crate::log_state::Log;
 use crate::options::{GROUP_BYTES, LARGE_BATCH};
 
+/// The store can stop during any step that waits for a segment.
+#[derive(PartialEq, Eq)]
+enum StoreState {
+    Running,
+    Stopped,
+}
+
 pub(crate) struct Committer {
     pub core: Arc<Core>,
     /// The segment being written. `None` only while waiting for the next one.
@@ -39,12 +46,12 @@ impl Committer {
         let limit = (GROUP_BYTES as u64).min(self.core.options.segment_bytes);
         while self.core.queue.take(&mut group, limit) {
             let written = match self.write(&mut writer, &group) {
-                Ok(true) => self.finish(&mut group, &writer.blocks),
+                Ok(StoreState::Running) => self.finish(&mut group, &writer.blocks),
                 other => other,
             };
             match written {
-                Ok(true) => {}
-                Ok(false) => break,
+                Ok(StoreState::Running) => {}
+                Ok(StoreState::Stopped) => break,
                 Err(error) => {
                     let path = self.core.path.join("journal").display().to_string();
                     let error = StoreError::Poisoned { path, what: format!("journal: {error}") };
@@ -63,8 +70,8 @@ impl Committer {
         self.core.queue.fail(&StoreError::Closed);
     }
 
-    /// Makes the group durable; false if the store stopped meanwhile.
-    fn write(&mut self, writer: &mut GroupWriter, group: &[Op]) -> std::io::Result<bool> {
+    /// Makes the group durable.
+    fn write(&mut self, writer: &mut GroupWriter, group: &[Op]) -> std::io::Result<StoreState> {
         let changes = || group.iter().filter(|op| !op.is_barrier());
         let (frames, bytes) =
             changes().fold((0, 0), |(frames, bytes), op| (frames + 1, bytes + op.body().len() as u64));
@@ -78,16 +85,18 @@ impl Committer {
             FileUsage::WriteOnce => active.position + len(frames, bytes) <= self.core.options.write_once_bytes,
             FileUsage::ReadOnly => false,
         };
-        if frames > 0 && !self.active.as_ref().is_some_and(fits) && !self.roll(need)? {
-            return Ok(false);
+        if frames > 0 && !self.active.as_ref().is_some_and(fits) && self.roll(need)? == StoreState::Stopped {
+            return Ok(StoreState::Stopped);
         }
         let Some(active) = &mut self.active else {
-            return Ok(false);
+            return Ok(StoreState::Stopped);
         };
         let file = &*active.source.file;
         let sync = self.core.options.flush == FlushPolicy::Sync;
         writer.begin(active.source.usage == FileUsage::WriteOnce);
-        group.iter().filter_map(|op| Some((op.entry()?, op.body()))).for_each(|(entry, body)| writer.add(entry, body));
+        for (entry, body) in group.iter().filter_map(|op| Some((op.entry()?, op.body()))) {
+            writer.add(entry, body);
+        }
         if frames > 0 {
             let header = Header {
                 segment: active.number,
@@ -117,29 +126,31 @@ impl Committer {
             file.sync()?;
             scan::sync_segments(&self.core.path)?;
         }
-        Ok(true)
+        Ok(StoreState::Running)
     }
 
-    /// Seals the active segment and takes the next one; false if the store stopped while waiting for it.
-    fn roll(&mut self, need: u64) -> std::io::Result<bool> {
+    /// Seals the active segment and waits for the next one.
+    fn roll(&mut self, need: u64) -> std::io::Result<StoreState> {
         let write_once = self.active.as_ref().is_some_and(Segment::predicts_write_once);
         // Sealed first, so that ingestion can free it if it is the only one.
         if let Some(active) = self.active.take() {
             self.core.pool.seal(active);
         }
-        let Some(source) = self.core.pool.take(need, write_once)? else { return Ok(false) };
+        let Some(source) = self.core.pool.take(need, write_once)? else { return Ok(StoreState::Stopped) };
         self.active = Some(Segment::empty(source, self.next_segment, self.group));
         self.next_segment += 1;
-        Ok(true)
+        Ok(StoreState::Running)
     }
 
-    /// Applies a durable group and notifies observers and waiters. Returns false if the store stopped meanwhile.
-    fn finish(&mut self, group: &mut Vec<Op>, blocks: &[u64]) -> std::io::Result<bool> {
+    /// Applies a durable group and notifies observers and waiters.
+    fn finish(&mut self, group: &mut Vec<Op>, blocks: &[u64]) -> std::io::Result<StoreState> {
         let mut ends: HashMap<PlogId, (Arc<Log>, i64)> = HashMap::new();
         let mut waiting = Vec::new();
-        let (mut roll, mut shrunk, mut blocks) = (false, false, blocks.iter());
+        let mut roll = false;
+        let mut shrunk = false;
+        let mut blocks = blocks.iter();
         let Some(active) = &mut self.active else {
-            return Ok(false);
+            return Ok(StoreState::Stopped);
         };
         for op in group.drain(..) {
             match op {
@@ -213,11 +224,11 @@ impl Committer {
         // Tiny batches take more memory than segment space.
         let heavy = active.memory > segment_bytes + segment_bytes / 2;
         let rolls = active.position > 0 && (heavy || roll);
-        let running = !rolls || self.roll(0)?;
+        let store = if rolls { self.roll(0)? } else { StoreState::Running };
         for done in waiting {
             // The waiter may be gone.
             let _ = done.send(Ok(()));
         }
-        Ok(running)
+        Ok(store)
     }
 }

@@ -58,9 +58,10 @@ pub(crate) fn run(core: &Arc<Core>) {
         turn = turn.wrapping_add(1);
         // Waiting segments take priority over merges, unless they are waiting for disk space.
         let may_merge = core.pool.sealed() == 0 || turn.is_multiple_of(MERGE_INTERVAL);
-        let merge_after = match core.status.is_full() || blocked.is_some() {
-            true => Some(Duration::ZERO),
-            false => may_merge.then_some(core.options.merge_after),
+        let merge_after = if core.status.is_full() || blocked.is_some() {
+            Some(Duration::ZERO)
+        } else {
+            may_merge.then_some(core.options.merge_after)
         };
         timeout = match done.and_then(|()| reclaim_space(core, merge_after)) {
             Ok(timeout) => timeout,
@@ -86,9 +87,10 @@ fn reclaim_space(core: &Core, merge_after: Option<Duration>) -> Result<Option<Du
     let full = core.refresh_available() < core.options.reserve_bytes / 16 || core.pool.is_blocked();
     if core.status.set_full(full) {
         let path = core.path.display();
-        match full {
-            true => tracing::error!(%path, free = core.free(), "disk full: appends are refused until there is space"),
-            false => tracing::info!(%path, "disk space is available again: accepting appends"),
+        if full {
+            tracing::error!(%path, free = core.free(), "disk full: appends are refused until there is space")
+        } else {
+            tracing::info!(%path, "disk space is available again: accepting appends")
         }
     }
     let next = merge_after.is_none().then_some(Duration::ZERO);

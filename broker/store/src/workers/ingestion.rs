@@ -68,13 +68,14 @@ pub(super) fn ingest(core: &Arc<Core>, segment: &Segment) -> Result<(), StoreErr
     }
     let pacing = Pacing::over(&core.pool, (core.pool.fill_time() * 3 / 4).min(MAX_WRITE_TIME), segment.position);
     // Writing is slow, so it happens before taking the catalogue lock.
-    let (mut files, mut kept) = (Vec::new(), None);
+    let mut files = Vec::new();
+    let mut kept = None;
     for (class, of_class) in by_class(&parts) {
         let path = file_name(core, segment.number, class);
         remove_leftover(&path)?;
         match keep_segment(core, segment, &of_class, &path)? {
             Some(bytes) => kept = Some((class, bytes)),
-            None => write_file(&engine, &path, pacing, (segment.number, &of_class))?,
+            None => write_file(&engine, &path, pacing, segment.number, &of_class)?,
         }
         files.push(path);
     }
@@ -85,7 +86,8 @@ pub(super) fn ingest(core: &Arc<Core>, segment: &Segment) -> Result<(), StoreErr
     let mut changes = Changes::default();
     let mut bytes = 0;
     for (class, of_class) in by_class(&parts) {
-        let (bucket, live) = ingest_file(core, &engine, catalogue, &mut changes, (segment.number, class, &of_class))?;
+        let file = ClassFile { segment: segment.number, class, parts: &of_class };
+        let (bucket, live) = ingest_file(core, &engine, catalogue, &mut changes, file)?;
         let total = kept.filter(|(kept, _)| *kept == class).map_or(live, |(_, total)| total);
         changes.bucket(catalogue, bucket).files.insert(segment.number, FileBytes { total, live });
         bytes += live;
@@ -230,7 +232,8 @@ fn write_file(
     engine: &Engine,
     path: &Path,
     pacing: Pacing<'_>,
-    (segment, parts): (u64, &[&Part]),
+    segment: u64,
+    parts: &[&Part],
 ) -> Result<(), StoreError> {
     let written = SstFile::with(engine, path, pacing, |file| {
         for part in parts {
@@ -246,14 +249,22 @@ fn write_file(
     written
 }
 
+/// The data file with a segment's batches of one retention class.
+struct ClassFile<'a> {
+    segment: u64,
+    class: RetentionClass,
+    parts: &'a [&'a Part],
+}
+
 /// Ingests the file of one class and adds the extent rows. Returns its bucket and the bytes of the batches.
 fn ingest_file(
     core: &Core,
     engine: &Engine,
     catalogue: &mut Catalogue,
     changes: &mut Changes,
-    (segment, class, parts): (u64, RetentionClass, &[&Part]),
+    file: ClassFile<'_>,
 ) -> Result<(BucketId, u64), StoreError> {
+    let ClassFile { segment, class, parts } = file;
     let bucket = catalogue.active(engine, changes, class, core.options.bucket_bytes)?;
     let path = file_name(core, segment, class);
     if let Err(error) = writer::ingest(&core.deleter, engine, (bucket, segment), &path) {

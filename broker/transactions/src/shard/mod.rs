@@ -247,7 +247,8 @@ impl Shard {
 
     fn send_markers(&self, id: &str, out: &mut Effects) {
         if let Some((id, txn)) = self.transactions.get_key_value(id).filter(|(_, txn)| txn.state.is_prepared()) {
-            let (transactional_id, partitions) = (id.clone(), txn.partitions.clone());
+            let transactional_id = id.clone();
+            let partitions = txn.partitions.clone();
             let task = MarkerTask {
                 transactional_id,
                 marker: self.marker(txn),
@@ -294,7 +295,9 @@ impl StateMachine for Shard {
             self.connections.refuse_before(id, txn.producer, self.load_began);
         }
 
-        self.transactions.keys().for_each(|id| self.send_markers(id, out));
+        for id in self.transactions.keys() {
+            self.send_markers(id, out);
+        }
         self.next_check_ms = Some(now.monotonic_ms + self.settings.timeout_check_interval_ms);
     }
 

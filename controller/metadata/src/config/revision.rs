@@ -103,12 +103,13 @@ fn check_setting(key: &str, value: &str) -> Result<(), String> {
         return Err(format!("{key} belongs to a single node; set it in that node's own configuration"));
     }
     let Some(def) = broker::find(key) else {
-        return match broker::is_ignored(key) {
-            true => Ok(()),
-            false => Err(match super::nearest(broker::all().iter().copied(), key) {
+        return if broker::is_ignored(key) {
+            Ok(())
+        } else {
+            Err(match super::nearest(broker::all().iter().copied(), key) {
                 Some(def) => format!("{key} is not a broker setting, but {} is", def.name),
                 None => format!("{key} is not a broker setting"),
-            }),
+            })
         };
     };
     if broker::dynamic_only(key) {

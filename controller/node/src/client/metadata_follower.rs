@@ -274,7 +274,9 @@ impl Follower {
                 let records = records_from_pb(entry.records)?;
                 self.image.index = entry.index;
                 self.image.term = entry.term;
-                records.iter().for_each(|record| self.image.apply(record));
+                for record in records.iter() {
+                    self.image.apply(record);
+                }
             }
             Kind::Image(head) => *pending_image = Some(Image::at(head.index, head.term)),
             Kind::Chunk(chunk) => {

@@ -77,7 +77,8 @@ impl Controller {
             let target = (Arc::clone(&cluster), dialer());
             ActiveController::new(target, leader_info.clone(), images.clone(), Some(decisions.clone()), Arc::default())
         };
-        let (clock, features) = (MonotonicClock::new(), options.defaults.features);
+        let clock = MonotonicClock::new();
+        let features = options.defaults.features;
         let registering = keep_registered(new_client(), raft.clone(), registration(&identity, features));
         let mut controller = Controller {
             raft: raft.clone(),
@@ -172,7 +173,8 @@ impl Controller {
         log: Log,
         stopping: watch::Receiver<()>,
     ) -> Services {
-        let (cluster, liveness) = (&self.active.cluster, Arc::clone(&self.liveness));
+        let cluster = &self.active.cluster;
+        let liveness = Arc::clone(&self.liveness);
         Services {
             raft: self.raft.clone(),
             cluster: Arc::clone(cluster),

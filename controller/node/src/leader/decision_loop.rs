@@ -109,9 +109,10 @@ impl DecisionLoop {
     pub async fn run(mut self) {
         loop {
             let now_ms = self.clock.now_ms();
-            let wake_ms = match self.is_leader {
-                true => self.tasks.wake_ms(&self.sessions, &self.liveness, now_ms),
-                false => now_ms + CHECK_INTERVAL_MS,
+            let wake_ms = if self.is_leader {
+                self.tasks.wake_ms(&self.sessions, &self.liveness, now_ms)
+            } else {
+                now_ms + CHECK_INTERVAL_MS
             };
             tokio::select! {
                 // Process queued heartbeats before expiring sessions.
@@ -192,7 +193,8 @@ impl DecisionLoop {
         let mut draft = Draft::new((*image).clone()).with_full_dirs(&self.sessions);
         let mut replies: Replies = Vec::new();
         let mut next = Some(first);
-        let (mut requested, mut bytes) = (false, 0);
+        let mut requested = false;
+        let mut bytes = 0;
         while let Some(pending) = next {
             requested |= !matches!(pending.command, Command::BrokerHeartbeat(_));
             let before = draft.len();
@@ -236,7 +238,9 @@ impl DecisionLoop {
         let unclean = records.iter().filter(|record| is_unclean_election(record)).count();
         let audit_lines = if audit { lines(image, &records) } else { Vec::new() };
         propose(&self.raft, image.term, records).await?;
-        audit_lines.iter().for_each(|line| tracing::info!("{line}"));
+        for line in audit_lines.iter() {
+            tracing::info!("{line}");
+        }
         self.unclean_elections.fetch_add(unclean as u64, Ordering::Relaxed);
         Ok(())
     }
@@ -266,7 +270,8 @@ impl DecisionLoop {
     }
 
     fn cx<'a>(&'a mut self, quorum: &'a [QuorumMember]) -> Cx<'a> {
-        let (now_ms, wall_ms) = (self.clock.now_ms(), (self.wall_clock)());
+        let now_ms = self.clock.now_ms();
+        let wall_ms = (self.wall_clock)();
         let me = controller_id(*self.raft.node_id());
         let DecisionLoop { rng, defaults, sessions, .. } = self;
         Cx { me, now_ms, wall_ms, rng, defaults, sessions, quorum }
@@ -278,7 +283,7 @@ impl DecisionLoop {
         let Some(task) = self.tasks.next(&self.sessions, &self.liveness, now_ms) else { return };
         let mut draft = Draft::new((*image).clone()).with_full_dirs(&self.sessions);
         match task {
-            Task::Fence { broker, epoch, session_expired } => self.fence(&mut draft, (broker, epoch), session_expired),
+            Task::Fence { broker, epoch, session_expired } => self.fence(&mut draft, broker, epoch, session_expired),
             Task::Balance => balance_leaders(&mut draft, &self.defaults),
             Task::ElectUnclean => elect_unclean(&mut draft, &self.defaults),
             Task::RemoveTokens => remove_expired_tokens(&mut draft, (self.wall_clock)()),
@@ -302,7 +307,7 @@ impl DecisionLoop {
         }
     }
 
-    fn fence(&mut self, draft: &mut Draft, (broker, epoch): (NodeId, i64), session_expired: bool) {
+    fn fence(&mut self, draft: &mut Draft, broker: NodeId, epoch: i64, session_expired: bool) {
         if self.sessions.get(broker).is_some_and(|s| s.broker_epoch == epoch) {
             self.sessions.remove(broker);
         }
@@ -310,7 +315,9 @@ impl DecisionLoop {
         if live {
             let reason = if session_expired { "its session expired" } else { "its connection broke" };
             tracing::info!(broker, reason, "the broker is fenced");
-            self.liveness.suspects().into_iter().for_each(|other| self.sessions.suspect(other));
+            for other in self.liveness.suspects() {
+                self.sessions.suspect(other);
+            }
             self.decide(draft, &Command::FenceBroker { broker, broker_epoch: epoch }, &[]);
         }
     }

@@ -65,7 +65,8 @@ impl HeartbeatServer {
                 drop(out.send(Err(Status::invalid_argument("invalid heartbeat"))).await);
                 return;
             };
-            let (broker, epoch) = (beat.broker, beat.broker_epoch);
+            let broker = beat.broker;
+            let epoch = beat.broker_epoch;
             if let Err(denied) = require_node(identity.as_ref(), broker) {
                 drop(out.send(Err(denied)).await);
                 return;

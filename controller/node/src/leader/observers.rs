@@ -18,7 +18,8 @@ pub fn describe_quorum(
     liveness: &BrokerLiveness,
 ) -> QuorumInfo {
     let mut quorum = quorum_info(raft, images, activity);
-    let (image, now_ms) = (Arc::clone(&images.borrow()), activity.now_ms());
+    let image = Arc::clone(&images.borrow());
+    let now_ms = activity.now_ms();
     let caught_up = u64::try_from(quorum.high_watermark - 1).unwrap_or_default();
     let observer = |broker: &Arc<BrokerImage>| {
         let (applied, ago_ms) = liveness.last_heartbeat(broker.id)?;

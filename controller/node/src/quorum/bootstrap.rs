@@ -96,7 +96,9 @@ pub async fn bootstrap_quorum(
         },
     };
     drop(stop);
-    let (store, row, cluster_id) = (Arc::clone(kv), identity.clone(), result.cluster_id.clone());
+    let store = Arc::clone(kv);
+    let row = identity.clone();
+    let cluster_id = result.cluster_id.clone();
     let stored = tokio::task::spawn_blocking(move || identity::adopt(&*store, &row, &cluster_id)).await;
     stored.map_err(|e| StartError::Raft(e.to_string()))??;
     Ok(result)
@@ -264,7 +266,9 @@ impl BootstrapService {
         if let Some(other) = known.into_iter().find(|id| !id.is_empty() && **id != bootstrap.cluster_id) {
             return Err(Status::permission_denied(format!("it belongs to cluster {other}")));
         }
-        let (kv, identity, cluster_id) = (Arc::clone(&self.kv), self.identity.clone(), bootstrap.cluster_id.clone());
+        let kv = Arc::clone(&self.kv);
+        let identity = self.identity.clone();
+        let cluster_id = bootstrap.cluster_id.clone();
         let stored = tokio::task::spawn_blocking(move || identity::adopt(&*kv, &identity, &cluster_id)).await;
         stored.map_err(|e| Status::internal(e.to_string()))?.map_err(|e| Status::internal(e.to_string()))?;
         self.adopted.send_replace(Some(bootstrap.cluster_id));

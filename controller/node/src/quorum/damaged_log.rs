@@ -46,7 +46,8 @@ pub fn open_checked(options: &ControllerOptions) -> Result<KvStore, StoreError> 
 /// Waits for a quorum that works without this controller, then renames the metadata directory. The controller restarts
 /// with a new directory id, so it cannot vote before it has caught up.
 pub async fn set_aside(options: &ControllerOptions, damage: &StartError) -> Result<(), StartError> {
-    let (dialer, mut others) = (options.address_book().dialer, addresses(options));
+    let dialer = options.address_book().dialer;
+    let mut others = addresses(options);
     others.retain(|address| address.node != Some(options.node_id));
     for round in 0.. {
         let mut info = identify_all(&dialer, &others).await.into_iter().filter_map(|(_, info)| info.ok());

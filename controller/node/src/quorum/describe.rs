@@ -50,9 +50,10 @@ pub fn quorum_info(raft: &Raft, images: &watch::Receiver<Arc<Image>>, activity: 
         let known = if me { end(metrics.last_log_index).max(high_watermark) } else { -1 };
         let log_end = replicated.map_or(known, |l| end(Some(l.index())).max(known));
         let progress = activity.progress(id).filter(|_| !me && metrics.replication.is_some());
-        let progress = match me {
-            true => FollowerProgress { fetched_ms: now, caught_up_ms: now },
-            false => progress.unwrap_or(FollowerProgress { fetched_ms: -1, caught_up_ms: -1 }),
+        let progress = if me {
+            FollowerProgress { fetched_ms: now, caught_up_ms: now }
+        } else {
+            progress.unwrap_or(FollowerProgress { fetched_ms: -1, caught_up_ms: -1 })
         };
         let dir = membership.get_node(&id).map(|p| p.dir).unwrap_or_default();
         Voter {

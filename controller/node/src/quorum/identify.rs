@@ -77,9 +77,10 @@ impl PeerInfo {
             voters: info.voters.into_iter().collect(),
             leader: (info.leader != 0).then_some(info.leader),
             last: (info.last_term, info.last_index),
-            features: match info.features.is_empty() {
-                true => features::ranges(features::LEGACY_TABLE),
-                false => ranges_from_pb(info.features)?,
+            features: if info.features.is_empty() {
+                features::ranges(features::LEGACY_TABLE)
+            } else {
+                ranges_from_pb(info.features)?
             },
             levels: levels_from_pb(info.levels)?,
         })

@@ -35,9 +35,10 @@ pub fn load_or_create(kv: &dyn Kv, options: &ControllerOptions, rng: &mut dyn Rn
         node_id: options.node_id,
         // Every new log gets a new directory id, so that an empty log is never mistaken for the lost one.
         dir: random(),
-        cluster_id: match options.is_standalone() {
-            true => options.cluster_id.clone().unwrap_or_else(|| random().to_string()),
-            false => String::new(),
+        cluster_id: if options.is_standalone() {
+            options.cluster_id.clone().unwrap_or_else(|| random().to_string())
+        } else {
+            String::new()
         },
     };
     store(kv, &identity, !options.is_standalone())?;

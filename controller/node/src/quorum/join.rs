@@ -128,7 +128,8 @@ impl QuorumJoiner {
     }
 
     async fn maintain(&self, leader: RaftId, membership: &Membership, should_log: bool) {
-        let (id, is_leader) = (self.id(), leader == self.id());
+        let id = self.id();
+        let is_leader = leader == self.id();
         let result = if is_leader && membership.get_joint_config().len() > 1 {
             self.members.finish_joint_change().await
         } else if is_leader || membership.voter_ids().any(|voter| voter == id) {
@@ -263,7 +264,8 @@ impl QuorumJoiner {
     }
 
     fn report_wrong_cluster(&mut self, info: &PeerInfo, all: bool) {
-        let (found, wanted) = (info.cluster_id.clone(), self.members.cluster.to_string());
+        let found = info.cluster_id.clone();
+        let wanted = self.members.cluster.to_string();
         if all && self.fatal_error.is_some() {
             self.fail(StartError::WrongCluster { dir: format!("controller {}", info.node), found, wanted });
         } else {

@@ -243,7 +243,8 @@ impl MembershipManager {
     /// Commits a change after the previous one. Both Raft steps continue even if the caller stops waiting.
     async fn apply(&self, changes: ChangeMembers<RaftId, Peer>, retain: bool) -> Result<(), ApiError> {
         let unknown = |e: &dyn std::fmt::Display| ApiError::new(ErrorCode::UnknownServerError, e.to_string());
-        let (raft, change_lock) = (self.raft.clone(), Arc::clone(&self.change_lock).lock_owned().await);
+        let raft = self.raft.clone();
+        let change_lock = Arc::clone(&self.change_lock).lock_owned().await;
         let steps = async move {
             let _guard = change_lock;
             raft.change_membership(changes, retain).await

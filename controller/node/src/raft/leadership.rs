@@ -87,7 +87,8 @@ pub async fn log_quorum_loss(raft: Raft, lease: Duration) {
     let mut checks = 0;
     loop {
         tokio::time::sleep(lease).await;
-        let (leads, has_quorum) = (leader_term(&raft).is_some(), leader_term_with_quorum(&raft, lease).is_some());
+        let leads = leader_term(&raft).is_some();
+        let has_quorum = leader_term_with_quorum(&raft, lease).is_some();
         let before = checks;
         checks = if leads && !has_quorum { before + 1 } else { 0 };
         if checks == CHECKS_BEFORE_WARNING {

@@ -21,7 +21,8 @@ pub fn chunks(image: &Image) -> impl Iterator<Item = Vec<pb::Record>> + '_ {
     let mut records = snapshot_records(image).peekable();
     std::iter::from_fn(move || {
         records.peek()?;
-        let (mut chunk, mut bytes) = (Vec::new(), 0);
+        let mut chunk = Vec::new();
+        let mut bytes = 0;
         while chunk.len() < CHUNK_RECORDS
             && bytes < CHUNK_BYTES
             && let Some(record) = records.next()

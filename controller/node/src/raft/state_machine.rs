@@ -73,7 +73,9 @@ impl StateMachine {
         if proposal.term != self.image.term {
             return false;
         }
-        proposal.records.iter().for_each(|record| self.image.apply(record));
+        for record in proposal.records.iter() {
+            self.image.apply(record);
+        }
         self.outputs.snapshot_trigger.add(proposal.records.len(), &self.image);
         true
     }
@@ -126,7 +128,8 @@ impl RaftStateMachine<Types> for StateMachine {
     async fn get_snapshot_builder(&mut self) -> Builder {
         self.outputs.snapshot_trigger.reset();
         let snapshot = Snapshot { meta: self.meta(), snapshot: Arc::new(self.image.clone()) };
-        let (kv, storing) = (Arc::clone(&self.kv), Arc::clone(&self.storing));
+        let kv = Arc::clone(&self.kv);
+        let storing = Arc::clone(&self.storing);
         Builder { kv, storing, snapshot, current: Arc::clone(&self.current) }
     }
 

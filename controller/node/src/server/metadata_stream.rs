@@ -115,7 +115,8 @@ impl Subscription {
     }
 
     async fn send_entry(&mut self, entry: &AppliedEntry) -> Result<(), Closed> {
-        (self.index, self.term) = (entry.index, entry.term);
+        self.index = entry.index;
+        self.term = entry.term;
         let records = records_to_pb(entry.records.iter());
         self.send(Kind::Entry(pb::AppliedEntry { index: entry.index, term: entry.term, records })).await
     }
@@ -125,7 +126,8 @@ impl Subscription {
         for records in snapshot::chunks(image) {
             self.send(Kind::Chunk(pb::Records { records })).await?;
         }
-        (self.index, self.term) = (image.index, image.term);
+        self.index = image.index;
+        self.term = image.term;
         self.send(Kind::ImageEnd(pb::Blank {})).await
     }
 }

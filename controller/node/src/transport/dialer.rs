@@ -128,7 +128,9 @@ impl Service<Uri> for Connector {
     }
 
     fn call(&mut self, _: Uri) -> Self::Future {
-        let (dialer, host, port) = (self.dialer.clone(), self.host.clone(), self.port);
+        let dialer = self.dialer.clone();
+        let host = self.host.clone();
+        let port = self.port;
         Box::pin(async move { dialer.connect(host, port).await.map(TokioIo::new) })
     }
 }

@@ -162,7 +162,8 @@ impl PeerAuthenticator {
     }
 
     fn admit(&self, identity: &PeerIdentity, node: NodeId, hosts: &[String]) -> Result<(), String> {
-        let (caller, image) = (identity.caller(node, hosts), self.endpoints.image());
+        let caller = identity.caller(node, hosts);
+        let image = self.endpoints.image();
         self.security.tls.iter().try_for_each(|tls| tls.admit(&caller, &image))?;
         self.security.authorizer.iter().try_for_each(|authorizer| authorizer.authorize(&caller, &image))
     }

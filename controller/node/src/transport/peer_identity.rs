@@ -38,7 +38,8 @@ impl PeerIdentity {
     }
 
     pub fn caller<'a>(&'a self, node: NodeId, hosts: &'a [String]) -> Caller<'a> {
-        let (certificate, user) = (self.certificate.as_deref(), self.user.as_deref());
+        let certificate = self.certificate.as_deref();
+        let user = self.user.as_deref();
         Caller { node, hosts, certificate, user, address: self.address }
     }
 

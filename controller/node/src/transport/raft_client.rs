@@ -100,7 +100,8 @@ impl RaftNetworkV2<Types> for Connection {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
         let sent = request.entries.last().map(|e| e.log_id).or(request.prev_log_id);
-        let (sent_ms, end) = (self.activity.now_ms(), self.log.last_id());
+        let sent_ms = self.activity.now_ms();
+        let end = self.log.last_id();
         let limit = if request.entries.is_empty() { option.hard_ttl() } else { option.soft_ttl().max(APPEND_TIMEOUT) };
         let (client, request) = self.parts(append_to_pb(&request))?;
         let response =

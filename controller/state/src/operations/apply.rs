@@ -17,7 +17,8 @@ pub(super) fn advance(draft: &mut Draft, operation: &mut Operation, to: Option<&
     operation.steps.retain(|step| image.broker(step.broker).is_some());
     match operation.state {
         OperationState::Planned if !must_wait(image, operation, cx.defaults) => {
-            (operation.state, operation.started_ms) = (OperationState::Running, cx.wall_ms);
+            operation.state = OperationState::Running;
+            operation.started_ms = cx.wall_ms;
             plan_brokers(draft, operation, cx.wall_ms);
         }
         OperationState::Running => roll_forward(draft, operation, to, cx),
@@ -65,7 +66,8 @@ fn revision_status(draft: &Draft, broker: NodeId, target: Option<&RevisionId>) -
 }
 
 fn set(step: &mut Step, state: StepState, now_ms: i64) {
-    (step.state, step.since_ms) = (state, now_ms);
+    step.state = state;
+    step.since_ms = now_ms;
 }
 
 fn roll_forward(draft: &mut Draft, operation: &mut Operation, to: Option<&RevisionId>, cx: &Cx<'_>) {
@@ -99,7 +101,8 @@ fn roll_forward(draft: &mut Draft, operation: &mut Operation, to: Option<&Revisi
 
 fn fail(operation: &mut Operation, why: String) {
     operation.paused = false;
-    (operation.state, operation.reason) = (OperationState::Failing, why);
+    operation.state = OperationState::Failing;
+    operation.reason = why;
 }
 
 /// Marks the revision as applied once all brokers run it. The same Raft entry makes its dynamic settings cluster-wide.

@@ -89,7 +89,8 @@ pub(super) fn advance(
     }
     if operation.state == OperationState::Planned {
         if !must_wait(draft.image(), operation, cx.defaults) {
-            (operation.state, operation.started_ms) = (OperationState::Running, cx.wall_ms);
+            operation.state = OperationState::Running;
+            operation.started_ms = cx.wall_ms;
             operation.replicas = i32::try_from(count(draft.image(), holder)).unwrap_or(i32::MAX);
             mark(draft, holder, true);
             match holder.dir {
@@ -133,7 +134,8 @@ fn advance_broker_drain(draft: &mut Draft, operation: &mut Operation, broker: No
         }
         Err(why) => {
             stop(draft, &operation.kind, cx.defaults);
-            (operation.state, operation.reason) = (OperationState::Failed, why);
+            operation.state = OperationState::Failed;
+            operation.reason = why;
         }
     }
 }

@@ -14,8 +14,7 @@ pub fn health_problem(image: &Image, ignored: &IgnoredBrokers, defaults: &Defaul
         return Some(format!("broker {id} is not active; start it, or drain and remove it if it is permanently lost"));
     }
     indexed(image.topics()).find_map(|(topic, index, partition)| {
-        partition_problem(image, (topic, partition), ignored, defaults)
-            .map(|why| format!("{}-{index} {why}", topic.name))
+        partition_problem(image, topic, partition, ignored, defaults).map(|why| format!("{}-{index} {why}", topic.name))
     })
 }
 
@@ -26,7 +25,8 @@ pub(super) fn must_wait(image: &Image, operation: &Operation, defaults: &Default
 
 fn partition_problem(
     image: &Image,
-    (topic, partition): (&TopicImage, &PartitionImage),
+    topic: &TopicImage,
+    partition: &PartitionImage,
     ignored: &IgnoredBrokers,
     defaults: &Defaults,
 ) -> Option<String> {
@@ -44,6 +44,6 @@ fn partition_problem(
     if partition.replicas.iter().any(is_ignored) {
         return None;
     }
-    let min = min_isr(image, (topic, partition), defaults);
+    let min = min_isr(image, topic, partition, defaults);
     (partition.isr.len() < min).then(|| format!("has fewer than {min} replicas in sync"))
 }

@@ -102,7 +102,8 @@ pub(crate) fn apply_manual_reassignments(
 
 fn save(draft: &mut Draft, mut operation: Operation, now_ms: i64) {
     if operation.state.is_finished() {
-        (operation.ended_ms, operation.paused) = (now_ms, false);
+        operation.ended_ms = now_ms;
+        operation.paused = false;
         // The history omits completed placements.
         if let OperationKind::Rebalance { left, .. } = &mut operation.kind {
             *left = left.iter().filter(|placement| !placement.is_complete(draft.image())).cloned().collect();
@@ -149,9 +150,10 @@ fn find(draft: &Draft, id: i64) -> Result<Arc<Operation>, ApiError> {
     let why = || format!("There is no operation {id}; it may have been removed from the history.");
     let operation = draft.image().operations().get(id);
     let operation = operation.ok_or_else(|| ApiError::new(ErrorCode::ResourceNotFound, why()))?;
-    match operation.state.is_finished() {
-        true => Err(invalid_request(format!("Operation {id} has ended: {}.", operation.state.name()))),
-        false => Ok(Arc::clone(operation)),
+    if operation.state.is_finished() {
+        Err(invalid_request(format!("Operation {id} has ended: {}.", operation.state.name())))
+    } else {
+        Ok(Arc::clone(operation))
     }
 }
 
@@ -192,7 +194,9 @@ fn plan(draft: &mut Draft, kind: OperationKind, command: &OperationCommand, now_
     }
     let id = operations.next_id();
     let surplus = (operations.len() + 1).saturating_sub(OPERATIONS_KEPT);
-    over.iter().take(surplus).for_each(|old| draft.push(Record::RemoveOperation { id: old.id }));
+    for old in over.iter().take(surplus) {
+        draft.push(Record::RemoveOperation { id: old.id });
+    }
     let mut operation = Operation {
         id,
         kind,

@@ -50,14 +50,16 @@ pub(super) fn advance(
         if operation.state == OperationState::Running {
             stop(draft, plan, pace, cx.defaults);
         }
-        (operation.state, operation.reason) = (OperationState::Failed, why);
+        operation.state = OperationState::Failed;
+        operation.reason = why;
         return;
     }
     if must_wait(draft.image(), operation, cx.defaults) {
         return;
     }
     if operation.state == OperationState::Planned {
-        (operation.state, operation.started_ms) = (OperationState::Running, cx.wall_ms);
+        operation.state = OperationState::Running;
+        operation.started_ms = cx.wall_ms;
         throttle::topics(draft, topics(plan), Some(pace.bytes_per_second), cx.defaults);
     }
     match start_moves(draft, plan, pace, cx.defaults) {
@@ -69,7 +71,8 @@ pub(super) fn advance(
         }
         Err(why) => {
             stop(draft, plan, pace, cx.defaults);
-            (operation.state, operation.reason) = (OperationState::Failed, why);
+            operation.state = OperationState::Failed;
+            operation.reason = why;
         }
     }
 }
@@ -112,7 +115,9 @@ fn start_moves(
 /// Elects the preferred leaders where possible.
 fn elect_preferred(draft: &mut Draft, plan: &[Placement], defaults: &Defaults) {
     let mut partitions: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
-    plan.iter().for_each(|at| partitions.entry(&at.topic).or_default().push(at.partition));
+    for at in plan.iter() {
+        partitions.entry(&at.topic).or_default().push(at.partition);
+    }
     let partitions: Vec<(String, Vec<i32>)> =
         partitions.into_iter().map(|(topic, partitions)| (topic.to_owned(), partitions)).collect();
     // Automatic leader rebalancing later covers the replicas that cannot lead yet.

@@ -214,7 +214,7 @@ impl Model {
                 }
                 // ISR members have reached the high watermark.
                 holders.extend(partition.isr.iter());
-                if partition.isr.len() >= min_isr(image, (topic, partition), &self.cluster.defaults) {
+                if partition.isr.len() >= min_isr(image, topic, partition, &self.cluster.defaults) {
                     *holders = partition.isr.iter().copied().collect();
                 }
             }
@@ -246,7 +246,7 @@ impl Model {
         if !elr_enabled(image) {
             assert!(p.elr.is_empty() && !p.isr.is_empty(), "{p:?}");
         } else if !p.elr.is_empty() {
-            let min = min_isr(image, (topic, p), &self.cluster.defaults);
+            let min = min_isr(image, topic, p, &self.cluster.defaults);
             assert!(p.isr.len() < min, "{p:?} needs no eligible replica at a minimum of {min}");
         }
         // Without ELR, a partition keeps its last ISR member regardless of that broker's state.

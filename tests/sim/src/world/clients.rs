@@ -103,11 +103,10 @@ impl Producer {
 
     fn batch(&self, now_ms: i64) -> BytesMut {
         let plain = BatchHeader::new(self.sending.len() as i32, now_ms);
-        let fields = match self.idempotent {
-            true => {
-                BatchHeader { producer_id: self.id, producer_epoch: self.epoch, base_sequence: self.sequence, ..plain }
-            }
-            false => plain,
+        let fields = if self.idempotent {
+            BatchHeader { producer_id: self.id, producer_epoch: self.epoch, base_sequence: self.sequence, ..plain }
+        } else {
+            plain
         };
         fields.encode(&payload::encode(&self.sending))
     }

@@ -60,9 +60,10 @@ impl World {
             || self.mutation == Some(Mutation::SendsMarkersOnce);
         let retry_at = self.now + BACKOFF_US;
         if let Some((_, left)) = self.node(id).process.as_mut().and_then(|p| p.transactions.sending.get_mut(&task)) {
-            match is_done {
-                true => left.remove(&target),
-                false => left.insert(target, retry_at),
+            if is_done {
+                left.remove(&target);
+            } else {
+                left.insert(target, retry_at);
             };
         }
         self.touch(id);

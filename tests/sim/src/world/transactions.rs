@@ -111,9 +111,10 @@ impl World {
         else {
             return self.append_txn(id, call, write, TxnGuard::None);
         };
-        let (guard, request) = match epoch_per_txn {
-            true => (TxnGuard::EpochPerTxn, TxnRequest::Add(write.target.clone())),
-            false => (partition.log().begin_verification(), TxnRequest::Verify(write.target.clone())),
+        let (guard, request) = if epoch_per_txn {
+            (TxnGuard::EpochPerTxn, TxnRequest::Add(write.target.clone()))
+        } else {
+            (partition.log().begin_verification(), TxnRequest::Verify(write.target.clone()))
         };
         if self.mutation == Some(Mutation::SkipsVerification) && !epoch_per_txn {
             return self.append_txn(id, call, write, guard);

@@ -92,11 +92,13 @@ pub async fn create(service: Arc<Applications>, mut call: Call) -> Result<Respon
     refuse(logs_to_cloud_watch, "CloudWatchLoggingOptions", READ_THE_LOG)?;
     let mut tags = Tags::new();
     tags::add(&mut tags, input.tags.into_iter().flatten().map(|tag| (tag.key, tag.value)))?;
-    let (runtime, role) = (configuration::runtime(input.runtime_environment)?, role(input.service_execution_role)?);
+    let runtime = configuration::runtime(input.runtime_environment)?;
+    let role = role(input.service_execution_role)?;
     let mut spec = Spec { runtime, role, ..Spec::default() };
     let code = configure(&service, &mut spec, input.application_configuration.unwrap_or_default()).await?;
     spec.code = code.as_ref().map(|code| code.code(FIRST_JAR));
-    let (id, created_ms) = (format!("{:08x}", rand::random::<u32>()), now_ms());
+    let id = format!("{:08x}", rand::random::<u32>());
+    let created_ms = now_ms();
     let application = Application {
         name: name.clone(),
         id,
@@ -166,7 +168,8 @@ pub async fn update(service: Arc<Applications>, mut call: Call) -> Result<Respon
         {
             return Ok(Err(error));
         }
-        (application.counter, application.allow_non_restored_state) = (number, allow_non_restored_state);
+        application.counter = number;
+        application.allow_non_restored_state = allow_non_restored_state;
         let operation = application.update(spec, restore, now_ms())?;
         code.map(|code| code.install(&service.store.dir(name), number)).transpose()?;
         Ok(Ok(json!({"ApplicationDetail": detail(&call, application), "OperationId": operation.to_string()})))

@@ -80,7 +80,8 @@ impl CodeConfiguration {
         // Beside the applications, so that a rename moves it. The store removes this prefix after a crash.
         let staged = tempfile::Builder::new().prefix(".tmp-").tempdir_in(service.store.dir(""));
         let staged = staged.context("failed to store the jar").map_err(aws_error)?;
-        let (file, mut bytes) = (staged.path().join(STAGED), blob.0.len() as u64);
+        let file = staged.path().join(STAGED);
+        let mut bytes = blob.0.len() as u64;
         if let Some(source) = &source {
             bytes = source.copy_to(&file, MAX_FILE_BYTES).await.map_err(aws_error)?.bytes;
         }
@@ -91,9 +92,10 @@ impl CodeConfiguration {
             }
             Ok(has_main_class(&file))
         };
-        match files::blocking(check).await.map_err(aws_error)? {
-            true => Ok(Some(Received::Jar { staged, bytes, source })),
-            false => Err(invalid_code("The code is not a jar whose manifest has a Main-Class.")),
+        if files::blocking(check).await.map_err(aws_error)? {
+            Ok(Some(Received::Jar { staged, bytes, source }))
+        } else {
+            Err(invalid_code("The code is not a jar whose manifest has a Main-Class."))
         }
     }
 }

@@ -140,14 +140,16 @@ fn custom<T: PartialEq>(
     field: &str,
     given: Option<Type>,
     old: Option<T>,
-    (new, default): (T, T),
+    new: T,
+    default: T,
 ) -> Result<Option<T>, Error> {
     if given.map_or(old.is_some(), |given| given == Type::Custom) {
         return Ok(Some(new));
     }
-    match new == default || Some(new) == old {
-        true => Ok(None),
-        false => Err(Error::invalid_argument(format!("{field} needs the ConfigurationType CUSTOM for these values."))),
+    if new == default || Some(new) == old {
+        Ok(None)
+    } else {
+        Err(Error::invalid_argument(format!("{field} needs the ConfigurationType CUSTOM for these values.")))
     }
 }
 
@@ -196,7 +198,8 @@ impl Flink {
                 "CheckpointConfiguration",
                 input.configuration_type,
                 spec.checkpoints,
-                (new, Checkpoints::default()),
+                new,
+                Checkpoints::default(),
             )?;
         }
         if let Some(input) = self.monitoring_configuration {
@@ -218,7 +221,8 @@ impl Flink {
                 "MonitoringConfiguration",
                 input.configuration_type,
                 spec.monitoring.take(),
-                (new, Monitoring::default()),
+                new,
+                Monitoring::default(),
             )?;
         }
         if let Some(input) = self.parallelism_configuration {
@@ -232,8 +236,7 @@ impl Flink {
                 input.parallelism.or(spec.parallelism).unwrap_or(1),
                 1..=MAX_PARALLELISM,
             )?;
-            spec.parallelism =
-                custom("ParallelismConfiguration", input.configuration_type, spec.parallelism, (new, 1))?;
+            spec.parallelism = custom("ParallelismConfiguration", input.configuration_type, spec.parallelism, new, 1)?;
         }
         Ok(())
     }

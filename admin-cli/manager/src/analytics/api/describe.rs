@@ -65,7 +65,8 @@ fn code(code: &Code) -> Value {
 
 fn flink(spec: &Spec) -> Value {
     let kind = |is_custom| if is_custom { "CUSTOM" } else { "DEFAULT" };
-    let (checkpoints, monitoring) = (spec.checkpoints.unwrap_or_default(), spec.monitoring.clone().unwrap_or_default());
+    let checkpoints = spec.checkpoints.unwrap_or_default();
+    let monitoring = spec.monitoring.clone().unwrap_or_default();
     json!({
         "CheckpointConfigurationDescription": {
             "ConfigurationType": kind(spec.checkpoints.is_some()),

@@ -33,9 +33,10 @@ pub fn aws_error(error: crate::Error) -> Error {
 }
 
 pub fn one_of(field: &str, value: String, allowed: &[&str]) -> Result<String, Error> {
-    match allowed.contains(&value.as_str()) {
-        true => Ok(value),
-        false => Err(Error::invalid_argument(format!("{field} must be {}.", allowed.join(" or ")))),
+    if allowed.contains(&value.as_str()) {
+        Ok(value)
+    } else {
+        Err(Error::invalid_argument(format!("{field} must be {}.", allowed.join(" or "))))
     }
 }
 
@@ -49,9 +50,10 @@ pub fn timestamp(ms: u64) -> Timestamp {
 
 /// Checks the creation time that guards a deletion. Some SDKs send whole seconds.
 pub fn check_created(field: &str, given: Timestamp, created_ms: u64) -> crate::Result<()> {
-    match given.seconds() == timestamp(created_ms).seconds() {
-        true => Ok(()),
-        false => Err(crate::Error::Invalid(format!("{field} is not the resource's creation time; describe it first"))),
+    if given.seconds() == timestamp(created_ms).seconds() {
+        Ok(())
+    } else {
+        Err(crate::Error::Invalid(format!("{field} is not the resource's creation time; describe it first")))
     }
 }
 

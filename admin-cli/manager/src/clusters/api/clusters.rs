@@ -30,7 +30,7 @@ struct Create {
 
 pub fn create(clusters: &Clusters, call: &mut Call) -> Result<Value> {
     let Create { cluster_name, tags, rest } = rest::input(call)?;
-    create_from(clusters, call, (cluster_name, tags), rest.into())
+    create_from(clusters, call, cluster_name, tags, rest.into())
 }
 
 pub fn create_v2(clusters: &Clusters, call: &mut Call) -> Result<Value> {
@@ -40,10 +40,10 @@ pub fn create_v2(clusters: &Clusters, call: &mut Call) -> Result<Value> {
         spec.is_object() && rest.is_empty(),
         "only provisioned clusters are supported: set Provisioned, not Serverless"
     );
-    Ok(merge(create_from(clusters, call, (cluster_name, tags), spec)?, json!({"clusterType": "PROVISIONED"})))
+    Ok(merge(create_from(clusters, call, cluster_name, tags, spec)?, json!({"clusterType": "PROVISIONED"})))
 }
 
-fn create_from(clusters: &Clusters, call: &Call, (name, tags): (String, Tags), spec: Value) -> Result<Value> {
+fn create_from(clusters: &Clusters, call: &Call, name: String, tags: Tags, spec: Value) -> Result<Value> {
     ensure!(name.len() <= MAX_NAME_BYTES, "a cluster name has at most {MAX_NAME_BYTES} characters");
     let spec: Spec =
         serde_json::from_value(spec).map_err(|error| Error::Invalid(format!("invalid request: {error}")))?;
@@ -82,7 +82,8 @@ pub fn delete(clusters: &Clusters, call: &mut Call) -> Result<Value> {
 
 pub fn bootstrap_brokers(clusters: &Clusters, call: &mut Call) -> Result<Value> {
     let cluster = clusters.store.find(call.label("arn"))?;
-    let (name, state) = (&cluster.meta.name, cluster.state());
+    let name = &cluster.meta.name;
+    let state = cluster.state();
     ensure!(
         !matches!(state, "CREATING" | "DELETING" | "FAILED"),
         "cluster {name} is {state}, so it has no bootstrap brokers"

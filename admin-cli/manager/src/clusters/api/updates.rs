@@ -130,7 +130,8 @@ pub fn security(clusters: &Clusters, call: &mut Call) -> Result<Value> {
             replace(&mut sasl.scram, scram);
             replace(&mut sasl.iam, iam);
         }
-        let (encryption, transit) = (&mut spec.encryption_info, encryption_info.encryption_in_transit);
+        let encryption = &mut spec.encryption_info;
+        let transit = encryption_info.encryption_in_transit;
         replace(&mut encryption.encryption_at_rest, encryption_info.encryption_at_rest);
         replace(&mut encryption.encryption_in_transit.client_broker, transit.client_broker);
         replace(&mut encryption.encryption_in_transit.in_cluster, transit.in_cluster);

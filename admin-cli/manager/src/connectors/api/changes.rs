@@ -125,7 +125,8 @@ fn apply(connectors: &Connectors, name: &str, mut setup: Setup, changes: Changes
     if let Some(plugins) = changes.plugins {
         for reference in plugins.iter().map(|plugin| &plugin.custom_plugin) {
             let plugin = connectors.plugins.0.find(&reference.custom_plugin_arn)?;
-            let (name, state) = (&plugin.meta.name, plugin.state());
+            let name = &plugin.meta.name;
+            let state = plugin.state();
             ensure!(state == "ACTIVE", "custom plugin {name} is {state}; it must be ACTIVE");
             ensure!(reference.revision == 1, "custom plugin {name} has only revision 1");
         }
@@ -143,7 +144,8 @@ fn apply(connectors: &Connectors, name: &str, mut setup: Setup, changes: Changes
             changes.worker_configuration.is_none(),
             "set either WorkerConfiguration or UseDefaultWorkerConfiguration"
         );
-        (worker.configuration, worker.settings) = (None, Settings::default());
+        worker.configuration = None;
+        worker.settings = Settings::default();
     }
     if let Some(reference) = changes.worker_configuration {
         let configuration = connectors.worker_configurations.find(&reference.worker_configuration_arn)?;

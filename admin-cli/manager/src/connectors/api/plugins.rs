@@ -65,10 +65,11 @@ pub fn delete(connectors: &Connectors, call: &mut Call) -> Result<Value> {
 }
 
 fn view(plugin: &Plugin) -> Value {
-    let ((bucket_arn, file_key), installed) = (plugin.source.location(), plugin.installed.as_ref());
+    let (bucket_arn, file_key) = plugin.source.location();
+    let installed = plugin.installed.as_ref();
     let object_version = if let Source::S3 { version, .. } = &plugin.source { version.clone() } else { None };
-    let (file, failure) =
-        (installed.and_then(|file| file.as_ref().ok()), installed.and_then(|file| file.as_ref().err()));
+    let file = installed.and_then(|file| file.as_ref().ok());
+    let failure = installed.and_then(|result| result.as_ref().err());
     json!({
         "creationTime": time(plugin.meta.created_ms),
         "customPluginArn": plugin.meta.arn,

@@ -21,7 +21,8 @@ pub fn list(connectors: &Connectors, call: &mut Call) -> Result<Value> {
 
 pub fn log(connectors: &Connectors, call: &mut Call) -> Result<Value> {
     let connector = connectors.store.find(call.label("arn"))?;
-    let (number, redactor) = (rest::number(call, "process")?.unwrap_or(1), connector.redactor());
+    let number = rest::number(call, "process")?.unwrap_or(1);
+    let redactor = connector.redactor();
     ensure!(
         (1..=connector.workers.len()).contains(&number),
         "connector {} has no worker {number}",

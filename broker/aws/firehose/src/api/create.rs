@@ -59,7 +59,8 @@ pub async fn create(firehose: Arc<Firehose>, mut call: Call) -> Result<Response,
     }
     let progress = Progress { stream_id: stream.id.clone(), owner: None, offsets, plan: None, error: None };
     let attempt = || async {
-        let (cluster, progress_key) = (&firehose.cluster, format!("{PROGRESS}{name}"));
+        let cluster = &firehose.cluster;
+        let progress_key = format!("{PROGRESS}{name}");
         let image = cluster.current_image().await;
         if image.documents().get(&stream.key()).is_some() {
             return Err(Error::in_use(format!(

@@ -70,7 +70,8 @@ pub async fn batch(firehose: Arc<Firehose>, mut call: Call) -> Result<Response, 
 
 async fn append(firehose: &Firehose, call: &Call, name: &str, entries: Vec<Entry>) -> Result<Vec<Accepted>, Error> {
     authorize(call, name, Operation::Write)?;
-    let (count, bytes) = (entries.len(), entries.iter().map(|entry| entry.data.0.len()).sum::<usize>());
+    let count = entries.len();
+    let bytes = entries.iter().map(|entry| entry.data.0.len()).sum::<usize>();
     validate::length("records", count, 1..=MAX_RECORDS)?;
     entries.iter().try_for_each(|entry| validate::length("record.data", entry.data.0.len(), 0..=MAX_RECORD_BYTES))?;
     if bytes > MAX_CALL_BYTES {
@@ -81,8 +82,11 @@ async fn append(firehose: &Firehose, call: &Call, name: &str, entries: Vec<Entry
     let topic = direct_put_topic(firehose, call, name).await?;
     let append = |route: Route| {
         let capacity = millrace_records::HEADER_LEN + bytes + count * RECORD_FRAME_BYTES;
-        let (mut batch, now) = (BatchBuilder::with_capacity(capacity), now_ms());
-        entries.iter().for_each(|entry| batch.append(now, None, Some(&entry.data.0)));
+        let mut batch = BatchBuilder::with_capacity(capacity);
+        let now = now_ms();
+        for entry in entries.iter() {
+            batch.append(now, None, Some(&entry.data.0));
+        }
         async move { route.append(batch.finish()).await }
     };
     let unavailable = |error| Error::new("ServiceUnavailableException", format!("{error}")).with_status(503);
@@ -95,7 +99,8 @@ async fn append(firehose: &Firehose, call: &Call, name: &str, entries: Vec<Entry
 }
 
 async fn direct_put_topic(firehose: &Firehose, call: &Call, name: &str) -> Result<Topic, Error> {
-    let (cluster, key) = (&firehose.cluster, format!("{STREAMS}{name}"));
+    let cluster = &firehose.cluster;
+    let key = format!("{STREAMS}{name}");
     if owned_topic(&cluster.image(), &key).is_none() {
         // Another broker may have just created it.
         find(firehose, call, name).await?;

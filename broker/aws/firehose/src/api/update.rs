@@ -40,7 +40,8 @@ pub async fn destination(firehose: Arc<Firehose>, mut call: Call) -> Result<Resp
             }
         };
         stream.destination = firehose.encrypt(&destination, &stream.id)?;
-        (stream.version, stream.updated) = (stream.version + 1, Some(now_ms()));
+        stream.version += 1;
+        stream.updated = Some(now_ms());
         check(&firehose, stream, &destination)
     };
     modify(&firehose, &call, name, update).await?;

@@ -83,7 +83,8 @@ impl Pipeline {
 
     fn check_partitioning(&self, enabled: bool) -> Result<(), String> {
         let uses = |wanted| self.s3.prefix.keys().any(|(source, _)| source == wanted);
-        let (query, lambda) = (uses(KeySource::Query), uses(KeySource::Lambda));
+        let query = uses(KeySource::Query);
+        let lambda = uses(KeySource::Lambda);
         let problem = if self.backup.as_ref().is_some_and(|backup| backup.prefix.keys().next().is_some()) {
             "the Prefix of a backup cannot contain partition keys"
         } else if enabled && !query && !lambda {

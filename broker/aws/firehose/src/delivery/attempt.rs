@@ -94,7 +94,8 @@ impl Attempt<'_> {
 
     async fn back_up(&self, layout: &Layout, buffer: &Buffer, naming: Naming) -> Result<(), Failure> {
         let _memory = self.firehose.memory.reserve(Pool::Local, buffer.weight * COPIES).await;
-        let (records, encoder) = (self.load_source(buffer).await?, layout.clone());
+        let records = self.load_source(buffer).await?;
+        let encoder = layout.clone();
         if records.is_empty() {
             return Ok(());
         }
@@ -112,7 +113,9 @@ impl Attempt<'_> {
 
         let is_conversion = matches!(self.planned.target, Target::S3(Some(_)));
         let conversion = if is_conversion { self.firehose.conversions.acquire().await.ok() } else { None };
-        let (pipeline, schema, names) = (self.planned.clone(), self.plan.schema.clone(), naming.clone());
+        let pipeline = self.planned.clone();
+        let schema = self.plan.schema.clone();
+        let names = naming.clone();
         let Output { data, errors, records, delivered, failed } =
             blocking(move || objects::build(&pipeline, &names, schema.as_deref(), input)).await??;
         drop(conversion);
@@ -140,10 +143,13 @@ impl Attempt<'_> {
     }
 
     async fn load_source(&self, buffer: &Buffer) -> Result<Vec<Record>, Failure> {
-        let (topic, mut records) = (Topic::source_of(&self.firehose.cluster, self.stream)?, Vec::new());
+        let topic = Topic::source_of(&self.firehose.cluster, self.stream)?;
+        let mut records = Vec::new();
         let mut reader = RangeReader::new(&topic, std::slice::from_ref(buffer));
         while let Some((partition, stored)) = reader.next().await? {
-            stored.into_iter().for_each(|stored| unpack(self.stream, partition, stored, &mut records));
+            for stored in stored {
+                unpack(self.stream, partition, stored, &mut records);
+            }
         }
         Ok(records)
     }
@@ -156,7 +162,8 @@ impl Attempt<'_> {
         };
         let topic =
             Topic { cluster: self.firehose.cluster.clone(), id: staged.topic.parse().map_err(Failure::internal)? };
-        let (mut reader, mut records) = (RangeReader::new(&topic, std::slice::from_ref(buffer)), Vec::new());
+        let mut reader = RangeReader::new(&topic, std::slice::from_ref(buffer));
+        let mut records = Vec::new();
         while let Some((_, stored)) = reader.next().await? {
             for stored in stored {
                 records.push(staging::decode(stored)?);
@@ -207,8 +214,9 @@ impl Attempt<'_> {
                 let record = &records[*position];
                 record.clone().into_error(failure, task.attempts, endpoint.error_details(&self.stream.id, record))
             };
-            let (errors, layout, error_type) =
-                (rejected.iter().map(error).collect(), self.current.s3.clone(), endpoint.error_type());
+            let errors = rejected.iter().map(error).collect();
+            let layout = self.current.s3.clone();
+            let error_type = endpoint.error_type();
             // Another attempt may reject other records, so it must not replace this object.
             let naming = Naming { seed: uuid::Uuid::new_v4().to_string(), ..naming };
             let object = blocking(move || layout.errors(&naming, error_type, errors)).await??;
@@ -227,7 +235,8 @@ impl Attempt<'_> {
         records: &[Record],
         memory: &mut Reservation<'_>,
     ) -> BTreeMap<usize, Arc<Failure>> {
-        let (mut failures, mut first) = (BTreeMap::new(), 0);
+        let mut failures = BTreeMap::new();
+        let mut first = 0;
         for run in runs(records, MAX_REQUEST_RECORDS, self.current.buffer_bytes) {
             let response = endpoint.send(&self.firehose.outbound, (&self.stream.arn, &self.stream.id), run);
             match memory.wait_for(response, &self.stats.is_endpoint_slow).await.flatten() {
@@ -237,8 +246,8 @@ impl Attempt<'_> {
                     failures.extend(failed.into_iter().map(|(index, failure)| (first + index, Arc::new(failure))));
                 }
                 Err(failure) => {
-                    let (end, failure) =
-                        (if failure.retriable { records.len() } else { first + run.len() }, Arc::new(failure));
+                    let end = if failure.retriable { records.len() } else { first + run.len() };
+                    let failure = Arc::new(failure);
                     failures.extend((first..end).map(|position| (position, failure.clone())));
                     if failure.retriable {
                         break;

@@ -36,7 +36,9 @@ pub fn build(
     schema: Option<&str>,
     input: Vec<Processed>,
 ) -> Result<Output, Failure> {
-    let (mut partitions, mut unprocessed, mut unconverted) = (BTreeMap::<_, Vec<_>>::new(), Vec::new(), Vec::new());
+    let mut partitions = BTreeMap::<_, Vec<_>>::new();
+    let mut unprocessed = Vec::new();
+    let mut unconverted = Vec::new();
     let mut excess = Vec::new();
     for processed in input {
         match processed {
@@ -51,7 +53,8 @@ pub fn build(
             Processed::Failed(record) => unprocessed.push(record),
         }
     }
-    let (layout, mut output) = (&pipeline.s3, Output::default());
+    let layout = &pipeline.s3;
+    let mut output = Output::default();
     for (keys, mut records) in partitions {
         let object = match &pipeline.target {
             Target::Endpoint(_) => {

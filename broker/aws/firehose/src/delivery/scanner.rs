@@ -73,7 +73,9 @@ impl Scanner {
     ) -> Result<(), ClusterError> {
         let from = self.positions.get(&partition).copied().unwrap_or_default();
         let fetched = topic.read(partition, from).await?;
-        let (mut position, mut records, full) = (from, Vec::new(), self.cutter.full.len());
+        let mut position = from;
+        let mut records = Vec::new();
+        let full = self.cutter.full.len();
         for stored in fetched.records {
             let next = stored.offset + 1;
             records.clear();

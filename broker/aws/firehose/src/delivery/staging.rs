@@ -86,7 +86,8 @@ pub async fn stage(
     buffers: &[Buffer],
     stats: &Stats,
 ) -> Result<(Staged, Option<Failure>), Failure> {
-    let (source, topic) = (Topic::source_of(&firehose.cluster, stream)?, staging_topic(firehose, stream).await?);
+    let source = Topic::source_of(&firehose.cluster, stream)?;
+    let topic = staging_topic(firehose, stream).await?;
     let weight: usize = buffers.iter().map(|buffer| buffer.weight).sum();
     let expansion = if pipeline.processors.unpacking.gzip { GZIP_EXPANSION } else { EXPANSION };
     let pool = match pipeline.processors.lambda {
@@ -102,7 +103,9 @@ pub async fn stage(
     let mut reader = RangeReader::new(&source, buffers);
     while let Some((partition, stored)) = reader.next().await? {
         let mut records = Vec::new();
-        stored.into_iter().for_each(|stored| unpack(stream, partition, stored, &mut records));
+        for stored in stored {
+            unpack(stream, partition, stored, &mut records);
+        }
         stager.unpack(records.into()).await?;
     }
     stager.step().await?;
@@ -112,7 +115,8 @@ pub async fn stage(
 
 /// Creates the topic when it is first needed.
 async fn staging_topic(firehose: &Firehose, stream: &DeliveryStream) -> Result<Topic, Failure> {
-    let (cluster, key) = (&firehose.cluster, stream.staging_key());
+    let cluster = &firehose.cluster;
+    let key = stream.staging_key();
     if owned_topic(&cluster.image(), &key).is_none() {
         let create_topic = Some(cluster.new_topic(&stream.topic_name("staging"), 1, &TOPIC_CONFIGS));
         cluster.alter(vec![DocumentChange { create_topic, ..put(&key, ABSENT, &json!({}))? }]).await?;
@@ -124,7 +128,8 @@ impl Stager<'_> {
     /// Unpacks only as many records at a time as fill a step, because each can expand a thousandfold.
     async fn unpack(&mut self, mut queue: VecDeque<Record>) -> Result<(), Failure> {
         while !queue.is_empty() {
-            let (pipeline, (mut input, mut weight)) = (self.pipeline.clone(), std::mem::take(&mut self.input));
+            let pipeline = self.pipeline.clone();
+            let (mut input, mut weight) = std::mem::take(&mut self.input);
             let work = move || {
                 let mut failed = Vec::new();
                 while weight < STEP_BYTES
@@ -194,8 +199,11 @@ impl Stager<'_> {
         let limits = Limits::of(self.pipeline, &self.firehose.memory);
         let limits = Limits { data_bytes: limits.data_bytes + limits.data_bytes / 4, ..limits };
         for run in runs(&records, usize::MAX, BATCH_BYTES) {
-            let (mut batch, now) = (BatchBuilder::new(), now_ms());
-            run.iter().for_each(|record| batch.append(now, Some(&record.key), Some(&record.data)));
+            let mut batch = BatchBuilder::new();
+            let now = now_ms();
+            for record in run.iter() {
+                batch.append(now, Some(&record.key), Some(&record.data));
+            }
             let batch = &batch.finish();
             let append = |route: Route| async move {
                 route.append(batch.clone()).await.map_err(|error| ClusterError::Retriable(error.to_string()))

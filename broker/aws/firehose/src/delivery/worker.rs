@@ -158,7 +158,8 @@ impl Worker {
         let mut staged = None;
         if pipeline.processors.need_staging() {
             let (output, failure) = stage(&self.firehose, stream, pipeline, &self.due, &self.stats).await?;
-            (staged, self.setback) = (Some(output), failure.or(self.setback.take()));
+            staged = Some(output);
+            self.setback = failure.or(self.setback.take());
         }
         self.progress.plan = Some(Plan {
             id: uuid::Uuid::new_v4().simple().to_string(),
@@ -168,7 +169,8 @@ impl Worker {
             staged,
             schema,
         });
-        (self.tasks, self.is_retry) = (Tasks::new(), false);
+        self.tasks = Tasks::new();
+        self.is_retry = false;
         self.save().await
     }
 
@@ -182,7 +184,8 @@ impl Worker {
         let planned =
             if plan.version == stream.version { pipeline.clone() } else { Arc::new(self.planned(plan, stream)?) };
         let is_retry = std::mem::replace(&mut self.is_retry, true);
-        let (firehose, stats) = (&*self.firehose, &*self.stats);
+        let firehose = &*self.firehose;
+        let stats = &*self.stats;
         let attempt = Attempt { firehose, stream, stats, plan, planned: &planned, current: pipeline, is_retry };
         attempt.run(&mut self.tasks).await?;
         self.commit(stream).await

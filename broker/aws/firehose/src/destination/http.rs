@@ -26,7 +26,8 @@ pub struct Http {
 
 impl Http {
     pub fn new(members: &Value) -> Result<Http, String> {
-        let (endpoint, request) = (&members["EndpointConfiguration"], &members["RequestConfiguration"]);
+        let endpoint = &members["EndpointConfiguration"];
+        let request = &members["RequestConfiguration"];
         let compression = Compression::from_name(request.text("ContentEncoding"));
         let attribute = |it: &Value| (it.text("AttributeName").to_owned(), it["AttributeValue"].clone());
         let attributes: Map<_, _> = request.list("CommonAttributes").iter().map(attribute).collect();
@@ -48,7 +49,9 @@ impl Http {
         let identity = [("x-amz-firehose-request-id", request_id.as_str()), ("x-amz-firehose-source-arn", arn)];
         let mut headers = headers(&identity).map_err(Failure::internal)?;
         headers.extend(self.headers.clone());
-        let (compression, records, body_id) = (self.compression, records.to_vec(), request_id.clone());
+        let compression = self.compression;
+        let records = records.to_vec();
+        let body_id = request_id.clone();
         let body = blocking(move || compression.compress(body(&body_id, &records), "")).await?;
         let post = Post {
             service: "HttpEndpoint",

@@ -117,7 +117,9 @@ impl OpenSearch {
         stream_id: &str,
         records: &[Record],
     ) -> Result<Vec<(usize, Failure)>, Failure> {
-        let (mut body, mut sent, mut failed) = (Vec::new(), Vec::new(), Vec::new());
+        let mut body = Vec::new();
+        let mut sent = Vec::new();
+        let mut failed = Vec::new();
         for (index, record) in records.iter().enumerate() {
             match document(&record.data) {
                 Ok(document) => {

@@ -54,7 +54,8 @@ impl Splunk {
             let invalid = || Failure::new("Splunk.InvalidResponse", "the response is not that of a collector");
             return if accepted["code"] == 0 { Ok(()) } else { Err(invalid()) };
         };
-        let (deadline, mut pause) = (Instant::now() + self.ack_timeout, FIRST_ACK_POLL);
+        let deadline = Instant::now() + self.ack_timeout;
+        let mut pause = FIRST_ACK_POLL;
         while Instant::now() < deadline {
             sleep(pause).await;
             let status = self.post(outbound, &channel, "ack", json!({ "acks": [ack] }).to_string().into()).await?;
@@ -80,7 +81,8 @@ impl Splunk {
             max_response_bytes: MAX_RESPONSE_BYTES,
         };
         let response = outbound.post(post).await?;
-        let (json, returned) = (response.json(), format!("the collector returned {}", response.summary()));
+        let json = response.json();
+        let returned = format!("the collector returned {}", response.summary());
         match (response.status, json["code"].as_u64()) {
             (StatusCode::OK, _) => Ok(json),
             (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, _) => Err(Failure::new("Splunk.InvalidToken", returned)),

@@ -10,7 +10,8 @@ const OPTIONS: &str = r"^(?:[A-Za-z0-9_.,\s]|'(?:[^'\\\x00]|\\[^'\x00])*')*$";
 pub fn identifiers(member: &str, text: &str, separator: char) -> Result<String, String> {
     let pattern = Regex::new(&format!("^{IDENTIFIER}")).map_err(|error| error.to_string())?;
     let invalid = || format!("{member} must be identifiers separated by {separator:?}; double-quote unusual ones");
-    let (mut quoted, mut rest) = (Vec::new(), Some(text));
+    let mut quoted = Vec::new();
+    let mut rest = Some(text);
     while let Some(text) = rest {
         let found = pattern.captures(text).ok_or_else(invalid)?;
         let name = found.get(1).map_or_else(|| found[2].to_lowercase(), |name| name.as_str().to_owned());
@@ -30,11 +31,10 @@ pub fn literal(text: &str) -> String {
 /// Checks `CopyOptions`, which are SQL. One final semicolon is dropped.
 pub fn options(text: &str) -> Result<&str, String> {
     let text = text.trim().strip_suffix(';').unwrap_or(text).trim();
-    match Regex::new(OPTIONS).is_ok_and(|pattern| pattern.is_match(text)) {
-        true => Ok(text),
-        false => {
-            Err("CopyOptions may contain only words, numbers and 'literals'; write a quote in a literal as ''".into())
-        }
+    if Regex::new(OPTIONS).is_ok_and(|pattern| pattern.is_match(text)) {
+        Ok(text)
+    } else {
+        Err("CopyOptions may contain only words, numbers and 'literals'; write a quote in a literal as ''".into())
     }
 }
 

@@ -69,7 +69,8 @@ impl Compression {
             }
             Compression::HadoopSnappy => {
                 // Each block: uncompressed length, compressed length (both u32, big-endian), raw Snappy.
-                let (mut out, mut encoder) = (Vec::new(), snap::raw::Encoder::new());
+                let mut out = Vec::new();
+                let mut encoder = snap::raw::Encoder::new();
                 for block in data.chunks(HADOOP_BLOCK_BYTES) {
                     let compressed = encoder.compress_vec(block)?;
                     out.extend([block.len(), compressed.len()].map(|length| (length as u32).to_be_bytes()).concat());

@@ -99,7 +99,8 @@ impl Layout {
         let error_type = error_type.unwrap_or_default();
         let identity: Vec<&str> =
             [&naming.seed, error_type].into_iter().chain(keys.iter().map(String::as_str)).collect();
-        let (id, time) = (derived_uuid(&identity).to_string(), zoned(naming.time, &self.zone));
+        let id = derived_uuid(&identity).to_string();
+        let time = zoned(naming.time, &self.zone);
         let prefix = prefix.evaluate(&Values { time: &time, seed: &id, error_type, keys });
         format!("{prefix}{}-{}-{id}", self.stem, time.strftime("%Y-%m-%d-%H-%M-%S"))
     }

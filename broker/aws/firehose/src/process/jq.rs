@@ -48,7 +48,8 @@ impl Query {
         }
         let invalid = || format!("{code:?} is not a valid jq expression; an example is {{id: .customer.id}}");
         growth(&jaq_core::load::parse(code, |parser| parser.term()).ok_or_else(invalid)?, 0)?;
-        let (program, arena) = (format!("{PRELUDE} {code}"), Arena::default());
+        let program = format!("{PRELUDE} {code}");
+        let arena = Arena::default();
         let loader = Loader::new(jaq_core::defs().chain(jaq_std::defs()).chain(jaq_json::defs()));
         let modules = loader.load(&arena, File { code: program.as_str(), path: () }).map_err(|_| invalid())?;
         let functions = jaq_core::funs().chain(jaq_std::funs()).chain(jaq_json::funs());

@@ -116,13 +116,15 @@ impl Lambda {
         source: &dyn EventSource,
         records: &[Record],
     ) -> (Vec<Transformed>, Option<Failure>) {
-        let (mut attempts, mut backoff) = (1, FIRST_BACKOFF);
+        let mut attempts = 1;
+        let mut backoff = FIRST_BACKOFF;
         let output = loop {
             match self.invoke(outbound, source, records).await {
                 Err(failure) if failure.retriable && attempts <= self.retries => tokio::time::sleep(backoff).await,
                 output => break output,
             }
-            (attempts, backoff) = (attempts + 1, MAX_BACKOFF.min(backoff * 2));
+            attempts += 1;
+            backoff = MAX_BACKOFF.min(backoff * 2);
         };
         let mut by_id: HashMap<&str, Vec<&OutputRecord>> = HashMap::new();
         for returned in output.iter().flat_map(|output| &output.records) {

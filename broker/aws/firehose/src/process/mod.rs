@@ -38,9 +38,11 @@ pub struct Processors {
 impl Processors {
     /// Reads a `ProcessingConfiguration`.
     pub fn new(configuration: &Value) -> Result<Processors, String> {
-        let (mut processors, mut seen) = (Processors::default(), BTreeSet::new());
+        let mut processors = Processors::default();
+        let mut seen = BTreeSet::new();
         for processor in configuration.list("Processors").iter().filter(|_| configuration["Enabled"] == true) {
-            let (kind, parameters) = (processor.text("Type"), Parameters::of(processor));
+            let kind = processor.text("Type");
+            let parameters = Parameters::of(processor);
             if !seen.insert(kind) {
                 return Err(format!("the processor {kind} is listed twice"));
             }

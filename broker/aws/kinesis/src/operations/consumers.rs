@@ -70,7 +70,8 @@ impl Input {
         let consumer = match (&self.consumer_arn, &self.consumer_name) {
             (Some(arn), _) => ConsumerRef::parse(arn)?,
             (None, Some(name)) => {
-                let (stream, name) = (self.stream.name()?, names::check("consumerName", name)?);
+                let stream = self.stream.name()?;
+                let name = names::check("consumerName", name)?;
                 let view = kinesis.current(stream).await.ok();
                 ConsumerRef::of(
                     stream,

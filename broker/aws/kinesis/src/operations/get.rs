@@ -40,7 +40,8 @@ pub async fn get_shard_iterator(kinesis: Arc<Kinesis>, mut call: Call) -> Result
     let name = input.stream.authorize(&call, Operation::Read)?;
     let shard = names::shard_id("shardId", &input.shard_id)?;
     let view = kinesis.local(name, |view| view.retained(shard).map(drop)).await?;
-    let (kind, sequence_number) = (input.shard_iterator_type, input.starting_sequence_number);
+    let kind = input.shard_iterator_type;
+    let sequence_number = input.starting_sequence_number;
     let cursor =
         Cursor::at(&kinesis, &view, shard, &Position { kind, sequence_number, timestamp: input.timestamp }).await?;
     stop_dry_run(input.dry_run)?;
@@ -85,18 +86,21 @@ pub async fn get_records(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Respon
     let limit = validate::number("limit", input.limit.unwrap_or(MAX_RECORDS as i64), 1..=MAX_RECORDS as i64)? as usize;
     let mut cursor = parse_iterator(&input.shard_iterator)?;
     StreamRef { name: Some(cursor.stream.clone()), arn: input.stream_arn }.authorize(&call, Operation::Read)?;
-    let (mut view, is_rate_limited) = (cursor.view(&kinesis).await?, (kinesis.is_rate_limited)());
+    let mut view = cursor.view(&kinesis).await?;
+    let is_rate_limited = (kinesis.is_rate_limited)();
     stop_dry_run(input.dry_run)?;
     if is_rate_limited && !view.traffic(cursor.shard, |traffic| traffic.admit_read(Instant::now())) {
         return Err(view.throughput_exceeded(cursor.shard));
     }
-    let (start, mut page) = (cursor.clone(), Page::default());
+    let start = cursor.clone();
+    let mut page = Page::default();
     view = cursor.read(&kinesis, &mut page, limit, (FIRST_FETCH_BYTES.min(limit << 12), Duration::ZERO)).await?;
     if page.bytes > FIRST_FETCH_BYTES || (page.has_more && page.records.len() < limit) {
         // A large response: read again once there is memory for the size that these records suggest.
         let record_bytes = page.bytes / page.records.len().max(1) + RECORD_OVERHEAD;
         let max_bytes = (record_bytes * if page.has_more { limit } else { page.records.len() }).min(MAX_RECORD_BYTES);
-        (cursor, page) = (start, Page::default());
+        cursor = start;
+        page = Page::default();
         call.reserve(max_bytes * 2).await?;
         view = cursor.read(&kinesis, &mut page, limit, (max_bytes, Duration::ZERO)).await?;
     }

@@ -104,7 +104,8 @@ pub fn parse_arn(arn: &str) -> Result<(&str, Option<ConsumerRef>), Error> {
         Location::resource("kinesis", arn).and_then(|resource| resource.strip_prefix("stream/")).ok_or_else(invalid)?;
     let Some((stream, consumer)) = path.split_once("/consumer/") else { return Ok((check("streamARN", path)?, None)) };
     let (name, created) = consumer.split_once(':').ok_or_else(invalid)?;
-    let (name, created) = (check("consumerARN", name)?.to_owned(), created.parse().map_err(|_| invalid())?);
+    let name = check("consumerARN", name)?.to_owned();
+    let created = created.parse().map_err(|_| invalid())?;
     Ok((stream, Some(ConsumerRef { stream: check("consumerARN", stream)?.to_owned(), name, created })))
 }
 

@@ -86,7 +86,8 @@ impl Entry {
     /// Returns the hash key.
     fn validate(&self, view: &View) -> Result<u128, Error> {
         validate::length("partitionKey", self.partition_key.chars().count(), 1..=MAX_KEY_CHARS)?;
-        let (size, limit) = (self.size(), view.max_record_kib << 10);
+        let size = self.size();
+        let limit = view.max_record_kib << 10;
         if size > limit {
             return Err(Error::validation(format!(
                 "A record has {size} bytes with its partition key, and stream {} allows {limit}; UpdateMaxRecordSize raises the limit to at most 10 MiB.",
@@ -141,11 +142,10 @@ async fn put(kinesis: &Kinesis, name: &str, entries: &[Entry], dry_run: Option<b
         return Err(Error::invalid_argument("The records of one call must not exceed 10 MiB; send fewer."));
     }
     stop_dry_run(dry_run)?;
-    let mut outcomes: Vec<Option<Outcome>> = match (kinesis.is_rate_limited)() {
-        true => {
-            entries.iter().zip(&hashes).map(|(entry, hash)| throttle(&view, *hash, entry.size()).map(Err)).collect()
-        }
-        false => vec![None; entries.len()],
+    let mut outcomes: Vec<Option<Outcome>> = if (kinesis.is_rate_limited)() {
+        entries.iter().zip(&hashes).map(|(entry, hash)| throttle(&view, *hash, entry.size()).map(Err)).collect()
+    } else {
+        vec![None; entries.len()]
     };
     let mut retries = kinesis.cluster.retries();
     let failure = loop {

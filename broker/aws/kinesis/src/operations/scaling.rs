@@ -50,12 +50,10 @@ struct UpdateOutput<'a> {
 }
 
 fn check_provisioned(view: &View) -> Result<(), Error> {
-    match view.on_demand {
-        true => Err(Error::validation(format!(
-            "Stream {} is ON_DEMAND; change it with UpdateStreamMode first.",
-            view.name()
-        ))),
-        false => Ok(()),
+    if view.on_demand {
+        Err(Error::validation(format!("Stream {} is ON_DEMAND; change it with UpdateStreamMode first.", view.name())))
+    } else {
+        Ok(())
     }
 }
 
@@ -89,7 +87,8 @@ pub async fn merge(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Er
     let first = shard_id("shardToMerge", &input.shard_to_merge)?;
     let second = shard_id("adjacentShardToMerge", &input.adjacent_shard_to_merge)?;
     let target = |view: &View| {
-        let (a, b) = (open_shard(view, first)?, open_shard(view, second)?);
+        let a = open_shard(view, first)?;
+        let b = open_shard(view, second)?;
         let boundary = a.low.max(b.low);
         if a.high.min(b.high).checked_add(1) != Some(boundary) {
             return Err(Error::invalid_argument(format!("{first} and {second} of stream {name} are not adjacent.")));
@@ -109,7 +108,8 @@ pub async fn update_count(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Respo
     let target = |view: &View| {
         check_provisioned(view)?;
         let current = view.open_shards().len();
-        let (least, most) = (current.div_ceil(2), current * 2);
+        let least = current.div_ceil(2);
+        let most = current * 2;
         if !(least..=most).contains(&target_shard_count) {
             let why = format!(
                 "One call can halve or double the {current} open shards; choose a count from {least} to {most}."

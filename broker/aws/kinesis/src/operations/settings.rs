@@ -40,19 +40,15 @@ struct Input {
 }
 
 pub async fn increase_retention(kinesis: Arc<Kinesis>, call: Call) -> Result<Response, Error> {
-    set_retention(&kinesis, call, (Ordering::Less, "DecreaseStreamRetentionPeriod")).await
+    set_retention(&kinesis, call, Ordering::Less, "DecreaseStreamRetentionPeriod").await
 }
 
 pub async fn decrease_retention(kinesis: Arc<Kinesis>, call: Call) -> Result<Response, Error> {
-    set_retention(&kinesis, call, (Ordering::Greater, "IncreaseStreamRetentionPeriod")).await
+    set_retention(&kinesis, call, Ordering::Greater, "IncreaseStreamRetentionPeriod").await
 }
 
 /// A change in the direction `refused` needs the operation `instead`.
-async fn set_retention(
-    kinesis: &Kinesis,
-    mut call: Call,
-    (refused, instead): (Ordering, &str),
-) -> Result<Response, Error> {
+async fn set_retention(kinesis: &Kinesis, mut call: Call, refused: Ordering, instead: &str) -> Result<Response, Error> {
     let input: Input = call.input()?;
     let name = input.stream.authorize(&call, Operation::AlterConfigs)?;
     let hours = validate::required("retentionPeriodHours", input.retention_period_hours)?;

@@ -92,8 +92,8 @@ impl Input {
                     return Err(Error::invalid_argument(why));
                 }
             };
-        let (stream, created) =
-            (self.stream.name()?.to_owned(), self.stream_creation_timestamp.map(Timestamp::seconds));
+        let stream = self.stream.name()?.to_owned();
+        let created = self.stream_creation_timestamp.map(Timestamp::seconds);
         Ok(Listing { stream, created, after: after.unwrap_or_default(), time_ms, and_later })
     }
 }

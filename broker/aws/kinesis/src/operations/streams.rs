@@ -76,7 +76,8 @@ pub async fn create(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, E
     let layout = stream.layout();
     call.charge_partitions(layout.shards.len())?;
     // One batch holds a whole call, with the overhead of its records.
-    let (retention, max_batch) = ((24 * HOUR_MS).to_string(), (MAX_RECORD_BYTES + (64 << 10)).to_string());
+    let retention = (24 * HOUR_MS).to_string();
+    let max_batch = (MAX_RECORD_BYTES + (64 << 10)).to_string();
     let configs = [
         ("cleanup.policy", "delete"),
         ("max.message.bytes", &max_batch),
@@ -193,7 +194,8 @@ struct ShardPage {
 pub async fn describe(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
     let input: DescribeInput = call.input()?;
     let view = kinesis.current(input.stream.authorize(&call, Operation::Describe)?).await?;
-    let (after, horizon) = (input.exclusive_start_shard_id.unwrap_or_default(), view.horizon_ms());
+    let after = input.exclusive_start_shard_id.unwrap_or_default();
+    let horizon = view.horizon_ms();
     let listed =
         view.shards.iter().filter(|shard| shard.closed_ms() > horizon && ShardId(shard.id).to_string() > after);
     let (shards, has_more_shards) =
@@ -249,7 +251,7 @@ pub async fn list(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Err
         let listed = kinesis.all(&image).filter(|view| view.name() > after.as_str() && is_visible(view.name()));
         paging::page(listed.map(|view| summary(&call, &view)), page_size(input.limit)?)
     };
-    let stream_names = Vec::from_iter(stream_summaries.iter().map(|summary| summary.stream_name.clone()));
+    let stream_names: Vec<_> = stream_summaries.iter().map(|summary| summary.stream_name.clone()).collect();
     let next_token = stream_names.last().filter(|_| has_more_streams).map(paging::token);
     call.reply(&ListOutput { stream_names, has_more_streams, next_token, stream_summaries })
 }

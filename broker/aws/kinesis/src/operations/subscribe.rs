@@ -76,7 +76,8 @@ pub async fn subscribe(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response
     let lease = view.parsed.local.subscriptions.acquire(&consumer.name, shard.0).ok_or_else(|| {
         Error::in_use(format!("Consumer {} subscribed to {shard} less than 5 seconds ago.", consumer.name))
     })?;
-    let (ends, rate) = (Instant::now() + LIFETIME, TokenBucket::for_reads());
+    let ends = Instant::now() + LIFETIME;
+    let rate = TokenBucket::for_reads();
     let subscription = Subscription {
         kinesis,
         consumer,
@@ -102,7 +103,8 @@ impl Subscription {
     async fn next(&mut self) -> Option<Result<Event, Error>> {
         self.reserved = None;
         let left = self.ends.checked_duration_since(Instant::now())?;
-        let (stop, replaced) = (self.kinesis.stop.clone(), self.lease.replaced.clone());
+        let stop = self.kinesis.stop.clone();
+        let replaced = self.lease.replaced.clone();
         tokio::select! {
             biased;
             () = stop.cancelled() => None,
@@ -116,7 +118,8 @@ impl Subscription {
         if is_rate_limited {
             sleep(self.rate.take(0, Instant::now())).await;
         }
-        let (mut page, wait) = (Page::default(), std::mem::replace(&mut self.wait, HEARTBEAT).min(left));
+        let mut page = Page::default();
+        let wait = std::mem::replace(&mut self.wait, HEARTBEAT).min(left);
         let start = self.cursor.clone();
         let mut view = self.read(&mut page, MAX_RECORDS, wait).await?;
         if let Some(limit) = self.reserve(&mut page).await {
@@ -140,7 +143,8 @@ impl Subscription {
     /// Reserves memory for the page. If there is none, empties the page and returns how many records to send instead.
     async fn reserve(&mut self, page: &mut Page) -> Option<usize> {
         let memory = &self.kinesis.event_memory;
-        let (mut bytes, mut ends) = (0, Vec::new());
+        let mut bytes = 0;
+        let mut ends = Vec::new();
         for record in &page.records {
             bytes += record.encoded_bytes();
             ends.push(bytes);
@@ -165,7 +169,8 @@ impl Subscription {
 
     /// Starts again when the stream changes, because its shard may have closed, or the consumer may be gone.
     async fn read(&mut self, page: &mut Page, limit: usize, wait: Duration) -> Result<View, Error> {
-        let (mut images, key) = (self.kinesis.cluster.images(), document_key(&self.cursor.stream));
+        let mut images = self.kinesis.cluster.images();
+        let key = document_key(&self.cursor.stream);
         loop {
             let view = self.cursor.view(&self.kinesis).await?;
             self.consumer.find(&view)?;

@@ -84,7 +84,8 @@ impl Route {
         abandoned: fn(String) -> ClusterError,
         request: impl for<'a> FnOnce(Leader<'a>) -> BoxFuture<'a, T>,
     ) -> Result<T, ClusterError> {
-        let (topic, partition) = (&*self.topic.name, self.partition);
+        let topic = &*self.topic.name;
+        let partition = self.partition;
         let mut images = self.pool.node.images();
         let state = self.topic.partition(partition);
         let broker = state.and_then(|state| images.borrow().broker(state.leader).cloned());

@@ -97,7 +97,7 @@ impl Session {
         let mut entries = storage.select_within(self.selector, from..end, self.max_fragments).await?;
         // Of the fragments that a producer has sent again, the last remains. A live playlist cannot withdraw one.
         if (self.mode, self.selector.clock) == (PlaybackMode::OnDemand, Clock::ProducerTimestamp) {
-            let last = BTreeMap::from_iter(entries.iter().map(|entry| (entry.producer_ms, entry.offset)));
+            let last: BTreeMap<_, _> = entries.iter().map(|entry| (entry.producer_ms, entry.offset)).collect();
             entries.retain(|entry| last[&entry.producer_ms] == entry.offset);
         }
         let is_final = match self.mode {

@@ -73,7 +73,9 @@ pub fn write(id: u32, body: &[u8]) -> Vec<u8> {
 
 /// Passes each element within `element` to `visit`, in document order.
 pub fn visit(element: &[u8], mut visit: impl FnMut(MatroskaSpec)) -> Result<(), MediaError> {
-    let (mut decoder, mut input, mut depth) = (TagDecoder::<MatroskaSpec>::new(&[]), BytesMut::from(element), 0_usize);
+    let mut decoder = TagDecoder::<MatroskaSpec>::new(&[]);
+    let mut input = BytesMut::from(element);
+    let mut depth = 0_usize;
     decoder.allow_errors(&[AllowableErrors::InvalidTagIds, AllowableErrors::HierarchyProblems]);
     decoder.set_max_allowable_tag_size(Some(element.len()));
     while let Some(found) = decoder.decode_eof(&mut input).map_err(|error| invalid(error.to_string()))? {

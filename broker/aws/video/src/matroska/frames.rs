@@ -38,7 +38,8 @@ pub struct Cluster {
 impl Cluster {
     /// Reads a header and a cluster that begins at `cluster_start`. The frames are slices of `bytes`.
     pub fn read(bytes: &Bytes, cluster_start: usize) -> Result<Cluster, MediaError> {
-        let (mut parser, mut collector) = (Parser::default(), ClusterCollector::default());
+        let mut parser = Parser::default();
+        let mut collector = ClusterCollector::default();
         for piece in bytes.chunks(PUSH_BYTES) {
             parser.push(piece);
             while let Some(event) = parser.next_event()? {
@@ -77,12 +78,15 @@ impl ClusterCollector {
     /// `data` replaces the collected data.
     fn into_cluster(self, data: Option<Bytes>) -> Result<Cluster, MediaError> {
         let header = self.header.ok_or_else(|| invalid("there is no Cluster"))?;
-        let (data, mut frames, mut blocks) = (data.unwrap_or_else(|| self.data.into()), Vec::new(), Vec::new());
+        let data = data.unwrap_or_else(|| self.data.into());
+        let mut frames = Vec::new();
+        let mut blocks = Vec::new();
         for block in &self.blocks {
             frames.extend(block.split(&header, &data)?);
             let Block { track, timestamp_ns, is_keyframe, .. } = *block;
             let bytes = data.get(block.element.clone()).ok_or_else(|| invalid("a block exceeds its Cluster"))?;
-            let (bytes, timestamp_at) = (data.slice_ref(bytes), block.timestamp_at - block.element.start);
+            let bytes = data.slice_ref(bytes);
+            let timestamp_at = block.timestamp_at - block.element.start;
             blocks.push(BlockElement { track, timestamp_ns, is_keyframe, bytes, timestamp_at });
         }
         Ok(Cluster { header, timestamp_ns: self.timestamp_ns, frames, blocks })

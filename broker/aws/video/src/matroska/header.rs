@@ -44,7 +44,8 @@ pub struct Track {
 
 impl Header {
     pub(super) fn read(ebml: &[u8], info: &[u8], tracks: &[u8]) -> Result<Header, MediaError> {
-        let (mut doc_type, mut scale_ns) = (String::new(), DEFAULT_SCALE_NS);
+        let mut doc_type = String::new();
+        let mut scale_ns = DEFAULT_SCALE_NS;
         for element in [ebml, info] {
             ebml::visit(element, |element| match element {
                 Element::DocType(name) => doc_type = name,
@@ -69,7 +70,8 @@ impl Header {
 
     /// [`Header::bytes`] for other clusters than those of the original file, whose Duration would be wrong.
     pub fn without_duration(&self) -> Vec<u8> {
-        let (info, mut kept) = (&self.bytes[self.info.clone()], Vec::new());
+        let info = &self.bytes[self.info.clone()];
+        let mut kept = Vec::new();
         let mut children = Head::read(info).ok().flatten().map_or(&[][..], |head| &info[head.len..]);
         while let Ok(Some(Head { id, size: Some(size), len })) = Head::read(children)
             && let Some(child) = children.split_off(..len + size as usize)

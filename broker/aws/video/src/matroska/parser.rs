@@ -202,7 +202,8 @@ impl Parser {
         let end = head.size.map(|size| within_limit(position + size)).transpose()?;
         self.cluster =
             Some(OpenCluster { header: header.clone(), position, end, timestamp_ns: None, frames: 0, group: None });
-        (self.header, self.skip) = (Some(header.clone()), position);
+        self.header = Some(header.clone());
+        self.skip = position;
         Ok(Step::Event(Event::ClusterStart(header)))
     }
 }
@@ -226,7 +227,8 @@ fn within_limit(position: u64) -> Result<u64, MediaError> {
 impl OpenCluster {
     /// Advances past the element, or into a BlockGroup. `body` is what has arrived after `head`.
     fn child(&mut self, head: Head, body: &[u8]) -> Result<Step, MediaError> {
-        let (start, size) = (self.position + head.len as u64, head.known_size()?);
+        let start = self.position + head.len as u64;
+        let size = head.known_size()?;
         let in_group = self.group.is_some();
         let is_block = head.id == if in_group { ebml::BLOCK } else { ebml::SIMPLE_BLOCK };
         let is_known =

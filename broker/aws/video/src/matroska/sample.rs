@@ -26,8 +26,9 @@ pub fn cluster(timestamp_ms: u8, has_size: bool) -> Vec<u8> {
         write(ebml::SIMPLE_BLOCK, b"\x82\x00\x10\x84\x01ccdd"),
         write(ebml::SIMPLE_BLOCK, b"\x82\x00\x20\x86\x02\x82\xBEeefggg"),
     ];
-    match has_size {
-        true => write(ebml::CLUSTER, &children.concat()),
-        false => [&ebml::CLUSTER.to_be_bytes()[..], &[0xFF], &children.concat()].concat(),
+    if has_size {
+        write(ebml::CLUSTER, &children.concat())
+    } else {
+        [&ebml::CLUSTER.to_be_bytes()[..], &[0xFF], &children.concat()].concat()
     }
 }

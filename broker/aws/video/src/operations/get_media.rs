@@ -32,7 +32,8 @@ fn fragment(stream: OpenStream, entry: Entry) -> Media {
     let behind_ms = (Timestamp::now().0 - entry.server_ms()).max(0);
     let after =
         write_tags(&[("MILLIS_BEHIND_NOW", behind_ms.to_string()), ("CONTINUATION_TOKEN", entry.number.to_string())]);
-    let (chunks, shared) = (entry.chunks.len(), Arc::new((stream, entry, before)));
+    let chunks = entry.chunks.len();
+    let shared = Arc::new((stream, entry, before));
     let pieces = stream::iter(0..chunks).then(move |index| {
         let shared = shared.clone();
         async move {
@@ -115,7 +116,8 @@ async fn next_entries(storage: &Storage, offset: &mut i64) -> Result<Option<Vec<
 pub async fn get_media(video: Arc<Video>, mut call: Call) -> Result<Response, Error> {
     let input: GetMediaInput = call.input()?;
     let stream = video.open(input.stream.authorize(&video, &call, Operation::Read).await?, call.holder())?;
-    let (permit, offset) = (video.connect(&stream)?, input.start_selector.offset(&stream.storage).await?);
+    let permit = video.connect(&stream)?;
+    let offset = input.start_selector.offset(&stream.storage).await?;
     let pages = stream::try_unfold((stream.storage.clone(), offset), |(storage, mut offset)| async move {
         let entries = next_entries(&storage, &mut offset).await?;
         Ok::<_, Error>(entries.map(|entries| (stream::iter(entries).map(Ok::<_, Error>), (storage, offset))))
@@ -141,7 +143,8 @@ pub async fn for_fragment_list(video: Arc<Video>, mut call: Call) -> Result<Resp
     let input: ListInput = call.input()?;
     let stream = video.open(input.stream.authorize(&video, &call, Operation::Read).await?, call.holder())?;
     validate::length("fragments", input.fragments.0.len(), 1..=MAX_LISTED_FRAGMENTS)?;
-    let (permit, mut entries) = (video.connect(&stream)?, Vec::new());
+    let permit = video.connect(&stream)?;
+    let mut entries = Vec::new();
     for number in &input.fragments.0 {
         let missing = || Error::not_found(format!("The stream has no fragment {number}.")).with_status(404);
         entries.push(stream.storage.by_number(parse_number(number)?).await?.ok_or_else(missing)?);

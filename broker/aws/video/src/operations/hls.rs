@@ -66,7 +66,8 @@ pub async fn create_session(video: Arc<Video>, mut call: Call) -> Result<Respons
     if input.container_format.is_some_and(|format| format != "FRAGMENTED_MP4") {
         return Err(Error::invalid_argument("ContainerFormat must be FRAGMENTED_MP4."));
     }
-    let (mode, created_ms) = (input.playback_mode.unwrap_or_default(), Timestamp::now().0);
+    let mode = input.playback_mode.unwrap_or_default();
+    let created_ms = Timestamp::now().0;
     let selector = selector(mode, input.selector.unwrap_or_default())?;
     let seconds = validate::number(
         "expires",
@@ -97,7 +98,8 @@ pub async fn create_session(video: Arc<Video>, mut call: Call) -> Result<Respons
         discontinuities: input.discontinuity_mode.unwrap_or_default(),
         shows_timestamps: input.display_fragment_timestamp == Some(Display::Always),
     };
-    let (endpoint, token) = (data_endpoint(&video, &call)?, session.token(&stream)?);
+    let endpoint = data_endpoint(&video, &call)?;
+    let token = session.token(&stream)?;
     call.reply(
         &json!({"HLSStreamingSessionURL": format!("{endpoint}/hls/v1/getHLSMasterPlaylist.m3u8?SessionToken={token}")}),
     )

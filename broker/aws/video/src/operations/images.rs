@@ -195,7 +195,9 @@ pub async fn get_images(video: Arc<Video>, mut call: Call) -> Result<Response, E
     let input: Input = call.input()?;
     let stream = video.open(input.stream.authorize(&video, &call, Operation::Read).await?, call.holder())?;
     stream.storage.view.require_retention()?;
-    let (clock, format, (times_ms, next_ms)) = (input.image_selector_type, input.image_format()?, input.timestamps()?);
+    let clock = input.image_selector_type;
+    let format = input.image_format()?;
+    let (times_ms, next_ms) = input.timestamps()?;
     let start_ms = times_ms.first().map_or(0, |at| at - LOOKBACK_MS);
     let end_ms = times_ms.last().map_or(0, |at| at.saturating_add(LOOKAHEAD_MS));
     let slot = video.decoder.slot(&stream.holder).await?;

@@ -28,7 +28,8 @@ pub fn authorize_action(
     (name, created_ms): (&str, i64),
     operation: Operation,
 ) -> Result<(), Error> {
-    let (arn, topic) = (call.location.arn(SERVICE, resource(name, created_ms)), acl_topic(name));
+    let arn = call.location.arn(SERVICE, resource(name, created_ms));
+    let topic = acl_topic(name);
     call.authorize_action(&format!("{SERVICE}:{action}"), &arn, (operation, ResourceKind::Topic, &topic))
 }
 
@@ -57,7 +58,8 @@ impl StreamRef {
         let view = View::find(image, name);
         let found_ms = view.as_ref().ok().map(|view| view.stream.created_ms);
         if authorize_action(call, call.operation, (name, created_ms.or(found_ms).unwrap_or(0)), operation).is_err() {
-            let (user, action) = (&call.principal, call.operation);
+            let user = &call.principal;
+            let action = call.operation;
             let why = format!("User: {user} is not authorized to perform: {SERVICE}:{action} on stream {name}.");
             let remedy =
                 format!("Allow that action in a policy, or {operation:?} on the topic {} in an ACL.", acl_topic(name));

@@ -42,9 +42,11 @@ pub async fn put_media(video: Arc<Video>, mut call: Call) -> Result<Response, Er
     let target = StreamRef { name: header("x-amzn-stream-name"), arn: header("x-amzn-stream-arn") };
     let stream = video.open(target.authorize(&video, &call, Operation::Write).await?, call.holder())?;
     let ingest = Ingest::new(origin_ms(&call)?, call.header(SPARSE_TRACKS_HEADER) == Some("true"));
-    let (view, permit) = (stream.storage.view.clone(), video.connect(&stream)?);
+    let view = stream.storage.view.clone();
+    let permit = video.connect(&stream)?;
     let (sender, mut acks) = mpsc::channel(MAX_QUEUED_ACKS);
-    let (writer, upload) = (Writer::new(stream, ingest, sender).await?, call.upload()?);
+    let writer = Writer::new(stream, ingest, sender).await?;
+    let upload = call.upload()?;
     tokio::spawn(async move {
         // An upload can outlast its user's permission.
         let admit = || {

@@ -70,7 +70,8 @@ struct StorageConfiguration {
 }
 
 fn new_data_key(video: &Video, name: &str, requested: Option<&str>) -> Result<DataKey, Error> {
-    let (keys, setting) = (video.keys.read(), keys::SETTING);
+    let keys = video.keys.read();
+    let setting = keys::SETTING;
     match (requested, keys.current_id()) {
         (Some(_), None) => {
             Err(Error::invalid_argument(format!("KmsKeyId needs a master key; set {setting} on the brokers.")))
@@ -101,7 +102,8 @@ fn new_topic(video: &Video, name: &str, retention_hours: i64) -> NewTopic {
 
 pub async fn create(video: Arc<Video>, mut call: Call) -> Result<Response, Error> {
     let input: CreateInput = call.input()?;
-    let (name, created_ms) = (input.stream_name.as_str(), Timestamp::now().0);
+    let name = input.stream_name.as_str();
+    let created_ms = Timestamp::now().0;
     validate::name("streamName", name, MAX_NAME_LEN)?;
     authorize_action(&call, call.operation, (name, created_ms), Operation::Create)?;
     if input.tags.as_ref().is_some_and(|tags| !tags.is_empty()) {
@@ -196,7 +198,8 @@ pub async fn list(video: Arc<Video>, mut call: Call) -> Result<Response, Error> 
     if operator.is_some_and(|operator| operator != "BEGINS_WITH") {
         return Err(Error::invalid_argument("ComparisonOperator must be BEGINS_WITH."));
     }
-    let (image, prefix) = (video.cluster.current_image().await, prefix.unwrap_or_default());
+    let image = video.cluster.current_image().await;
+    let prefix = prefix.unwrap_or_default();
     let (streams, has_more) = {
         let is_visible = call.authorize_listing()?;
         let names = View::names(&image)

@@ -52,7 +52,8 @@ impl TokenKeys {
             };
             let unknown_key = Arc::new(Notify::new());
             if let Some(keys) = &keys {
-                let (unknown, unknown_key) = (Mutex::new(UnknownKeyIds::default()), unknown_key.clone());
+                let unknown = Mutex::new(UnknownKeyIds::default());
+                let unknown_key = unknown_key.clone();
                 keys.on_missing(move |id| {
                     if unknown.lock().should_refresh(id, std::time::Instant::now()) {
                         unknown_key.notify_one();

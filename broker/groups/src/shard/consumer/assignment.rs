@@ -71,7 +71,9 @@ impl Change<'_> {
             .sort_by_key(|(_, member)| (member.subscription.instance_id.is_none(), &member.subscription.instance_id));
         let mut subscribers: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         for (at, (_, member)) in members.iter().enumerate() {
-            self.group.topics_of(&member.subscription).for_each(|topic| subscribers.entry(topic).or_default().push(at));
+            for topic in self.group.topics_of(&member.subscription) {
+                subscribers.entry(topic).or_default().push(at);
+            }
         }
         let topics = subscribers.into_iter().filter_map(|(name, mut members)| {
             members.dedup();
@@ -109,7 +111,8 @@ impl Change<'_> {
         let is_subscribed =
             |id: &_| self.image.topic_name(id).is_some_and(|name| group.subscribes(&member.subscription, name));
         let next = member.next((group.assignment.0, &group.taken), is_subscribed, owned);
-        let (is_changed, is_classic) = (!next.assigned.keys().eq(member.current.assigned.keys()), member.is_classic());
+        let is_changed = !next.assigned.keys().eq(member.current.assigned.keys());
+        let is_classic = member.is_classic();
         if next != member.current {
             let is_next_revocation = next.revoking.keys().all(|p| !member.current.revoking.contains_key(p));
             if !is_classic && (is_next_revocation || next.state != MemberState::Revoking) {

@@ -43,15 +43,19 @@ impl<W: Waiters> Shard<W> {
         now: Now,
         out: &mut Effects<W>,
     ) -> Result<Vec<LeftMember>> {
-        let (group, mut ids) = (self.consumer_group(group_id).ok_or(ErrorCode::UnknownMemberId)?, Vec::new());
-        let left = Vec::from_iter(members.into_iter().map(|LeavingMember { member_id, instance_id, .. }| {
-            // An operator removes a static member by its instance id alone.
-            let by_instance =
-                instance_id.as_ref().filter(|_| member_id.is_empty()).and_then(|i| group.static_members.get(i));
-            let id = by_instance.cloned().unwrap_or_else(|| member_id.as_str().into());
-            let found = group.member(&id, instance_id.as_deref()).map(|_| ids.push(id));
-            LeftMember { member_id, instance_id, error: found.err().unwrap_or(ErrorCode::None) }
-        }));
+        let group = self.consumer_group(group_id).ok_or(ErrorCode::UnknownMemberId)?;
+        let mut ids = Vec::new();
+        let left: Vec<_> = members
+            .into_iter()
+            .map(|LeavingMember { member_id, instance_id, .. }| {
+                // An operator removes a static member by its instance id alone.
+                let by_instance =
+                    instance_id.as_ref().filter(|_| member_id.is_empty()).and_then(|i| group.static_members.get(i));
+                let id = by_instance.cloned().unwrap_or_else(|| member_id.as_str().into());
+                let found = group.member(&id, instance_id.as_deref()).map(|_| ids.push(id));
+                LeftMember { member_id, instance_id, error: found.err().unwrap_or(ErrorCode::None) }
+            })
+            .collect();
         self.fence(group_id, &ids, "left", now, out);
         Ok(left)
     }
@@ -59,7 +63,8 @@ impl<W: Waiters> Shard<W> {
 
 impl Change<'_> {
     fn join(&mut self, id: &Arc<str>, join: &JoinRequest) -> Result<JoinResponse> {
-        let (instance_id, policy) = (join.instance_id.as_deref(), &self.settings.consumer);
+        let instance_id = join.instance_id.as_deref();
+        let policy = &self.settings.consumer;
         self.check_capacity(id, instance_id).map_err(|error| error.code)?;
         let classic = self.group.members.values().filter_map(|member| member.subscription.classic.as_ref());
         let is_common = |name: &str| classic.clone().all(|other| other.protocols.iter().any(|p| p.name == name));
@@ -129,13 +134,15 @@ impl Change<'_> {
         let assignment = encode_assignment(member.current.assigned.keys(), &first.metadata, &self.image);
         self.set_deadline(&id, false);
         self.restart_session(&id);
-        let (protocol_type, protocol) = (sync.protocol_type.clone(), sync.protocol.clone());
+        let protocol_type = sync.protocol_type.clone();
+        let protocol = sync.protocol.clone();
         Ok(SyncResponse { error: ErrorCode::None, protocol_type, protocol, assignment })
     }
 
     /// Asks the member to rejoin if that would change its partitions or its epoch.
     pub(in crate::shard) fn classic_heartbeat(&mut self, request: &Heartbeat) -> Result<()> {
-        let (id, instance_id): (Arc<str>, _) = (request.member_id.as_str().into(), request.instance_id.as_deref());
+        let id: Arc<str> = request.member_id.as_str().into();
+        let instance_id = request.instance_id.as_deref();
         self.classic_member(&id, instance_id, request.generation)?;
         self.restart_session(&id);
         // The group may have no member of the consumer protocol, whose heartbeat would do this.

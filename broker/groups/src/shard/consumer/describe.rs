@@ -24,7 +24,8 @@ impl<W: Waiters> Shard<W> {
 }
 
 fn describe((id, member): (&Arc<str>, &Member)) -> ConsumerDescription {
-    let (subscription, current) = (member.subscription.clone(), &member.current);
+    let subscription = member.subscription.clone();
+    let current = &member.current;
     ConsumerDescription {
         member_id: id.to_string(),
         instance_id: subscription.instance_id,

@@ -41,7 +41,8 @@ impl<W: Waiters> Shard<W> {
             return Err(self.not_found(&request.group_id, "consumer"));
         };
         if request.member_epoch >= 0 {
-            let (group_id, matched) = (request.group_id.clone(), Cell::new(0));
+            let group_id = request.group_id.clone();
+            let matched = Cell::new(0);
             let counting = |regex: &str, image: &Image| {
                 let topics = matcher(regex, image);
                 matched.set(topics.iter().map(String::len).sum());
@@ -105,8 +106,8 @@ impl<W: Waiters> Shard<W> {
         if let Some(why) = invalid {
             return Err(ApiError::new(ErrorCode::InvalidRequest, why));
         }
-        let offered =
-            Vec::from_iter(self.settings.consumer.assignors.iter().filter_map(|name| Some(assignors::find(name)?.0)));
+        let offered: Vec<_> =
+            self.settings.consumer.assignors.iter().filter_map(|name| Some(assignors::find(name)?.0)).collect();
         if request.assignor.as_deref().is_some_and(|name| !offered.contains(&name)) {
             let why = format!("The assignor is not in group.consumer.assignors: {}.", offered.join(", "));
             return Err(ApiError::new(ErrorCode::UnsupportedAssignor, why));
@@ -188,7 +189,9 @@ impl Change<'_> {
 
     /// Returns whether the matches changed.
     fn refresh_regex(&mut self, regex: &str, matcher: Matcher<'_>) -> Result<bool, ApiError> {
-        let (old, index, at_ms) = (self.group.regexes.get(regex), self.image.index as i64, self.now.wall_ms);
+        let old = self.group.regexes.get(regex);
+        let index = self.image.index as i64;
+        let at_ms = self.now.wall_ms;
         let is_fresh = |old: &Matches| {
             let refresh_ms = i64::from(self.settings.consumer.regex_refresh_interval_ms);
             (0..if old.index == index { refresh_ms } else { MIN_MATCH_INTERVAL_MS })

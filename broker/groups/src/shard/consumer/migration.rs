@@ -18,7 +18,8 @@ use crate::shard::{Entry, Group, Shard};
 impl<W: Waiters> Shard<W> {
     /// Makes the group a consumer group, and creates it if needed.
     pub(super) fn upgrade(&mut self, id: &str, now: Now, out: &mut Effects<W>) -> Result<(), ApiError> {
-        let (mut epoch, mut members) = (1, Vec::new());
+        let mut epoch = 1;
+        let mut members = Vec::new();
         match self.groups.get(id).map(|entry| &entry.group) {
             // The caller refuses a group of another protocol.
             Some(Group::Consumer(_) | Group::Share(_) | Group::Streams(_)) => return Ok(()),
@@ -37,11 +38,14 @@ impl<W: Waiters> Shard<W> {
         self.reject_parked(id, ErrorCode::RebalanceInProgress, out);
         self.reset_group(id, now, &mut out.records);
         let entry = self.groups.entry(id.into()).or_insert_with(|| Entry::new(now.wall_ms));
-        (entry.group, entry.stored) = (Group::Consumer(ConsumerGroup::new(epoch)), true);
+        entry.group = Group::Consumer(ConsumerGroup::new(epoch));
+        entry.stored = true;
         if let Some(mut change) = self.change(id, now, &mut out.records) {
             change.put(ConsumerKey::Epoch, &{ change.group.epoch });
             change.put(ConsumerKey::AssignmentEpoch, &{ change.group.assignment });
-            members.into_iter().for_each(|(id, member)| change.add(id, member));
+            for (id, member) in members {
+                change.add(id, member);
+            }
         }
         Ok(())
     }
@@ -49,13 +53,17 @@ impl<W: Waiters> Shard<W> {
     /// Makes a consumer group of classic members a classic group. With a reason, it then rebalances.
     pub(super) fn downgrade(&mut self, id: &str, reason: Option<String>, now: Now, out: &mut Effects<W>) {
         let Some(group) = self.change(id, now, &mut out.records).map(|change| change.to_classic()) else { return };
-        let members = Vec::from_iter(group.members.keys().cloned());
+        let members: Vec<_> = group.members.keys().cloned().collect();
         self.reset_group(id, now, &mut out.records);
         self.groups.entry(id.into()).and_modify(|entry| entry.group = Group::Classic(group));
         let Some(mut transition) = self.transition(id, now, out) else { return };
-        members.iter().for_each(|member| transition.restart_session(member, None));
+        for member in members.iter() {
+            transition.restart_session(member, None);
+        }
         let failure = transition.store().err().map(|_| "failed to store the assignment".to_owned());
-        reason.or(failure).into_iter().for_each(|reason| transition.prepare_rebalance(reason));
+        for reason in reason.or(failure) {
+            transition.prepare_rebalance(reason);
+        }
     }
 }
 
@@ -91,7 +99,8 @@ fn convert<W: Waiters>(
             }),
             ..Subscription::default()
         };
-        let (epoch, mut bytes) = (group.generation, Vec::new());
+        let epoch = group.generation;
+        let mut bytes = Vec::new();
         let assigned = target.iter().map(|partition| (*partition, epoch)).collect();
         let current = Current { epoch, previous_epoch: epoch, assigned, ..Current::default() };
         subscription.encode(&mut bytes);

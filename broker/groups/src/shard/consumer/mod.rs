@@ -49,7 +49,8 @@ impl<W: Waiters> Shard<W> {
     /// Removes the member if `timer` is its session or its deadline.
     pub(super) fn on_consumer_timeout(
         &mut self,
-        (group, id): (&str, &Arc<str>),
+        group: &str,
+        id: &Arc<str>,
         timer: TimerId,
         now: Now,
         out: &mut Effects<W>,
@@ -104,7 +105,8 @@ impl Change<'_> {
     }
 
     fn check_capacity(&self, id: &str, instance_id: Option<&str>) -> Result<(), ApiError> {
-        let (group, max) = (&*self.group, self.settings.consumer.max_size);
+        let group = &*self.group;
+        let max = self.settings.consumer.max_size;
         let is_known =
             group.members.contains_key(id) || instance_id.is_some_and(|i| group.static_members.contains_key(i));
         if is_known || group.members.len() < max {
@@ -128,7 +130,9 @@ impl Change<'_> {
     fn remove(&mut self, id: &str) -> Option<Member> {
         let mut member = self.group.remove(id)?;
         member.session.cancel(self.timers);
-        member.deadline.take().into_iter().for_each(|timer| self.timers.cancel(timer));
+        for timer in member.deadline.take() {
+            self.timers.cancel(timer);
+        }
         [ConsumerKey::Current(id), ConsumerKey::Target(id), ConsumerKey::Member(id)]
             .into_iter()
             .for_each(|key| self.delete(key));
@@ -138,7 +142,8 @@ impl Change<'_> {
     /// Gives the partitions of a static member to its successor.
     fn replace(&mut self, old_id: &str, id: &Arc<str>) {
         if let Some(mut member) = self.remove(old_id) {
-            (member.current.epoch, member.current.previous_epoch) = (0, 0);
+            member.current.epoch = 0;
+            member.current.previous_epoch = 0;
             self.add(id.clone(), member);
         }
     }
@@ -197,7 +202,9 @@ impl Change<'_> {
 
     /// Writes tombstones for all records of the group, and stops its timers.
     pub(super) fn clear(&mut self) {
-        Vec::from_iter(self.group.members.keys().cloned()).iter().for_each(|id| drop(self.remove(id)));
+        for id in Vec::from_iter(self.group.members.keys().cloned()).iter() {
+            drop(self.remove(id));
+        }
         self.drop_unused_regexes();
         self.delete(ConsumerKey::AssignmentEpoch);
         self.delete(ConsumerKey::Epoch);

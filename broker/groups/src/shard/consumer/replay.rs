@@ -45,7 +45,8 @@ impl<W: Waiters> Shard<W> {
         }?;
         let entry = self.groups.entry(Arc::from(id)).or_insert_with(|| Entry::new(wall_ms));
         if !matches!(entry.group, Group::Consumer(_)) {
-            (entry.group, entry.stored) = (Group::Consumer(ConsumerGroup::new(1)), true);
+            entry.group = Group::Consumer(ConsumerGroup::new(1));
+            entry.stored = true;
         }
         if let Group::Consumer(group) = &mut entry.group {
             apply(group);

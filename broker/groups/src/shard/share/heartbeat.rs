@@ -87,7 +87,9 @@ impl ShareChange<'_> {
     }
 
     fn heartbeat(&mut self, request: ShareHeartbeat) -> Result<ShareHeartbeatResponse, ApiError> {
-        let (id, epoch, is_full) = (Arc::from(&*request.member_id), request.member_epoch, request.topics.is_some());
+        let id = Arc::from(&*request.member_id);
+        let epoch = request.member_epoch;
+        let is_full = request.topics.is_some();
         let epoch_before = self.group.epoch;
         self.subscribe(&id, request);
         self.restart_session(&id);
@@ -139,7 +141,8 @@ impl ShareChange<'_> {
 
     /// Computes new targets if the group has changed, at most once per assignment interval.
     fn maybe_assign(&mut self) {
-        let (group, now) = (&*self.group, self.now);
+        let group = &*self.group;
+        let now = self.now;
         if group.assignment_epoch >= group.epoch {
             return;
         }
@@ -156,7 +159,8 @@ impl ShareChange<'_> {
             self.put(ShareKey::Target(&id));
         }
         // Last, so that a coordinator that loads only some of the targets computes them again.
-        (self.group.assignment_epoch, self.group.assigned_at_ms) = (self.group.epoch, now.wall_ms);
+        self.group.assignment_epoch = self.group.epoch;
+        self.group.assigned_at_ms = now.wall_ms;
         self.put(ShareKey::AssignmentEpoch);
     }
 
@@ -164,7 +168,9 @@ impl ShareChange<'_> {
         let members = &self.group.members;
         let mut subscribers: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         for (at, member) in members.values().enumerate() {
-            member.subscription.topics.iter().for_each(|topic| subscribers.entry(topic).or_default().push(at));
+            for topic in member.subscription.topics.iter() {
+                subscribers.entry(topic).or_default().push(at);
+            }
         }
         let mut pools = Pools::new();
         for (topic, members) in subscribers.into_iter().filter_map(|(name, m)| Some((self.image.topic_id(name)?, m))) {
@@ -177,7 +183,8 @@ impl ShareChange<'_> {
 
     /// Returns whether the member's partitions changed. It loses those of a former topic before the next assignment.
     fn reconcile(&mut self, id: &str, has_new_epoch: bool) -> bool {
-        let (epoch, image) = (self.group.assignment_epoch, &self.image);
+        let epoch = self.group.assignment_epoch;
+        let image = &self.image;
         let Some(member) = self.group.members.get_mut(id).filter(|member| has_new_epoch || member.epoch != epoch)
         else {
             return false;
@@ -185,7 +192,8 @@ impl ShareChange<'_> {
         let is_subscribed =
             |topic| image.topic_name(topic).is_some_and(|name| member.subscription.topics.contains(name));
         let assigned = Assignment::from_iter(member.target.iter().filter(|(topic, _)| is_subscribed(topic)).copied());
-        let (is_changed, is_behind) = (assigned != member.assigned, member.epoch != epoch);
+        let is_changed = assigned != member.assigned;
+        let is_behind = member.epoch != epoch;
         member.assigned = assigned;
         if is_behind {
             member.previous_epoch = std::mem::replace(&mut member.epoch, epoch);

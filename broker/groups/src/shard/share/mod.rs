@@ -93,7 +93,8 @@ impl<W: Waiters> Shard<W> {
 
     pub(super) fn on_share_timeout(
         &mut self,
-        (group, id): (&str, &Arc<str>),
+        group: &str,
+        id: &Arc<str>,
         timer: TimerId,
         now: Now,
         records: &mut Records,

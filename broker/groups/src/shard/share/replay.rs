@@ -40,6 +40,8 @@ impl<W: Waiters> Shard<W> {
 impl ShareChange<'_> {
     /// Starts the timers after the last record was replayed.
     pub(in crate::shard) fn loaded(&mut self) {
-        Vec::from_iter(self.group.members.keys().cloned()).iter().for_each(|id| self.restart_session(id));
+        for id in Vec::from_iter(self.group.members.keys().cloned()).iter() {
+            self.restart_session(id);
+        }
     }
 }

@@ -59,7 +59,7 @@ impl<W: Waiters> Shard<W> {
         let group = &mut *change.group;
         let mut partitions = group.stateful_partitions(&change.image);
         partitions.retain(|(topic, _)| topics.as_ref().is_none_or(|topics| topics.contains(topic)));
-        let deleted = BTreeSet::from_iter(partitions.iter().map(|(topic, _)| *topic));
+        let deleted: BTreeSet<_> = partitions.iter().map(|(topic, _)| *topic).collect();
         group.initialized.retain(|partition| !partitions.contains(partition));
         group.initializing.retain(|partition| !partitions.contains(partition));
         group.deleting.extend(&deleted);
@@ -89,7 +89,7 @@ impl<W: Waiters> Shard<W> {
                 group.initialized.insert(*partition);
             }
         } else {
-            let unfinished = BTreeSet::from_iter(failed.iter().map(|(topic, _)| topic));
+            let unfinished: BTreeSet<_> = failed.iter().map(|(topic, _)| topic).collect();
             let finished = BTreeSet::from_iter(confirmed.map(|(topic, _)| topic).filter(|t| !unfinished.contains(t)));
             group.deleting.retain(|topic| !finished.contains(topic));
         }
@@ -152,7 +152,7 @@ impl ShareChange<'_> {
 
         let mut all = self.group.stateful_partitions(&self.image);
         all.extend(offsets.keys().chain(&first_used));
-        let topics = BTreeSet::from_iter(all.iter().filter_map(|(topic, _)| self.image.topic_name(topic)));
+        let topics: BTreeSet<_> = all.iter().filter_map(|(topic, _)| self.image.topic_name(topic)).collect();
         let bytes = all.len() * PARTITION_BYTES + topics.iter().map(|name| name.len() + TOPIC_BYTES).sum::<usize>();
         // A topic can be in two of the record's lists.
         if 2 * bytes > self.settings.max_value_bytes() {

@@ -33,8 +33,8 @@ pub(super) fn checked_plan(topology: &Topology, image: &Image, settings: &GroupS
 }
 
 pub(super) fn check_tasks(owned: &Tasks, topology: &Topology, plan: &Plan) -> Result<(), ApiError> {
-    let counts =
-        BTreeMap::from_iter(topology.subtopologies.iter().map(|sub| &*sub.subtopology_id).zip(&plan.task_counts));
+    let counts: BTreeMap<_, _> =
+        topology.subtopologies.iter().map(|sub| &*sub.subtopology_id).zip(&plan.task_counts).collect();
     if owned.iter().all(|task| counts.get(&*task.subtopology).is_some_and(|n| (0..**n).contains(&task.partition))) {
         return Ok(());
     }
@@ -74,7 +74,8 @@ impl Change<'_> {
 
     /// Computes new targets if the group epoch is ahead. Returns why that must wait, if it must.
     pub(super) fn maybe_assign(&mut self, topology: &Topology, plan: &Plan) -> Option<&'static str> {
-        let (epoch, last) = (self.group.metadata.epoch, &self.group.assignment);
+        let epoch = self.group.metadata.epoch;
+        let last = &self.group.assignment;
         let interval_ms = self.setting("streams.assignment.interval.ms", self.settings.streams.assignment_interval_ms);
         if self.group.delayed_until_ms.is_some_and(|at_ms| self.now.monotonic_ms < at_ms) {
             return Some("Assignment delayed due to the configured initial rebalance delay.");
@@ -83,14 +84,15 @@ impl Change<'_> {
         } else if (0..i64::from(interval_ms)).contains(&self.now.wall_ms.saturating_sub(last.assignment_timestamp)) {
             return Some("Assignment delayed due to the configured assignment interval.");
         }
-        let (mut tasks, standbys) = (Vec::new(), self.standby_replicas().unsigned_abs() as usize);
+        let mut tasks = Vec::new();
+        let standbys = self.standby_replicas().unsigned_abs() as usize;
         for (sub, count) in topology.subtopologies.iter().zip(&plan.task_counts) {
             let standbys = if sub.state_changelog_topics.is_empty() { 0 } else { standbys };
             tasks
                 .extend(tasks_of(Role::Active, &sub.subtopology_id, &Vec::from_iter(0..*count)).map(|t| (t, standbys)));
         }
         tasks.sort();
-        let members = Vec::from_iter(self.group.members.values().map(|m| (&*m.metadata.process_id, &m.target)));
+        let members: Vec<_> = self.group.members.values().map(|m| (&*m.metadata.process_id, &m.target)).collect();
         let targets = self.group.members.iter().zip(assignor::assign(&members, &tasks));
         let changed = targets.filter(|((_, member), target)| member.target != *target);
         for (id, target) in Vec::from_iter(changed.map(|((id, _), target)| (id.clone(), target))) {
@@ -106,7 +108,8 @@ impl Change<'_> {
 
     /// Takes the member's next step. Returns whether its assigned tasks changed.
     pub(super) fn reconcile(&mut self, id: &Arc<str>, owned: Option<&Tasks>) -> bool {
-        let (group, epoch) = (&*self.group, self.group.assignment.assignment_epoch);
+        let group = &*self.group;
+        let epoch = self.group.assignment.assignment_epoch;
         let Some(member) = group.members.get(id).filter(|member| !member.is_reconciled(epoch)) else { return false };
         let next = member.next(epoch, |task| group.is_free(task, (id, &member.metadata.process_id)), owned);
         let is_changed = !next.assigned.keys().eq(member.current.assigned.keys());

@@ -7,7 +7,8 @@ use crate::streams::{StreamsGroupDescription, StreamsMemberDescription};
 impl<W: Waiters> Shard<W> {
     /// `None` unless the group exists and is a streams group.
     pub fn describe_streams_group(&self, id: &str) -> Option<StreamsGroupDescription> {
-        let (group, image) = (self.streams_group(id)?, self.images.borrow());
+        let group = self.streams_group(id)?;
+        let image = self.images.borrow();
         let mut topology = group.topology.as_deref().cloned().unwrap_or_default();
         topology.subtopologies.sort_by(|a, b| a.subtopology_id.cmp(&b.subtopology_id));
         for sub in topology.subtopologies.iter_mut().filter(|_| group.is_ready()) {

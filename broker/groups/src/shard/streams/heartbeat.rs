@@ -35,7 +35,8 @@ impl<W: Waiters> Shard<W> {
             checked_plan(topology, &self.images.borrow(), &self.settings)?;
             self.reset_group(&request.group_id, now, &mut out.records);
             let entry = self.groups.entry(request.group_id.as_str().into()).or_insert_with(|| Entry::new(now.wall_ms));
-            (entry.group, entry.stored) = (Group::Streams(StreamsGroup::new()), true);
+            entry.group = Group::Streams(StreamsGroup::new());
+            entry.stored = true;
         }
         let Some(mut change) = self.streams_change(&request.group_id, now, &mut out.records) else {
             return Err(self.not_found(&request.group_id, "streams"));
@@ -79,8 +80,8 @@ impl<W: Waiters> Shard<W> {
         topology.iter().try_for_each(topology::validate)?;
         let old = self.streams_group(group_id).and_then(|group| group.members.get(&**member_id)).map(|m| &m.metadata);
         let metadata = merge(old.cloned().unwrap_or_default(), request);
-        let (is_changed, bytes) =
-            (old != Some(&metadata), metadata.encoded_len() + topology.as_ref().map_or(0, Topology::encoded_len));
+        let is_changed = old != Some(&metadata);
+        let bytes = metadata.encoded_len() + topology.as_ref().map_or(0, Topology::encoded_len);
         if bytes > self.settings.max_value_bytes() {
             return Err(invalid("The topology and tags exceed max.message.bytes of __consumer_offsets; raise it."));
         }
@@ -114,7 +115,8 @@ impl Change<'_> {
         request: StreamsHeartbeat,
         metadata: MemberMetadata,
     ) -> Result<StreamsHeartbeatResponse, ApiError> {
-        let (max, mut statuses) = (self.settings.streams.max_size, Vec::new());
+        let max = self.settings.streams.max_size;
+        let mut statuses = Vec::new();
         if !self.group.members.contains_key(&id) && self.group.members.len() >= max {
             let why = format!("The group has {max} members, the limit of group.streams.max.size.");
             return Err(ApiError::new(ErrorCode::GroupMaxSizeReached, why));
@@ -138,7 +140,9 @@ impl Change<'_> {
         }
         let of_member = self.update_member(&id, metadata);
         let of_group = self.update_inputs(&topology, &plan, hash);
-        of_member.or(of_group).into_iter().for_each(|reason| self.bump(reason));
+        for reason in of_member.or(of_group) {
+            self.bump(reason);
+        }
         statuses.extend(self.maybe_assign(&topology, &plan).map(|why| (Status::AssignmentDelayed, why.to_owned())));
         let missed_epoch = self.group.members.get(&id).is_some_and(|m| m.current.epoch != request.member_epoch);
         let is_changed = self.reconcile(&id, request.owned.as_ref()) || request.member_epoch == 0;
@@ -160,8 +164,8 @@ impl Change<'_> {
             self.now.monotonic_ms,
             interval_ms,
         );
-        let (member_epoch, assignment) =
-            (member.current.epoch, sends.then(|| member.current.assigned.keys().cloned().collect()));
+        let member_epoch = member.current.epoch;
+        let assignment = sends.then(|| member.current.assigned.keys().cloned().collect());
         if is_changed && member.metadata.user_endpoint.is_some() {
             self.group.endpoints_epoch = self.group.endpoints_epoch.wrapping_add(1);
         }

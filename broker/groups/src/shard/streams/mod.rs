@@ -47,7 +47,8 @@ impl<W: Waiters> Shard<W> {
     /// Removes the member if `timer` is its session or its deadline.
     pub(super) fn on_streams_timeout(
         &mut self,
-        (group, id): (&str, &Arc<str>),
+        group: &str,
+        id: &Arc<str>,
         timer: TimerId,
         now: Now,
         out: &mut Effects<W>,
@@ -73,7 +74,9 @@ impl Change<'_> {
     }
 
     fn delete(&mut self, keys: [StreamsKey<&str>; 3]) {
-        keys.into_iter().for_each(|key| self.records.delete(|out| key.encode(out, &self.id)));
+        for key in keys {
+            self.records.delete(|out| key.encode(out, &self.id));
+        }
     }
 
     /// Starts a new group epoch. A later heartbeat computes its assignment.
@@ -93,7 +96,9 @@ impl Change<'_> {
     fn remove(&mut self, id: &Arc<str>) -> Option<Member> {
         let mut member = self.group.remove(id)?;
         member.session.cancel(self.timers);
-        member.deadline.take().into_iter().for_each(|timer| self.timers.cancel(timer));
+        for timer in member.deadline.take() {
+            self.timers.cancel(timer);
+        }
         self.delete([StreamsKey::Current(id), StreamsKey::Target(id), StreamsKey::Member(id)]);
         if member.metadata.user_endpoint.is_some() {
             self.group.endpoints_epoch = self.group.endpoints_epoch.wrapping_add(1);
@@ -112,7 +117,9 @@ impl Change<'_> {
     /// Restarts the member's rebalance timeout if it has tasks to revoke, and stops it otherwise.
     fn reset_deadline(&mut self, id: &Arc<str>) {
         let Some(member) = self.group.members.get_mut(id) else { return };
-        member.deadline.take().into_iter().for_each(|timer| self.timers.cancel(timer));
+        for timer in member.deadline.take() {
+            self.timers.cancel(timer);
+        }
         if !member.current.revoking.is_empty() {
             let at_ms = self.now.monotonic_ms + i64::from(member.metadata.rebalance_timeout_ms);
             member.deadline =
@@ -122,7 +129,9 @@ impl Change<'_> {
 
     /// Writes tombstones for all records of the group, and stops its timers.
     pub(super) fn clear(&mut self) {
-        Vec::from_iter(self.group.members.keys().cloned()).iter().for_each(|id| drop(self.remove(id)));
+        for id in Vec::from_iter(self.group.members.keys().cloned()).iter() {
+            drop(self.remove(id));
+        }
         self.delete([StreamsKey::Topology, StreamsKey::AssignmentEpoch, StreamsKey::Metadata]);
     }
 }

@@ -28,7 +28,8 @@ impl<W: Waiters> Shard<W> {
         let mut group = StreamsGroup::new();
         apply(&mut group, key, value)?;
         let entry = self.groups.entry(Arc::from(id)).or_insert_with(|| Entry::new(wall_ms));
-        (entry.group, entry.stored) = (Group::Streams(group), true);
+        entry.group = Group::Streams(group);
+        entry.stored = true;
         Ok(())
     }
 

@@ -106,7 +106,8 @@ impl Request {
             parse_timestamp(&date).filter(|_| date.get(..DAY_LEN) == Some(day)).ok_or("x-amz-date is invalid")?;
         let seconds = Some(&expires).filter(|text| text.bytes().all(|byte| byte.is_ascii_digit()));
         let seconds: u32 = seconds.and_then(|text| text.parse().ok()).ok_or("x-amz-expires is not a number")?;
-        let (key_id, region) = (key_id.to_owned(), region.to_owned());
+        let key_id = key_id.to_owned();
+        let region = region.to_owned();
         let mut query = vec![
             ("Action", action),
             ("X-Amz-Algorithm", algorithm),

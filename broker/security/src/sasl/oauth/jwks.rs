@@ -172,7 +172,8 @@ fn read(key: &Map<String, Value>) -> Option<Key> {
     // RFC 7518, 6.3.1.1: some providers send a leading zero.
     let number = |name: &str| bytes(name).map(|bytes| bytes.into_iter().skip_while(|byte| *byte == 0).collect());
     let point = |len: usize| {
-        let (x, y) = (bytes("x")?, bytes("y")?);
+        let x = bytes("x")?;
+        let y = bytes("y")?;
         (x.len() == len && y.len() == len).then(|| [&[4][..], &x, &y].concat())
     };
     let public = match (text(key, "kty")?, text(key, "crv")) {

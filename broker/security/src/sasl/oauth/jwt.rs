@@ -59,7 +59,8 @@ impl JwtValidator {
         if expires + skew <= now {
             return Err(InvalidToken("the token has expired"));
         }
-        let (not_before, issued) = (time(claims, "nbf")?, time(claims, "iat")?);
+        let not_before = time(claims, "nbf")?;
+        let issued = time(claims, "iat")?;
         if not_before.into_iter().chain(issued).any(|at| at - skew > now || at > expires) {
             return Err(InvalidToken("the token is not valid yet"));
         }

@@ -45,7 +45,9 @@ pub fn hmac(mechanism: ScramMechanism, key: &[u8], pieces: &[&[u8]]) -> Vec<u8> 
         ScramMechanism::Sha512 => ring_hmac::HMAC_SHA512,
     };
     let mut context = ring_hmac::Context::with_key(&ring_hmac::Key::new(algorithm, key));
-    pieces.iter().for_each(|piece| context.update(piece));
+    for piece in pieces.iter() {
+        context.update(piece);
+    }
     context.sign().as_ref().to_vec()
 }
 
@@ -119,7 +121,9 @@ pub fn random_text(random: [u8; 32]) -> String {
 pub fn text_of(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 36] = b"0123456789abcdefghijklmnopqrstuvwxyz";
     let mut number = [0u8; TEXT_BYTES];
-    number.iter_mut().zip(bytes).for_each(|(to, from)| *to = *from);
+    for (to, from) in number.iter_mut().zip(bytes) {
+        *to = *from;
+    }
     number[0] &= (1 << (TEXT_BITS % 8)) - 1;
     let mut text = Vec::new();
     while number.iter().any(|byte| *byte != 0) {

@@ -85,9 +85,10 @@ impl ScramServer {
             return Err(Failure::disclosed(AUTHZID_MISMATCH).with_user(&first.user));
         }
         self.by_token = first.token_auth;
-        let (user, token, lookup) = match first.token_auth {
-            true => self.token_credential(&first.user)?,
-            false => (first.user.clone(), None, self.cache.find(&first.user, self.mechanism)),
+        let (user, token, lookup) = if first.token_auth {
+            self.token_credential(&first.user)?
+        } else {
+            (first.user.clone(), None, self.cache.find(&first.user, self.mechanism))
         };
         let nonce = format!("{}{server_nonce}", first.nonce);
         let server_first = server_first(&nonce, &lookup.credential.salt, lookup.credential.iterations);

@@ -87,7 +87,9 @@ impl Losses {
         losses.lost.sort_by_key(|range| range.first_offset);
 
         if log.class == RetentionClass::Compact {
-            losses.lost.iter_mut().for_each(|range| range.cause.push_str(STALE_KEYS));
+            for range in losses.lost.iter_mut() {
+                range.cause.push_str(STALE_KEYS);
+            }
         }
         Ok(losses)
     }

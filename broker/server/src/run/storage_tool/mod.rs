@@ -48,7 +48,7 @@ pub fn run(request: &str) -> Result<(), StartError> {
     let done = match action {
         Action::RecoverQuorum { commit } => recover_quorum::run(&dir, commit, &mut out),
         Action::Verify => verify(&dir, &claimed, &mut out),
-        Action::Dump { topic, partition, with_data } => dump(&dir, (topic, partition), with_data, &mut out),
+        Action::Dump { topic, partition, with_data } => dump(&dir, topic, partition, with_data, &mut out),
         Action::Repair { rebuild, accept_stale, delete_unknown } => {
             repair(&dir, &claimed, [rebuild, accept_stale, delete_unknown], &mut out)
         }
@@ -64,7 +64,8 @@ fn verify(dir: &Path, claimed: &Stopped, out: &mut impl Write) -> Result<(), Fai
 
 fn dump(
     dir: &Path,
-    (topic, partition): (Option<String>, Option<i32>),
+    topic: Option<String>,
+    partition: Option<i32>,
     with_data: bool,
     out: &mut impl Write,
 ) -> Result<(), Failure> {
@@ -95,9 +96,10 @@ fn dump(
             writeln!(out, "{line}")?;
         }
     }
-    match matched || (topic.is_none() && partition.is_none()) {
-        true => Ok(()),
-        false => Err("no log in the directory has that name. `millrace storage verify` lists them; where it shows a topic id, pass that id as --topic".into()),
+    if matched || (topic.is_none() && partition.is_none()) {
+        Ok(())
+    } else {
+        Err("no log in the directory has that name. `millrace storage verify` lists them; where it shows a topic id, pass that id as --topic".into())
     }
 }
 

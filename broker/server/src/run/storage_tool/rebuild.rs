@@ -25,7 +25,8 @@ const SYNC_BYTES: usize = 16 << 20;
 /// Returns where the damaged store is kept. An interrupted run can be repeated.
 pub fn rebuild(dir: &Path, claimed: &Stopped) -> Result<Option<PathBuf>, Failure> {
     let store = dir.join(STORE);
-    let (partial, complete) = (store.with_extension("repairing"), store.with_extension("repaired"));
+    let partial = store.with_extension("repairing");
+    let complete = store.with_extension("repaired");
     if store.exists() || !complete.exists() {
         [&partial, &complete].into_iter().filter(|path| path.exists()).try_for_each(fs::remove_dir_all)?;
         copy(&Survey::open(dir)?, &partial).inspect_err(|_| drop(fs::remove_dir_all(&partial)))?;
@@ -105,7 +106,8 @@ fn copy_log(
 
 /// Gives `path` and everything in it the owner of `dir`, because a repair is often run as root.
 pub fn keep_owner(dir: &Path, path: &Path) -> std::io::Result<()> {
-    let (owner, found) = (dir.metadata()?, path.symlink_metadata()?);
+    let owner = dir.metadata()?;
+    let found = path.symlink_metadata()?;
     if found.uid() != owner.uid() && found.uid() == 0 {
         lchown(path, Some(owner.uid()), Some(owner.gid()))?;
     }

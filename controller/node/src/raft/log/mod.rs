@@ -127,7 +127,9 @@ impl Log {
             state.durable = flushed.unwrap_or(state.durable);
             let index = state.durable.min(state.committed);
             drop(state);
-            mark.iter_mut().for_each(|mark| mark.advance(index));
+            for mark in mark.iter_mut() {
+                mark.advance(index);
+            }
         })?;
         Ok(Log { kv, writer, state, alone })
     }
@@ -160,7 +162,9 @@ impl Log {
 
     /// Reads entries of `[from, to)` from the store, up to `READ_BYTES`.
     pub fn read_disk(kv: &dyn Kv, from: u64, to: u64) -> io::Result<Vec<Entry>> {
-        let (mut entries, mut bytes, mut bad) = (Vec::new(), 0, None);
+        let mut entries = Vec::new();
+        let mut bytes = 0;
+        let mut bad = None;
         kv.scan(&keys::entry(from), &keys::entry(to), &mut |_, value| {
             bytes += value.len();
             match decode_entry(value) {

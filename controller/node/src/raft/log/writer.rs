@@ -110,7 +110,9 @@ fn run(kv: &dyn Kv, alone: &SingleNode, queue: &Receiver<Job>, mut written: impl
         let mut group: Vec<Job> = std::iter::once(first).chain(queue.try_iter()).take(GROUP_MAX).collect();
         let mut batch = std::mem::take(&mut deferred);
         let durable = group.iter().any(|job| job.durable);
-        group.iter_mut().for_each(|job| batch.ops.append(&mut job.batch.ops));
+        for job in group.iter_mut() {
+            batch.ops.append(&mut job.batch.ops);
+        }
         let deferrable = group
             .iter()
             .all(|job| matches!(job.done, Completion::Silent | Completion::Dropped { .. }))

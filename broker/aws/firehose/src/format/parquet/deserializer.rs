@@ -186,13 +186,16 @@ fn scaled(text: &str, scale: u8) -> Option<(i128, bool)> {
         return None;
     }
     let point = whole.len() as i64 + i64::from(exponent.parse::<i16>().ok()?) + i64::from(scale);
-    let (mut number, mut exact, mut round_up) = (0i128, true, false);
+    let mut number = 0i128;
+    let mut exact = true;
+    let mut round_up = false;
     for (digit, position) in whole.chars().chain(fraction.chars()).zip(0..) {
         let digit = digit.to_digit(10)?;
         if position < point {
             number = number.checked_mul(10)?.checked_add(digit.into())?;
         } else {
-            (exact, round_up) = (exact && digit == 0, round_up || position == point && digit >= 5);
+            exact = exact && digit == 0;
+            round_up = round_up || position == point && digit >= 5;
         }
     }
     let zeros = (point - (whole.len() + fraction.len()) as i64).max(0) as u32;

@@ -14,7 +14,8 @@ const MAX_RESPONSE_BYTES: usize = 2 * 1024 * 1024;
 
 /// The columns of the table that a `SchemaConfiguration` names, as the Hive type `struct<name:type,...>`.
 pub async fn schema(outbound: &Outbound, endpoint: &Url, table: &Value) -> Result<String, Failure> {
-    let (database, name) = (table.text("DatabaseName"), table.text("TableName"));
+    let database = table.text("DatabaseName");
+    let name = table.text("TableName");
     let (operation, mut request, pointer) = match table.text("VersionId") {
         "LATEST" => ("AWSGlue.GetTable", json!({ "Name": name }), "/Table"),
         version => {

@@ -110,7 +110,9 @@ impl Conversion {
             }
         };
         let Type::Struct(fields) = &schema else {
-            records.drain(..).for_each(|record| fail(&record, "the record has no fields".to_owned()));
+            for record in records.drain(..) {
+                fail(&record, "the record has no fields".to_owned());
+            }
             return Ok(Converted { file: None, failed });
         };
         let mut writer = Writer::new(fields, self.properties.clone()).map_err(Failure::internal)?;

@@ -185,7 +185,8 @@ fn node(name: &str, kind: &Type, repetition: Repetition) -> Result<TypePtr> {
         Type::Float => primitive(Physical::FLOAT, None),
         Type::Double => primitive(Physical::DOUBLE, None),
         Type::Decimal(digits, scale) => {
-            let (precision, scale) = (i32::from(*digits), i32::from(*scale));
+            let precision = i32::from(*digits);
+            let scale = i32::from(*scale);
             primitive(Physical::FIXED_LEN_BYTE_ARRAY, Some(LogicalType::decimal(scale, precision)))
                 .with_length(decimal_bytes(*digits) as i32)
                 .with_precision(precision)
