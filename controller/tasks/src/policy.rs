@@ -8,6 +8,8 @@ use futures::future::BoxFuture;
 use tokio::sync::SetOnce;
 use tokio::time::{Instant, sleep};
 
+use crate::backoff::Backoff;
+
 /// The pause before a restart doubles between these bounds. A run that lasts `MAX_BACKOFF` resets it.
 const MIN_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
@@ -54,7 +56,7 @@ where
     S: Clone,
     F: Future<Output = ()> + Send + 'static,
 {
-    let mut backoff = MIN_BACKOFF;
+    let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
     loop {
         let started = Instant::now();
         let instance = task(state.clone()).boxed();
@@ -63,11 +65,12 @@ where
         }
 
         if started.elapsed() >= MAX_BACKOFF {
-            backoff = MIN_BACKOFF;
+            backoff.reset();
         }
-        tracing::error!("task {name} panicked; restarting it in {backoff:?}");
-        sleep(backoff).await;
-        backoff = (backoff * 2).min(MAX_BACKOFF);
+
+        let delay = backoff.next_delay();
+        tracing::error!("task {name} panicked; restarting it in {delay:?}");
+        sleep(delay).await;
     }
 }
 

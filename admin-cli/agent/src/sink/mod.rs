@@ -5,6 +5,7 @@ mod topic;
 
 use md5::{Digest, Md5};
 use millrace_client::ClientConfig;
+use millrace_tasks::Backoff;
 
 use crate::batch::Unsent;
 use crate::config::{Destination, Flow, PartitionKey};
@@ -51,7 +52,7 @@ impl Sink {
         }
         let mut records: Vec<_> =
             records.into_iter().enumerate().map(|(index, data)| Unsent { index, data: data.into() }).collect();
-        let mut backoff = flow.initial_backoff;
+        let mut backoff = Backoff::new(flow.initial_backoff, flow.max_backoff);
         let mut attempts = 0;
         let size = |records: &[Unsent]| {
             (records.len() as u64, records.iter().map(|record| record.data.len() as u64).sum::<u64>())
@@ -68,7 +69,7 @@ impl Sink {
             metrics.sent_bytes.inc_by(before.1 - after.1);
             if let Some(first) = records.first().filter(|_| after.0 < before.0) {
                 on_progress(first.index);
-                backoff = flow.initial_backoff;
+                backoff.reset();
                 attempts = 0;
             }
             let Err(cause) = outcome else { continue };
@@ -77,8 +78,7 @@ impl Sink {
                 return Err(cause);
             }
             metrics.report(Problem::Send, || format!("retrying {} records: {cause}", after.0));
-            tokio::time::sleep(backoff.min(flow.max_backoff).mul_f64(rand::random_range(0.5..1.0))).await;
-            backoff = backoff.saturating_mul(2).min(flow.max_backoff);
+            tokio::time::sleep(backoff.next_delay().mul_f64(rand::random_range(0.5..1.0))).await;
         }
         Ok(())
     }

@@ -4,6 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::future::try_join_all;
+use millrace_tasks::Backoff;
 
 use super::Shared;
 use super::load::load;
@@ -17,12 +18,12 @@ const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
 /// Runs until the partition is closed or the runtime is dropped.
 pub async fn run<S: StateMachine>(weak: Weak<Shared<S>>, partition: Arc<Partition<S>>) {
-    let mut backoff = MIN_BACKOFF;
+    let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
     while let Some(shared) = weak.upgrade().filter(|_| !partition.is_closed()) {
         let mut result = load(&shared, &partition).await;
         drop(shared);
         if result.is_ok() {
-            backoff = MIN_BACKOFF;
+            backoff.reset();
             result = write(&weak, &partition).await;
         }
         let Err(error) = result else {
@@ -30,8 +31,7 @@ pub async fn run<S: StateMachine>(weak: Weak<Shared<S>>, partition: Arc<Partitio
         };
         S::log_event(partition.index, Event::Failed(&error));
         partition.fail(error.error_code());
-        tokio::time::sleep(backoff).await;
-        backoff = (backoff * 2).min(MAX_BACKOFF);
+        tokio::time::sleep(backoff.next_delay()).await;
     }
 }
 

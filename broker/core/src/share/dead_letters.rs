@@ -12,6 +12,7 @@ use millrace_metadata::image::TopicImage;
 use millrace_replica::{AppendCx, Origin};
 use millrace_share::dead_letter::{self, Source};
 use millrace_share::{DeadLetters, Rules};
+use millrace_tasks::Backoff;
 
 use super::fetch;
 use crate::Broker;
@@ -28,7 +29,7 @@ const MIN_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
 pub async fn run(broker: &Broker, hosted: &Hosted) -> Infallible {
-    let mut backoff = MIN_BACKOFF;
+    let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
     loop {
         let pending: Vec<_> =
             hosted.inner.lock().state.iter().flat_map(|s| s.dead_letters().take(MAX_RANGES)).collect();
@@ -42,14 +43,13 @@ pub async fn run(broker: &Broker, hosted: &Hosted) -> Infallible {
         match written {
             Ok(written) => {
                 hosted.change(&rules, |state| state.archive(&written));
-                backoff = MIN_BACKOFF;
+                backoff.reset();
             }
             Err(error) => {
                 tracing::warn!(key = %hosted.key, topic = rules.dead_letter_topic, error, "failed to write dead letters");
                 hosted.change(&rules, |state| state.follow_log_start(hosted.replica.log_start_offset()));
                 hosted.wake_writer.notify_one();
-                tokio::time::sleep(backoff).await;
-                backoff = (backoff * 2).min(MAX_BACKOFF);
+                tokio::time::sleep(backoff.next_delay()).await;
             }
         }
     }

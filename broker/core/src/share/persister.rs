@@ -7,6 +7,7 @@ use millrace_client::share_state;
 use millrace_metadata::names::SHARE_GROUP_STATE;
 use millrace_metadata::{ApiError, ErrorCode};
 use millrace_share::{ShareCoordinator, ShareKey, ShareState, StateRequest};
+use millrace_tasks::Backoff;
 use tokio::time::Instant;
 
 use crate::Broker;
@@ -28,13 +29,14 @@ pub fn is_retriable(error: ErrorCode) -> bool {
 /// Retries while the coordinator moves or loads. After a retriable error the request may have taken effect.
 pub async fn call(broker: &Broker, key: &ShareKey, request: &StateRequest) -> Result<ShareState, ApiError> {
     let deadline = Instant::now() + RETRY_TIME;
-    let mut backoff = MIN_BACKOFF;
+    let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
     loop {
         match attempt(broker, key, request).await {
-            Err(error) if is_retriable(error.code) && Instant::now() < deadline => tokio::time::sleep(backoff).await,
+            Err(error) if is_retriable(error.code) && Instant::now() < deadline => {
+                tokio::time::sleep(backoff.next_delay()).await
+            }
             result => return result,
         }
-        backoff = (backoff * 2).min(MAX_BACKOFF);
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use millrace_client::inter_broker::{PartitionCodes, send_markers};
 use millrace_metadata::{ErrorCode, NodeId};
-use millrace_tasks::critical;
+use millrace_tasks::{Backoff, critical};
 use millrace_transactions::{MarkerRequest, MarkerTask};
 use millrace_wire::extensions::{MarkerAttempt, MarkerLeadership};
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -38,7 +38,7 @@ pub async fn run(broker: Arc<Broker>, mut tasks: UnboundedReceiver<MarkerTask>) 
 async fn complete(broker: Arc<Broker>, task: MarkerTask) {
     let all = task.partitions.iter().flat_map(|(topic, indexes)| indexes.iter().map(|index| (topic.clone(), *index)));
     let mut left: Partitions = all.collect();
-    let mut backoff = MIN_BACKOFF;
+    let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
     let mut images = broker.images.clone();
 
     for attempt in 1.. {
@@ -60,8 +60,7 @@ async fn complete(broker: Arc<Broker>, task: MarkerTask) {
             let transactional_id = &*task.transactional_id;
             tracing::warn!(transactional_id, topic, partition, cause, "failed to write a transaction marker; retrying");
         }
-        let _ = tokio::time::timeout(backoff, images.changed()).await;
-        backoff = (backoff * 2).min(MAX_BACKOFF);
+        let _ = tokio::time::timeout(backoff.next_delay(), images.changed()).await;
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use millrace_aws::cluster::{ClusterError, Route, put};
+use millrace_tasks::Backoff;
 use tokio::time::sleep;
 
 use super::attempt::{Attempt, Tasks};
@@ -86,17 +87,16 @@ impl Worker {
 
     /// Returns once this broker no longer owns the delivery.
     pub async fn run(mut self) {
-        let mut backoff = FIRST_BACKOFF;
+        let mut backoff = Backoff::new(FIRST_BACKOFF, MAX_BACKOFF);
         loop {
             match self.step().await {
-                Ok(()) => backoff = FIRST_BACKOFF,
+                Ok(()) => backoff.reset(),
                 Err(Stop::Deposed) => return,
                 Err(Stop::Failed(failure)) => {
                     if matches!(self.recover(&failure).await, Err(Stop::Deposed)) {
                         return;
                     }
-                    sleep(backoff).await;
-                    backoff = MAX_BACKOFF.min(backoff * 2);
+                    sleep(backoff.next_delay()).await;
                 }
             }
         }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use millrace_tasks::Backoff;
 use reqwest::header::HeaderMap;
 use reqwest::{StatusCode, Url};
 use serde_json::{Value, json};
@@ -55,14 +56,13 @@ impl Splunk {
             return if accepted["code"] == 0 { Ok(()) } else { Err(invalid()) };
         };
         let deadline = Instant::now() + self.ack_timeout;
-        let mut pause = FIRST_ACK_POLL;
+        let mut pause = Backoff::new(FIRST_ACK_POLL, MAX_ACK_POLL);
         while Instant::now() < deadline {
-            sleep(pause).await;
+            sleep(pause.next_delay()).await;
             let status = self.post(outbound, &channel, "ack", json!({ "acks": [ack] }).to_string().into()).await?;
             if status["acks"][ack.to_string()] == true {
                 return Ok(());
             }
-            pause = MAX_ACK_POLL.min(pause * 2);
         }
         let message = format!("Splunk did not acknowledge within {:?}; it may have indexed the data", self.ack_timeout);
         Err(Failure::new("Splunk.AckTimeout", message))

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use millrace_tasks::Backoff;
 use reqwest::{StatusCode, Url};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -117,14 +118,15 @@ impl Lambda {
         records: &[Record],
     ) -> (Vec<Transformed>, Option<Failure>) {
         let mut attempts = 1;
-        let mut backoff = FIRST_BACKOFF;
+        let mut backoff = Backoff::new(FIRST_BACKOFF, MAX_BACKOFF);
         let output = loop {
             match self.invoke(outbound, source, records).await {
-                Err(failure) if failure.retriable && attempts <= self.retries => tokio::time::sleep(backoff).await,
+                Err(failure) if failure.retriable && attempts <= self.retries => {
+                    tokio::time::sleep(backoff.next_delay()).await
+                }
                 output => break output,
             }
             attempts += 1;
-            backoff = MAX_BACKOFF.min(backoff * 2);
         };
         let mut by_id: HashMap<&str, Vec<&OutputRecord>> = HashMap::new();
         for returned in output.iter().flat_map(|output| &output.records) {

@@ -12,6 +12,7 @@ use futures::future::join_all;
 use millrace_config::listeners::is_loopback;
 use millrace_config::{JwksLocation, JwksSource, TokenConfig};
 use millrace_security::sasl::{JwksError, JwtValidator, KeySet};
+use millrace_tasks::Backoff;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
@@ -110,7 +111,7 @@ async fn read<T>(
     parse: impl Fn(&str) -> Result<T, JwksError>,
 ) -> Result<T, String> {
     let deadline = Instant::now() + retry_for;
-    let mut backoff = source.backoff;
+    let mut backoff = Backoff::new(source.backoff, Duration::MAX);
     loop {
         let text = match &source.location {
             JwksLocation::File(path) => tokio::fs::read(path)
@@ -127,8 +128,7 @@ async fn read<T>(
         if left.is_zero() {
             return Err(why);
         }
-        sleep(backoff.min(left)).await;
-        backoff *= 2;
+        sleep(backoff.next_delay().min(left)).await;
     }
 }
 
