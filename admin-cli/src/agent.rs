@@ -68,6 +68,7 @@ impl Subcommand for Agent {
         if !config.ignored.is_empty() {
             eprintln!("millrace: ignored settings: {}", visible(config.ignored.join(", ")));
         }
+
         let checkpoint_file = config.checkpoint_file.clone().map_or_else(default_checkpoint_file, Ok)?;
         let kafka = config.has_topics().then(|| cx.access().client_config()).transpose()?;
         let options = Options { checkpoint_file, kafka, once: self.once };
@@ -85,6 +86,7 @@ impl Subcommand for Agent {
         if self.once && stopped.get() {
             return Err(Error::Interrupted);
         }
+
         for flow in flows.iter().filter(|flow| flow.read_errors > 0 && (self.once || self.dry_run)) {
             let what = visible(format!("some files of {} could not be read", flow.file_pattern));
             cx.report_error(&Error::failed(what, "Fix the cause above. The next run reads them."));

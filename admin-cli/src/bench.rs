@@ -160,6 +160,7 @@ impl Subcommand for Bench {
         if self.only.dry_run {
             return self.plan(client).await.map(Outcome::Planned);
         }
+
         let topic = match &self.topic {
             Some(topic) => topic.clone(),
             None => self.create(client, false).await?,
@@ -223,6 +224,7 @@ impl Bench {
         for letter in letters.iter_mut() {
             *letter = rng.random_range(b'A'..=b'Z');
         }
+
         let pool = Bytes::from(letters);
         let mut clients = Vec::new();
         for (_, (partition, broker)) in (0..self.clients).zip(led.iter().cycle()) {
@@ -240,6 +242,7 @@ impl Bench {
                 rate: self.rate.map(|rate| rate as f64 / f64::from(self.clients)),
             });
         }
+
         let begun = Instant::now();
         let until = begun + Duration::from_secs(self.seconds);
         let mut work: JoinSet<Result<Histogram<u64>, Error>> =
@@ -247,6 +250,7 @@ impl Bench {
         let mut all = histogram()?;
         let mut progress = Progress::share(self.seconds);
         let mut tick = tokio::time::interval(TICK);
+
         loop {
             let done = tokio::select! {
                 done = work.join_next() => done,
@@ -260,6 +264,7 @@ impl Bench {
             all.add(done?)
                 .map_err(|error| Error::failed(format!("failed to merge latency histograms: {error}"), ""))?;
         }
+
         drop(progress);
         let ms = |percent: f64| all.value_at_quantile(percent / 100.0) as f64 / MICROS;
         let latency =
@@ -335,10 +340,12 @@ impl Worker {
             if let Some(next) = due(sent) {
                 sleep_until(next).await?;
             }
+
             let now = Instant::now();
             if now >= until {
                 return Ok(latencies);
             }
+
             // Batch all records that are due.
             let count = (1..u64::from(self.most)).find(|more| due(sent + more).is_some_and(|at| at > now));
             let count = count.unwrap_or(u64::from(self.most));
@@ -347,6 +354,7 @@ impl Worker {
             for (_, result) in self.leader.produce(&self.topic, self.acks.into(), &[(self.partition, batch)]).await? {
                 result?;
             }
+
             let done = Instant::now();
             for number in sent..sent + count {
                 let since = due(number).unwrap_or(now);

@@ -71,6 +71,7 @@ impl Subcommand for Add {
             let remedy = "Use --replace to overwrite it.";
             return Err(Error::failed(format!("context {} already exists", self.name), remedy));
         }
+
         let mut properties = cx.access().given()?;
         properties.extend(self.config);
         absolute(&mut properties)?;
@@ -78,6 +79,7 @@ impl Subcommand for Add {
             let remedy = "Set it with --bootstrap-server host:port.";
             return Err(Error::usage(format!("context {} has no address", self.name), remedy));
         }
+
         contexts.contexts.insert(self.name.clone(), properties);
         let current = contexts.current.get_or_insert_with(|| self.name.clone()) == &self.name;
         let reported = if current {

@@ -20,12 +20,14 @@ impl Render for Report {
             show(finding, page);
         }
         page.gap();
+
         let done: Vec<&str> =
             self.checks.iter().filter(|check| check.skipped.is_none()).map(|check| check.name).collect();
         let skipped = self.checks.iter().filter_map(|check| Some((check.name, check.skipped.as_ref()?)));
         for (name, why) in skipped {
             page.fields([("skipped", Cell::warning(format!("{name}: {why}")))]);
         }
+
         let checked = done.join(", ");
         match self.findings.iter().filter(|finding| finding.severity != Severity::Note).count() {
             0 => page.fields([("healthy;", Cell::good(format!("checked {checked}")))]),

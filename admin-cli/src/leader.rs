@@ -79,11 +79,13 @@ impl Subcommand for Elect {
             self.elect(client).await?
         };
         let mut elected = Elected { dry_run, partitions: Vec::new(), refused: 0 };
+
         for topic in &response.replica_election_results {
             for reported in &topic.partition_result {
                 if reported.error_code == ErrorCode::ElectionNotNeeded.code() {
                     continue;
                 }
+
                 let subject = format!("partition {}-{}", &**topic.topic, reported.partition_id);
                 match check(&subject, reported.error_code, reported.error_message.as_deref()) {
                     Ok(()) => elected
@@ -96,6 +98,7 @@ impl Subcommand for Elect {
                 }
             }
         }
+
         Ok(elected)
     }
 }
@@ -108,9 +111,11 @@ impl Elect {
                 "Partitions of {topics} without an up-to-date replica will lose acknowledged records."
             ))?;
         }
+
         if self.topics.is_empty() {
             return elect(client, self.unclean, None).await;
         }
+
         let wanted = client.topics(&self.topics).await?.topics.into_iter().map(|topic| {
             let indexes = topic.partitions.iter().map(|partition| partition.partition_index).collect();
             TopicPartitions::default().with_topic(topic_name(name_of(&topic))).with_partitions(indexes)

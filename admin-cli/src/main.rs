@@ -62,6 +62,7 @@ fn main() -> ExitCode {
             exits.find(|exit| *exit != Exit::Done).unwrap_or(Exit::Done)
         }
     };
+
     exit.into()
 }
 
@@ -76,6 +77,7 @@ fn run(typed: Vec<OsString>) -> Exit {
         Err(error) => return report_error(&Error::failed(format!("failed to start: {error}"), "")),
     };
     let interrupts = cx.interrupts();
+
     let outcome = runtime.block_on(async {
         tokio::select! {
             biased;
@@ -83,6 +85,7 @@ fn run(typed: Vec<OsString>) -> Exit {
             outcome = cli.command.run(&mut cx) => outcome,
         }
     });
+
     // Do not wait for a thread that is blocked reading the terminal.
     runtime.shutdown_background();
     cx.end(outcome)

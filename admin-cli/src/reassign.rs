@@ -85,6 +85,7 @@ impl Subcommand for Start {
         let dry_run = self.submit.only.dry_run;
         let leaves = self.submit.leaves();
         let mut operation = None;
+
         if exist(cx.cluster().await?).await? {
             operation = place(cx, these, ApplyOptions { at_once: 1 }, rate, self.submit).await?.pop();
         } else if dry_run {
@@ -96,6 +97,7 @@ impl Subcommand for Start {
         } else {
             run_from_client(cx, &wanted, rate).await?;
         }
+
         Ok(Started { placed: wanted, dry_run, arrived: !dry_run && !leaves, operation })
     }
 }
@@ -107,6 +109,7 @@ async fn run_from_client(cx: &mut Cx, wanted: &Placement, rate: Option<u64>) -> 
              reassign cancel {}` reverts it, and `millrace rebalance cancel` removes the throttle.",
         wanted.topic
     ));
+
     let client = cx.cluster().await?;
     let topics = BTreeSet::from([wanted.topic.clone()]);
     let limited = throttle::limited(client).await?;

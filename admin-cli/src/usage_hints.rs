@@ -43,6 +43,7 @@ pub fn with_hint(mut error: clap::Error, typed: &[OsString]) -> clap::Error {
     let has = |word: &str| word.is_empty() || typed.iter().any(|typed| typed == word);
     let is_negative = rejected.strip_prefix('-').is_some_and(|digits| digits.parse::<u64>().is_ok());
     let listed = HINTS.iter().find(|(before, argument, _)| argument == rejected && has(before));
+
     let hint = match listed {
         Some((_, _, hint)) => *hint,
         None if is_negative && has("consume") && (has("--from") || has("-o")) => {
@@ -50,6 +51,7 @@ pub fn with_hint(mut error: clap::Error, typed: &[OsString]) -> clap::Error {
         }
         None => return error,
     };
+
     error.remove(ContextKind::SuggestedSubcommand);
     error.remove(ContextKind::SuggestedArg);
     error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![hint.into()]));

@@ -19,5 +19,6 @@ fn main() -> Result<(), env::VarError> {
         .include(Path::new(&env::var("DEP_ROCKSDB_CARGO_MANIFEST_DIR")?).join("rocksdb/include"))
         .file(SOURCE)
         .compile("page_cache");
+
     Ok(())
 }

@@ -19,9 +19,11 @@ fn main() -> Result<(), env::VarError> {
         "aarch64" => build.flag("-march=armv8-a+crc+crypto").file(rocksdb.join("util/crc32c_arm64.cc")),
         _ => return Ok(()),
     };
+
     for name in ["NDEBUG", "OS_LINUX", "ROCKSDB_PLATFORM_POSIX", "ROCKSDB_AUXV_GETAUXVAL_PRESENT"] {
         build.define(name, None);
     }
+
     build
         .cpp(true)
         // librocksdb-sys links the C++ library, after RocksDB.
@@ -34,5 +36,6 @@ fn main() -> Result<(), env::VarError> {
         .file(rocksdb.join("util/crc32c.cc"))
         .link_lib_modifier("+whole-archive")
         .compile("rocksdb_crc32c");
+
     Ok(())
 }

@@ -87,12 +87,14 @@ pub async fn run(config: &Config, options: &Options, stop: impl Future<Output = 
         let listener = TcpListener::bind(address).await.map_err(failed)?;
         tokio::spawn(critical("agent-metrics", metrics::serve(listener, registry.clone())));
     }
+
     let flows = start(config, options, (&path, &mut checkpoints), &registry, &stopping)?;
     // Without this, a crash would apply `initialPosition` again and skip the lines written since.
     file.write(&checkpoints.encode())?;
     if !options.once {
         log(&format!("agent ready; checkpoints are in {}", file.path.display()));
     }
+
     let observed: Vec<_> = flows.iter().map(|flow| (flow.reader.flow.clone(), flow.reader.metrics.clone())).collect();
     let store = Store { checkpoints: RefCell::new(checkpoints), changed: Cell::new(false), closed: Notify::new() };
     let sending = async {
@@ -103,6 +105,7 @@ pub async fn run(config: &Config, options: &Options, stop: impl Future<Output = 
             tokio::time::sleep(SHUTDOWN_TIMEOUT).await;
             log(&format!("stopping without all acknowledgements. {NOTHING_LOST}"));
         };
+
         let outcomes = tokio::select! {
             outcomes = flows => outcomes,
             () = timeout => Vec::new(),
@@ -111,6 +114,7 @@ pub async fn run(config: &Config, options: &Options, stop: impl Future<Output = 
         store.closed.notify_one();
         outcomes.into_iter().collect::<Result<(), Error>>()
     };
+
     let (sent, stored) = tokio::join!(sending, store.write_until_closed(Arc::new(file)));
     sent.and(stored)?;
     Ok(observed.iter().map(|(flow, metrics)| summary(flow, metrics)).collect())
@@ -137,12 +141,14 @@ fn start(
         if checkpoints.upgrade(index) {
             tracker.skip_older_archives();
         }
+
         tracker.scan(match (has_run, flow.from_start) {
             (true, _) => Initial::Start,
             (false, true) => Initial::StartOfMatching,
             (false, false) => Initial::End,
         });
         checkpoints.apply(index, &std::mem::take(&mut tracker.changes));
+
         let mut reader =
             Reader { flow: Arc::new(flow.clone()), tracker, metrics: Arc::new(metrics), stop: stop.clone() };
         reader.update_metrics();
@@ -151,6 +157,7 @@ fn start(
         }
         Ok(Started { index, reader, sink })
     };
+
     config.flows.iter().map(start).collect()
 }
 
@@ -172,6 +179,7 @@ async fn send(
         reader.run(&mut Batcher::new(&flow, &mut send), once)
     };
     let thread = std::thread::Builder::new().name("reader".to_owned()).spawn(read).map_err(|error| failed(&error))?;
+
     // The number of the first batch that is not wholly acknowledged. Only its progress may be stored.
     let oldest = Cell::new(0);
     let deliver = async |(number, Batch { records, ends, changes }): (usize, Batch)| {
@@ -183,10 +191,12 @@ async fn send(
         let delivered = sink.deliver(records, &flow, &metrics, once.then_some(ONCE_ATTEMPTS), on_progress).await;
         delivered.map(|()| (changes, ends.last().copied()))
     };
+
     let in_flight = if matches!(flow.destination, Destination::Topic(_)) { 1 } else { config.requests_in_flight };
     // `buffered` keeps the order, so a position is applied only after every earlier batch.
     let mut acknowledged =
         futures::stream::poll_fn(|cx| receiver.poll_recv(cx)).enumerate().map(deliver).buffered(in_flight);
+
     while let Some(outcome) = acknowledged.next().await {
         let (changes, last) = outcome.map_err(|cause| failed(&cause))?;
         if let Some(end) = &last {
@@ -195,6 +205,7 @@ async fn send(
         store.change().apply(index, &changes[last.map_or(0, |end| end.changes)..]);
         oldest.set(oldest.get() + 1);
     }
+
     // The other flows stop too, so that the service manager restarts the agent.
     thread.join().map(drop).map_err(|_| {
         stop.store(true, Ordering::Relaxed);
@@ -229,6 +240,7 @@ impl Store {
                 }
                 outcome = written;
             }
+
             if closed {
                 return outcome;
             }

@@ -60,6 +60,7 @@ impl<'a> Batcher<'a> {
         {
             self.flush()?;
         }
+
         self.bytes += record.len();
         self.first_record.get_or_insert_with(Instant::now);
         match self.batch.records.last_mut().filter(|last| joins(last)) {

@@ -55,6 +55,7 @@ impl Checkpoints {
             let intact = checksum == format!("{:08x}", checksum_of(version, body.as_bytes()));
             Some((version.parse().ok().filter(|_| intact)?, body))
         };
+
         match header().ok_or(DecodeError::Damaged)? {
             (VERSION, body) => {
                 Ok(Checkpoints { flows: serde_json::from_str(body).map_err(|_| DecodeError::Damaged)?, damaged: false })
@@ -135,6 +136,7 @@ impl CheckpointFile {
                 return Err(Error::failed(what, "Stop that agent, or give each agent its own checkpointFile."));
             }
         }
+
         let (path, checkpoints) = load(path)?;
         if checkpoints.damaged {
             // A copy, because a crash that left no file would look like the first start.
@@ -144,6 +146,7 @@ impl CheckpointFile {
             let copy = copy.display();
             log(&format!("{path} is damaged, so all files are sent again from their start; its content is in {copy}"));
         }
+
         Ok((CheckpointFile { path, _lock: lock }, checkpoints))
     }
 
@@ -180,6 +183,7 @@ pub fn load(path: &Path) -> Result<(PathBuf, Checkpoints), Error> {
             }
         },
     };
+
     Ok((path.to_owned(), checkpoints))
 }
 

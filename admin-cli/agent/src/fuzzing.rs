@@ -17,6 +17,7 @@ pub fn records(flow: &Flow, data: &[u8], step: usize) -> (Vec<Vec<u8>>, FlowMetr
     let mut records = Vec::new();
     let mut cursor = Cursor { header_lines: flow.header_lines, ..Cursor::default() };
     let mut written = 0;
+
     loop {
         written = data.len().min(step.saturating_add(written));
         let end = written.min(cursor.offset as usize + parser.chunk_bytes());

@@ -71,6 +71,7 @@ impl Format {
             out.extend(self.either(":", " : "));
             self.value(value, depth + 1, out);
         }
+
         if empty {
             out.extend(self.either("", " "));
         } else {

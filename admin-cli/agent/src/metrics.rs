@@ -64,6 +64,7 @@ impl FlowMetrics {
             registry.register(Box::new(gauge.clone())).map(|()| gauge)
         };
         let problems = PROBLEMS.iter().map(|(name, help)| Ok((counter(*name, *help)?, Mutex::default())));
+
         Ok(FlowMetrics {
             problems: problems.collect::<prometheus::Result<_>>()?,
             files: gauge("files", "Files that the flow follows")?,

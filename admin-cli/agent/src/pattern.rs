@@ -14,6 +14,7 @@ pub fn translate(java: &str) -> String {
         let mut chars = after.chars();
         let escaped = chars.next();
         rest = chars.as_str();
+
         match escaped {
             Some('d') => out += "[[:digit:]]",
             Some('D') => out += "[[:^digit:]]",
@@ -35,6 +36,7 @@ pub fn translate(java: &str) -> String {
             other => out.extend(std::iter::once('\\').chain(other)),
         }
     }
+
     out + rest
 }
 

@@ -71,6 +71,7 @@ impl Reader {
                 batcher.flush_if_due()?;
             }
         }
+
         batcher.flush()
     }
 
@@ -79,6 +80,7 @@ impl Reader {
         if self.stop.load(Ordering::Relaxed) {
             return Err(Stopped);
         }
+
         let start = Instant::now();
         self.tracker.scan(Initial::Start);
         let mut pass = Pass { scan_time: start.elapsed(), ..Pass::default() };
@@ -86,11 +88,13 @@ impl Reader {
             batcher.add_change(change);
         }
         self.update_metrics();
+
         let mut budget = self.tracker.open_file_budget();
         let mut errors = Vec::new();
         let reading = Reading { flow: &self.flow, metrics: &self.metrics, stop: &self.stop };
         let failures = &self.tracker.failures;
         let is_due = |tail: &&mut Tail| !tail.is_lost() && !tail.is_finished() && !failures.contains_key(&tail.path);
+
         for tail in self.tracker.files.iter_mut().filter(is_due) {
             let was_open = tail.content.is_some();
             match reading.read(tail, batcher, &mut pass) {
@@ -98,16 +102,19 @@ impl Reader {
                 Err(Interruption::Io(error)) => errors.push((tail.path.clone(), error)),
                 Err(Interruption::Stopped) => return Err(Stopped),
             }
+
             // Newer files wait until the next scan has found the rest of this one.
             if tail.is_lost() || errors.last().is_some_and(|(_, error)| error.kind() == io::ErrorKind::NotFound) {
                 break;
             }
+
             let opened = !was_open && tail.content.is_some();
             match tail.presence {
                 Presence::Listed if tail.gzip || opened && budget == 0 => tail.content = None,
                 _ => budget = budget.saturating_sub(usize::from(opened)),
             }
         }
+
         errors.into_iter().for_each(|(path, error)| _ = self.tracker.failed(&path, error));
         self.update_metrics();
         pass.unsettled |= self.tracker.postponed;
@@ -118,6 +125,7 @@ impl Reader {
         for (path, error) in self.tracker.errors.drain(..) {
             self.metrics.report(Problem::Read, || format!("cannot read {}: {error}", path.display()));
         }
+
         for path in self.tracker.disappeared.drain(..) {
             let remedy = "if it was rotated to another name or directory, add that to filePattern";
             let message = || {
@@ -125,6 +133,7 @@ impl Reader {
             };
             self.metrics.report(Problem::Disappeared, message);
         }
+
         self.metrics.files.set(self.tracker.files.iter().filter(|tail| !tail.is_lost()).count() as i64);
         self.metrics.unread_bytes.set(self.tracker.files.iter().map(Tail::unread_bytes).sum::<u64>() as i64);
     }
@@ -152,6 +161,7 @@ impl Reading<'_> {
             }
             tail.waiting = Some((stamp, following));
         }
+
         let waits_for_more = tail.waiting.is_some_and(|(_, following)| following == Following::Anything);
         pass.unsettled |= waits_for_more && !tail.is_finished();
         Ok(())
@@ -187,14 +197,17 @@ impl Reading<'_> {
             if !cursor.has_tail(&chunk) || !tail.gzip && chunk.len() < cursor.window() + wanted {
                 return Ok(false);
             }
+
             let data = &chunk[cursor.window()..];
             if cursor.offset == 0 && matches!(data, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
                 return Err(io::Error::other("it is UTF-16; write it as UTF-8, or convert it with iconv").into());
             }
+
             if cursor.offset == 0 && !data.contains(&b'\n') && data.trim_ascii_end().contains(&b'\r') {
                 let message = || format!("{} has CR but no LF, and only LF or CRLF ends a line", path.display());
                 self.metrics.report(Problem::Read, message);
             }
+
             let last = data.len() < parser.chunk_bytes();
             let following = if last { following } else { Following::Anything };
             let used = parser.parse(data, &mut cursor, following, |record, start, bytes| {
@@ -204,6 +217,7 @@ impl Reading<'_> {
             })?;
             cursor.advance(&chunk, used);
             tail.move_to(cursor);
+
             let ended = cursor.state == State::Ended;
             tail.position.finished = tail.stamp().filter(|_| ended || last && used == data.len());
             batcher.add_change((tail.id, Some(tail.position.clone())));
@@ -218,6 +232,7 @@ impl Reading<'_> {
                 return Ok(true);
             }
         }
+
         Err(Interruption::Stopped)
     }
 }

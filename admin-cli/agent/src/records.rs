@@ -42,6 +42,7 @@ impl Parser<'_> {
                 used += rest.iter().take_while(|byte| **byte == 0).count();
                 continue;
             }
+
             if cursor.state == State::Record && cursor.header_lines > 0 {
                 if rest.len() < UTF8_BOM.len() && UTF8_BOM.starts_with(rest) {
                     break;
@@ -49,12 +50,14 @@ impl Parser<'_> {
                 cursor.header_lines -= 1;
                 cursor.state = State::InLine;
             }
+
             if cursor.state == State::InLine {
                 let end = memchr(b'\n', rest);
                 used += end.map_or(rest.len(), |at| at + 1);
                 cursor.state = if end.is_some() { State::Record } else { State::InLine };
                 continue;
             }
+
             let full = used == 0 && data.len() >= self.chunk_bytes();
             let length = match self.flow.splitter.first(rest, following) {
                 Some(length) => length,
@@ -64,6 +67,7 @@ impl Parser<'_> {
                     rest.len()
                 }),
             };
+
             let length = self.fitting_lines(&rest[..length]);
             if self.flow.footer.as_ref().is_some_and(|footer| footer.is_match(rest[..length].trim_ascii())) {
                 cursor.state = State::Ended;
@@ -72,6 +76,7 @@ impl Parser<'_> {
             }
             used += length;
         }
+
         Ok(used)
     }
 
@@ -90,6 +95,7 @@ impl Parser<'_> {
         if matches!(self.flow.conversions.first(), Some(Conversion::Csv { .. })) && is_blank() {
             return None;
         }
+
         let mut record = with_line_feeds(raw);
         match self.convert(&record, &place) {
             Ok(converted) => record = converted.unwrap_or(record),
@@ -102,6 +108,7 @@ impl Parser<'_> {
                 }
             }
         }
+
         let limit = self.flow.destination.max_record_bytes();
         // Kafka records carry no line end.
         let is_topic = matches!(self.flow.destination, Destination::Topic(_));
@@ -128,6 +135,7 @@ impl Parser<'_> {
             };
             converted = Some(conversion.apply(&text, mismatch)?);
         }
+
         Ok(converted)
     }
 }
@@ -142,6 +150,7 @@ fn with_line_feeds(raw: &[u8]) -> Vec<u8> {
             start = at + 1;
         }
     }
+
     record.extend_from_slice(&raw[start..]);
     if !record.ends_with(b"\n") {
         record.push(b'\n');

@@ -33,6 +33,7 @@ impl Splitter {
         let last =
             (following == Following::Nothing && !data.is_empty() && !data.ends_with(b"\n")).then_some(data.len());
         let Some(first) = memchr(b'\n', data).map(|at| at + 1) else { return last };
+
         let ends = memchr_iter(b'\n', &data[first..]).map(|at| first + at + 1).chain(last);
         let mut start = first;
         match self {
@@ -50,6 +51,7 @@ impl Splitter {
                 if dialect.check_line(without_line_end(&data[..first]), false) != Err(RowError::UnclosedQuote) {
                     return Some(first);
                 }
+
                 // A malformed row is only its first line, so that the following rows are still converted.
                 for (number, end) in (2..).zip(ends) {
                     match dialect.check_line(without_line_end(&data[start..end]), true) {

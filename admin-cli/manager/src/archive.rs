@@ -38,10 +38,12 @@ fn unpack(archive: impl Read + Seek, target: &Path, max_bytes: u64) -> Result<()
     if archive.len() > MAX_ENTRIES {
         return Err(invalid(format_args!("it has {} entries, and the limit is {MAX_ENTRIES}", archive.len())));
     }
+
     let too_large = || invalid(format_args!("it expands to more than the limit of {max_bytes} bytes"));
     if archive.decompressed_size().is_some_and(|bytes| bytes > max_bytes.into()) {
         return Err(too_large());
     }
+
     let mut left = max_bytes;
     for index in 0..archive.len() {
         let mut entry = archive.by_index(index).map_err(invalid)?;
@@ -54,11 +56,13 @@ fn unpack(archive: impl Read + Seek, target: &Path, max_bytes: u64) -> Result<()
         if relative.starts_with("__MACOSX") {
             continue;
         }
+
         let path = target.join(relative);
         if name.ends_with('/') {
             files::create_dir(&path)?;
             continue;
         }
+
         files::create_dir(path.parent().unwrap_or(target))?;
         let mut file = File::create(&path).at(&path)?;
         // The sizes in the archive may be false.
@@ -66,6 +70,7 @@ fn unpack(archive: impl Read + Seek, target: &Path, max_bytes: u64) -> Result<()
         let written = written.map_err(|error| invalid(format_args!("failed to extract {name:?}: {error}")))?;
         left = left.checked_sub(written).ok_or_else(too_large)?;
     }
+
     File::open(target).and_then(|dir| Ok(rustix::fs::syncfs(dir)?)).at(target)
 }
 

@@ -59,12 +59,14 @@ impl Client {
         let now = UNIX_EPOCH.elapsed().unwrap_or_default();
         let signed = sigv4::sign((&self.credentials, service), (&method, &uri), &mut headers, body.as_bytes(), now);
         signed.context("invalid access key")?;
+
         let lost = format!("no response from the manager at {}", self.address);
         let response = self.http.request(method, url).headers(headers).body(body).send().await;
         let response = response.map_err(reqwest::Error::without_url).context(&lost)?;
         let status = response.status().as_u16();
         let output: Value = serde_json::from_slice(&response.bytes().await.context(&lost)?).context(&lost)?;
         let message = output["message"].as_str().unwrap_or_default().to_owned();
+
         match status {
             200..300 => Ok(output),
             400 => Err(Error::Invalid(message)),

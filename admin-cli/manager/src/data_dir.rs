@@ -89,6 +89,7 @@ impl DataDir {
             if let Some(lock) = self.try_lock("manager.lock", File::try_lock)? {
                 return Ok(lock);
             }
+
             let in_use = |by: &str| Error::Conflict(format!("{} is in use by {by}", self.0.display()));
             match self.endpoint() {
                 Some(other) if other.on_demand && !on_demand => other.process.signal(Signal::TERM),
@@ -98,6 +99,7 @@ impl DataDir {
                 // The other manager is starting or exiting.
                 None => {}
             }
+
             if start.elapsed() > START_TIMEOUT {
                 return Err(in_use("another manager"));
             }
@@ -122,10 +124,12 @@ impl DataDir {
         let log_file = self.0.join("manager.log");
         let mut lock = None;
         let mut started = None::<Child>;
+
         while start.elapsed() < START_TIMEOUT {
             if lock.is_none() {
                 lock = self.try_lock("clients.lock", File::try_lock_shared)?;
             }
+
             // Read before the endpoint, because a manager also exits if another command's manager started first.
             let exit = started.as_mut().map(Child::try_wait).transpose().at(&self.0)?.flatten();
             if let Some(found) = self.endpoint().and_then(|endpoint| Some((endpoint, lock.take()?))) {
@@ -135,11 +139,13 @@ impl DataDir {
                 let cause = log::tail(&log_file, 0, 1)?.pop().unwrap_or_else(|| status.to_string());
                 return Err(Error::Failed(format!("the manager did not start: {cause}")));
             }
+
             if lock.is_some() && started.is_none() {
                 started = Some(self.start_manager(&log_file)?);
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+
         Err(Error::Failed(format!("the manager did not start in {START_TIMEOUT:?}; see {}", log_file.display())))
     }
 

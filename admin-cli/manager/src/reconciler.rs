@@ -57,6 +57,7 @@ pub async fn run<W: Workload>(workload: Arc<W>) {
                 names.insert(tasks.spawn(maintain(workload.clone(), name.clone())).id(), name);
             }
         }
+
         tokio::select! {
             _ = changes.changed() => {}
             Some(ended) = tasks.join_next_with_id() => match ended {
@@ -82,12 +83,14 @@ async fn maintain<W: Workload>(workload: Arc<W>, name: String) {
             tracing::warn!("{} {name}: {cause}", store.kind());
         }
         logged.clone_from(&cause);
+
         // This fails only if the resource is gone or the disk fails, and the cause is already logged.
         let _ = store.set(&name, |record| W::blocked(record, cause));
         let Ok(next) = outcome else {
             tokio::time::sleep(Next::Later.delay()).await;
             continue;
         };
+
         let changed = async {
             while store.get(&name).is_ok_and(|stored| stored == record) && changes.changed().await.is_ok() {}
             tokio::task::yield_now().await;

@@ -132,6 +132,7 @@ pub fn tags<T: Resource>(store: &Store<T>, call: &mut Call) -> Result<Value> {
     struct Input {
         tags: Tags,
     }
+
     let added = match call.operation {
         "ListTagsForResource" => return Ok(json!({"tags": store.find(call.label("arn"))?.meta().tags})),
         "TagResource" => input::<Input>(call)?.tags,

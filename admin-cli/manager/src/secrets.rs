@@ -99,6 +99,7 @@ pub fn externalize(settings: &Settings, dir: &Path, salt: &str) -> Result<Settin
         // Relative to a worker's directory.
         *value = format!("${{{PROVIDER}:../{DIRECTORY}:{name}}}");
     }
+
     Ok(settings)
 }
 
@@ -114,6 +115,7 @@ impl Redactor {
             // Logs are read line by line.
             secrets.extend(value.lines().filter(|_| SECRET_KEY.is_match(key)).map(|line| line.trim().to_owned()));
         }
+
         secrets.retain(|secret| secret.len() >= MIN_REDACTED_BYTES);
         // The longest first, because one may contain another.
         secrets.sort_by(|a, b| (Reverse(a.len()), a).cmp(&(Reverse(b.len()), b)));

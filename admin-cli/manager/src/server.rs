@@ -63,10 +63,12 @@ impl Manager {
         let listener = listener.context(format_args!("cannot listen on {}", options.listen))?;
         let address = listener.local_addr().context("cannot listen")?;
         options.keys.as_deref().filter(|file| file.exists()).map(parse_keys).transpose()?;
+
         let tls = options.tls_keystore.as_deref().map(load_tls).transpose()?;
         if let Some(path) = &options.audit_log {
             millrace_security::audit::open(path).at(path)?;
         }
+
         let lock = dir.lock_manager(options.exit_when_idle).await?;
         let key_file = dir.key_file(options.keys.as_deref())?;
         let keys = Arc::new(parse_keys(&key_file)?);

@@ -34,11 +34,13 @@ impl Settings {
         if !text.trim_start().starts_with('{') {
             return Settings::parse(file);
         }
+
         let mut json: Map<String, Value> =
             serde_json::from_str(&text).map_err(|error| Error::Invalid(error.to_string()))?;
         if let Some(Value::Object(inner)) = json.get_mut("config") {
             json = std::mem::take(inner);
         }
+
         let setting = |(key, value)| match value {
             Value::String(text) => Ok((key, text)),
             Value::Bool(_) | Value::Number(_) => Ok((key, value.to_string())),

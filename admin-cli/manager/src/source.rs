@@ -44,6 +44,7 @@ impl Source {
         if let Some(dir) = bucket_arn.strip_prefix(LOCAL).filter(|dir| dir.starts_with('/')) {
             return Ok(Source::File(Path::new(dir).join(key)));
         }
+
         let is_name = |name: &str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
         match bucket_arn.split(':').collect::<Vec<_>>()[..] {
             ["arn", _, "s3", "", "", bucket] if bucket.len() >= 3 && is_name(bucket) => {
@@ -116,6 +117,7 @@ fn s3(bucket: &str) -> Result<AmazonS3, String> {
     let (Some(id), Some(secret)) = (variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY")) else {
         return Err("start the manager with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY set".to_owned());
     };
+
     crate::http::install_crypto_provider();
     let region = variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION"));
     let options = ClientOptions::new().with_timeout_disabled().with_read_timeout(READ_TIMEOUT).with_allow_http(true);
@@ -126,6 +128,7 @@ fn s3(bucket: &str) -> Result<AmazonS3, String> {
         .with_secret_access_key(secret)
         .with_client_options(options)
         .with_retry(RetryConfig { max_retries: MAX_RETRIES, ..RetryConfig::default() });
+
     if let Some(token) = variable("AWS_SESSION_TOKEN") {
         builder = builder.with_token(token);
     }
@@ -165,6 +168,7 @@ impl Writer {
         if !metadata.is_file() {
             return Err(self.source.unreadable("it is not a regular file"));
         }
+
         self.check_size(metadata.len())?;
         let mut file = std::fs::File::open(path).map_err(|error| self.source.unreadable(error))?;
         let mut chunk = vec![0; CHUNK_BYTES];

@@ -48,6 +48,7 @@ impl<T: Record> Store<T> {
         let root = data_dir.join(format!("{}s", kind.replace(' ', "-")));
         files::create_dir(&root)?;
         files::sync(data_dir)?;
+
         let record_files = RecordFiles::open(data_dir)?;
         let mut records = BTreeMap::new();
         for entry in fs::read_dir(&root).at(&root)? {
@@ -63,6 +64,7 @@ impl<T: Record> Store<T> {
                 records.insert(name, record.map_err(|error| Error::Failed(format!("{error}; {remedy}")))?);
             }
         }
+
         Ok(Store { kind, root, record_files, records: Mutex::new(records), changes: watch::Sender::new(()) })
     }
 
@@ -112,6 +114,7 @@ impl<T: Record> Store<T> {
             let _ = files::remove_dir(&staged);
             return created;
         }
+
         records.insert(name.to_owned(), record);
         self.changes.send_replace(());
         Ok(())

@@ -41,6 +41,7 @@ impl Subcommand for Add {
         let there = client.describe_acls(&ALL_ACLS).await?;
         let mut missing = wanted;
         missing.retain(|rule| !there.contains(rule));
+
         let mut rules: Vec<Rule> = missing.iter().map(Rule::from).collect();
         if !self.only.dry_run && !missing.is_empty() {
             let mut outcomes = client.create_acls(&missing).await?.into_iter();
@@ -52,6 +53,7 @@ impl Subcommand for Add {
                 Some(Ok(())) | None => true,
             });
         }
+
         Ok(Changed { dry_run: self.only.dry_run, rules, done: "added" })
     }
 }

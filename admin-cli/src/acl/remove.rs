@@ -40,6 +40,7 @@ impl Subcommand for Remove {
                 "Name a resource, or filter with --principal, --operation, --host or --permission.",
             ));
         }
+
         let client = cx.cluster().await?;
         let pattern = self.pattern.map_or(PatternFilter::Any, PatternFilter::Only);
         let mut to_delete = client.describe_acls(&self.which.filter(pattern)).await?;
@@ -47,6 +48,7 @@ impl Subcommand for Remove {
             self.guard.confirm(&format!("These ACLs will be removed:{}", listed(to_delete.iter().map(sentence))))?;
             to_delete = client.delete_acls(&to_delete).await?;
         }
+
         let rules = to_delete.iter().map(Rule::from).collect();
         Ok(Changed { dry_run: self.guard.dry_run(), rules, done: "removed" })
     }

@@ -71,6 +71,7 @@ impl Render for TestResult {
             _ if self.allowed => "this rule allows it, and none denies it",
             _ => "this rule denies it, whatever others allow",
         };
+
         let asked = format!("{} {} {} from {}", self.operation, self.kind, self.name, self.host);
         page.fields([
             ("principal", self.principal.as_str().into()),
@@ -78,6 +79,7 @@ impl Render for TestResult {
             ("verdict", verdict),
             ("because", why.into()),
         ]);
+
         if let Some(rule) = &self.rule {
             page.gap();
             page.table(std::slice::from_ref(rule));
@@ -86,6 +88,7 @@ impl Render for TestResult {
             page.line("Matching ACLs:");
             page.table(&self.covering);
         }
+
         if !self.hidden.is_empty() {
             page.gap();
             let hidden = list(&self.hidden).replace(',', " and ");
@@ -117,12 +120,14 @@ impl Subcommand for Test {
             name: Some(name.clone()),
             ..ALL_ACLS
         };
+
         // Create on the cluster allows creating any topic (`KafkaApis.handleCreateTopics`).
         let by_cluster = self.operation == Operation::Create
             && self.resource.kind == acl::ResourceKind::Topic
             && !is_protected_topic(&name);
         let mut of_cluster = Vec::new();
         let mut hidden = Vec::new();
+
         let (authorizer, rules) = match client.describe_acls(&covering).await.map_err(Error::from) {
             Ok(mut rules) => {
                 if let Some(backing) = &backing {
@@ -131,10 +136,12 @@ impl Subcommand for Test {
                     rules.retain(|rule| !of_owner.contains(rule));
                     rules.extend(of_owner);
                 }
+
                 if by_cluster {
                     let filter = AclFilter { kind: Some(acl::ResourceKind::Cluster), ..ALL_ACLS };
                     of_cluster = client.describe_acls(&filter).await?;
                 }
+
                 let (policy, unreported) = policy(client).await?;
                 hidden = unreported;
                 (Authorizer::acls(policy), rules)
@@ -142,6 +149,7 @@ impl Subcommand for Test {
             Err(Error::Refused { code: ErrorCode::SecurityDisabled, .. }) => (Authorizer::allow_all(), Vec::new()),
             Err(error) => return Err(error),
         };
+
         let covering = rules.iter().map(Rule::from).collect();
         authorizer.follow(&rules.into_iter().chain(of_cluster).map(Arc::new).collect());
         let principal = Principal::read(&self.principal);
@@ -157,6 +165,7 @@ impl Subcommand for Test {
             (_, Some(backing)) => authorizer.decide_backing_topic(subject, self.operation, &name, backing, explain),
             (_, None) => evaluate(self.resource.kind, &name),
         };
+
         Ok(TestResult {
             principal: self.principal,
             host: self.host,
@@ -209,6 +218,7 @@ async fn policy(client: &Client) -> Result<(AuthorizerConfig, Vec<&'static str>)
         Err(Error::Refused { .. }) => return Ok((AuthorizerConfig::default(), vec![SUPER_USERS, OPEN])),
         Err(error) => return Err(error),
     };
+
     let find = |key: &str| explanation.iter().find(|setting: &&Setting| setting.key == key);
     let known = |setting: &Setting| setting.value.clone().or_else(|| setting.synonyms.first()?.value.clone());
     let value = |key| find(key).and_then(known).unwrap_or_default();

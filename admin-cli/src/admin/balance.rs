@@ -47,6 +47,7 @@ pub fn balance(input: &BalanceInput<'_>, goals: &[Goal]) -> Vec<Placement> {
     if goals.contains(&Goal::Racks) {
         plan.spread_over_racks();
     }
+
     // Every move improves the balance. The bound stops slow convergence.
     for goal in 0..HELD.len() {
         plan.stuck.clear();
@@ -56,9 +57,11 @@ pub fn balance(input: &BalanceInput<'_>, goals: &[Goal]) -> Vec<Placement> {
             }
         }
     }
+
     if goals.contains(&Goal::Leaders) {
         while plan.swap_one_leader() {}
     }
+
     let changed = plan.now.into_iter().zip(input.all).filter(|(now, before)| now != *before);
     changed.map(|(now, _)| now).collect()
 }
@@ -154,6 +157,7 @@ impl<'a> Plan<'a> {
                 self.stuck.insert((*from, to));
             }
         }
+
         false
     }
 
@@ -163,6 +167,7 @@ impl<'a> Plan<'a> {
         let load = |id: &i32| self.loads.get(id).copied().unwrap_or_default();
         let much = load(&from);
         let little = load(&to);
+
         let fits = |at: &usize| {
             let replicas = &self.now[*at].replicas;
             let others = || replicas.iter().copied().filter(|id| *id != from).collect::<Vec<_>>();
@@ -171,11 +176,13 @@ impl<'a> Plan<'a> {
                 && !replicas.contains(&to)
                 && rack_mates(racks, &others(), to) <= rack_mates(racks, replicas, from)
         };
+
         // The decrease in the sum of squared loads.
         let gain = |at: &usize| {
             let parts = self.weights[*at].iter().zip(much.iter().zip(little));
             parts.map(|(weight, (much, little))| i128::from(*weight) * i128::from(much - little - weight)).sum::<i128>()
         };
+
         // On a tie, copy the smallest partition.
         let best = (0..self.now.len()).filter(fits).map(|at| (gain(&at), Reverse((self.weights[at], at)))).max();
         best.filter(|(gain, _)| *gain > 0).map(|(_, Reverse((_, at)))| at)
@@ -187,6 +194,7 @@ impl<'a> Plan<'a> {
         for id in self.now.iter().filter_map(|placed| placed.replicas.first()) {
             *led.entry(*id).or_default() += 1;
         }
+
         let led_by = |id: &i32| led.get(id).copied().unwrap_or(0);
         let may = |id: &i32| self.input.targets.contains_key(id) && self.input.only_to.is_none_or(|only| only == *id);
         let gain = |placed: &Placement| {
@@ -196,6 +204,7 @@ impl<'a> Plan<'a> {
         };
         let best = (0..self.now.len()).filter_map(|at| gain(&self.now[at]).map(|(gain, to)| (gain, at, to))).max();
         let Some((2.., at, to)) = best else { return false };
+
         let replicas = &mut self.now[at].replicas;
         if let Some(place) = replicas.iter().position(|id| *id == to) {
             replicas.swap(0, place);

@@ -51,6 +51,7 @@ pub async fn reassign(client: &Client, wanted: &Placement) -> Result<(), Error> 
     if !partitions.any(|partition| partition.partition_index == wanted.partition) {
         check(&subject, ErrorCode::UnknownTopicOrPartition.code(), Some("the partition does not exist"))?;
     }
+
     let mut named = BTreeSet::new();
     for id in &wanted.replicas {
         let why = match (preflight.knows(*id), named.insert(id)) {
@@ -60,6 +61,7 @@ pub async fn reassign(client: &Client, wanted: &Placement) -> Result<(), Error> 
         };
         check(&subject, ErrorCode::InvalidReplicaAssignment.code(), Some(&why))?;
     }
+
     Ok(())
 }
 
@@ -75,6 +77,7 @@ pub async fn elect(client: &Client, unclean: bool, names: &[String]) -> Result<E
     } else {
         client.topics(names).await?
     };
+
     let result = |topic: &MetadataResponseTopic| {
         let partitions = topic.partitions.iter().map(|partition| {
             PartitionResult::default()
@@ -85,6 +88,7 @@ pub async fn elect(client: &Client, unclean: bool, names: &[String]) -> Result<E
             .with_topic(topic_name(name_of(topic)))
             .with_partition_result(partitions.collect())
     };
+
     let results = metadata.topics.iter().map(result).collect();
     Ok(ElectLeadersResponse::default().with_replica_election_results(results))
 }

@@ -61,6 +61,7 @@ pub async fn forecast(client: &Client, mut operation: Operation) -> Operation {
     if !operation.copies() || operation.state != "running" {
         return operation;
     }
+
     let begun = Instant::now();
     let before = left_bytes(client, &operation).await;
     tokio::time::sleep(SAMPLE).await;
@@ -88,13 +89,16 @@ pub async fn follow(cx: &mut Cx, id: i64) -> Result<Operation, Error> {
         "Operation {id} continues. Follow it with `millrace operation describe {id} --follow`, or \
              cancel it with `millrace operation cancel {id}`."
     ));
+
     let client = cx.cluster().await?;
     // Learn the other brokers now, as fallbacks during restarts.
     client.brokers().await?;
+
     let mut heard = Instant::now();
     let mut shown = None;
     let mut most = 0;
     let mut waits = Stall { since: Instant::now(), reported: None };
+
     let end = loop {
         match operations(client, Some(id)).await {
             Ok(found) => {
@@ -104,10 +108,12 @@ pub async fn follow(cx: &mut Cx, id: i64) -> Result<Operation, Error> {
                 if operation.is_over() {
                     break operation;
                 }
+
                 let bytes = operation.copies();
                 let new = || if bytes { Progress::bytes(0) } else { Progress::share(100) };
                 let progress = shown.get_or_insert_with(new);
                 waits.report(&operation, progress);
+
                 if !bytes {
                     progress.at(u64::try_from(operation.percent).unwrap_or_default());
                 } else if progress.is_visible() && operation.state == "running" {
@@ -124,8 +130,10 @@ pub async fn follow(cx: &mut Cx, id: i64) -> Result<Operation, Error> {
             Err(error) if heard.elapsed() > MAX_OUTAGE => return Err(error),
             Err(_) => {}
         }
+
         tokio::time::sleep(POLL_INTERVAL).await;
     };
+
     let remedy = format!("Run `millrace operation describe {id}` for details.");
     match (&*end.state, &end.reason) {
         ("done", _) => Ok(end),

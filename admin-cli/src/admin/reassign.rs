@@ -23,17 +23,20 @@ pub async fn execute(client: &Client, partitions: &[Placement], at_once: usize, 
     let mut progress = Progress::bytes(0);
     let mut before = None;
     let mut to_come = partitions;
+
     loop {
         let under_way = moving(client).await?;
         let moves = under_way.iter().filter(|m| keys.contains(&(m.topic.as_str(), m.partition))).count();
         if moves == 0 && to_come.is_empty() {
             return Ok(());
         }
+
         let (next, later) = to_come.split_at(at_once.saturating_sub(moves).min(to_come.len()));
         if !next.is_empty() {
             begin(client, next).await?;
             to_come = later;
         }
+
         if progress.is_visible() {
             let (here, all) = Sizes::fetch(client).await?.arrived(&ours);
             let before = *before.get_or_insert(here);

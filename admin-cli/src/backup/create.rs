@@ -169,10 +169,12 @@ async fn copy(sources: &mut [Source], target: &Path) -> Result<Vec<Entry>, Error
     if let Some(first) = sources.first_mut() {
         first.list(backup_action::ADD_METADATA).await?;
     }
+
     let total = sources.iter().flat_map(|source| &source.left).map(|file| file.size.cast_unsigned()).sum();
     let mut progress = Progress::bytes(total);
     let mut done = 0;
     let mut files = Vec::new();
+
     // In turns, because a broker releases a snapshot that is not being read.
     while sources.iter().any(|source| !source.left.is_empty()) {
         for source in &mut *sources {
@@ -232,10 +234,12 @@ impl Source {
                 (manifest::create_file(target, &path)?, Entry { path, bytes: 0, crc32c: 0 })
             }
         };
+
         let data = self.call(backup_action::READ, &name, entry.bytes).await?.data;
         file.write_all(&data).map_err(io_error(&target.join(&entry.path)))?;
         entry.bytes += data.len() as u64;
         entry.crc32c = crc32c::crc32c_append(entry.crc32c, &data);
+
         if entry.bytes >= size.cast_unsigned() {
             finished.push(entry);
             self.left.pop_front();
@@ -244,6 +248,7 @@ impl Source {
         } else {
             self.open = Some((file, entry));
         }
+
         Ok(data.len() as u64)
     }
 }

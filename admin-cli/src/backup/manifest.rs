@@ -58,6 +58,7 @@ impl Manifest {
                 "Name a directory that `millrace backup create` completed.",
             )
         };
+
         let bytes = std::fs::read(&path).map_err(|error| invalid(error.to_string()))?;
         let manifest: Manifest = serde_json::from_slice(&bytes).map_err(|error| invalid(error.to_string()))?;
         match manifest.format {

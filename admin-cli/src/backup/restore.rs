@@ -97,6 +97,7 @@ impl Restore {
                 format!("the node has {count} data directories, and the command names {}", self.directories.len());
             return Err(Error::usage(what, "Name one for each entry of log.dirs."));
         }
+
         let mut seen = BTreeSet::new();
         if let Some(twice) = self.directories.iter().find(|dir| !seen.insert(std::path::absolute(dir).ok())) {
             return Err(Error::usage(
@@ -104,6 +105,7 @@ impl Restore {
                 "Name each entry of log.dirs once.",
             ));
         }
+
         let metadata_dir = self.metadata_dir.as_ref().unwrap_or(&self.directories[0]).as_path();
         let metadata = manifest.files.iter().filter(|entry| entry.path == METADATA);
         let data = files.into_iter().map(|(entry, number, name)| (entry, self.directories[number].as_path(), name));
@@ -126,6 +128,7 @@ impl Subcommand for Restore {
         let files = self.place(&manifest, node)?;
         let targets = || self.directories.iter().chain(&self.metadata_dir);
         targets().try_for_each(|dir| manifest::check_empty(dir))?;
+
         let bytes = files.iter().map(|(entry, ..)| entry.bytes).sum();
         let mut progress = Progress::bytes(2 * bytes);
         let mut done = 0;
@@ -142,11 +145,13 @@ impl Subcommand for Restore {
                 tokio::task::yield_now().await;
             }
         }
+
         // A broker that was down gets no files in its other directories, and creates them when it starts.
         targets().filter(|dir| !self.only.dry_run && dir.exists()).try_for_each(|dir| manifest::sync(dir))?;
         for warning in &manifest.warnings {
             report_error(&Error::failed(warning, "Check the restored data, or use another backup."));
         }
+
         let dry_run = self.only.dry_run;
         let directories = self.directories.clone();
         Ok(Restored { dry_run, cluster_id: manifest.cluster_id.clone(), node, directories, bytes })
@@ -159,6 +164,7 @@ fn copy(backup: &Path, entry: &Entry, out: &mut dyn Write) -> Result<(), Error> 
     let mut input = BufReader::with_capacity(BUFFER_BYTES, File::open(&path).map_err(io_error(&path))?);
     let mut bytes = 0;
     let mut crc = 0;
+
     while let chunk @ [_, ..] = input.fill_buf().map_err(io_error(&path))? {
         out.write_all(chunk)
             .map_err(|error| Error::failed(format!("failed to restore {}: {error}", entry.path), ""))?;
@@ -167,6 +173,7 @@ fn copy(backup: &Path, entry: &Entry, out: &mut dyn Write) -> Result<(), Error> 
         crc = crc32c::crc32c_append(crc, chunk);
         input.consume(length);
     }
+
     if (bytes, crc) == (entry.bytes, entry.crc32c) {
         Ok(())
     } else {

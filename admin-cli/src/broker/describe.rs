@@ -64,6 +64,7 @@ impl Render for Described {
             ("replicas", (*replicas).into()),
             ("out of sync", self.out_of_sync.into()),
         ]);
+
         page.section(&self.log_dirs);
         page.section(&self.settings);
     }
@@ -102,6 +103,7 @@ impl Subcommand for Describe {
         let lagging = partitions.filter(|p| p.replica_nodes.contains(&id.into()) && !p.isr_nodes.contains(&id.into()));
         let quorum = controllers(client).await?;
         let member = quorum.iter().flatten().find(|member| member.id == id && member.role != Role::Observer);
+
         let mut described = Described {
             broker,
             controller: member.map(|member| member.role),
@@ -109,11 +111,13 @@ impl Subcommand for Describe {
             log_dirs: Vec::new(),
             settings: Vec::new(),
         };
+
         if described.broker.state == State::Active
             && let Err(error) = described.ask_broker(client).await
         {
             cx.report_error(&error);
         }
+
         if warn_without_leader(quorum.as_deref()) {
             cx.mark_unhealthy();
         }

@@ -77,6 +77,7 @@ impl Render for Drained {
         let count = self.partitions.len();
         let place = self.directory.iter().map(|path| format!("{path} of ")).collect::<String>() + "broker";
         let id = self.operation.unwrap_or_default();
+
         match (self.state, count) {
             (State::Planned, 0) => page.line(format_args!("{place} {broker} holds no replicas")),
             (State::Planned, _) => page.table(&self.partitions),
@@ -128,6 +129,7 @@ impl Subcommand for Drain {
             bytes_per_second: in_operations(self.pace.rate()),
             ..Default::default()
         };
+
         let operation = match ask(cx, request, submit).await {
             Err(error) if error.is_unsupported() && self.directory.is_none() && !submit.leaves() => {
                 let client = cx.cluster().await?;
@@ -140,6 +142,7 @@ impl Subcommand for Drain {
             }
             asked => asked.map_err(unknown)?.map(|operation| operation.id),
         };
+
         let state = match (submit.only.dry_run, submit.leaves()) {
             (true, _) => State::Planned,
             (false, true) => State::Moving,

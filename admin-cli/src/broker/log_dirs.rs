@@ -86,6 +86,7 @@ impl Subcommand for LogDirs {
         let mut brokers = cx.cluster().await?.brokers().await?;
         self.brokers.iter().try_for_each(|id| running(&brokers, (*id).into()).map(drop))?;
         brokers.retain(|broker| self.brokers.is_empty() || self.brokers.contains(&broker.id));
+
         let client = cx.cluster().await?;
         let metadata = client.metadata(None).await?;
         let working = client.brokers().await?;

@@ -68,12 +68,14 @@ impl Subcommand for Remove {
             let remedy = format!("Stop it first. `millrace broker drain {id}` moves its replicas to other brokers.");
             return Err(Error::failed(what, remedy));
         }
+
         if self.guard.dry_run() {
             if !Preflight::ask(client, &subject).await?.knows(id) {
                 check(&subject, ErrorCode::BrokerIdNotRegistered.code(), None)?;
             }
             return Ok(Removed { id, dry_run: true, replicas: held });
         }
+
         self.guard.confirm(&match held {
             0 => format!("Broker {id} holds no replicas and will be unregistered."),
             _ => format!(
@@ -81,6 +83,7 @@ impl Subcommand for Remove {
                      `millrace broker drain {id}` first to move them."
             ),
         })?;
+
         let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(id));
         let response = client.mutate(&request).await?;
         check(&subject, response.error_code, response.error_message.as_deref())?;

@@ -66,6 +66,7 @@ impl Subcommand for Undrain {
         let Undrain { broker, directory, pace, how, submit } = self;
         let client = cx.cluster().await?;
         running(&client.brokers().await?, broker.into())?;
+
         let request = AlterOperationsRequest {
             action: operation_action::UNDRAIN,
             number: broker.into(),
@@ -73,14 +74,17 @@ impl Subcommand for Undrain {
             validate_only: submit.only.dry_run,
             ..Default::default()
         };
+
         match alter(client, &request).await {
             // A cluster without operations has no drained state to clear.
             Err(error) if error.is_unsupported() && directory.is_none() => {}
             result => result.map(drop).map_err(unknown)?,
         }
+
         if directory.is_some() {
             return Ok(Undrained { directory, plan: Plan::default() });
         }
+
         let goals = [Goal::Racks, Goal::Disk, Goal::Replicas, Goal::Leaders];
         let mut plan = ClusterSnapshot::make(client, Some(broker)).await?.balanced(&goals, Some(broker), pace);
         plan.operations = execute(cx, &plan, how, pace, submit).await?;

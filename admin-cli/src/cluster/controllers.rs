@@ -85,6 +85,7 @@ impl Subcommand for AddController {
         let mut known = known(client).await?;
         let subject = format!("controller {id}");
         let is_voter = known.iter().any(|controller| controller.id == id && controller.role != Role::Observer);
+
         // Prefer a voter's new directory to its old one.
         known.sort_by_key(|controller| controller.role != Role::Observer);
         let Some(found) = known.into_iter().find(|controller| controller.id == id) else {
@@ -96,6 +97,7 @@ impl Subcommand for AddController {
                 ),
             ));
         };
+
         if self.only.dry_run {
             Preflight::ask(client, &subject).await?;
             if is_voter {
@@ -104,6 +106,7 @@ impl Subcommand for AddController {
             }
             return Ok(Voter { id, voter: true, dry_run: true }.summary());
         }
+
         let (host, port) = self.address;
         let listener = Listener::default()
             .with_name(StrBytes::from_static_str(LISTENER))
@@ -115,6 +118,7 @@ impl Subcommand for AddController {
             .with_voter_id(id)
             .with_voter_directory_id(found.directory)
             .with_listeners(vec![listener]);
+
         let response = client.mutate(&request).await?;
         check(&subject, response.error_code, response.error_message.as_deref())?;
         Ok(Voter { id, voter: true, dry_run: false }.summary())
@@ -143,6 +147,7 @@ impl Subcommand for RemoveController {
         let client = cx.cluster().await?;
         let mut voters = known(client).await?;
         voters.retain(|controller| controller.role != Role::Observer);
+
         let is_meant = |voter: &&Controller| {
             voter.id == id && (self.directory_id.is_none() || self.directory_id == voter.directory_id)
         };
@@ -152,6 +157,7 @@ impl Subcommand for RemoveController {
                  between two with the same ID.";
             return Err(Error::failed(format!("{} voters have the id {id}", found.len()), remedy));
         };
+
         let subject = format!("controller {id}");
         let left = voters.len() - 1;
         if self.guard.dry_run() {
@@ -161,6 +167,7 @@ impl Subcommand for RemoveController {
             }
             return Ok(Voter { id, voter: false, dry_run: true }.summary());
         }
+
         let spare = left.saturating_sub(1) / 2;
         self.guard.confirm(&format!("{left} controllers will remain, tolerating {spare} failure(s)."))?;
         let request = RemoveRaftVoterRequest::default()

@@ -46,6 +46,7 @@ impl Subcommand for Features {
         // Version 3 omits features whose minimum level is 0 (KIP-1022).
         let response = cx.cluster().await?.any_broker().await?.send(&request).await?;
         check("features", response.error_code, None)?;
+
         let levels: BTreeMap<String, i16> =
             response.finalized_features.iter().map(|f| (f.name.to_string(), f.max_version_level)).collect();
         let mut features: Vec<Feature> = response
@@ -59,6 +60,7 @@ impl Subcommand for Features {
                 max_supported: feature.max_version,
             })
             .collect();
+
         features.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(features)
     }

@@ -58,11 +58,13 @@ impl Render for Report {
             State::Unavailable => Cell::bad("unavailable: some partitions cannot serve requests"),
             State::NoController => Cell::bad(NO_LEADER),
         };
+
         let brokers = if self.brokers_missing.is_empty() {
             Cell::good(list(&self.brokers))
         } else {
             Cell::warning(format!("{}; missing {}", list(&self.brokers), list(&self.brokers_missing)))
         };
+
         let partitions = match (self.partitions_offline, self.partitions_under_replicated) {
             (0, 0) => Cell::good(format!("{} in {} topics", self.partitions, self.topics)),
             (0, under) => Cell::warning(format!("{}, of which {under} under-replicated", self.partitions)),
@@ -70,6 +72,7 @@ impl Render for Report {
                 Cell::bad(format!("{}, of which {offline} offline, {under} under-replicated", self.partitions))
             }
         };
+
         let leader = self.controller_leader.map(|leader| format!("{leader} leads {}", list(&self.controller_voters)));
         page.fields([
             ("state", state),
@@ -79,6 +82,7 @@ impl Render for Report {
             ("partitions", partitions),
             ("reassignments", self.reassignments.into()),
         ]);
+
         if self.state == State::NoController {
             page.gap();
             page.line("Brokers and partitions are shown as of the last active controller.");
@@ -108,11 +112,13 @@ impl Subcommand for Status {
         let partitions: Vec<_> = cluster.metadata.topics.iter().flat_map(|topic| &topic.partitions).collect();
         let offline = partitions.iter().filter(|p| p.leader_id.0 < 0).count();
         let moving = moving(client).await.ok();
+
         // Replicas still being added do not count as out of sync.
         let arrives = |topic: &str, partition: i32, broker: i32| {
             let mut known = moving.iter().flatten().filter(|m| m.topic == topic && m.partition == partition);
             known.any(|moving| moving.adding.contains(&broker))
         };
+
         let lacks = |topic: &MetadataResponseTopic| {
             let led = topic.partitions.iter().filter(|partition| partition.leader_id.0 >= 0);
             let lacking = led.filter(|partition| {
@@ -121,6 +127,7 @@ impl Subcommand for Status {
             });
             lacking.count()
         };
+
         let under: usize = cluster.metadata.topics.iter().map(lacks).sum();
         let quorum = controllers(client).await?;
         let voters: Vec<_> = quorum.iter().flatten().filter(|controller| controller.role != Role::Observer).collect();
@@ -130,9 +137,11 @@ impl Subcommand for Status {
             (0, _) => State::Degraded,
             _ => State::Unavailable,
         };
+
         if matches!(state, State::Unavailable | State::NoController) {
             cx.mark_unhealthy();
         }
+
         Ok(Report {
             cluster_id: cluster.id.clone(),
             state,

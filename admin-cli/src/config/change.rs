@@ -133,10 +133,12 @@ async fn change(cx: &mut Cx, of: &ConfigResource, changes: Changes, guard: Destr
     if changes.is_empty() {
         return Err(Error::usage("which setting?", "Give the key after the resource name."));
     }
+
     let client = cx.cluster().await?;
     let keys: Vec<String> = changes.set.iter().map(|(key, _)| key).chain(&changes.unset).cloned().collect();
     let before = settings(client, of, &keys).await?;
     let own = Source::of(of.kind, &of.name);
+
     let reported = |key: &String| {
         let there = before.iter().find(|setting| setting.key == *key);
         let secret = there.is_some_and(|setting| setting.sensitive);
@@ -148,10 +150,12 @@ async fn change(cx: &mut Cx, of: &ConfigResource, changes: Changes, guard: Destr
             value: set.or_else(next).filter(|_| !secret),
         }
     };
+
     let reported: Vec<Change> = keys.iter().map(reported).collect();
     let resource = (of.kind, of.name.as_str());
     // Validate first, to avoid confirming a change that would be rejected.
     alter(client, resource, &changes, true).await?;
+
     let losses = if guard.shows_losses() { losses(client, of, &changes).await? } else { Vec::new() };
     if !guard.dry_run() {
         losses.iter().try_for_each(|loss| guard.confirm(loss))?;

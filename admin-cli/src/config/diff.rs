@@ -73,6 +73,7 @@ impl Subcommand for Diff {
         if others.len() > usize::from(self.kind != Kind::Cluster) {
             return Err(Error::usage("too many names", "Give at most two names, and none for the cluster."));
         }
+
         let client = cx.cluster().await?;
         let found = settings(client, &of, &[]).await?;
         let Some(other) = others.first() else {
@@ -82,6 +83,7 @@ impl Subcommand for Diff {
             });
             return Ok(Differences { resource: subject(&of), other: None, settings: differences.collect() });
         };
+
         let with = self.kind.resource(other);
         let mut theirs = by_key(settings(client, &with, &[]).await?);
         let mut ours = by_key(found);

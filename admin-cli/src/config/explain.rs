@@ -59,6 +59,7 @@ impl Render for Explained {
                 page.line(format_args!("  {line}"));
             }
         }
+
         let hidden = if self.secret { "(hidden)" } else { "" };
         let change = if self.read_only { "only in the broker's static configuration" } else { "at any time" };
         page.fields([
@@ -68,6 +69,7 @@ impl Render for Explained {
             ("range", self.range.clone().into()),
             ("can change", change.into()),
         ]);
+
         if self.synonyms.len() > 1 {
             page.line("The first of these counts:");
             page.table(&self.synonyms);
@@ -128,6 +130,7 @@ fn plain(documentation: &str) -> String {
             }
         };
     }
+
     text + rest
 }
 
@@ -142,6 +145,7 @@ fn range(def: &ConfigDef) -> Option<String> {
         Type::List => Some("a comma-separated list"),
         Type::String | Type::Class | Type::Password => None,
     };
+
     match def.check {
         Check::Any => any.map(str::to_owned),
         Check::AtLeast(least) => Some(format!("{least} or more")),

@@ -40,6 +40,7 @@ impl Kind {
         if self == Kind::Cluster {
             return Ok((self.resource(""), words));
         }
+
         if words.first().is_none_or(String::is_empty) {
             let (what, remedy) = match self {
                 Kind::Broker | Kind::Logger => {
@@ -51,6 +52,7 @@ impl Kind {
             };
             return Err(Error::usage(what, remedy));
         }
+
         let name = words.remove(0);
         Ok((self.resource(&name), words))
     }
@@ -68,6 +70,7 @@ pub async fn chosen(client: &Client, of: &ConfigResource, keys: &[String]) -> Re
         if is_cluster && !found.iter().any(|setting| setting.key == *key) {
             found.extend(shared_by_brokers(client, key).await?);
         }
+
         let Some(at) = found.iter().position(|setting| setting.key == *key) else {
             let what = format!("{} has no setting {key}", subject(of));
             let remedy = match of.kind {
@@ -77,8 +80,10 @@ pub async fn chosen(client: &Client, of: &ConfigResource, keys: &[String]) -> Re
             };
             return Err(Error::failed(what, suggestion(of.kind, key).as_deref().unwrap_or(remedy)));
         };
+
         chosen.push(found.swap_remove(at));
     }
+
     Ok(chosen)
 }
 
@@ -93,21 +98,25 @@ async fn shared_by_brokers(client: &Client, key: &str) -> Result<Option<Setting>
     let chain = synonyms.find(|chain| chain.first().is_some_and(|(name, _)| *name == key)).unwrap_or(&alone);
     let names: Vec<_> = chain.iter().map(|(name, _)| (*name).to_owned()).collect();
     let mut shared: Option<(i32, Setting)> = None;
+
     for broker in client.brokers().await? {
         let found = settings(client, &Kind::Broker.resource(&broker.id.to_string()), &names).await?;
         let named = |name: &str| found.iter().find(|setting| setting.key == name);
         let Some(mut setting) = named(key).cloned() else { return Ok(None) };
+
         let set = chain.iter().find_map(|(name, scale)| Some((named(name).filter(|one| one.value.is_some())?, *scale)));
         if let Some((set, scale)) = set {
             setting.value = set.value.as_deref().map(|value| topic::scale(value, scale));
             setting.source = set.source;
             setting.synonyms = set.synonyms.clone();
         }
+
         let (first, expected) = shared.get_or_insert_with(|| (broker.id, setting.clone()));
         if expected.value != setting.value {
             let what = format!("brokers {first} and {} have different values for {key}", broker.id);
             return Err(Error::failed(what, format!("Run `millrace config get broker ID {key}` for each broker.")));
         }
     }
+
     Ok(shared.map(|(_, setting)| setting))
 }

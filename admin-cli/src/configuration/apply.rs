@@ -74,6 +74,7 @@ impl Applied {
         let losses = in_force.losses(&new);
         let added_policies = in_force.added_policies(&new);
         let brokers = in_force.broker_ids();
+
         Ok(Applied {
             from: in_force.revision,
             to,
@@ -123,9 +124,11 @@ impl Render for Applied {
                     page.table(&self.changes);
                     page.gap();
                 }
+
                 for loss in self.losses.iter() {
                     page.line(loss);
                 }
+
                 page.line(match &self.restarting[..] {
                     [] => "no broker restarts".to_owned(),
                     [only] => format!("broker {only} restarts"),

@@ -104,6 +104,7 @@ impl Subcommand for Describe {
             description: one.description,
         });
         let broker = |BrokerRevision { broker: id, runs, refused, reason, .. }| Broker { id, runs, refused, reason };
+
         Ok(Described {
             name: self.configuration.name,
             revision: shown.number,

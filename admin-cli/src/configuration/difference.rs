@@ -38,6 +38,7 @@ pub fn differences(from: &str, to: &str) -> Vec<Difference> {
     let new_start = revision::parts(to).at_start;
     let keys: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
     let differ = keys.into_iter().filter(|key| old.get(*key) != new.get(*key));
+
     let difference = |key: &String| Difference {
         setting: key.clone(),
         from: old.get(key).cloned(),

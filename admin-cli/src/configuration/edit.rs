@@ -104,6 +104,7 @@ async fn make(client: &Client, request: AlterConfigurationsRequest) -> Result<Cr
     };
     let response = client.mutate(&request).await.map_err(unknown)?;
     check(&format!("configuration {}", request.name), response.error_code, response.error_message.as_deref())?;
+
     let parts = settings::parts(&request.properties);
     Ok(CreatedRevision {
         configuration: request.name,
@@ -167,6 +168,7 @@ impl Subcommand for Revise {
             let remedy = "Change the latest revision with --config KEY=VALUE and --unset KEY, or give --file.";
             return Err(Error::usage("the new revision would be identical to the latest one", remedy));
         }
+
         let client = cx.cluster().await?;
         let latest = revision(client, &RevisionRef { name: self.name.clone(), number: None }).await?;
         let there = difference::settings(latest.properties.as_deref().unwrap_or_default());
@@ -174,6 +176,7 @@ impl Subcommand for Revise {
             let remedy = format!("Run `millrace configuration describe {}` to see its settings.", self.name);
             return Err(Error::failed(format!("{}:{} does not set {key}", self.name, latest.number), remedy));
         }
+
         let request = AlterConfigurationsRequest {
             action: configuration_action::REVISE,
             name: self.name,
@@ -215,6 +218,7 @@ impl Subcommand for Delete {
             validate_only: dry_run,
             ..Default::default()
         };
+
         let response = cx.cluster().await?.mutate(&request).await.map_err(unknown)?;
         check(&format!("configuration {}", self.name), response.error_code, response.error_message.as_deref())?;
         let line = format!("configuration {} {}", self.name, self.guard.deleted());

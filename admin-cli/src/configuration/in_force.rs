@@ -90,6 +90,7 @@ impl InForce {
         if old.is_none() && new.is_none() {
             return added;
         }
+
         for all in self.brokers.values() {
             let current = values(all, BROKER_KEY).next();
             if current.is_some_and(|value| value.source == Source::DynamicBrokerConfig) {
@@ -101,6 +102,7 @@ impl InForce {
             let after = new.as_deref().or(own.and_then(|own| own.value.as_deref()));
             added.extend(cleanup_policy::added(before, after));
         }
+
         added
     }
 
@@ -114,6 +116,7 @@ impl InForce {
             };
             let old = first(&|name| old.get(name).cloned());
             let new = first(&|name| new.get(name).cloned());
+
             // A revision's value is also the cluster-wide dynamic one.
             let is_own = |value: &&Synonym| {
                 !is_from_revision(value)
@@ -125,6 +128,7 @@ impl InForce {
                 loss(key, old.as_deref().or(own.as_deref()), new.as_deref().or(own.as_deref()))
             })
         };
+
         cleanup_policy::RETENTION_KEYS.iter().filter_map(lost).collect()
     }
 }

@@ -59,6 +59,7 @@ impl Subcommand for List {
                 description: latest.description,
             })
         });
+
         Ok(listed.collect())
     }
 }

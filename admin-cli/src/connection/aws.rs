@@ -15,6 +15,7 @@ pub fn credentials(jaas: &str, bootstrap: &str) -> Result<AwsCredentials, String
             "sasl.jaas.config: {option} is not supported; remove it and use the AWS_* variables. {EXPORT}"
         ));
     }
+
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
     let required = |name: &str| variable(name).ok_or_else(|| format!("IAM authentication needs {name}; {EXPORT}"));
     // An MSK broker's name ends in `.kafka.REGION.amazonaws.com`. Millrace accepts any region.

@@ -80,6 +80,7 @@ impl Contexts {
             file.as_file().sync_all()?;
             file.persist(path).map_err(|error| error.error)
         };
+
         replace().map(|_| ()).map_err(|error: io::Error| failed(error.to_string()))
     }
 

@@ -17,12 +17,14 @@ pub fn settings(mut properties: Properties, security: &Security, servers: &str) 
     librdkafka::read_files(&mut properties).map_err(|why| Error::usage(why, ""))?;
     super::absolute(&mut properties)?;
     properties.retain(|key, value| key.starts_with("ssl.") && (!value.is_empty() || key.ends_with(".algorithm")));
+
     let protocol = match (&security.sasl, &security.tls) {
         (None, None) => "PLAINTEXT",
         (None, Some(_)) => "SSL",
         (Some(_), None) => "SASL_PLAINTEXT",
         (Some(_), Some(_)) => "SASL_SSL",
     };
+
     properties.extend([(PROTOCOL.into(), protocol.into()), (super::SERVERS.into(), servers.into())]);
     for (store, inline) in STORES {
         let file = properties.get(&format!("{store}.location")).and_then(|path| std::fs::read(path).ok());
@@ -34,6 +36,7 @@ pub fn settings(mut properties: Properties, security: &Security, servers: &str) 
             properties.remove(&format!("{store}.password"));
         }
     }
+
     match &security.sasl {
         None => {}
         Some((Mechanism::OauthBearer, _)) => {
@@ -52,5 +55,6 @@ pub fn settings(mut properties: Properties, security: &Security, servers: &str) 
             properties.extend([(MECHANISM.into(), mechanism.name().into()), (JAAS.into(), login)]);
         }
     }
+
     Ok(properties)
 }

@@ -29,6 +29,7 @@ pub fn rename(mut properties: BTreeMap<String, String>) -> BTreeMap<String, Stri
             properties.entry(java.to_owned()).or_insert(value);
         }
     }
+
     properties.entry("ssl.endpoint.identification.algorithm".to_owned()).and_modify(|value| {
         if value == "none" {
             value.clear();

@@ -108,6 +108,7 @@ impl ConnectionOptions {
             properties.retain(|key, _| key == SERVERS);
             source = file.display().to_string();
         }
+
         if source.is_empty() && !self.client_settings.is_empty() {
             source = "-X".to_owned();
         }
@@ -125,6 +126,7 @@ impl ConnectionOptions {
         if !settings.unknown.is_empty() {
             eprintln!("millrace: {source}: ignored settings: {}", settings.unknown.join(", "));
         }
+
         let defaults = ClientConfig::new(settings.bootstrap_servers.as_deref().unwrap_or(BOOTSTRAP));
         Ok(ClientConfig {
             security: settings.security,

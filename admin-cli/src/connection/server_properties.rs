@@ -15,10 +15,12 @@ pub fn as_client(properties: Properties) -> Properties {
     if properties.contains_key(SERVERS) || !SERVER_KEYS.iter().any(|key| properties.contains_key(*key)) {
         return properties;
     }
+
     let text = |key: &str| properties.get(key).map(String::as_str).filter(|value| !value.is_empty());
     let protocols = pairs(text("listener.security.protocol.map").unwrap_or_default(), ":");
     let protocol = |name: &str| find(&protocols, name).unwrap_or(name).to_owned();
     let Some((name, address)) = listener(&text, &protocol) else { return properties };
+
     let mechanism = text("sasl.mechanism.inter.broker.protocol").unwrap_or("GSSAPI");
     let mut client = Properties::from([
         (SERVERS.to_owned(), address),
@@ -27,6 +29,7 @@ pub fn as_client(properties: Properties) -> Properties {
     ]);
     let of_client = |key: &str| key.starts_with("ssl.") || [PROTOCOL, MECHANISM, JAAS, TOKEN].contains(&key);
     client.extend(properties.iter().filter(|(key, _)| of_client(key)).map(|(key, value)| (key.clone(), value.clone())));
+
     // Mechanism settings override listener settings, which override global ones.
     let of_listener = format!("listener.name.{}.", name.to_lowercase());
     let of_mechanism = mechanism.to_lowercase() + ".";
@@ -46,6 +49,7 @@ fn listener<'a>(
     let controllers = text("controller.listener.names").unwrap_or_default().to_uppercase();
     let mut all = pairs(text("listeners").unwrap_or(LISTENERS), "://");
     all.retain(|(name, _)| !controllers.split(',').any(|controller| controller.trim() == name));
+
     let wanted = text("security.inter.broker.protocol").unwrap_or("PLAINTEXT").to_uppercase();
     let found = match text("inter.broker.listener.name") {
         Some(named) => all.iter().find(|(name, _)| name.eq_ignore_ascii_case(named)),

@@ -135,6 +135,7 @@ impl RawSettings {
         if self.0.get("bootstrap.servers").is_some_and(String::is_empty) {
             return Err("bootstrap.servers is empty; set it, or use --bootstrap-server".to_owned());
         }
+
         let own = |key| self.text(key).map(str::to_owned);
         Ok(Settings {
             bootstrap_servers: own("bootstrap.servers"),
@@ -155,6 +156,7 @@ impl RawSettings {
             "SASL_SSL" => (true, true),
             _ => return Err(format!("{PROTOCOL}={protocol}: must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL")),
         };
+
         for (_, class) in CLASSES.iter().filter(|(of, _)| if *of == "SSL" { tls } else { login }) {
             if let Some(value) =
                 self.text(class).filter(|value| *value != TOKEN_HANDLER && !value.starts_with(aws::PACKAGE))
@@ -162,6 +164,7 @@ impl RawSettings {
                 return Err(format!("{class}={value}: classes cannot be loaded; remove the setting"));
             }
         }
+
         let tls = tls.then(|| self.tls()).transpose()?;
         let sasl = login.then(|| self.login()).transpose()?;
         let aws = sasl.as_ref().filter(|(mechanism, _)| self.uses_iam(*mechanism));
@@ -191,12 +194,14 @@ impl RawSettings {
         if self.uses_iam(mechanism) {
             return Ok((mechanism, Credentials { user: String::new(), password: Secret::new("") }));
         }
+
         let own = self.text(USERNAME).zip(self.text(PASSWORD));
         let own = own.map(|(user, password)| Credentials { user: user.to_owned(), password: Secret::new(password) });
         let module = self.text(JAAS).map(jaas::Entry::read).transpose().map_err(|why| format!("{JAAS}: {why}"))?;
         if module.as_ref().is_some_and(|module| !module.module.serves(mechanism)) {
             return Err(format!("{JAAS}: the login module does not match {mechanism}"));
         }
+
         let credentials = match mechanism {
             Mechanism::OauthBearer => self.token()?,
             Mechanism::Plain | Mechanism::Scram(_) | Mechanism::AwsMskIam => own.or_else(|| module?.own()).ok_or_else(|| {
@@ -206,6 +211,7 @@ impl RawSettings {
                 )
             })?,
         };
+
         Ok((mechanism, credentials))
     }
 

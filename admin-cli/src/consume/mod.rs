@@ -122,6 +122,7 @@ impl Consume {
                 }
             }
         }
+
         let wanted = |_: &str, partition| self.partitions.is_empty() || self.partitions.contains(&partition);
         let bounds = Bounds::of(client, &metadata, wanted).await?;
         let mut from = match self.last {
@@ -132,6 +133,7 @@ impl Consume {
             let coordinator = client.coordinator(group).await?;
             resume_from_committed(&mut from, &client.committed_offsets(&coordinator, group).await?);
         }
+
         let ends = self.ends(client, &metadata, &bounds).await?;
         let mut reader = PartitionReader::new(client, between(&from, &ends), self.view());
         let all = ends.iter().map(|(key, end)| end - from.get(key).unwrap_or(end)).sum::<i64>();
@@ -140,6 +142,7 @@ impl Consume {
         let mut passed = 0;
         let mut idle = IdleTimer::new(self.idle);
         let mut unread = pin!(unread());
+
         loop {
             let portions = tokio::select! {
                 () = &mut unread => None,
@@ -147,6 +150,7 @@ impl Consume {
                 portions = reader.poll() => portions?,
             };
             let Some(portions) = portions else { return Ok(()) };
+
             for portion in portions {
                 if printer.print(&portion)?.is_some() {
                     return Ok(());
@@ -156,6 +160,7 @@ impl Consume {
                 let before = from.insert(portion.partition, portion.next_offset).unwrap_or(portion.next_offset);
                 passed += u64::try_from(portion.next_offset - before).unwrap_or(0);
             }
+
             for progress in progress.iter_mut() {
                 progress.at(passed);
             }
@@ -225,6 +230,7 @@ impl GroupConsumer {
             () = self.stop.asked() => return Err(Error::Interrupted),
             joined = joining => joined?,
         };
+
         loop {
             let mut printed = Offsets::new();
             let halt = self.share(client, &mut member, &partitions, &mut printed).await;
@@ -236,6 +242,7 @@ impl GroupConsumer {
                 };
                 continue;
             }
+
             // Always leave, so that the other members need not wait for a session timeout.
             let left = member.leave().await;
             let halt = halt?;
@@ -243,6 +250,7 @@ impl GroupConsumer {
                 let what = format!("group {} rebalanced before the last offsets were committed", self.group);
                 return Err(Error::failed(what, "The next consumer will receive those records again."));
             }
+
             left?;
             return if let StopReason::Stopped = halt { Err(Error::Interrupted) } else { Ok(()) };
         }
@@ -261,11 +269,13 @@ impl GroupConsumer {
         let bounds = Bounds::of(client, &metadata, mine).await?;
         let mut from = bounds.find(client, &metadata, self.subcommand.from).await?;
         resume_from_committed(&mut from, &member.committed().await?);
+
         let ends = self.subcommand.ends(client, &metadata, &bounds).await?;
         let mut reader = PartitionReader::new(client, between(&from, &ends), self.subcommand.view());
         let mut beat = tokio::time::interval(HEARTBEAT_INTERVAL);
         let mut idle = IdleTimer::new(self.subcommand.idle);
         let mut unread = pin!(unread());
+
         loop {
             tokio::select! {
                 biased;

@@ -88,6 +88,7 @@ impl Printer {
             self.left -= 1;
             behind = record.offset + 1;
         }
+
         if !text.is_empty() && !emit(&text)? {
             // It is unknown how much the reader received.
             return Ok(portion.records.first().map(|first| first.offset));
@@ -110,6 +111,7 @@ impl Printer {
                 text.push(b'\n');
             }
         }
+
         Ok(())
     }
 
@@ -121,6 +123,7 @@ impl Printer {
         if self.show.offsets {
             let _ = write!(text, "{topic}-{partition}@{}\t", record.offset);
         }
+
         if self.show.headers {
             for (at, (name, value)) in record.headers.iter().enumerate() {
                 text.extend_from_slice(if at == 0 { b"" } else { b"," });
@@ -130,6 +133,7 @@ impl Printer {
             }
             text.push(b'\t');
         }
+
         if self.show.keys {
             text.extend_from_slice(record.key.as_deref().unwrap_or_default());
             text.push(b'\t');

@@ -49,6 +49,7 @@ impl Subcommand for Delete {
             let partitions = client.positions(&coordinator, &name, group.is_share).await?.offsets.len();
             to_delete.push((coordinator, Deleted { name, dry_run: self.guard.dry_run(), partitions }));
         }
+
         let lines = to_delete.iter().map(|(_, one)| format!("{}: {} partition(s)", one.name, one.partitions));
         self.guard.confirm(&format!("These groups and their committed offsets will be deleted:{}", listed(lines)))?;
         let mut deleted = Vec::new();
@@ -63,6 +64,7 @@ impl Subcommand for Delete {
                 format!("group {} {}: offsets of {} partition(s)", one.name, self.guard.deleted(), one.partitions);
             deleted.push(Summary { name: one.name.clone(), line, value: one });
         }
+
         Ok(Each(deleted))
     }
 }

@@ -50,6 +50,7 @@ impl Subcommand for DeleteOffsets {
         if group.members.iter().any(|member| member.partitions.contains_key(&topic)) {
             return Err(Error::failed(format!("members of group {name} consume topic {topic}"), "Stop them first."));
         }
+
         let committed = client.committed_offsets(&coordinator, &name).await?;
         let indexes = committed.keys().filter(|key| key.0 == topic).map(|key| key.1);
         let entries =
@@ -59,6 +60,7 @@ impl Subcommand for DeleteOffsets {
         if partitions == 0 {
             return Err(Error::failed(format!("there are no {subject}"), "Run `millrace group describe` to see them."));
         }
+
         guard.confirm(&visible(format!("The {subject} will be deleted: {partitions} partition(s).")))?;
         if !guard.dry_run() {
             let entry = OffsetDeleteRequestTopic::default().with_name(topic_name(&topic)).with_partitions(entries);
@@ -68,6 +70,7 @@ impl Subcommand for DeleteOffsets {
             let mut results = response.topics.iter().flat_map(|topic| &topic.partitions);
             results.try_for_each(|partition| check(&subject, partition.error_code, None))?;
         }
+
         let line = format!("{subject} {}: {partitions} partition(s)", guard.deleted());
         Ok(Summary { name: name.clone(), line, value: Deleted { name, topic, dry_run: guard.dry_run(), partitions } })
     }

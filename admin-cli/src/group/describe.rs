@@ -96,6 +96,7 @@ impl Render for Described {
             ("coordinator", format!("{} ({})", self.coordinator, self.coordinator_address).into()),
             ("total lag", self.lag.into()),
         ]);
+
         page.section(&self.members);
         page.section(&self.offsets);
         if let Some(names) = self.uncommitted.names() {
@@ -128,6 +129,7 @@ pub async fn describe(client: &Client, coordinator: &Broker, name: String) -> Re
     let Positions { offsets: committed, lags } = client.positions(coordinator, &name, group.is_share).await?;
     let mut topics: Vec<String> = committed.keys().map(|(topic, _)| topic.clone()).collect();
     topics.dedup();
+
     let metadata = client.metadata(Some(&topics)).await?;
     let has_offset = |topic: &str, partition| committed.contains_key(&(topic.to_owned(), partition));
     let ends = client.list_offsets(&metadata, has_offset, LATEST).await?;
@@ -136,6 +138,7 @@ pub async fn describe(client: &Client, coordinator: &Broker, name: String) -> Re
         let lag = lags.get(key).copied().or(end.map(|end| end.saturating_sub(*committed).max(0)));
         let reads = |member: &&groups::Member| member.partitions.get(&key.0).is_some_and(|all| all.contains(&key.1));
         let reader = group.members.iter().find(reads);
+
         Offset {
             topic: key.0.clone(),
             partition: key.1,
@@ -146,12 +149,14 @@ pub async fn describe(client: &Client, coordinator: &Broker, name: String) -> Re
             client_id: reader.map(|member| member.client_id.clone()),
         }
     };
+
     let member = |member: groups::Member| Member {
         id: member.id,
         instance_id: member.instance_id,
         client_id: member.client_id,
         host: member.host,
     };
+
     let offsets: Vec<_> = committed.iter().map(offset).collect();
     Ok(Described {
         state: group.state,

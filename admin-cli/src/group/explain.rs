@@ -117,12 +117,14 @@ impl Subcommand for Explain {
             warning: false,
             text: format!("no offset is committed, so consumers start at their auto.offset.reset: {names}"),
         }));
+
         let members = group.members.iter().map(|member| Member {
             id: member.id.clone(),
             client_id: member.client_id.clone(),
             host: member.host.clone(),
             partitions: member.partitions.values().map(Vec::len).sum(),
         });
+
         Ok(Explained {
             name: self.group,
             state: group.state.clone(),
@@ -141,6 +143,7 @@ fn findings(group: &Group, positions: &[PartitionOffsets], coordinator: i32) -> 
     let mut add = |warning: bool, text: String| found.push(Finding { warning, text });
     let working = group.state == "Stable";
     let assigned = positions.iter().filter(|position| position.client_id.is_some()).count();
+
     match group.state.as_str() {
         "Stable" => add(false, format!("{} member(s) read {assigned} partition(s)", group.members.len())),
         "Empty" => add(true, "nobody reads: the group has no members, only offsets".to_owned()),
@@ -151,10 +154,12 @@ fn findings(group: &Group, positions: &[PartitionOffsets], coordinator: i32) -> 
         "Reconciling" => add(true, "rebalance in progress: members are revoking and acquiring partitions".to_owned()),
         _ => {}
     }
+
     let idle = group.members.iter().filter(|member| member.partitions.values().all(Vec::is_empty)).count();
     if working && idle > 0 {
         add(true, format!("{idle} member(s) are idle: there are fewer partitions than members"));
     }
+
     let named =
         |of: &dyn Fn(&PartitionOffsets) -> bool| list(positions.iter().filter(|position| of(position)).map(Row::name));
     let mut warn_about = |of: &dyn Fn(&PartitionOffsets) -> bool, what: &str| match named(of) {
@@ -170,6 +175,7 @@ fn findings(group: &Group, positions: &[PartitionOffsets], coordinator: i32) -> 
         &|position| position.end.is_some() && position.committed > position.end,
         "the committed offset is beyond the end",
     );
+
     match positions.iter().filter(|position| position.lag > Some(0)).max_by_key(|position| position.lag) {
         Some(worst) => {
             let lag = worst.lag.unwrap_or_default();
@@ -181,6 +187,7 @@ fn findings(group: &Group, positions: &[PartitionOffsets], coordinator: i32) -> 
         }
         None => {}
     }
+
     add(
         false,
         match &group.last_rebalance {
@@ -191,6 +198,7 @@ fn findings(group: &Group, positions: &[PartitionOffsets], coordinator: i32) -> 
             }
         },
     );
+
     found
 }
 

@@ -67,6 +67,7 @@ impl Subcommand for List {
                 Err(error) => failures.push((broker.id, error)),
             }
         }
+
         let leaderless = leaderless_partitions(client).await?;
         for (id, error) in failures {
             cx.report_error(&error);
@@ -95,5 +96,6 @@ async fn of_broker(client: &Client, broker: &Broker, names_only: bool) -> Result
             lag: described.and_then(|group| group.lag),
         }
     });
+
     Ok(listed.buffer_unordered(CONCURRENT_GROUPS).collect().await)
 }

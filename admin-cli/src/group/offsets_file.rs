@@ -19,6 +19,7 @@ pub fn parse(text: &str) -> Result<BTreeMap<(String, i32), i64>, String> {
         if fields.is_empty() || (number == 1 && line.starts_with("sep=")) {
             continue;
         }
+
         let position = |name: &str| fields.iter().position(|field| field.eq_ignore_ascii_case(name));
         let has_no_number = fields.iter().all(|field| field.parse::<i64>().is_err());
         if offsets.is_empty() && header.is_none() && has_no_number && position("partition").is_some() {
@@ -28,6 +29,7 @@ pub fn parse(text: &str) -> Result<BTreeMap<(String, i32), i64>, String> {
             });
             continue;
         }
+
         let (columns, width) = header.unwrap_or(([0, 1, 2], COLUMNS.len()));
         let [topic, partition, offset] = columns.map(|at| fields.get(at).copied().unwrap_or_default());
         let (Ok(partition @ 0..), Ok(offset @ 0..), true) =
@@ -39,6 +41,7 @@ pub fn parse(text: &str) -> Result<BTreeMap<(String, i32), i64>, String> {
             return Err(format!("line {number} gives {topic}-{partition} a second offset"));
         }
     }
+
     if offsets.is_empty() { Err("the file has no offsets".to_owned()) } else { Ok(offsets) }
 }
 

@@ -129,6 +129,7 @@ impl Subcommand for ResetOffsets {
         let client = cx.cluster().await?;
         let coordinator = client.coordinator(&self.group).await?;
         let plan = Plan::new(client, &coordinator, &self.group, &chosen, &self.to.target(listed)).await?;
+
         if !self.guard.dry_run() && !plan.moved.is_empty() {
             let lines = plan.moved.iter().map(|one| {
                 let before = one.before.map_or_else(|| "nothing".to_owned(), |before| before.to_string());
@@ -142,6 +143,7 @@ impl Subcommand for ResetOffsets {
             self.guard.confirm(&loss)?;
             plan.apply(client, &coordinator, &self.group).await?;
         }
+
         Ok(Reset { name: self.group, dry_run: self.guard.dry_run(), partitions: plan.moved, skipped: plan.skipped })
     }
 }

@@ -65,6 +65,7 @@ impl Subcommand for Serve {
             return print(&format!("the manager would serve {} on {listen}\n", data_dir.path().display()))
                 .map(|()| Silent);
         }
+
         let logs = tracing_subscriber::fmt().with_writer(std::io::stderr).with_target(false);
         logs.with_ansi(std::io::stderr().is_terminal()).init();
         let scheme = if tls_keystore.is_some() { "https" } else { "http" };

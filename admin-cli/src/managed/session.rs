@@ -152,6 +152,7 @@ impl<W: Workload> Session<W> {
         }
         self.client.rest(W::SERVICE, method, &path, &body).await?;
         cx.set_interrupt_message(format!("The manager continues the change. Follow it with `millrace {noun} list`."));
+
         let status = if dry_run { None } else { self.wait(name).await? };
         let line = match (&status, status.as_ref().map(W::progress)) {
             _ if dry_run => format!("{noun} {name} would be {done}"),
@@ -163,6 +164,7 @@ impl<W: Workload> Session<W> {
             (None, _) if is_deletion => format!("{noun} {name} {done}"),
             (None, _) => return Err(Error::failed(format!("{noun} {name} was deleted in the meantime"), "")),
         };
+
         Ok(Summary { value: Changed { name: name.to_owned(), dry_run, status }, name: name.to_owned(), line })
     }
 
@@ -190,6 +192,7 @@ impl<W: Workload> Session<W> {
             if matches!(state, "ACTIVE" | "HEALING" | "RUNNING" | "PAUSED" | "FAILED") {
                 return Ok(Some(status));
             }
+
             if let Some(detail) = detail.filter(|detail| *detail != reported && reported_at.elapsed() > REPORT_INTERVAL)
             {
                 reported_at = Instant::now();

@@ -49,6 +49,7 @@ impl Render for Described {
             ("waits for", operation.waits_for.clone().into()),
             ("failed because", operation.reason.clone().into()),
         ]);
+
         page.section(&operation.steps);
     }
 

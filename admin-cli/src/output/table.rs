@@ -184,6 +184,7 @@ pub fn table<R: Row>(rows: &[R], display: DisplayOptions) -> String {
     if let Some(first) = table.column_mut(0) {
         first.set_padding((0, 1));
     }
+
     let mut text = String::new();
     for line in table.lines() {
         text.push_str(line.trim_end());

@@ -87,6 +87,7 @@ impl Input {
                 let _ = sender.blocking_send(Err(Error::failed(format!("{name}: {why}"), "")));
             }
         });
+
         Input { chunks, failure: None, length: length.filter(|length| *length > 0) }
     }
 
@@ -99,6 +100,7 @@ impl Input {
             return Err(error);
         }
         let Some(mut chunk) = self.chunks.recv().await.transpose()? else { return Ok(None) };
+
         while chunk.size < MAX_WRITE_BYTES {
             match self.chunks.try_recv() {
                 Ok(Ok(more)) => {
@@ -114,6 +116,7 @@ impl Input {
                 Err(_) => break,
             }
         }
+
         Ok(Some(chunk))
     }
 }
@@ -151,6 +154,7 @@ impl LineOptions {
             sink.push((None, self.record(self.key.clone(), all.into())), length);
             return Ok(());
         }
+
         let mut first_blank = None;
         let mut mentioned_cr = false;
         for number in 1u64.. {
@@ -159,6 +163,7 @@ impl LineOptions {
             if length == 0 || sink.sender.is_closed() {
                 break;
             }
+
             let line = Bytes::from(line);
             let text = if number == 1 { strip_bom(&line)? } else { &line };
             let text = strip_line_ending(text);
@@ -168,6 +173,7 @@ impl LineOptions {
                     "millrace: line {number} has a CR, which stays in the record; to split there, pipe through tr '\\r' '\\n'"
                 );
             }
+
             if is_blank && self.separator.is_some() && self.draft(line.slice_ref(text)).is_err() {
                 // Blank lines are an error only before another record.
                 first_blank = first_blank.or((self.format == Format::Text).then_some(number));
@@ -177,11 +183,13 @@ impl LineOptions {
                 let draft = self.draft(line.slice_ref(text)).map_err(|why| format!("line {number}: {why}"))?;
                 sink.push(draft, length);
             }
+
             // Flush when input pauses, so that typed or tailed lines are produced promptly.
             if !input.buffer().contains(&b'\n') {
                 sink.send();
             }
         }
+
         Ok(())
     }
 
@@ -195,9 +203,11 @@ impl LineOptions {
             record.headers.extend(self.headers.iter().cloned());
             return Ok((partition, record));
         }
+
         let Some(separator) = self.separator.as_ref().map(String::as_bytes) else {
             return Ok((None, self.record(self.key.clone(), line)));
         };
+
         let at = line.windows(separator.len()).position(|window| window == separator);
         let at = at.ok_or_else(|| format!("has no {:?} between key and value", String::from_utf8_lossy(separator)))?;
         Ok((None, self.record(Some(line.slice(..at)), line.slice(at + separator.len()..))))

@@ -116,6 +116,7 @@ impl Subcommand for Produce {
         if self.key_separator.is_some() && self.format != Format::Text {
             return Err(Error::usage("only text input can be split into key and value", "Omit --key-separator."));
         }
+
         self.missing.request(cx, std::slice::from_ref(&self.topic)).await?;
         let mut stop = cx.stop()?;
         let client = cx.cluster().await?;
@@ -123,6 +124,7 @@ impl Subcommand for Produce {
         let acks = if self.only.dry_run { Acks::None } else { self.acks };
         let mut producer = Producer::new(client, &self.topic, acks.into(), self.compression.into()).await?;
         let header = |(name, value): &(String, String)| (name.clone().into(), Some(value.clone().into()));
+
         let shape = LineOptions {
             format: self.format,
             separator: self.key_separator,
@@ -130,10 +132,12 @@ impl Subcommand for Produce {
             headers: self.header.iter().map(header).collect(),
             tombstones: self.tombstones,
         };
+
         let mut input = Input::open(self.file.filter(|path| path.as_os_str() != "-"), shape);
         let mut progress = input.length.map(Progress::bytes);
         let mut written: BTreeMap<i32, Part> = BTreeMap::new();
         let mut read: u64 = 0;
+
         // Vary the first partition, so that many one-line runs spread out.
         let mut turn = now_ms();
         loop {
@@ -148,6 +152,7 @@ impl Subcommand for Produce {
                 }
                 next = input.next() => next,
             };
+
             let chunk = match next {
                 Ok(Some(chunk)) => chunk,
                 Ok(None) => break,
@@ -157,6 +162,7 @@ impl Subcommand for Produce {
                     break;
                 }
             };
+
             turn += 1;
             read += chunk.read;
             let placed = place(chunk.drafts, self.partition, producer.partitions(), turn);
@@ -170,10 +176,12 @@ impl Subcommand for Produce {
                 let part = written.entry(partition).or_insert(Part { partition, records: 0, first_offset });
                 part.records += placed.get(&partition).map_or(0, Vec::len);
             }
+
             for progress in progress.iter_mut() {
                 progress.at(read);
             }
         }
+
         let partitions: Vec<Part> = written.into_values().collect();
         let records = partitions.iter().map(|part| part.records).sum();
         Ok(Written { topic: self.topic, dry_run: self.only.dry_run, records, partitions })

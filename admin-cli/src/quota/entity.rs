@@ -81,6 +81,7 @@ pub fn fields<S: Serializer>(entity: &QuotaEntity, out: S) -> Result<S::Ok, S::E
         #[serde(skip_serializing_if = "Option::is_none")]
         ip: Option<&'a EntityName>,
     }
+
     let parts = entity.parts();
     let part = |kind| parts.iter().find(|(known, _)| *known == kind).map(|(_, name)| *name);
     Fields { user: part(USER), client_id: part(CLIENT_ID), ip: part(IP) }.serialize(out)

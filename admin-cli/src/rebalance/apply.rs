@@ -87,6 +87,7 @@ pub async fn place(
             partition: placed.partition,
             replicas: placed.replicas.clone(),
         };
+
         let request = AlterOperationsRequest {
             action: operation_action::REBALANCE,
             plan: part.iter().map(placement).collect(),
@@ -94,9 +95,11 @@ pub async fn place(
             bytes_per_second: in_operations(rate),
             ..Default::default()
         };
+
         let operation = ask(cx, request, submit).await?;
         begun.extend(operation.filter(|_| submit.leaves()).map(|operation| operation.id));
     }
+
     Ok(begun)
 }
 
@@ -114,12 +117,14 @@ pub async fn run_from_client(
     if wanted.is_empty() && begun.is_empty() && limited.is_empty() {
         return Ok(());
     }
+
     cx.set_interrupt_message(format!(
         "Up to {} started reassignments continue with their throttle. `millrace rebalance status` \
              shows them, and `millrace rebalance cancel` reverts them. Repeat this command to move the \
              rest.",
         how.at_once
     ));
+
     let client = cx.cluster().await?;
     let held = match rate {
         Some(rate) => {
@@ -128,6 +133,7 @@ pub async fn run_from_client(
         }
         None => Ok(()),
     };
+
     let moved = match held {
         Ok(()) => reassign::execute(client, wanted, usize::from(how.at_once), &begun).await,
         refused => refused,

@@ -81,6 +81,7 @@ impl ClusterSnapshot {
                 *size = (*size).max(u64::try_from(held.bytes).unwrap_or(0));
             }
         }
+
         let mut targets = targets(&metadata);
         let drained = drained(client).await?;
         targets.retain(|id, _| filled == Some(*id) || !drained.contains(id));
@@ -92,6 +93,7 @@ impl ClusterSnapshot {
         if !options.topics.is_empty() {
             client.topics(&options.topics).await?;
         }
+
         let chosen = |placed: &Placement| options.topics.is_empty() || options.topics.contains(&placed.topic);
         if let Some(factor) = options.replication_factor {
             let moved = resize(&self.all, chosen, usize::from(factor), &self.targets).map_err(|_| {
@@ -103,6 +105,7 @@ impl ClusterSnapshot {
             })?;
             return Ok(self.reported(moved, options.pace));
         }
+
         self.all.retain(chosen);
         Ok(self.balanced(&options.by, None, options.pace))
     }
@@ -125,6 +128,7 @@ impl ClusterSnapshot {
             count(&mut brokers, placed, |broker| &mut broker.before, size(placed));
             count(&mut brokers, now, |broker| &mut broker.then, size(placed));
         }
+
         let mut moves = Vec::new();
         let mut flows = BTreeMap::<i32, u64>::new();
         for now in moved {
@@ -140,6 +144,7 @@ impl ClusterSnapshot {
             }
             moves.push(Move { replicas: old.to_vec(), bytes, to: now });
         }
+
         let longest = flows.values().max().copied().unwrap_or(0);
         Plan {
             bytes: moves.iter().map(|m| m.bytes).sum(),
@@ -237,10 +242,12 @@ impl Render for Plan {
             page.line("everything is where it should be");
             return;
         }
+
         page.table(&self.moves);
         page.gap();
         page.table(&self.brokers);
         page.gap();
+
         let time = self
             .seconds
             .map(|seconds| format!(", at least {}", indicatif::HumanDuration(Duration::from_secs(seconds))));

@@ -57,6 +57,7 @@ impl Subcommand for Status {
         if under_way.is_empty() {
             return Ok(Vec::new());
         }
+
         let sizes = Sizes::fetch(client).await?;
         let progress = |moving: Moving| {
             let key = (moving.topic.clone(), moving.partition);
@@ -128,6 +129,7 @@ impl Subcommand for Cancel {
         let (open, others): (Vec<_>, Vec<_>) = open.partition(|operation| operation.kind == "rebalance");
         let drains = others.iter().any(|operation| operation.kind == "drain");
         let open: Vec<i64> = open.iter().map(|operation| operation.id).collect();
+
         // A drain continues with its throttle.
         let limited = if drains { BTreeSet::new() } else { limited };
         if !dry_run {
@@ -136,16 +138,19 @@ impl Subcommand for Cancel {
                 let action = operation_action::CANCEL;
                 alter(client, &AlterOperationsRequest { action, number: *id, ..Default::default() }).await?;
             }
+
             // Reassignments made without an operation.
             let left = non_drain_moves(client).await?;
             if !left.is_empty() {
                 cancel(client, &left).await?;
             }
+
             let still = throttle::limited(client).await?;
             if !drains && !still.is_empty() {
                 throttle::lift(client, &still, true).await?;
             }
         }
+
         let throttled_topics = limited.into_iter().collect();
         Ok(Cancelled { dry_run, operations: open, reassignments, throttled_topics })
     }

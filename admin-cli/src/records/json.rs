@@ -62,6 +62,7 @@ impl Line {
             name: String::from_utf8_lossy(name).into_owned(),
             value: value.as_ref().map(Data::of),
         };
+
         Line {
             topic: Some(topic.clone()),
             partition: Some(*partition),

@@ -85,6 +85,7 @@ impl Bounds {
             let partitions = metadata.topics.iter().flat_map(|topic| {
                 topic.partitions.iter().map(|partition| (name_of(topic).to_owned(), partition.partition_index))
             });
+
             match partitions.filter(|(topic, partition)| wanted(topic, *partition)).map(both).collect() {
                 Ok(bounds) => return Ok(Bounds(bounds)),
                 Err((topic, partition)) if begun.elapsed() > LEADER_TIMEOUT => {
@@ -93,6 +94,7 @@ impl Bounds {
                 }
                 Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
             }
+
             newer = Some(client.metadata(Some(&names)).await?);
         }
     }

@@ -84,6 +84,7 @@ impl Acls {
             found.extend(names.iter().map(resource));
         };
         let typed = if self.operation.is_empty() { "all".to_owned() } else { self.operation.join(",") };
+
         for (at, (kind, names)) in self.named().into_iter().enumerate() {
             let shorthands = [(self.producer, PRODUCER[at]), (self.consumer, CONSUMER[at])];
             let granted = shorthands.into_iter().filter(|(is_one, operations)| *is_one && !operations.is_empty());
@@ -94,6 +95,7 @@ impl Acls {
                 add(&typed, kind, names);
             }
         }
+
         if self.idempotent {
             found.push(("idempotent_write".to_owned(), words("cluster")));
         } else if self.cluster && !(self.producer || self.consumer) {
@@ -116,6 +118,7 @@ impl Acls {
                 principals.iter().flat_map(|who| from.iter().map(move |from| (who.clone(), from.clone(), deny))),
             );
         }
+
         grantees
     }
 
@@ -132,6 +135,7 @@ impl Acls {
                 lines.push(line);
             }
         }
+
         lines
     }
 
@@ -141,6 +145,7 @@ impl Acls {
         if self.resource_pattern_type != "any" {
             start.extend(option("--pattern", [&self.resource_pattern_type]));
         }
+
         let grantees = self.grantees(&option("--host", ["*"]));
         let mut lines = Vec::new();
         for (operations, resource) in self.resources() {
@@ -155,6 +160,7 @@ impl Acls {
                 lines.push([start.clone(), resource].concat());
             }
         }
+
         lines
     }
 
@@ -176,6 +182,7 @@ impl Script for Acls {
         if self.list {
             return Ok(self.list());
         }
+
         let nobody = self.allow_principal.is_empty() && self.deny_principal.is_empty();
         let lines = match self.remove {
             true => self.remove(),
@@ -185,6 +192,7 @@ impl Script for Acls {
             }
             false => self.add(),
         };
+
         if lines.is_empty() {
             Err("specify a resource: --topic, --group, --transactional-id or --cluster".to_owned())
         } else {

@@ -81,6 +81,7 @@ impl Configs {
             ("clients", self.client.take(), self.client_defaults),
             ("ips", self.ip.take(), self.ip_defaults),
         ];
+
         let name = |name: Option<String>, default: bool| name.or_else(|| default.then(String::new));
         let short = short.into_iter().map(|(kind, given, default)| (kind.to_owned(), name(given, default)));
         let short = short.filter(|(_, name)| name.is_some());
@@ -88,6 +89,7 @@ impl Configs {
         let types = std::mem::take(&mut self.entity_type);
         let long = types.into_iter().map(|kind| (kind, names.next()));
         let entities: Vec<Entity> = long.chain(short).collect();
+
         match names.next() {
             Some(name) => Err(format!("--entity-name {name} has no --entity-type")),
             None if entities.is_empty() => Err("specify an entity with --entity-type".to_owned()),
@@ -114,6 +116,7 @@ fn entries(text: &str) -> Result<Vec<(String, String)>, String> {
             _ => entries.push(String::new()),
         }
     }
+
     let entry = |entry: String| {
         let (key, value) = entry.split_once('=').ok_or_else(|| format!("{entry}: expected key=value"))?;
         let inner = value.strip_prefix('[').and_then(|value| value.strip_suffix(']'));
@@ -144,6 +147,7 @@ impl Configs {
                 None => Line::new(),
             });
         }
+
         if self.describe {
             let mut lines = vec![[self.connection.to(words("quota list")), grantees].concat()];
             if entities.iter().any(|(kind, _)| kind == "users") {
@@ -151,6 +155,7 @@ impl Configs {
             }
             return Ok(lines);
         }
+
         let (passwords, limits): (Vec<_>, Vec<_>) = set.into_iter().partition(|(key, _)| key.starts_with("SCRAM-"));
         let mut lines = Vec::new();
         for (mechanism, text) in passwords {
@@ -160,6 +165,7 @@ impl Configs {
             if kind != "users" || user.is_empty() {
                 return Err(format!("{mechanism}: only users have passwords"));
             }
+
             // Keep all characters of the password.
             let iterations = text.strip_prefix("iterations=").and_then(|rest| rest.split_once(','));
             let password = iterations.map_or(text.as_str(), |(_, rest)| rest).strip_prefix("password=");
@@ -171,6 +177,7 @@ impl Configs {
             line.push(user.clone());
             lines.push(line);
         }
+
         let limits: Line = limits.into_iter().map(|(key, value)| format!("{key}={value}")).collect();
         if !limits.is_empty() {
             lines.push([self.connection.to(words("quota set")), grantees.clone(), limits].concat());
@@ -178,6 +185,7 @@ impl Configs {
         if let Some(mechanism) = self.delete_config.iter().find(|key| key.starts_with("SCRAM-")) {
             return Err(format!("{mechanism}: `millrace user delete` removes users"));
         }
+
         if !self.delete_config.is_empty() {
             lines.push([self.connection.to(words("quota unset")), grantees, self.delete_config.clone()].concat());
         }
@@ -197,6 +205,7 @@ impl Configs {
             let all = flag("--all", self.all).into_iter().collect();
             return Ok(vec![[self.connection.to(words("config list")), all, of].concat()]);
         }
+
         let set: Line = set.into_iter().map(|(key, value)| format!("{key}={value}")).collect();
         let changes = [("config set --yes", set), ("config unset --yes --ignore-unknown", self.delete_config.clone())];
         let changes = changes.into_iter().filter(|(_, settings)| !settings.is_empty());

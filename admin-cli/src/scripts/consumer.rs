@@ -45,6 +45,7 @@ impl Script for Consumer {
             None if self.from_beginning => "begin",
             None => "end",
         };
+
         let mut line = self.connection.to(words("consume --auto-create"));
         line.extend(flag("--uncommitted", self.isolation_level == "read_uncommitted"));
         line.push("--follow".to_owned());
@@ -53,6 +54,7 @@ impl Script for Consumer {
         line.extend(option("--partitions", self.partition));
         line.extend(option("--group", self.group));
         line.extend(option("--count", self.max_messages));
+
         for property in &self.property {
             let column = match property.split_once('=') {
                 Some((name, "false")) if name != "print.value" => continue,
@@ -66,6 +68,7 @@ impl Script for Consumer {
                 line.push(column.to_owned());
             }
         }
+
         line.push(self.topic);
         Ok(vec![line])
     }

@@ -65,6 +65,7 @@ impl Script for Groups {
         if self.delete {
             return Ok(vec![[self.connection.to(words("group delete")), words("--yes"), self.group].concat()]);
         }
+
         let mut line = self.connection.to(words("group reset-offsets"));
         line.extend(option("--topic", &self.topic));
         line.extend(flag("--to-earliest", self.to_earliest));

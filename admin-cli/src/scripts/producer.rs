@@ -34,6 +34,7 @@ impl Script for Producer {
                 _ => return Err(format!("--property {property}: there are parse.key and key.separator")),
             }
         }
+
         let acks = self.request_required_acks.map(|acks| if acks == "-1" { "all".to_owned() } else { acks });
         let mut line = self.connection.to(words("produce --auto-create"));
         line.extend(option("--key-separator", has_key.then_some(separator)));

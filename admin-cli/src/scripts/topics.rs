@@ -48,6 +48,7 @@ impl Script for Topics {
             let flags = [flag("--unhealthy", unhealthy), flag("--internal", !self.exclude_internal)];
             (words("topic list"), [words("-o name"), flags.into_iter().flatten().collect()].concat())
         };
+
         let (subcommand, rest) = if self.list {
             names(false)
         } else if self.under_replicated_partitions {
@@ -68,6 +69,7 @@ impl Script for Topics {
         } else {
             (words("topic describe"), Line::new())
         };
+
         Ok(vec![[self.connection.to(subcommand), rest, self.topic].concat()])
     }
 }

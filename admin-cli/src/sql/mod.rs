@@ -77,9 +77,11 @@ impl Subcommand for Sql {
             Format::Json => Mode::Json,
             Format::Table | Format::Wide => Mode::Table,
         };
+
         let sql = self.text()?;
         // This client explains a wrong address or password at once. Flink's would retry.
         cx.cluster().await?;
+
         let kafka = cx.access().java_settings()?;
         let runner = runner(self.offline, iam::is_used(&kafka))
             .await
@@ -88,6 +90,7 @@ impl Subcommand for Sql {
         if let Some((host, port)) = self.flink {
             flink.extend([("rest.address".into(), host), ("rest.port".into(), port.to_string())]);
         }
+
         let mut stop = cx.stop()?;
         let dir = Session::directory().map_err(failure::of_manager)?;
         let references = reference::load(&BTreeMap::from_iter(self.reference), dir.path()).await;
@@ -101,6 +104,7 @@ impl Subcommand for Sql {
             references: references.map_err(failure::of_manager)?,
             ..Job::default()
         };
+
         let mut session = Session::start(&runner, &job, dir, self.verbose).await.map_err(failure::of_manager)?;
         let mut printer = Printer::new(cx.format() == Format::Json);
         let outcome = tokio::select! {
@@ -123,6 +127,7 @@ impl Sql {
             (None, None) if io::stdin().is_terminal() => return Err(missing()),
             (None, None) => Box::new(io::stdin()),
         };
+
         let mut bytes = Vec::new();
         if input.take(MAX_SQL_BYTES + 1).read_to_end(&mut bytes).map_err(unreadable)? as u64 > MAX_SQL_BYTES {
             return Err(Error::usage(format!("the SQL is longer than {MAX_SQL_BYTES} bytes"), "Split it."));
@@ -154,6 +159,7 @@ async fn print(session: &mut Session, printer: &mut Printer, sql: &str) -> Resul
             }
             () = &mut closed, if in_result => break,
         };
+
         in_result = matches!(event, Some(Event::Columns(_) | Event::Row { .. }));
         match event {
             None => break,
@@ -164,6 +170,7 @@ async fn print(session: &mut Session, printer: &mut Printer, sql: &str) -> Resul
             Some(Event::Failed(failed)) => return Err(failure::in_sql(&failed, sql)),
         }
     }
+
     Ok(())
 }
 

@@ -69,6 +69,7 @@ impl Printer {
         } else {
             self.text.extend([json, "\n"]);
         }
+
         if self.row_bytes + self.text.len() >= MAX_PENDING_BYTES { self.flush() } else { Ok(()) }
     }
 
@@ -108,6 +109,7 @@ impl Printer {
         for (column, cell) in rows.iter().flat_map(|row| row.iter().enumerate()) {
             self.widths[column] = self.widths[column].max(measure_text_width(cell).min(MAX_COLUMN_WIDTH));
         }
+
         for row in &rows {
             let mut padding = 0;
             for (cell, width) in row.iter().zip(&self.widths) {
@@ -116,6 +118,7 @@ impl Printer {
             }
             self.text.push('\n');
         }
+
         self.row_bytes = 0;
     }
 }

@@ -87,6 +87,7 @@ impl Subcommand for Dump {
         let mut printer = self.show.printer(cx.format(), None)?;
         let request =
             json!({"action": "dump", "topic": self.topic, "partition": self.partition, "with_data": self.records});
+
         tool::stream(&self.directory, request, &mut |line: Line| {
             if let Some(error) = &line.error {
                 let place = if line.topic.is_empty() { String::new() } else { line.place() + ": " };
@@ -105,6 +106,7 @@ impl Subcommand for Dump {
                 )
             }
         })?;
+
         Ok(Silent)
     }
 }

@@ -52,6 +52,7 @@ impl Render for Repaired {
         for range in self.recovered.iter() {
             page.line(range);
         }
+
         match (&self.kept, self.dry_run) {
             _ if self.losses.is_empty() && self.recovered.is_empty() => page.line("nothing to repair"),
             (_, true) if self.losses.is_empty() => page.line("would be repaired"),

@@ -27,6 +27,7 @@ pub fn stream<T: DeserializeOwned>(
         Error::failed(format!("failed to run {PROGRAM}: {error}"), "Install the same version of it beside millrace.")
     };
     request["dir"] = dir.to_str().ok_or_else(|| Error::usage("the path is not UTF-8", "Use a symbolic link."))?.into();
+
     let mut command = Command::new(program());
     command.arg("--storage-tool").arg(request.to_string()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().map_err(|error| failed(&error))?;
@@ -36,10 +37,12 @@ pub fn stream<T: DeserializeOwned>(
             return child.kill().and_then(|()| child.wait()).map(drop).map_err(|error| failed(&error));
         }
     }
+
     let mut complaint = String::new();
     if let Some(mut stderr) = child.stderr.take() {
         stderr.read_to_string(&mut complaint).map_err(|error| failed(&error))?;
     }
+
     match child.wait().map_err(|error| failed(&error))? {
         status if status.success() => Ok(()),
         status if complaint.is_empty() => Err(failed(&status)),

@@ -92,6 +92,7 @@ impl Report {
                 lines.push(format!("{name}: its partition is unknown, so only `millrace storage dump` can read it"));
             }
         }
+
         lines
     }
 
@@ -127,6 +128,7 @@ impl Render for Report {
         if !self.store_problems.is_empty() {
             page.line("Records after a partition's END may be lost too.");
         }
+
         page.line(match (damage.is_empty(), self.other_problems.is_empty()) {
             (true, true) => "no damage found",
             (true, false) => "A node with two or more other controllers repairs its metadata log when it starts. Otherwise restore a backup.",

@@ -38,12 +38,14 @@ impl Confirmation {
         if self.yes {
             return Ok(());
         }
+
         if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
             return Err(Error::usage(
                 loss,
                 "Cannot ask for confirmation without a terminal. Repeat the command with --yes to confirm.",
             ));
         }
+
         eprintln!("{}", visible_lines(loss));
         match &*ask("Continue? [y/N]")?.trim().to_lowercase() {
             "y" | "yes" => Ok(()),

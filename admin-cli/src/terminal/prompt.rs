@@ -53,6 +53,7 @@ fn listen(interrupted: &AtomicBool) -> Result<String, Error> {
             Err(error) => return Err(prompt_failed(error)),
         }
     }
+
     let mut line = String::new();
     io::stdin().read_line(&mut line).map_err(prompt_failed)?;
     Ok(line.trim_end_matches(['\r', '\n']).to_owned())

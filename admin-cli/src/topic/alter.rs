@@ -53,10 +53,12 @@ impl Render for Altered {
             let before = self.partitions_before;
             page.line(format_args!("topic {name} {would} {now} partitions instead of {before}"));
         }
+
         let settings = self.set.len() + self.deleted.len();
         if settings > 0 {
             page.line(format_args!("topic {} {would} {settings} changed setting(s)", self.name));
         }
+
         if self.dry_run {
             for loss in self.losses.iter() {
                 page.line(loss);
@@ -84,6 +86,7 @@ impl Subcommand for Alter {
         let partitions_before = metadata.topics.first().map_or(0, |topic| topic.partitions.len());
         let changes = Changes { set: self.config.clone(), unset: self.delete_config.clone() };
         let alteration = Alteration { topic: &self.topic, partitions: self.partitions, changes: &changes };
+
         // Validate everything before changing anything.
         alteration.apply(client, true).await?;
         let losses = if self.guard.shows_losses() { alteration.losses(client).await? } else { Vec::new() };
@@ -91,6 +94,7 @@ impl Subcommand for Alter {
             losses.iter().try_for_each(|loss| self.guard.confirm(loss))?;
             alteration.apply(client, false).await?;
         }
+
         Ok(Altered {
             name: self.topic,
             dry_run: self.guard.dry_run(),

@@ -220,10 +220,12 @@ impl Copy {
             replication_factor: replicas.and_then(|replicas| i16::try_from(replicas).ok()),
             configs: settings.initial(),
         };
+
         let reported = client.create_topic(&wanted, dry_run).await?;
         if reported.error_code == ErrorCode::TopicAlreadyExists.code() {
             return Ok(false);
         }
+
         check(&format!("topic {}", self.to), reported.error_code, reported.error_message.as_deref())?;
         Ok(true)
     }
@@ -250,6 +252,7 @@ impl Copy {
             let what = format!("topic {} already has {has} partition(s), not {wanted}", self.to);
             return Err(Error::failed(what, "Omit --partitions to resume, or copy to another name."));
         }
+
         let id = |of: &MetadataResponse| of.topics.first().map(|topic| topic.topic_id).unwrap_or_default();
         let ids = (id(source), id(&copy));
         if mark.ids.is_some_and(|known| known != ids) {
@@ -286,6 +289,7 @@ impl Copy {
         if mark.write_ahead || offsets_between(&mark.source, begins, &mark.until) == 0 {
             return Ok(false);
         }
+
         let policies = client.topic_config(std::slice::from_ref(&self.topic), "cleanup.policy").await?;
         let is_compacted = policies.values().any(|policy| policy.contains("compact"));
         let is_trimmed = mark.source.iter().any(|(partition, offset)| begins.get(partition) > Some(offset));

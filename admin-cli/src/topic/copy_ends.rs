@@ -33,6 +33,7 @@ pub async fn committed_ends(client: &Client, topic: &str) -> Result<BTreeMap<i32
         };
         let mut partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions).map(|p| p.partition_index);
         let Some(partition) = partitions.find(is_pending) else { return Ok(by_partition(high_watermarks)) };
+
         if Instant::now() >= deadline {
             let seconds = COMMIT_TIMEOUT.as_secs();
             return Err(Error::failed(

@@ -80,11 +80,13 @@ impl CopyJob<'_> {
                 missing_bytes += estimated_size(&record);
                 missing.entry(copy_partition).or_default().push(record);
             }
+
             if missing_bytes > MIN_WRITE_BYTES {
                 self.producer.send(&std::mem::take(&mut missing)).await?;
                 missing_bytes = 0;
             }
         }
+
         self.producer.send(&missing).await?;
         Ok(())
     }

@@ -43,6 +43,7 @@ impl Merge {
         let fetched: Offsets = ends.keys().map(|key| (key.clone(), from.get(&key.1).copied().unwrap_or(0))).collect();
         let ranges =
             ends.iter().map(|(key, end)| FetchRange { partition: key.clone(), from: fetched[key], to: Some(*end) });
+
         Merge {
             client: client.clone(),
             reader: PartitionReader::new(client, ranges.collect(), IsolationLevel::ReadCommitted),

@@ -59,6 +59,7 @@ impl CopySettings {
                 None => changes.unset.push(key.clone()),
             }
         }
+
         if changes.is_empty() {
             Ok(())
         } else {

@@ -109,6 +109,7 @@ impl Subcommand for Create {
         if let [name] = &self.topics[..] {
             return self.create(cx.cluster().await?, name).await.map(Report::One);
         }
+
         let mut created = Vec::new();
         let mut errors = Vec::new();
         for name in &self.topics {
@@ -117,6 +118,7 @@ impl Subcommand for Create {
                 Err(error) => errors.push(error),
             }
         }
+
         let failure = if created.is_empty() { errors.pop() } else { None };
         for error in errors.iter() {
             cx.report_error(error);
@@ -133,6 +135,7 @@ impl Create {
             replication_factor: self.replication_factor,
             configs: self.config.clone(),
         };
+
         let reported = client.create_topic(&wanted, self.only.dry_run).await?;
         let result = match (reported.error_code, self.only.dry_run) {
             (code, _) if code == ErrorCode::TopicAlreadyExists.code() && self.if_not_exists => Outcome::Exists,
@@ -142,6 +145,7 @@ impl Create {
                 if dry_run { Outcome::Possible } else { Outcome::Created }
             }
         };
+
         Ok(Created {
             name: wanted.name,
             result,

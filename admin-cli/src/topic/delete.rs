@@ -74,6 +74,7 @@ impl Subcommand for Delete {
                 Err(error) => return Err(error),
             }
         }
+
         let records = if self.guard.confirmation.is_given() && !self.guard.dry_run() {
             None
         } else {
@@ -85,15 +86,18 @@ impl Subcommand for Delete {
             partitions: topic.partitions.len(),
             records: records.as_ref().map(|records| records.get(name_of(topic)).copied().unwrap_or(0)),
         });
+
         let mut to_delete: Vec<Deleted> = to_delete.collect();
         if self.guard.dry_run() || to_delete.is_empty() {
             return Ok(Each(to_delete));
         }
+
         let lines = to_delete.iter().map(|topic| match topic.name.as_str() {
             "__consumer_offsets" => format!("{}: the committed offsets of every consumer group", topic.name),
             name => format!("{name}: {}", topic.size()),
         });
         self.guard.confirm(&format!("These topics and all their records will be deleted:{}", listed(lines)))?;
+
         let names: Vec<String> = to_delete.iter().map(|topic| topic.name.clone()).collect();
         for (name, error) in cx.cluster().await?.delete_topics(&names).await? {
             cx.report_error(&error.into());

@@ -81,6 +81,7 @@ impl Row for Partition {
             State::UnderReplicated => Cell::warning("under-replicated"),
             State::Offline => Cell::bad("offline"),
         });
+
         columns.number("BEGIN", |partition| partition.extent.begin).wide();
         columns.number("END", |partition| partition.extent.end).wide();
         columns.number("RECORDS", |partition| partition.extent.records);
@@ -125,6 +126,7 @@ impl Subcommand for Describe {
         let metadata = client.topics(&self.topics).await?;
         let extents = Extents::fetch(client, &metadata).await?;
         let mut described = Vec::with_capacity(metadata.topics.len());
+
         for chunk in metadata.topics.chunks(TOPICS_PER_CALL) {
             let mut settings = configs::of_topics(client, chunk.iter().map(name_of)).await?;
             let eligible = eligible(client, chunk).await?;
@@ -133,6 +135,7 @@ impl Subcommand for Describe {
                 described_as(topic, settings, &eligible, &extents)
             }));
         }
+
         Ok(Each(described))
     }
 }
@@ -147,12 +150,14 @@ async fn eligible(client: &Client, topics: &[MetadataResponseTopic]) -> Result<E
     let mut request = DescribeTopicPartitionsRequest::default()
         .with_topics(wanted.collect())
         .with_response_partition_limit(PARTITIONS_PER_PAGE);
+
     loop {
         let response = match client.send(&request).await {
             Ok(response) => response,
             Err(error) if error.is_unsupported() => return Ok(eligible),
             Err(error) => return Err(error.into()),
         };
+
         for topic in &response.topics {
             let name = topic.name.as_ref().map_or("", |name| name.as_str());
             for partition in &topic.partitions {
@@ -160,6 +165,7 @@ async fn eligible(client: &Client, topics: &[MetadataResponseTopic]) -> Result<E
                 eligible.insert((name.to_owned(), partition.partition_index), nodes.collect());
             }
         }
+
         let Some(next) = response.next_cursor else { return Ok(eligible) };
         let cursor = Cursor::default().with_topic_name(next.topic_name).with_partition_index(next.partition_index);
         request.cursor = Some(cursor);
@@ -183,6 +189,7 @@ fn described_as(
         state: state(p),
         extent: extents.of(&name, p),
     };
+
     let mut partitions: Vec<Partition> = topic.partitions.iter().map(partition).collect();
     partitions.sort_by_key(|partition| partition.partition);
     let id = TopicId(*topic.topic_id.as_bytes()).to_string();

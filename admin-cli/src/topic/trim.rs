@@ -96,6 +96,7 @@ impl Subcommand for Trim {
             let what = format!("topic {} has no partition {missing}", self.topic);
             return Err(Error::failed(what, "Run `millrace topic describe` to see the partitions."));
         }
+
         let highest = bounds.0.values().map(|(_, end)| *end).max().unwrap_or_default();
         if let Position::Offset(offset) = self.before
             && offset > highest
@@ -107,6 +108,7 @@ impl Subcommand for Trim {
                 format!("Use --before @{offset} for a timestamp, or --before end to delete everything."),
             ));
         }
+
         let cuts = bounds.find(client, &metadata, self.before).await?;
         let part = |((_, partition), (begin, end)): (&(String, i32), &(i64, i64))| Part {
             partition: *partition,
@@ -114,16 +116,19 @@ impl Subcommand for Trim {
             begin: cuts.get(&(self.topic.clone(), *partition)).copied().unwrap_or(*begin),
             end: *end,
         };
+
         let partitions = bounds.0.iter().map(part).collect();
         let mut trimmed = Trimmed { topic: self.topic.clone(), dry_run: self.guard.dry_run(), partitions };
         if self.guard.dry_run() || trimmed.records() == 0 {
             return Ok(trimmed);
         }
+
         let records = trimmed.records();
         let topic = &self.topic;
         let everything = trimmed.partitions.iter().all(|part| part.begin == part.end);
         let which = if everything { "which leaves these partitions empty" } else { "the oldest of each partition" };
         self.guard.confirm(&format!("{records} record(s) of {topic} will be deleted, {which}."))?;
+
         let leaders = metadata.topics.iter().flat_map(|topic| &topic.partitions);
         let leaders: BTreeMap<i32, i32> = leaders.map(|p| (p.partition_index, p.leader_id.0)).collect();
         for broker in metadata.brokers.iter().map(Broker::from) {
@@ -134,6 +139,7 @@ impl Subcommand for Trim {
                 trimmed.partitions.retain(|part| part.partition != partition);
             }
         }
+
         Ok(trimmed)
     }
 }

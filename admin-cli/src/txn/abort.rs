@@ -67,9 +67,11 @@ impl Abort {
                 ),
             ));
         }
+
         if &*txn.transaction_state != "Ongoing" {
             return Ok((txn.producer_id.0, 0));
         }
+
         self.guard.confirm(&format!(
             "The transaction of {} will be aborted, and its producer fenced.",
             visible(id.to_owned())
@@ -84,12 +86,14 @@ impl Abort {
         let client = cx.cluster().await?;
         let mut open = client.open_transactions(None).await?;
         open.retain(|open| open.producer.producer_id.0 == producer);
+
         // A marker here and another from the coordinator could commit one part of the transaction and abort the other.
         let known = client.list_transactions(&client.brokers().await?, &OPEN_STATES).await?;
         if let Some(txn) = known.iter().find(|txn| txn.producer_id == producer) {
             let what = format!("producer {producer} has an open transaction with the id {}", txn.id);
             return Err(Error::failed(what, "Abort it by that id."));
         }
+
         if !open.is_empty() {
             self.guard.confirm(&format!("The hanging transaction of producer {producer} will be aborted."))?;
         }

@@ -60,6 +60,7 @@ impl Subcommand for Describe {
         let txn = client.describe_transaction(&coordinator, &self.id).await?;
         let partitions =
             txn.topics.iter().flat_map(|t| t.partitions.iter().map(|index| format!("{}-{index}", &**t.topic)));
+
         Ok(Described {
             transactional_id: self.id,
             state: txn.transaction_state.to_string(),

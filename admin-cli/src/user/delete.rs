@@ -41,9 +41,11 @@ impl Subcommand for Delete {
             let remedy = "Run `millrace user list` to see the users.";
             return Err(Error::failed(format!("user {missing} does not exist"), remedy));
         }
+
         let names: Vec<&str> = found.keys().map(String::as_str).collect();
         self.guard
             .confirm(&format!("These users will no longer be able to authenticate: {}.", visible(names.join(", "))))?;
+
         let mut deleted = Vec::new();
         for (name, credentials) in found {
             if !self.guard.dry_run()
@@ -56,6 +58,7 @@ impl Subcommand for Delete {
             let value = Deleted { user: Listed::new(name.clone(), &credentials), dry_run: self.guard.dry_run() };
             deleted.push(Summary { line: format!("user {name} {}", self.guard.deleted()), name, value });
         }
+
         Ok(Each(deleted))
     }
 }

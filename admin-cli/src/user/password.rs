@@ -159,6 +159,7 @@ fn line(from: impl Read) -> io::Result<String> {
     if !matches!(bytes[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) && std::str::from_utf8(&bytes).is_err() {
         return Err(io::Error::other("it is not valid UTF-8"));
     }
+
     let text = millrace_metadata::text::decode(&bytes);
     let line = text.lines().next().unwrap_or_default();
     if line.len() as u64 > MAX_PASSWORD {

@@ -45,6 +45,7 @@ impl EndpointOptions {
         if !matches!(url.scheme(), "http" | "https") {
             return Err(Error::usage("--endpoint-url must start with http:// or https://", ""));
         }
+
         let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
         let credentials = variable("AWS_ACCESS_KEY_ID").map(|_| aws_credentials("", "")).transpose();
         let credentials = credentials.map_err(|why| Error::usage(why, ""))?;
@@ -92,6 +93,7 @@ impl Endpoint {
             sigv4::sign((credentials, "kinesisvideo"), (&Method::POST, &uri), &mut headers, signed, now)
                 .map_err(|_| Error::usage("an AWS_* variable contains a control character", ""))?;
         }
+
         let sent = self.http.post(url).headers(headers).body(body).send().await;
         let response = sent.map_err(|error| Error::Handshake {
             server: self.url.to_string(),
@@ -100,14 +102,17 @@ impl Endpoint {
                 .to_owned(),
             exit: Exit::Unreachable,
         })?;
+
         let status = response.status();
         if status.is_success() {
             return Ok(response);
         }
+
         let body: Value = serde_json::from_slice(&response.bytes().await.unwrap_or_default()).unwrap_or_default();
         let code = body["__type"].as_str().unwrap_or(status.as_str()).to_owned();
         let what =
             visible(format!("{code}: {}", body["message"].as_str().unwrap_or("the server is not an AWS listener")));
+
         let error = if status.as_u16() == 403 || code == "AccessDeniedException" {
             Error::Handshake {
                 server: self.url.to_string(),
@@ -118,6 +123,7 @@ impl Endpoint {
         } else {
             Error::failed(what, "")
         };
+
         Err(Refusal { code, error })
     }
 

@@ -82,6 +82,7 @@ impl Range {
         let mut first = None;
         let mut last = None;
         let mut bytes = 0;
+
         loop {
             let listing: Listing = endpoint.call("listFragments", &input).await?;
             for fragment in listing.fragments {
@@ -105,16 +106,19 @@ impl Range {
         if first.is_none() && !self.follow {
             return Err(Error::failed(visible(format!("stream {} has no fragment in this range", self.stream)), ""));
         }
+
         let start = first.or(self.from.map(|ms| ms as f64 / 1000.0)).unwrap_or(0.0);
         let mut selector: Value = json!({"StartSelectorType": "SERVER_TIMESTAMP", "StartTimestamp": start});
         let mut progress = shows_progress.then(|| Progress::bytes(total));
         let mut received = 0;
         let mut tags = Tags::default();
+
         loop {
             let mut response =
                 endpoint.post("getMedia", &json!({"StreamName": self.stream, "StartSelector": selector})).await?;
             let mut parser = Parser::default();
             let mut collector = ClusterCollector::default();
+
             while let Some(bytes) = response.chunk().await.map_err(|error| disconnected(&error))? {
                 parser.push(&bytes);
                 received += bytes.len() as u64;
@@ -122,6 +126,7 @@ impl Range {
                     progress.note(String::new(), total.max(received));
                     progress.at(received);
                 }
+
                 while let Some(event) = parser.next_event().map_err(invalid_media)? {
                     if let Event::Tags(element) = &event {
                         tags.update(element)?;
@@ -133,6 +138,7 @@ impl Range {
                     selector = json!({"StartSelectorType": "FRAGMENT_NUMBER", "AfterFragmentNumber": tags.number});
                 }
             }
+
             if !self.follow {
                 return Err(Error::failed(
                     "the broker ended the response before the last fragment",

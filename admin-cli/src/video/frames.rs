@@ -79,8 +79,10 @@ impl Subcommand for Frames {
                 };
                 text += &line.render(format);
             }
+
             emit(text.as_bytes())
         };
+
         self.range.read(!io::stdout().is_terminal(), print).await.map(|()| Silent)
     }
 }

@@ -42,6 +42,7 @@ impl Muxer {
             (header.scale_ns, &header.tracks) != (cluster.header.scale_ns, &cluster.header.tracks)
         };
         let mut bytes = Vec::new();
+
         if self.header.as_ref().is_none_or(is_new) {
             if self.header.is_some() {
                 eprintln!("millrace: the tracks change, so a new Matroska segment begins; many players stop there");
@@ -52,6 +53,7 @@ impl Muxer {
             // Another upload has restarted its timestamps.
             self.shift_ns = self.end_ns - cluster.frames.iter().map(|frame| frame.timestamp_ns).min().unwrap_or(0);
         }
+
         let frame_ns = |track: usize| cluster.header.tracks[track].fixed_frame_ns().unwrap_or(cluster.header.scale_ns);
         let ends = cluster.frames.iter().map(|frame| frame.timestamp_ns + frame_ns(frame.track) + self.shift_ns);
         (self.previous_ns, self.end_ns) = (cluster.timestamp_ns, ends.fold(self.end_ns, i64::max));
@@ -78,10 +80,12 @@ impl Subcommand for Get {
                 "Name a file, or pipe it into a player.",
             ));
         }
+
         let failed =
             |error: io::Error| Error::failed(visible(format!("cannot write {}: {error}", self.file.display())), "");
         let mut muxer = Muxer::default();
         let mut file = None;
+
         let write = |_: &_, cluster: Cluster| {
             let bytes = muxer.add(&cluster);
             // An existing file is replaced only once there is media.
@@ -92,6 +96,7 @@ impl Subcommand for Get {
             };
             file.write_all(&bytes).map(|()| true).map_err(failed)
         };
+
         self.range.read(true, write).await.map(|()| Silent)
     }
 }

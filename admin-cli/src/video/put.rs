@@ -138,6 +138,7 @@ impl Put {
             let length = file.metadata().map_err(failed)?.len();
             return Ok((Box::new(file), length));
         }
+
         if io::stdin().is_terminal() {
             return Err(Error::usage(
                 "standard input is a terminal",
@@ -160,6 +161,7 @@ impl Put {
                 _ => {}
             }
         }
+
         let mut headers = HeaderMap::new();
         let start = format!("{:.3}", self.start.unwrap_or_else(now_ms) as f64 / 1000.0);
         for (name, value) in [
@@ -171,9 +173,11 @@ impl Put {
             let invalid = |_| Error::usage("the stream's name is not valid", "Use letters, digits, _, . and -.");
             headers.insert(name, HeaderValue::from_str(value).map_err(invalid)?);
         }
+
         let (sender, mut pieces) = mpsc::channel(MAX_QUEUED_FRAGMENTS);
         // The outcome is set before the body ends.
         std::thread::spawn(move || input.outcome.set(input.read(source, |piece| sender.blocking_send(piece).is_ok())));
+
         let body = futures::stream::poll_fn(move |cx| pieces.poll_recv(cx).map(|piece| piece.map(Ok::<_, io::Error>)));
         Ok(endpoint.send("putMedia", headers, Body::wrap_stream(body)).await?)
     }
@@ -196,10 +200,12 @@ async fn follow_acks(mut response: Response, input: &Input, total: u64, sent: &m
                 sent.last_fragment = ack.fragment_number;
             }
         }
+
         let bytes = input.bytes.load(Ordering::Relaxed);
         progress.note(format!("{} fragments stored, ", sent.fragments), total.max(bytes));
         progress.at(bytes);
     }
+
     match input.outcome.get() {
         Some(Ok(fragments)) if *fragments == sent.fragments => Ok(()),
         Some(Err(why)) => Err(why.clone()),
@@ -222,6 +228,7 @@ impl Subcommand for Put {
         let (source, total) = self.open()?;
         let input = Arc::new(Input::default());
         let mut sent = Sent { stream: self.stream.clone(), dry_run: self.dry_run.dry_run, ..Sent::default() };
+
         if sent.dry_run {
             if !self.create {
                 endpoint.post("describeStream", &json!({"StreamName": self.stream})).await?;
@@ -240,6 +247,7 @@ impl Subcommand for Put {
             };
             acknowledged.map_err(|why| Error::failed(visible(why), stored))?;
         }
+
         sent.bytes = input.bytes.load(Ordering::Relaxed);
         let verb = if sent.dry_run { "would be stored" } else { "stored" };
         let line = format!("{} fragments ({} bytes) {verb} in stream {}", sent.fragments, sent.bytes, self.stream);

@@ -56,6 +56,7 @@ impl Regrouper {
         if let Event::Tags(element) = &event {
             self.tags.extend_from_slice(element);
         }
+
         let Some(Cluster { header, blocks, .. }) = self.collector.add(event)? else { return Ok(()) };
         let Some(earliest_ns) = blocks.iter().map(|block| block.timestamp_ns).min() else { return Ok(()) };
         let origin_ns = *self.origin_ns.get_or_insert(earliest_ns.max(0));
@@ -71,10 +72,12 @@ impl Regrouper {
                 let why = "The timecode went back to before the start of the input.";
                 return Err(ErrorId::FragmentTimecodeLesserThanPrevious.because(why));
             }
+
             open.block_bytes += block.bytes.len();
             open.blocks.push(block);
             self.open = Some(open);
         }
+
         Ok(())
     }
 

@@ -82,6 +82,7 @@ pub async fn cluster(client: &Client) -> Result<Cluster, Error> {
             *replicas.entry(id.0).or_default() += 1;
         }
     }
+
     let brokers = response.brokers.iter().map(|broker| Registered {
         id: broker.broker_id.0,
         host: broker.host.to_string(),
@@ -92,6 +93,7 @@ pub async fn cluster(client: &Client) -> Result<Cluster, Error> {
         leaders: leaders.get(&broker.broker_id.0).copied().unwrap_or(0),
         replicas: replicas.get(&broker.broker_id.0).copied().unwrap_or(0),
     });
+
     let mut brokers: Vec<Registered> = brokers.collect();
     brokers.sort_by_key(|broker| broker.id);
     Ok(Cluster { id: response.cluster_id.to_string(), controller: response.controller_id.0, brokers, metadata })

@@ -11,6 +11,7 @@ pub fn suggestion(kind: ResourceKind, key: &str) -> Option<String> {
     if definition(kind, key).is_some() {
         return None;
     }
+
     // Topics and brokers use different names for the same setting.
     let name = match kind {
         ResourceKind::Topic => {
@@ -24,6 +25,7 @@ pub fn suggestion(kind: ResourceKind, key: &str) -> Option<String> {
         ResourceKind::Group => nearest(group::TABLE, key)?.name,
         ResourceKind::BrokerLogger | ResourceKind::ClientMetrics => return None,
     };
+
     Some(format!("Did you mean {name}?"))
 }
 
@@ -32,6 +34,7 @@ pub fn with_hint(error: Error, kind: ResourceKind, settings: &[(String, String)]
     let Error::Refused { code: ErrorCode::InvalidConfig | ErrorCode::InvalidRequest, message, .. } = &error else {
         return error;
     };
+
     let mut named = settings.iter().filter(|(key, _)| message.contains(key));
     let remedy = named.find_map(|(key, value)| match definition(kind, key) {
         Some(def) if check_value(def, value).is_err() => Some(format!("{key}: {}", def.doc)),
@@ -40,6 +43,7 @@ pub fn with_hint(error: Error, kind: ResourceKind, settings: &[(String, String)]
         }),
         None => suggestion(kind, key),
     });
+
     match remedy {
         Some(remedy) => Error::failed(error.what(), remedy),
         None => error,

@@ -63,6 +63,7 @@ async fn added_on_brokers(client: &Client, of: &ConfigResource, changes: &Change
             }
         }
     }
+
     Ok(policies)
 }
 

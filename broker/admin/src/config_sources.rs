@@ -209,6 +209,7 @@ async fn trace(client: &Client, found: &mut [Setting]) -> Result<(), Error> {
     let names: Vec<String> = names.map(|(name, _)| (*name).to_owned()).collect();
     let brokers = if names.is_empty() { Vec::new() } else { client.brokers().await? };
     let Some(broker) = brokers.first() else { return Ok(()) };
+
     let reported =
         match describe(client, &ConfigResource::new(ResourceKind::Broker, broker.id.to_string()), &names).await {
             Ok(reported) => reported,
@@ -216,6 +217,7 @@ async fn trace(client: &Client, found: &mut [Setting]) -> Result<(), Error> {
             Err(Error::Refused { .. }) => return Ok(()),
             Err(error) => return Err(error),
         };
+
     for setting in unreported {
         setting.inherit(&reported);
     }
@@ -267,6 +269,7 @@ impl From<&DescribeConfigsResourceResult> for Setting {
                 place: origin.place,
             }
         };
+
         Setting {
             key: reported.name.to_string(),
             value: reported.value.as_ref().map(ToString::to_string),

@@ -49,6 +49,7 @@ pub async fn of_topics<'a>(
             .with_resource_name(str_bytes(topic))
             .with_configuration_keys(None)
     });
+
     let request = DescribeConfigsRequest::default().with_resources(resources.collect());
     let response = client.send(&request).await?;
     let mut settings: BTreeMap<String, Values> = BTreeMap::new();
@@ -92,6 +93,7 @@ pub async fn alter(
         let remedy = "Run `millrace config list` to see the current settings.";
         return Err(Error::failed(format!("cannot unset unknown setting {key}"), remedy));
     }
+
     let config = |key: &str, op| AlterableConfig::default().with_name(str_bytes(key)).with_config_operation(op);
     let set = changes.set.iter().map(|(key, value)| config(key, SET).with_value(Some(str_bytes(value))));
     let unset = changes.unset.iter().map(|key| config(key, DELETE).with_value(None));

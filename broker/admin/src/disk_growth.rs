@@ -38,6 +38,7 @@ impl Growth {
         let begins = client.list_offsets(&led, |_, _| true, EARLIEST).await?;
         let ends = client.list_offsets(&led, |_, _| true, LATEST).await?;
         let since = client.list_offsets_with_timestamps(&led, |_, _| true, now - WINDOW_MS).await?;
+
         // Retention settings matter only if records were already deleted.
         let trimmed = |topic: &str, partition| begins.get(&(topic.to_owned(), partition)).is_some_and(|at| *at > 0);
         let oldest = client.list_offsets_with_timestamps(&led, trimmed, 0).await?;
@@ -47,6 +48,7 @@ impl Growth {
         let limit = |of: &BTreeMap<String, String>, topic: &str| {
             of.get(topic).and_then(|value| value.parse().ok()).filter(|limit: &i64| *limit >= 0)
         };
+
         let gain = |(key, (offset, time)): (TopicPartition, (i64, i64))| {
             let seen = Sample { begin: *begins.get(&key)?, end: *ends.get(&key)?, offset, took_ms: now - time };
             let age_ms = oldest.get(&key).map_or(0, |(_, time)| now - time);

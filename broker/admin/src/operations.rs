@@ -181,6 +181,7 @@ pub async fn alter(client: &Client, request: &AlterOperationsRequest) -> Result<
         // Only the broker knows its own directories.
         Some(_) => client.mutate_at(running(&client.brokers().await?, request.number)?, request).await?,
     };
+
     let subject = match request.action {
         operation_action::APPLY => format!("configuration {}:{}", request.configuration, request.number),
         operation_action::ROLL_BACK => "configuration".to_owned(),
@@ -188,6 +189,7 @@ pub async fn alter(client: &Client, request: &AlterOperationsRequest) -> Result<
         operation_action::REBALANCE => "plan".to_owned(),
         _ => format!("operation {}", request.number),
     };
+
     check(&subject, response.error_code, response.error_message.as_deref())?;
     if request.directory.is_some() && request.action == operation_action::DRAIN && !request.validate_only {
         wait_until_known(client, response.id).await?;

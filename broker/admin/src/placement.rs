@@ -128,6 +128,7 @@ pub fn resize(
         }
         moved.push(Placement { replicas, ..placed.clone() });
     }
+
     Ok(moved)
 }
 
@@ -141,6 +142,7 @@ pub fn placed(metadata: &MetadataResponse, moving: &[Moving]) -> Vec<Placement> 
             replicas: partition.replica_nodes.iter().map(|id| id.0).collect(),
         }));
     }
+
     for placed in &mut all {
         let leaves = moving.iter().find(|moving| moving.topic == placed.topic && moving.partition == placed.partition);
         placed.replicas.retain(|id| leaves.is_none_or(|moving| !moving.removing.contains(id)));

@@ -56,6 +56,7 @@ pub async fn controllers(client: &Client) -> Result<Option<Vec<Controller>>, Err
         .with_partitions(vec![partition]);
     let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
     let begun = Instant::now();
+
     let response = loop {
         let response = match client.send(&request).await {
             Err(error) if error.is_unsupported() => return Ok(None),
@@ -66,11 +67,13 @@ pub async fn controllers(client: &Client) -> Result<Option<Vec<Controller>>, Err
             Some(ErrorCode::NotController | ErrorCode::RequestTimedOut) => {}
             _ => break response,
         }
+
         if begun.elapsed() > ELECTION {
             return Ok(Some(Vec::new()));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     };
+
     check("controllers", response.error_code, response.error_message.as_deref())?;
     Ok(response.topics.first().and_then(|topic| topic.partitions.first()).map(members))
 }
@@ -88,6 +91,7 @@ fn members(partition: &PartitionData) -> Vec<Controller> {
             directory: replica.replica_directory_id,
         }
     };
+
     let voters = partition
         .current_voters
         .iter()

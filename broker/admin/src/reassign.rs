@@ -30,6 +30,7 @@ async fn alter<'a>(
         let options = ReassignablePartition::default().with_partition_index(partition).with_replicas(replicas);
         topics.entry(topic).or_default().push(options);
     }
+
     let topics = topics
         .into_iter()
         .map(|(name, partitions)| ReassignableTopic::default().with_name(topic_name(name)).with_partitions(partitions));
@@ -51,6 +52,7 @@ pub async fn moving(client: &Client) -> Result<Vec<Moving>, Error> {
     let request = ListPartitionReassignmentsRequest::default().with_topics(None).with_timeout_ms(SERVER_TIMEOUT_MS);
     let response = client.send(&request).await?;
     check("reassignments", response.error_code, response.error_message.as_deref())?;
+
     let ids = |brokers: &[BrokerId]| brokers.iter().map(|id| id.0).collect();
     let mut all = Vec::new();
     for topic in &response.topics {
@@ -62,6 +64,7 @@ pub async fn moving(client: &Client) -> Result<Vec<Moving>, Error> {
             removing: ids(&partition.removing_replicas),
         }));
     }
+
     all.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
     Ok(all)
 }

@@ -18,6 +18,7 @@ pub async fn alter(cx: &NodeCx, requested: Vec<ResourceRequest>, validate_only: 
     let plan = if cx.node().is_controller() { plan_on_controller } else { plan };
     let mut results: Vec<Option<Result<(), ApiError>>> = Vec::with_capacity(requested.len());
     let mut changes: Vec<ConfigChange> = Vec::new();
+
     for resource in &requested {
         let planned = if duplicates.contains(&(resource.kind, resource.name.clone())) {
             Err(ApiError::new(ErrorCode::InvalidRequest, "The request names this resource more than once."))
@@ -27,6 +28,7 @@ pub async fn alter(cx: &NodeCx, requested: Vec<ResourceRequest>, validate_only: 
                 .and_then(|()| check_patterns(resource))
                 .and_then(|()| plan(resource, cx.node().id(), &image, cx.node().config()))
         };
+
         results.push(match planned {
             Ok(Plan::Submit(change)) => {
                 changes.push(change);
@@ -36,6 +38,7 @@ pub async fn alter(cx: &NodeCx, requested: Vec<ResourceRequest>, validate_only: 
             Err(error) => Some(Err(error)),
         });
     }
+
     drop(image);
     let mut submitted = submit(cx, changes, validate_only).await.into_iter();
     let missing = || Err(ErrorCode::UnknownServerError.into());
@@ -125,6 +128,7 @@ fn set_levels(cx: &NodeCx, levels: &[(String, Option<String>)], validate_only: b
         let Some(logger) = find(name) else {
             return Err(ApiError::new(ErrorCode::InvalidConfig, format!("Logger {name} does not exist.")));
         };
+
         match level {
             Some(level) if !level_names().any(|known| known == level) => {
                 let known: Vec<&str> = level_names().collect();
@@ -138,6 +142,7 @@ fn set_levels(cx: &NodeCx, levels: &[(String, Option<String>)], validate_only: b
             _ => changes.push((logger, level.as_deref())),
         }
     }
+
     if !validate_only {
         cx.node().loggers().change(&changes);
     }

@@ -21,10 +21,12 @@ pub fn check(cx: &NodeCx) -> Result<(), ApiError> {
     if *cx.conn.principal() != anonymous || !is_secured(cx.node()) {
         return Ok(());
     }
+
     let names_anonymous = |decision: Decision<'_>| match decision {
         Decision::Allowed(acl) => acl.principal == anonymous.to_string(),
         other => matches!(other, Decision::SuperUser),
     };
+
     if cx.node().authorizer().decide(
         cx.subject(),
         Operation::Alter,
@@ -34,6 +36,7 @@ pub fn check(cx: &NodeCx) -> Result<(), ApiError> {
     ) {
         return Ok(());
     }
+
     let why = format!(
         "The brokers of this cluster use TLS or SASL, and listener {} did not authenticate this client. Use --bootstrap-server, require SASL or client certificates on that listener, or allow {anonymous} to Alter the cluster.",
         cx.conn.listener
@@ -48,6 +51,7 @@ fn check_without_authorizer(cx: &NodeCx) -> Result<(), ApiError> {
     if node.authorizer().has_acls() {
         return Ok(());
     }
+
     // A cluster configuration applies to brokers only.
     let configurations = image.configurations();
     let applied = configurations.applied().current.as_ref().and_then(|id| configurations.revision(id));

@@ -221,15 +221,18 @@ pub async fn read(items: &[PartitionRead], limits: Limits, memory: &ResponseMemo
                 partition.watch(&delayed, result.seen);
             }
         }
+
         drop(results);
         let _ = tokio::time::timeout_at(deadline, delayed.woken()).await;
         drop(delayed);
         results = read_once(items, limits, memory).await;
+
         // Only records of open transactions can wake a fetch without being readable.
         if !results.iter().any(is_blocked) {
             break;
         }
     }
+
     results
 }
 
@@ -259,6 +262,7 @@ pub async fn read_once(items: &[PartitionRead], limits: Limits, memory: &Respons
     let mut throttled_remaining = limits.throttled_bytes;
     let mut at_least_one = limits.at_least_one;
     let mut all = Vec::with_capacity(items.len());
+
     for item in items {
         let result = if item.throttled {
             let first = remaining > 0 && throttled_remaining == limits.throttled_bytes;
@@ -266,6 +270,7 @@ pub async fn read_once(items: &[PartitionRead], limits: Limits, memory: &Respons
         } else {
             read_one(item, limits, remaining, at_least_one).await
         };
+
         if item.throttled {
             throttled_remaining = throttled_remaining.saturating_sub(result.bytes);
         }
@@ -273,6 +278,7 @@ pub async fn read_once(items: &[PartitionRead], limits: Limits, memory: &Respons
         at_least_one &= result.bytes == 0;
         all.push(result);
     }
+
     all
 }
 
@@ -285,6 +291,7 @@ async fn read_one(item: &PartitionRead, limits: Limits, remaining: usize, at_lea
     let (remaining, at_least_one) =
         if item.paused || item.preferred_replica.is_some() { (0, false) } else { (remaining, at_least_one) };
     let subscriber = item.feed.as_ref().map(|(feed, slot)| Subscriber { feed, slot: *slot });
+
     let spec = FetchSpec {
         offset: item.params.offset,
         max_bytes: max_bytes.min(remaining),
@@ -295,6 +302,7 @@ async fn read_one(item: &PartitionRead, limits: Limits, remaining: usize, at_lea
         current_leader_epoch: item.params.leader_epoch.max(-1),
         last_fetched_epoch: item.params.last_fetched_epoch,
     };
+
     let is_consumer = !matches!(limits.requester, Requester::Replica { .. });
     match partition.read(spec).await {
         Ok(data) => {
@@ -303,6 +311,7 @@ async fn read_one(item: &PartitionRead, limits: Limits, remaining: usize, at_lea
             let starved = data.bytes == 0 && !at_least_one && more;
             let needs_leader_check = is_consumer && data.diverging.is_some();
             let is_truncated = data.is_truncated && !item.paused && !item.throttled;
+
             ReadResult {
                 available: if is_truncated { data.bytes.max(max_bytes) } else { data.bytes },
                 starved,

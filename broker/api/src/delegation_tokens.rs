@@ -62,6 +62,7 @@ impl NodeCx {
         if !self.allows_token_requests() {
             return (ErrorCode::DelegationTokenRequestNotAllowed.code(), ERROR_TIMESTAMP);
         }
+
         let changed = async {
             self.require_tokens()?;
             let id = self.node().tokens().find_by_hmac(hmac).ok_or(ErrorCode::DelegationTokenNotFound)?;

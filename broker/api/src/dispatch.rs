@@ -69,6 +69,7 @@ pub fn dispatch(node: &Arc<impl Node>, conn: &Arc<Conn>, mut frame: BytesMut) ->
         let conn = conn.clone();
         return Dispatched::Running(Box::pin(async move { authentication::raw_token(&*node, &conn, &frame).await }));
     }
+
     let (header, body_offset) = match RequestHeader::parse(&frame) {
         Ok(parsed) => parsed,
         Err(error) => return close(format!("malformed request header: {error}")),
@@ -79,6 +80,7 @@ pub fn dispatch(node: &Arc<impl Node>, conn: &Arc<Conn>, mut frame: BytesMut) ->
     if node.is_controller() && !row.on_controller {
         return close(format!("{} is not served on the controller listener; connect to a broker", row.name));
     }
+
     let allows_unstable = || header.api_version == row.unstable_max() && node.config().current().unstable_api_versions;
     if !row.serves(header.api_version) && !allows_unstable() {
         if header.api_key == api_versions::KEY {
@@ -86,14 +88,17 @@ pub fn dispatch(node: &Arc<impl Node>, conn: &Arc<Conn>, mut frame: BytesMut) ->
         }
         return close(format!("{} version {} is not served", row.name, header.api_version));
     }
+
     let admission = authentication::admission(conn, header.api_key);
     if let Admission::Closed(reason) = admission {
         return close(format!("{}: {reason}", row.name));
     }
+
     let rejected = admission == Admission::Refused;
     if row.access == Access::Authenticated && !conn.is_authenticated() && !rejected {
         return close(format!("{} before authentication", row.name));
     }
+
     let frame_bytes = frame.len();
     // Split off the header so that the handler owns the body and can mutate it.
     let body = frame.split_off(body_offset);
@@ -104,6 +109,7 @@ pub fn dispatch(node: &Arc<impl Node>, conn: &Arc<Conn>, mut frame: BytesMut) ->
             Err(error) => close(format!("{}: {error}", row.name)),
         };
     }
+
     cx.charge = charge(node, &cx, row.load.quota, frame_bytes);
     if node.is_controller()
         && row.access == Access::Authenticated
@@ -114,12 +120,14 @@ pub fn dispatch(node: &Arc<impl Node>, conn: &Arc<Conn>, mut frame: BytesMut) ->
         audit::record(|| denial().on(format!("Listener:{}", conn.listener)).because(&*error.message));
         return refuse_client(row, &cx, body, &error);
     }
+
     if let Some(error) = check_cluster_acl(row, &cx) {
         return match (row.refuse)(&cx, body, error) {
             Ok(frame) => Dispatched::Done(Outcome::Send(frame)),
             Err(error) => close(format!("{}: {error}", row.name)),
         };
     }
+
     match (row.start)(cx, body) {
         Ok(pending) => Dispatched::Running(pending),
         Err(error) => close(format!("{}: {error}", row.name)),

@@ -41,6 +41,7 @@ where
     let Some(cx) = N::narrow(cx) else {
         return Ok(Box::pin(ready(Outcome::Close("only brokers serve this API".to_owned()))));
     };
+
     let handled = handle(cx, request);
     timer.as_mut().map(Stopwatch::pause);
     Ok(Box::pin(async move {
@@ -53,16 +54,19 @@ where
         if let (Some(change), Response::Send(response)) = (change, &handled) {
             change.finish(response);
         }
+
         // Kafka does not charge request time when it sends no response.
         if let (Some(timer), Response::Send(response)) = (timer, &mut handled) {
             response.set_throttle_time(timer.settle(R::KEY));
         }
+
         let (response, close_reason) = match handled {
             Response::Send(response) => (response, None),
             Response::SendAndClose(response, reason) => (response, Some(reason)),
             Response::NoResponse => return Outcome::Silent,
             Response::Close(reason) => return Outcome::Close(reason),
         };
+
         match (response.encode_frame(R::KEY, version, correlation_id), close_reason) {
             (Ok(frame), None) => Outcome::Send(frame),
             (Ok(frame), Some(reason)) => Outcome::Last(frame, reason),

@@ -26,6 +26,7 @@ impl Plan {
                 errors.extend(partitions.map(|_| Some(ErrorCode::UnknownTopicId)));
                 continue;
             };
+
             let allowed = cx.allows_topic(Operation::Read, name);
             let known = image.topic(name);
             let accepted = partitions.filter(|partition| {
@@ -37,11 +38,13 @@ impl Plan {
                 errors.push(error);
                 error.is_none()
             });
+
             let partitions: Vec<CommitPartition> = accepted.collect();
             if let Some(known) = known.filter(|_| !partitions.is_empty()) {
                 commits.push(CommitTopic { name: name.to_owned(), id: known.id, partitions });
             }
         }
+
         (Plan(errors), commits)
     }
 

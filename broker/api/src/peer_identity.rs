@@ -15,6 +15,7 @@ impl Cx {
         if node < 0 {
             return Ok(());
         }
+
         let check = |certificate: Option<&_>| {
             let Some(tls) = self.broker.tls.get(&self.conn.listener) else { return Ok(()) };
             let image = self.broker.image();
@@ -22,6 +23,7 @@ impl Cx {
             let hosts: Vec<&str> = endpoint.iter().map(|endpoint| endpoint.host.as_str()).collect();
             tls.context().check_node(certificate, node, &hosts)
         };
+
         let describe = |reason: NodeCertError| format!("it fetches as node {node}: {reason}");
         self.conn.is_node(node, check).map_err(describe)
     }

@@ -109,6 +109,7 @@ impl<'a> Sender<'a> {
             is_contended |= hosted.has_waiting_fetches();
             Ok::<_, ErrorCode>(Some(hosted.acknowledge(session.owner, batches, &self.rules)))
         };
+
         let started: Vec<_> = all.iter().map(|(partition, batches)| (*partition, start(*partition, batches))).collect();
         let finished = started.into_iter().map(|(partition, started)| async move {
             match started {

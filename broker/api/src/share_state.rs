@@ -36,6 +36,7 @@ pub async fn execute(cx: &Cx, group: &str, topics: Topics<Result<StateRequest, E
         };
         (partition, outcome.await)
     };
+
     let topics = topics.into_iter().map(|(topic, partitions)| async move {
         (topic, join_all(partitions.into_iter().map(|partition| run(topic, partition))).await)
     });

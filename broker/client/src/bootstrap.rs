@@ -38,12 +38,14 @@ pub(crate) async fn connect_any(servers: &[String], config: &Arc<ClientConfig>) 
     let mut attempts = FuturesUnordered::new();
     let mut fatal = None;
     let mut cause = UnreachableCause::NoAddress;
+
     loop {
         if fatal.is_none()
             && let Some(server) = untried.next()
         {
             attempts.push(Connection::open(server, config));
         }
+
         let Ok(result) = timeout(ATTEMPT_DELAY, attempts.next()).await else { continue };
         match result {
             Some(Ok(connection)) => return Ok(connection),

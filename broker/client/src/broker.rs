@@ -43,6 +43,7 @@ impl BrokerClient {
                 opened => Arc::new(opened?),
             },
         };
+
         Ok(slot.insert(connection).clone())
     }
 

@@ -73,6 +73,7 @@ impl Connection {
             .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
         let apis = connection.send_version(API_VERSIONS_VERSION, &request).await.map_err(diagnose)?.api_keys;
         connection.api_versions = apis.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect();
+
         // A SASL listener serves ApiVersions to unauthenticated clients, so only another request reveals it.
         let probe = MetadataRequest::default().with_topics(Some(Vec::new())).with_allow_auto_topic_creation(false);
         if let Err(error) = connection.send(&probe).await {
@@ -91,6 +92,7 @@ impl Connection {
                 slot.get_or_init(|| error);
             }
         });
+
         Connection {
             queue,
             task: task.abort_handle(),
@@ -157,6 +159,7 @@ impl Connection {
                 () = self.queue.closed() => {}
             }
         }
+
         let aborted = || Error::from(ClientError::Io(io::ErrorKind::ConnectionAborted.into()));
         Err(self.failure.get().cloned().unwrap_or_else(aborted))
     }
@@ -168,6 +171,7 @@ async fn open_stream(address: &str, config: &ClientConfig) -> Result<(Box<dyn St
     let stream = within(config.request_timeout, config.connector.connect(address)).await.map_err(failed)?;
     let stream = stream.map_err(|error| failed(error.into()))?;
     let Some(tls) = &config.security.tls else { return Ok((stream, None)) };
+
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let cause = match within(config.request_timeout, tls::secure(tls, host, stream)).await.map_err(failed)? {
         Ok(stream) => {
@@ -177,6 +181,7 @@ async fn open_stream(address: &str, config: &ClientConfig) -> Result<(Box<dyn St
         Err(ConnectError::Tls(message)) => HandshakeError::Tls(message),
         Err(_) => HandshakeError::ClosedDuringTls,
     };
+
     Err(config.security.mismatch(address, cause))
 }
 

@@ -49,6 +49,7 @@ pub async fn send_markers(
         let partition_indexes = topic.iter().map(|(_, index)| *index).collect();
         WritableTxnMarkerTopic { name: topic[0].0.clone(), partition_indexes }
     });
+
     let entry = WritableTxnMarker {
         producer_id: marker.producer_id,
         producer_epoch: marker.producer_epoch,
@@ -58,6 +59,7 @@ pub async fn send_markers(
         transaction_version: if epoch_per_txn { 2 } else { 1 },
         attempt,
     };
+
     let response = connection.send(&WriteTxnMarkersRequest { markers: vec![entry] }).await?;
     let topics = response.markers.iter().flat_map(|marker| &marker.topics);
     Ok(topics.flat_map(|t| t.partitions.iter().map(|p| entry_of(&t.name, p.partition_index, p.error_code))).collect())
@@ -93,12 +95,14 @@ pub async fn add_partitions_to_txn(
             .with_partitions(indexes)
             .with_unknown_tagged_fields(topic_id.into_iter().collect())
     });
+
     let transaction = AddPartitionsToTxnTransaction::default()
         .with_transactional_id(TransactionalId(str_bytes(id)))
         .with_producer_id(ProducerId(producer_id))
         .with_producer_epoch(producer_epoch)
         .with_verify_only(verify_only)
         .with_topics(topics.collect());
+
     let response = connection.send(&AddPartitionsToTxnRequest::default().with_transactions(vec![transaction])).await?;
     check(id, response.error_code, None)?;
     let topics = response.results_by_transaction.iter().flat_map(|result| &result.topic_results);

@@ -100,6 +100,7 @@ impl Leader<'_> {
             .with_topic_data(vec![topic]);
         let response = self.connection.send_version(LAST_VERSION_WITH_TOPIC_NAMES, &request).await?;
         let result = only(response.responses.into_iter().flat_map(|topic| topic.partition_responses))?;
+
         // Millrace reports the log start offset once it has validated the batch.
         let is_rejected = result.log_start_offset < 0 || result.error_code == ErrorCode::NotEnoughReplicas.code();
         Ok(match self.check(result.error_code, result.error_message.as_deref()) {
@@ -156,6 +157,7 @@ impl Leader<'_> {
         let mut aborted = AbortedFilter::new(data.aborted_transactions.unwrap_or_default());
         let mut fetched = Fetched { records: Vec::new(), next_offset: from, end_offset: data.last_stable_offset };
         let mut bytes = 0;
+
         for batch in Batches::new(data.records.unwrap_or_default()) {
             let batch = batch.map_err(|error| Error::CorruptBatch(error.to_string()))?;
             if !aborted.is_aborted(batch.view()) && !batch.view().is_control() {
@@ -171,11 +173,13 @@ impl Leader<'_> {
                     return Ok(Fetched { next_offset, ..fetched });
                 }
             }
+
             fetched.next_offset = fetched.next_offset.max(batch.view().last_offset() + 1);
             if bytes >= max_bytes {
                 break;
             }
         }
+
         Ok(fetched)
     }
 

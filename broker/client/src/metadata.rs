@@ -46,6 +46,7 @@ impl MetadataCache {
         if all_topics {
             self.leaders.clear();
         }
+
         for topic in &response.topics {
             if topic.error_code == 0 {
                 let leaders = topic.partitions.iter().map(|p| (p.partition_index, p.leader_id.0));

@@ -79,6 +79,7 @@ impl Cluster {
                 self.dispatch(Call { address: address.clone(), header, body, reply });
             }
         };
+
         let write = async {
             while let Some(response) = ordered.recv().await
                 && let Ok(frame) = response.await

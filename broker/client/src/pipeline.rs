@@ -73,6 +73,7 @@ impl Pipeline {
             Err(ConnectError::Sasl { code, text }) => HandshakeError::Sasl { code, message: text },
             Err(error) => HandshakeError::Protocol(error.to_string()),
         };
+
         Err(config.security.mismatch(&self.address, cause))
     }
 
@@ -91,6 +92,7 @@ impl Pipeline {
             let writing = write_requests(writer, first, &mut *queue, written, timeout, self.reauthenticate_at);
             (next, ()) = tokio::try_join!(writing, read_responses(reader, in_flight, timeout))?;
         }
+
         Ok(())
     }
 }
@@ -122,6 +124,7 @@ async fn write_requests(
         } else {
             pending.complete(Bytes::new());
         }
+
         match queue.recv().await {
             Some(next) if !is_due(reauthenticate_at) => request = next,
             next => return Ok(next),

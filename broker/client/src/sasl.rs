@@ -28,6 +28,7 @@ where
     let mut id = 0;
     stream.write_all(&codec::handshake(mechanism.name(), id, client_id)?).await?;
     stream.flush().await?;
+
     let (response_id, response) = codec::decode_handshake(read_frame(stream).await?)?;
     if response.error != 0 {
         let message = match response.mechanisms.join(", ") {
@@ -36,14 +37,17 @@ where
         };
         return Err(rejected(response.error, message));
     }
+
     let mut login = Login::new(*mechanism, credentials.clone(), random_text(rand::random()));
     let mut challenge = Bytes::new();
     let mut id_matches = response_id == id;
     let mut lifetime_ms = 0;
+
     loop {
         if !id_matches {
             return Err(ConnectError::Correlation);
         }
+
         // SCRAM key derivation blocks for milliseconds.
         let stepped = tokio::task::spawn_blocking(move || {
             let step = login.step(&challenge);
@@ -51,17 +55,21 @@ where
         });
         let (same, step) = stepped.await.map_err(std::io::Error::other)?;
         login = same;
+
         let LoginStep::Send(token) = step.map_err(|error| aborted(error.to_string()))? else {
             let lifetime = u64::try_from(lifetime_ms).ok().filter(|ms| *ms > 0).map(Duration::from_millis);
             return Ok(lifetime.map(|lifetime| lifetime * REAUTHENTICATE_PERCENT / 100));
         };
+
         id += 1;
         stream.write_all(&codec::authenticate(token, id, client_id)?).await?;
         stream.flush().await?;
+
         let (response_id, response) = codec::decode_authenticate(read_frame(stream).await?)?;
         if response.error != 0 {
             return Err(rejected(response.error, response.message));
         }
+
         challenge = response.token;
         id_matches = response_id == id;
         lifetime_ms = response.lifetime_ms;

@@ -24,6 +24,7 @@ pub async fn send(
     let topic_id = key.topic.0;
     let partition = key.partition;
     let malformed = || Error::InvalidMessage("the share coordinator's response is invalid".to_owned());
+
     macro_rules! exchange {
         ($api:ident::{$request:ident, $topic:ident}, $partition:expr) => {{
             let topics = vec![$api::$topic { topic_id, partitions: vec![$partition] }];
@@ -36,6 +37,7 @@ pub async fn send(
             }
         }};
     }
+
     let mut state = ShareState::default();
     match *request {
         StateRequest::Initialize { state_epoch, start_offset } => {
@@ -70,6 +72,7 @@ pub async fn send(
             state.delivery_complete_count = found.delivery_complete_count;
         }
     }
+
     Ok(Ok(state))
 }
 
@@ -81,6 +84,7 @@ fn written(partition: i32, change: &ShareState) -> write::PartitionData {
         delivery_state: batch.value.state as i8,
         delivery_count: batch.value.delivery_count,
     });
+
     write::PartitionData {
         partition,
         state_epoch,

@@ -70,6 +70,7 @@ pub fn plan(request: &ResourceRequest, node_id: NodeId, image: &Image, live: &Li
     let Some(kind) = ResourceKind::from_code(request.kind) else {
         return Err(unknown_resource_type(request.kind));
     };
+
     match kind {
         // The legacy AlterConfigs API does not support loggers.
         ResourceKind::BrokerLogger if request.replace => Err(unknown_resource_type(request.kind)),
@@ -162,6 +163,7 @@ fn change(kind: ResourceKind, request: &ResourceRequest) -> Result<ConfigChange,
             value: op.value.clone(),
         })
     };
+
     Ok(ConfigChange {
         resource: ConfigResource::new(kind, request.name.clone()),
         ops: request.ops.iter().map(op).collect::<Result<_, ApiError>>()?,
@@ -196,6 +198,7 @@ fn apply_ops(
                         op.key
                     )));
                 }
+
                 let current = values.get(&op.key).cloned().unwrap_or(default);
                 let mut items: Vec<&str> = list_items(&current);
                 for item in list_items(&given) {
@@ -207,8 +210,10 @@ fn apply_ops(
                 values.insert(op.key.clone(), items.join(","))
             }
         };
+
         set.insert(op.key.clone());
     }
+
     Ok((values, set))
 }
 
@@ -233,6 +238,7 @@ fn broker_values(
         )),
         None => Err(invalid_config(format!("{key} is not a broker setting"))),
     };
+
     let (values, set) = apply_ops(change, before, &default_of)?;
     for key in &set {
         if broker::split_listener_prefix(key).is_some_and(|(listener, _)| listener.contains(char::is_uppercase)) {
@@ -242,6 +248,7 @@ fn broker_values(
             config::validate_broker(key, value, per_broker)?;
         }
     }
+
     Ok(values)
 }
 
@@ -253,15 +260,18 @@ fn check_group(change: &ConfigChange, image: &Image, live: &LiveConfig) -> Resul
     };
     let (values, set) = apply_ops(change, before, &default_of)?;
     let number = |key: &str| live.broker_number(key);
+
     for key in &set {
         let Some(value) = values.get(key) else {
             continue;
         };
+
         config::validate_group(key, value)?;
         let (low, high) = group::bounds(key);
         let Ok(given) = value.trim().parse::<i64>() else {
             continue;
         };
+
         let outside = |bound: Option<&'static str>, violates: &dyn Fn(i64) -> bool| {
             bound.and_then(|name| Some((name, number(name)?))).filter(|(_, limit)| violates(*limit))
         };
@@ -272,6 +282,7 @@ fn check_group(change: &ConfigChange, image: &Image, live: &LiveConfig) -> Resul
             return Err(invalid_config(format!("{key} must not be greater than {name}={limit}")));
         }
     }
+
     check_sessions(&values, &number)
 }
 
@@ -290,6 +301,7 @@ fn check_sessions(values: &BTreeMap<String, String>, number: &dyn Fn(&str) -> Op
             return Err(invalid_config(format!("{session}={a} must be greater than {heartbeat}={b}")));
         }
     }
+
     Ok(())
 }
 

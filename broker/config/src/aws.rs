@@ -39,11 +39,13 @@ pub(super) fn aws(read: &Reader<'_>) -> Result<AwsConfig, String> {
     if let Some(bad) = listeners.iter().find(|listener| !is_address(listener)) {
         return Err(format!("aws.listeners: {bad} is not host:port"));
     }
+
     let checked = |key: &str, is_valid: fn(&str) -> bool, form: &str| match read.optional(key) {
         Some(value) if !is_valid(&value) => Err(format!("{key}={value}: must be {form}")),
         value => Ok(value),
     };
     let is_url = |url: &str| url.starts_with("http://") || url.starts_with("https://");
+
     // The error omits the value, which may have a password.
     let url = |key: &str| match read.optional(key) {
         Some(url) if !is_url(&url) => Err(format!("{key} must be a URL that starts with http:// or https://")),
@@ -51,6 +53,7 @@ pub(super) fn aws(read: &Reader<'_>) -> Result<AwsConfig, String> {
     };
     let is_region = |region: &str| region.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
     let is_account = |id: &str| id.len() == 12 && id.bytes().all(|byte| byte.is_ascii_digit());
+
     Ok(AwsConfig {
         access_keys: read.optional("sasl.aws.msk.iam.keys.location").filter(|_| !listeners.is_empty()).map(Into::into),
         listeners,

@@ -35,6 +35,7 @@ impl Users {
                     .map(|text| text.split(separators).filter(|s| !s.is_empty()).collect())
                     .unwrap_or_default()
             };
+
             let names = list(users);
             let secrets = list(passwords);
             if names.len() != secrets.len() {
@@ -44,10 +45,12 @@ impl Users {
                     secrets.len()
                 ));
             }
+
             let pair =
                 |(user, password): (&str, &str)| Credentials { user: user.to_owned(), password: Secret::new(password) };
             Ok(names.into_iter().zip(secrets).map(pair).collect::<Vec<_>>())
         };
+
         let clients = pairs(CLIENTS, &[',', ';', ' '])?;
         let users =
             Users { clients, inter_broker: pairs(INTER_BROKER, &[])?.pop(), controller: pairs(CONTROLLER, &[])?.pop() };
@@ -78,6 +81,7 @@ impl Users {
                 credential: credential(mechanism, &salted, &salt, MIN_ITERATIONS),
             }
         };
+
         users.map(scram).collect()
     }
 }

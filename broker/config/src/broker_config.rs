@@ -302,6 +302,7 @@ fn per_ip(text: &str) -> Result<BTreeMap<IpAddr, usize>, String> {
         };
         map.insert(ip, count);
     }
+
     Ok(map)
 }
 
@@ -333,6 +334,7 @@ pub(super) fn telemetry(read: &Reader<'_>) -> Result<TelemetryConfig, String> {
         let address = text.strip_prefix("http://").or_else(|| text.strip_prefix("https://"));
         address.is_some_and(|address| listeners::is_address(address.trim_end_matches('/')))
     };
+
     match &endpoint {
         // Credentials in the URL would be logged and never used.
         Some(secret) if secret.contains('@') => {

@@ -34,6 +34,7 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
     let controllers = controller_listener_names(read);
     let roles = quorum::roles(read);
     let quorum = quorum::quorum(read, node_id, roles)?;
+
     let Endpoints {
         clients: listeners,
         advertised,
@@ -42,9 +43,11 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
         tls_listeners,
         controller_sasl,
     } = endpoints(settings, read, &controllers, roles)?;
+
     quorum::check_reachable(&quorum, roles, &controller_listeners)?;
     unenforced::check_zookeeper(settings, read)?;
     check_ranges(read)?;
+
     let topic_defaults = topic_defaults(set)?;
     let flush_policy = flush_policy(read, set)?;
     let log_dirs = log_dirs(read);
@@ -52,6 +55,7 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
     let protocols: Vec<Protocol> = if roles.broker { protocols.collect() } else { Vec::new() };
     let inter_broker_listener = inter_broker(settings, read, &listeners)?;
     let single_node = roles.controller && quorum.voters.len() <= 1 && quorum.bootstrap.is_empty();
+
     Ok(BrokerConfig {
         node_id,
         roles,
@@ -196,6 +200,7 @@ fn endpoints(
     let is_controller = |l: &Listener| controllers.contains(&l.name);
     let mut advertised = listeners::parse(&read.text("advertised.listeners"), &map, false)
         .map_err(|reason| invalid("advertised.listeners", reason))?;
+
     // An empty host means the host name, which a listener without a host advertises anyway.
     advertised.retain(|listener| !(listener.host.is_empty() && all.contains(listener)));
     for listener in &advertised {
@@ -206,6 +211,7 @@ fn endpoints(
             );
             return Err(invalid("advertised.listeners", reason));
         }
+
         if !all.iter().any(|l| l.name == listener.name) {
             return Err(invalid(
                 "advertised.listeners",
@@ -213,12 +219,14 @@ fn endpoints(
             ));
         }
     }
+
     let (controller, clients): (Vec<_>, Vec<_>) = all.iter().cloned().partition(is_controller);
     quorum::check_listeners(controllers, &controller, &clients, roles).map_err(|(key, reason)| invalid(key, reason))?;
     let controller_protocol = controllers.first().and_then(|name| Some((name.clone(), *map.get(name)?)));
     let controller_sasl = controller_protocol.clone().filter(|(_, protocol)| protocol.has_sasl()).map(|(name, _)| name);
     let tls_listeners =
         clients.iter().map(|listener| (listener.name.clone(), listener.protocol)).chain(controller_protocol);
+
     // As on a SASL_SSL listener, clients authenticate by other means, so the broker-wide `ssl.client.auth` does not apply.
     let aws = (roles.broker && aws::has_tls(read)).then(|| (aws::AWS_LISTENER.to_owned(), Protocol::SaslSsl));
     let console =
@@ -227,6 +235,7 @@ fn endpoints(
     let declared: Vec<_> =
         map.keys().map(String::as_str).chain([aws::AWS_LISTENER, console::CONSOLE_LISTENER]).collect();
     crate::listener_prefix::check(settings, &declared, &own)?;
+
     let tls_listeners = own.into_iter().filter(|(_, protocol)| protocol.has_tls()).collect();
     let (controllers_advertised, advertised) = advertised.into_iter().partition(is_controller);
     Ok(Endpoints {
@@ -247,6 +256,7 @@ fn inter_broker(settings: &Settings, read: &Reader<'_>, listeners: &[Listener]) 
     if settings.explicit(PROTOCOL).is_some() {
         return Err(format!("inter.broker.listener.name and {PROTOCOL} are mutually exclusive; keep the first"));
     }
+
     let name = name.to_ascii_uppercase();
     // A controller-only node has no broker listener, even if a shared properties file names one.
     if listeners.is_empty() || listeners.iter().any(|l| l.name == name) {
@@ -306,12 +316,14 @@ fn check_ranges(read: &Reader<'_>) -> Result<(), String> {
             return Err(format!("{low}={a} must not be greater than {high}={b}"));
         }
     }
+
     for key in ["log.retention.ms", "log.retention.minutes", "log.retention.hours"] {
         let value = read.optional(key).and_then(|v| v.parse::<i64>().ok());
         if value.is_some_and(|v| v == 0 || v < -1) {
             return Err(format!("{key}={}: must be -1 for no limit, or at least 1", value.unwrap_or_default()));
         }
     }
+
     let heartbeat: i64 = read.number("broker.heartbeat.interval.ms");
     let session: i64 = read.number("broker.session.timeout.ms");
     if heartbeat < 1 || heartbeat * 2 > session {
@@ -319,6 +331,7 @@ fn check_ranges(read: &Reader<'_>) -> Result<(), String> {
             "broker.heartbeat.interval.ms={heartbeat} must be between 1 and half of broker.session.timeout.ms={session}"
         ));
     }
+
     let queued: i64 = read.number("queued.max.request.bytes");
     let largest: i64 = read.number("socket.request.max.bytes");
     if queued > 0 && queued < largest {
@@ -326,6 +339,7 @@ fn check_ranges(read: &Reader<'_>) -> Result<(), String> {
             "queued.max.request.bytes={queued} must not be less than socket.request.max.bytes={largest}; use -1 to derive it"
         ));
     }
+
     let protocols = read.list("group.coordinator.rebalance.protocols");
     if !protocols.iter().any(|p| p == "classic") {
         return Err("group.coordinator.rebalance.protocols: the classic protocol is required".to_owned());

@@ -19,12 +19,14 @@ pub fn check_report(settings: Settings, mut refused: Vec<ConfigError>) -> (Strin
             lines.push(("applied", format!("{key} ({}{provided})", set.source)));
         }
     }
+
     lines.extend(settings.providers.iter().map(|(key, set)| ("applied", format!("{key} ({})", set.source))));
     lines.extend(
         settings.initial_topics.iter().map(|new| ("applied", format!("topic {} (KAFKA_CREATE_TOPICS)", new.name))),
     );
     lines.extend(settings.unknown_variables().into_iter().map(|variable| ("ignored", variable)));
     lines.extend(settings.translated.iter().map(|(key, notice)| ("translated", format!("{key}: {notice}"))));
+
     match LiveConfig::new(settings) {
         Err(error) => refused.push(error),
         Ok(live) => lines.extend(live.current().unenforced.iter().map(|setting| {
@@ -34,9 +36,11 @@ pub fn check_report(settings: Settings, mut refused: Vec<ConfigError>) -> (Strin
             )
         })),
     }
+
     lines.extend(refused.iter().map(|error| ("refused", error.to_string())));
     let rank = |verdict| ["applied", "translated", "ignored", "refused"].iter().position(|known| *known == verdict);
     lines.sort_by_key(|(verdict, _)| rank(*verdict));
+
     let text = lines.iter().map(|(verdict, line)| format!("{verdict:<10}  {}\n", escape_controls(line))).collect();
     (text, lines.iter().all(|(verdict, _)| *verdict != "refused"))
 }

@@ -27,12 +27,14 @@ pub(super) fn console(read: &Reader<'_>, listeners: &[Listener]) -> Result<Conso
     if let Some(bad) = allowed_hosts.iter().find(|host| !is_name(host)) {
         return Err(format!("console.allowed.hosts: {bad} is not a host name; omit the scheme, port and wildcards"));
     }
+
     let listener = read.optional("console.listener.name").map(|name| name.to_ascii_uppercase());
     // A controller-only node has no broker listener, even if a shared properties file names one.
     let is_unknown = |name: &&String| !listeners.is_empty() && listeners.iter().all(|known| known.name != **name);
     if let Some(name) = listener.as_ref().filter(is_unknown) {
         return Err(format!("console.listener.name={name}: listeners has no broker listener of that name"));
     }
+
     Ok(ConsoleConfig {
         enabled: read.flag("console.enable"),
         read_only: read.flag("console.read.only"),

@@ -37,6 +37,7 @@ pub fn fallback(key: &str, set: Lookup<'_>) -> Fallback {
         };
         (value != default).then(|| (from, value.clamp(1, i64::from(i32::MAX))))
     });
+
     match derived {
         Some((from, value)) => Fallback { value: Some(value.to_string()), derived_from: Some(from) },
         None => Fallback { value: default.map(str::to_owned), derived_from: None },

@@ -96,6 +96,7 @@ pub fn group(config: &LiveConfig, own: &BTreeMap<String, String>) -> Vec<Entry> 
         }
         entry(def, def.name, value, synonyms, false)
     };
+
     group::TABLE.iter().filter(|def| !def.internal || own.contains_key(def.name)).map(describe).collect()
 }
 
@@ -120,11 +121,13 @@ pub fn broker(config: &LiveConfig) -> Vec<Entry> {
             entry(def, def.name, value, synonyms, def.dynamic == Dynamic::ReadOnly)
         })
         .collect();
+
     let own = config.settings().iter().map(|(key, _)| key.to_owned());
     let dynamic = config.broker_values();
     let is_authorizer_key = |key: &str| AUTHORIZER_KEYS.contains(&key);
     let is_other = |key: &String| broker::find(key).is_none() || is_authorizer_key(key);
     let others: BTreeSet<String> = own.chain(dynamic.into_keys()).filter(is_other).collect();
+
     for key in &others {
         let def = definition(key).filter(|_| !is_authorizer_key(key));
         let hide = !is_authorizer_key(key) && def.is_none_or(|def| def.sensitive());
@@ -137,6 +140,7 @@ pub fn broker(config: &LiveConfig) -> Vec<Entry> {
             None => plugin_entry(key, synonyms),
         });
     }
+
     entries
 }
 
@@ -187,12 +191,14 @@ fn broker_synonyms(config: &LiveConfig, name: &str, hide: bool) -> Vec<Synonym> 
     let unset = |key: &str| fallback(key, &|key| effective(config, key)).value;
     let own = |key: &str| config.settings().explicit(key).map(|set| set.value.clone());
     type Layer<'a> = (&'a dyn Fn(&str) -> Option<String>, ConfigSource);
+
     let layers: [Layer<'_>; 4] = [
         (&|key| config.broker_value(key), ConfigSource::Broker),
         (&|key| config.cluster_value(key), ConfigSource::Cluster),
         (&own, ConfigSource::Static),
         (&unset, ConfigSource::Default),
     ];
+
     let mut found = Vec::new();
     for (value, origin) in layers {
         for name in &names {
@@ -206,6 +212,7 @@ fn broker_synonyms(config: &LiveConfig, name: &str, hide: bool) -> Vec<Synonym> 
             }
         }
     }
+
     let first = found.iter().position(|s| s.name == name).unwrap_or(found.len());
     found.split_off(first)
 }

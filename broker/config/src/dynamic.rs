@@ -95,11 +95,13 @@ impl LiveConfig {
         if same(&old.broker, broker) && same(&old.committed, cluster) && old.pending_revision == pending_revision {
             return false;
         }
+
         if !old.cluster.contains_key(MIN_ISR)
             && let Some(reason) = cluster.and_then(|values| min_isr_warning(&self.settings, values))
         {
             tracing::warn!("{reason}");
         }
+
         let committed = cluster.cloned().unwrap_or_default();
         let dynamic = DynamicValues {
             broker: broker.cloned().unwrap_or_default(),
@@ -109,6 +111,7 @@ impl LiveConfig {
             committed,
             pending_revision,
         };
+
         let config = match build(&self.settings, &|key| dynamic_value(&dynamic, key)) {
             Ok(config) => Arc::new(config),
             Err(error) => {
@@ -119,6 +122,7 @@ impl LiveConfig {
                 return false;
             }
         };
+
         self.dynamic.store(Arc::new(dynamic));
         self.clash.store(None);
         let changed = *config != *self.current.load_full();
@@ -135,6 +139,7 @@ impl LiveConfig {
         } else {
             dynamic.cluster = Arc::new(changed.clone());
         }
+
         let config = build(&self.settings, &|key| dynamic_value(&dynamic, key))?;
         // Only this broker has the certificate files, so only it can validate them.
         let current = self.current.load();

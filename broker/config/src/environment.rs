@@ -98,6 +98,7 @@ fn unescaped(key: &str, value: String) -> String {
     if !key.ends_with("sasl.jaas.config") {
         return value;
     }
+
     let mut in_quotes = false;
     let mut is_escaped = false;
     let is_kept = |c: &char| {
@@ -140,6 +141,7 @@ pub fn is_safety_critical(key: &str) -> bool {
         "super.",
         "tls.",
     ];
+
     const CLIENT_PREFIXES: [&str; 12] = [
         "sasl.client.",
         "sasl.mechanisms",
@@ -154,6 +156,7 @@ pub fn is_safety_critical(key: &str) -> bool {
         "tls.ca",
         "tls.skip",
     ];
+
     let has_prefix = |prefixes: &[&str]| prefixes.iter().any(|prefix| key.starts_with(prefix));
     // Many Compose files copy the second from one another. No SASL listener starts without its mechanisms.
     has_prefix(&PREFIXES)

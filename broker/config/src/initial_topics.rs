@@ -18,10 +18,12 @@ fn parse_one(item: &str) -> Result<NewTopic, String> {
     let expected = || "write it as name:partitions:replicas, optionally followed by :compact".to_owned();
     let fields = Vec::from_iter(item.splitn(4, ':'));
     let [name, partitions, replicas, ref rest @ ..] = fields[..] else { return Err(expected()) };
+
     validate_topic_name(name).map_err(|error| error.message)?;
     let (Ok(partitions @ 1..), Ok(replicas @ 1..)) = (partitions.parse::<i32>(), replicas.parse::<i16>()) else {
         return Err(expected());
     };
+
     let mut new = NewTopic::new(name, partitions, replicas);
     if let Some((policy, def)) = rest.first().filter(|policy| !policy.is_empty()).zip(find(topic::TABLE, POLICY)) {
         check(def, policy, true).map_err(|why| format!("{POLICY}: {}", why.0))?;

@@ -37,6 +37,7 @@ fn parse(argument: &str, random: [u8; 32]) -> Result<ScramUser, String> {
     if !(MIN_ITERATIONS..=MAX_ITERATIONS).contains(&iterations) {
         return Err(format!("iterations must be between {MIN_ITERATIONS} and {MAX_ITERATIONS}"));
     }
+
     let salt = bytes(fields.remove("salt"), "salt")?;
     let salted = bytes(fields.remove("saltedpassword"), "saltedpassword")?;
     let (salt, salted) = match (fields.remove("password"), salt, salted) {

@@ -32,10 +32,12 @@ pub fn translate(values: &mut BTreeMap<String, Setting>) -> Vec<(String, String)
             format!("{old} means the built-in authorizer. ACLs in ZooKeeper are not carried over; create them again");
         notices.push((AUTHORIZER.to_owned(), notice));
     }
+
     if values.get(PRINCIPAL_BUILDER).is_some_and(|set| set.value == OLD_PRINCIPAL_BUILDER) {
         values.remove(PRINCIPAL_BUILDER);
         notices.push((PRINCIPAL_BUILDER.to_owned(), format!("{OLD_PRINCIPAL_BUILDER} means the default")));
     }
+
     for (old, successors) in RENAMED {
         let Some(set) = values.remove(old) else { continue };
         successors.iter().for_each(|new| _ = values.entry((*new).to_owned()).or_insert_with(|| set.clone()));
@@ -53,6 +55,7 @@ fn addresses(values: &mut BTreeMap<String, Setting>) -> Vec<(String, String)> {
     let is_plaintext = |set: &Setting| set.value.starts_with("PLAINTEXT://") && !set.value.contains(',');
     let applies = !values.contains_key("listeners") && values.get("advertised.listeners").is_none_or(is_plaintext);
     let mut notice = "has no effect, because listeners are set".to_owned();
+
     if let Some(Setting { source, .. }) = old.iter().flatten().next().filter(|_| applies) {
         let host = host.unwrap_or_default();
         let port = port.unwrap_or("9092");
@@ -69,5 +72,6 @@ fn addresses(values: &mut BTreeMap<String, Setting>) -> Vec<(String, String)> {
             );
         }
     }
+
     KEYS.iter().zip(&old).filter(|(_, set)| set.is_some()).map(|(key, _)| ((*key).to_owned(), notice.clone())).collect()
 }

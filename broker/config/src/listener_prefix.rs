@@ -16,6 +16,7 @@ pub(super) fn check(settings: &Settings, declared: &[&str], own: &[(String, Prot
         if declared.iter().any(|known| known.eq_ignore_ascii_case(name)) {
             continue;
         }
+
         let applies = |protocol: Protocol| {
             if setting.starts_with("ssl.") {
                 protocol.has_tls()
@@ -23,6 +24,7 @@ pub(super) fn check(settings: &Settings, declared: &[&str], own: &[(String, Prot
                 protocol.has_sasl() && (setting.contains("sasl.") || setting.ends_with("reauth.ms"))
             }
         };
+
         for (listener, _) in own.iter().filter(|(_, protocol)| applies(*protocol)) {
             let intended = format!("listener.name.{}.{setting}", listener.to_ascii_lowercase());
             if is_misspelling(name, &listener.to_ascii_lowercase()) && settings.explicit(&intended).is_none() {
@@ -33,6 +35,7 @@ pub(super) fn check(settings: &Settings, declared: &[&str], own: &[(String, Prot
             }
         }
     }
+
     Ok(())
 }
 

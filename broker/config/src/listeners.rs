@@ -70,6 +70,7 @@ pub fn parse_map(text: &str, is_set: bool, controllers: &[String]) -> Result<BTr
             return Err(format!("{name} is mapped twice"));
         }
     }
+
     if !is_set {
         for name in controllers {
             map.entry(name.clone()).or_insert(Protocol::Plaintext);
@@ -93,6 +94,7 @@ pub fn parse(text: &str, map: &BTreeMap<String, Protocol>, distinct: bool) -> Re
         }
         listeners.push(listener);
     }
+
     Ok(listeners)
 }
 

@@ -44,6 +44,7 @@ pub fn entry(read: &Reader<'_>, listener: &str, mechanism: Mechanism) -> Result<
             return Err(format!("{key}={value}: classes cannot be loaded; remove the setting"));
         }
     }
+
     let names = names(listener, Some(mechanism), JAAS);
     for (index, key) in names.iter().enumerate() {
         let Some(text) = read.optional(key) else { continue };
@@ -55,6 +56,7 @@ pub fn entry(read: &Reader<'_>, listener: &str, mechanism: Mechanism) -> Result<
             return Err(format!("{key}: the login module does not support {mechanism}"));
         }
     }
+
     let file = read.jaas.map(Result::as_ref).transpose().map_err(Clone::clone)?;
     file.map_or(Ok(None), |file| file.server_entry(listener, mechanism))
 }

@@ -104,6 +104,7 @@ pub(super) fn tokens(read: &Reader<'_>, listener: &str, iam_enabled: bool) -> Re
             ));
         }
     };
+
     Ok(Some(TokenConfig {
         keys,
         issuer: value(ISSUER),
@@ -118,6 +119,7 @@ fn source(read: &Reader<'_>, listener: &str, (key, url): (&str, &str)) -> Result
         let set = first_set(read, names(listener, Some(Mechanism::OauthBearer), setting));
         Duration::from_millis(set.and_then(|(_, ms)| ms.parse().ok()).unwrap_or(DEFAULT_TIMEOUT_MS))
     };
+
     let place = match url.strip_prefix("file:") {
         Some(path) => {
             let path = path.strip_prefix("//").unwrap_or(path);
@@ -132,6 +134,7 @@ fn source(read: &Reader<'_>, listener: &str, (key, url): (&str, &str)) -> Result
             })
             .transpose()?,
     };
+
     let place = place.ok_or_else(|| format!("{key}: write it as https://host/path or file:///path"))?;
     let source =
         JwksSource { location: place, refresh: ms(REFRESH), backoff: ms(BACKOFF), backoff_max: ms(BACKOFF_MAX) };

@@ -19,6 +19,7 @@ pub fn print(settings: &Settings) -> String {
     for def in broker::all().iter().copied().filter(shown).filter(|def| !broker::dynamic_only(def.name)) {
         line(&mut out, def.name, def, settings);
     }
+
     for (key, set) in settings.iter().filter(|(key, _)| broker::find(key).is_none()) {
         match definition(key) {
             Some(def) => line(&mut out, key, def, settings),
@@ -26,6 +27,7 @@ pub fn print(settings: &Settings) -> String {
             None => _ = writeln!(out, "{key}={HIDDEN}    # {}, without effect", set.source),
         }
     }
+
     for (key, set) in &settings.providers {
         // The parameters of a provider may be secrets.
         let value = if key.contains(".param.") { HIDDEN } else { &set.value };

@@ -48,12 +48,14 @@ pub fn resolve(
             resolved.extend([before, &replacement.map_err(failed)?]);
             rest = after;
         }
+
         resolved += rest;
         if resolved != set.value {
             set.value = resolved.trim().to_owned();
             keys.push(key.clone());
         }
     }
+
     Ok(keys)
 }
 

@@ -34,11 +34,13 @@ pub(super) fn quorum(read: &Reader<'_>, node_id: i32, roles: Roles) -> Result<Qu
             read.text("controller.quorum.voters")
         ));
     }
+
     if !roles.controller && is_voter {
         return Err(format!(
             "controller.quorum.voters names this node (node.id={node_id}), which has no controller role; add controller to process.roles, or give this node another node.id"
         ));
     }
+
     if !roles.controller && voters.is_empty() && bootstrap.is_empty() {
         return Err(
             "process.roles=broker needs controllers; set controller.quorum.bootstrap.servers or controller.quorum.voters"
@@ -63,6 +65,7 @@ fn voters(items: &[String]) -> Result<Vec<VoterAddress>, String> {
         }
         voters.push(voter);
     }
+
     Ok(voters)
 }
 
@@ -89,9 +92,11 @@ pub(super) fn check_listeners(
             format!("{} is a controller listener, but this node is not a controller; remove it", listener.name);
         return Err(("listeners", reason));
     }
+
     if roles.broker && clients.is_empty() {
         return Err(("listeners", "a broker needs at least one listener that is not a controller listener".to_owned()));
     }
+
     if !roles.broker
         && let Some(listener) = clients.first()
     {
@@ -101,6 +106,7 @@ pub(super) fn check_listeners(
         );
         return Err(("listeners", reason));
     }
+
     Ok(())
 }
 

@@ -88,6 +88,7 @@ pub(super) fn sasl(
         max_receive_bytes: read.number("sasl.server.max.receive.size"),
         allow_without_tls: read.flag("allow.sasl.without.tls"),
     };
+
     let idle: i64 = read.number("connections.max.idle.ms");
     if !config.listeners.is_empty() && idle >= 0 && config.failure_delay_ms >= idle.unsigned_abs() {
         return Err(format!(
@@ -104,6 +105,7 @@ fn listener(read: &Reader<'_>, name: &str) -> Result<SaslListener, String> {
     if mechanisms.is_empty() {
         return Err(format!("listener {name} uses SASL, and {MECHANISMS} names no mechanism; set it to SCRAM-SHA-512"));
     }
+
     let mut plain = PlainUsers::default();
     for mechanism in &mechanisms {
         let module = entry(read, name, *mechanism)?;
@@ -111,12 +113,14 @@ fn listener(read: &Reader<'_>, name: &str) -> Result<SaslListener, String> {
             plain = module.map(|entry| entry.users()).unwrap_or_default();
         }
     }
+
     if mechanisms.contains(&Mechanism::Plain) && plain.is_empty() {
         let key = &names(name, Some(Mechanism::Plain), JAAS)[0];
         return Err(format!(
             "listener {name} has PLAIN enabled and no users for it; name them in {key}, as user_alice=\"…\", or leave PLAIN out of {MECHANISMS}"
         ));
     }
+
     let tokens = if mechanisms.contains(&Mechanism::OauthBearer) {
         tokens(read, name, mechanisms.contains(&Mechanism::AwsMskIam))?
     } else {
@@ -149,6 +153,7 @@ fn controller_listener(read: &Reader<'_>, name: &str, listens: bool) -> Result<C
             key(mechanism)
         )
     })?;
+
     let (_, enabled) = first_set(read, names(name, None, MECHANISMS)).unwrap_or_default();
     let enabled: Vec<Mechanism> = list_items(&enabled).into_iter().filter_map(with_password).collect();
     let plain = entry(read, name, Mechanism::Plain)?.map(|entry| entry.users()).unwrap_or_default();
@@ -205,6 +210,7 @@ fn between_brokers(
             "{INTER_BROKER_MECHANISM}={text}: inter-broker authentication needs a password; choose PLAIN or SCRAM"
         ));
     }
+
     let own = entry(read, name, chosen)?.and_then(|entry| entry.own());
     if own.is_none() && !single_node {
         let key = &names(name, Some(chosen), JAAS)[0];

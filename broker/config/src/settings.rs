@@ -56,10 +56,12 @@ impl Settings {
         if let Some(path) = file {
             settings.read_file(path)?;
         }
+
         let variables: BTreeMap<String, String> = variables.collect();
         for EnvSetting { variable, key, value } in environment::settings(variables.clone().into_iter()) {
             settings.set(key, value, Source::Environment(variable));
         }
+
         for text in overrides {
             let Some((key, value)) = text.split_once('=') else {
                 let why = format!("--override {text}: write it as key=value");
@@ -67,10 +69,12 @@ impl Settings {
             };
             settings.set(key.trim().to_owned(), value.trim().to_owned(), Source::Override);
         }
+
         settings.providers = providers::take_settings(&mut settings.values);
         settings.resolved = providers::resolve(&mut settings.values, &settings.providers, &variables)?;
         settings.correct_listener_variables();
         settings.translated = legacy::translate(&mut settings.values);
+
         let mut refused = Vec::new();
         settings.values.retain(|key, setting| {
             let Err(mut error) = check(key, setting) else { return true };
@@ -82,6 +86,7 @@ impl Settings {
             refused.push(error);
             false
         });
+
         settings.populate_node_id_synonyms();
         settings.read_users(&variables).map_err(ConfigError::Invalid)?;
         settings.cluster_id =
@@ -101,6 +106,7 @@ impl Settings {
         let variables = self.iter().filter(|(_, set)| matches!(set.source, Source::Environment(_)));
         let corrected =
             variables.filter_map(|(key, _)| Some((key.to_owned(), environment::listener_key(key, &names)?)));
+
         for (given, intended) in Vec::from_iter(corrected) {
             let Some(setting) = self.values.remove(&given) else { continue };
             if self.resolved.contains(&given) {
@@ -120,12 +126,14 @@ impl Settings {
             let enabled = self.iter().filter(|(key, _)| key.ends_with("sasl.enabled.mechanisms"));
             self.first_users = users.scram_users(&enabled.map(|(_, set)| set.value.as_str()).collect::<String>());
         }
+
         // Clients' SCRAM credentials must not open a controller listener that uses another mechanism.
         let mechanism = self.value("sasl.mechanism.controller.protocol").to_owned();
         let listeners = self.value("controller.listener.names").to_lowercase();
         for name in config::list_items(&listeners).into_iter().filter(|_| mechanism != "GSSAPI") {
             self.set_default(&format!("listener.name.{name}.sasl.enabled.mechanisms"), &mechanism, Source::Default);
         }
+
         let modules = users.login_modules(&config::list_items(self.value("controller.listener.names")));
         // Bitnami's image generates the file from the same variables.
         let is_generated = variables.get("KAFKA_OPTS").is_some_and(|options| options.contains(bitnami::JAAS_FILE))
@@ -149,6 +157,7 @@ impl Settings {
                 config::list_items(self.value("advertised.listeners")).into_iter().map(bind_all).collect();
             self.set_default("listeners", &listeners.join(","), Source::Image);
         }
+
         // Network access to a container is controlled outside of it.
         self.set_default("allow.sasl.without.tls", "true", Source::Image);
         if self.explicit("log.dir").is_none() {
@@ -312,6 +321,7 @@ fn check(key: &str, setting: &Setting) -> Result<(), ConfigError> {
         let hint = "; it can only be set dynamically, with kafka-configs.sh".to_owned();
         return Err(ConfigError::Unknown { key: key.to_owned(), from, hint });
     }
+
     config::check(def, &setting.value, true).map_err(|why| ConfigError::Value {
         key: key.to_owned(),
         value: def.display(&setting.value).into_owned(),

@@ -41,6 +41,7 @@ pub(super) fn find(settings: &Settings, read: &Reader<'_>, protocols: &[Protocol
     let no_sasl = no_listener(Protocol::has_sasl);
     let sasl = "a SASL_SSL or SASL_PLAINTEXT listener";
     let is_alone = is_alone(read);
+
     let rules = [
         (ZOOKEEPER, QUORUM, is_alone),
         (DENY_BY_DEFAULT, AUTHORIZER, no_authorizer && !read.flag(DENY_BY_DEFAULT)),
@@ -49,6 +50,7 @@ pub(super) fn find(settings: &Settings, read: &Reader<'_>, protocols: &[Protocol
         ("sasl.enabled.mechanisms", sasl, no_sasl && read.text("sasl.enabled.mechanisms") != "GSSAPI"),
         ("sasl.aws.msk.iam.keys.location", sasl, no_sasl && read.list("aws.listeners").is_empty()),
     ];
+
     let found = rules.into_iter().filter(|(key, _, applies)| *applies && is_set(key));
     let is_local = |key: &str| settings.explicit(key).is_some_and(|set| !matches!(set.source, Source::Revision(_)));
     found.map(|(key, needs, _)| Unenforced { key, needs, is_local: is_local(key) }).collect()
@@ -68,6 +70,7 @@ pub(super) fn check_zookeeper(settings: &Settings, read: &Reader<'_>) -> Result<
         "offsets.topic.replication.factor",
         "transaction.state.log.replication.factor",
     ];
+
     let needs_others = |key: &&&str| settings.explicit(key).is_some() && read.number::<i32>(key) > 1;
     match COUNTS.iter().find(needs_others).filter(|_| settings.explicit(ZOOKEEPER).is_some() && is_alone(read)) {
         Some(key) => Err(format!(

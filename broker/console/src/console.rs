@@ -92,6 +92,7 @@ impl Console {
                 (StatusCode::FORBIDDEN, format!("{why}\n")).into_response()
             }
         };
+
         let headers = HEADERS.map(|(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value)));
         response.headers_mut().extend(headers);
         response.headers_mut().entry(CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
@@ -102,12 +103,14 @@ impl Console {
         let Some(page) = self.page_of(&request) else {
             return (StatusCode::SEE_OTHER, [(LOCATION, format!("{}/", self.options.path))]).into_response();
         };
+
         if let Some((content_type, text)) = files::asset(page) {
             let is_current =
                 request.uri.query() == Some(files::ASSET_VERSION.as_str()) && files::source_directory().is_none();
             let caching = is_current.then_some([(CACHE_CONTROL, "max-age=31536000, immutable")]);
             return (caching, [(CONTENT_TYPE, content_type)], text).into_response();
         }
+
         match (page, &self.options.authentication) {
             ("sign-in", Authentication::Sasl { mechanisms, .. }) => {
                 self.sign_in(&request, body, peer, mechanisms).await
@@ -169,6 +172,7 @@ impl Console {
         if request.method != Method::POST {
             return page(StatusCode::OK, None);
         }
+
         let id = random_text(rand::random());
         let signed_in = async {
             let holder = Holder { caller: peer.address.ip().to_string().into(), pace: peer.pace.clone() };
@@ -180,6 +184,7 @@ impl Console {
         if let Err(error) = signed_in.await {
             return page(StatusCode::FORBIDDEN, Some(error));
         }
+
         let query = query_of(request);
         let next = query.get("next").filter(|next| is_own_page(next)).unwrap_or("./");
         let is_https = request.headers.get(ORIGIN).is_some_and(|origin| origin.as_bytes().starts_with(b"https:"));
@@ -243,6 +248,7 @@ impl Console {
             }
             client => client?,
         };
+
         let cx = Cx { client, holder, params, session, host: &*self.host, scans: &self.scans };
         match routes::find(&request.method, self.page_of(request).unwrap_or_default(), &cx) {
             Some(handler) => handler.await,
@@ -259,6 +265,7 @@ impl Console {
                     "user": session.and_then(|session| session.user.as_ref()),
                     "version": env!("CARGO_PKG_VERSION"),
                 });
+
                 values["here"] = self.here(request).into();
                 values["query"] = query_of(request).to_json();
                 match templates::render(template, &values) {

@@ -41,6 +41,7 @@ pub async fn fetch(client: &Client) -> Result<Lags, Error> {
         let with_offsets = |listing: Listing| (offsets.remove(&listing.name).unwrap_or_default(), listing);
         Ok::<_, Error>(Vec::from_iter(listings.into_iter().map(with_offsets)))
     };
+
     let mut found = Vec::new();
     let mut lags = Lags::default();
     for result in join_all(client.brokers().await?.into_iter().map(of_broker)).await {
@@ -49,6 +50,7 @@ pub async fn fetch(client: &Client) -> Result<Lags, Error> {
             Err(error) => lags.errors.push(error),
         }
     }
+
     let topics: BTreeSet<_> = found.iter().flat_map(|(read, _)| read.offsets.keys().map(|(topic, _)| topic)).collect();
     let metadata = client.metadata(Some(&Vec::from_iter(topics.into_iter().cloned()))).await?;
     let ends = client.list_offsets(&metadata, |_, _| true, LATEST).await.unwrap_or_default();
@@ -61,6 +63,7 @@ pub async fn fetch(client: &Client) -> Result<Lags, Error> {
         }
         lags.groups.push(GroupLag { listing, topics });
     }
+
     lags.groups.sort_by(|a, b| a.listing.name.cmp(&b.listing.name));
     Ok(lags)
 }

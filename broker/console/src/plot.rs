@@ -55,6 +55,7 @@ impl Plot {
         let area = SVGBackend::with_string(svg, SIZE).into_drawing_area();
         let mut chart = ChartBuilder::on(&area);
         chart.margin_top(8).margin_right(16).x_label_area_size(20).y_label_area_size(70);
+
         let mut chart = chart.build_cartesian_2d(-span..0.0, 0.0..top / unit).ok()?;
         let ago = |seconds: &f64| if *seconds > -0.5 { "now".to_owned() } else { format!("{seconds:.0} s") };
         let amount = |value: &f64| (self.format)(value * unit);

@@ -35,10 +35,12 @@ impl Reading {
         for broker in client.brokers().await? {
             dirs.extend(client.describe_log_dirs(&broker).await.unwrap_or_default());
         }
+
         // DescribeLogDirs needs Describe on the cluster, which therefore also guards the broker's counters.
         let may_describe = !dirs.is_empty();
         let lags = lag::fetch(client).await?;
         let lag = lags.groups.iter().filter_map(lag::GroupLag::total).fold(0, i64::saturating_add);
+
         Ok(Reading {
             at,
             ends,
@@ -81,6 +83,7 @@ impl Samples {
         if self.last.as_ref().is_some_and(|last| now.at < last.at + MIN_INTERVAL) {
             return;
         }
+
         let before = self.last.take().filter(|before| now.at - before.at < WINDOW);
         let seconds = before.as_ref().map_or(1.0, |before| (now.at - before.at).as_secs_f64());
         let counters = before.as_ref().and_then(|before| before.counters.as_ref().zip(now.counters.as_ref()));
@@ -88,6 +91,7 @@ impl Samples {
         let rate = |of: fn(&Counters) -> u64| counters.map(|(a, b)| of(b).saturating_sub(of(a)) as f64 / seconds);
         let latency = |share| counters.and_then(|(a, b)| quantile_ms(&a.produce_times, &b.produce_times, share));
         self.points.retain(|point| now.at - point.at <= WINDOW);
+
         self.points.push_back(Point {
             at: now.at,
             records: ends.map(|(before, now)| appended(before, now) as f64 / seconds),
@@ -99,6 +103,7 @@ impl Samples {
             stored_bytes: now.stored_bytes.map(|bytes| bytes as f64),
             free_bytes: now.free_bytes.map(|bytes| bytes as f64),
         });
+
         self.last = Some(now);
     }
 }
@@ -114,6 +119,7 @@ fn quantile_ms(before: &[(f64, u64)], now: &[(f64, u64)], share: f64) -> Option<
     let buckets: Vec<_> = now.iter().zip(earlier).map(|((bound, b), a)| (*bound, b.saturating_sub(a) as f64)).collect();
     let mut rank = share * buckets.iter().map(|(_, count)| count).sum::<f64>();
     let mut lower = 0.0;
+
     for (upper, count) in buckets {
         if count > 0.0 && rank <= count {
             return Some(1000.0 * (lower + (upper - lower) * rank / count));

@@ -59,10 +59,12 @@ impl Session {
             Mechanism::OauthBearer => token.is_some(),
             Mechanism::AwsMskIam => false,
         };
+
         for mechanism in mechanisms.iter().filter(applies) {
             let mut config = client.config.clone();
             config.security.sasl =
                 Some((*mechanism, Credentials { user: user.to_owned(), password: Secret::new(secret) }));
+
             let session = Session::new(Some(user.to_owned()), config);
             match session.client().await {
                 Err(error) if error.exit() == Exit::NotPermitted => {}
@@ -74,6 +76,7 @@ impl Session {
                 }
             }
         }
+
         let what = if token.is_some() { "The token is invalid or expired." } else { "Wrong user name or password." };
         Err(Error::usage(what, "Use the credentials of a Kafka client of this cluster."))
     }
@@ -118,6 +121,7 @@ impl Sessions {
             let what = format!("This broker's console has its limit of {MAX_SESSIONS} sessions.");
             return Err(Error::failed(what, "Use the console of another broker, or try again later."));
         }
+
         let session = Arc::new(session);
         all.insert(id.to_owned(), session.clone());
         Ok(session)

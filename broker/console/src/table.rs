@@ -30,11 +30,13 @@ impl Table {
         if let Some(wanted) = params.get("q").map(str::to_lowercase) {
             rows.retain(|row| row.as_object().is_some_and(|row| row.values().any(|cell| contains(cell, &wanted))));
         }
+
         let sort = params.get("sort").unwrap_or(default_sort);
         match sort.strip_prefix('-') {
             Some(column) => rows.sort_by(|a, b| compare(&b[column], &a[column])),
             None => rows.sort_by(|a, b| compare(&a[sort], &b[sort])),
         }
+
         let matching = rows.len();
         let pages = rows.len().div_ceil(ROWS_PER_PAGE).max(1);
         let page = params.number("page")?.unwrap_or(1_usize).clamp(1, pages);

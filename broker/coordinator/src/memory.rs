@@ -97,6 +97,7 @@ impl CoordinatorLog for MemoryLog {
         if self.epochs.lock().get(&partition).is_some_and(|current| *current != epoch) {
             return std::future::ready(Err(LogError::NotLeader)).boxed();
         }
+
         let rejected = self.under_min_isr.load(Ordering::Relaxed).then_some(LogError::NotEnoughReplicas);
         if let Some(error) = rejected.or_else(|| self.failure.lock().take()) {
             return async move {
@@ -105,6 +106,7 @@ impl CoordinatorLog for MemoryLog {
             }
             .boxed();
         }
+
         let mut partitions = self.partitions.lock();
         let partition = partitions.entry(partition).or_default();
         let base = partition.end;

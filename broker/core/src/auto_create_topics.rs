@@ -21,9 +21,11 @@ pub async fn create(broker: &Broker, names: Vec<String>) -> Vec<(String, ErrorCo
             topics.push(NewTopic::new(name, -1, -1));
         }
     }
+
     if topics.is_empty() {
         return errors;
     }
+
     let requested: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
     match broker.submit_once(Command::CreateTopics { topics, validate_only: false }).await {
         Ok(Reply::CreateTopics(results)) => {
@@ -38,5 +40,6 @@ pub async fn create(broker: &Broker, names: Vec<String>) -> Vec<(String, ErrorCo
         // The controller timed out or is not active. The client retries.
         Ok(_) | Err(_) => errors.extend(requested.into_iter().map(|name| (name, ErrorCode::UnknownTopicOrPartition))),
     }
+
     errors
 }

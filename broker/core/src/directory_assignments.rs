@@ -70,6 +70,7 @@ impl DirectoryAssignments {
                 tokio::time::sleep(BATCH_DELAY).await;
                 continue;
             }
+
             self.verified = is_registered.then_some(image);
             self.empty_drained().await;
             let single_dir = self.replicas.dirs().len() <= 1;
@@ -88,6 +89,7 @@ impl DirectoryAssignments {
         if !self.replicas.dirs().iter().any(|dir| dir.is_drained()) {
             return;
         }
+
         let operation = self.images.borrow().operations().open().map(|operation| operation.id);
         let has_space = self.replicas.move_out_of_drained_dirs().await;
         if !has_space && (self.had_space || self.operation != operation) {
@@ -98,6 +100,7 @@ impl DirectoryAssignments {
                  `millrace operation cancel <ID>`"
             );
         }
+
         self.had_space = has_space;
         self.operation = operation;
     }
@@ -122,6 +125,7 @@ impl DirectoryAssignments {
             self.replicas.dirs().iter().filter(|dir| dir.is_offline()).map(|dir| dir.id()).collect();
         let reportable =
             |partition: &Arc<Partition>| partition.failure().is_none() || offline.contains(&partition.dir().0);
+
         for partition in self.unverified(image).into_iter().filter(reportable) {
             let key = (partition.topic_id(), partition.index());
             let assigned = image.topic_by_id(&key.0).and_then(|topic| topic.partition(key.1)?.dir_of(self.node_id));
@@ -131,6 +135,7 @@ impl DirectoryAssignments {
                 count += 1;
             }
         }
+
         dirs.into_iter().map(|(dir, partitions)| DirAssignment { dir, partitions }).collect()
     }
 

@@ -93,6 +93,7 @@ impl Worker {
         let mut due = Vec::new();
         let mut compacted = broker.replicas.partitions();
         compacted.retain(|partition| partition.log().config().cleanup_policy.compact && partition.failure().is_none());
+
         let keys: BTreeSet<PartitionKey> = compacted.iter().map(|partition| partition.key()).collect();
         self.failing.retain(|key| keys.contains(key));
         for partition in compacted {
@@ -109,6 +110,7 @@ impl Worker {
                 Err(error) => self.failed(&partition, &error.into()),
             }
         }
+
         due.sort_by(|(_, a), (_, b)| b.dirty_ratio.total_cmp(&a.dirty_ratio));
         stats.backlog_bytes.store(due.iter().map(|(_, plan)| plan.dirty_bytes).sum(), Ordering::Relaxed);
         let mut has_more = false;
@@ -117,6 +119,7 @@ impl Worker {
             if self.stop.load(Ordering::Acquire) {
                 break;
             }
+
             let panicked =
                 |_| Err(StoreError::Corrupt { path: "cleaner".into(), what: "the pass panicked".into() }.into());
             match catch_unwind(AssertUnwindSafe(|| self.pass(&partition, plan))).unwrap_or_else(panicked) {
@@ -132,6 +135,7 @@ impl Worker {
                 Err(error) => self.failed(&partition, &error),
             }
         }
+
         stats.failing_partitions.store(self.failing.len() as u64, Ordering::Relaxed);
         has_more
     }

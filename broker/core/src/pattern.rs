@@ -16,6 +16,7 @@ pub fn whole(pattern: &str) -> Result<Regex, ApiError> {
         let why = format!("The regular expression exceeds {MAX_PATTERN_BYTES} bytes; shorten it.");
         return Err(ApiError::new(ErrorCode::InvalidRegularExpression, why));
     }
+
     let build = |pattern: &str| RegexBuilder::new(pattern).size_limit(MAX_COMPILED_BYTES).build();
     // The first build rejects a pattern that would close the group.
     let built = build(pattern).and_then(|_| build(&format!("^(?:{pattern})$")));

@@ -51,6 +51,7 @@ impl Peers {
         let broker = image.broker(node).ok_or("the broker is not registered")?;
         let client_id = || format!("broker-{}-transactions", config.node_id);
         let pool = self.pool((node, lane), broker.epoch);
+
         let exchange = async {
             let _permit = pool.permits.acquire().await;
             let reusable = std::iter::from_fn(|| pool.idle.lock().pop()).find(|idle| idle.is_usable());
@@ -62,6 +63,7 @@ impl Peers {
             pool.idle.lock().push(connection);
             Ok(response)
         };
+
         let is_gone = |now: &Arc<Image>| now.broker(node).is_none_or(|now| now.epoch != broker.epoch || now.fenced);
         tokio::select! {
             response = exchange => response,

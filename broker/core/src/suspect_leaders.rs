@@ -45,6 +45,7 @@ impl SuspectLeaders {
         let Some(until) = recent.iter().map(|(_, until)| *until).max() else {
             return;
         };
+
         let mut images = images.clone();
         let decided = images.wait_for(|image| !recent.iter().any(|(id, _)| affects(image, *id)));
         // After a timeout the caller responds with the current metadata.

@@ -80,18 +80,21 @@ impl PartitionLog {
         if !location.dir.stores_append_times() {
             return Ok(None);
         }
+
         let rows = location.dir.rows()?;
         let plog = location.plog.id();
         let stored = rows::get_append_times(&*rows, plog)?;
         let decode =
             |&[end, epoch, time_ms]: &[i64; 3]| Some(Mark { end, leader_epoch: epoch.try_into().ok()?, time_ms });
         let mut times = AppendTimes(stored.iter().filter_map(decode).filter(|mark| mark.end > log_start).collect());
+
         // A truncation removes a suffix, so an intact mark vouches for those before it.
         while let Some(last) = times.0.last()
             && self.batch_from(last.end - 1)?.is_none_or(|batch| batch.leader_epoch != last.leader_epoch)
         {
             times.0.pop();
         }
+
         let marked_end = times.0.last().map_or(log_start, |mark| mark.end);
         if high_watermark > marked_end
             && let Some(batch) = self.batch_from(high_watermark - 1)?
@@ -103,6 +106,7 @@ impl PartitionLog {
                 horizon_ms,
             );
         }
+
         let encoded: Vec<_> = times.0.iter().map(|mark| [mark.end, mark.leader_epoch.into(), mark.time_ms]).collect();
         // A full disk must not keep retention from freeing space. Not synced: a lost mark only delays expiry.
         if encoded != stored && !location.dir.store()?.is_full() {

@@ -29,6 +29,7 @@ pub fn retention_class(config: &TopicConfig) -> RetentionClass {
     if !config.cleanup_policy.delete || config.retention_ms < 0 {
         return RetentionClass::Forever;
     }
+
     match config.retention_ms {
         ..=HOUR_MS => RetentionClass::Hour,
         ms if ms <= 6 * HOUR_MS => RetentionClass::SixHours,

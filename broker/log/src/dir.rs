@@ -57,6 +57,7 @@ impl LogDir {
         };
         let rows = store.as_ref().map(|s| s.rows());
         let failure = Mutex::new(failure);
+
         LogDir {
             path: setup.path,
             id: setup.id,

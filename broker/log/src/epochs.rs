@@ -77,9 +77,11 @@ impl Epochs {
         if epoch > last.epoch {
             return EpochEnd::UNKNOWN;
         }
+
         if epoch < first.epoch {
             return EpochEnd { epoch, end: first.start };
         }
+
         let after = self.entries.partition_point(|e| e.epoch <= epoch);
         EpochEnd { epoch: self.entries[after - 1].epoch, end: self.entries[after].start }
     }

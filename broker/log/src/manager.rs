@@ -73,9 +73,11 @@ impl LogManager {
                 }
             }
         }
+
         for slot in slots.values() {
             slot.dir.add_logs(1);
         }
+
         let manager = LogManager { dirs, slots: Mutex::new(slots), changes: AtomicU64::new(0) };
         for slot in stale {
             manager.discard(&slot);
@@ -102,11 +104,13 @@ impl LogManager {
         let mut to_create: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
         let mut planned: Vec<usize> = self.dirs.iter().map(|d| d.partition_count()).collect();
         let mut out: Vec<Result<Slot, StoreError>> = Vec::with_capacity(requests.len());
+
         for (at, request) in requests.iter().enumerate() {
             if let Some(slot) = slots.get(&request.key) {
                 out.push(Ok(slot.clone()));
                 continue;
             }
+
             match self.choose(request, &planned) {
                 Ok(dir) => {
                     planned[dir] += 1;
@@ -117,6 +121,7 @@ impl LogManager {
                 Err(error) => out.push(Err(error)),
             }
         }
+
         for (dir, positions) in to_create {
             let dir = &self.dirs[dir];
             match self.allocate(dir, positions.iter().map(|at| requests[*at].key), Role::Current, generation) {
@@ -132,6 +137,7 @@ impl LogManager {
                 Err(error) => positions.into_iter().for_each(|at| out[at] = Err(error.clone())),
             }
         }
+
         out
     }
 
@@ -168,6 +174,7 @@ impl LogManager {
             ids.push(next);
             next += 1;
         }
+
         rows::put_next_plog(&mut batch, next);
         rows.write(batch, true).inspect_err(|error| fail_if_poisoned(dir, error))?;
         Ok(ids)
@@ -225,6 +232,7 @@ impl LogManager {
             rows::delete_first_gap(&mut batch, slot.plog);
             slot.dir.rows()?.write(batch, false)
         };
+
         if let Err(error) = remove() {
             fail_if_poisoned(&slot.dir, &error);
             tracing::warn!(plog = slot.plog, dir = %slot.dir.path().display(), %error, "failed to delete a log; the next start retries");
@@ -251,14 +259,17 @@ impl LogManager {
             if at > 0 {
                 plog.set_log_start(at)?;
             }
+
             let to = Slot { dir: location.dir.clone(), plog: id, generation };
             if !self.replace_slot(key, &current, to.clone(), || Ok(()))? {
                 self.discard(&to);
                 return Err(StoreError::Closed);
             }
+
             from = Some(current);
             Ok(plog)
         })?;
+
         for slot in from.iter() {
             self.discard(slot);
         }
@@ -348,6 +359,7 @@ fn scan_dir(dir: &Arc<LogDir>, slots: &mut BTreeMap<PartitionKey, Slot>) -> Resu
             (Role::Current, _) => stale.extend(slots.insert(key, slot)),
         }
     }
+
     for plog in dir.store()?.plogs()? {
         if assigned.binary_search(&plog).is_err() {
             stale.push(Slot { dir: dir.clone(), plog, generation: 0 });

@@ -101,6 +101,7 @@ impl LogCopy {
                 self.plog.append(stored_batch(view, bytes.clone()))?;
             }
         }
+
         // Only now, because the batch that contains the log start offset may begin before it.
         if self.plog.bounds().log_start < log_start {
             self.plog.set_log_start(log_start)?;
@@ -125,6 +126,7 @@ impl LogCopy {
             self.abort(manager);
             return Err(error);
         }
+
         activate();
         self.from.dir.remove_log();
         manager.discard(&self.from);
@@ -145,6 +147,7 @@ impl LogCopy {
                 // A concurrent ingestion could otherwise replace a cold producer's row with an older one.
                 self.plog.flush(end)?;
             }
+
             let (topic, partition) = self.key;
             let current = Assignment { topic, partition, role: Role::Current, generation: self.generation };
             let mut batch = KvBatch::default();
@@ -153,6 +156,7 @@ impl LogCopy {
                 rows::put_producer(&mut batch, self.plog.id(), id, row)
             })?;
             rows::put_assignment(&mut batch, self.plog.id(), &current);
+
             let to = self.slot();
             if manager.replace_slot(self.key, &self.from, to, || self.dir.rows()?.write(batch, true))? {
                 Ok(LogLocation::new(self.dir.clone(), self.plog.clone()))

@@ -176,6 +176,7 @@ impl PartitionLog {
             location.dir.add_producers(state.producers.len());
             inner.state = Some(Box::new(state));
         }
+
         inner.state.as_deref_mut().ok_or(StoreError::Closed)
     }
 
@@ -199,6 +200,7 @@ impl PartitionLog {
                 (records, validated)
             }
         };
+
         let mut inner = self.inner.lock();
         let base_offset = inner.end;
         let location = self.location.load();
@@ -209,6 +211,7 @@ impl PartitionLog {
         let log_start_offset = location.plog.bounds().log_start;
         let view = BatchView::new(&records).ok_or(AppendError::Corrupt("the batch is smaller than its header"))?;
         restore_producer(&location, state, view)?;
+
         match state.producers.check_guarded(view, cx.origin, cx.after_gap, guard)? {
             AppendDecision::Append => {}
             AppendDecision::Duplicate(original) => {
@@ -224,10 +227,12 @@ impl PartitionLog {
                 });
             }
         }
+
         let bytes = records.len();
         batch::set_offset_and_epoch(&mut records, base_offset, cx.leader_epoch);
         let last_offset = append(&location, state, records.freeze(), cx.origin)?;
         inner.end = last_offset + 1;
+
         let log_append_time = validated.log_append_time;
         Ok(Appended { base_offset, last_offset, log_append_time, log_start_offset, bytes })
     }
@@ -261,9 +266,11 @@ impl PartitionLog {
         let mut inner = self.inner.lock();
         let location = self.location.load();
         self.state(&mut inner)?;
+
         let Inner { end, state: Some(state), .. } = &mut *inner else {
             return Err(StoreError::Closed);
         };
+
         let mut bytes = 0;
         let mut stopped = None;
         while !records.is_empty() {
@@ -281,10 +288,12 @@ impl PartitionLog {
                 }
                 Err(error) => stopped = Some(error),
             }
+
             if stopped.is_some() {
                 break;
             }
         }
+
         let epoch = state.epochs.latest().unwrap_or(batch::NO_LEADER_EPOCH);
         Ok(FollowerAppended { end: *end, bytes, epoch, stopped })
     }
@@ -413,9 +422,11 @@ impl PartitionLog {
         if offset <= location.plog.bounds().log_start {
             return Ok(());
         }
+
         location.plog.set_log_start(offset)?;
         inner.end = inner.end.max(offset);
         let Some(state) = inner.state.as_deref_mut() else { return Ok(()) };
+
         state.epochs.truncate_start(offset);
         if state.transactions.truncate_start(offset) {
             drop(inner);
@@ -430,6 +441,7 @@ impl PartitionLog {
                 .write(out, false)
                 .or_else(|e| matches!(e, StoreError::Full { .. }).then_some(()).ok_or(e))?;
         }
+
         Ok(())
     }
 
@@ -441,9 +453,11 @@ impl PartitionLog {
         if offset <= inner.end {
             return Ok(());
         }
+
         location.plog.set_log_start(offset)?;
         inner.end = offset;
         location.truncations.fetch_add(1, Ordering::Relaxed);
+
         let state = Box::new(LogState::default());
         let mut out = KvBatch::default();
         state.put(location.plog.id(), offset, &mut out);
@@ -526,10 +540,12 @@ fn next_replicated_batch(
     let Some(view) = BatchView::new(records) else {
         return Ok(None);
     };
+
     let size = view.size().ok_or(AppendError::Corrupt("a batch is smaller than its header"))?;
     if size > records.len() || view.leader_epoch() > leader_epoch {
         return Ok(None);
     }
+
     let bytes = records.split_to(size);
     let view = BatchView::new(&bytes).ok_or(AppendError::Corrupt("a batch is smaller than its header"))?;
     if !view.crc_matches() {

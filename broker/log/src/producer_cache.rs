@@ -34,6 +34,7 @@ impl LogManager {
         for dir in self.dirs().iter() {
             dir.reset_producer_count();
         }
+
         let mut waiting = Vec::new();
         let mut unstored = 0;
         for log in logs {
@@ -50,9 +51,11 @@ impl LogManager {
                 waiting.extend((count > 0).then_some((location, end)));
             });
         }
+
         if unstored * ENTRY_BYTES <= limit_bytes / 2 {
             return Ok(());
         }
+
         // One directory's failure must not stop the others.
         let mut result = Ok(());
         for (location, end) in waiting {
@@ -97,6 +100,7 @@ impl PartitionLog {
         let (mut removed, may_have_rows) = in_memory.unwrap_or((0, true));
         let location = self.location();
         let mut next = may_have_rows.then_some(0);
+
         while let Some(from) = next.take() {
             let mut expired = Vec::new();
             rows::visit_producers(&*location.dir.rows()?, (location.plog.id(), from), &mut |id, producer| {
@@ -104,6 +108,7 @@ impl PartitionLog {
                 expired.extend((next.is_none() && producer.is_expired(now_ms, expiration_ms)).then_some(id));
                 next.is_none()
             })?;
+
             if !expired.is_empty() {
                 // Under the lock, a cold producer has no batch that ingestion could apply to its row.
                 removed += self.with_state(|state| {
@@ -113,6 +118,7 @@ impl PartitionLog {
                 })??;
             }
         }
+
         Ok(removed)
     }
 }
@@ -149,6 +155,7 @@ fn delete_cold(
             rows::delete_producer(&mut out, plog, *id);
         }
     }
+
     let count = out.ops.len();
     if count > 0 {
         rows.write(out, false)?;

@@ -19,6 +19,7 @@ impl PartitionLog {
         if !config.cleanup_policy.delete || bounds.bytes == 0 || !(by_size || by_time) {
             return Ok(None);
         }
+
         let expired_before = if by_time { now_ms.saturating_sub(config.retention_ms) } else { i64::MIN };
         let append_times = self.append_times_if_needed(high_watermark, now_ms)?;
         let mut scan = RetentionScan {
@@ -28,6 +29,7 @@ impl PartitionLog {
             appended_before_end: append_times.end_before(expired_before),
             new_start: bounds.log_start,
         };
+
         // Scan whole extents first, then the batches of the first extent that must partly stay.
         // An extent's max timestamp says nothing about its batches without one, so stop where their age is unknown.
         let whole_until = if append_times.is_empty() { i64::MAX } else { scan.appended_before_end };
@@ -38,6 +40,7 @@ impl PartitionLog {
         if scan.new_start <= bounds.log_start {
             return Ok(None);
         }
+
         self.set_log_start(scan.new_start)?;
         Ok(Some(scan.new_start))
     }
@@ -90,6 +93,7 @@ impl RetentionScan {
         if end > self.high_watermark || (excess_bytes < 0 && extent.max_timestamp >= self.expired_before) {
             return false;
         }
+
         self.excess_bytes = excess_bytes;
         // An extent without timestamps expires by its append times, or else together with the one that follows it.
         if excess_bytes >= 0 || extent.max_timestamp >= 0 {

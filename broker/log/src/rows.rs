@@ -174,6 +174,7 @@ pub fn get_transactions(rows: &dyn Kv, plog: PlogId) -> Result<Transactions, Sto
     if all.spans.0.is_empty() {
         return Ok(all);
     }
+
     rows.scan(&key(ABORTED, plog), &key(ABORTED, plog + 1), &mut |key, value| {
         match (split_key(key), &decode_numbers(value)[..]) {
             (Some((_, marker_offset)), &[producer_id, first_offset])
@@ -187,6 +188,7 @@ pub fn get_transactions(rows: &dyn Kv, plog: PlogId) -> Result<Transactions, Sto
         }
         !damaged
     })?;
+
     if damaged { Err(corrupt("an aborted transaction has an unknown format")) } else { Ok(all) }
 }
 
@@ -260,6 +262,7 @@ fn decode_assignment(bytes: &[u8]) -> Option<Assignment> {
     let (&VERSION, rest) = bytes.split_first()? else {
         return None;
     };
+
     let (topic, rest) = rest.split_first_chunk()?;
     let (partition, rest) = rest.split_first_chunk()?;
     let (role, rest) = rest.split_first()?;

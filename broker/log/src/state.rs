@@ -52,11 +52,13 @@ impl LogState {
             } else {
                 state.replay(plog, rows, &tail, rows_end, bounds)?;
             }
+
             if rows::get_state(rows, plog.id())? == before {
                 state.epochs.truncate_start(bounds.log_start);
                 return Ok((state, rows_are_ahead));
             }
         }
+
         Err(StoreError::Corrupt {
             path: String::from("rows"),
             what: format!("the state of log {} kept changing while it was read", plog.id()),
@@ -77,6 +79,7 @@ impl LogState {
             self.apply(batch);
             Ok(())
         };
+
         // The tail still has batches below the log start offset. Without them, a row could be older than a cold
         // producer's last batch, and a transaction could be missed.
         let deleted = tail.iter().filter_map(|bytes| BatchView::new(bytes));
@@ -105,6 +108,7 @@ impl LogState {
         if !self.producers.truncate(to) && reopen_from.is_none() {
             return Ok(());
         }
+
         // Older batches move back into a producer's window, and transactions reopen, so read them from the log.
         let mut found = Producers::default();
         for_each_batch(plog, look_back(plog, to)?.min(reopen_from.unwrap_or(to)), to, &mut |batch| {
@@ -114,6 +118,7 @@ impl LogState {
             }
             Ok(())
         })?;
+
         for (id, replayed) in found.iter() {
             let kept = self.producers.get(id).copied().unwrap_or_default();
             let is_longer = kept.epoch == replayed.epoch && kept.batches().len() > replayed.batches().len();
@@ -123,6 +128,7 @@ impl LogState {
             producer.txn_first_offset = if is_open { kept.txn_first_offset } else { replayed.txn_first_offset };
             self.producers.insert(id, producer);
         }
+
         self.producers.remove_empty();
         Ok(())
     }
@@ -170,6 +176,7 @@ fn for_each_batch(
             at_least_one: true,
             copy: false,
         })?;
+
         let before = at;
         for bytes in &chunk.batches {
             let Some(batch) = BatchView::new(bytes) else {
@@ -178,10 +185,12 @@ fn for_each_batch(
             visit(batch)?;
             at = batch.last_offset() + 1;
         }
+
         if at <= before {
             return Ok(());
         }
     }
+
     Ok(())
 }
 
@@ -202,6 +211,7 @@ impl Derive for LogDerive {
             if batch.base_offset() < state.end {
                 continue;
             }
+
             state.epochs.assign(batch.leader_epoch(), batch.base_offset());
             state.end = batch.last_offset() + 1;
             let id = batch.producer_id();
@@ -214,6 +224,7 @@ impl Derive for LogDerive {
                 completed.extend(touched.apply(batch));
             }
         }
+
         rows::put_state(out, plog, &state);
         if !completed.is_empty() {
             let mut spans = rows::get_marker_spans(rows, plog)?;
@@ -226,6 +237,7 @@ impl Derive for LogDerive {
                 .filter(|txn| txn.has_aborted_records())
                 .for_each(|txn| rows::put_aborted(out, plog, txn));
         }
+
         for (id, producer) in touched.iter() {
             rows::put_producer(out, plog, id, producer);
         }

@@ -38,6 +38,7 @@ impl PartitionLog {
                     return Ok(Some(found));
                 }
             }
+
             match extents.last() {
                 Some(last) if extents.len() == CHUNK => from = last.last_offset + 1,
                 _ => return Ok(None),
@@ -62,6 +63,7 @@ impl PartitionLog {
                 _ => break,
             }
         }
+
         let Some(best) = best else { return Ok(None) };
         let mut top: Option<BatchMeta> = None;
         self.each_meta(best, start, &mut |meta| {
@@ -70,6 +72,7 @@ impl PartitionLog {
             }
             Ok(true)
         })?;
+
         match top {
             Some(top) => self.search_batch(top, start, top.max_timestamp),
             None => Ok(None),
@@ -114,6 +117,7 @@ impl PartitionLog {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -142,6 +146,7 @@ fn first_at_or_after(batch: BatchView<'_>, start: i64, target: i64) -> Option<Ti
         }
         None
     };
+
     fn next<S: Source>(source: &mut S) -> Result<(i64, i32), DecodeError> {
         skip_record(source).map(|r| (r.timestamp_delta, r.offset_delta))
     }

@@ -79,6 +79,7 @@ fn check(
     let control = view.is_control();
     let target = topic_compression(spec.config).filter(|to| to.id() != codec && !(control && codec == 0));
     let max_scanned = if target.is_some() { max_recompressed } else { max_scanned };
+
     let summary = match codec {
         0 if target.is_some() && view.payload().len() as u64 > max_scanned => return Ok(None),
         0 => validate_records(&mut SliceSource::new(view.payload()), view, spec)?,
@@ -94,10 +95,12 @@ fn check(
             }
         }
     };
+
     // Only a batch that is rebuilt anyway gets new offset deltas.
     if !summary.has_consecutive_deltas && target.is_none() {
         return Err(AppendError::invalid("the record offset deltas are not consecutive from 0"));
     }
+
     records.truncate(size);
     let (max_timestamp, log_append_time) = match spec.config.message_timestamp_type {
         TimestampType::CreateTime => (summary.max_timestamp, NO_TIMESTAMP),
@@ -106,6 +109,7 @@ fn check(
     if let Some(target) = target {
         *records = recompress(records, &summary, target, spec.config)?;
     }
+
     let stamped = spec.config.message_timestamp_type == TimestampType::LogAppendTime;
     batch::set_max_timestamp(records, stamped, max_timestamp);
     Ok(Some(Validated { record_count: summary.count, max_timestamp, log_append_time }))
@@ -119,10 +123,12 @@ pub fn single_batch_size(records: &[u8], api_version: i16) -> Result<usize, Appe
     if records[HEADER_LEN_UP_TO_MAGIC - 1] as i8 != MAGIC_V2 {
         return Err(AppendError::invalid("Produce requests are only allowed to contain record batches with magic 2"));
     }
+
     let zstd = BatchView::new(&records[..size]).is_some_and(|batch| batch.codec() == ZSTD);
     if zstd && api_version < FIRST_VERSION_WITH_ZSTD {
         return Err(AppendError::UnsupportedCompression);
     }
+
     match batch_size(&records[size..])? {
         Some(_) => Err(AppendError::invalid(NOT_ONE)),
         None => Ok(size),
@@ -135,6 +141,7 @@ fn batch_size(bytes: &[u8]) -> Result<Option<usize>, AppendError> {
     if bytes.len() < HEADER_LEN_UP_TO_MAGIC {
         return Ok(None);
     }
+
     let mut length = [0; 4];
     length.copy_from_slice(&bytes[8..12]);
     let length = i32::from_be_bytes(length);
@@ -144,6 +151,7 @@ fn batch_size(bytes: &[u8]) -> Result<Option<usize>, AppendError> {
     if !(0..=MAGIC_V2).contains(&(bytes[HEADER_LEN_UP_TO_MAGIC - 1] as i8)) {
         return Err(AppendError::Corrupt("the batch has an unknown magic byte"));
     }
+
     let size = LOG_OVERHEAD + length as usize;
     Ok((size <= bytes.len()).then_some(size))
 }
@@ -155,6 +163,7 @@ fn validate_header<'a>(bytes: &'a [u8], spec: ValidateSpec<'_>) -> Result<BatchV
     if client && view.base_offset() != 0 {
         return Err(AppendError::invalid("the base offset of a produced batch must be 0"));
     }
+
     // A transaction cannot end without its marker.
     if client || !view.is_control() {
         check_size(bytes.len(), spec.config)?;
@@ -165,6 +174,7 @@ fn validate_header<'a>(bytes: &'a [u8], spec: ValidateSpec<'_>) -> Result<BatchV
     if view.codec() > LAST_CODEC {
         return Err(AppendError::invalid("unknown compression codec"));
     }
+
     let count = view.count();
     if count <= 0 {
         return Err(AppendError::invalid("the batch's record count is not positive"));
@@ -175,15 +185,18 @@ fn validate_header<'a>(bytes: &'a [u8], spec: ValidateSpec<'_>) -> Result<BatchV
     if client && view.is_control() {
         return Err(AppendError::invalid("clients are not allowed to write control records"));
     }
+
     if client && view.has_producer_id() && view.base_sequence() < 0 {
         return Err(AppendError::invalid("a batch with a producer id needs a sequence number"));
     }
+
     if client && view.has_producer_id() && view.producer_epoch() < 0 {
         // Kafka reports a negative epoch as older than "no epoch".
         let producer_id = view.producer_id();
         let epoch = view.producer_epoch();
         return Err(AppendError::InvalidProducerEpoch { producer_id, epoch, current: -1 });
     }
+
     if view.is_log_append_time() {
         let records =
             vec![RecordError { index: 0, message: "producers may not set the timestamp type to LogAppendTime" }];
@@ -227,11 +240,13 @@ fn validate_records<S: Source>(
     let mut errors = Vec::new();
     let mut bad_timestamp = false;
     let mut has_consecutive_deltas = true;
+
     for index in 0..count {
         let record = skip_record(source).map_err(malformed)?;
         has_consecutive_deltas &= record.offset_delta == index;
         let timestamp = base.wrapping_add(record.timestamp_delta);
         max_timestamp = max_timestamp.max(timestamp);
+
         let error = if needs_key && record.key_len < 0 {
             "a compacted topic does not accept a record without key"
         } else if !range.allows(timestamp) {
@@ -240,13 +255,16 @@ fn validate_records<S: Source>(
         } else {
             continue;
         };
+
         if errors.len() < MAX_RECORD_ERRORS {
             errors.push(RecordError { index, message: error });
         }
     }
+
     if !source.at_end().map_err(malformed)? {
         return Err(AppendError::invalid("the batch has trailing bytes after its last record"));
     }
+
     match (errors.is_empty(), bad_timestamp) {
         (true, _) => Ok(RecordSummary { count, bytes: source.position(), max_timestamp, has_consecutive_deltas }),
         (false, true) => Err(AppendError::InvalidTimestamp { records: errors }),
@@ -303,6 +321,7 @@ fn recompress(
     let limit = usize::try_from(config.max_message_bytes).unwrap_or(0);
     let mut out = BytesMut::with_capacity(records.len());
     out.extend_from_slice(header);
+
     let max_payload = limit.saturating_sub(HEADER_LEN);
     let encoded = if summary.has_consecutive_deltas {
         compression::recompress((codec, payload), summary.bytes, to, &mut out, max_payload)

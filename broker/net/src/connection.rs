@@ -148,12 +148,14 @@ where
         let began = Instant::now();
         self.now = began;
         self.socket_drained = false;
+
         let mut coalesced = 0;
         loop {
             let mut progress = self.poll_handlers(cx)?;
             if self.draining.is_none() {
                 progress |= self.poll_request(cx)?;
             }
+
             // Coalesce the responses to buffered requests into one write.
             coalesced += 1;
             let must_yield = progress && self.sample_clock() - began > POLL_TIME;
@@ -161,6 +163,7 @@ where
             if progress && small && !must_yield {
                 continue;
             }
+
             coalesced = 0;
             if !(self.poll_send(cx)? || progress) {
                 return Ok(());
@@ -273,9 +276,11 @@ where
                 }
             }
         }
+
         if self.send_queue.is_empty() && !self.flushed {
             self.poll_flush(cx)?;
         }
+
         if sent > 0 {
             self.activity = Instant::now();
             self.now = self.activity;
@@ -320,10 +325,12 @@ where
         if self.is_full() {
             return Ok(false);
         }
+
         self.muted = self.conn.mute.left_ms() > 0;
         if self.muted {
             return Ok(false);
         }
+
         let mut progress = false;
         loop {
             let moved = match self.reader.next() {
@@ -371,6 +378,7 @@ where
             self.after_bytes()?;
             return Ok(true);
         }
+
         let read = SCRATCH.with_borrow_mut(|scratch| {
             let mut buf = ReadBuf::new(&mut scratch[..max]);
             match Pin::new(&mut self.io).poll_read(cx, &mut buf) {
@@ -378,6 +386,7 @@ where
                 Poll::Ready(Err(error)) => return Err(CloseReason::Io(error)),
                 Poll::Ready(Ok(())) => {}
             }
+
             let mut input = buf.filled();
             let read = input.len();
             if read > 0 {
@@ -388,6 +397,7 @@ where
             }
             Ok(Some(read))
         })?;
+
         self.after_read(read)
     }
 
@@ -462,6 +472,7 @@ where
         let frame: BytesMut = self.reader.take();
         let reservation = self.reservation.take();
         self.progress = None;
+
         let service = &self.shared.service;
         let conn = &self.conn;
         let started = catch_unwind(AssertUnwindSafe(|| service.dispatch(conn, frame)));
@@ -496,9 +507,11 @@ where
             self.registered = true;
             let _ = self.shutdown.as_mut().poll(cx);
         }
+
         if self.draining.is_none() && self.shared.stopping.load(Ordering::Acquire) {
             self.drain(CloseReason::Shutdown);
         }
+
         let busy = self.progress.is_some() || self.write_began.is_some();
         if busy {
             let tick = Instant::now() + self.shared.times.tick;
@@ -506,6 +519,7 @@ where
                 self.timer.as_mut().reset(tick);
             }
         }
+
         while self.timer.as_mut().poll(cx).is_ready() {
             let next = self.check_deadlines()?;
             self.timer.as_mut().reset(next);
@@ -541,6 +555,7 @@ where
             }
             return Err(self.drain_reason());
         }
+
         let unauthenticated = !self.conn.is_authenticated();
         if unauthenticated && now >= self.auth_deadline {
             return Err(CloseReason::Refused("the client did not authenticate in time".into()));
@@ -550,10 +565,12 @@ where
         {
             return Err(CloseReason::Refused("the client does not read its responses".into()));
         }
+
         if self.is_full() || self.muted {
             // The broker is not reading, so the delay does not count against the sender.
             self.progress = self.progress.and(Some(Progress::start(now, self.reader.received())));
         }
+
         // A complete frame waits for the broker, so the minimum rate does not apply.
         if let Some(progress) = &mut self.progress
             && self.reserving.is_none()
@@ -565,9 +582,11 @@ where
                 return Err(CloseReason::Refused("a request did not arrive in time".into()));
             }
         }
+
         if self.progress.is_some() || self.write_began.is_some() {
             return Ok(now + times.tick);
         }
+
         let mut idle_until = self.activity + times.idle;
         if unauthenticated {
             idle_until = idle_until.min(self.auth_deadline);

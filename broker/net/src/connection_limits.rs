@@ -100,6 +100,7 @@ impl ConnectionLimiter {
         if counts.open >= limits.total.saturating_add(reserve) {
             return Err(None);
         }
+
         let now = Instant::now();
         if now >= counts.window + self.window {
             counts.window = now;
@@ -108,6 +109,7 @@ impl ConnectionLimiter {
         if counts.accepted >= limits.per_second {
             return Err(Some(counts.window + self.window));
         }
+
         counts.accepted += 1;
         counts.open += 1;
         Ok(())
@@ -126,6 +128,7 @@ impl ConnectionLimiter {
             }
             return None;
         }
+
         *open += 1;
         Some(IpSlot { limiter: self.clone(), ip })
     }

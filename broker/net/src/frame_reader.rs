@@ -87,6 +87,7 @@ impl FrameReader {
         if self.frame_size == 0 {
             return Next::Scratch(if self.expect_large { self.size.len() + PROBE_BYTES } else { SCRATCH_BYTES });
         }
+
         let missing = self.frame_size - self.body.len();
         if missing == 0 || (self.is_large() && self.body.len() >= PROBE_BYTES) {
             return match (self.granted, missing) {
@@ -115,12 +116,14 @@ impl FrameReader {
             if self.size_len < self.size.len() {
                 return Ok(());
             }
+
             let size = i32::from_be_bytes(self.size);
             let frame_size = usize::try_from(size).ok().filter(|size| *size > 0).ok_or(FrameError::BadSize(size))?;
             check(frame_size, limit)
                 .map_err(|error| if self.size.starts_with(&TLS_PREFIX) { FrameError::Tls } else { error })?;
             self.frame_size = frame_size;
         }
+
         let goal = if self.is_large() && !self.granted { PROBE_BYTES } else { self.frame_size };
         let take = goal.saturating_sub(self.body.len()).min(input.len());
         let (chunk, rest) = input.split_at(take);

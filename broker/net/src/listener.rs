@@ -91,6 +91,7 @@ impl BoundListener {
                 }
             }
         }
+
         match first_failure {
             Some(failure) if bound.sockets.is_empty() => Err(failure),
             _ => Ok(bound),
@@ -120,6 +121,7 @@ async fn resolve(spec: &ListenerSpec) -> Result<Vec<SocketAddr>, BindError> {
     if spec.host.is_empty() {
         return Ok(vec![SocketAddr::from(([0u16; 8], spec.port)), SocketAddr::from(([0u8; 4], spec.port))]);
     }
+
     let host = spec.host.trim_start_matches('[').trim_end_matches(']');
     let failed = |source| BindError::Resolve { listener: spec.name.clone(), host: spec.host.clone(), source };
     let mut addrs: Vec<SocketAddr> = tokio::net::lookup_host((host, spec.port)).await.map_err(failed)?.collect();
@@ -138,6 +140,7 @@ fn listen(addr: SocketAddr, options: &NetOptions) -> io::Result<TcpListener> {
     }
     socket.set_reuse_address(true)?;
     socket.set_nonblocking(true)?;
+
     // Set before `listen`, so that accepted sockets advertise the right TCP window.
     if let Some(bytes) = options.receive_buffer {
         socket.set_recv_buffer_size(bytes)?;
@@ -199,6 +202,7 @@ impl<S: Service> Server<S> {
             next_id: AtomicU64::new(1),
             log_limit: LogRateLimit::new(),
         });
+
         let tasks = TaskTracker::new();
         for BoundListener { name, sockets, tls, .. } in listeners {
             let listener_limiter = inner.options.listener_limits.get(&*name).cloned().map(ConnectionLimiter::new);
@@ -212,6 +216,7 @@ impl<S: Service> Server<S> {
                 tasks.spawn(critical("kafka-listener", accept_loop(inner.clone(), tasks.clone(), acceptor)));
             }
         }
+
         Self { inner, tasks }
     }
 
@@ -243,11 +248,13 @@ impl<S: Service> Server<S> {
                 return None;
             }
         };
+
         let slot = inner.limiter.acquire(0).await;
         let Some(ip_slot) = inner.limiter.acquire_ip(peer_addr.ip()) else {
             inner.log_refused(peer_addr, "too many connections from this address");
             return None;
         };
+
         let id = inner.next_id.fetch_add(1, Ordering::Relaxed);
         let conn = inner.conn(id, listener, (local_addr, peer_addr), principal).with_certificate(certificate);
         let mut connection = inner.connection(io, conn);
@@ -315,15 +322,18 @@ async fn accept_loop<S: Service>(inner: Arc<Inner<S>>, tasks: TaskTracker, accep
                     });
                     continue;
                 }
+
                 let Some(ip_slot) = inner.limiter.acquire_ip(peer.ip()) else {
                     inner.log_refused(peer, "too many connections from this address");
                     continue;
                 };
+
                 let inner = inner.clone();
                 let listener = acceptor.listener.clone();
                 let tls = acceptor.tls.clone();
                 // Taken here, because tasks start in any order and ids tell which of a follower's connections is newer.
                 let id = inner.next_id.fetch_add(1, Ordering::Relaxed);
+
                 tasks.spawn(async move {
                     match tls {
                         None => serve(&inner, id, listener, stream, peer).await,
@@ -377,9 +387,11 @@ async fn serve_tls<S: Service>(
     let Ok(local) = configure_socket(&stream, &inner.options) else {
         return;
     };
+
     // Boxed, so that the handshake's memory is freed when it completes.
     let handshake = Box::pin(inner.handshakes.accept(tls, stream));
     let Some(result) = inner.shared.shutdown.run_until_cancelled(handshake).await else { return };
+
     match result {
         Ok((stream, principal)) => {
             inner.shared.stats.handshakes.fetch_add(1, Ordering::Relaxed);

@@ -93,6 +93,7 @@ impl RequestMemory {
         } else {
             &self.large
         };
+
         PendingReservation { units: bytes.div_ceil(UNIT).clamp(1, pool.units) as u32, pool: pool.clone(), queued: None }
     }
 
@@ -121,6 +122,7 @@ impl PendingReservation {
             }
             self.pool.waiting.fetch_add(1, Ordering::Relaxed);
         }
+
         let queue = self.queued.get_or_insert_with(|| Box::new(PollSemaphore::new(self.pool.permits.clone())));
         match ready!(queue.poll_acquire_many(cx, self.units)) {
             Some(permit) => Poll::Ready(self.reservation(permit)),

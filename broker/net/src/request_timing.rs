@@ -92,6 +92,7 @@ impl RequestTimer {
         if finished == 0 {
             return;
         }
+
         for InFlight { api_key, arrived, began, waited, done, .. } in self.open.drain(..finished) {
             let total = micros(arrived, now).max(done);
             report(RequestTiming {
@@ -103,6 +104,7 @@ impl RequestTimer {
                 total_us: total.into(),
             });
         }
+
         self.timed -= finished;
         self.responded -= finished;
         self.done -= finished;

@@ -47,10 +47,12 @@ impl SendQueue {
             *slot = IoSlice::new(segment);
             used += 1;
         }
+
         let written = ready!(Pin::new(io).poll_write_vectored(cx, &slices[..used]))?;
         if written == 0 {
             return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
         }
+
         self.advance(written);
         Poll::Ready(Ok(written))
     }
@@ -68,6 +70,7 @@ impl SendQueue {
             written -= front.len();
             self.segments.pop_front();
         }
+
         // Free the capacity that a burst left, so that idle connections stay small.
         if self.segments.is_empty() && self.segments.capacity() > MAX_WRITE_SEGMENTS {
             self.segments = VecDeque::new();

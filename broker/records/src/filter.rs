@@ -44,10 +44,12 @@ impl<'a> Unpacked<'a> {
             header.attributes |= DELETE_HORIZON_BIT;
             header.base_timestamp = horizon;
         }
+
         let shift = self.batch.base_timestamp().wrapping_sub(header.base_timestamp);
         let mut out = BytesMut::zeroed(HEADER_LEN);
         let mut max_timestamp = NO_TIMESTAMP;
         let mut records = self.records();
+
         for keep in keep {
             let start = records.position();
             let record = records.next().ok_or(DecodeError::Truncated)??;
@@ -57,9 +59,11 @@ impl<'a> Unpacked<'a> {
                 header.count += 1;
             }
         }
+
         if header.count == 0 {
             return Ok(empty(self.batch));
         }
+
         header.max_timestamp = max_timestamp;
         if self.batch.codec() != 0 {
             let codec = *Compression::ALL.get(usize::from(self.batch.codec())).ok_or(DecodeError::Compression)?;
@@ -68,6 +72,7 @@ impl<'a> Unpacked<'a> {
             recompress((0, records), records.len() as u64, codec, &mut out, usize::MAX)
                 .map_err(|_| DecodeError::Compression)?;
         }
+
         header.write(&mut out);
         Ok(out)
     }
@@ -85,10 +90,12 @@ fn copy_record(out: &mut BytesMut, encoded: &[u8], record: Record<'_>, shift: i6
         out.put_slice(encoded);
         return Ok(());
     }
+
     let mut source = SliceSource::new(encoded);
     read_varint(&mut source)?;
     let attributes = source.byte()?;
     read_varlong(&mut source)?;
+
     let delta = record.timestamp_delta.wrapping_add(shift);
     let rest = &encoded[source.position() as usize..];
     put_varint(out, (1 + varlong_len(delta) + rest.len()) as i32);

@@ -26,6 +26,7 @@ impl Marker {
         if !batch.is_control() {
             return None;
         }
+
         let record = Records::new(batch.payload(), batch.count().min(1)).next()?.ok()?;
         let committed = match record.key?.get(2..4)? {
             [0, 0] => false,

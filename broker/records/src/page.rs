@@ -45,16 +45,20 @@ pub(crate) fn decompress_window(
             window.is_partial = true;
             break;
         }
+
         while out.len() == start || (out[out.len() - 1] & 0x80 != 0 && out.len() - start < MAX_VARINT_BYTES) {
             copy(&mut source, 1, out)?;
         }
+
         let size = read_varint(&mut SliceSource::new(&out[start..]))?;
         let size = u64::try_from(size).map_err(|_| DecodeError::NegativeLength)?;
         let head_at = out.len();
         copy(&mut source, size.min(HEAD_BYTES), out)?;
+
         let mut head = SliceSource::new(&out[head_at..]);
         head.skip(1)?;
         read_varlong(&mut head)?;
+
         let rest = size.saturating_sub(HEAD_BYTES);
         if i64::from(read_varint(&mut head)?) < first_delta {
             out.truncate(start);
@@ -70,6 +74,7 @@ pub(crate) fn decompress_window(
             return Err(DecodeError::LimitExceeded);
         }
     }
+
     Ok(window)
 }
 

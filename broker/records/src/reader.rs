@@ -96,6 +96,7 @@ impl Batch {
             0 => self.bytes.slice_ref(view.payload()),
             codec => decompress(codec, view.payload(), limit)?.into(),
         };
+
         let mut records = Records::new(&payload, view.count());
         // The count is untrusted, so the payload bounds the reservation.
         let mut out = Vec::with_capacity((view.count() as usize).min(payload.len() / MAX_RECORD_OVERHEAD));
@@ -122,6 +123,7 @@ impl Batch {
                 (window.bytes.into(), window.count)
             }
         };
+
         // Empty records and headers take many times their encoded size once they are decoded.
         let mut records = Records::new(&payload, count);
         let mut overhead = 0;
@@ -129,6 +131,7 @@ impl Batch {
             if i64::from(record.offset_delta) < first_delta {
                 continue;
             }
+
             let own = size_of::<OwnedRecord>() + headers.remaining() * size_of::<(Bytes, Option<Bytes>)>();
             if !page.records.is_empty() && (overhead >= limits.bytes || own > limits.record_bytes) {
                 page.is_partial = true;
@@ -136,9 +139,11 @@ impl Batch {
             } else if own > limits.record_bytes {
                 return Err(DecodeError::LimitExceeded);
             }
+
             overhead += own;
             page.records.push(self.owned(&payload, record, headers));
         }
+
         Ok(page)
     }
 

@@ -124,6 +124,7 @@ pub fn skip_record<S: Source>(source: &mut S) -> Result<RecordInfo, DecodeError>
     if size < 0 {
         return Err(DecodeError::NegativeLength);
     }
+
     let end = source.position() + size as u64;
     let attributes = source.byte()?;
     let timestamp_delta = read_varlong(source)?;
@@ -134,11 +135,13 @@ pub fn skip_record<S: Source>(source: &mut S) -> Result<RecordInfo, DecodeError>
     if headers < 0 {
         return Err(DecodeError::NegativeLength);
     }
+
     // A header takes at least two bytes, so reject an impossible count before looping over it.
     let left = end.checked_sub(source.position()).ok_or(DecodeError::Size)?;
     if headers as u64 > left / 2 {
         return Err(DecodeError::Size);
     }
+
     for _ in 0..headers {
         let key = read_varint(source)?;
         if key < 0 {
@@ -147,6 +150,7 @@ pub fn skip_record<S: Source>(source: &mut S) -> Result<RecordInfo, DecodeError>
         source.skip(key as usize)?;
         skip_nullable(source)?;
     }
+
     if source.position() != end {
         return Err(DecodeError::Size);
     }
@@ -196,6 +200,7 @@ impl<'a> Records<'a> {
         source.at = std::mem::replace(&mut self.at, source.at);
         read_varint(&mut source)?;
         source.skip(1)?;
+
         let timestamp_delta = read_varlong(&mut source)?;
         let offset_delta = read_varint(&mut source)?;
         let key = source.nullable()?;
@@ -266,6 +271,7 @@ where
         + nullable_len(record.value)
         + varlong_len(headers.len() as i64)
         + header_fields().map(nullable_len).sum::<usize>();
+
     put_varint(out, size as i32);
     out.put_u8(0);
     put_varlong(out, record.timestamp_delta);

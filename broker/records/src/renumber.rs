@@ -28,9 +28,11 @@ impl<R: Read> Renumbered<R> {
         let timestamp_delta = read_varlong(&mut self.from)?;
         read_varint(&mut self.from)?;
         self.rest = end.checked_sub(self.from.position()).ok_or(DecodeError::Size)?;
+
         let fields = 1 + varlong_len(timestamp_delta) + varlong_len(self.next_delta.into());
         let size = i32::try_from(self.rest + fields as u64).map_err(|_| DecodeError::Size)?;
         self.head.set_position(0);
+
         let head = self.head.get_mut();
         head.clear();
         put_varint(head, size);
@@ -57,6 +59,7 @@ impl<R: Read> Read for Renumbered<R> {
             }
             self.start_record().map_err(io::Error::other)?;
         }
+
         Ok(filled)
     }
 }

@@ -42,17 +42,20 @@ impl<'a> Reader<'a> {
         } else {
             std::mem::take(&mut self.rest)
         };
+
         // Check the declared size against the format's maximum ratio before allocating.
         let size = snap::raw::decompress_len(block)?;
         if size > block.len().saturating_mul(MAX_RATIO) {
             return Err(io::ErrorKind::InvalidData.into());
         }
+
         self.at = 0;
         if size > LARGE {
             self.ready.clear();
             self.large = Some(Elements::new(block, size));
             return Ok(());
         }
+
         self.ready.resize(size, 0);
         let written = snap::raw::Decoder::new().decompress(block, &mut self.ready)?;
         self.ready.truncate(written);
@@ -72,6 +75,7 @@ impl Read for Reader<'_> {
                 }
             }
         }
+
         let n = out.len().min(self.ready.len() - self.at);
         out[..n].copy_from_slice(&self.ready[self.at..self.at + n]);
         self.at += n;
@@ -119,6 +123,7 @@ impl<'a> Elements<'a> {
             }
             self.left = self.left.checked_sub(out.len() - before).ok_or(io::ErrorKind::InvalidData)?;
         }
+
         if self.left == 0 && (self.literal > 0 || !self.rest.is_empty()) {
             return Err(io::ErrorKind::InvalidData.into());
         }
@@ -136,6 +141,7 @@ impl<'a> Elements<'a> {
             2 => (1 + (tag >> 2), self.number(2)?),
             _ => (1 + (tag >> 2), self.number(4)?),
         };
+
         let from = out.len().checked_sub(offset).filter(|_| offset > 0).ok_or(io::ErrorKind::InvalidData)?;
         if offset >= len {
             out.extend_from_within(from..from + len);
@@ -145,6 +151,7 @@ impl<'a> Elements<'a> {
                 out.push(out[at]);
             }
         }
+
         Ok(())
     }
 }
@@ -154,6 +161,7 @@ pub(crate) fn write(from: &mut dyn Read, to: &mut dyn Write) -> io::Result<()> {
     to.write_all(&XERIAL_MAGIC)?;
     to.write_all(&1u32.to_be_bytes())?;
     to.write_all(&1u32.to_be_bytes())?;
+
     let mut encoder = snap::raw::Encoder::new();
     let mut block = Vec::with_capacity(XERIAL_BLOCK);
     let mut compressed = vec![0; snap::raw::max_compress_len(XERIAL_BLOCK)];

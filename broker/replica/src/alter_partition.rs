@@ -58,6 +58,7 @@ impl ReplicaManager {
             let recovering = false;
             Some(IsrChange { topic, partition: index, leader_epoch, partition_epoch, isr, recovering })
         };
+
         keys.into_iter().filter_map(propose).collect()
     }
 
@@ -72,6 +73,7 @@ impl ReplicaManager {
             let Ok(partition) = self.partition_by_id(&key.0, key.1) else {
                 continue;
             };
+
             let result = response.iter().find(|(k, _)| *k == key).map(|(_, result)| result);
             match result {
                 Some(Ok(state)) => {
@@ -87,6 +89,7 @@ impl ReplicaManager {
                 None => retry |= self.handle_isr_error(&partition, change, ErrorAction::Retry),
             }
         }
+
         retry
     }
 

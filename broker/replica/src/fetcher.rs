@@ -191,6 +191,7 @@ impl Fetcher {
         if partition.failure().is_some() {
             return;
         }
+
         inner.forgotten.remove(&key);
         let following = FetchState {
             partition,
@@ -204,6 +205,7 @@ impl Fetcher {
             mode,
             damaged: None,
         };
+
         inner.following.insert(key, following);
         inner.due.insert(key);
         inner.unsynced.push(key);
@@ -241,6 +243,7 @@ impl Fetcher {
             let Some((partition, offset)) = self.inner.lock().first_unsynced() else {
                 return;
             };
+
             if !matches!(tokio::time::timeout(SYNC_TIMEOUT, partition.stored(offset)).await, Ok(Ok(()))) {
                 // Its role changed or its storage failed, and it will be reassigned or removed. Or its disk has
                 // stalled, which must not delay partitions in other directories.
@@ -269,13 +272,16 @@ impl Fetcher {
         if inner.first_unsynced().is_some() {
             return None;
         }
+
         if inner.following.len() == inner.paused.len() {
             inner.full = true;
             return None;
         }
+
         if full || inner.full {
             inner.reset_session();
         }
+
         let mut request = ReplicaFetch::default();
         for key in std::mem::take(&mut inner.due) {
             let Some(following) = inner.following.get_mut(&key) else {
@@ -291,14 +297,17 @@ impl Fetcher {
                 inner.unsynced.push(key);
                 continue;
             }
+
             if let (FetchMode::Append, Some(log)) = (&following.mode, following.damaged)
                 && log == following.partition.log().location().plog.id()
             {
                 following.mode = FetchMode::Probe;
             }
+
             following.in_session = true;
             request.partitions.push(following.fetch_position(key, max_bytes));
         }
+
         request.forgotten = std::mem::take(&mut inner.forgotten).into_iter().collect();
         // A partition that is re-added need not be removed first.
         request.forgotten.retain(|key| !inner.following.get(key).is_some_and(|following| following.in_session));
@@ -383,6 +392,7 @@ impl Fetcher {
         let Some(following) = inner.following.get_mut(&key).filter(|f| f.leader_epoch == leader_epoch) else {
             return;
         };
+
         following.mode = mode;
         match outcome {
             Ok(Outcome::Idle) => following.failures = 0,
@@ -413,6 +423,7 @@ impl Fetcher {
                 if following.failures.is_multiple_of(WARN_EVERY) {
                     tracing::warn!(%topic, partition = index, leader = self.leader, %error, "failed to apply a fetch response; retrying");
                 }
+
                 // Part of the response may have been appended.
                 if let Ok(end) = following.partition.follower_end() {
                     following.offset = end.offset;

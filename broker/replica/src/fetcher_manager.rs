@@ -68,11 +68,13 @@ impl FetcherManager {
         if leader < 0 || leader == self.shared.node_id {
             return self.stop(&key);
         }
+
         let id = self.fetcher_id(&key);
         let next = Assignment { leader, id, leader_epoch };
         if self.table.lock().assigned.get(&key) == Some(&next) {
             return;
         }
+
         self.stop(&key);
         let (end, mode) = match starting_point(partition) {
             Ok(Some(start)) => start,
@@ -82,11 +84,13 @@ impl FetcherManager {
                 return;
             }
         };
+
         let mut table = self.table.lock();
         let before = table.fetchers.len();
         let new = || Arc::new(Fetcher::new(leader, id as usize, self.shared.clone()));
         let fetcher = table.fetchers.entry(next.fetcher()).or_insert_with(new).clone();
         table.assigned.insert(key, next);
+
         let added = table.fetchers.len() > before;
         drop(table);
         fetcher.assign(partition.clone(), leader_epoch, end, mode);

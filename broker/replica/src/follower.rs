@@ -77,6 +77,7 @@ impl Partition {
         self.check_following(&state, leader_epoch)?;
         let mut end = FollowerEnd { offset: self.log().end(), epoch: -1, bytes: 0 };
         let mut stopped = None;
+
         // Before the batches, so that one journal group has both.
         self.log().journal_high_watermark(data.high_watermark);
         if !data.records.is_empty() {
@@ -91,9 +92,11 @@ impl Partition {
             }
             end = FollowerEnd { offset: appended.end, epoch: appended.epoch, bytes: appended.bytes };
             stopped = appended.stopped;
+
             // Also forgets the transactions that have become stable.
             self.last_stable_offset();
         }
+
         self.progress().follow_high_watermark(data.high_watermark, end.offset);
         // Never beyond the log end offset: `truncate_fully_and_start_at` handles that case.
         if data.log_start > self.log_start_offset() && data.log_start <= end.offset {

@@ -265,6 +265,7 @@ impl Progress {
         let mut completions = Completions::default();
         let mut state = self.state.lock();
         change(&mut state);
+
         let queues = state.queues.take().unwrap_or_default();
         drop(state);
         for (_, wait) in queues.written.into_iter().chain(queues.committed).chain(queues.delete_records) {
@@ -294,11 +295,13 @@ impl Progress {
         if let Some(tracker) = &state.tracker {
             tracker.notify_behind(end);
         }
+
         if end <= self.high_watermark() {
             // The committer thread has already committed this append.
             self.credit(state, bytes);
             return;
         }
+
         let uncommitted = &mut state.queues().uncommitted;
         if uncommitted.len() < MAX_UNCOMMITTED {
             uncommitted.push_back((end, bytes));
@@ -401,12 +404,14 @@ impl Progress {
         let State { tracker: Some(tracker), queues, .. } = &mut *state else {
             return false;
         };
+
         let has_change = update(tracker, log);
         if let Some(queues) = queues
             && !queues.delete_records.is_empty()
         {
             Queues::complete_up_to(&mut queues.delete_records, tracker.lowest_log_start(cx.brokers), &mut completions);
         }
+
         self.advance(&mut state, &mut completions);
         drop(state);
         completions.run();
@@ -456,10 +461,12 @@ impl Progress {
         if bytes == 0 {
             return;
         }
+
         self.readable.fetch_add(bytes, Ordering::AcqRel);
         let Some(queues) = &mut state.queues else {
             return;
         };
+
         queues.watchers.retain(|watcher| {
             let Some(watcher) = watcher.upgrade() else {
                 return false;
@@ -476,12 +483,14 @@ impl Progress {
             drop(state);
             return waiter.fire();
         }
+
         let queues = state.queues();
         if queues.watchers.len() >= queues.sweep_at {
             queues.watchers.retain(|w| w.strong_count() > 0);
             queues.sweep_at = queues.watchers.len() * 2 + 4;
         }
         queues.watchers.push(Arc::downgrade(waiter));
+
         let missed = self.readable().saturating_sub(seen);
         drop(state);
         if missed > 0 {
@@ -507,12 +516,14 @@ impl Progress {
         if end <= reached {
             return Ok(None);
         }
+
         if state.failure.is_some() {
             return Err(CommitError::Storage);
         }
         if state.role == Role::Idle {
             return Err(CommitError::NotLeader);
         }
+
         let queue = match level {
             AckLevel::Written | AckLevel::Stored => &mut state.queues().written,
             AckLevel::Committed => &mut state.queues().committed,
@@ -532,6 +543,7 @@ impl Progress {
         if state.tracker.as_ref().is_none_or(|tracker| tracker.lowest_log_start(brokers) >= start) {
             return Ok(None);
         }
+
         let queue = &mut state.queues().delete_records;
         // Waits that timed out do not remove themselves.
         queue.retain(|(_, wait)| Arc::strong_count(wait) > 1);

@@ -75,6 +75,7 @@ impl ReplicaManager {
             let bytes = partition.size_bytes();
             reports[at].replicas.push(replica_report(&partition, bytes, offset_lag, false));
         }
+
         for copy in self.moves().running.lock().values() {
             let end = copy.end.load(Ordering::Acquire);
             let Some(at) = at(&copy.dir).filter(|_| end >= 0) else {
@@ -83,6 +84,7 @@ impl ReplicaManager {
             let offset_lag = (copy.partition.log_end_offset() - end).max(0);
             reports[at].replicas.push(replica_report(&copy.partition, 0, offset_lag, true));
         }
+
         reports
     }
 
@@ -102,6 +104,7 @@ impl ReplicaManager {
             cancelled: AtomicBool::new(false),
             end: AtomicI64::new(-1),
         });
+
         {
             let mut running = self.moves().running.lock();
             if let Some(earlier) = running.get(&partition.key()) {
@@ -111,11 +114,13 @@ impl ReplicaManager {
                 earlier.cancelled.store(true, Ordering::Release);
                 running.remove(&partition.key());
             }
+
             if Arc::ptr_eq(&partition.log_dir(), &dir) {
                 return Ok(());
             }
             running.insert(partition.key(), next.clone());
         }
+
         let manager = self.clone();
         tokio::spawn(async move {
             let permit = manager.moves().permits.clone().acquire_owned().await;
@@ -126,6 +131,7 @@ impl ReplicaManager {
             // The thread has already logged any panic.
             let _ = worker.await;
         });
+
         Ok(())
     }
 
@@ -143,6 +149,7 @@ impl ReplicaManager {
                 tracing::warn!(%topic, partition, %error, "failed to start moving a replica out of its drained directory");
             }
         }
+
         all_fit
     }
 
@@ -156,11 +163,13 @@ impl ReplicaManager {
             let Ok(usage) = dir.usage() else { continue };
             targets.push((usage.free.saturating_sub(usage.total / 100 * DRAIN_RESERVE_PERCENT + incoming), dir));
         }
+
         // A failed replica stays, because its copy would appear healthy.
         let must_move =
             |p: &Arc<Partition>| p.log_dir().is_drained() && p.failure().is_none() && !running.contains_key(&p.key());
         let mut moves = Vec::new();
         let limit = MAX_DRAIN_MOVES.saturating_sub(running.len());
+
         for partition in self.partitions().into_iter().filter(must_move).take(limit) {
             let bytes = partition.size_bytes();
             let Some((free, dir)) = targets.iter_mut().max_by_key(|(free, _)| *free) else { return (moves, false) };
@@ -171,6 +180,7 @@ impl ReplicaManager {
             *free -= bytes;
             moves.push((partition, dir.clone()));
         }
+
         (moves, true)
     }
 
@@ -186,6 +196,7 @@ impl ReplicaManager {
                 copied => break copied,
             }
         };
+
         match copied {
             Ok(true) => tracing::info!(%topic, partition, %dir, "moved to another log directory"),
             Ok(false) => {
@@ -198,6 +209,7 @@ impl ReplicaManager {
                 tracing::error!(%topic, partition, %dir, %error, "the move to another log directory failed")
             }
         }
+
         let mut running = self.moves().running.lock();
         if running.get(&job.partition.key()).is_some_and(|current| Arc::ptr_eq(current, job)) {
             running.remove(&job.partition.key());

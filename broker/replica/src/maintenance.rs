@@ -47,6 +47,7 @@ impl ReplicaManager {
                 // A new log start offset would make the backup repeat its snapshots. The next check continues.
                 break;
             }
+
             let log = partition.log();
             let high_watermark = partition.high_watermark();
             let applied = if partition.is_leader() {
@@ -54,6 +55,7 @@ impl ReplicaManager {
             } else {
                 log.note_append_times(high_watermark, now_ms).map(|()| None)
             };
+
             match applied {
                 Ok(Some(log_start)) => {
                     shortened += 1;
@@ -69,6 +71,7 @@ impl ReplicaManager {
                 }
             }
         }
+
         if shortened > 0 {
             tracing::info!(partitions = shortened, "retention removed old records");
         }
@@ -107,16 +110,19 @@ impl ReplicaManager {
             let Ok(rows) = dir.rows() else { continue };
             // A truncation on a stalled disk must not delay other directories, so this never waits.
             let Some(_no_truncation) = dir.checkpointing().try_lock() else { continue };
+
             let mut batch = KvBatch::default();
             for partition in self.partitions().iter().filter(|p| Arc::ptr_eq(&p.log_dir(), dir)) {
                 checkpointed += usize::from(partition.checkpoint_high_watermark(dir, &mut batch));
             }
+
             if !batch.is_empty()
                 && let Err(error) = rows.write(batch, false)
             {
                 tracing::warn!(dir = %dir.path().display(), %error, "failed to checkpoint high watermarks");
             }
         }
+
         checkpointed
     }
 
@@ -133,6 +139,7 @@ impl ReplicaManager {
                 }
             }
         };
+
         let retention = async {
             loop {
                 let manager = self.clone();
@@ -141,6 +148,7 @@ impl ReplicaManager {
                 sleep_ms(options().retention_check_interval_ms).await;
             }
         };
+
         let expiry = async {
             loop {
                 let manager = self.clone();
@@ -150,6 +158,7 @@ impl ReplicaManager {
                 sleep_ms(options().producer_expiry_check_interval_ms).await;
             }
         };
+
         let checkpoints = async {
             loop {
                 sleep_ms(self.replication().checkpoint_interval_ms).await;
@@ -157,6 +166,7 @@ impl ReplicaManager {
                 run_blocking(move || manager.checkpoint_high_watermarks()).await;
             }
         };
+
         let delayed = async {
             sleep_ms(options().initial_delay_ms).await;
             futures::join!(retention, expiry);

@@ -226,6 +226,7 @@ impl ReplicaManager {
                 store.allow_write_once();
             }
         }
+
         let empty = Arc::new(Image::default());
         let first = applied.is_none();
         let before = applied.clone().unwrap_or(empty);
@@ -233,6 +234,7 @@ impl ReplicaManager {
         for id in &changes.removed {
             self.remove_topic(id);
         }
+
         let created = changes.created.iter();
         let changed = changes.changed.iter().map(|(_, now)| now);
         let topics: Vec<&Arc<TopicImage>> = created.chain(changed).collect();
@@ -243,6 +245,7 @@ impl ReplicaManager {
         for topic in &topics {
             self.remove_reassigned(topic);
         }
+
         let opened = self.open_missing(&topics, first, image.index, configs);
         self.pause_new_partitions();
         // A new min.insync.replicas must take effect together with the ISR of the same image, never with an older one.
@@ -252,6 +255,7 @@ impl ReplicaManager {
             let is_new = |index| was(index) != topic.partition(index) || opened.contains(&(topic.id, index));
             self.apply_partition_states(topic, is_new);
         }
+
         for partition in reconfigured.iter() {
             partition.reconfigured();
         }
@@ -279,6 +283,7 @@ impl ReplicaManager {
             }
             removed
         };
+
         for (index, replica) in removed.into_iter().flat_map(|r| r.partitions) {
             self.drop_replica(id, index, &replica);
         }
@@ -333,6 +338,7 @@ impl ReplicaManager {
                 }
             }
         }
+
         let slots = self.logs().get_or_create(&requests, index);
         let mut config: Option<(TopicId, Arc<TopicConfig>)> = None;
         for ((request, topic), slot) in requests.iter().zip(request_topics).zip(slots) {
@@ -340,6 +346,7 @@ impl ReplicaManager {
                 Some((id, config)) if *id == topic.id => config.clone(),
                 _ => config.insert((topic.id, configs(&topic.name))).1.clone(),
             };
+
             let replica = match slot.and_then(|slot| self.open(topic, request.key.1, &slot, config)) {
                 Ok(partition) => Replica::Online(partition),
                 Err(error) => {
@@ -349,6 +356,7 @@ impl ReplicaManager {
             };
             self.table.write().insert(topic, request.key.1, replica);
         }
+
         let mut table = self.table.write();
         for topic in topics {
             table.topic(topic);
@@ -368,11 +376,13 @@ impl ReplicaManager {
         let log = Arc::new(self.logs().open_log(slot, config, observer.clone())?);
         let bounds = log.bounds();
         progress.durable(bounds.durable_end);
+
         let replicas = topic.partition(index).map_or(0, |partition| partition.replicas.len());
         let checkpoint = if replicas > 1 { log.checkpointed_high_watermark()? } else { None };
         progress.restore_high_watermark(
             checkpoint.unwrap_or(0).clamp(bounds.log_start, bounds.durable_end.max(bounds.log_start)),
         );
+
         let open = OpenLog { log, progress, observer, shared: self.shared.clone() };
         let hosted = self.table.write().topic(topic).topic.clone();
         Ok(Arc::new(Partition::new(hosted, topic.id, index, open)))
@@ -452,6 +462,7 @@ impl ReplicaManager {
             }
             return changed;
         }
+
         for resource in diff::configs(was, is).filter(|resource| resource.kind == ResourceKind::Topic) {
             if let Some(replicas) = table.names.get(resource.name.as_str()).and_then(|id| table.ids.get(id)) {
                 replicas.configure(configs, &mut changed);

@@ -358,6 +358,7 @@ impl Partition {
         if let Some(error) = self.progress.failure() {
             return Err(millrace_log::AppendError::Storage(error).into());
         }
+
         if cx.acks == -1 {
             let in_sync = state.isr.len();
             let needed = self.effective_min_isr(state.replicas.len());
@@ -365,12 +366,14 @@ impl Partition {
                 return Err(AppendError::NotEnoughReplicas { in_sync, needed });
             }
         }
+
         let level = if cx.acks == -1 { AckLevel::Committed } else { AckLevel::Written };
         let AppendCx { origin, api_version, now_ms, after_gap, .. } = cx;
         let cx = LeaderAppend { origin, api_version, now_ms, leader_epoch: state.leader_epoch, after_gap };
         if state.replicas.len() > 1 {
             self.log.journal_high_watermark(self.high_watermark());
         }
+
         let appended = self.log.append_as_leader(records, cx)?;
         if appended.bytes > 0 {
             self.request_confirmation();
@@ -380,6 +383,7 @@ impl Partition {
             // Also forgets the transactions that have become stable, in case nobody reads this partition.
             self.last_stable_offset();
         }
+
         let wait = self.progress.accepted(appended.last_offset + 1, appended.bytes as u64, level);
         Ok(Accepted { appended, ack: Acknowledgement { wait } })
     }
@@ -488,6 +492,7 @@ impl Partition {
         {
             return false;
         }
+
         let checkpointed = self.log.checkpoint_high_watermark(dir, out, high_watermark);
         if !checkpointed {
             // The log has just moved to another directory.

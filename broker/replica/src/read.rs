@@ -144,6 +144,7 @@ impl Partition {
                 Err(error) => break Err(error),
             }
         };
+
         self.redirect_to_leader(spec.reader, found.and_then(|data| self.with_aborted(&spec, data)))
     }
 
@@ -212,6 +213,7 @@ impl Partition {
         let seen = self.progress().readable();
         let high_watermark = self.high_watermark();
         let Some(last_stable_offset) = self.log().last_stable_offset(high_watermark) else { return Ok(ReadStep::Load) };
+
         let mut data = FetchData {
             high_watermark,
             last_stable_offset,
@@ -219,6 +221,7 @@ impl Partition {
             seen,
             ..FetchData::default()
         };
+
         if spec.last_fetched_epoch >= 0 {
             match self.divergence(&spec)? {
                 None => return Ok(ReadStep::Load),
@@ -229,6 +232,7 @@ impl Partition {
                 Some(Divergence::None) => {}
             }
         }
+
         if let Reader::Replica { log_start, .. } = spec.reader
             && spec.last_fetched_epoch < 0
             && log_start > data.log_start_offset
@@ -238,6 +242,7 @@ impl Partition {
             data.diverging = Some(EpochEnd { end: data.log_start_offset, ..EpochEnd::UNKNOWN });
             return Ok(ReadStep::Done(data));
         }
+
         let until = match (spec.reader, spec.isolation) {
             (Reader::Replica { .. }, _) => {
                 self.record_follower_fetch(&spec)?;
@@ -251,12 +256,14 @@ impl Partition {
             (_, Isolation::ReadCommitted) => data.last_stable_offset,
             (_, Isolation::LogEnd) => i64::MAX,
         };
+
         // The reader is caught up, which is the common case, or is a follower that must get no records now.
         let no_records_wanted =
             matches!(spec.reader, Reader::Replica { .. }) && spec.max_bytes == 0 && !spec.at_least_one;
         if spec.offset == until || no_records_wanted {
             return Ok(ReadStep::Done(data));
         }
+
         let max_bytes = spec.max_bytes;
         let at_least_one = spec.at_least_one;
         let read = ReadSpec { from: spec.offset, until, max_bytes, at_least_one, copy: false };
@@ -275,6 +282,7 @@ impl Partition {
         let Reader::Replica { id, broker_epoch, log_start, now_ms, subscriber } = spec.reader else {
             return Ok(());
         };
+
         self.log().check_offset(spec.offset)?;
         let shared = self.shared();
         let brokers = shared.brokers();
@@ -322,6 +330,7 @@ impl Partition {
             Ok(log.end_offset_for_epoch(epoch)?)
         })
         .await?;
+
         // A replica that has just lost leadership may no longer know its last epoch, which the client would take for
         // data loss.
         if current < 0 || self.led_epoch() != current {
@@ -340,6 +349,7 @@ impl Partition {
             let log = self.log().clone();
             run_blocking(move || Ok(log.load()?)).await?;
         }
+
         let limit = match query.isolation {
             Isolation::ReadUncommitted => self.high_watermark(),
             Isolation::ReadCommitted => self.last_stable_offset(),
@@ -347,6 +357,7 @@ impl Partition {
         };
         let behind = query.isolation != Isolation::LogEnd && self.epoch_start() > self.high_watermark();
         let log = self.log().clone();
+
         let found = match query.spec {
             OffsetSpec::Latest if behind => return Err(ReadError::OffsetNotAvailable),
             OffsetSpec::Latest => {
@@ -358,6 +369,7 @@ impl Partition {
             OffsetSpec::MaxTimestamp => run_blocking(move || Ok(log.max_timestamp()?)).await?,
             OffsetSpec::Timestamp(target) => run_blocking(move || Ok(log.offset_for_timestamp(target)?)).await?,
         };
+
         match found {
             Some(TimestampOffset { timestamp, offset, leader_epoch }) if offset < limit => {
                 Ok(Some(ListedOffset { timestamp, offset, leader_epoch }))
@@ -400,12 +412,14 @@ impl Partition {
         if !self.is_leader() {
             return Err(DeleteRecordsError::NotLeader);
         }
+
         let log = self.log().clone();
         let high_watermark = self.high_watermark();
         let to = if offset == -1 { high_watermark } else { offset };
         if to < 0 || to > high_watermark {
             return Err(DeleteRecordsError::OutOfRange { offset, high_watermark });
         }
+
         let moved = run_blocking(move || {
             log.set_log_start(to)?;
             Ok(log.log_start())

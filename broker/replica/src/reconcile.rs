@@ -23,6 +23,7 @@ pub(crate) fn remove_deleted_logs(logs: &LogManager, image: &Image, node: NodeId
             }
         }
     }
+
     unknown
 }
 
@@ -42,6 +43,7 @@ fn truncate_in(dir: &Arc<LogDir>, logs: &LogManager, image: &Image, node: NodeId
     if gaps.is_empty() {
         return Ok(());
     }
+
     let mut done = KvBatch::default();
     for (key, slot) in logs.slots().into_iter().filter(|(_, slot)| Arc::ptr_eq(&slot.dir, dir)) {
         let (Some(gap), Some(known)) = (gaps.get(&slot.plog), image.partition_by_id(key)) else { continue };
@@ -51,5 +53,6 @@ fn truncate_in(dir: &Arc<LogDir>, logs: &LogManager, image: &Image, node: NodeId
             rows::delete_first_gap(&mut done, slot.plog);
         }
     }
+
     if done.is_empty() { Ok(()) } else { kv.write(done, true) }
 }

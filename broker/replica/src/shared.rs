@@ -185,6 +185,7 @@ impl IsrQueue {
             };
             taken.push(key);
         }
+
         if !keys.is_empty() {
             self.non_empty.notify_one();
         }

@@ -41,6 +41,7 @@ impl LogRateLimit {
                 None
             }
         };
+
         self.state.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
     }
 }

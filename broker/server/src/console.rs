@@ -45,6 +45,7 @@ pub fn open(broker: &Arc<Broker>, server: &Arc<Server<Dispatcher>>, video: Optio
     let advertised = image.broker(broker.node_id).into_iter().flat_map(|own| own.endpoints.iter());
     let advertised = advertised.map(|endpoint| endpoint.host.to_ascii_lowercase());
     let is_anonymous = matches!(authentication, Authentication::Loopback);
+
     // Kafka clients cannot read video, so an open Kafka listener does not imply that video is public.
     let video = match video {
         None => Err("This broker serves no video, because aws.listeners is empty."),
@@ -53,6 +54,7 @@ pub fn open(broker: &Arc<Broker>, server: &Arc<Server<Dispatcher>>, video: Optio
         }
         Some(video) => Ok(video),
     };
+
     let options = Options {
         node_id: broker.node_id,
         path: config.console.path.clone(),
@@ -60,6 +62,7 @@ pub fn open(broker: &Arc<Broker>, server: &Arc<Server<Dispatcher>>, video: Optio
         hosts: advertised.chain(config.console.allowed_hosts.iter().cloned()).collect(),
         authentication,
     };
+
     let listener = listener.name.as_str().into();
     let host = LocalHost { broker: broker.clone(), server: server.clone(), video, listener, is_anonymous };
     Some(Console::new(options, Box::new(host)))
@@ -71,6 +74,7 @@ fn choose_listener<'a>(broker: &Broker, config: &'a BrokerConfig) -> Option<(&'a
         broker.tls.get(&listener.name).is_some_and(|tls| tls.context().node_auth() != NodeAuth::NotRequested)
     };
     let with_sasl = || config.listeners.iter().filter(|listener| listener.protocol.has_sasl());
+
     let listener = match &config.console.listener {
         Some(name) => config.listeners.iter().find(|listener| listener.name == *name),
         None => with_sasl()
@@ -78,6 +82,7 @@ fn choose_listener<'a>(broker: &Broker, config: &'a BrokerConfig) -> Option<(&'a
             .or_else(|| config.listeners.iter().find(wants_certificate))
             .or(config.listeners.first()),
     }?;
+
     let authentication = match config.sasl.listeners.get(&listener.name) {
         // Only the operator may decide that a password is enough where Kafka clients also need a certificate.
         Some(_) if wants_certificate(&listener) && config.console.listener.is_none() => Authentication::Unavailable,
@@ -93,6 +98,7 @@ fn choose_listener<'a>(broker: &Broker, config: &'a BrokerConfig) -> Option<(&'a
         None if listener.protocol.has_sasl() || wants_certificate(&listener) => Authentication::Unavailable,
         None => Authentication::Loopback,
     };
+
     Some((listener, authentication))
 }
 
@@ -212,6 +218,7 @@ impl UserConnector {
         let (Some(tls), Some(settings)) = (broker.tls.get(listener), config.tls.get(&**listener)) else {
             return Ok(stream);
         };
+
         let mut tls =
             tls.context().client().cloned().map_or_else(|| client_config(settings), Ok).map_err(io::Error::other)?;
         if *is_anonymous {
@@ -219,6 +226,7 @@ impl UserConnector {
             tls.client_auth_cert_resolver = Arc::new(NoCertificate);
             tls.resumption = Resumption::disabled();
         }
+
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         Ok(Box::new(millrace_client::tls::secure(&tls, host, stream).await.map_err(io::Error::other)?))
     }

@@ -55,8 +55,10 @@ pub fn build(
                 }
             }
         }
+
         end = last + 1;
     }
+
     let covered = pending
         .iter()
         .take_while(|letters| letters.first < end)
@@ -80,12 +82,14 @@ fn append(out: &mut BatchBuilder, source: &Source, letter: Letter<'_>, max_bytes
     if !out.is_empty() && out.len() + fixed_bytes + record.map_or(0, size) > max_bytes {
         return false;
     }
+
     // Kafka's texts, which consumers of the topic compare.
     let message =
         if was_rejected { "Offset rejected by client." } else { "Offset delivery count exceeded the threshold." };
     let partition = source.partition.to_string();
     let offset = offset.to_string();
     let count = delivery_count.to_string();
+
     let headers = [
         ("__dlq.errors.topic", Some(&*source.topic)),
         ("__dlq.errors.partition", Some(&partition)),
@@ -94,6 +98,7 @@ fn append(out: &mut BatchBuilder, source: &Source, letter: Letter<'_>, max_bytes
         ("__dlq.errors.delivery.count", Some(&count)),
         ("__dlq.errors.message", Some(message)),
     ];
+
     let (key, value) = record.map_or((None, None), |record| (record.key.as_deref(), record.value.as_deref()));
     out.append_with_headers(now_ms, key, value, &headers);
     true

@@ -35,6 +35,7 @@ pub fn log_batches(batches: &[Bytes], mut aborted: Vec<AbortedTxn>) -> Option<Ve
             is_aborted: in_aborted_txn && view.is_transactional() && !view.is_control(),
         }
     };
+
     batches.iter().map(|bytes| BatchView::new(bytes).map(describe)).collect()
 }
 

@@ -44,6 +44,7 @@ impl<V: Copy + PartialEq> RangeMap<V> {
             if first > last {
                 return None;
             }
+
             let piece = match rest.first() {
                 Some(span) if span.first <= first => {
                     rest = &rest[1..];
@@ -52,6 +53,7 @@ impl<V: Copy + PartialEq> RangeMap<V> {
                 Some(span) => Span { first, last: last.min(span.first - 1), value: None },
                 None => Span { first, last, value: None },
             };
+
             first = piece.last + 1;
             Some(piece)
         })
@@ -62,6 +64,7 @@ impl<V: Copy + PartialEq> RangeMap<V> {
         if edits.is_empty() {
             return;
         }
+
         let mut merged = RangeMap(Vec::with_capacity(self.0.len() + edits.len() + 1));
         let mut from = 0;
         for edit in edits {
@@ -70,6 +73,7 @@ impl<V: Copy + PartialEq> RangeMap<V> {
             merged.push(*edit);
             from = edit.last + 1;
         }
+
         merged.copy(self, from, MAX_OFFSET);
         *self = merged;
     }

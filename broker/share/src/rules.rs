@@ -49,10 +49,12 @@ impl Rules {
         let Some(own) = image.config(&ConfigResource { kind: ResourceKind::Group, name: group.to_owned() }) else {
             return self;
         };
+
         let text = |name: &str| own.get(name).map(|value| value.trim());
         let number = |name: &str| text(name)?.parse::<i32>().ok();
         let flag = |name: &str| parse_bool(text(name)?);
         let count_limit = number("share.delivery.count.limit").and_then(|limit| limit.try_into().ok());
+
         Rules {
             lock_duration_ms: number("share.record.lock.duration.ms").unwrap_or(self.lock_duration_ms),
             delivery_count_limit: count_limit.unwrap_or(self.delivery_count_limit),

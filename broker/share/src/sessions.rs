@@ -108,6 +108,7 @@ impl<C> Sessions<C> {
         if epoch != FINAL_EPOCH && epoch != session.next_epoch {
             return Err(ErrorCode::InvalidShareSessionEpoch);
         }
+
         let before = session.view.clone();
         if !forgotten.is_empty() || added.iter().any(|partition| before.partitions.binary_search(partition).is_err()) {
             let mut partitions = std::collections::BTreeSet::from_iter(before.partitions.iter().chain(added));
@@ -119,6 +120,7 @@ impl<C> Sessions<C> {
             }
             session.view.partitions = partitions.into_iter().copied().collect();
         }
+
         session.next_epoch = session.next_epoch.checked_add(1).unwrap_or(1);
         Ok([before, session.view.clone()])
     }

@@ -78,6 +78,7 @@ pub(crate) fn extents_of(metas: impl Iterator<Item = BatchMeta>) -> Vec<Extent> 
             }
         }
     }
+
     out
 }
 

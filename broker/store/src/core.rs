@@ -76,6 +76,7 @@ impl Core {
         if !self.status.fail(error.clone()) {
             return;
         }
+
         self.queue.fail(&error);
         let logs: Vec<_> = self.logs.read().values().cloned().collect();
         for log in logs {

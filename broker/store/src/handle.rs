@@ -49,6 +49,7 @@ impl Handle {
         // A batch larger than a segment also needs space for its own segment file.
         let own_segment = if self.core.pool.files.fits(need) { 0 } else { need };
         let full = self.core.status.is_full();
+
         if full || !self.core.pool.files.has_space(len + own_segment) {
             self.core.status.check()?;
             if !full {
@@ -58,14 +59,17 @@ impl Handle {
                 return Err(self.core.full(len + own_segment));
             }
         }
+
         if own_segment > 0 {
             self.core.status.check()?;
             self.core.pool.reserve(own_segment)?;
         }
+
         let mut state = self.writable()?;
         if batch.base_offset < state.end || batch.last_offset < batch.base_offset {
             return Err(batch_rules::misplaced(self.log.id, &batch, state.end));
         }
+
         // Queued under the state lock, so that the journal records a log's changes in the order they were applied.
         let seq = state.next_seq;
         self.queue(Op::Append { log: self.log.clone(), seq, batch: batch.clone() })?;
@@ -80,6 +84,7 @@ impl Handle {
         let mut budget = ReadBudget::new(spec);
         let mut chunk = ReadChunk::default();
         let mut from = spec.from;
+
         loop {
             let stored_end = {
                 let state = self.state()?;
@@ -90,6 +95,7 @@ impl Handle {
                 }
                 state.stored_end
             };
+
             let range = (from, stored_end.min(spec.until));
             let mut stored = || read::read(&engine, self.log.id, range, &mut budget, &mut chunk);
             match if spec.copy { page_cache::uncached(stored) } else { stored() }? {
@@ -122,6 +128,7 @@ impl Handle {
                 }
                 state.stored_end
             };
+
             let mut more = true;
             index::extents(&engine, self.log.id, from, &mut |_, row| {
                 let wanted = row.batches.iter().filter(|b| b.last_offset >= from && b.last_offset < stored_end);
@@ -164,6 +171,7 @@ impl Plog for Handle {
             if to >= end {
                 return Ok(());
             }
+
             let mut first_removed = None;
             if to < stored_end {
                 index::extents(&engine, self.log.id, to, &mut |_, row| {
@@ -171,22 +179,26 @@ impl Plog for Handle {
                     Ok(false)
                 })?;
             }
+
             let mut state = self.writable()?;
             if state.stored_end != stored_end {
                 // The first batch to remove may have been ingested meanwhile.
                 continue;
             }
+
             let in_tail = state.tail.get(state.position(to)).map(|e| e.batch.base_offset);
             let first_removed = first_removed.or(in_tail);
             let end = batch_rules::end_after_truncation(to, first_removed, state.end, state.log_start);
             self.queue(Op::Truncate { log: self.log.clone(), to, end })?;
             self.queue(Op::Barrier(done))?;
+
             let before = state.tail_bytes;
             state.truncate(to, end);
             self.core.stats.tail.fetch_sub(before.saturating_sub(state.tail_bytes), Ordering::Relaxed);
             self.core.truncating.lock().insert(self.log.id, Truncation { end, stored: stored_end });
             break;
         }
+
         durable.recv().map_err(|_| StoreError::Closed)??;
         pending::apply_pending(&self.core, &engine, &mut self.core.catalogue())
     }
@@ -204,10 +216,12 @@ impl Plog for Handle {
             // From now on, ingestion counts bytes from the new start offset.
             (state.counted_from, offset.min(state.stored_end))
         };
+
         let gone = stored_bytes(&*self.core.engine()?, self.log.id, from, to)?;
         let mut state = self.log.state.lock();
         state.stored_bytes = state.stored_bytes.saturating_sub(gone);
         state.counted_from = offset;
+
         // The extent rows had to stay until they were counted. A log without any must not be marked: it may reuse the
         // id of a log whose deletion is not durable yet, and must not touch that log's rows.
         if state.stored_end > state.trimmed_to {
@@ -311,6 +325,7 @@ impl Plog for Handle {
             (state.log_start, state.stored_end, batch_rules::extents_of(live))
         };
         let mut from = from.max(log_start);
+
         if from < stored_end && limit > 0 {
             index::extents(&engine, self.log.id, from, &mut |_, mut row| {
                 row.batches.retain(|b| b.last_offset >= log_start && b.last_offset < stored_end);
@@ -324,8 +339,10 @@ impl Plog for Handle {
                 }
                 Ok(out.len() < limit)
             })?;
+
             from = from.max(out.last().map_or(stored_end, |e| e.last_offset + 1));
         }
+
         out.extend(tail.into_iter().filter(|e| e.last_offset >= from).take(limit - out.len()));
         Ok(out)
     }

@@ -71,15 +71,18 @@ impl RocksLogStore {
         if options.expect == Expect::Intact && !path.exists() {
             return Err(corrupt(&path, "the store was used before, but this directory is missing"));
         }
+
         let directory = directory::claim(&path)?;
         let clean = directory.clean;
         options.adjust(options.io.space(&path).map_or(0, |(total, _)| total));
+
         let Inspection { ledger, mut catalogue, journal } = inspect(&path, &options)?;
         directory::prepare(&path)?;
         let ledger = SyncLedger::start(&path.join("db"), &path.join(DB_MARK), &ledger)?;
         let (engine, families) = Engine::open(&path.join("db"), Access::Write(ledger))?;
         let engine = Arc::new(engine);
         restore::reconcile_buckets(&engine, &mut catalogue, &families)?;
+
         let stats = Stats::default();
         let core = Arc::new(Core {
             logs: RwLock::new(restore::load_heads(&engine)?),
@@ -98,11 +101,13 @@ impl RocksLogStore {
             path,
             options,
         });
+
         let previous_run = journal.incarnation;
         let committer = restore::journal(&core, &engine, journal)?;
         let registration = RegistrationMark::open(&core.path, previous_run, committer.incarnation)?;
         // Appends can arrive before the ingester first measures the free space.
         core.refresh_available();
+
         let ingest_core = core.clone();
         let running = Running {
             committer: spawn(&core, "store-commit", move || committer.run())?,
@@ -164,15 +169,18 @@ impl RocksLogStore {
         let Some(running) = self.running.lock().take() else {
             return Ok(());
         };
+
         self.core.queue.stop(how);
         if how == Stop::Abandon {
             // The committer may be waiting for a segment.
             self.core.pool.stop();
         }
+
         let committed = running.committer.join();
         self.core.pool.stop();
         let ingested = running.ingester.join();
         self.core.pool.wait_preallocated();
+
         let healthy = !self.core.status.is_poisoned() && committed.is_ok() && ingested.is_ok();
         self.core.status.fail(StoreError::Closed);
         let result = if how == Stop::Drain && healthy {
@@ -182,6 +190,7 @@ impl RocksLogStore {
         } else {
             Ok(())
         };
+
         // Handles may outlive the store. They must keep neither the database nor the observers, which may own them.
         for (_, log) in self.core.logs.write().drain() {
             log.state.lock().observer = None;
@@ -270,6 +279,7 @@ impl LogStore for RocksLogStore {
         stats.sealed_segments = self.core.pool.sealed() as u64;
         stats.full = self.core.status.is_full();
         stats.buckets = catalogue.buckets.len() as u64;
+
         let bytes = catalogue.bytes();
         stats.bucket_bytes = bytes.total;
         stats.bucket_live_bytes = bytes.live;
@@ -328,9 +338,11 @@ impl StoreFiles for RocksLogStore {
         let path = self.core.path.join(SNAPSHOT_DIR);
         let failed = |error: &dyn std::fmt::Display| refused(&path, format!("failed to create a snapshot: {error}"));
         std::fs::create_dir(&path).map_err(|e| failed(&e))?;
+
         let snapshot = Snapshot(path.clone());
         directory::mark_snapshot(&self.core.path, &path).map_err(|e| failed(&e))?;
         self.registration.mark_snapshot(&path)?;
+
         // Data files and extent rows agree only between changes of the catalogue.
         let _catalogue = self.core.catalogue();
         Checkpoint::new(&engine.db).and_then(|db| db.create_checkpoint(path.join("db"))).map_err(|e| failed(&e))?;

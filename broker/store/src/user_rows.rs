@@ -31,6 +31,7 @@ impl<C: Deref<Target = Arc<Core>> + Send + Sync> Kv for Rows<C> {
         if self.0.options.io.space(&self.0.path).is_ok_and(|(_, free)| free < self.0.options.reserve_bytes / 2) {
             return Err(self.0.full(self.0.options.reserve_bytes));
         }
+
         let mut rows = WriteBatch::default();
         engine.add_ops(&mut rows, batch)?;
         let written = engine.write(rows, durable);

@@ -80,6 +80,7 @@ impl ProducerIds {
                 {
                     return Err(failure.clone());
                 }
+
                 if state.needs_prefetch() && !state.reserving {
                     state.reserving = true;
                     self.reserve();
@@ -88,6 +89,7 @@ impl ProducerIds {
                     return Ok(id);
                 }
             }
+
             changed.await;
             waited = true;
         }
@@ -108,6 +110,7 @@ impl ProducerIds {
                 }
                 Err(error) => state.failure = Some(error),
             }
+
             drop(state);
             inner.changed.notify_waiters();
         });

@@ -37,6 +37,7 @@ pub fn put_value(out: &mut Vec<u8>, txn: &Transaction) {
     out.put_i32(txn.timeout_ms);
     out.put_i8(txn.state as i8);
     put_uvarint(out, if txn.state == State::Empty { 0 } else { txn.partitions.len() as u32 + 1 });
+
     for (topic, indexes) in &txn.partitions {
         put_compact_string(out, topic);
         put_uvarint(out, indexes.len() as u32 + 1);
@@ -45,6 +46,7 @@ pub fn put_value(out: &mut Vec<u8>, txn: &Transaction) {
         }
         out.put_u8(0);
     }
+
     out.put_i64(txn.update_ms);
     out.put_i64(txn.start_ms);
     // Tag, size in bytes and value.
@@ -54,6 +56,7 @@ pub fn put_value(out: &mut Vec<u8>, txn: &Transaction) {
         (CLIENT_VERSION, 2, txn.epoch_per_txn.then_some(2)),
         (LAST_EPOCH, 2, (txn.last_epoch >= 0).then_some(txn.last_epoch.into())),
     ];
+
     let present = || tags.iter().filter_map(|(tag, size, value)| Some((*tag, *size, (*value)?)));
     put_uvarint(out, present().count() as u32);
     for (tag, size, value) in present() {
@@ -71,13 +74,16 @@ pub fn decode_value(bytes: Bytes) -> Result<Transaction, DecodeError> {
     };
     let mut txn = Transaction::new(reader.i64()?, 0, 0);
     (txn.producer.epoch, txn.timeout_ms) = (reader.i16()?, reader.i32()?);
+
     let state = reader.i8()?;
     let unknown = DecodeError::UnknownVersion { what: "transaction state", version: state.into() };
     txn.state = *State::ALL.get(state as usize).ok_or(unknown)?;
+
     let topics = match reader.array(flexible) {
         Err(DecodeError::UnexpectedNull) => 0,
         count => count?,
     };
+
     for _ in 0..topics {
         let topic = reader.string(flexible)?;
         let indexes = (0..reader.array(flexible)?).map(|_| reader.i32()).collect::<Result<_, _>>()?;
@@ -86,6 +92,7 @@ pub fn decode_value(bytes: Bytes) -> Result<Transaction, DecodeError> {
             reader.tagged(|_, _| Ok(()))?;
         }
     }
+
     (txn.update_ms, txn.start_ms) = (reader.i64()?, reader.i64()?);
     if flexible {
         reader.tagged(|tag, bytes| {
@@ -100,5 +107,6 @@ pub fn decode_value(bytes: Bytes) -> Result<Transaction, DecodeError> {
             Ok(())
         })?;
     }
+
     Ok(txn)
 }

@@ -124,12 +124,14 @@ impl Transaction {
         if expected.is_some_and(|old| old != self.producer) && !is_retry && self.next_id != expected.map(|old| old.id) {
             return Err(ErrorCode::ProducerFenced.into());
         }
+
         if self.state == State::Ongoing {
             if is_retry {
                 return Err(ErrorCode::ProducerFenced.into());
             }
             self.fence(expected.is_some());
         }
+
         if self.state.is_open() {
             return Err(ErrorCode::ConcurrentTransactions.into());
         }
@@ -137,11 +139,13 @@ impl Transaction {
         if is_retry && self.state == State::CompleteCommit {
             return Ok(self.producer);
         }
+
         if self.producer.epoch > LAST_CLIENT_EPOCH || (self.producer.epoch == LAST_CLIENT_EPOCH && !is_retry) {
             self.rotate(spare_id.ok_or(Refusal::NeedsProducerId)?);
         } else if !is_retry {
             self.bump();
         }
+
         if expected.is_none() {
             self.last_epoch = NO_EPOCH;
             self.previous_id = None;

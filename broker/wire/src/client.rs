@@ -175,9 +175,11 @@ impl Client {
         if received != correlation_id {
             return Err(ClientError::Protocol(format!("correlation id {received} instead of {correlation_id}")));
         }
+
         if response_header_version(api_key, version) >= 1 {
             reader.skip_tagged_fields().map_err(malformed)?;
         }
+
         let header = reader.position();
         body.advance(header);
         self.in_flight = self.in_flight.saturating_sub(1);

@@ -159,6 +159,7 @@ impl FetchTopic {
         } else {
             put_string(&mut out.fixed, &self.name);
         }
+
         put_count(&mut out.fixed, self.partitions.len(), flexible);
         for partition in self.partitions {
             partition.put(out, version);
@@ -202,6 +203,7 @@ fn put_aborted(buf: &mut BytesMut, aborted: Option<&[AbortedTransaction]>, flexi
         }
         return;
     };
+
     put_count(buf, aborted.len(), flexible);
     for transaction in aborted {
         buf.put_i64(transaction.producer_id);
@@ -222,6 +224,7 @@ fn put_partition_tags(buf: &mut BytesMut, diverging: Option<EpochEnd>, leader: O
         buf.put_i64(diverging.end_offset);
         buf.put_u8(0);
     }
+
     if let Some(leader) = leader {
         buf.put_slice(&[1, 9]);
         buf.put_i32(leader.id);
@@ -235,6 +238,7 @@ fn put_endpoints(buf: &mut BytesMut, endpoints: &[NodeEndpoint], version: i16) {
         buf.put_u8(0);
         return;
     }
+
     let mut field = BytesMut::new();
     put_count(&mut field, endpoints.len(), true);
     for endpoint in endpoints {
@@ -244,6 +248,7 @@ fn put_endpoints(buf: &mut BytesMut, endpoints: &[NodeEndpoint], version: i16) {
         put_nullable_compact_string(&mut field, endpoint.rack.as_deref());
         field.put_u8(0);
     }
+
     buf.put_slice(&[1, 0]);
     put_uvarint(buf, field.len() as u32);
     buf.put_slice(&field);

@@ -112,6 +112,7 @@ impl FollowerFetchRequest<'_> {
         put_topics(buf, self.partitions, |p| p.topic_id, FollowedPartition::put);
         put_topics(buf, self.forgotten, |p| p.0, |p, buf| buf.put_i32(p.1));
         put_compact_string(buf, "");
+
         // One tagged field, the replica state: tag 1, 13 bytes, ending with its own empty tagged field section.
         buf.put_slice(&[1, 1, 13]);
         buf.put_i32(self.replica_id);
@@ -205,12 +206,14 @@ fn decode(frame: Bytes) -> Result<(i32, FollowerFetchResponse), WireError> {
     let mut reader = Reader::new(&frame);
     let correlation_id = reader.i32()?;
     reader.skip_tagged_fields()?;
+
     let mut response = FollowerFetchResponse {
         throttle_ms: reader.i32()?,
         error: reader.i16()?,
         session_id: reader.i32()?,
         partitions: Vec::new(),
     };
+
     for _ in 0..reader.count(true, MIN_TOPIC_BYTES)?.unwrap_or(0) {
         let topic_id = reader.uuid()?;
         let count = reader.count(true, MIN_PARTITION_BYTES)?.unwrap_or(0);
@@ -220,6 +223,7 @@ fn decode(frame: Bytes) -> Result<(i32, FollowerFetchResponse), WireError> {
         }
         reader.skip_tagged_fields()?;
     }
+
     reader.skip_tagged_fields()?;
     Ok((correlation_id, response))
 }
@@ -234,10 +238,12 @@ fn partition(reader: &mut Reader<'_>, topic_id: [u8; 16], frame: &Bytes) -> Resu
         reader.take(ABORTED_BYTES)?;
         reader.skip_tagged_fields()?;
     }
+
     let _preferred_read_replica = reader.i32()?;
     let len = reader.count(true, 1)?.unwrap_or(0);
     let start = reader.position();
     reader.take(len)?;
+
     let records = if len == 0 { Bytes::new() } else { frame.slice(start..start + len) };
     let (diverging, current_leader) = partition_tags(reader)?;
     Ok(FetchedPartition {
@@ -265,11 +271,13 @@ fn partition_tags(reader: &mut Reader<'_>) -> Result<(Option<EpochEnd>, Option<L
             1 => leader = Some(Leader { id: field.i32()?, epoch: field.i32()? }),
             _ => continue,
         }
+
         field.skip_tagged_fields()?;
         if field.remaining() > 0 {
             return Err(WireError::TaggedFieldSize);
         }
     }
+
     Ok((diverging, leader))
 }
 

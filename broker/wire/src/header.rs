@@ -25,6 +25,7 @@ impl RequestHeader {
         let Some(version) = request_header_version(header.api_key, header.api_version) else {
             return Ok((header, reader.position()));
         };
+
         if version >= 1 {
             header.client_id = reader.nullable_string()?.map(str::to_owned);
         }

@@ -87,6 +87,7 @@ fn decode(mut body: BytesMut, version: i16) -> Result<(ProduceRequest, usize), W
     if flexible {
         reader.skip_tagged_fields()?;
     }
+
     let trailing = reader.remaining();
     let mut request = ProduceRequest { transactional_id, acks, timeout_ms, topics };
     split_records(&mut body, &mut request, spans);
@@ -106,6 +107,7 @@ fn topic(
         let name = string(reader, flexible)?.ok_or(WireError::NegativeLength)?;
         (name.to_owned(), [0; 16])
     };
+
     let mut partitions = Vec::new();
     for _ in 0..count(reader, flexible, 6, budget)? {
         let index = reader.i32()?;
@@ -115,6 +117,7 @@ fn topic(
         }
         partitions.push(ProducePartition { index, records: None });
     }
+
     if flexible {
         reader.skip_tagged_fields()?;
     }

@@ -115,6 +115,7 @@ impl<'a> Reader<'a> {
                 return Ok(value);
             }
         }
+
         Err(WireError::VarintTooLong)
     }
 

@@ -42,9 +42,11 @@ impl Writer {
                 self.value(&field.kind);
             }
         }
+
         if !self.flexible {
             return;
         }
+
         let mut tagged: Vec<(u32, BytesMut)> = Vec::new();
         for field in fields {
             if let Some(tag) = field.tag.filter(|_| field.in_version(self.version)) {
@@ -55,6 +57,7 @@ impl Writer {
                 tagged.push((tag, std::mem::replace(&mut self.out, outer)));
             }
         }
+
         if self.random(2) == 0 {
             tagged.push((99, BytesMut::from(&b"later"[..])));
         }

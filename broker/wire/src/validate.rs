@@ -80,6 +80,7 @@ impl Validator<'_> {
                 self.reader.take(size)?;
                 continue;
             };
+
             // `kafka-protocol` ignores the declared size of a known tagged field.
             let start = self.reader.position();
             self.value(&field.kind)?;
@@ -87,6 +88,7 @@ impl Validator<'_> {
                 return Err(WireError::TaggedFieldSize);
             }
         }
+
         Ok(())
     }
 

@@ -55,6 +55,7 @@ impl Segments {
             finish_size(&mut self.fixed, 0)?;
             return Ok(Frame::single(self.fixed.freeze()));
         }
+
         let following = self.done[1..].iter().map(Bytes::len).sum::<usize>() + self.fixed.len();
         let first = std::mem::take(&mut self.done[0]);
         // The first segment is uniquely owned, so this does not copy.

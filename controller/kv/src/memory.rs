@@ -60,6 +60,7 @@ impl Kv for MemoryKv {
         if from >= to {
             return Ok(());
         }
+
         // Copied out, so that `visit` may call the store.
         let range = (Bound::Included(from), Bound::Excluded(to));
         let rows: Vec<_> =
@@ -77,6 +78,7 @@ impl Kv for MemoryKv {
         if inner.failing {
             return Err(StoreError::Poisoned { path: "memory".into(), what: "injected write failure".into() });
         }
+
         apply(&mut inner.live, batch.clone());
         inner.unsynced.push(batch);
         if durable {

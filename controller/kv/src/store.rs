@@ -82,10 +82,12 @@ fn inspect(path: &Path) -> Result<LedgerState, StoreError> {
     if let Some(loss) = state.loss() {
         return Err(corrupt(path, loss));
     }
+
     let found = stored.as_ref().map_or(0, Db::latest_sequence_number);
     if let Some(last) = closed.filter(|last| found < *last) {
         return Err(corrupt(path, format!("RocksDB has only {found} of {last} writes: a file is damaged or missing")));
     }
+
     if let Some(db) = stored {
         scan_rows(db.raw_iterator(), &[], &mut |_, _| Ok(true), |e| read_failed(path, e))?;
     }
@@ -119,6 +121,7 @@ impl Kv for KvStore {
         if free < KV_RESERVE {
             return Err(StoreError::Full { path: self.path.display().to_string(), free, needed: KV_RESERVE });
         }
+
         let mut out = WriteBatch::default();
         for op in batch.ops {
             match op {
@@ -128,6 +131,7 @@ impl Kv for KvStore {
                 KvOp::DeleteRange(..) => {}
             }
         }
+
         // After any failure here, even a full disk, the outcome of the write is unknown.
         self.ledger
             .write(&self.db, out, durable)

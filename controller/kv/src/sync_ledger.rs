@@ -87,6 +87,7 @@ impl SyncLedger {
                 _ => {}
             }
         }
+
         let first = state.last + 1;
         Ok(SyncLedger { mark: SyncMark::create(mark, [state.last, 0, 0])?, first, last: Mutex::new(state.last) })
     }

@@ -152,6 +152,7 @@ impl AclFilter {
                 Pattern::Prefixed => name.starts_with(&acl.name),
             }
         };
+
         match self.pattern {
             PatternFilter::Any => named(true),
             PatternFilter::Only(pattern) => pattern == acl.pattern && named(true),

@@ -45,6 +45,7 @@ impl AclSet {
         else {
             return self.iter().filter(matches).collect();
         };
+
         let mut found = Vec::new();
         for pattern in [Pattern::Literal, Pattern::Prefixed] {
             let principal = String::new();
@@ -57,6 +58,7 @@ impl AclSet {
                 later.take_while(|acl| (acl.kind, acl.pattern, &acl.name) == (kind, pattern, name)).filter(matches),
             );
         }
+
         found
     }
 

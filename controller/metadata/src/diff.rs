@@ -28,6 +28,7 @@ pub fn topics(old: &Image, new: &Image) -> TopicsDiff {
             _ => {}
         }
     }
+
     diff
 }
 

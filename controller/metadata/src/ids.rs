@@ -110,6 +110,7 @@ fn decode(text: &str) -> Option<[u8; 16]> {
     if text.len() != TEXT_LEN {
         return None;
     }
+
     let mut value = 0u128;
     for (group, byte) in text.bytes().enumerate() {
         let bits = ALPHABET.iter().position(|&c| c == byte)? as u128;
@@ -123,6 +124,7 @@ fn decode(text: &str) -> Option<[u8; 16]> {
             value = (value << 6) | bits;
         }
     }
+
     Some(value.to_be_bytes())
 }
 

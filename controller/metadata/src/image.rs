@@ -446,6 +446,7 @@ impl Image {
         if self.deleted_topics.len() > DELETED_TOPICS_KEPT {
             self.deleted_topics.dequeue_mut();
         }
+
         if let Some(topic) = self.topics.get(id).cloned() {
             self.partition_count -= topic.partitions.len();
             for p in topic.partitions.iter() {
@@ -487,6 +488,7 @@ impl Image {
             self.group_config_count += usize::from(!map.is_empty());
             self.group_config_count -= usize::from(self.configs.contains_key(resource));
         }
+
         if map.is_empty() {
             self.configs.remove(resource);
         } else {

@@ -38,6 +38,7 @@ pub fn validate_topic_name(name: &str) -> Result<(), ApiError> {
     if name.len() > TOPIC_NAME_MAX {
         return bad(format!("Topic name is invalid: it is longer than {TOPIC_NAME_MAX} characters."));
     }
+
     if !name.bytes().all(|c| c.is_ascii_alphanumeric() || matches!(c, b'.' | b'_' | b'-')) {
         return bad(format!(
             "Topic name is invalid: '{name}' contains characters other than ASCII letters, digits, '.', '_' and '-'."

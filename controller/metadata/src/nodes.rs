@@ -97,6 +97,7 @@ impl FromIterator<NodeId> for Nodes {
                 }
             };
         }
+
         Nodes(repr)
     }
 }

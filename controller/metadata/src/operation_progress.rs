@@ -59,6 +59,7 @@ impl Operation {
                 (all.saturating_sub(left), all)
             }
         };
+
         i8::try_from(100 * done / all.max(1)).unwrap_or(100)
     }
 }

@@ -88,6 +88,7 @@ impl PartitionImage {
         if let Some(recovering) = delta.recovering {
             self.recovering = recovering;
         }
+
         if let Some(leader) = delta.leader {
             self.leader = leader;
             self.leader_epoch = self.leader_epoch.wrapping_add(1);

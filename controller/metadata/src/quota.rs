@@ -40,6 +40,7 @@ impl QuotaEntity {
                 return Err(format!("The {kind} has an empty name; omit the name to select the default."));
             }
         }
+
         let part = |kind: &str| parts.get(kind).cloned();
         match (part(USER), part(CLIENT_ID), part(IP)) {
             (Some(user), Some(client), None) => Ok(QuotaEntity::UserClient { user, client }),
@@ -111,6 +112,7 @@ impl QuotaKey {
             QuotaKey::ConnectionCreationRate => (true, f64::from(i32::MAX)),
             QuotaKey::RequestPercentage | QuotaKey::ControllerMutationRate => (false, f64::INFINITY),
         };
+
         // NaN fails every comparison and needs its own check.
         if value.is_nan() || value <= 0.0 {
             return Err(format!("{name}={value}: must be greater than 0; remove the quota to have no limit."));

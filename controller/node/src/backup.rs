@@ -24,6 +24,7 @@ pub fn export_metadata(image: &Image) -> Result<Vec<u8>, ApiError> {
         }
         record_to_pb(&record)
     });
+
     let encoded = encode(&pb::Records { records: records.collect() });
     if encoded.len() > ENTRY_BYTES_MAX {
         let why = format!(
@@ -33,6 +34,7 @@ pub fn export_metadata(image: &Image) -> Result<Vec<u8>, ApiError> {
         );
         return Err(ApiError::new(ErrorCode::PolicyViolation, why));
     }
+
     Ok(encoded)
 }
 

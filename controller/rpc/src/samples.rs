@@ -46,6 +46,7 @@ pub fn records() -> Vec<Record> {
         let created_ms = 1;
         let begun_ms = 2;
         let ended_ms = 3;
+
         Operation {
             id: 9,
             kind,
@@ -60,6 +61,7 @@ pub fn records() -> Vec<Record> {
             ended_ms,
         }
     };
+
     let apply = OperationKind::Apply { to: Some(revision(3)) };
     let bytes_per_second = 4;
     let held = vec!["t".to_owned()];
@@ -69,11 +71,13 @@ pub fn records() -> Vec<Record> {
         bytes_per_second,
         throttled_topics: held.clone(),
     };
+
     let drains = HOLDERS.map(|holder| operation(OperationState::Done, drain(holder)));
     let operations = OperationState::ALL.map(|state| operation(state, apply.clone())).into_iter();
     let rebalance = OperationKind::Rebalance { partitions: 4, left: placements().into(), pace: PACE };
     let others = drains.into_iter().chain([operation(OperationState::Running, rebalance)]);
     let operations = operations.chain(others).map(Box::new).map(Record::Operation);
+
     let others = [
         Record::Revision(Box::new(NewRevision { id: revision(1), revision: revised })),
         Record::RemoveConfiguration { name: "c".into() },
@@ -92,6 +96,7 @@ pub fn records() -> Vec<Record> {
         Record::RemoveDocument { key: "k".into() },
         replica_logs(),
     ];
+
     operations.chain(others).collect()
 }
 
@@ -130,6 +135,7 @@ pub fn commands() -> impl Iterator<Item = Command> {
         Command::Operation { command, validate_only: true }
     });
     let configurations = configurations().map(|command| Command::Configuration { command, validate_only: true });
+
     let change = DocumentChange {
         key: "k".into(),
         expected: 1,
@@ -138,6 +144,7 @@ pub fn commands() -> impl Iterator<Item = Command> {
         create_topic: Some(NewTopic::new("t", 2, 3)),
         layout: Some(Layout { partitions: 3, shards: Vec::new(), fenced: vec![0, 1] }),
     };
+
     configurations
         .into_iter()
         .chain(operations)
@@ -165,6 +172,7 @@ fn replica_logs() -> Record {
         cleaners: vec![CleanerProgress { node: 4, clean_end: 5, is_waiting: true }],
         expiry_offset: 6,
     };
+
     Record::ReplicaLogs { topic: millrace_metadata::TopicId([7; 16]), index: 8, logs: Box::new(logs) }
 }
 

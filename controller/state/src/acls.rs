@@ -35,11 +35,13 @@ fn add(draft: &mut Draft, acl: &Acl) -> Result<(), ApiError> {
     if draft.image().acls().contains(acl) {
         return Ok(());
     }
+
     require(draft.image(), ACL_SUPPORT, "ACLs")?;
     if draft.image().acls().len() >= ACLS_MAX {
         let why = format!("The cluster has reached the limit of {ACLS_MAX} ACLs; use prefixed patterns to need fewer.");
         return Err(limit_reached(why));
     }
+
     draft.push(Record::Acl(Box::new(acl.clone())));
     Ok(())
 }
@@ -58,5 +60,6 @@ pub(crate) fn delete(draft: &mut Draft, filters: &[AclFilter]) -> Vec<Result<Vec
         }
         Ok(matching.into_iter().map(Arc::unwrap_or_clone).collect())
     };
+
     filters.iter().map(each).collect()
 }

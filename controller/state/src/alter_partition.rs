@@ -23,10 +23,12 @@ fn alter_one(draft: &mut Draft, broker: NodeId, change: &IsrChange, defaults: &D
     let topic = draft.image().topic_by_id(&change.topic).ok_or(ErrorCode::UnknownTopicId)?.clone();
     let partition = topic.partition(change.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     check(draft.image(), broker, partition, change)?;
+
     // A replica on a full disk cannot store further records. It joins once there is free space.
     let has_space = |node: &NodeId| !partition.dir_of(*node).is_some_and(|dir| draft.is_full(&dir));
     let stays = |node: &NodeId| partition.isr.contains(node) || has_space(node);
     let isr: Nodes = change.isr.iter().map(|(node, _)| *node).filter(stays).collect();
+
     if isr.len() < change.isr.len()
         && isr.iter().all(|node| partition.isr.contains(node))
         && isr.len() == partition.isr.len()
@@ -34,15 +36,18 @@ fn alter_one(draft: &mut Draft, broker: NodeId, change: &IsrChange, defaults: &D
         // The whole expansion was filtered out. Confirming the current ISR would make the leader retry immediately.
         return Err(ErrorCode::IneligibleReplica.into());
     }
+
     let built = ChangeBuilder::new(draft, (&topic, change.partition), defaults)
         .and_then(|c| c.isr(isr).recovering(change.recovering).build());
     draft.push(built.unwrap_or_else(|| bump_partition_epoch(change, partition)));
+
     let now =
         draft.image().partition_by_id((change.topic, change.partition)).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     if now.leader != broker {
         // The change completed a reassignment that removed the sender, which must refresh its metadata.
         return Err(ErrorCode::NewLeaderElected.into());
     }
+
     Ok(IsrState {
         leader: now.leader,
         leader_epoch: now.leader_epoch,
@@ -72,9 +77,11 @@ fn check(image: &Image, broker: NodeId, partition: &PartitionImage, change: &Isr
     if broker != partition.leader {
         return reject(ErrorCode::InvalidRequest);
     }
+
     if change.partition_epoch < partition.partition_epoch {
         return reject(ErrorCode::InvalidUpdateVersion);
     }
+
     let mut nodes: Vec<NodeId> = change.isr.iter().map(|(node, _)| *node).collect();
     nodes.sort_unstable();
     let distinct = nodes.windows(2).all(|pair| pair[0] != pair[1]);
@@ -85,6 +92,7 @@ fn check(image: &Image, broker: NodeId, partition: &PartitionImage, change: &Isr
     if change.recovering && (nodes.len() > 1 || !partition.recovering) {
         return reject(ErrorCode::InvalidRequest);
     }
+
     // A replica in a failed directory may have caught up earlier, and its leader cannot know of the failure.
     let dir_online =
         |b: &BrokerImage| partition.dir_of(b.id).is_some_and(|d| d == DirId::UNASSIGNED || b.dirs.contains(&d));

@@ -29,12 +29,14 @@ pub(crate) fn register(
         let text = format!("This is cluster {}, not {cluster_id}.", draft.image().cluster_id);
         return Err(ApiError::new(ErrorCode::InconsistentClusterId, text));
     }
+
     let existing = draft.image().broker(id).cloned();
     let same = existing.as_ref().filter(|b| b.incarnation == registration.incarnation);
     if existing.is_some() && same.is_none() && cx.sessions.is_live(id, cx.now_ms) {
         let text = format!("Another broker with id {id} is alive.");
         return Err(ApiError::new(ErrorCode::DuplicateBrokerRegistration, text));
     }
+
     check_dirs(draft.image(), registration)?;
     supports(draft.image(), &registration.features)?;
     let (epoch, fenced, in_controlled_shutdown) = match same {
@@ -44,6 +46,7 @@ pub(crate) fn register(
     if same.is_none() && existing.as_ref().is_some_and(|b| !b.fenced) {
         fence_with_suspects(draft, id, cx);
     }
+
     draft.push(Record::RegisterBroker {
         registration: Box::new(registration.clone()),
         epoch,
@@ -52,6 +55,7 @@ pub(crate) fn register(
         index: same.map_or(0, |b| b.registered_at),
         shutdown_at: same.map_or(0, |b| b.shutdown_at),
     });
+
     let vanished: Vec<DirId> =
         existing.iter().flat_map(|b| &b.dirs).copied().filter(|d| !registration.dirs.contains(d)).collect();
     if same.is_none() {
@@ -62,6 +66,7 @@ pub(crate) fn register(
     } else {
         remove_dirs_from_isrs(draft, id, &vanished, cx.defaults);
     }
+
     Ok(Registered { epoch })
 }
 
@@ -83,6 +88,7 @@ fn check_dirs(image: &Image, registration: &BrokerRegistration) -> Result<(), Ap
     if dirs.iter().collect::<BTreeSet<_>>().len() != dirs.len() {
         return bad("Two log directories have the same id.".to_owned());
     }
+
     let others = image.brokers().filter(|b| b.id != registration.id);
     match others.flat_map(|b| b.dirs.iter().map(move |d| (b.id, d))).find(|(_, d)| dirs.contains(d)) {
         Some((owner, dir)) => bad(format!("Log directory {dir} belongs to broker {owner}.")),
@@ -203,6 +209,7 @@ pub(crate) fn heartbeat(draft: &mut Draft, request: &Heartbeat, cx: &mut Cx<'_>)
         (false, false) => BrokerState::Unfenced,
     };
     let next = next_state(draft.image(), current, request, caught_up, cx);
+
     match next {
         _ if next == current => {}
         BrokerState::ShutdownNow if broker.fenced => {}
@@ -210,6 +217,7 @@ pub(crate) fn heartbeat(draft: &mut Draft, request: &Heartbeat, cx: &mut Cx<'_>)
         BrokerState::Unfenced => unfence(draft, &broker, cx.defaults),
         BrokerState::ControlledShutdown => start_shutdown(draft, &broker, cx.defaults),
     }
+
     dirs_offline(draft, request, cx.defaults);
     dirs_full(draft, request, cx.defaults);
     let fenced = matches!(next, BrokerState::Fenced | BrokerState::ShutdownNow);
@@ -247,10 +255,12 @@ fn dirs_offline(draft: &mut Draft, request: &Heartbeat, defaults: &Defaults) {
     let Some(broker) = draft.image().broker(request.broker).cloned() else {
         return;
     };
+
     let lost: Vec<DirId> = broker.dirs.iter().copied().filter(|d| request.offline_dirs.contains(d)).collect();
     if lost.is_empty() {
         return;
     }
+
     let online = broker.dirs.iter().copied().filter(|d| !lost.contains(d)).collect();
     draft.push(Record::BrokerChange {
         id: broker.id,

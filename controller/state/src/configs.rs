@@ -34,6 +34,7 @@ fn alter_one(draft: &mut Draft, change: &ConfigChange, defaults: &Defaults) -> R
     let before = draft.image().config(resource).map_or_else(Values::new, |c| (**c).clone());
     let mut after = if change.replace { Values::new() } else { before.clone() };
     let mut touched = BTreeSet::new();
+
     for op in &change.ops {
         if !touched.insert(op.key.clone()) {
             return Err(invalid_request(format!("The request changes {} more than once.", op.key)));
@@ -43,10 +44,12 @@ fn alter_one(draft: &mut Draft, change: &ConfigChange, defaults: &Defaults) -> R
             None => after.remove(&op.key),
         };
     }
+
     check_min_isr_scope(resource, &before, &after)?;
     validate(resource, &after, touched.iter(), defaults)?;
     exists(draft.image(), resource)?;
     check_stream_settings(draft.image(), resource, &before, &after)?;
+
     let adds = |kind| resource.kind == kind && before.is_empty() && !after.is_empty();
     // Group configs may precede their group, so nothing else bounds their number.
     if adds(ResourceKind::Group) && draft.image().group_config_count() >= GROUP_CONFIGS_MAX {
@@ -55,6 +58,7 @@ fn alter_one(draft: &mut Draft, change: &ConfigChange, defaults: &Defaults) -> R
     if adds(ResourceKind::ClientMetrics) && draft.image().configs_of(resource.kind).count() >= CLIENT_METRICS_MAX {
         return Err(limit_reached(format!("The limit of {CLIENT_METRICS_MAX} subscriptions is reached; delete one.")));
     }
+
     for (key, value) in &after {
         // A broker reloads the file that a setting points to, such as a key store, even if the value is unchanged.
         let reload = resource.kind == ResourceKind::Broker && touched.contains(key);
@@ -62,6 +66,7 @@ fn alter_one(draft: &mut Draft, change: &ConfigChange, defaults: &Defaults) -> R
             draft.push(Record::config(resource.clone(), key, Some(value.clone())));
         }
     }
+
     for key in before.keys().filter(|key| !after.contains_key(*key)) {
         draft.push(Record::config(resource.clone(), key, None));
     }
@@ -81,6 +86,7 @@ pub(crate) fn init_cluster_min_isr(draft: &mut Draft, beat: &Heartbeat, defaults
     let Some(reported) = beat.min_insync_replicas.filter(|_| !known) else {
         return;
     };
+
     // Earlier versions allowed per-broker values.
     let per_broker = draft.image().configs_of(ResourceKind::Broker).filter(|(_, values)| values.contains_key(MIN_ISR));
     let per_broker: Vec<ConfigResource> = per_broker.map(|(resource, _)| resource.clone()).collect();
@@ -104,6 +110,7 @@ fn check_min_isr_scope(resource: &ConfigResource, before: &Values, after: &Value
         }
         _ => return Ok(()),
     };
+
     Err(ApiError::new(ErrorCode::InvalidConfig, why))
 }
 
@@ -146,6 +153,7 @@ fn new_value(
                 let text = format!("{} is not a list: nothing can be appended or subtracted.", op.key);
                 return Err(ApiError::new(ErrorCode::InvalidConfig, text));
             };
+
             let mut items: Vec<&str> = config::list_items(current.unwrap_or(&default));
             items.retain(|item| !item.is_empty());
             for item in value.split(',') {

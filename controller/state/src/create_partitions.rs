@@ -56,6 +56,7 @@ fn expand_topic(
         let why = "A key's partition depends on the partition count, so more partitions would hide the stored state.";
         return invalid(format!("{} keeps its {current} partition(s). {why}", requested.name));
     }
+
     let added = requested.count - current;
     if let Some(assignments) = &requested.assignments
         && i32::try_from(assignments.len()) != Ok(added)
@@ -63,9 +64,11 @@ fn expand_topic(
         let text = format!("{added} partition(s) to add, but {} assignment(s).", assignments.len());
         return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, text));
     }
+
     let Some(left) = remaining.checked_sub(added as usize) else {
         return Err(limit_reached(format!("The request creates more than {PARTITIONS_PER_REQUEST_MAX} partitions.")));
     };
+
     let factor = topic.partitions.first().map_or(1, |p| p.replicas.len());
     let parts = match &requested.assignments {
         Some(assignments) => manual(draft, assignments, factor)?,
@@ -74,6 +77,7 @@ fn expand_topic(
             place((draft.image(), &topic.partitions), loads, (added, factor), cx.rng)?
         }
     };
+
     for (index, partition) in (current..).zip(parts) {
         draft.push(Record::Partition { topic: topic.id, index, partition: Box::new(partition) });
     }

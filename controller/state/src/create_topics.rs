@@ -20,6 +20,7 @@ pub(crate) fn topics(draft: &mut Draft, requested: &[NewTopic], cx: &mut Cx<'_>)
     let cx = &mut Cx { defaults: &defaults, rng: &mut *cx.rng, ..*cx };
     let too_many = partitions(requested, cx.defaults.num_partitions) > PARTITIONS_PER_REQUEST_MAX;
     let mut loads = Loads::of(draft.image());
+
     let results = distinct(requested, "topic", |topic| &topic.name).into_iter().map(|(topic, unique)| {
         let result = unique.and_then(|()| {
             if too_many {
@@ -30,6 +31,7 @@ pub(crate) fn topics(draft: &mut Draft, requested: &[NewTopic], cx: &mut Cx<'_>)
         });
         result.map_err(|error| (topic.name.clone(), error))
     });
+
     results.collect()
 }
 
@@ -72,6 +74,7 @@ fn create_one(
         let text = format!("Topic '{}' collides with the existing topic '{}'.", topic.name, other.name);
         return Err(ApiError::new(ErrorCode::InvalidTopicException, text));
     }
+
     let configs = check_configs(topic, cx)?;
     let parts = if topic.assignments.is_empty() {
         automatic(draft.image(), topic, loads, cx)?
@@ -80,6 +83,7 @@ fn create_one(
     };
     let id = new_id(draft.image(), cx);
     let factor = parts.first().map_or(0, |p| p.replicas.len());
+
     let created = CreatedTopic {
         name: topic.name.clone(),
         id,
@@ -87,6 +91,7 @@ fn create_one(
         replication_factor: i16::try_from(factor).unwrap_or(i16::MAX),
         configs: configs.clone().into_iter().collect(),
     };
+
     draft.push(Record::Topic { name: topic.name.clone(), id });
     for (key, value) in configs {
         draft.push(Record::config(ConfigResource::topic(&topic.name), key, Some(value)));
@@ -129,6 +134,7 @@ fn manual(image: &Image, topic: &NewTopic) -> Result<Vec<PartitionImage>, ApiErr
     if topic.partitions != -1 {
         return Err(invalid_request("With a manual assignment the number of partitions must be -1."));
     }
+
     let mut parts: BTreeMap<i32, PartitionImage> = BTreeMap::new();
     let mut factor = None;
     for (index, replicas) in &topic.assignments {
@@ -142,6 +148,7 @@ fn manual(image: &Image, topic: &NewTopic) -> Result<Vec<PartitionImage>, ApiErr
         })?;
         parts.insert(*index, partition);
     }
+
     if !parts.keys().copied().eq(0..i32::try_from(parts.len()).unwrap_or(i32::MAX)) {
         return Err(assignment("Partition numbers must start at 0 and have no gaps.".to_owned()));
     }
@@ -154,6 +161,7 @@ pub(crate) fn validate_assignment(image: &Image, replicas: &[NodeId], factor: Op
     if replicas.is_empty() {
         return bad("The manual assignment has an empty list of replicas.".to_owned());
     }
+
     let mut sorted = replicas.to_vec();
     sorted.sort_unstable();
     if let Some(id) = sorted.iter().find(|id| image.broker(**id).is_none()) {
@@ -162,6 +170,7 @@ pub(crate) fn validate_assignment(image: &Image, replicas: &[NodeId], factor: Op
     if let Some(pair) = sorted.windows(2).find(|pair| pair[0] == pair[1]) {
         return bad(format!("The manual assignment names broker {} more than once.", pair[0]));
     }
+
     match factor {
         Some(factor) if factor != replicas.len() => bad(format!(
             "The manual assignment gives one partition {} replica(s) and another {factor}.",
@@ -201,9 +210,11 @@ pub(crate) fn place(
         let text = format!("Unable to replicate the partition {factor} time(s): {why}");
         ApiError::new(ErrorCode::InvalidReplicationFactor, text)
     };
+
     // Work on a copy, so that a rejected topic does not affect the counts.
     let mut after = loads.clone();
     after.begin_topic(existing);
+
     let mut parts = Vec::with_capacity(usize::try_from(count).unwrap_or(0));
     for _ in 0..count {
         let replicas = after.place(factor, rng).map_err(unable)?;
@@ -211,6 +222,7 @@ pub(crate) fn place(
             .ok_or_else(|| unable("all brokers are fenced or shutting down.".to_owned()))?;
         parts.push(partition);
     }
+
     *loads = after;
     Ok(parts)
 }

@@ -62,6 +62,7 @@ fn create(
             format!("The principals of a delegation token are limited to {DELEGATION_TOKEN_TEXT_MAX} bytes in total.");
         return Err(limit_reached(why));
     }
+
     check_limits(draft, &requester)?;
     let issued_ms = cx.wall_ms;
     let defaults = cx.defaults;
@@ -69,6 +70,7 @@ fn create(
     let expires_ms = max_ms.min(issued_ms.saturating_add(defaults.token_renewal_ms));
     let mut random = [0; 16];
     cx.rng.fill_bytes(&mut random);
+
     let id = TokenId::from_random(random);
     let token = DelegationToken { id, owner, requester, renewers, issued_ms, max_ms, expires_ms };
     draft.push(Record::DelegationToken(Box::new(token.clone())));
@@ -82,6 +84,7 @@ fn check_limits(draft: &Draft, requester: &str) -> Result<(), ApiError> {
             "The cluster has reached the limit of {DELEGATION_TOKENS_MAX} delegation tokens."
         )));
     }
+
     let own = tokens.values().filter(|token| token.requester == requester).count();
     if own >= DELEGATION_TOKENS_PER_REQUESTER_MAX {
         return Err(limit_reached(format!(

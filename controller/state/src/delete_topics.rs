@@ -14,6 +14,7 @@ pub(crate) fn topics(draft: &mut Draft, requested: &[TopicRef]) -> Vec<Result<De
         TopicRef::Name(name) => before.topic(name),
         TopicRef::Id(id) => before.topic_by_id(id),
     };
+
     // An unknown topic is keyed by its reference.
     let key = |topic: &TopicRef| resolve(topic).map_or_else(|| topic.clone(), |found| TopicRef::Id(found.id));
     let results = distinct(requested, "topic", key).into_iter().map(|(topic, unique)| {

@@ -23,6 +23,7 @@ pub(crate) fn leaders(
         None => indexed(draft.image().topics()).map(|(topic, index, _)| (topic.name.to_string(), index)).collect(),
     };
     let mut results = BTreeMap::new();
+
     for key in requested {
         let result = elect_one(draft, &key, unclean, defaults);
         let needed = !matches!(&result, Err(e) if e.code == ErrorCode::ElectionNotNeeded);
@@ -46,6 +47,7 @@ fn elect_one(
     if done {
         return Err(ErrorCode::ElectionNotNeeded.into());
     }
+
     let election = if unclean { Election::Forced } else { Election::Preferred };
     let change = ChangeBuilder::new(draft, (topic, *index), defaults).map(|c| c.election(election));
     let unavailable =

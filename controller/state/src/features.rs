@@ -39,6 +39,7 @@ pub(crate) fn update(draft: &mut Draft, changes: &[FeatureChange], cx: &Cx<'_>) 
             ApiError::new(ErrorCode::InvalidUpdateVersion, text)
         })?;
     }
+
     for change in changes {
         draft.push(Record::FeatureLevel { name: change.name.clone(), level: change.level });
         if change.name == features::ELIGIBLE_LEADER_REPLICAS {
@@ -59,6 +60,7 @@ fn check(image: &Image, change: &FeatureChange, cx: &Cx<'_>) -> Result<(), Strin
     if level != 0 && !(feature.min..=feature.max).contains(&level) || level < feature.min {
         return Err(format!("The controllers support levels {} to {}.", feature.min, feature.max));
     }
+
     let current = image.level(&change.name);
     check_nodes(image, change, current, cx.quorum)?;
     if level < current && change.kind == FeatureChangeKind::Upgrade {
@@ -71,6 +73,7 @@ fn check(image: &Image, change: &FeatureChange, cx: &Cx<'_>) -> Result<(), Strin
         // Records of the higher level may already exist, and older versions cannot read them.
         return Err("This version cannot be lowered: metadata written at the higher level would be lost.".to_owned());
     }
+
     if level == 0
         && change.name == features::ELIGIBLE_LEADER_REPLICAS
         && let Some(topic) = image.topics().find(|t| t.partitions.iter().any(|p| p.isr.is_empty()))
@@ -93,9 +96,11 @@ fn check_nodes(image: &Image, change: &FeatureChange, current: i16, quorum: &[Qu
             Err(format!("{what} {id} supports levels {min} to {max}."))
         }
     };
+
     for broker in image.brokers() {
         check_range("Broker", broker.id, &broker.features)?;
     }
+
     for member in quorum {
         let registered = image.controller(member.id).filter(|c| c.dir == member.dir).map(|c| &c.features);
         match member.reported.as_ref().or(registered) {
@@ -110,6 +115,7 @@ fn check_nodes(image: &Image, change: &FeatureChange, current: i16, quorum: &[Qu
             }
         }
     }
+
     Ok(())
 }
 

@@ -29,6 +29,7 @@ fn assign_one(
     if !partition.replicas.contains(&broker) {
         return Err(ErrorCode::NotLeaderOrFollower.into());
     }
+
     let offline = draft.image().broker(broker).is_some_and(|b| !b.dirs.contains(&dir));
     let change = ChangeBuilder::new(draft, (&topic, index), defaults).map(|c| c.dir(broker, dir));
     let change = change.map(|c| if offline { c.without(broker) } else { c });

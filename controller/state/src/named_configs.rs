@@ -70,6 +70,7 @@ fn add(
     if description.len() > DESCRIPTION_BYTES_MAX {
         return Err(invalid_request(format!("A description is limited to {DESCRIPTION_BYTES_MAX} bytes.")));
     }
+
     let all = draft.image().configurations().iter().flat_map(|(_, revisions)| revisions.values());
     let bytes: usize = all.map(|revision| revision.properties.len()).sum();
     if bytes + properties.len() > REVISIONS_BYTES_MAX {
@@ -77,6 +78,7 @@ fn add(
             "All revisions together are limited to {REVISIONS_BYTES_MAX} bytes; delete a configuration."
         )));
     }
+
     let number = id.number;
     let revision = Revision { created_ms, description: description.to_owned(), properties: properties.to_owned() };
     draft.push(Record::Revision(Box::new(NewRevision { id, revision })));

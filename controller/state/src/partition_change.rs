@@ -134,11 +134,13 @@ impl<'a> ChangeBuilder<'a> {
         self.complete_reassignment();
         self.fill_elr();
         self.elect(&mut delta);
+
         // A leader epoch bump tells an unchanged leader that replicas left the assignment.
         let removed = !self.partition.replicas.iter().all(|r| self.replicas.contains(r));
         if delta.leader.is_none() && removed {
             delta.leader = Some(self.partition.leader);
         }
+
         // An unclean leader starts a new history, so no other replica stays eligible. A leader elected from the ELR may
         // satisfy min ISR alone, if the minimum was lowered while the partition was offline.
         if delta.isr.is_some() || !self.elr_enabled || self.isr.len() >= self.min_isr {
@@ -147,6 +149,7 @@ impl<'a> ChangeBuilder<'a> {
         if self.elr != self.partition.elr {
             delta.elr = Some(self.elr.clone());
         }
+
         let may_be_empty = self.elr_enabled || !self.isr.is_empty();
         if delta.isr.is_none() && may_be_empty && self.isr != self.partition.isr {
             delta.isr = Some(self.isr.clone());
@@ -166,12 +169,14 @@ impl<'a> ChangeBuilder<'a> {
         if self.adding.is_empty() && self.removing.is_empty() {
             return;
         }
+
         let keep = |nodes: &Nodes| -> Nodes { nodes.iter().copied().filter(|r| !self.removing.contains(r)).collect() };
         let isr = keep(&self.isr);
         let replicas = keep(&self.replicas);
         if isr.is_empty() || replicas.is_empty() || !replicas.iter().all(|r| isr.contains(r)) {
             return;
         }
+
         self.isr = isr;
         self.replicas = replicas;
         self.adding.clear();
@@ -188,12 +193,14 @@ impl<'a> ChangeBuilder<'a> {
             self.elr.clear();
             return;
         }
+
         let mut elr = self.elr.clone();
         for replica in &self.partition.isr {
             if !elr.contains(replica) {
                 elr.push(*replica);
             }
         }
+
         elr.retain(|r| !self.isr.contains(r) && self.unclean_shutdown != Some(*r) && self.replicas.contains(r));
         self.elr = elr;
     }
@@ -306,6 +313,7 @@ impl<'a> ChangeBuilder<'a> {
         {
             return clean(node);
         }
+
         // No replica is known to have all committed records. The leader of the last ISR has the most.
         if let [last] = self.partition.last_known_elr[..]
             && self.elr_enabled
@@ -317,6 +325,7 @@ impl<'a> ChangeBuilder<'a> {
         {
             return Elected { node: last, unclean: true };
         }
+
         if matches!(self.election, Election::Unclean | Election::Forced)
             && let Some(node) = self.replicas.iter().find(|r| self.acceptable(**r))
         {
@@ -330,12 +339,14 @@ impl<'a> ChangeBuilder<'a> {
         if elected.node == self.partition.leader {
             return;
         }
+
         if elected.node != NO_NODE && !elected.unclean && !self.isr.contains(&elected.node) {
             // A leader that yields to a more complete log stays eligible, as do its followers, unless min ISR is 1.
             self.elr.extend(self.isr.iter().copied());
             self.isr = Nodes::from_slice(&[elected.node]);
             self.elr.retain(|r| *r != elected.node);
         }
+
         delta.leader = Some(elected.node);
         if elected.unclean {
             delta.isr = Some(Nodes::from_slice(&[elected.node]));
@@ -349,6 +360,7 @@ impl<'a> ChangeBuilder<'a> {
         if !self.elr_enabled {
             return;
         }
+
         let known = &self.partition.last_known_elr;
         let leader = self.partition.leader;
         let emptied = delta.isr.as_ref().is_some_and(|isr| isr.is_empty());

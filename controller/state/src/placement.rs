@@ -36,6 +36,7 @@ impl Loads {
             let next = racks.len();
             racks.entry(broker.rack.as_deref()).or_insert(next);
         }
+
         let load = |b: &BrokerImage| Load {
             id: b.id,
             active: b.is_active(),
@@ -44,6 +45,7 @@ impl Loads {
             all: image.replica_counts(b.id),
             topic: ReplicaCounts::default(),
         };
+
         Loads { brokers: image.brokers().map(|b| load(b)).collect(), racks: racks.len() }
     }
 
@@ -77,6 +79,7 @@ impl Loads {
         if !self.brokers.iter().any(|b| b.active) {
             return Err("all brokers are fenced or shutting down.".to_owned());
         }
+
         let mut on_rack = vec![0u32; self.racks];
         let mut chosen: Vec<usize> = Vec::with_capacity(wanted);
         for _ in 0..wanted {
@@ -92,6 +95,7 @@ impl Loads {
                     let even = (leaders(b.topic), b.topic.replicas, leaders(b.all), b.all.replicas);
                     (leading && !b.active, b.drained, on_rack[b.rack], !b.active, even)
                 });
+
             if let Some(best) = best {
                 let broker = &mut self.brokers[best];
                 on_rack[broker.rack] += 1;
@@ -102,6 +106,7 @@ impl Loads {
                 chosen.push(best);
             }
         }
+
         Ok(chosen.into_iter().map(|i| self.brokers[i].id).collect())
     }
 
@@ -125,6 +130,7 @@ impl Loads {
         for b in self.brokers.iter().filter(stays) {
             on_rack[b.rack] += 1;
         }
+
         let leads = partition.replicas.first() == Some(&leaving);
         let start = rng.next_u32() as usize % self.brokers.len().max(1);
         let best = (0..self.brokers.len())
@@ -137,12 +143,14 @@ impl Loads {
                 let b = &self.brokers[*i];
                 (on_rack[b.rack], if leads { b.all.leaders } else { 0 }, b.all.replicas)
             })?;
+
         let replacement = self.brokers[best].id;
         let mut replicas: Vec<NodeId> =
             partition.replicas.iter().map(|r| if *r == leaving { replacement } else { *r }).collect();
         // Clients already know the current leader. Keep it unless it would lead clearly more partitions than the
         // replacement.
         let mut leader = best;
+
         if leads
             && let Some(place) = replicas.iter().position(|replica| *replica == partition.leader)
             && let Ok(present) = self.brokers.binary_search_by_key(&partition.leader, |b| b.id)
@@ -151,6 +159,7 @@ impl Loads {
             replicas.swap(0, place);
             leader = present;
         }
+
         self.brokers[best].all.replicas += 1;
         self.brokers[leader].all.leaders += u32::from(leads);
         Some(replicas)

@@ -30,6 +30,7 @@ pub fn recovered_records(image: &Image, lost: &[NodeId]) -> impl Iterator<Item =
             }
             _ => {}
         }
+
         record
     })
 }

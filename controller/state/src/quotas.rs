@@ -26,11 +26,13 @@ fn change_one(draft: &mut Draft, change: &QuotaChange) -> Result<(), ApiError> {
     if changed.peek().is_none() {
         return Ok(());
     }
+
     require(draft.image(), USERS_AND_QUOTAS, "Client quotas")?;
     if known.is_none() && draft.image().quotas().len() >= QUOTAS_MAX {
         let why = format!("The limit of {QUOTAS_MAX} entities with quotas is reached; use default quotas.");
         return Err(limit_reached(why));
     }
+
     for (key, value) in changed {
         let quota = ClientQuota { entity: change.entity.clone(), key: *key, value: *value };
         draft.push(Record::ClientQuota(Box::new(quota)));

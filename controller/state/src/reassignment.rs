@@ -52,6 +52,7 @@ fn change(
         let text = format!("The replication factor is {factor}, and the request does not allow changing it.");
         return Err(ApiError::new(ErrorCode::InvalidReplicationFactor, text));
     }
+
     // A second reassignment replaces the first. An adding replica that is no longer wanted is dropped immediately,
     // unless it is in sync. In that case it stays until the target replicas are in sync and counts as both adding and
     // removing, so that a cancellation still restores the original assignment. Kafka instead treats it as an original
@@ -60,10 +61,12 @@ fn change(
     let leaving = |r: &NodeId| !target.contains(r) && (original(r) || partition.isr.contains(r));
     let mut removing: Nodes = partition.replicas.iter().copied().filter(leaving).collect();
     removing.sort_unstable();
+
     let replicas: Nodes = target.iter().copied().chain(removing.iter().copied()).collect();
     let mut adding: Nodes =
         replicas.iter().copied().filter(|r| !partition.replicas.contains(r) || !original(r)).collect();
     adding.sort_unstable();
+
     let change = ChangeBuilder::new(draft, (&topic, request.partition), defaults);
     if let Some(record) = change.and_then(|c| c.assignment(replicas, adding, removing).build()) {
         draft.push(record);
@@ -77,11 +80,13 @@ fn cancel(draft: &mut Draft, request: &Reassignment, defaults: &Defaults) -> Res
     if !partition.is_reassigning() {
         return Err(ErrorCode::NoReassignmentInProgress.into());
     }
+
     let stays = |r: &NodeId| !partition.adding.contains(r);
     let replicas: Nodes = partition.replicas.iter().copied().filter(stays).collect();
     let mut isr: Nodes = partition.isr.iter().copied().filter(stays).collect();
     let change = ChangeBuilder::new(draft, (&topic, request.partition), defaults);
     let eligible = |c: &ChangeBuilder<'_>| partition.elr.iter().any(|r| stays(r) && c.acceptable(*r));
+
     if isr.is_empty() && !change.as_ref().is_some_and(eligible) {
         // Only adding replicas have all committed records (`PartitionReassignmentRevert`).
         if !unclean_allowed(draft.image(), &topic, defaults) {
@@ -92,6 +97,7 @@ fn cancel(draft: &mut Draft, request: &Reassignment, defaults: &Defaults) -> Res
             isr.extend(replicas.first().copied());
         }
     }
+
     let built = change.and_then(|c| c.isr(isr).assignment(replicas, Nodes::new(), Nodes::new()).build());
     if let Some(record) = built {
         draft.push(record);

@@ -32,6 +32,7 @@ pub(crate) fn alter(
         let names: BTreeSet<&String> = names().collect();
         return names.into_iter().map(|name| (name.clone(), Err(error.clone()))).collect();
     }
+
     let mut results = Results::new();
     for d in deletions {
         record_result(&mut results, &d.name, || check_deletion(draft, d));
@@ -39,6 +40,7 @@ pub(crate) fn alter(
     for u in upsertions {
         record_result(&mut results, &u.name, || check_upsertion(u));
     }
+
     let accepted = |name: &String| results.get(name).is_some_and(Result::is_ok);
     let mut records: Vec<Record> = deletions.iter().filter(|d| accepted(&d.name)).filter_map(removal).collect();
     records.extend(upsertions.iter().filter(|u| accepted(&u.name)).filter_map(addition));
@@ -47,6 +49,7 @@ pub(crate) fn alter(
         rng.fill_bytes(&mut decoy.0);
         draft.push(Record::ScramDecoy(Box::new(decoy)));
     }
+
     for record in records {
         draft.push(record);
     }
@@ -62,6 +65,7 @@ fn request_error(draft: &Draft, changes: usize, upsertions: &[ScramUpsertion]) -
         let why = format!("One request can change at most {SCRAM_PER_REQUEST_MAX} credentials; split it.");
         return Some(limit_reached(why));
     }
+
     let users = draft.image().scram();
     let new = upsertions.iter().filter(|u| users.of(&u.name).is_none()).count();
     if new > 0 && users.len() + new > SCRAM_USERS_MAX {

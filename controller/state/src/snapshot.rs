@@ -16,6 +16,7 @@ pub fn records(image: &Image) -> impl Iterator<Item = Record> + '_ {
     let counters =
         Record::Counters { last_broker_epoch: image.last_broker_epoch, features_index: image.features_index };
     let ids = Record::ProducerIds { broker: -1, broker_epoch: -1, next: image.next_producer_id };
+
     cluster
         .into_iter()
         .chain(features)

@@ -29,5 +29,6 @@ pub(crate) fn distinct<'a, T, K: Ord>(
             None => first.push((item, Ok(()))),
         }
     }
+
     first
 }

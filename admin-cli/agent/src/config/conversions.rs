@@ -48,6 +48,7 @@ fn log(section: &mut Section) -> Result<Conversion, String> {
     if custom.is_some() && names.is_none() {
         return Err(section.error(NAMES, "is missing; list a name for each group of matchPattern"));
     }
+
     let parser = LogParser::new(base, custom.as_deref()).map_err(|why| section.error("matchPattern", why))?;
     let names = names.unwrap_or_else(|| base.names.split(' ').map(str::to_owned).collect());
     if names.len() != parser.fields() {

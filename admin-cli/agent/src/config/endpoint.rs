@@ -39,10 +39,12 @@ impl Endpoints {
                 .map(|keys| (keys, variable("AWS_SESSION_TOKEN"))),
             _ => return Err("set both awsAccessKeyId and awsSecretAccessKey, or neither".to_owned()),
         };
+
         let truststore = section.text("ssl.truststore.location")?.or_else(|| variable("AWS_CA_BUNDLE"));
         let mut timeout = |key| section.millis(key).map(|timeout| timeout.filter(|timeout| !timeout.is_zero()));
         let connect_timeout = timeout("connectionTimeoutMillis")?.unwrap_or(CONNECT_TIMEOUT);
         let socket_timeout = timeout("socketTimeoutMillis")?.unwrap_or(SOCKET_TIMEOUT);
+
         let mut endpoint = |service: &str| {
             let key = format!("{service}.endpoint");
             let region = section.text(&format!("{service}.region"));
@@ -63,6 +65,7 @@ impl Endpoints {
             };
             Ok(Endpoint { url, credentials, truststore: truststore.clone(), connect_timeout, socket_timeout })
         };
+
         Ok(Endpoints { kinesis: endpoint("kinesis"), firehose: endpoint("firehose") })
     }
 }

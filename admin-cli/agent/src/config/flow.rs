@@ -119,6 +119,7 @@ impl Flow {
             _ => (MAX_RECORDS_PER_CALL, Duration::from_secs(60)),
         };
         let conversions = conversions::read(section, ignored)?;
+
         let splitter = match (regex(section, "multiLineStartPattern", "")?, conversions.first()) {
             (Some(start), _) => Splitter::StartPattern(start),
             (None, Some(Conversion::Csv { dialect, .. })) if dialect.quoting == Quoting::Full => {
@@ -126,10 +127,12 @@ impl Flow {
             }
             (None, _) => Splitter::Lines,
         };
+
         let terminator = section.text_or_empty("truncatedRecordTerminator")?.unwrap_or_else(|| "\n".to_owned());
         if terminator.len() > MAX_TERMINATOR_BYTES {
             return Err(section.error("truncatedRecordTerminator", format!("is over {MAX_TERMINATOR_BYTES} bytes")));
         }
+
         let keys = [("RANDOM", PartitionKey::Random), ("DETERMINISTIC", PartitionKey::Deterministic)];
         let positions = [("START_OF_FILE", true), ("END_OF_FILE", false)];
         let aggregate_bytes = section.number("aggregatedRecordSizeBytes", 0..=destination.max_record_bytes() as u64)?;
@@ -139,6 +142,7 @@ impl Flow {
                 section.millis(key)?.unwrap_or(Duration::from_millis(default)).max(Duration::from_millis(1)),
             )
         };
+
         Ok(Flow {
             poll_interval: millis("minTimeBetweenFilePollsMillis", 100)?,
             initial_backoff: millis("retryInitialBackoffMillis", 100)?,

@@ -71,6 +71,7 @@ impl Config {
             requests_in_flight: threads.min(MAX_REQUESTS_IN_FLIGHT) as usize,
             endpoints: Endpoints::read(&mut section, environment)?,
         };
+
         config.add_flows(section)?;
         Ok(config)
     }

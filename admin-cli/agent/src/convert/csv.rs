@@ -40,6 +40,7 @@ impl Dialect {
         if delimiter.is_match(b"") {
             return Err("matches the empty string; escape its special characters".to_owned());
         }
+
         let default = if delimiter.is_match(b",") || delimiter.is_match(b";") {
             Quoting::Full
         } else if delimiter.is_match(b"\t") && !delimiter.is_match(b" ") {
@@ -61,6 +62,7 @@ impl Dialect {
             Quoting::Line => self.check_line(row.as_bytes(), false).is_ok(),
             Quoting::Full => true,
         };
+
         let scanned = self.scan(row.as_bytes(), quotes, false, |range, quoted| {
             let field = row.get(range).unwrap_or_default();
             fields += 1;
@@ -72,10 +74,12 @@ impl Dialect {
                     Cow::Borrowed(field)
                 }));
             }
+
             if quoted || !field.is_empty() {
                 present = values.len();
             }
         });
+
         scanned.map_err(|error| match error {
             RowError::UnclosedQuote => "a quoted CSV field has no closing quote (quoting LINE accepts that)",
             RowError::TextAfterQuote => "a CSV field has text after its closing quote (quoting LINE accepts that)",
@@ -107,6 +111,7 @@ impl Dialect {
                 in_quotes = true;
                 start += 1;
             }
+
             let close = if std::mem::take(&mut in_quotes) { Some(closing_quote(row, start)?) } else { None };
             let from = close.map_or(start, |close| close + 1);
             let delimiter = self.delimiter.find_at(row, from).filter(|found| !found.is_empty());
@@ -114,6 +119,7 @@ impl Dialect {
             if close.is_some() && row[from..end].iter().any(|byte| *byte != b' ') {
                 return Err(RowError::TextAfterQuote);
             }
+
             field(start..close.unwrap_or(end), close.is_some());
             match delimiter {
                 Some(found) => start = found.end(),

@@ -32,6 +32,7 @@ impl Conversion {
             let values = values.iter().chain(std::iter::repeat(&Json::Null));
             format.record(names.iter().map(String::as_str).zip(values), size_hint)
         };
+
         match self {
             Conversion::SingleLine { trim, escape } => {
                 let lines = text.trim_end_matches('\n').split('\n');

@@ -77,6 +77,7 @@ impl AwsSink {
             .user_agent(concat!("millrace-agent/", env!("CARGO_PKG_VERSION")))
             .connect_timeout(endpoint.connect_timeout)
             .timeout(endpoint.connect_timeout + endpoint.socket_timeout);
+
         Ok(AwsSink {
             service,
             body_start: format!(r#"{{"{}":{},"Records":["#, service.name_field, serde_json::Value::from(name)),
@@ -117,6 +118,7 @@ impl AwsSink {
             }
             body.extend(br#""}"#);
         }
+
         body.extend(b"]}");
         body
     }
@@ -125,10 +127,12 @@ impl AwsSink {
         let mut headers = HeaderMap::new();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-amz-json-1.1"));
         headers.insert("x-amz-target", HeaderValue::from_static(self.service.target));
+
         let signer = (&self.endpoint.credentials, self.service.signing_name);
         let now = UNIX_EPOCH.elapsed();
         sigv4::sign(signer, (&Method::POST, &self.uri), &mut headers, &body, now.unwrap_or_default())
             .map_err(|_| "the access key, the session token or the region has a control character")?;
+
         let request = self.http.post(self.endpoint.url.clone()).headers(headers).body(body);
         let mut response = request.send().await.map_err(|error| self.describe(&error))?;
         let mut body = Vec::new();
@@ -138,9 +142,11 @@ impl AwsSink {
             }
             body.extend(chunk);
         }
+
         if response.status().is_success() {
             return Ok(body);
         }
+
         Err(match serde_json::from_slice::<ErrorResponse>(&body) {
             Ok(error) => format!("{}: {}", error.code, error.message),
             Err(_) => format!("{} returned {}", self.uri, response.status()),
@@ -171,6 +177,7 @@ fn tls(url: &reqwest::Url, truststore: Option<String>) -> Result<rustls::ClientC
         let builder = builder.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
         return Ok(builder.with_root_certificates(rustls::RootCertStore::empty()).with_no_client_auth());
     }
+
     let settings = TlsSettings::read(&|key| match key {
         "ssl.truststore.location" => truststore.clone(),
         "ssl.endpoint.identification.algorithm" => Some("https".to_owned()),

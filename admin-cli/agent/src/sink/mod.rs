@@ -50,6 +50,7 @@ impl Sink {
                 record.truncate(record.len() - usize::from(record.ends_with(b"\n")));
             }
         }
+
         let mut records: Vec<_> =
             records.into_iter().enumerate().map(|(index, data)| Unsent { index, data: data.into() }).collect();
         let mut backoff = Backoff::new(flow.initial_backoff, flow.max_backoff);
@@ -58,6 +59,7 @@ impl Sink {
             (records.len() as u64, records.iter().map(|record| record.data.len() as u64).sum::<u64>())
         };
         let key = |record: &[u8]| (flow.partition_key == PartitionKey::Deterministic).then(|| md5_hex(record));
+
         while !records.is_empty() {
             let before = size(&records);
             let outcome = match self {
@@ -72,14 +74,17 @@ impl Sink {
                 backoff.reset();
                 attempts = 0;
             }
+
             let Err(cause) = outcome else { continue };
             attempts += 1;
             if max_attempts.is_some_and(|max| attempts >= max) {
                 return Err(cause);
             }
+
             metrics.report(Problem::Send, || format!("retrying {} records: {cause}", after.0));
             tokio::time::sleep(backoff.next_delay().mul_f64(rand::random_range(0.5..1.0))).await;
         }
+
         Ok(())
     }
 }

@@ -79,6 +79,7 @@ fn read_plain(file: &File, offset: u64, len: usize) -> io::Result<Vec<u8>> {
             Err(error) => return Err(error),
         }
     }
+
     bytes.truncate(filled);
     Ok(bytes)
 }

@@ -66,6 +66,7 @@ impl FilePattern {
         let mut files = Vec::new();
         let own = self.directories();
         let learned = self.learned_directories();
+
         for directory in own.union(&learned) {
             let is_own = own.contains(directory);
             let entries = fs::read_dir(directory).map_err(|error| failed(directory, error));
@@ -78,13 +79,16 @@ impl FilePattern {
                 }
             }
         }
+
         let paths: HashSet<_> = files.iter().map(|file| file.path.clone()).collect();
         for file in &mut files {
             file.original.take_if(|original| !paths.contains(original));
         }
+
         // While both exist, the compressed file may be incomplete.
         files.retain(|file| !(file.gzip && file.original.is_some()));
         files.sort_by(|a, b| a.age().cmp(&b.age()));
+
         let mut seen = HashSet::new();
         files.retain(|file| seen.insert(file.identity));
         files
@@ -202,6 +206,7 @@ fn alternatives(name: &str) -> Result<Vec<String>, String> {
             names.iter().flat_map(|name| choices.split(',').map(move |one| format!("{name}{before}{one}"))).collect();
         rest = after;
     }
+
     Ok(names.into_iter().map(|name| name + rest).collect())
 }
 

@@ -61,6 +61,7 @@ impl Tracker {
         let exclude = exclude.to_owned();
         let changes = Vec::new();
         let errors = Vec::new();
+
         Tracker {
             pattern,
             exclude,
@@ -102,6 +103,7 @@ impl Tracker {
             let listed = self.list();
             (new, _) = self.match_known(listed, initial);
         }
+
         let mut sources: Vec<_> =
             (0..self.files.len()).filter(|i| self.files[*i].presence != Presence::Listed).collect();
         new.retain(|file| !self.failures.contains_key(&file.path));
@@ -111,11 +113,13 @@ impl Tracker {
                 break;
             }
         }
+
         if !self.postponed {
             self.archives_since_ns = 0;
             self.schemes_since_ns.clear();
             self.report_disappeared();
         }
+
         self.retire();
         self.files.sort_by_key(|tail| (tail.stamp().map(|stamp| stamp.modified_ns), !tail.replaced, tail.id));
     }
@@ -232,6 +236,7 @@ impl Tracker {
             tail.lose(true);
             return Ok(false);
         }
+
         let renamed = tail.path != file.path;
         tail.attach(file);
         self.changes.extend(renamed.then(|| (tail.id, Some(tail.position.clone()))));
@@ -253,6 +258,7 @@ impl Tracker {
                 tail.gzip = gzip;
                 tail.searched = true;
             }
+
             match tail.content.as_ref().and_then(|content| content.stamp().ok()) {
                 Some(stamp) => {
                     tail.presence = Presence::Unlisted;
@@ -278,6 +284,7 @@ impl Tracker {
             || initial == Initial::StartOfMatching && !file.matches;
         let mut best = None::<(usize, Cursor)>;
         let mut head = None;
+
         for index in sources.iter().copied().filter(|index| may_be_copy(file, &self.files[*index])) {
             let head = match &mut head {
                 Some(head) => head,
@@ -286,6 +293,7 @@ impl Tracker {
             let cursor = self.files[index].cursor_in(&mut content, head)?;
             best = best.into_iter().chain(cursor.map(|cursor| (index, cursor))).max_by_key(|(_, at)| at.offset);
         }
+
         let tail = if let Some((index, cursor)) = best {
             sources.retain(|source| *source != index);
             let tail = &mut self.files[index];
@@ -307,6 +315,7 @@ impl Tracker {
                 Position { path, identity: file.identity, cursor, finished, learned: false, disappeared: false };
             self.files.push_mut(Tail::new(self.next_id.wrapping_sub(1), position))
         };
+
         tail.attach(file);
         self.changes.push((tail.id, Some(tail.position.clone())));
         Ok(())

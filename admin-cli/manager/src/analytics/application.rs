@@ -166,12 +166,14 @@ impl Application {
         self.require(&[Status::Ready, Status::Running])?;
         self.restore = restore;
         self.restored_snapshot()?;
+
         let previous = std::mem::replace(&mut self.spec, spec);
         if self.status == Status::Running {
             self.add_automatic_snapshot("UPDATE", now_ms)?;
             self.status = Status::Updating;
             self.previous = Some(previous);
         }
+
         let number = self.begin("UpdateApplication", now_ms);
         let versions = Some((self.version, self.version + 1));
         for operation in self.operations.last_mut() {
@@ -217,11 +219,13 @@ impl Application {
         if !matches!(self.status, Status::Starting | Status::Updating | Status::RollingBack) {
             return;
         }
+
         if self.status == Status::RollingBack {
             self.record_failure(cause, now_ms);
         } else {
             self.end(Outcome::Failed, Some(cause), now_ms);
         }
+
         if !self.spec.rollback_disabled && self.revert(now_ms) {
             // The newest snapshot is the one that this update took.
             self.begin_run(self.snapshots.last().map(|snapshot| snapshot.number));
@@ -362,6 +366,7 @@ impl Application {
         let number = self.next_number();
         let outcome = Outcome::InProgress;
         self.operations.drain(..(self.operations.len() + 1).saturating_sub(MAX_OPERATIONS));
+
         let started_ms = now_ms;
         let ended_ms = now_ms;
         self.operations.push(Operation {
@@ -373,6 +378,7 @@ impl Application {
             versions: None,
             error: None,
         });
+
         number
     }
 

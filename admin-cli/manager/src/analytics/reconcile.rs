@@ -132,6 +132,7 @@ impl Applications {
         if !files.is_prepared() {
             files.prepare(application, &runner, self.clusters.complete(application.spec.kafka())).await?;
         }
+
         let level = application.spec.monitoring.clone().unwrap_or_default().log_level;
         let launch = || {
             let mut launch = files.launch(&runner, &level)?;
@@ -162,10 +163,12 @@ impl Applications {
                 self.ensure_running(application, &files).await?;
                 wait_for_exit(&process).await?;
             }
+
             if is_orphaned() {
                 tracing::warn!("application {name}: failed to cancel its job; cancel it on the Flink cluster");
             }
         }
+
         process.stop(Duration::ZERO).await?;
         self.store.set(name, |record| record.ended(now_ms()))
     }
@@ -176,6 +179,7 @@ impl Applications {
         record.prune_snapshots();
         let mut used: Vec<u64> = record.specs().filter_map(|spec| spec.jar()).collect();
         used.extend(record.snapshots.iter().map(|snapshot| snapshot.number).chain(record.run.map(|run| run.number)));
+
         let dir = self.store.dir(&record.name);
         let entries = [RUNS, SNAPSHOTS, JARS].into_iter().flat_map(|kind| std::fs::read_dir(dir.join(kind)));
         for entry in entries.flatten().flatten().collect::<Vec<_>>() {
@@ -189,6 +193,7 @@ impl Applications {
                 files::blocking(remove).await?;
             }
         }
+
         // Only what was pruned above: the request of a later snapshot has not been withdrawn yet.
         self.store.set(&record.name, |stored| {
             let is_pruned = |number| number <= record.counter && !used.contains(&number);

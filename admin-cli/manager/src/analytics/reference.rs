@@ -34,6 +34,7 @@ pub async fn load(tables: &BTreeMap<String, String>, dir: &Path) -> Result<BTree
         })
         .await?;
     }
+
     Ok(loaded)
 }
 
@@ -62,6 +63,7 @@ fn from_json(text: &str) -> Result<String, String> {
     } else if let Some(error) = serde_json::Deserializer::from_str(text).into_iter::<Object>().find_map(Result::err) {
         return Err(error.to_string());
     }
+
     let mut lines = String::new();
     loop {
         let mut objects = serde_json::Deserializer::from_str(rest).into_iter::<IgnoredAny>();
@@ -84,6 +86,7 @@ fn from_csv(text: &str) -> Result<String, String> {
     let mut format = csv::ReaderBuilder::new();
     format.delimiter(b"|\t;,".iter().copied().max_by_key(outside_quotes).unwrap_or(b','));
     format.trim(csv::Trim::All).flexible(true).has_headers(false);
+
     // The reader takes everything after a quote that is never closed as one value, including this extra line.
     let last =
         format.from_reader(text.as_bytes().chain(&b"\n."[..])).into_records().flatten().last().unwrap_or_default();
@@ -93,12 +96,14 @@ fn from_csv(text: &str) -> Result<String, String> {
             last.position().map_or(0, csv::Position::line)
         ));
     }
+
     let rows = || format.from_reader(text.as_bytes()).into_records().flatten().filter(|row| filled(row) > 0);
     let mut names = rows().next().unwrap_or_default();
     names.truncate(filled(&names));
     if names.iter().any(str::is_empty) || BTreeSet::from_iter(&names).len() < names.len() {
         return Err("the first line must give each column its own name".to_owned());
     }
+
     let mut numbers = vec![true; names.len()];
     let mut booleans = vec![true; names.len()];
     for row in rows().skip(1) {
@@ -110,11 +115,13 @@ fn from_csv(text: &str) -> Result<String, String> {
                 names.len()
             ));
         }
+
         for (column, value) in row.iter().take(names.len()).enumerate() {
             numbers[column] &= value.is_empty() || value.parse::<serde_json::Number>().is_ok();
             booleans[column] &= ["", "true", "false"].contains(&value);
         }
     }
+
     let quoted = |text: &str| serde_json::Value::from(text).to_string();
     let mut lines = String::new();
     for row in rows().skip(1) {
@@ -126,6 +133,7 @@ fn from_csv(text: &str) -> Result<String, String> {
         lines.extend(["{", &Vec::from_iter(fields).join(","), "}\n"]);
         check_size(lines.len())?;
     }
+
     Ok(lines)
 }
 

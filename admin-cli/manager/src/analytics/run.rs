@@ -66,6 +66,7 @@ impl RunFiles {
             let missing = || Error::Failed(format!("the snapshot in {} is missing", dir.display()));
             snapshot = self.snapshot_result(number)?.ok_or_else(missing)?.savepoint.map(|name| dir.join(name));
         }
+
         let mut job = Job {
             shipped_jars: runner.shipped_jars(),
             references: reference::load(&application.spec.references(), &self.dir).await?,
@@ -73,6 +74,7 @@ impl RunFiles {
             snapshot,
             ..application.spec.job(&application.name, &application.id, &self.application, kafka)
         };
+
         let ignores = application.allow_non_restored_state.to_string();
         job.flink.insert("execution.state-recovery.ignore-unclaimed-state".into(), ignores);
         files::write_json(&self.dir.join("job.json"), &job)

@@ -152,6 +152,7 @@ impl Runner {
             .args(OPENED.map(|package| format!("--add-opens=java.base/java.{package}=ALL-UNNAMED")))
             .args(options)
             .args([tmpdir, "millrace.flink.Main".into()]);
+
         // AWS's libraries in a user's jar would otherwise use the role of the machine.
         launch.env = vec![("AWS_EC2_METADATA_DISABLED".into(), "true".into())];
         launch.env.push(("CLASSPATH".into(), class_path(&[&self.jars[..], &self.iam_jars].concat())));

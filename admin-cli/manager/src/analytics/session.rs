@@ -91,15 +91,18 @@ impl Session {
         let launch = runner.launch(dir.path(), &["-XX:TieredStopAtLevel=1", level]);
         let log = if verbose { Stdio::inherit() } else { log::open(&dir.path().join(LOG))?.into() };
         let mut command = Command::new(&launch.program);
+
         // In its own process group, it does not receive Ctrl-C, and has time to cancel its jobs.
         command.args(launch.args).envs(launch.env).process_group(0);
         let spawned = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log).spawn();
         let mut child = Process(spawned.context(format_args!("failed to start {}", launch.program.display()))?);
         let mut line = serde_json::to_vec(job).context("a path is not UTF-8")?;
         line.push(b'\n');
+
         let (Some(input), Some(output)) = (child.0.stdin.take(), child.0.stdout.take()) else {
             return Err(Error::Failed("Java has no pipes".into()));
         };
+
         let mut input = Sender::from_owned_fd(input.into()).context("failed to write to Java")?;
         let output = Receiver::from_owned_fd(output.into()).context("failed to read from Java")?;
         // If Java has exited, `next` says why.
@@ -117,6 +120,7 @@ impl Session {
             let cause = log::cause(&log::tail(&self.dir.path().join(LOG), 0, CAUSE_LINES)?).unwrap_or_default();
             return Err(Error::Failed(format!("Java ended with {status}. {cause}")));
         };
+
         let (tag, json) = line.split_once(' ').unwrap_or_default();
         let event = match tag {
             "+I" | "-U" | "+U" | "-D" => Ok(Event::Row { change: tag.to_owned(), json: json.to_owned() }),
@@ -126,6 +130,7 @@ impl Session {
             "error" => serde_json::from_str(json).map(Event::Failed),
             _ => return Err(Error::Failed(format!("unexpected output from Java: {line}"))),
         };
+
         event.map(Some).context("invalid output from Java")
     }
 

@@ -119,6 +119,7 @@ impl Spec {
                 return Err(Error::Invalid(format!("the location of the reference table {table} {rule}")));
             }
         }
+
         match self.group(FLINK).keys().find(|key| MANAGED.iter().any(|prefix| key.starts_with(prefix))) {
             Some(key) => {
                 Err(Error::Invalid(format!("the manager sets {key}; remove it from the property group {FLINK}")))
@@ -151,6 +152,7 @@ impl Spec {
             flink.insert("execution.checkpointing.min-pause".into(), format!("{} ms", checkpoints.min_pause_ms));
         }
         flink.extend(self.group(FLINK));
+
         let mut groups = self.groups.clone();
         groups.insert(KAFKA.to_owned(), kafka.clone());
         let properties = groups.iter().flat_map(|(group, settings)| settings.0.iter().map(move |pair| (group, pair)));

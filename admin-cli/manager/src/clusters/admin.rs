@@ -95,6 +95,7 @@ impl Admin {
         if let Some(same) = revisions.rfind(|revision| revision.properties.as_deref() == Some(properties)) {
             return Ok(same.number);
         }
+
         let request = AlterConfigurationsRequest {
             action: if known.configurations.is_empty() {
                 configuration_action::CREATE
@@ -105,6 +106,7 @@ impl Admin {
             properties: properties.to_owned(),
             ..AlterConfigurationsRequest::default()
         };
+
         let response = self.0.mutate(&request).await?;
         check("configuration", response.error_code, response.error_message.as_deref())?;
         Ok(response.revision)

@@ -44,6 +44,7 @@ impl Configuration {
             count < REVISIONS_MAX,
             "the limit of {REVISIONS_MAX} revisions is reached; create another configuration"
         );
+
         let text = decode(file);
         revision::check(&text)
             .map_err(|error| Error::Invalid(format!("invalid ServerProperties: {}", error.message)))?;
@@ -52,6 +53,7 @@ impl Configuration {
                 return Err(Error::Invalid(format!("invalid ServerProperties: {owner} sets {key}; remove it")));
             }
         }
+
         self.revisions.push(Revision { created_ms: now_ms(), description, properties: text });
         Ok(())
     }

@@ -54,11 +54,13 @@ impl Driver {
             let env = vec![(ARN_VARIABLE.into(), broker.cluster_arn.into())];
             return Launch { env, ..Launch::new(program()).args([settings]) };
         };
+
         let mount = |path: &Path, options: &str| {
             let dir = path.parent().unwrap_or(path).display().to_string().replace('"', "\"\"");
             format!(r#"--mount=type=bind,"source={dir}","target={dir}"{options}"#)
         };
         let user = format!("--user={}:{}", rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
+
         let launch = Launch::new("docker")
             .args(["run", "--name", broker.name, "--rm", "--network=host", "--no-healthcheck", "--log-driver=none"])
             .args(["--pull=never", "--cap-drop=ALL", "--security-opt=no-new-privileges", "--entrypoint", PROGRAM])
@@ -69,6 +71,7 @@ impl Driver {
             .args([format!("--env=KAFKA_HTTP_LISTENERS={}", broker.http_address)])
             .args([format!("--env={ARN_VARIABLE}={}", broker.cluster_arn)])
             .args([OsString::from(image), settings.into()]);
+
         let env = std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("DOCKER_")).collect();
         Launch { env, ..launch }
     }
@@ -84,6 +87,7 @@ impl Driver {
         if *self == Driver::Process {
             return Ok(());
         }
+
         let mut remove = Command::new("docker");
         remove.args(["rm", "--force", "--volumes", name]).stdin(Stdio::null());
         // It fails if the container is gone already, which is the usual case.

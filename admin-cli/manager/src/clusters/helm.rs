@@ -14,9 +14,11 @@ pub fn values(cluster: &Cluster, configuration: &str) -> Result<Value> {
     let mut settings = properties::portable(cluster, spec)?;
     // The chart authenticates all clients, and allows only what an ACL grants.
     settings.0.remove("allow.everyone.if.no.acl.found");
+
     // The chart's controllers have their own, smaller limit.
     let memory_limit = settings.0.remove("memory.limit");
     settings.0.extend(Settings::parse(configuration.as_bytes())?.0);
+
     let memory = json!({"memory": format!("{}Gi", spec.instance_bytes()? / GIB)});
     Ok(json!({
         "config": settings,

@@ -136,10 +136,12 @@ impl Operation {
         if self.error.is_some() {
             return;
         }
+
         self.error = Some(cause);
         for step in self.steps.iter_mut().filter(|step| step.is_open()) {
             step.status = StepStatus::Cancelled;
         }
+
         let begun = self.steps.iter().rev().filter(|step| step.status != StepStatus::Cancelled);
         let rollback: Vec<Step> = begun.filter_map(|step| step.action.undo()).map(Step::new).collect();
         self.steps.extend(rollback);

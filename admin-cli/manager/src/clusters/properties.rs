@@ -24,6 +24,7 @@ pub fn portable(cluster: &Cluster, spec: &Spec) -> Result<Settings> {
     for key in ["min.insync.replicas", "transaction.state.log.min.isr", "share.coordinator.state.topic.min.isr"] {
         settings.set(key, min_isr);
     }
+
     // As in MSK.
     settings.set("auto.create.topics.enable", false);
     settings.set("allow.everyone.if.no.acl.found", true);
@@ -100,6 +101,7 @@ fn add_listener(
         Listener::Scram => ("CLIENT_SASL_SCRAM", Some("SCRAM-SHA-512")),
         Listener::Iam => ("CLIENT_IAM", Some("AWS_MSK_IAM,OAUTHBEARER")),
     };
+
     let prefix = format!("listener.name.{}.", name.to_lowercase());
     set_stores(settings, &prefix, &dir.join(SERVER), &dir.join(CA));
     let auth = &spec.client_authentication;
@@ -112,6 +114,7 @@ fn add_listener(
     if listener == Listener::Iam {
         settings.set("sasl.aws.msk.iam.keys.location", keys.display());
     }
+
     let Some(mechanisms) = mechanisms else { return (name, "SSL") };
     settings.set(format!("{prefix}sasl.enabled.mechanisms"), mechanisms);
     (name, "SASL_SSL")

@@ -30,16 +30,19 @@ impl Workload for Clusters {
         if cluster.failure().is_some() {
             return Ok(Next::Later);
         }
+
         let current = cluster.operation().and_then(|operation| Some((operation, operation.step()?)));
         let leaving = current.filter(|(_, step)| step.baseline.is_some()).map(|(_, step)| step.action);
         for node in cluster.nodes.iter().filter(|node| leaving != Some(Action::Remove(node.id))) {
             self.ensure_running(&cluster, node).await?;
         }
+
         let Some((operation, step)) = current else {
             let problem = self.probe_all(&cluster, &cluster.nodes, "startedz").await?;
             let next = if problem.is_some() { Next::Soon } else { Next::Later };
             return self.store.set(name, |cluster| cluster.waits_for = problem).map(|()| next);
         };
+
         let progress = match steps::run(self, &cluster, operation, step).await {
             Err(Error::Invalid(cause)) => Progress::Failed(cause),
             progress => progress?,
@@ -70,6 +73,7 @@ fn record(cluster: &mut Cluster, progress: Progress) {
             }
         }
     };
+
     match progress {
         Progress::Done => cluster.advance(mark(StepStatus::Completed, None)),
         Progress::Baseline(baseline) => cluster.advance(mark(StepStatus::InProgress, Some(baseline))),

@@ -77,6 +77,7 @@ impl Cluster {
             waits_for: None,
             error: None,
         };
+
         cluster.begin(Kind::Create, spec, &[], taken)?;
         Ok(cluster)
     }
@@ -141,9 +142,11 @@ impl Cluster {
             let state = self.state();
             return Err(Error::Invalid(format!("cluster {name} is {state}, and only an ACTIVE cluster can change")));
         }
+
         target.check()?;
         let now_ms = crate::process::now_ms();
         self.add_nodes(&target, taken, now_ms)?;
+
         let ids = || self.nodes.iter().map(|node| node.id);
         let actions = match kind {
             Kind::Create if target.configuration_info.is_some() => vec![Action::Start, Action::Configure],
@@ -166,6 +169,7 @@ impl Cluster {
                 reboot.iter().map(|id| Ok(Action::Restart(self.node(*id)?.id))).collect::<Result<_>>()?
             }
         };
+
         let arn = self.meta.operation_arn();
         self.operations.push(Operation::new(arn.clone(), kind, (self.spec.clone(), target), actions, now_ms));
         trim_history(&mut self.operations);
@@ -200,6 +204,7 @@ impl Cluster {
                 client_ports: [port()?, port()?, port()?, port()?],
             });
         }
+
         Ok(())
     }
 }

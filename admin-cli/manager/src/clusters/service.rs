@@ -89,12 +89,14 @@ impl Clusters {
         else {
             return given;
         };
+
         let (protocol, sasl): (_, &[_]) = match listener {
             Listener::Plaintext => return given,
             Listener::Tls => ("SSL", &[]),
             Listener::Scram => ("SASL_SSL", &[("sasl.mechanism", "SCRAM-SHA-512")]),
             Listener::Iam => ("SASL_SSL", &iam::SETTINGS),
         };
+
         let mut settings = Settings::default();
         settings.set("security.protocol", protocol);
         for (key, value) in sasl.iter() {
@@ -185,6 +187,7 @@ impl Clusters {
         if !status.is_due() {
             return Ok(status);
         }
+
         cluster.driver.remove_container(&name).await?;
         process.ensure_running(|| {
             let cluster_dir = self.dir(cluster);
@@ -196,6 +199,7 @@ impl Clusters {
                 &cluster_dir.join(properties::ADMIN_FILE),
                 properties::admin(cluster, &cluster_dir).to_file(),
             )?;
+
             Ok(cluster.driver.launch(&Broker {
                 name: &name,
                 dir: &dir,

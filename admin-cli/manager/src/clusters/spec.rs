@@ -173,6 +173,7 @@ impl Spec {
             },
             _ => None,
         };
+
         gib.map(|gib| gib * GIB).ok_or_else(|| {
             Error::Invalid(format!(
                 "unknown instance type {name:?}: use kafka.t3.small, or kafka.m5, kafka.m7g or express.m7g with a size \
@@ -207,15 +208,18 @@ impl Spec {
         let version = &self.kafka_version;
         let is_version = version.len() <= 128 && version.starts_with(|c: char| c.is_ascii_digit());
         ensure!(is_version, "invalid KafkaVersion {version:?}: use a version such as 3.9.x");
+
         let level = self.metrics_level();
         let levels = MONITORING_LEVELS.join(", ");
         ensure!(MONITORING_LEVELS.contains(&level), "invalid EnhancedMonitoring {level:?}: use one of {levels}");
+
         let is_local = self.storage_mode.as_deref().is_none_or(|mode| mode == "LOCAL");
         ensure!(is_local, "tiered storage is not supported: set StorageMode to LOCAL");
         ensure!(
             self.rebalancing.as_ref().is_none_or(|rebalancing| rebalancing["status"] != "ACTIVE"),
             "automatic rebalancing is not supported: leave Rebalancing out, and run `millrace rebalance apply`"
         );
+
         let connectivity = self.broker_node_group_info.connectivity_info.as_ref().unwrap_or(&Value::Null);
         let vpc = &connectivity["vpcConnectivity"]["clientAuthentication"];
         let is_private = connectivity["publicAccess"]["type"].as_str().is_none_or(|kind| kind == "DISABLED")
@@ -230,12 +234,14 @@ impl Spec {
         let subnets = self.subnets();
         let volume = self.volume_gib();
         ensure!((1..=MAX_BROKERS).contains(&brokers), "a cluster has 1 to {MAX_BROKERS} brokers, not {brokers}");
+
         let is_rack =
             |id: &String| (1..=MAX_SUBNET_BYTES).contains(&id.len()) && id.bytes().all(|b| b.is_ascii_graphic());
         ensure!(
             !subnets.is_empty() && subnets.iter().all(is_rack) && BTreeSet::from_iter(subnets).len() == subnets.len(),
             "ClientSubnets needs one or more distinct names of 1 to {MAX_SUBNET_BYTES} ASCII characters without spaces"
         );
+
         let racks = subnets.len();
         ensure!(
             brokers % racks == 0,
@@ -252,6 +258,7 @@ impl Spec {
             "client authentication needs encryption: set ClientBroker to TLS or TLS_PLAINTEXT"
         );
         ensure!(auth.any() || auth.anonymous(), "no client could connect: enable Unauthenticated, Tls, Scram or Iam");
+
         let authorities = auth.tls.as_ref().and_then(|tls| tls.certificate_authority_arn_list.as_ref());
         ensure!(
             authorities.is_none_or(Vec::is_empty),

@@ -60,6 +60,7 @@ pub async fn run(clusters: &Clusters, cluster: &Cluster, operation: &Operation, 
                     "topic {topic} has more than {brokers} replicas; lower its replication factor"
                 );
             }
+
             let bytes_per_second = DRAIN_BYTES_PER_SECOND;
             let request = AlterOperationsRequest { bytes_per_second, ..request(operation_action::DRAIN, id) };
             follow(&admin, step, &id.to_string(), &request).await
@@ -81,9 +82,11 @@ async fn start(clusters: &Clusters, cluster: &Cluster, kind: Kind) -> Result<Pro
             return Ok(Progress::Failed(cause));
         }
     }
+
     if let Some(problem) = clusters.probe_all(cluster, &cluster.nodes, "readyz").await? {
         return Ok(Progress::Waiting(problem));
     }
+
     let ids: Vec<i32> = cluster.nodes.iter().map(|node| node.id).collect();
     let missing = clusters.admin(cluster).await?.missing_broker(&ids).await?;
     Ok(missing.map_or(Progress::Done, |id| Progress::Waiting(format!("broker {id} has not joined the cluster"))))
@@ -94,12 +97,14 @@ async fn restart(clusters: &Clusters, cluster: &Cluster, node: &Node, step: &Ste
     let is_resize = matches!(step.action, Action::Resize(_));
     let endpoint = if is_resize { "startedz" } else { "readyz" };
     let Some(baseline) = step.baseline else { return Ok(Progress::Baseline(status.started_ms)) };
+
     if status.started_ms != baseline {
         if let Some(cause) = start_failure(clusters, cluster, node)? {
             return Ok(Progress::Failed(cause));
         }
         return Ok(clusters.probe(cluster, node, endpoint).await?.map_or(Progress::Done, Progress::Waiting));
     }
+
     // Stopping a broker that does not serve costs no availability.
     if cluster.nodes.len() > 1 && clusters.probe(cluster, node, "startedz").await?.is_none() {
         if let Some(problem) = clusters.probe_all(cluster, &cluster.nodes, "startedz").await? {
@@ -110,6 +115,7 @@ async fn restart(clusters: &Clusters, cluster: &Cluster, node: &Node, step: &Ste
             return Ok(Progress::Waiting(replica));
         }
     }
+
     clusters.stop(cluster, node.id, SHUTDOWN_GRACE).await?;
     clusters.ensure_running(cluster, node).await?;
     Ok(Progress::Waiting(format!("broker {} is restarting", node.id)))
@@ -120,6 +126,7 @@ async fn remove(clusters: &Clusters, cluster: &Cluster, id: i32, step: &Step) ->
     if cluster.node(id).is_err() {
         return Ok(Progress::Done);
     }
+
     if step.baseline.is_none() {
         return Ok(if clusters.admin(cluster).await?.has_replicas(id).await? {
             Progress::Waiting(format!("broker {id} has replicas again; run `millrace broker drain {id}`"))
@@ -127,6 +134,7 @@ async fn remove(clusters: &Clusters, cluster: &Cluster, id: i32, step: &Step) ->
             Progress::Baseline(0)
         });
     }
+
     clusters.stop(cluster, id, SHUTDOWN_GRACE).await?;
     clusters.admin(cluster).await?.unregister(id).await?;
     let dir = clusters.node_dir(cluster, id);
@@ -141,6 +149,7 @@ async fn follow(admin: &Admin, step: &Step, target: &str, request: &AlterOperati
     let Some(baseline) = step.baseline else {
         return Ok(Progress::Baseline(operations.last().map_or(0, |last| last.id.unsigned_abs())));
     };
+
     let mut newer = operations.iter().filter(|operation| operation.id.unsigned_abs() > baseline);
     let kind = if request.action == operation_action::APPLY { "apply" } else { "drain" };
     let Some(own) = newer.find(|operation| operation.kind == kind && operation.target.as_deref() == Some(target))
@@ -151,6 +160,7 @@ async fn follow(admin: &Admin, step: &Step, target: &str, request: &AlterOperati
             _ => Ok(Progress::Waiting(format!("{kind} {target}: 0% done"))),
         };
     };
+
     let reason = own.reason.as_ref().or(own.waits_for.as_ref()).map(|why| format!(": {why}")).unwrap_or_default();
     Ok(match &*own.state {
         "done" => Progress::Done,

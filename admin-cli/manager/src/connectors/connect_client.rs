@@ -75,6 +75,7 @@ impl ConnectClient<'_> {
             found => serde_json::from_value(found?).context("invalid response from Kafka Connect")?,
         };
         let redactor = self.connector.redactor();
+
         let status = |reported: Reported| {
             let mut workers = self.connector.workers.iter();
             TaskStatus {
@@ -86,6 +87,7 @@ impl ConnectClient<'_> {
                 cause: reported.trace.map(|trace| summarize(&redactor.redact(&trace))),
             }
         };
+
         Ok([report.connector].into_iter().chain(report.tasks).map(status).collect())
     }
 
@@ -99,11 +101,13 @@ impl ConnectClient<'_> {
         if status < 300 {
             return Ok(output);
         }
+
         let message = self.connector.redactor().redact(output["message"].as_str().unwrap_or_default());
         // The first lists all plugins, and the second names an endpoint that users cannot reach.
         let message = [", available connectors are", "You can also find"]
             .iter()
             .fold(&*message, |message, tail| message.split_once(tail).map_or(message, |(head, _)| head));
+
         match status {
             404 => Err(Error::NotFound(summarize(message))),
             400 => Err(Error::Invalid(summarize(message))),

@@ -36,11 +36,13 @@ pub async fn step(connectors: &Connectors, connector: &Connector) -> Result<Prog
         return Ok(progress);
     }
     let Some(worker) = connector.workers.first() else { return Ok(Progress::Done) };
+
     let client = connectors.client(connector, worker);
     if let Some(what) = request_change(connectors, connector, &client).await? {
         connectors.store.set(&connector.meta.name, |connector| connector.changed_ms = now_ms())?;
         return Ok(Progress::Waiting(what.to_owned()));
     }
+
     let tasks = client.tasks().await?;
     let connector = connectors.store.update(&connector.meta.name, |connector| {
         if connector.tasks != tasks {
@@ -63,12 +65,14 @@ async fn workers(connectors: &Connectors, connector: &Connector) -> Result<Optio
         connectors.store.set(name, |connector| connector.workers.push(worker))?;
         return waiting(format!("worker {} is starting", count + 1));
     }
+
     if count > setup.worker_count {
         connectors.process(connector, count).stop(SHUTDOWN_GRACE).await?;
         files::remove_dir(&connectors.worker_dir(connector, count))?;
         connectors.store.set(name, |connector| connector.workers.truncate(count - 1))?;
         return waiting(format!("worker {count} has stopped"));
     }
+
     let mut problem = None;
     for (number, worker) in (1..).zip(&connector.workers) {
         // One at a time: the workers before this one are up to date and healthy.
@@ -79,10 +83,12 @@ async fn workers(connectors: &Connectors, connector: &Connector) -> Result<Optio
             connectors.store.set(name, |connector| connector.workers[number - 1].setup = setup.worker.clone())?;
             return waiting(format!("worker {number} is restarting"));
         }
+
         let status = connectors.ensure_running(connector, number, worker).await?;
         if problem.is_some() || (status.pid().is_some() && connectors.client(connector, worker).is_healthy().await) {
             continue;
         }
+
         problem = Some(match status.last_exit.filter(|_| status.failures > 0) {
             None => Progress::Waiting(format!("worker {number} is starting, or cannot reach the brokers")),
             Some(exit) => {
@@ -96,6 +102,7 @@ async fn workers(connectors: &Connectors, connector: &Connector) -> Result<Optio
             }
         });
     }
+
     Ok(problem)
 }
 
@@ -141,6 +148,7 @@ fn judge(connector: &Connector) -> Progress {
     if let Some(task) = tasks.iter().find(|task| task.state != wanted || task.worker.is_none()) {
         return Progress::Waiting(format!("{} is not {wanted} yet", name(task.id)));
     }
+
     if !tasks.is_empty() && has_settled(if tasks.len() > 1 { SETTLE_MS } else { SETTLE_DOUBTFUL_MS }) {
         Progress::Done
     } else {

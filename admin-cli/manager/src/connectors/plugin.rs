@@ -80,6 +80,7 @@ pub async fn install(source: &Source, content_type: ContentType, dir: &Path) -> 
     let staged = dir.join("staged");
     let complete = path(dir);
     files::create_dir(dir)?;
+
     let copied = source.copy_to(&download, MAX_FILE_BYTES).await?;
     let unpacked = files::blocking(move || {
         // Kafka Connect treats each directory below an entry of plugin.path as one plugin.
@@ -94,6 +95,7 @@ pub async fn install(source: &Source, content_type: ContentType, dir: &Path) -> 
         let _ = std::fs::remove_file(&download);
         unpacked.and_then(|()| files::remove_dir(&complete)).and_then(|()| files::rename(&staged, &complete))
     });
+
     unpacked.await.map_err(|error| Error::Invalid(format!("{source}: {error}")))?;
     Ok(copied)
 }

@@ -27,13 +27,16 @@ impl Workload for Connectors {
             self.stop_all(&connector, grace).await?;
             return self.store.remove(name).await.map(|()| Next::Later);
         }
+
         if connector.phase == Phase::Rejected {
             return Ok(Next::Later);
         }
+
         let progress = match converge::step(self, &connector).await {
             Err(Error::Invalid(cause)) => Progress::Rejected(cause),
             progress => progress?,
         };
+
         match progress {
             Progress::Rejected(_) if connector.phase == Phase::Creating => {
                 self.stop_all(&connector, Duration::ZERO).await?
@@ -41,6 +44,7 @@ impl Workload for Connectors {
             Progress::Done if connector.operation().is_some() => self.remove_replaced_plugins(&connector)?,
             _ => {}
         }
+
         let next = if matches!(progress, Progress::Waiting(_)) { Next::Soon } else { Next::Later };
         self.store.set(name, |stored| {
             // The result says nothing about an operation that began during the step.
@@ -87,11 +91,13 @@ fn record(connector: &mut Connector, progress: Progress) {
             (Phase::Created, Some(cause))
         }
     };
+
     if let Some(operation) = connector.operation_mut() {
         let ignores_tasks = phase == Phase::Created && operation.kind == Kind::Update { checks_tasks: false };
         operation.ended_ms = Some(now_ms());
         operation.error = operation.error.take().or(failure.clone().filter(|_| !ignores_tasks));
     }
+
     // A connector that was never created cannot be paused.
     connector.paused &= phase == Phase::Created;
     connector.phase = phase;

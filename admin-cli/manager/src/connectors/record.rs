@@ -174,6 +174,7 @@ impl Connector {
         }
         self.failure = None;
         self.changed_ms = now_ms();
+
         let arn = self.meta.operation_arn();
         self.operations.push(Operation {
             arn: arn.clone(),
@@ -186,6 +187,7 @@ impl Connector {
             rolled_back: false,
             error: None,
         });
+
         trim_history(&mut self.operations);
         self.meta.renew_version();
         Ok(arn)

@@ -119,6 +119,7 @@ impl Connectors {
             let plugin = self.plugins.0.find(&reference.custom_plugin.custom_plugin_arn)?;
             paths.push(plugin::path(&self.plugins.0.dir(&plugin.meta.name)));
         }
+
         for (name, source) in &setup.own_plugins {
             let dir = self.own_plugins_dir(connector).join(name);
             if !plugin::path(&dir).exists() {
@@ -127,6 +128,7 @@ impl Connectors {
             }
             paths.push(plugin::path(&dir));
         }
+
         Ok(paths)
     }
 

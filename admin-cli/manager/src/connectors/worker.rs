@@ -119,12 +119,14 @@ fn security(connector: &Connector, given: &Settings, environment: &Environment) 
     if connector.target.uses_tls() {
         settings.set("security.protocol", "SSL");
     }
+
     if connector.target.uses_iam() {
         settings.set("security.protocol", "SASL_SSL");
         for (key, value) in iam::SETTINGS {
             settings.set(key, value);
         }
     }
+
     if let Some(file) = &environment.ca_file {
         settings.trust_by_default(file, given);
     }

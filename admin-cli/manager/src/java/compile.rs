@@ -87,5 +87,6 @@ fn pack(root: &Path, jar: &Path) -> io::Result<()> {
             }
         }
     }
+
     zip.finish()?.sync_all()
 }

@@ -19,6 +19,7 @@ pub async fn download(jars: &[&Jar<'_>], local: &Path, progress: impl Fn(u64)) -
     let failed = |why: &str| Error::new(format!("cannot download {} jars: {why}", jars.len()), REMEDY);
     let project = tempfile::tempdir().map_err(|error| failed(&error.to_string()))?;
     std::fs::write(project.path().join("pom.xml"), pom(jars)).map_err(|error| failed(&error.to_string()))?;
+
     let dir = project.path().to_owned();
     let arguments = ["--batch-mode", "--quiet", "dependency:copy-dependencies", "-DoutputDirectory=."];
     let mut maven = std::pin::pin!(output(Path::new("mvn"), |mvn| mvn.args(arguments).current_dir(dir)));
@@ -28,6 +29,7 @@ pub async fn download(jars: &[&Jar<'_>], local: &Path, progress: impl Fn(u64)) -
             Err(_) => progress(jars.iter().filter(|jar| local.join(jar.path).exists()).map(|jar| jar.bytes).sum()),
         }
     };
+
     match ended {
         Ok(output) if output.status.success() => Ok(project),
         Ok(output) => {

@@ -68,6 +68,7 @@ impl Repository {
         if !location.contains("://") {
             return Ok(Repository { cache, local: location.into(), remote: Remote::Offline });
         }
+
         let mut url = Url::parse(&format!("{}/", location.trim_end_matches('/'))).map_err(|_| invalid())?;
         match url.scheme() {
             "file" => {
@@ -108,6 +109,7 @@ impl Repository {
         let total = missing.iter().map(|jar| jar.bytes).sum();
         let advance = |bytes| progress(done.fetch_add(bytes, Ordering::Relaxed) + bytes, total);
         let mut downloads = Vec::new();
+
         for jar in missing {
             if self.copy(&self.local.join(jar.path), jar)? {
                 advance(jar.bytes);
@@ -116,6 +118,7 @@ impl Repository {
                 downloads.push(jar);
             }
         }
+
         match (&self.remote, downloads.first()) {
             (_, None) => {}
             (Remote::Offline, Some(first)) => return Err(self.unavailable(first, downloads.len())),
@@ -136,6 +139,7 @@ impl Repository {
                 stream::iter(downloads).buffer_unordered(MAX_CONCURRENT_DOWNLOADS).try_collect::<()>().await?;
             }
         }
+
         Ok(jars.iter().map(|jar| jar.cached(&self.cache)).collect())
     }
 
@@ -163,6 +167,7 @@ impl Repository {
                 }
             }
         };
+
         copy().map_err(Error::in_cache(&target))
     }
 
@@ -184,6 +189,7 @@ impl Repository {
         if let Some((user, password)) = login {
             request = request.basic_auth(user, Some(password));
         }
+
         let mut response = request.send().await.and_then(|response| response.error_for_status()).map_err(failed)?;
         let mut partial = Partial::create(&target).map_err(Error::in_cache(&target))?;
         while partial.bytes <= jar.bytes
@@ -192,6 +198,7 @@ impl Repository {
             partial.write(&chunk).map_err(Error::in_cache(&target))?;
             advance(chunk.len() as u64);
         }
+
         if partial.keep_if_intact(jar, &target).map_err(Error::in_cache(&target))? {
             return Ok(());
         }

@@ -34,11 +34,13 @@ pub fn tail(path: &Path, from: u64, lines: usize) -> Result<Vec<String>> {
         file => file.at(path)?,
     };
     let length = file.metadata().at(path)?.len();
+
     // A rotation has invalidated a position beyond the end.
     let from = if from > length { 0 } else { from };
     let start = from.max(length.saturating_sub(MAX_TAIL_BYTES));
     let mut bytes = Vec::new();
     file.seek(SeekFrom::Start(start)).and_then(|_| file.take(MAX_TAIL_BYTES).read_to_end(&mut bytes)).at(path)?;
+
     let text = String::from_utf8_lossy(&bytes);
     let whole: Vec<&str> = text.lines().skip(usize::from(start > from)).collect();
     Ok(whole[whole.len().saturating_sub(lines)..].iter().map(|line| (*line).to_owned()).collect())

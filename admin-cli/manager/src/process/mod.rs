@@ -139,6 +139,7 @@ impl Process {
             status.last_exit = Some(exit);
             files::write_json(&self.status_file(), &status)?;
         }
+
         log::rotate(&self.log_file())?;
         Ok(status)
     }
@@ -168,6 +169,7 @@ impl Process {
             }
             reap(identity);
         }
+
         let stopped = Status { identity: None, failures: 0, ..status.clone() };
         if stopped == status { Ok(()) } else { files::write_json(&self.status_file(), &stopped) }
     }
@@ -179,6 +181,7 @@ impl Process {
         command.args(["-c", GATE, "sh"]).arg(&launch.program).args(&launch.args);
         command.env_clear().envs(INHERITED.iter().filter_map(|name| Some((name, std::env::var_os(name)?))));
         command.envs(launch.env.iter().cloned()).current_dir(&self.dir);
+
         // In its own process group, it does not receive the terminal's Ctrl-C.
         command.process_group(0).stdin(Stdio::piped()).stdout(log.try_clone().at(&self.dir)?).stderr(log);
         let mut child = command.spawn().context(format_args!("failed to start {}", launch.program.display()))?;
@@ -193,6 +196,7 @@ impl Process {
             child.wait().at(&self.dir)?;
             return Err(error);
         }
+
         child.stdin.take().map_or(Ok(()), |mut gate| gate.write_all(b"\n")).at(&self.dir)?;
         tracing::info!(dir = %self.dir.display(), "started process {}", child.id());
         Ok(status)

@@ -75,6 +75,7 @@ impl Subcommand for Create {
                 (true, false) => "PLAINTEXT",
                 (false, _) => "TLS",
             };
+
         let body = json!({
             "clusterName": self.name,
             "kafkaVersion": "4.3.x",
@@ -91,6 +92,7 @@ impl Subcommand for Create {
             },
             "encryptionInfo": {"encryptionInTransit": {"clientBroker": client_broker}},
         });
+
         let image = self.docker_image.map(|image| format!("?dockerImage={}", encode(&image))).unwrap_or_default();
         let path = format!("/v1/clusters{image}");
         let dry_run = self.only.dry_run;

@@ -70,6 +70,7 @@ impl Subcommand for Create {
             None => connected(cx, self.only.dry_run).await?,
         };
         target.settings.0.extend(worker_settings.0);
+
         let body = json!({
             "connectorName": self.name,
             "connectorConfiguration": configuration,
@@ -81,6 +82,7 @@ impl Subcommand for Create {
             "millracePlugins": plugins,
             "millraceWorkerSettings": target.settings,
         });
+
         let request = |dry_run| Change {
             name: &self.name,
             method: Method::POST,
@@ -88,11 +90,13 @@ impl Subcommand for Create {
             body: body.clone(),
             dry_run,
         };
+
         // Mistakes are reported before the download.
         let checked = session.change(cx, request(true), "created", tasks).await?;
         if self.only.dry_run {
             return Ok(checked);
         }
+
         fetch_connect(self.offline, target.authentication == "IAM")
             .await
             .map_err(|error| Error::failed(error.cause, error.remedy))?;
@@ -108,6 +112,7 @@ fn managed(cluster: &ClusterStatus, worker: &Settings) -> Result<Target, Error> 
         settings.set("sasl.mechanism", "SCRAM-SHA-512");
         return Ok(Target { servers, encryption: "TLS", authentication: "NONE", settings });
     }
+
     let choices = [
         (&cluster.bootstrap_plaintext, "PLAINTEXT", "NONE"),
         (&cluster.bootstrap_iam, "TLS", "IAM"),

@@ -80,6 +80,7 @@ impl Render for ConnectorStatus {
             ("Remark", self.detail.clone().into()),
             ("Bootstrap servers", self.bootstrap_servers.clone().into()),
         ]);
+
         page.section(&self.tasks);
         page.section(&self.workers);
         page.gap();

@@ -19,6 +19,7 @@ pub async fn check(client: &Client, reached: &[BrokerProbe]) -> Result<Vec<Findi
     if may_alter(&describe(client).await?.0) {
         return Ok(Vec::new());
     }
+
     let acls = match client.describe_acls(&AclFilter { kind: Some(ResourceKind::Cluster), ..ALL_ACLS }).await {
         Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => {
             let remedy = format!("Authenticate as a user who can. If there is none: {REMEDY}");
@@ -26,6 +27,7 @@ pub async fn check(client: &Client, reached: &[BrokerProbe]) -> Result<Vec<Findi
         }
         acls => acls?,
     };
+
     let without: Vec<i32> =
         reached.iter().filter(|reported| lacks_super_users(reported)).map(|reported| reported.broker.id).collect();
     Ok(evaluate(&acls, &without))
@@ -45,6 +47,7 @@ fn evaluate(acls: &[Acl], without: &[i32]) -> Vec<Finding> {
     if allowed || without.is_empty() {
         return Vec::new();
     }
+
     let why = match barred {
         Some(_) => "an ACL denies it to all users",
         None => "no ACL allows it",

@@ -85,15 +85,18 @@ async fn reach(client: BrokerClient, broker: Broker) -> BrokerProbe {
     if reached.outcome.is_err() {
         return reached;
     }
+
     let nothing = MetadataRequest::default().with_topics(Some(Vec::new())).with_allow_auto_topic_creation(false);
     let metadata = client.send(&nothing).await.ok();
     reached.cluster_id = metadata.and_then(|metadata| metadata.cluster_id).map(|id| id.to_string());
+
     let resource = DescribeConfigsResource::default()
         .with_resource_type(ResourceKind::Broker.code())
         .with_resource_name(StrBytes::from_string(reached.broker.id.to_string()))
         .with_configuration_keys(None);
     let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
     let response = client.send(&request).await.ok();
+
     if let Some(result) = response.and_then(|response| response.results.into_iter().next()) {
         // A broker describes only its own settings.
         reached.other = result.error_code == ErrorCode::InvalidRequest.code();
@@ -101,12 +104,14 @@ async fn reach(client: BrokerClient, broker: Broker) -> BrokerProbe {
         let settings = result.configs.iter().map(|config| (config.name.to_string(), config.value.as_ref().map(value)));
         reached.settings = (result.error_code == 0).then(|| settings.collect());
     }
+
     let listeners = reached.settings.as_ref().map(|settings| listeners(settings, &reached.broker));
     let (own, others) = listeners.unwrap_or_default();
     // A connector that handles TLS itself, as the web console's does, hides the certificate.
     if let Some(own) = own.filter(|own| own.has_tls && reached.certificate_expiry.is_none()) {
         reached.certificate_expiry = probe_listener(&own).await.ok().flatten();
     }
+
     for listener in others {
         match probe_listener(&listener).await {
             Err(why) => reached.closed.push((listener, why)),
@@ -117,6 +122,7 @@ async fn reach(client: BrokerClient, broker: Broker) -> BrokerProbe {
             Ok(_) => {}
         }
     }
+
     reached
 }
 
@@ -182,6 +188,7 @@ pub fn findings(reached: &[BrokerProbe], cluster: &Cluster) -> Vec<Finding> {
             findings.push(unreachable(id, &address, error));
             continue;
         }
+
         if reported.other || reported.cluster_id.as_ref().is_some_and(|id| *id != cluster.id) {
             let of = if reported.other { "another broker" } else { "another cluster" };
             findings.push(Finding::new(
@@ -190,12 +197,14 @@ pub fn findings(reached: &[BrokerProbe], cluster: &Cluster) -> Vec<Finding> {
                 format!("Set advertised.listeners of broker {id} to its own address, and restart it."),
             ));
         }
+
         let left = |end: i64| end - now_ms() / 1000;
         findings.extend(reported.certificate_expiry.and_then(|end| expiry_finding(&format!("broker {id}"), left(end))));
         findings.extend(reported.other_certificates.iter().filter_map(|(end, listeners)| {
             expiry_finding(&format!("listener {} of broker {id}", list(listeners)), left(*end))
         }));
     }
+
     findings.extend(closed(reached));
     findings
 }
@@ -208,6 +217,7 @@ fn closed(reached: &[BrokerProbe]) -> Vec<Finding> {
             of_listener.entry((name, why)).or_default().push((reported.broker.id, address));
         }
     }
+
     let note = |((name, why), places): ((&str, &str), Vec<(i32, &str)>)| {
         let (brokers, addresses): (Vec<i32>, Vec<&str>) = places.into_iter().unzip();
         let brokers = list(brokers);
@@ -218,6 +228,7 @@ fn closed(reached: &[BrokerProbe]) -> Vec<Finding> {
             "If clients on this machine need it, fix advertised.listeners or the firewall.",
         )
     };
+
     of_listener.into_iter().map(note).collect()
 }
 
@@ -230,6 +241,7 @@ fn unreachable(id: i32, address: &str, error: &Error) -> Finding {
     let Error::Unreachable { reason, .. } = error else {
         return Finding::new(Severity::Problem, format!("broker {id}: {}", error.what()), error.remedy());
     };
+
     let what =
         format!("clients cannot connect to broker {id}: it advertises {address}, which fails from here: {reason}");
     let remedy = if reason.contains("lookup") {
@@ -239,6 +251,7 @@ fn unreachable(id: i32, address: &str, error: &Error) -> Finding {
     } else {
         "Check that the machine is up. If so, open the port in the firewall, or set advertised.listeners"
     };
+
     let remedy = format!("{remedy} of broker {id} to an address that clients can reach, and restart it.");
     Finding::new(Severity::Problem, what, remedy)
 }

@@ -28,10 +28,12 @@ pub async fn check(client: &Client, cluster: &Cluster, working: &[Broker]) -> Re
         let reported = client.broker_clock(broker).await.ok().flatten();
         findings.extend(reported.and_then(|now| wrong_clock(&format!("broker {}", broker.id), now, (asked, now_ms()))));
     }
+
     let latest =
         client.list_offsets_with_timestamps(&cluster.metadata, |_, _| true, MAX_TIMESTAMP).await.unwrap_or_default();
     let ahead = latest.into_iter().filter(|(_, (_, time))| *time > now_ms() + CLOCK_MS);
     let ahead = some(ahead.map(|((topic, partition), _)| format!("{topic}-{partition}")));
+
     if !ahead.is_empty() {
         findings.push(Finding::new(
             Severity::Warning,
@@ -78,6 +80,7 @@ fn evaluate(quorum: &[Controller], between: (i64, i64), brokers: usize) -> Vec<F
     let Some(leader) = voters.iter().find(|controller| controller.role == Role::Leader) else {
         return vec![Finding::new(Severity::Problem, NO_LEADER, MAJORITY)];
     };
+
     // The leader reports its current time as its last caught-up time.
     let now = leader.last_caught_up_ms.unwrap_or(between.1);
     findings.extend(wrong_clock(&format!("controller {}", leader.id), now, between));
@@ -93,6 +96,7 @@ fn evaluate(quorum: &[Controller], between: (i64, i64), brokers: usize) -> Vec<F
             findings.push(Finding::new(Severity::Warning, format!("controller {id} {since}{lag}"), remedy));
         }
     }
+
     if voters.len() == 2 {
         findings.push(Finding::new(
             Severity::Warning,
@@ -100,6 +104,7 @@ fn evaluate(quorum: &[Controller], between: (i64, i64), brokers: usize) -> Vec<F
             "Start a third controller, and make it a voter with `millrace cluster add-controller`.",
         ));
     }
+
     if voters.len() == 1 && brokers > 1 {
         findings.push(Finding::new(
             Severity::Warning,
@@ -112,6 +117,7 @@ fn evaluate(quorum: &[Controller], between: (i64, i64), brokers: usize) -> Vec<F
                  cluster add-controller`.",
         ));
     }
+
     findings
 }
 

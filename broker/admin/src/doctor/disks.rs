@@ -57,6 +57,7 @@ async fn topics_with_long_retention(client: &Client, dirs: &[LogDir]) -> Result<
     if names.is_empty() {
         return Ok(BTreeSet::new());
     }
+
     let policies = client.topic_config(&names, "cleanup.policy").await?;
     let mut retentions = client.topic_config(&names, "retention.ms").await?;
     retentions.retain(|topic, ms| {
@@ -77,6 +78,7 @@ fn evaluate(dir: &LogDir, growth: &Growth, topics: &BTreeSet<String>) -> Option<
             "Replace the disk and restart the broker. It copies the missing data from other replicas.",
         ));
     }
+
     let total = dir.total_bytes.filter(|total| *total > 0)?;
     let free = dir.free_bytes?;
     let percent = free.saturating_mul(100) / total;

@@ -58,16 +58,19 @@ pub async fn diagnose(client: &Client) -> Result<Report, Error> {
     let reached = connectivity::probe_brokers(client, &cluster).await;
     report.add("addresses and certificates", Ok(connectivity::findings(&reached, &cluster)));
     report.add("partitions", replicas::check(client, &cluster).await);
+
     let working: Vec<_> =
         reached.iter().filter(|reported| reported.outcome.is_ok()).map(|reported| reported.broker.clone()).collect();
     report.add("disks", disks::check(client, &cluster, &working).await);
     report.add("controllers and clocks", controllers::check(client, &cluster, &working).await);
     report.add("access rules", acls::check(client, &reached).await);
     report.add("transactions", transactions::check(client, &working).await);
+
     let groups = share_groups::list(client, &working).await;
     if !groups.is_empty() {
         report.add("share groups", share_groups::check(client, &groups).await);
     }
+
     let streams = shards::list(client).await;
     if !streams.is_empty() {
         report.add("Kinesis shards", shards::check(client, &streams).await);

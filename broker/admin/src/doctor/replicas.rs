@@ -38,6 +38,7 @@ pub async fn check(client: &Client, cluster: &Cluster) -> Result<Vec<Finding>, E
     let moves: BTreeSet<TopicPartition> =
         moving(client).await.unwrap_or_default().into_iter().map(|moving| (moving.topic, moving.partition)).collect();
     let mut partitions = Vec::new();
+
     for topic in &cluster.metadata.topics {
         let name = name_of(topic);
         partitions.extend(topic.partitions.iter().map(|partition| Partition {
@@ -50,6 +51,7 @@ pub async fn check(client: &Client, cluster: &Cluster) -> Result<Vec<Finding>, E
             moves: moves.contains(&(name.to_owned(), partition.partition_index)),
         }));
     }
+
     let ids = |state| cluster.brokers.iter().filter(move |broker| broker.state == state).map(|broker| broker.id);
     let brokers = Brokers { working: ids(State::Active).collect(), fenced: ids(State::Fenced).collect() };
     Ok(findings(&partitions, &brokers))
@@ -66,6 +68,7 @@ fn findings(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
     findings.extend(refused(partitions, brokers));
     findings.extend(alone(partitions, brokers));
     findings.extend(strict(partitions));
+
     let holds = |id: &i32| partitions.iter().any(|partition| partition.replicas.contains(id));
     findings.extend(brokers.fenced.iter().filter(|id| !holds(id)).map(|id| {
         let what = format!("broker {id} is registered but down; it holds no replicas");
@@ -92,6 +95,7 @@ fn offline(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
         let missing = partition.replicas.iter().copied().filter(|id| !brokers.working.contains(id)).collect();
         by_missing.entry(missing).or_default().push(partition);
     }
+
     let finding = |(missing, partitions): (Vec<i32>, Vec<&Partition>)| {
         let what =
             format!("offline, unavailable for reads and writes: partition {}", named(partitions.iter().copied()));
@@ -101,17 +105,20 @@ fn offline(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
             let command = format!("millrace leader elect {} --unclean", topics(partitions).join(" "));
             return Finding::new(Severity::Problem, what, remedy).command(command);
         }
+
         let electable = topics(partitions.into_iter().filter(|partition| partition.replicas.len() > missing.len()));
         let missing = list(&missing);
         if electable.is_empty() {
             return Finding::new(Severity::Problem, what, format!("Start broker {missing}. No other replica exists."));
         }
+
         let remedy = format!(
             "Start broker {missing}. Only if none can be recovered, run an unclean election, which may lose records:"
         );
         Finding::new(Severity::Problem, what, remedy)
             .command(format!("millrace leader elect {} --unclean", electable.join(" ")))
     };
+
     by_missing.into_iter().map(finding).collect()
 }
 
@@ -123,6 +130,7 @@ fn behind(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
             by_broker.entry(*id).or_default().push(partition);
         }
     }
+
     let finding = |(id, partitions): (i32, Vec<&Partition>)| {
         let count = partitions.len();
         let names = named(partitions.iter().copied());
@@ -133,6 +141,7 @@ fn behind(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
             );
             return Finding::new(Severity::Warning, what, remedy).command(format!("millrace broker log-dirs {id}"));
         }
+
         let what = format!("broker {id} is down, and {count} partition(s) lack its replica: {names}");
         if partitions.iter().any(|partition| partition.replicas.len() > brokers.working.len()) {
             let remedy = format!(
@@ -140,9 +149,11 @@ fn behind(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
             );
             return Finding::new(Severity::Warning, what, remedy);
         }
+
         let remedy = "Start it. If it cannot be recovered, move its replicas to the other brokers:";
         Finding::new(Severity::Warning, what, remedy).command(format!("millrace broker drain {id}"))
     };
+
     by_broker.into_iter().map(finding).collect()
 }
 
@@ -171,14 +182,17 @@ fn alone(partitions: &[Partition], brokers: &Brokers) -> Option<Finding> {
     if brokers.working.len() + brokers.fenced.len() < 2 {
         return None;
     }
+
     let names = topics(partitions.iter().filter(|partition| partition.replicas.len() == 1));
     if names.is_empty() {
         return None;
     }
+
     let factor = brokers.working.len().clamp(2, 3);
     let command = format!("millrace rebalance apply {} --replication-factor {factor}", names.join(" "));
     let what =
         format!("replication factor 1, so a single broker failure makes the data unavailable: topic {}", some(names));
+
     if brokers.working.len() < factor || partitions.iter().any(|p| p.replicas.len() == 1 && p.leader < 0) {
         let remedy = if brokers.fenced.is_empty() {
             "Add replicas once the partitions are online."
@@ -187,6 +201,7 @@ fn alone(partitions: &[Partition], brokers: &Brokers) -> Option<Finding> {
         };
         return Some(Finding::new(Severity::Warning, what, remedy));
     }
+
     Some(Finding::new(Severity::Warning, what, "Add replicas; existing records are copied to them:").command(command))
 }
 

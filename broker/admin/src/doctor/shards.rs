@@ -58,6 +58,7 @@ fn hot(stream: &str, mut received: Vec<(i64, i64)>) -> Vec<Finding> {
     let total = received.iter().map(|(records, _)| records).sum::<i64>();
     let shards = received.len();
     let is_hot = |(records, _): &(i64, i64)| is_hot(*records, total, shards);
+
     let finding = |(records, id): (i64, i64)| {
         let what = format!(
             "shardId-{id:012} of stream {stream} is a hot shard: it received {records} of {total} records in the last {WINDOW_MINUTES} minutes"
@@ -66,6 +67,7 @@ fn hot(stream: &str, mut received: Vec<(i64, i64)>) -> Vec<Finding> {
             "If a few partition keys dominate, use more keys. Otherwise split it with `aws kinesis split-shard`.";
         Finding::new(Severity::Note, what, remedy)
     };
+
     received.into_iter().take_while(is_hot).take(MAX_FINDINGS).map(finding).collect()
 }
 

@@ -32,6 +32,7 @@ async fn dead_letters(client: &Client, group: &str) -> Result<Option<Finding>, E
     let Some(topic) = client.group_config(group, DEAD_LETTER_TOPIC).await?.filter(|topic| !topic.is_empty()) else {
         return Ok(None);
     };
+
     let enabled = client.topic_config(std::slice::from_ref(&topic), DEAD_LETTERS_ENABLED).await?.remove(&topic);
     let (severity, fault) = match enabled {
         Some(value) if value.eq_ignore_ascii_case("true") => return Ok(None),
@@ -51,6 +52,7 @@ async fn progress(client: &Client, coordinator: &Broker, name: &str) -> Result<V
     if lag == 0 {
         return Ok(findings);
     }
+
     let mut topics: Vec<_> = positions.offsets.keys().map(|(topic, _)| topic.clone()).collect();
     topics.dedup();
     let begins = client.list_offsets(&client.metadata(Some(&topics)).await?, |_, _| true, EARLIEST).await?;
@@ -63,6 +65,7 @@ async fn progress(client: &Client, coordinator: &Broker, name: &str) -> Result<V
             format!("records of {} were deleted before share group {shown} finished them", some(overtaken.into_iter()));
         findings.push(Finding::new(Severity::Warning, what, "Add consumers, or raise the topic's retention."));
     }
+
     if client.describe_group(coordinator, name).await?.members.is_empty() {
         let what = format!("share group {shown} has {lag} unfinished record(s) and no members");
         findings.push(Finding::new(Severity::Note, what, "Start a consumer, or delete the group."));

@@ -26,6 +26,7 @@ pub async fn check(client: &Client, brokers: &[Broker]) -> Result<Vec<Finding>, 
     if !by_producer.is_empty() {
         known.extend(client.list_transactions(brokers, &OPEN_STATES).await?);
     }
+
     let mut findings = Vec::new();
     for (producer, open) in by_producer {
         let blocked = some(open.iter().map(|open| {
@@ -44,6 +45,7 @@ pub async fn check(client: &Client, brokers: &[Broker]) -> Result<Vec<Finding>, 
             continue;
         };
         let Some(coordinator) = brokers.iter().find(|broker| broker.id == txn.coordinator) else { continue };
+
         let described = client.describe_transaction(coordinator, &txn.id).await?;
         let age_ms = now_ms() - described.transaction_start_time_ms;
         if age_ms >= NOTE_MS {
@@ -53,6 +55,7 @@ pub async fn check(client: &Client, brokers: &[Broker]) -> Result<Vec<Finding>, 
                 txn.id,
                 age_ms / 1000
             );
+
             let remedy = match &*described.transaction_state {
                 "Ongoing" => {
                     "read_committed consumers wait until it ends or times out. `millrace txn abort` ends it now."
@@ -63,8 +66,10 @@ pub async fn check(client: &Client, brokers: &[Broker]) -> Result<Vec<Finding>, 
                     coordinator.id
                 ),
             };
+
             findings.push(Finding::new(severity, what, remedy));
         }
     }
+
     Ok(findings)
 }

@@ -121,6 +121,7 @@ fn handshake(cause: HandshakeError, tls: bool, mechanism: Option<Mechanism>) -> 
                 }
                 _ => "Check the broker's log".into(),
             };
+
             (format!("authentication failed: {message}"), remedy)
         }
     }

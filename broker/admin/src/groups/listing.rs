@@ -60,6 +60,7 @@ pub async fn offsets_of_all(
         let positions = client.positions(coordinator, &group.name, true).await;
         all.extend(positions.ok().map(|positions| (group.name.clone(), positions)));
     }
+
     for chunk in others.chunks(GROUPS_PER_REQUEST) {
         let mut request = OffsetFetchRequest::default();
         for group in chunk {
@@ -67,6 +68,7 @@ pub async fn offsets_of_all(
                 .groups
                 .push(OffsetFetchRequestGroup::default().with_group_id(group_id(&group.name)).with_topics(None));
         }
+
         let response = client.broker(coordinator).send_up_to(OFFSET_FETCH_VERSION, &request).await?;
         for group in response.groups.iter().filter(|group| group.error_code == 0) {
             let offsets = group.topics.iter().flat_map(|topic| {
@@ -75,6 +77,7 @@ pub async fn offsets_of_all(
             all.insert(group.group_id.to_string(), Positions { offsets: offsets.collect(), lags: BTreeMap::new() });
         }
     }
+
     Ok(all)
 }
 

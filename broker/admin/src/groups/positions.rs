@@ -41,9 +41,11 @@ pub async fn positions(
         let theirs = member.partitions.iter().flat_map(|(topic, all)| all.iter().map(|one| (topic.clone(), *one)));
         readers.extend(theirs.map(|key| (key, member.client_id.as_str())));
     }
+
     let mut keys: Vec<(String, i32)> = readers.keys().chain(committed.keys()).cloned().collect();
     keys.sort();
     keys.dedup();
+
     let mut topics: Vec<String> = keys.iter().map(|(topic, _)| topic.clone()).collect();
     topics.dedup();
     let metadata = client.metadata(Some(&topics)).await?;
@@ -56,12 +58,14 @@ pub async fn positions(
     let oldest = client.batch_timestamps(&metadata, &behind).await?;
     let last = behind.keys().filter_map(|key| Some((key.clone(), ends.get(key)? - 1))).collect();
     let newest = client.batch_timestamps(&metadata, &last).await?;
+
     let position = |key: (String, i32)| {
         let committed = committed.get(&key).copied();
         let end = ends.get(&key).copied();
         let waits_since = oldest.get(&key).map(|stamps| stamps.first);
         let span = |newest: &BatchTimestamps| Some((newest.max - waits_since?).max(0));
         let lag = committed.zip(end).map(|(committed, end)| (end - committed).max(0));
+
         PartitionOffsets {
             client_id: readers.get(&key).map(|client| (*client).to_owned()),
             committed,
@@ -74,5 +78,6 @@ pub async fn positions(
             partition: key.1,
         }
     };
+
     Ok((keys.into_iter().map(position).collect(), Uncommitted::find(&metadata, committed)))
 }

@@ -98,11 +98,13 @@ impl Plan {
             let what = format!("group {group} has no matching committed offsets");
             return Err(Error::failed(what, "Name a topic to set an offset for each of its partitions."));
         }
+
         let targets = target.offsets(client, &metadata, &keys, &before).await?;
         let moved = targets.into_iter().map(|((topic, partition), offset)| {
             let before = before.get(&(topic.clone(), partition)).copied();
             Moved { topic, partition, before, offset }
         });
+
         // A share group also forgets what it has acknowledged after an unchanged start offset.
         let moved: Vec<Moved> = moved.filter(|moved| is_share || moved.before != Some(moved.offset)).collect();
         let skipped = if chosen.is_empty() { Uncommitted::find(&metadata, &before) } else { Uncommitted::default() };
@@ -149,6 +151,7 @@ async fn partitions(
     if names.is_empty() {
         return Ok((MetadataResponse::default(), BTreeSet::new()));
     }
+
     let metadata = client.topics(&names.into_iter().collect::<Vec<_>>()).await?;
     let mut keys = BTreeSet::new();
     for topic in &metadata.topics {
@@ -161,6 +164,7 @@ async fn partitions(
             }
         }));
     }
+
     Ok((metadata, keys))
 }
 
@@ -181,6 +185,7 @@ impl Target {
             _ => Offsets::new(),
         };
         let mut targets = BTreeMap::new();
+
         for key in keys {
             let (Some(begin), Some(end)) = (begins.get(key), ends.get(key)) else {
                 let remedy = "Run `millrace topic describe` to check that it has a leader.";
@@ -189,6 +194,7 @@ impl Target {
                     remedy,
                 ));
             };
+
             let target = match self {
                 Target::Earliest => Some(*begin),
                 Target::Latest => Some(*end),
@@ -198,6 +204,7 @@ impl Target {
                 Target::Shift(by) => before.get(key).map(|before| before.saturating_add(*by).clamp(*begin, *end)),
                 Target::Listed(listed) => listed.get(key).map(|offset| *offset.clamp(begin, end)),
             };
+
             let Some(target) = target else {
                 let what = format!("{}-{} has no committed offset to shift", key.0, key.1);
                 return Err(Error::failed(
@@ -207,6 +214,7 @@ impl Target {
             };
             targets.insert(key.clone(), target);
         }
+
         Ok(targets)
     }
 }
@@ -221,6 +229,7 @@ async fn commit(client: &Client, coordinator: &Broker, name: &str, moved: &[Move
             .with_committed_metadata(Some(StrBytes::default()));
         topics.entry(&one.topic).or_default().push(partition);
     }
+
     let topics = topics.into_iter().map(|(topic, partitions)| {
         OffsetCommitRequestTopic::default().with_name(topic_name(topic)).with_partitions(partitions)
     });

@@ -28,6 +28,7 @@ pub async fn handle(cx: Cx, request: AddPartitionsToTxnRequest) -> Response<AddP
     if !cx.allows_cluster(Operation::ClusterAction) {
         return Response::Send(refuse(&request, version, ErrorCode::ClusterAuthorizationFailed));
     }
+
     let results = request.transactions.iter().map(async |txn| {
         AddPartitionsToTxnResult::default()
             .with_transactional_id(txn.transactional_id.clone())
@@ -101,6 +102,7 @@ fn topic_results(
         let partitions = topic.partitions.iter().map(partition_result).collect();
         AddPartitionsToTxnTopicResult::default().with_name(topic.name.clone()).with_results_by_partition(partitions)
     };
+
     topics.iter().map(topic_result).collect()
 }
 

@@ -20,6 +20,7 @@ async fn add(cx: &NodeCx, request: &AddRaftVoterRequest) -> Result<(), ApiError>
     if request.voter_id < 0 || request.voter_directory_id == [0; 16] {
         return invalid("Add voter request didn't include a valid voter");
     }
+
     // Controllers connect to each other on one listener. The others are for clients, which the quorum does not serve.
     let config = cx.node().config().current();
     let is_controller_listener = |name: &str| config.controller_listener().is_none_or(|listener| listener.name == name);
@@ -28,6 +29,7 @@ async fn add(cx: &NodeCx, request: &AddRaftVoterRequest) -> Result<(), ApiError>
     else {
         return invalid("Add voter request didn't include the endpoint of the controller's listener");
     };
+
     let voter = NewVoter {
         id: request.voter_id,
         dir: DirId(request.voter_directory_id),

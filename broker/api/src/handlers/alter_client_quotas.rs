@@ -30,12 +30,14 @@ pub async fn handle(cx: NodeCx, request: AlterClientQuotasRequest) -> Response<A
         }
     }
     .into_iter();
+
     // As in Kafka, the last result for a duplicated entity wins.
     let mut results = BTreeMap::new();
     for (entry, parsed) in request.entries.iter().zip(parsed) {
         let outcome = parsed.and_then(|_| replies.next().unwrap_or_else(|| Err(ErrorCode::UnknownServerError.into())));
         results.insert(parts(entry), outcome);
     }
+
     let mut response = AlterClientQuotasResponse::default();
     response.entries = results.into_iter().map(|(parts, outcome)| result(parts, &outcome)).collect();
     Response::Send(response)
@@ -56,6 +58,7 @@ fn change(entry: &EntryData, seen: &mut BTreeSet<QuotaEntity>) -> Result<QuotaCh
     if !seen.insert(entity.clone()) {
         return Err(invalid("Duplicate entity in the request; only the first entry is applied.".to_owned()));
     }
+
     let mut limits = Vec::with_capacity(entry.ops.len());
     let mut keys = BTreeSet::new();
     for op in &entry.ops {
@@ -70,6 +73,7 @@ fn change(entry: &EntryData, seen: &mut BTreeSet<QuotaEntity>) -> Result<QuotaCh
         let value = if op.remove { None } else { Some(key.value(op.value).map_err(invalid)?) };
         limits.push((key, value));
     }
+
     Ok(QuotaChange { entity, limits })
 }
 

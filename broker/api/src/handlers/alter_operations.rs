@@ -37,6 +37,7 @@ fn action(cx: &Cx, request: &AlterOperationsRequest) -> Result<OperationAction, 
         let reason = format!("{number} is not a valid revision number or broker id.");
         i32::try_from(number).map_err(|_| ApiError::new(ErrorCode::InvalidRequest, reason))
     };
+
     Ok(match request.action {
         operation_action::APPLY => OperationAction::Apply(RevisionId {
             configuration: request.configuration.clone(),
@@ -74,6 +75,7 @@ fn location(cx: &Cx, broker: i32, path: Option<&str>) -> Result<ReplicaLocation,
             format!("Broker {local_id} does not know the log directories of broker {broker}; send the request there.");
         return Err(ApiError::new(ErrorCode::InvalidRequest, reason));
     }
+
     let mut dirs = cx.broker.replicas.dirs().iter();
     let dir = dirs.find(|dir| dir.path() == Path::new(path)).ok_or_else(|| {
         ApiError::new(ErrorCode::LogDirNotFound, format!("{path} is not in the log.dirs of broker {broker}."))

@@ -24,6 +24,7 @@ pub async fn handle(
         // Skip the controller. As in Kafka, the message is then empty rather than null.
         return Response::Send(response(&request, version, &[]).with_error_message(Some(StrBytes::default())));
     }
+
     let allow_rf_change = request.allow_replication_factor_change;
     let command = Command::AlterPartitionReassignments { partitions: reassignments(&request), allow_rf_change };
     Response::Send(match cx.node().submit_within(command, request.timeout_ms).await {

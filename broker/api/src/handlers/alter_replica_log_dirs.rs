@@ -29,6 +29,7 @@ pub async fn handle(cx: Cx, request: AlterReplicaLogDirsRequest) -> Response<Alt
             }
         }
     }
+
     let image = cx.broker.image();
     let mut results: BTreeMap<String, Vec<AlterReplicaLogDirPartitionResult>> = BTreeMap::new();
     for ((topic, index), path) in moves {

@@ -48,6 +48,7 @@ async fn alter(cx: &Cx, request: &AlterShareGroupOffsetsRequest) -> Result<Vec<T
     for (topic, id) in &topics {
         offsets.extend(topic.partitions.iter().filter_map(|asked| Some((check(*id, asked).ok()?, asked.start_offset))));
     }
+
     let change = groups.reset_share_offsets(&request.group_id, offsets).await?;
     let failures = group_state::apply(&cx.broker, change).await?;
     let altered = topics.into_iter().map(|(topic, id)| {
@@ -63,5 +64,6 @@ async fn alter(cx: &Cx, request: &AlterShareGroupOffsetsRequest) -> Result<Vec<T
             partitions: partitions.collect(),
         }
     });
+
     Ok(altered.collect())
 }

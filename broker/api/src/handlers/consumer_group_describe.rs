@@ -36,6 +36,7 @@ fn describe(cx: &Cx, id: &GroupId) -> Result<DescribedGroup, ApiError> {
         let why = "The group has topics that this client may not describe.";
         return Err(ApiError::new(ErrorCode::TopicAuthorizationFailed, why));
     }
+
     let rebalance = group_rebalance(cx, group.last_rebalance);
     Ok(failed(id, ErrorCode::None)
         .with_group_state(text(group.state))

@@ -35,6 +35,7 @@ fn start(
     if cx.version() >= OWN_MEMBER_ID && request.member_id.trim().is_empty() {
         return Err(ApiError::new(ErrorCode::InvalidRequest, "MemberId can't be empty."));
     }
+
     request.subscribed_topic_regex.as_deref().map(pattern::whole).transpose()?;
     let matcher = |regex: &str, image: &Image| {
         let regex = pattern::whole(regex).ok();
@@ -42,12 +43,14 @@ fn start(
             |name: &&str| regex.as_ref().is_some_and(|regex| regex.is_match(name)) && cx.is_topic_visible(name);
         image.topics().map(|topic| &*topic.name).filter(is_match).map(str::to_owned).collect()
     };
+
     let partitions = request.topic_partitions.as_ref().map(|topics| {
         topics
             .iter()
             .flat_map(|topic| topic.partitions.iter().map(|index| (topic_id(topic.topic_id), *index)))
             .collect()
     });
+
     let heartbeat = ConsumerHeartbeat {
         group_id: request.group_id.to_string(),
         member_id: request.member_id.to_string(),
@@ -65,6 +68,7 @@ fn start(
         assignor: owned(&request.server_assignor),
         owned: partitions,
     };
+
     Ok(groups.consumer_heartbeat(heartbeat, &matcher))
 }
 
@@ -77,6 +81,7 @@ fn response(response: ConsumerHeartbeatResponse) -> ConsumerGroupHeartbeatRespon
         });
         Assignment::default().with_topic_partitions(topics.collect())
     });
+
     ConsumerGroupHeartbeatResponse::default()
         .with_member_id(Some(text(&response.member_id)))
         .with_member_epoch(response.member_epoch)

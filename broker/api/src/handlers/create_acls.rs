@@ -20,6 +20,7 @@ pub async fn handle(cx: NodeCx, request: CreateAclsRequest) -> Response<CreateAc
         let error = ApiError::new(ErrorCode::SecurityDisabled, NO_AUTHORIZER);
         return Response::Send(response(request.creations.iter().map(|_| Err(error.clone()))));
     }
+
     let bindings: Vec<Result<Acl, InvalidBinding>> = request.creations.iter().map(parse).collect();
     let acls: Vec<Acl> = bindings.iter().flatten().cloned().collect();
     let mut created = create(&cx, acls).await.into_iter();
@@ -31,6 +32,7 @@ pub async fn handle(cx: NodeCx, request: CreateAclsRequest) -> Response<CreateAc
             Err(ApiError::new(ErrorCode::InvalidRequest, reason))
         }
     });
+
     Response::Send(response(results))
 }
 

@@ -20,6 +20,7 @@ pub async fn handle(cx: NodeCx, request: CreateDelegationTokenRequest) -> Respon
     if let Err(error) = principals.check(&cx, &request) {
         return Response::Send(principals.error_response(cx.version(), error));
     }
+
     let renewers = request.renewers.iter().map(|r| format!("{USER}:{}", &*r.principal_name)).collect();
     let action = TokenAction::Create { owner: principals.owner(), renewers, max_lifetime_ms: request.max_lifetime_ms };
     let response = principals.response(cx.version());

@@ -24,11 +24,13 @@ pub async fn handle(cx: NodeCx, request: CreatePartitionsRequest) -> Response<Cr
             false
         }
     });
+
     if !accepted.is_empty() {
         let names: Vec<String> = accepted.iter().map(|topic| topic.name.clone()).collect();
         let command = Command::CreatePartitions { topics: accepted, validate_only: request.validate_only };
         let success = ApiError::new(ErrorCode::None, "");
         let fail_all = |error: ApiError| names.iter().map(|name| result(name, &error)).collect::<Vec<_>>();
+
         results.extend(match cx.node().submit_within(command, request.timeout_ms).await {
             Ok(Reply::CreatePartitions(replies)) => replies
                 .into_iter()
@@ -41,6 +43,7 @@ pub async fn handle(cx: NodeCx, request: CreatePartitionsRequest) -> Response<Cr
             Err(error) => fail_all(error),
         });
     }
+
     Response::Send(CreatePartitionsResponse::default().with_results(results))
 }
 
@@ -52,6 +55,7 @@ fn validate(cx: &NodeCx, request: &CreatePartitionsRequest) -> (Vec<CreatePartit
     let denied = ApiError::new(ErrorCode::TopicAuthorizationFailed, "");
     let mut results: Vec<_> = duplicates.iter().map(|name| result(name, &duplicate)).collect();
     let mut accepted = Vec::new();
+
     for topic in request.topics.iter().filter(|topic| !duplicates.contains(&**topic.name)) {
         if cx.allows_topic(Operation::Alter, &topic.name) {
             accepted.push(to_command(topic));

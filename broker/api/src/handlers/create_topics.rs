@@ -30,6 +30,7 @@ pub async fn handle(cx: NodeCx, request: CreateTopicsRequest) -> Response<Create
             false
         }
     });
+
     if !accepted.is_empty() {
         let names: Vec<String> = accepted.iter().map(|topic| topic.name.clone()).collect();
         let command = Command::CreateTopics { topics: accepted, validate_only: request.validate_only };
@@ -44,6 +45,7 @@ pub async fn handle(cx: NodeCx, request: CreateTopicsRequest) -> Response<Create
             Err(error) => fail_all(error),
         });
     }
+
     Response::Send(CreateTopicsResponse::default().with_topics(results))
 }
 
@@ -56,6 +58,7 @@ fn validate(cx: &NodeCx, request: &CreateTopicsRequest) -> (Vec<CreatableTopicRe
     let mut accepted = Vec::new();
     let mut reported = HashSet::new();
     let cluster_wide = cx.allows_cluster_wide(Operation::Create);
+
     for topic in &request.topics {
         let name: &str = &topic.name;
         let rejection = if duplicates.contains(name) {
@@ -69,12 +72,14 @@ fn validate(cx: &NodeCx, request: &CreateTopicsRequest) -> (Vec<CreatableTopicRe
             let mut set = topic.configs.iter().filter_map(|config| Some((&config.name, config.value.as_ref()?)));
             set.find_map(|(key, value)| cx.node().config().check_topic(key, value).err())
         };
+
         match rejection {
             None => accepted.push(new_topic(topic)),
             Some(error) if reported.insert(name) => results.push(failed(name, &error)),
             Some(_) => {}
         }
     }
+
     (results, accepted)
 }
 
@@ -116,6 +121,7 @@ fn succeeded(cx: &NodeCx, topic: CreatedTopic) -> CreatableTopicResult {
         result.topic_config_error_code = ErrorCode::TopicAuthorizationFailed.code();
         return result;
     }
+
     result.num_partitions = topic.partitions;
     result.replication_factor = topic.replication_factor;
     let configs = topic_configs::effective(cx.node().config(), &topic.configs).into_iter();

@@ -15,6 +15,7 @@ pub async fn handle(cx: NodeCx, request: DeleteAclsRequest) -> Response<DeleteAc
     if request.filters.iter().any(|filter| codes(filter).has_unknown()) {
         return Response::Close("DeleteAcls request contains UNKNOWN elements".to_owned());
     }
+
     let count = request.filters.len();
     let failed = |code, reason| Response::Send(response(vec![Err(ApiError::new(code, reason)); count]));
     if !cx.node().authorizer().has_acls() {
@@ -23,6 +24,7 @@ pub async fn handle(cx: NodeCx, request: DeleteAclsRequest) -> Response<DeleteAc
     let Some(filters) = request.filters.iter().map(parse).collect::<Option<Vec<AclFilter>>>() else {
         return failed(ErrorCode::InvalidRequest, UNKNOWN_ELEMENT);
     };
+
     Response::Send(response(match cx.node().submit_and_apply(Command::DeleteAcls { filters }).await {
         Ok(Reply::DeleteAcls(results)) => results,
         Ok(_) => vec![Err(ErrorCode::UnknownServerError.into()); count],

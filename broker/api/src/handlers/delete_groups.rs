@@ -27,6 +27,7 @@ pub fn handle(
                     Either::Right(groups.delete_group(&id))
                 }
             });
+
             async move {
                 let error = match deleted {
                     Ok(deleted) => deleted.await.err().unwrap_or(ErrorCode::None),
@@ -36,6 +37,7 @@ pub fn handle(
             }
         })
         .collect();
+
     async move { Response::Send(DeleteGroupsResponse::default().with_results(join_all(deletions).await)) }
 }
 

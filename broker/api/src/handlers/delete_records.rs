@@ -37,6 +37,7 @@ pub fn handle(
             }
             pending.push((name, advanced));
         }
+
         let mut response = DeleteRecordsResponse::default();
         for (name, advanced) in pending {
             let mut out = DeleteRecordsTopicResult::default();
@@ -49,6 +50,7 @@ pub fn handle(
             }
             response.topics.push(out);
         }
+
         Response::Send(response)
     }
 }

@@ -28,6 +28,7 @@ pub async fn handle(cx: NodeCx, request: DeleteTopicsRequest) -> Response<Delete
         };
         return Response::Send(refuse(&request, cx.version(), error));
     }
+
     let mut results = Vec::new();
     let image = cx.node().image();
     let mut to_delete = resolve(&cx, &image, requested_topics(&request, &mut results), &mut results);
@@ -37,6 +38,7 @@ pub async fn handle(cx: NodeCx, request: DeleteTopicsRequest) -> Response<Delete
         results.extend(admitted.as_ref().err().map(|error| result(Some(name), *id, error)));
         admitted.is_ok()
     });
+
     if !to_delete.is_empty() {
         delete(&cx, to_delete, request.timeout_ms, &mut results).await;
     }
@@ -57,6 +59,7 @@ fn requested_topics(request: &DeleteTopicsRequest, results: &mut Vec<DeletableTo
     for name in &request.topic_names {
         *names.entry(name.to_string()).or_default() += 1;
     }
+
     for topic in &request.topics {
         let id = topic_id(topic.topic_id);
         let invalid = |message| ApiError::new(ErrorCode::InvalidRequest, message);
@@ -70,6 +73,7 @@ fn requested_topics(request: &DeleteTopicsRequest, results: &mut Vec<DeletableTo
             }
         }
     }
+
     let mut out = RequestedTopics { names: BTreeSet::new(), ids: BTreeSet::new(), duplicates: BTreeSet::new() };
     for (name, count) in names {
         if count == 1 {
@@ -79,6 +83,7 @@ fn requested_topics(request: &DeleteTopicsRequest, results: &mut Vec<DeletableTo
             results.push(result(Some(&name), TopicId::ZERO, &error));
         }
     }
+
     for (id, count) in ids {
         if count == 1 {
             out.ids.insert(id);
@@ -87,6 +92,7 @@ fn requested_topics(request: &DeleteTopicsRequest, results: &mut Vec<DeletableTo
             results.push(result(None, id, &ApiError::new(ErrorCode::InvalidRequest, "Duplicate topic id.")));
         }
     }
+
     out
 }
 
@@ -102,6 +108,7 @@ fn resolve(
         |operation, name: &str| (cluster_wide && !is_protected_topic(name)) || cx.allows_topic(operation, name);
     let denied = ApiError::from(ErrorCode::TopicAuthorizationFailed);
     let mut to_delete = BTreeMap::new();
+
     for id in requested_topics.ids {
         match image.topic_name(&id) {
             None => results.push(result(None, id, &ErrorCode::UnknownTopicId.into())),
@@ -113,6 +120,7 @@ fn resolve(
             Some(_) => results.push(result(None, id, &denied)),
         }
     }
+
     for name in requested_topics.names {
         if !allows(Operation::Describe, &name) {
             results.push(result(Some(&name), TopicId::ZERO, &denied));
@@ -123,6 +131,7 @@ fn resolve(
             results.push(result(Some(&name), TopicId::ZERO, &error));
             continue;
         };
+
         if !allows(Operation::Delete, &name) {
             results.push(result(Some(&name), TopicId::ZERO, &denied));
         } else if requested_topics.duplicates.contains(&id) || to_delete.contains_key(&id) {
@@ -134,6 +143,7 @@ fn resolve(
             to_delete.insert(id, name);
         }
     }
+
     to_delete
 }
 
@@ -147,6 +157,7 @@ async fn delete(
     let fail_all = |results: &mut Vec<DeletableTopicResult>, error: &ApiError| {
         results.extend(to_delete.iter().map(|(id, name)| result(Some(name), *id, error)));
     };
+
     match cx.node().submit_within(Command::DeleteTopics { topics }, timeout_ms).await {
         Ok(Reply::DeleteTopics(replies)) => {
             for reply in replies {

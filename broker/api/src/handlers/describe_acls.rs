@@ -21,11 +21,13 @@ pub fn handle(
         operation: request.operation,
         permission: request.permission_type,
     };
+
     let names = [&request.resource_name_filter, &request.principal_filter, &request.host_filter].map(owned);
     let [name, principal, host] = names;
     if codes.has_unknown() {
         return ready(Response::Close("DescribeAcls request contains UNKNOWN elements".to_owned()));
     }
+
     ready(Response::Send(match filter(codes, name, principal, host) {
         _ if !cx.node().authorizer().has_acls() => {
             failed(ErrorCode::SecurityDisabled, "No Authorizer is configured on the broker")
@@ -52,6 +54,7 @@ fn describe<'a>(acls: impl Iterator<Item = &'a Acl>) -> DescribeAclsResponse {
             out.pattern_type = acl.pattern.code();
             response.resources.push(out);
         }
+
         let mut out = AclDescription::default();
         out.principal = text(&acl.principal);
         out.host = text(&acl.host);
@@ -61,6 +64,7 @@ fn describe<'a>(acls: impl Iterator<Item = &'a Acl>) -> DescribeAclsResponse {
             resource.acls.push(out);
         }
     }
+
     response
 }
 

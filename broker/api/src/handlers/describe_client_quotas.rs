@@ -56,6 +56,7 @@ impl Filter {
             if ![USER, CLIENT_ID, IP].contains(&kind) {
                 return Err((ErrorCode::UnsupportedVersion, format!("Unsupported entity type {kind}.")));
             }
+
             let name = match (component.match_type, owned(&component._match)) {
                 (EXACT, Some(name)) => Some(Some(name)),
                 (DEFAULT, None) => Some(None),
@@ -64,8 +65,10 @@ impl Filter {
                 (DEFAULT | ANY, Some(_)) => return invalid(format!("The filter for {kind} must not have a name.")),
                 (other, _) => return invalid(format!("Unknown match type {other}.")),
             };
+
             components.insert(kind.to_owned(), name);
         }
+
         if components.contains_key(IP) && components.len() > 1 {
             return invalid("An IP address cannot be combined with a user or a client id.".to_owned());
         }

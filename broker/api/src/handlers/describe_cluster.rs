@@ -30,14 +30,17 @@ fn response(cx: &NodeCx, request: &DescribeClusterRequest) -> Result<DescribeClu
         let why = format!("{} needs Alter on the cluster to use the controller listener.", cx.conn.principal());
         return Err(ApiError::new(ErrorCode::ClusterAuthorizationFailed, why));
     }
+
     let endpoint_type = if cx.node().is_controller() { CONTROLLERS } else { BROKERS };
     if request.endpoint_type != endpoint_type {
         return Err(wrong_endpoint(cx.version(), request.endpoint_type));
     }
+
     let (nodes, controller) = match Broker::narrow(cx.clone()) {
         Some(cx) => brokers(&cx, request.include_fenced_brokers),
         None => controllers(cx),
     };
+
     let brokers = nodes.into_iter().map(|node| {
         DescribeClusterBroker::default()
             .with_broker_id(BrokerId(node.id))
@@ -46,6 +49,7 @@ fn response(cx: &NodeCx, request: &DescribeClusterRequest) -> Result<DescribeClu
             .with_rack(node.rack.map(Into::into))
             .with_is_fenced(node.fenced)
     });
+
     let mut response = DescribeClusterResponse::default();
     response.cluster_id = text(cx.node().controller().cluster_id());
     response.controller_id = BrokerId(controller.unwrap_or(NO_NODE));

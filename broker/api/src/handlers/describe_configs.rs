@@ -45,6 +45,7 @@ fn describe(
     let mut result = DescribeConfigsResult::default();
     result.resource_type = resource.resource_type;
     result.resource_name = resource.resource_name.clone();
+
     match authorized.and_then(|()| entries(cx, resource)) {
         Ok(entries) => {
             let keys = resource.configuration_keys.as_deref().unwrap_or_default();
@@ -59,6 +60,7 @@ fn describe(
             }
         }
     }
+
     result
 }
 
@@ -68,6 +70,7 @@ fn entries(cx: &NodeCx, resource: &DescribeConfigsResource) -> Result<Vec<Entry>
     let Some(kind) = ResourceKind::from_code(resource.resource_type) else {
         return Err(ErrorCode::InvalidRequest.into());
     };
+
     let image = cx.node().image();
     let overrides =
         image.config(&ConfigResource::new(kind, name)).map(|overrides| (**overrides).clone()).unwrap_or_default();
@@ -78,6 +81,7 @@ fn entries(cx: &NodeCx, resource: &DescribeConfigsResource) -> Result<Vec<Entry>
             Ok(())
         }
     };
+
     match kind {
         ResourceKind::Topic => {
             validate_topic_name(name)?;
@@ -135,6 +139,7 @@ fn config(request: &DescribeConfigsRequest, entry: Entry) -> DescribeConfigsReso
         result.synonyms = entry.synonyms.into_iter().map(|one| synonym(one, entry.sensitive)).collect();
     }
     result.config_type = entry.kind.map_or(0, |kind| kind.wire());
+
     // Logger levels always have empty documentation, even if none was requested.
     let included = request.include_documentation || entry.doc == Some("");
     result.documentation = entry.doc.filter(|_| included).map(text);

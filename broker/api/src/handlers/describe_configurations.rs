@@ -28,6 +28,7 @@ fn describe(image: &Image, name: Option<&str>) -> Result<DescribeConfigurationsR
         let reason = format!("There is no configuration '{name}'.");
         return Err(ApiError::new(ErrorCode::ResourceNotFound, reason));
     }
+
     let selected = all.iter().filter(|(key, _)| name.is_none_or(|name| name == **key));
     let configurations = selected.map(|(key, revisions)| {
         let revisions = revisions.iter().map(|(number, revision)| ConfigurationRevision {
@@ -38,6 +39,7 @@ fn describe(image: &Image, name: Option<&str>) -> Result<DescribeConfigurationsR
         });
         Configuration { name: key.clone(), revisions: revisions.collect() }
     });
+
     let text = |id: Option<&RevisionId>| id.map(RevisionId::to_string);
     let brokers = image.brokers().map(|broker| {
         let report = all.report(broker.id);
@@ -50,6 +52,7 @@ fn describe(image: &Image, name: Option<&str>) -> Result<DescribeConfigurationsR
             reason: refused.map(|(_, reason)| reason.clone()),
         }
     });
+
     Ok(DescribeConfigurationsResponse {
         in_force: text(all.applied().current.as_ref()),
         before: text(all.applied().previous.as_ref()),

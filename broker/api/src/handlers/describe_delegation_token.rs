@@ -37,6 +37,7 @@ pub fn handle(
             image.delegation_tokens().values().filter(|token| is_requested(token) && cx.is_token_visible(token));
         DescribeDelegationTokenResponse::default().with_tokens(visible.map(|token| described(&cx, token)).collect())
     };
+
     ready(Response::Send(response))
 }
 
@@ -47,6 +48,7 @@ fn described(cx: &NodeCx, token: &DelegationToken) -> DescribedDelegationToken {
             .with_principal_type(text(renewer.kind()))
             .with_principal_name(text(renewer.name()))
     };
+
     let owner = Principal::read(&token.owner);
     let out = DescribedDelegationToken::default()
         .with_principal_type(text(owner.kind()))
@@ -60,6 +62,7 @@ fn described(cx: &NodeCx, token: &DelegationToken) -> DescribedDelegationToken {
     if cx.version() < WITH_REQUESTER {
         return out;
     }
+
     let requester = Principal::read(&token.requester);
     out.with_token_requester_principal_type(text(requester.kind()))
         .with_token_requester_principal_name(text(requester.name()))

@@ -44,6 +44,7 @@ fn report(dir: &DirReport, requested: Option<&Partitions>) -> DescribeLogDirsRes
         out.error_code = ErrorCode::KafkaStorageError.code();
         return out;
     }
+
     out.total_bytes = i64::try_from(dir.total_bytes).unwrap_or(i64::MAX);
     out.usable_bytes = i64::try_from(dir.usable_bytes).unwrap_or(i64::MAX);
     let mut topics: BTreeMap<&str, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
@@ -53,6 +54,7 @@ fn report(dir: &DirReport, requested: Option<&Partitions>) -> DescribeLogDirsRes
             topics.entry(&replica.topic).or_default().push(describe(replica));
         }
     }
+
     for (name, partitions) in topics {
         out.topics.push(DescribeLogDirsTopic { name: name.to_owned(), partitions });
     }

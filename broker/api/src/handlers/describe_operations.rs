@@ -33,12 +33,14 @@ fn describe(image: &Image, id: i64) -> Result<Vec<OperationDescription>, ApiErro
     if id == 0 {
         return Ok(all.iter().map(|operation| description(image, operation)).collect());
     }
+
     let missing = || {
         ApiError::new(
             ErrorCode::ResourceNotFound,
             format!("There is no operation {id}; it may have been removed from the history."),
         )
     };
+
     let operation = all.get(id).ok_or_else(missing)?;
     Ok(vec![OperationDescription { left: remaining_moves(image, operation), ..description(image, operation) }])
 }
@@ -51,6 +53,7 @@ fn description(image: &Image, operation: &Operation) -> OperationDescription {
     });
     let steps = steps.chain(move_progress(image, operation));
     let state = if operation.paused { "paused" } else { operation.state.name() };
+
     OperationDescription {
         id: operation.id,
         kind: operation.kind.name().to_owned(),
@@ -107,6 +110,7 @@ fn move_progress(image: &Image, operation: &Operation) -> Vec<OperationStep> {
     if operation.started_ms == 0 {
         return Vec::new();
     }
+
     let step = |broker: NodeId, state: String| OperationStep { broker, state, since_ms: operation.started_ms };
     match &operation.kind {
         OperationKind::Apply { .. } => Vec::new(),
@@ -128,6 +132,7 @@ fn move_progress(image: &Image, operation: &Operation) -> Vec<OperationStep> {
                     *all += 1;
                 }
             }
+
             let steps = per_broker.into_iter();
             steps
                 .map(|(broker, (placed, all))| step(broker, format!("{placed} of {all} replica(s) in place")))

@@ -32,8 +32,10 @@ pub fn handle(
                     },
                 });
             }
+
             response.topics.push(out);
         }
+
         Response::Send(response)
     }
 }
@@ -67,6 +69,7 @@ fn succeeded(index: i32, producers: &[ProducerInfo]) -> PartitionResponse {
             state
         })
         .collect();
+
     out
 }
 

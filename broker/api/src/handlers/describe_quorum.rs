@@ -59,6 +59,7 @@ fn unknown_partitions(request: &DescribeQuorumRequest, version: i16) -> Describe
         }
         response.topics.push(out);
     }
+
     response
 }
 
@@ -70,9 +71,11 @@ fn describe(cx: &NodeCx, quorum: &QuorumInfo) -> DescribeQuorumResponse {
     partition.high_watermark = quorum.high_watermark;
     partition.current_voters = replicas(&quorum.voters);
     partition.observers = replicas(&quorum.observers);
+
     let mut topic = TopicData::default();
     topic.topic_name = topic_name(CLUSTER_METADATA);
     topic.partitions.push(partition);
+
     let mut response = DescribeQuorumResponse::default();
     response.topics.push(topic);
     if cx.version() >= NODES && cx.node().is_controller() {
@@ -83,6 +86,7 @@ fn describe(cx: &NodeCx, quorum: &QuorumInfo) -> DescribeQuorumResponse {
         let voters = quorum.voters.iter().filter_map(|voter| image.broker(voter.id));
         response.nodes = voters.map(|broker| node(broker)).collect();
     }
+
     response
 }
 

@@ -54,6 +54,7 @@ async fn describe(cx: &Cx, asked: &Asked) -> Result<Vec<Topic>, ApiError> {
             named.filter(|(name, _)| cx.is_topic_visible(name)).collect()
         }
     };
+
     let lookup = |name| cx.authorize_topic(Operation::Describe, name).map(|_| image.topic_id(name).unwrap_or_default());
     let topics: Vec<_> = topics.into_iter().map(|(name, indexes)| (name, lookup(name), indexes)).collect();
     let named =

@@ -55,6 +55,7 @@ fn page(cx: &Cx, request: &DescribeTopicPartitionsRequest, start: Start<'_>) -> 
         if name == start.topic { start.partition } else { 0 }
     };
     let mut denied = Vec::new();
+
     if request.topics.is_empty() {
         for topic in image.topics_from(start.topic) {
             if cx.is_topic_visible(&topic.name) && !page.topic(topic, first(&topic.name)) {
@@ -75,12 +76,14 @@ fn page(cx: &Cx, request: &DescribeTopicPartitionsRequest, start: Start<'_>) -> 
             }
         }
     }
+
     let mut response = page.response;
     for topic in &mut response.topics {
         if let Some(name) = &topic.name {
             topic.topic_authorized_operations = cx.topic_operations(name);
         }
     }
+
     response.topics.append(&mut denied);
     response
 }
@@ -98,11 +101,13 @@ impl Page<'_> {
         if self.remaining == 0 {
             return self.stop(&topic.name, 0);
         }
+
         let view = ListenerView::new(self.image, &self.cx.conn.listener);
         let mut out = DescribeTopicPartitionsResponseTopic::default();
         out.name = Some(topic_name(&topic.name));
         out.topic_id = uuid(topic.id);
         out.is_internal = is_internal(&topic.name);
+
         let first = (first.max(0) as usize).min(topic.partitions.len());
         let last = topic.partitions.len().min(first + self.remaining);
         for (offset, partition) in topic.partitions[first..last].iter().enumerate() {

@@ -23,6 +23,7 @@ pub async fn handle(cx: NodeCx, request: ElectLeadersRequest) -> Response<ElectL
         let error = ApiError::new(ErrorCode::InvalidRequest, message);
         return Response::Send(refuse_with(&request, version, error));
     }
+
     let partitions = request
         .topic_partitions
         .as_ref()
@@ -55,6 +56,7 @@ fn response(
             cx.node().image().topics().map(|topic| result(&topic.name)).collect()
         }
     };
+
     ElectLeadersResponse::default().with_replica_election_results(topics)
 }
 

@@ -20,6 +20,7 @@ pub async fn handle(cx: Cx, request: EndTxnRequest) -> Response<EndTxnResponse> 
         let producer = producer(request.producer_id, request.producer_epoch);
         coordinator.end(id, producer, (request.committed, bumps), || cx.broker.next_producer_id()).await
     };
+
     Response::Send(match ended.await {
         Ok(next) if bumps => {
             EndTxnResponse::default().with_producer_id(ProducerId(next.id)).with_producer_epoch(next.epoch)

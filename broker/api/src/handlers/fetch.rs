@@ -48,6 +48,7 @@ pub fn handle(cx: Cx, request: FetchRequest) -> impl Future<Output = Response<Fe
     // Any client can claim a replica id. Only authorized brokers may evict other sessions and bypass quotas.
     let is_broker = replica >= 0 && cx.allows_cluster_wide(Operation::ClusterAction);
     let opened = open_session(&cx, &request, replica, is_broker);
+
     let params = FetchParams {
         replica,
         leader: cx.broker.node_id,
@@ -56,6 +57,7 @@ pub fn handle(cx: Cx, request: FetchRequest) -> impl Future<Output = Response<Fe
         throttle: ReplicationThrottle::default(),
         rack: rack(&cx, &request, replica),
     };
+
     if is_broker && opened.is_ok() {
         record_follower_high_watermarks(&cx, &request);
     }
@@ -63,6 +65,7 @@ pub fn handle(cx: Cx, request: FetchRequest) -> impl Future<Output = Response<Fe
     if is_broker {
         cx.exempt_from_quotas();
     }
+
     let over_quota = replica < 0 && cx.is_fetch_throttled();
     async move {
         match opened {
@@ -250,11 +253,13 @@ fn session_request(cx: &Cx, request: &FetchRequest, is_broker: bool) -> SessionR
             wanted.push((key.clone(), partition.partition, position));
         }
     }
+
     let mut forgotten = Vec::new();
     for topic in &request.forgotten_topics_data {
         let key = key(&topic.topic, topic.topic_id);
         forgotten.extend(topic.partitions.iter().map(|partition| (key.clone(), *partition)));
     }
+
     let eager = cx.broker.config.current().replication.rack_aware;
     let fetcher = || cx.header.client_id.clone().unwrap_or_default();
     let follower = is_broker.then(|| Follower { fetcher: fetcher(), eager, connection: cx.conn.id });
@@ -272,6 +277,7 @@ async fn fetch(cx: &Cx, mut context: FetchContext, params: FetchParams) -> Fetch
     if let Some(feed) = context.feed() {
         return fetch_for_follower(cx, context, &feed, params).await;
     }
+
     let targets = context.targets();
     let acl_version = cx.broker.authorizer.version();
     let mut reads = items(cx, &mut context, &targets, &params);
@@ -281,11 +287,13 @@ async fn fetch(cx: &Cx, mut context: FetchContext, params: FetchParams) -> Fetch
         reads = items(cx, &mut context, &targets, &params);
         found = delayed_fetch::read_once(&reads, params.limits, &cx.broker.response_memory).await;
     }
+
     if found.iter().any(|found| found.needs_leader_check) {
         found = confirm_leadership(cx, &reads, &params, found).await;
     }
     cx.record_fetch_bytes(found.iter().map(|found| found.bytes).sum());
     delayed_fetch::record_metrics(&reads, &found);
+
     let outcomes: Vec<Outcome> = found.iter().map(outcome).collect();
     let verdict = context.finish(&cx.broker.sessions, cx.broker.clock.monotonic_ms(), &targets, &outcomes);
     respond(cx, verdict, targets, found)
@@ -318,6 +326,7 @@ async fn fetch_for_follower(
     params.throttle = ReplicationThrottle::now(cx);
     let mut slots = context.due();
     merge(&mut slots, feed.take(), params.rotation);
+
     let mut read = read_slots(cx, &mut context, &slots, &params).await;
     if !params.limits.max_wait.is_zero() && !delayed_fetch::is_enough(&read.1, params.limits) {
         let until = params.throttle.shortest().map_or(deadline, |delay| deadline.min(Instant::now() + delay));
@@ -327,6 +336,7 @@ async fn fetch_for_follower(
         merge(&mut slots, feed.take(), params.rotation);
         read = read_slots(cx, &mut context, &slots, &params).await;
     }
+
     let (targets, found) = read;
     let outcomes: Vec<Outcome> = found.iter().map(outcome).collect();
     let verdict = context.finish(&cx.broker.sessions, cx.broker.clock.monotonic_ms(), &targets, &outcomes);
@@ -335,6 +345,7 @@ async fn fetch_for_follower(
             feed.put_back(target.slot);
         }
     }
+
     record_replicated_bytes(cx, &targets, &found, &params);
     respond(cx, verdict, targets, found)
 }
@@ -346,6 +357,7 @@ fn record_replicated_bytes(cx: &Cx, targets: &Targets, found: &[ReadResult], par
     let mut all = 0;
     let mut behind = 0;
     let mut throttled = 0;
+
     for (target, found) in targets.partitions.iter().zip(found).filter(|(_, found)| found.bytes > 0) {
         all += found.bytes;
         let topic = match &targets.topics[target.topic as usize].key {
@@ -353,6 +365,7 @@ fn record_replicated_bytes(cx: &Cx, targets: &Targets, found: &[ReadResult], par
             TopicKey::Id(id) => image.topic_by_id(id),
         };
         let Some(topic) = topic else { continue };
+
         if params.is_out_of_sync(topic, target) {
             behind += found.bytes;
         }
@@ -360,6 +373,7 @@ fn record_replicated_bytes(cx: &Cx, targets: &Targets, found: &[ReadResult], par
             throttled += found.bytes;
         }
     }
+
     let now_ms = cx.broker.clock.monotonic_ms();
     cx.broker.replication_metrics.replicated_out(all);
     cx.broker.throttles.catch_up.sent(behind, now_ms);
@@ -413,6 +427,7 @@ fn items(cx: &Cx, context: &mut FetchContext, targets: &Targets, params: &FetchP
         let topic = topics[target.topic as usize].as_ref();
         params.throttle.slice.is_some() && topic.is_ok_and(|topic| params.is_throttled(&image, topic, target))
     };
+
     targets
         .partitions
         .iter()
@@ -442,6 +457,7 @@ fn resolve<'a>(
             (&known.name, Some(*id))
         }
     };
+
     let granted = match params.replica {
         consumer if consumer < 0 && consumer != REPAIR_REPLICA_ID => cx.authorize_topic(Operation::Read, name)?,
         _ => cx.authorize_cluster(Operation::ClusterAction).ok_or(ErrorCode::TopicAuthorizationFailed)?.map(|_| name),
@@ -460,6 +476,7 @@ fn item(cx: &Cx, topic: &Granted<&TopicImage>, target: &Target, params: &FetchPa
     let Some(partition) = topic.partition(target.partition) else {
         return PartitionRead::unreadable(ErrorCode::UnknownTopicOrPartition, target.request);
     };
+
     if params.replica >= 0 && (params.replica == cx.broker.node_id || !partition.replicas.contains(&params.replica)) {
         // The requester is not a follower of this partition. If it sent an epoch, its metadata may be newer, so it
         // retries.
@@ -470,6 +487,7 @@ fn item(cx: &Cx, topic: &Granted<&TopicImage>, target: &Target, params: &FetchPa
         };
         return PartitionRead::failed(error, target.request);
     }
+
     match cx.partition_by_id(topic, target.partition) {
         Ok(partition) => {
             let preferred_replica = params
@@ -500,12 +518,14 @@ fn respond(cx: &Cx, verdict: SessionResponse, targets: Targets, found: Vec<ReadR
     if verdict.error.is_some() {
         return response;
     }
+
     let mut hints = LeaderHints { cx, image: None, nodes: Vec::new() };
     let mut last_topic = None;
     for (index, (target, found)) in targets.partitions.iter().zip(found).enumerate() {
         if verdict.included.as_ref().is_some_and(|answer| !answer[index]) {
             continue;
         }
+
         let topic = &targets.topics[target.topic as usize];
         let leader = hints.leader(topic, target.partition, found.error);
         let partition = partition(cx.version(), target.partition, found, leader);
@@ -517,6 +537,7 @@ fn respond(cx: &Cx, verdict: SessionResponse, targets: Targets, found: Vec<ReadR
             topic.partitions.push(partition);
         }
     }
+
     response.node_endpoints = hints.nodes;
     response
 }
@@ -535,6 +556,7 @@ fn partition(version: i16, index: i32, found: ReadResult, current_leader: Option
     };
     let aborted =
         |txn: &CompletedTxn| AbortedTransaction { producer_id: txn.producer_id, first_offset: txn.first_offset };
+
     FetchPartition {
         index,
         error: error.code(),
@@ -562,6 +584,7 @@ impl LeaderHints<'_> {
         if !wrong_leader || self.cx.version() < LEADER_HINTS {
             return None;
         }
+
         let image = self.image.get_or_insert_with(|| self.cx.broker.image());
         let known = match &topic.key {
             TopicKey::Name(name) => image.topic(name),
@@ -569,6 +592,7 @@ impl LeaderHints<'_> {
         };
         let partition = known.and_then(|topic| topic.partition(index))?;
         let leader = Leader { id: partition.leader, epoch: partition.leader_epoch };
+
         if !self.nodes.iter().any(|node| node.node_id == leader.id)
             && let Some(node) = broker_endpoints::live_one(self.cx, image, leader.id)
         {
@@ -577,6 +601,7 @@ impl LeaderHints<'_> {
             let rack = node.rack;
             self.nodes.push(NodeEndpoint { node_id: node.id, host, port, rack });
         }
+
         Some(leader)
     }
 }
@@ -596,6 +621,7 @@ pub fn refuse(request: &FetchRequest, version: i16, error: ErrorCode) -> FetchRe
             })
             .collect();
     }
+
     response
 }
 

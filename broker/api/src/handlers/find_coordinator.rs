@@ -75,6 +75,7 @@ async fn find(cx: &Cx, key_type: i8, key: &str) -> Result<Node, ApiError> {
         }
         _ => return Err(ErrorCode::InvalidRequest.into()),
     };
+
     let image = cx.broker.image();
     let leader = image.partition(topic, partition).and_then(|p| broker_endpoints::live_one(cx, &image, p.leader));
     leader.ok_or_else(|| ErrorCode::CoordinatorNotAvailable.into())

@@ -29,6 +29,7 @@ async fn init(cx: &Cx, request: &InitProducerIdRequest) -> Result<ProducerEpoch,
     if has_id != (request.producer_epoch != NONE) {
         return Err(ErrorCode::InvalidRequest);
     }
+
     let new_id = || cx.broker.next_producer_id();
     let Some((id, coordinator)) = transactional else { return Ok(ProducerEpoch { id: new_id().await?, epoch: 0 }) };
     // Two-phase commit (KIP-939) is not implemented. These are Kafka's responses while it is disabled.
@@ -37,6 +38,7 @@ async fn init(cx: &Cx, request: &InitProducerIdRequest) -> Result<ProducerEpoch,
     } else if request.keep_prepared_txn {
         return Err(ErrorCode::UnsupportedVersion);
     }
+
     let expected = has_id.then_some(ProducerEpoch { id: request.producer_id, epoch: request.producer_epoch });
     coordinator.init(id, expected, request.transaction_timeout_ms, new_id).await
 }

@@ -45,6 +45,7 @@ fn join(cx: &Cx, request: JoinGroupRequest) -> JoinRequest {
         // Copy, because the metadata outlives the request buffer by hours.
         metadata: Bytes::copy_from_slice(&protocol.metadata),
     });
+
     JoinRequest {
         group_id: request.group_id.to_string(),
         member_id: request.member_id.to_string(),
@@ -73,12 +74,14 @@ fn response(result: JoinResponse, version: i16) -> JoinGroupResponse {
         .with_protocol_name(protocol_name(result.protocol, version))
         .with_leader(StrBytes::from_string(result.leader))
         .with_member_id(StrBytes::from_string(result.member_id));
+
     if version >= PROTOCOL_TYPE {
         response.protocol_type = result.protocol_type.as_deref().map(text);
     }
     if version >= SKIP_ASSIGNMENT {
         response.skip_assignment = result.skip_assignment;
     }
+
     response.members = result
         .members
         .into_iter()
@@ -90,6 +93,7 @@ fn response(result: JoinResponse, version: i16) -> JoinGroupResponse {
                 .with_metadata(member.metadata)
         })
         .collect();
+
     response
 }
 

@@ -54,6 +54,7 @@ fn response(left: Result<Vec<LeftMember>, ErrorCode>, version: i16) -> LeaveGrou
         let error = members.first().map_or(ErrorCode::None, |member| member.error);
         return LeaveGroupResponse::default().with_error_code(error.code());
     }
+
     let members = members.into_iter().map(|member| {
         MemberResponse::default()
             .with_member_id(StrBytes::from_string(member.member_id))

@@ -34,6 +34,7 @@ pub fn handle(
     } else {
         request.resource_types.iter().map(|code| ResourceKind::from_code(*code).ok_or(*code)).collect()
     };
+
     match requested {
         Ok(requested) => {
             for kind in KINDS.into_iter().filter(|kind| requested.contains(kind)) {
@@ -42,6 +43,7 @@ pub fn handle(
         }
         Err(_) => response.error_code = ErrorCode::UnsupportedVersion.code(),
     }
+
     ready(Response::Send(response))
 }
 

@@ -34,6 +34,7 @@ pub fn handle(
             },
             any_replica: request.replica_id == DEBUGGING,
         };
+
         let mut response = ListOffsetsResponse::default();
         for (name, partitions) in distinct(&request) {
             let mut out =
@@ -47,8 +48,10 @@ pub fn handle(
                 };
                 out.partitions.push(result(index, found));
             }
+
             response.topics.push(out);
         }
+
         Response::Send(response)
     }
 }
@@ -90,6 +93,7 @@ fn offset_spec(timestamp: i64, version: i16) -> Option<OffsetSpec> {
         time if time >= 0 => (OffsetSpec::Timestamp(time), 1),
         _ => return None,
     };
+
     (version >= since).then_some(spec)
 }
 
@@ -106,6 +110,7 @@ async fn find(
     let index = requested.partition_index;
     let spec = offset_spec(requested.timestamp, cx.version()).ok_or(ErrorCode::UnsupportedVersion)?;
     image.partition(topic, index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+
     let partition = cx.partition(topic, index)?;
     let query = OffsetQuery {
         spec,
@@ -113,6 +118,7 @@ async fn find(
         current_leader_epoch: requested.current_leader_epoch,
         any_replica: options.any_replica,
     };
+
     match partition.list_offset(query).await {
         Ok(Some(found)) => Ok((found.offset, found.timestamp, found.leader_epoch)),
         Ok(None) => Ok((-1, -1, -1)),

@@ -32,6 +32,7 @@ pub fn handle(
                 .collect();
         }
     }
+
     ready(Response::Send(response))
 }
 
@@ -71,5 +72,6 @@ pub fn refuse(
         }
         response.topics.push(out);
     }
+
     response
 }

@@ -26,10 +26,12 @@ fn list(cx: &Cx, request: &ListTransactionsRequest) -> Result<ListTransactionsRe
         .map(whole)
         .transpose()
         .map_err(|error| error.code)?;
+
     let states: HashSet<&str> = request.state_filters.iter().map(|state| &**state).collect();
     let producers: HashSet<i64> = request.producer_id_filters.iter().map(|id| id.0).collect();
     let now_ms = cx.broker.clock.now_ms();
     let mut found = Vec::new();
+
     cx.broker.transactions.for_each(|id, txn| {
         if (states.is_empty() || states.contains(txn.state.name()))
             && (producers.is_empty() || producers.contains(&txn.producer.id))
@@ -38,6 +40,7 @@ fn list(cx: &Cx, request: &ListTransactionsRequest) -> Result<ListTransactionsRe
             found.push((id.clone(), txn.producer.id, txn.state));
         }
     })?;
+
     found.retain(|(id, ..)| pattern.as_ref().is_none_or(|p| p.is_match(id)) && cx.is_transactional_id_visible(id));
     let listed = found.into_iter().map(|(id, producer_id, state)| {
         TransactionState::default()
@@ -45,6 +48,7 @@ fn list(cx: &Cx, request: &ListTransactionsRequest) -> Result<ListTransactionsRe
             .with_producer_id(ProducerId(producer_id))
             .with_transaction_state(text(state.name()))
     });
+
     let is_known = |name: &str| State::ALL.iter().any(|state| state.name() == name) || UNUSED_STATES.contains(&name);
     let unknown = request.state_filters.iter().filter(|name| !is_known(name)).cloned();
     Ok(ListTransactionsResponse::default()

@@ -36,6 +36,7 @@ pub fn handle(cx: Cx, request: MetadataRequest) -> impl Future<Output = Response
         if let Some(error) = malformed(&request, cx.version()) {
             return Response::Send(refuse(&request, cx.version(), error));
         }
+
         let requested = RequestedTopics::of(&request, cx.version());
         cx.broker.suspects.wait_for_election(&cx.broker.images, |image, node| requested.is_led_by(image, node)).await;
         let mut topics = Vec::new();
@@ -48,6 +49,7 @@ pub fn handle(cx: Cx, request: MetadataRequest) -> impl Future<Output = Response
             }
             RequestedTopics::Ids(ids) => by_id(&cx, ids, &mut topics),
         }
+
         if request.include_topic_authorized_operations {
             let known = topics.iter_mut().filter(|t| t.error_code != ErrorCode::TopicAuthorizationFailed.code());
             for topic in known {
@@ -56,6 +58,7 @@ pub fn handle(cx: Cx, request: MetadataRequest) -> impl Future<Output = Response
                 }
             }
         }
+
         Response::Send(response(&cx, &request, topics))
     }
 }
@@ -74,11 +77,13 @@ impl RequestedTopics {
         if topics.is_empty() && version == 0 {
             return RequestedTopics::All;
         }
+
         let ids: BTreeSet<TopicId> =
             topics.iter().map(|topic| topic_id(topic.topic_id)).filter(|id| !id.is_zero()).collect();
         if !ids.is_empty() {
             return RequestedTopics::Ids(ids);
         }
+
         RequestedTopics::Names(
             topics.iter().filter_map(|topic| topic.name.as_ref()).map(|name| name.to_string()).collect(),
         )
@@ -131,6 +136,7 @@ fn by_name(cx: &Cx, names: &BTreeSet<String>, failures: &AutoCreateFailures, top
             topic.is_internal = is_internal(name);
             topic
         };
+
         missing.topic_id = uuid(TopicId::ZERO);
         topics.push(missing);
     }
@@ -166,6 +172,7 @@ async fn create_missing(cx: &Cx, names: &BTreeSet<String>) -> AutoCreateFailures
     if missing.is_empty() {
         return AutoCreateFailures::default();
     }
+
     let cluster_wide = cx.allows_cluster_wide(Operation::Create);
     let mut failures = AutoCreateFailures::default();
     let mut requested = Vec::new();
@@ -179,6 +186,7 @@ async fn create_missing(cx: &Cx, names: &BTreeSet<String>) -> AutoCreateFailures
             failures.denied.insert(name.clone());
         }
     }
+
     // Auto-creation counts against the mutation quota but is never rejected by it (`AutoTopicCreationManager`).
     let partitions = requested.len() * cx.broker.config.current().topics.num_partitions.unsigned_abs() as usize;
     cx.record_mutations(partitions);
@@ -209,6 +217,7 @@ fn describe_partition(
     out.partition_index = index;
     out.leader_epoch = partition.leader_epoch;
     out.offline_replicas = broker_ids(&view.offline_replicas(partition));
+
     // Version 0 omits unreachable replicas and reports REPLICA_NOT_AVAILABLE.
     let mut hidden = false;
     let mut visible = |nodes| {
@@ -220,6 +229,7 @@ fn describe_partition(
         hidden |= alive.len() < nodes.len();
         broker_ids(&alive)
     };
+
     out.replica_nodes = visible(&partition.replicas);
     out.isr_nodes = visible(&partition.isr);
     let (leader, error) = match view.leader(partition) {
@@ -228,6 +238,7 @@ fn describe_partition(
         Leader::NoListener if version >= LISTENER_NOT_FOUND => (-1, ErrorCode::ListenerNotFound),
         Leader::NoListener | Leader::Missing => (-1, ErrorCode::LeaderNotAvailable),
     };
+
     out.leader_id = BrokerId(leader);
     out.error_code = error.code();
     out
@@ -247,6 +258,7 @@ fn response(cx: &Cx, request: &MetadataRequest, topics: Vec<MetadataResponseTopi
     // Every live broker forwards requests to the controller, so any of them can be reported as the controller.
     response.controller_id = BrokerId(nodes.first().map_or(-1, |node| node.id));
     response.cluster_id = Some(text(&cx.broker.cluster_id));
+
     response.brokers = nodes
         .into_iter()
         .map(|node| {
@@ -258,6 +270,7 @@ fn response(cx: &Cx, request: &MetadataRequest, topics: Vec<MetadataResponseTopi
             broker
         })
         .collect();
+
     response.topics = topics;
     let (first, last) = CLUSTER_OPERATIONS;
     let include = request.include_cluster_authorized_operations && (first..=last).contains(&cx.version());

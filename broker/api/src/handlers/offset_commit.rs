@@ -28,6 +28,7 @@ pub fn handle(
         Err(error) => return Either::Left(ready(Response::Send(refuse(&request, version, error)))),
     };
     let image = cx.broker.image();
+
     let requested = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| CommitPartition {
             index: partition.partition_index,
@@ -37,10 +38,12 @@ pub fn handle(
         });
         (if version >= TOPIC_IDS { image.topic_name(&TopicId(topic.topic_id)) } else { Some(&*topic.name) }, partitions)
     });
+
     let (plan, topics) = Plan::of(&cx, &image, requested);
     if topics.is_empty() {
         return Either::Left(ready(Response::Send(response(&request, plan.codes(Ok(Vec::new()))))));
     }
+
     let committed = groups.commit(OffsetCommit {
         group_id: request.group_id.clone(),
         generation: request.generation_id_or_member_epoch,
@@ -54,6 +57,7 @@ pub fn handle(
         },
         topics,
     });
+
     Either::Right(async move { Response::Send(response(&request, plan.codes(committed.await))) })
 }
 

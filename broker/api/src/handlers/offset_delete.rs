@@ -21,6 +21,7 @@ pub fn handle(
     };
     let (mut topics, deletions) = split(&cx, &cx.broker.image(), &request);
     let deleted = groups.delete_offsets(&request.group_id, deletions);
+
     Either::Right(async move {
         Response::Send(match deleted.await {
             Ok(results) => {
@@ -58,10 +59,12 @@ fn split(cx: &Cx, image: &Image, request: &OffsetDeleteRequest) -> (Vec<OffsetDe
                 Some(_) | None => add(&mut rejected, &topic.name, index, ErrorCode::UnknownTopicOrPartition),
             }
         }
+
         if !indexes.is_empty() {
             deletions.push((topic.name.to_string(), indexes));
         }
     }
+
     (rejected, deletions)
 }
 

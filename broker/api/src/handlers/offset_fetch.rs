@@ -41,6 +41,7 @@ pub fn handle(
             }
         })
         .collect();
+
     async move {
         let groups = join_all(lookups).await.into_iter().map(|(requested, result)| match result {
             Ok(offsets) => requested.succeeded(&cx, &image, offsets, request.require_stable),
@@ -85,6 +86,7 @@ fn requested(request: &OffsetFetchRequest, version: i16) -> Vec<RequestedGroup> 
         });
         return vec![RequestedGroup { group_id: request.group_id.clone(), member: None, topics }];
     }
+
     let groups = request.groups.iter().map(|group| {
         let is_member = group.member_id.is_some() || group.member_epoch >= 0;
         let member = is_member.then(|| (group.member_id.clone().unwrap_or_default(), group.member_epoch));
@@ -167,6 +169,7 @@ fn fetched_topic(topic: FetchedTopic, id: TopicId, unstable: &[(String, i32)]) -
             error_code: 0,
         }
     };
+
     let partitions = topic.partitions.into_iter().map(partition).collect();
     OffsetFetchResponseTopics { name: topic.name, topic_id: id.0, partitions }
 }
@@ -190,6 +193,7 @@ fn response(mut groups: Vec<OffsetFetchResponseGroup>, version: i16) -> OffsetFe
     let Some(group) = groups.pop_if(|_| version < GROUPS) else {
         return OffsetFetchResponse { groups, ..Default::default() };
     };
+
     let topics = group.topics.into_iter().map(|topic| {
         let partitions = topic.partitions.into_iter().map(|partition| OffsetFetchResponsePartition {
             partition_index: partition.partition_index,
@@ -200,5 +204,6 @@ fn response(mut groups: Vec<OffsetFetchResponseGroup>, version: i16) -> OffsetFe
         });
         OffsetFetchResponseTopic { name: topic.name, partitions: partitions.collect() }
     });
+
     OffsetFetchResponse { topics: topics.collect(), error_code: group.error_code, ..Default::default() }
 }

@@ -23,6 +23,7 @@ pub fn handle(
         let cluster_wide = cx.cluster_wide_grant(Operation::ClusterAction);
         let mut response = OffsetForLeaderEpochResponse::default();
         let mut is_current = None;
+
         for topic in &request.topics {
             let mut out = OffsetForLeaderTopicResult::default();
             out.topic = topic.topic.clone();
@@ -31,6 +32,7 @@ pub fn handle(
                 Some(cluster) => Ok(cluster.map(|_| name)),
                 None => cx.authorize_topic(Operation::Describe, name),
             };
+
             for requested in &topic.partitions {
                 let found = match &granted {
                     Ok(topic) => find_confirmed(&cx, &image, topic, requested, &mut is_current).await,
@@ -40,6 +42,7 @@ pub fn handle(
             }
             response.topics.push(out);
         }
+
         Response::Send(response)
     }
 }
@@ -60,6 +63,7 @@ async fn find_confirmed(
     {
         return Ok(found);
     }
+
     if is_current.is_none() {
         *is_current = Some(cx.broker.confirm_metadata_current().await);
     }

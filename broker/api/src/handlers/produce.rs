@@ -113,6 +113,7 @@ fn append_all(cx: &Cx, request: ProduceRequest) -> PendingProduce {
     let refused = request_error(cx, &request);
     let timeout = Duration::from_millis(request.timeout_ms.max(0) as u64).max(MIN_TIMEOUT);
     let appender = Appender { cx, image: &image, acks: request.acks, now_ms: cx.broker.clock.now_ms(), refused };
+
     PendingProduce {
         transactional_id: request.transactional_id,
         acks: request.acks,
@@ -157,6 +158,7 @@ impl Appender<'_> {
             (None, None) => Err(ErrorCode::UnknownTopicId),
             (None, Some(name)) => self.cx.authorize_topic(Operation::Write, name),
         };
+
         let slots = topic.partitions.into_iter().map(|partition| {
             let index = partition.index;
             let place = place(&topic.name, &topic.topic_id, &partition);
@@ -168,6 +170,7 @@ impl Appender<'_> {
             slot.track_sequence_gap(self.cx);
             slot
         });
+
         Topic { partitions: slots.collect(), name: topic.name, id: topic.topic_id }
     }
 
@@ -182,12 +185,14 @@ impl Appender<'_> {
         if let Err(error) = single_batch_size(&records, self.cx.version()) {
             return State::Done(Outcome::failed(error_codes::invalid_batch(&error)));
         }
+
         if !matches!(self.acks, -1..=1) {
             return ErrorCode::InvalidRequiredAcks.into();
         }
         if is_internal(topic) && self.cx.header.client_id.as_deref() != Some(ADMIN_CLIENT) {
             return ErrorCode::InvalidTopicException.into();
         }
+
         // Resharding bumps the leader epoch, which fences the batches that were routed or admitted before it.
         let leader_epoch = match owner {
             None => None,
@@ -197,6 +202,7 @@ impl Appender<'_> {
             Some(_) if self.cx.claims_front_end() => BatchView::new(&records).map(|batch| batch.leader_epoch()),
             Some(_) => Some(state.leader_epoch),
         };
+
         let partition = match self.cx.partition(topic, part.index) {
             Ok(partition) => partition,
             Err(error) => return error.into(),
@@ -208,6 +214,7 @@ impl Appender<'_> {
         let api_version = self.cx.version();
         let now_ms = self.now_ms;
         let append_cx = AppendCx { acks, origin: Origin::Client, api_version, now_ms, after_gap, leader_epoch };
+
         if let Some(batch) = BatchView::new(&records).filter(BatchView::is_transactional) {
             if !batch.has_producer_id() {
                 return ErrorCode::InvalidProducerIdMapping.into();
@@ -221,6 +228,7 @@ impl Appender<'_> {
                 return State::deferred(partition, records, append_cx, guard);
             }
         }
+
         let bytes = records.len();
         let appended = partition.append_as_leader(records, append_cx);
         if appended.is_ok() {
@@ -298,6 +306,7 @@ impl PendingProduce {
             drop(hold);
             self.deadline = Instant::now() + self.timeout;
         }
+
         for slot in self.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
             slot.await_ack(self.deadline).await;
         }
@@ -315,6 +324,7 @@ impl PendingProduce {
             partitions.entry(partition.0).or_default().insert(partition.1);
             producer.get_or_insert(writer);
         }
+
         let (Some(id), Some(producer)) = (&self.transactional_id, producer) else { return };
         let mode = if cx.version() >= EPOCH_PER_TXN { Mode::Add } else { Mode::Verify };
         let asked = ask(&cx.broker, (id, producer), &partitions, mode).await;
@@ -325,6 +335,7 @@ impl PendingProduce {
                 Ok(refused) => refused.get(&partition).copied(),
                 Err(error) => Some(*error),
             };
+
             if let Some(cause) = error {
                 let code =
                     verification_error(cause, cx.version() >= TRANSACTION_ABORTABLE, ErrorCode::NotEnoughReplicas);
@@ -363,10 +374,12 @@ impl PendingProduce {
                 }
                 out.partition_responses.push(partition);
             }
+
             out.topic_id = uuid::Uuid::from_bytes(topic.id);
             out.name = TopicName(topic.name.into());
             response.responses.push(out);
         }
+
         // All partitions of a drained broker change leader together. Closing the connection makes the client refresh
         // them at once, instead of waiting for each in turn.
         if hints.image.is_some_and(|image| is_drained_of_leaders(&image, cx.broker.node_id)) {
@@ -399,6 +412,7 @@ impl PartitionAppend {
         let State::Deferred { partition, records, append_cx, guard, .. } = &mut self.state else {
             return;
         };
+
         let partition = partition.clone();
         let records = std::mem::take(records);
         let append_cx = *append_cx;
@@ -412,6 +426,7 @@ impl PartitionAppend {
             let permit = cx.broker.validation_permits.clone().acquire_owned().await;
             tokio::task::spawn_blocking(move || (work(), permit).0).await
         };
+
         // Fails only on shutdown or after a panic, which is already logged.
         if let Ok(appended) = appended {
             self.state = match appended {
@@ -451,9 +466,11 @@ impl PartitionAppend {
         out.base_offset = outcome.base_offset;
         out.log_append_time_ms = outcome.log_append_time;
         out.log_start_offset = outcome.log_start_offset;
+
         let Some(error) = &outcome.error else {
             return out;
         };
+
         out.error_code = error.code.code();
         if version >= RECORD_ERRORS {
             out.error_message = error.message.as_deref().map(text);
@@ -488,16 +505,19 @@ impl LeaderHints<'_> {
         if self.cx.version() < LEADER_HINTS {
             return;
         }
+
         let known =
             if topic.name.is_empty() { image.topic_by_id(&TopicId(topic.id)) } else { image.topic(&topic.name) };
         let Some(current) = known.and_then(|topic| topic.partition(partition.index)) else {
             return;
         };
+
         partition.current_leader.leader_id = BrokerId(current.leader);
         partition.current_leader.leader_epoch = current.leader_epoch;
         if self.nodes.iter().any(|node| node.node_id.0 == current.leader) {
             return;
         }
+
         if let Some(node) = broker_endpoints::live_one(self.cx, image, current.leader) {
             let mut endpoint = NodeEndpoint::default();
             endpoint.node_id = BrokerId(node.id);

@@ -33,6 +33,7 @@ fn response(topics: Topics<Outcome>) -> ReadShareGroupStateResponse {
             delivery_state: batch.value.state as i8,
             delivery_count: batch.value.delivery_count,
         });
+
         PartitionResult {
             partition,
             error_code,
@@ -42,6 +43,7 @@ fn response(topics: Topics<Outcome>) -> ReadShareGroupStateResponse {
             state_batches: batches.collect(),
         }
     };
+
     let results = topics
         .into_iter()
         .map(|(topic_id, all)| ReadStateResult { topic_id, partitions: all.into_iter().map(result).collect() });

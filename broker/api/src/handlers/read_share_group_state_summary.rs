@@ -44,6 +44,7 @@ fn response(topics: Topics<Outcome>) -> ReadShareGroupStateSummaryResponse {
             delivery_complete_count,
         }
     };
+
     let results = topics
         .into_iter()
         .map(|(topic_id, all)| ReadStateSummaryResult { topic_id, partitions: all.into_iter().map(result).collect() });

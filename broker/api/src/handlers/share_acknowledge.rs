@@ -30,11 +30,13 @@ async fn serve(cx: &Cx, request: ShareAcknowledgeRequest) -> Result<ShareAcknowl
     if request.share_session_epoch == INITIAL_EPOCH {
         return Err(ErrorCode::InvalidShareSessionEpoch.into());
     }
+
     let [_, session] = sender.advance(request.share_session_epoch, &[], &[])?;
     let results = sender.acknowledge(&session, &acknowledgements!(request.topics), request.is_renew_ack).0.await;
     if request.share_session_epoch == FINAL_EPOCH {
         sender.close_session();
     }
+
     let mut nodes = BTreeMap::new();
     let topics = by_topic(results.into_iter().map(|(partition, result)| {
         let hint = result.as_ref().err().and_then(|error| sender.leader_hint(partition, error.code, &mut nodes));
@@ -43,6 +45,7 @@ async fn serve(cx: &Cx, request: ShareAcknowledgeRequest) -> Result<ShareAcknowl
         let current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
         (partition, PartitionData { partition_index: partition.1, error_code, error_message, current_leader })
     }));
+
     let topics =
         topics.into_iter().map(|(topic_id, partitions)| ShareAcknowledgeTopicResponse { topic_id, partitions });
     let nodes = nodes.into_values().map(|node| NodeEndpoint {
@@ -51,6 +54,7 @@ async fn serve(cx: &Cx, request: ShareAcknowledgeRequest) -> Result<ShareAcknowl
         port: node.port,
         rack: node.rack,
     });
+
     Ok(ShareAcknowledgeResponse {
         acquisition_lock_timeout_ms: sender.rules.lock_duration_ms,
         responses: topics.collect(),

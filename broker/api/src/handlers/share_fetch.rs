@@ -125,6 +125,7 @@ async fn acquire(
     let mut hosted = Vec::new();
     // Each request starts with another partition, so that none starves.
     let first = (request.share_session_epoch as usize).checked_rem(session.partitions.len()).unwrap_or(0);
+
     for &(topic, partition) in session.partitions[first..].iter().chain(&session.partitions[..first]) {
         let key = ShareKey { group: session.group.clone(), topic, partition };
         match sender.replica((topic, partition)).and_then(|replica| host(&cx.broker, key, replica)) {
@@ -135,9 +136,11 @@ async fn acquire(
             Err(error) => results.push(((topic, partition), Err(error))),
         }
     }
+
     if hosted.is_empty() || request.max_records <= 0 {
         return results;
     }
+
     let max_bytes =
         cx.cap_fetch_bytes(request.max_bytes.min(cx.broker.config.current().fetch_max_bytes).max(0) as usize);
     let demand = Demand {
@@ -146,10 +149,12 @@ async fn acquire(
         batch_size: request.batch_size.into(),
         is_exact: request.share_acquire_mode == RECORD_LIMIT,
     };
+
     let limits = Limits { demand, min_bytes: max_bytes.min(request.min_bytes.max(0) as usize), max_bytes, deadline };
     let has_left = || cx.conn.is_closed_by_peer() || !cx.broker.share_partitions.is_open(sender.key, session.owner);
     let fetched = fetch(&cx.broker, &hosted, &sender.rules, limits, has_left).await;
     cx.record_fetch_bytes(fetched.iter().flatten().map(|found| found.bytes).sum());
+
     let has_news =
         |(_, result): &(_, Result<Delivered, _>)| !result.as_ref().is_ok_and(|found| found.acquired.is_empty());
     results.extend(readable.into_iter().zip(fetched).filter(has_news));
@@ -160,6 +165,7 @@ fn fill(entry: &mut PartitionData, result: Result<Delivered, ErrorCode>, leader:
     if let Some((leader_id, leader_epoch)) = leader {
         entry.current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };
     }
+
     match result {
         Ok(Delivered { acquired, batches, .. }) => {
             let ranges = acquired.iter().map(|span| AcquiredRecords {

@@ -22,6 +22,7 @@ pub async fn handle(cx: Cx, request: ShareGroupDescribeRequest) -> Response<Shar
             Err(error) => failed(id, error),
         });
     }
+
     Response::Send(ShareGroupDescribeResponse { groups, ..Default::default() })
 }
 
@@ -44,6 +45,7 @@ async fn describe(cx: &Cx, id: &str) -> Result<DescribedGroup, ApiError> {
         let why = "The group has topics that this client may not describe.";
         return Err(ApiError::new(ErrorCode::TopicAuthorizationFailed, why));
     }
+
     Ok(DescribedGroup {
         group_id: id.to_owned(),
         group_state: group.state.to_owned(),
@@ -62,6 +64,7 @@ fn described(member: ShareMemberDescription, image: &Image) -> Member {
     let topics = topics.filter_map(|(topic_id, partitions)| {
         Some(TopicPartitions { topic_id, topic_name: image.topic_name(&topic_id.into())?.to_owned(), partitions })
     });
+
     Member {
         member_id: member.member_id,
         rack_id,

@@ -44,6 +44,7 @@ async fn serve(cx: &Cx, request: &ShareGroupHeartbeatRequest) -> Result<ShareHea
     if !request.subscribed_topic_names.iter().flatten().all(|topic| cx.allows_topic(Operation::Describe, topic)) {
         return Err(ErrorCode::TopicAuthorizationFailed.into());
     }
+
     let heartbeat = || ShareHeartbeat {
         group_id: request.group_id.clone(),
         member_id: request.member_id.clone(),
@@ -53,10 +54,12 @@ async fn serve(cx: &Cx, request: &ShareGroupHeartbeatRequest) -> Result<ShareHea
         client_host: cx.client_host(),
         topics: request.subscribed_topic_names.as_ref().map(|names| names.iter().cloned().collect()),
     };
+
     let mut result = groups.share_heartbeat(heartbeat()).await?;
     let Some(initialized) = result.initialize.take().map(|change| group_state::apply(&cx.broker, change)) else {
         return Ok(result);
     };
+
     let wait = Duration::from_millis(result.interval_ms.clamp(0, MAX_JOIN_WAIT_MS) as u64);
     if request.member_epoch == 0 && tokio::time::timeout(wait, initialized).await.is_ok() {
         result = groups.share_heartbeat(heartbeat()).await?;
@@ -72,6 +75,7 @@ fn response(member_id: String, result: ShareHeartbeatResponse) -> ShareGroupHear
             topic_partitions: topics.map(|(topic_id, partitions)| TopicPartitions { topic_id, partitions }).collect(),
         }
     });
+
     ShareGroupHeartbeatResponse {
         member_id: Some(member_id),
         member_epoch: result.member_epoch,

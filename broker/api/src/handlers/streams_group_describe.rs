@@ -31,6 +31,7 @@ fn describe(cx: &Cx, id: &str) -> Result<DescribedGroup, ApiError> {
         let why = "The group has topics that this client may not describe.";
         return Err(ApiError::new(ErrorCode::TopicAuthorizationFailed, why));
     }
+
     let subtopologies = Some(group.topology.subtopologies.into_iter().map(subtopology).collect());
     let rebalance = group_rebalance(cx, group.last_rebalance);
     Ok(DescribedGroup {

@@ -38,6 +38,7 @@ async fn heartbeat(cx: &Cx, request: StreamsGroupHeartbeatRequest) -> Result<Str
             return Err(ErrorCode::TopicAuthorizationFailed.into());
         }
     }
+
     let mut result = groups.streams_heartbeat(heartbeat).await?;
     if !result.missing_topics.is_empty()
         && let Err(why) = create(cx, std::mem::take(&mut result.missing_topics)).await
@@ -47,6 +48,7 @@ async fn heartbeat(cx: &Cx, request: StreamsGroupHeartbeatRequest) -> Result<Str
             *detail += &format!("; Creation failed: {why}");
         }
     }
+
     Ok(result)
 }
 
@@ -62,9 +64,11 @@ async fn create(cx: &Cx, topics: Vec<NewTopic>) -> Result<(), String> {
         let checked = checked.and_then(|()| cx.try_record_mutations(partitions.unsigned_abs() as usize, 0));
         checked.map_err(|error| format!("{name} ({error})"))?;
     }
+
     let command = Command::CreateTopics { topics, validate_only: false };
     let reply = cx.broker.submit_within(command, CREATE_TIMEOUT_MS).await.map_err(|error| error.to_string())?;
     let Reply::CreateTopics(results) = reply else { return Ok(()) };
+
     let failure = results.into_iter().filter_map(Result::err).find(|(_, e)| e.code != ErrorCode::TopicAlreadyExists);
     failure.map_or(Ok(()), |(name, error)| Err(format!("{name} ({error})")))
 }
@@ -74,6 +78,7 @@ fn translate(cx: &Cx, request: StreamsGroupHeartbeatRequest) -> Result<StreamsHe
     let lists = [&request.active_tasks, &request.standby_tasks, &request.warmup_tasks];
     let owned_ids = lists.iter().copied().flatten().flatten().map(|ids| &ids.subtopology_id);
     let mut ids = subtopologies.clone().map(|sub| &sub.subtopology_id).chain(owned_ids);
+
     let why = match () {
         () if ids.any(|id| id.len() > MAX_SUBTOPOLOGY_ID_BYTES) => Some("A subtopology id exceeds 255 bytes."),
         () if request.instance_id.is_some() => Some("Streams groups have no static members. Unset group.instance.id."),
@@ -89,11 +94,13 @@ fn translate(cx: &Cx, request: StreamsGroupHeartbeatRequest) -> Result<StreamsHe
         }
         () => None,
     };
+
     why.map_or(Ok(()), |why| Err(ApiError::new(ErrorCode::InvalidRequest, why)))?;
     let tasks = |role, ids: Vec<sent::TaskIds>| {
         ids.into_iter().flat_map(move |ids| streams::tasks_of(role, &ids.subtopology_id, &ids.partitions))
     };
     let owned = request.active_tasks.zip(request.standby_tasks);
+
     Ok(StreamsHeartbeat {
         group_id: request.group_id,
         member_id: request.member_id,
@@ -127,6 +134,7 @@ fn subtopology(sub: sent::Subtopology) -> streams::Subtopology {
     let group = |sent::CopartitionGroup { source_topics, source_topic_regex, repartition_source_topics }| {
         streams::CopartitionGroup { source_topics, source_topic_regex, repartition_source_topics }
     };
+
     streams::Subtopology {
         subtopology_id: sub.subtopology_id,
         source_topics: sub.source_topics,
@@ -149,6 +157,7 @@ fn response(member_id: String, result: StreamsHeartbeatResponse) -> StreamsGroup
         standby_partitions: topics(standby),
     };
     let status = |(status, status_detail)| reply::Status { status_code: status as i8, status_detail };
+
     StreamsGroupHeartbeatResponse {
         member_id,
         member_epoch: result.member_epoch,

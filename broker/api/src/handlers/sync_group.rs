@@ -32,6 +32,7 @@ pub fn handle(cx: Cx, request: SyncGroupRequest) -> impl Future<Output = Respons
         // Copy, because the assignment outlives the request buffer by hours.
         (assignment.member_id.to_string(), Bytes::copy_from_slice(&assignment.assignment))
     });
+
     let synced = groups.sync(SyncRequest {
         group_id: request.group_id.to_string(),
         generation: request.generation_id,
@@ -41,6 +42,7 @@ pub fn handle(cx: Cx, request: SyncGroupRequest) -> impl Future<Output = Respons
         protocol: owned(&request.protocol_name),
         assignments: assignments.collect(),
     });
+
     Either::Right(async move { Response::Send(response(synced.await, version)) })
 }
 

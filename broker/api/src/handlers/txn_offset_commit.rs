@@ -30,6 +30,7 @@ pub async fn handle(cx: Cx, request: TxnOffsetCommitRequest) -> Response<TxnOffs
         Ok(groups) => groups,
         Err(error) => return Response::Send(refuse(&request, cx.version(), error)),
     };
+
     let requested = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| CommitPartition {
             index: partition.partition_index,
@@ -39,6 +40,7 @@ pub async fn handle(cx: Cx, request: TxnOffsetCommitRequest) -> Response<TxnOffs
         });
         (Some(&**topic.name), partitions)
     });
+
     let (plan, topics) = Plan::of(&cx, &cx.broker.image(), requested);
     let committed = if topics.is_empty() { Ok(Vec::new()) } else { commit(&cx, &groups, &request, topics).await };
     let committed = committed.map_err(|error| match error {

@@ -56,6 +56,7 @@ fn response(cx: &NodeCx, request: &ApiVersionsRequest) -> ApiVersionsResponse {
         }
         cx.conn.set_software(Software { name: name.to_owned(), version: version.to_owned() });
     }
+
     let image = cx.node().image();
     let unstable = cx.node().config().current().unstable_api_versions;
     let served = table::ROWS.iter().filter(|row| row.on_controller || !cx.node().is_controller());

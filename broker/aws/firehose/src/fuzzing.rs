@@ -42,6 +42,7 @@ pub fn records(input: &str) {
             drop(query.keys(&record.data));
         }
     }
+
     let Ok(Some(conversion)) = Conversion::new(&json!({ "Enabled": true })) else { unreachable!() };
     for schema in [None, Some(first)] {
         let mut converted = records.clone();

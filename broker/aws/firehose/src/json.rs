@@ -51,6 +51,7 @@ fn check_limits(document: &[u8]) -> Result<(), String> {
     let mut in_string = false;
     let mut escaped = false;
     let mut parsed_bytes = 0;
+
     for &byte in document {
         digits = if !in_string && byte.is_ascii_digit() { digits + 1 } else { 0 };
         match byte {
@@ -65,19 +66,23 @@ fn check_limits(document: &[u8]) -> Result<(), String> {
             b'}' | b']' if !in_string => depth = depth.saturating_sub(1),
             _ => {}
         }
+
         if depth > MAX_DEPTH {
             return Err(format!("the record is nested more than {MAX_DEPTH} levels deep"));
         }
+
         if parsed_bytes > MAX_PARSED_BYTES {
             return Err(format!(
                 "the record's values need more than {} MiB of memory; send smaller records",
                 MAX_PARSED_BYTES >> 20
             ));
         }
+
         if digits > MAX_DIGITS {
             return Err(format!("the record has a number with more than {MAX_DIGITS} digits"));
         }
     }
+
     Ok(())
 }
 

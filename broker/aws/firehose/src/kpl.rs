@@ -35,10 +35,12 @@ pub fn deaggregate(record: &Record) -> Option<Vec<Record>> {
     if Md5::digest(message)[..] != digest[..] {
         return None;
     }
+
     let Aggregate { partition_keys, records } = Aggregate::decode(record.data.slice_ref(message)).ok()?;
     if records.is_empty() {
         return None;
     }
+
     let unpack = |(user, subsequence): (UserRecord, u32)| {
         let key = partition_keys.get(usize::try_from(user.partition_key_index?).ok()?)?.clone();
         Some(Record { origin: Origin { subsequence, ..record.origin }, key, data: user.data? })

@@ -95,6 +95,7 @@ impl Outbound {
             .map_err(|error| error.to_string())?
             .with_root_certificates(roots)
             .with_no_client_auth();
+
         let client = Client::builder()
             .tls_backend_preconfigured(tls.clone())
             .user_agent(concat!("millrace/", env!("CARGO_PKG_VERSION")))
@@ -105,6 +106,7 @@ impl Outbound {
             .pool_max_idle_per_host(MAX_IDLE_CONNECTIONS_PER_HOST)
             .build()
             .map_err(|error| root_cause(&error))?;
+
         let connector = Connector(client);
         let credentials = credentials(&settings, &connector)?;
         Ok(Outbound { settings, tls, connector, credentials })

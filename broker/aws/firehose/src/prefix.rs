@@ -59,6 +59,7 @@ impl Prefix {
             prefix.check(&keys).map_err(|error| format!("{member}: {error}"))?;
             Ok::<_, String>(prefix)
         };
+
         let mut prefix = parse("Prefix", data)?;
         if prefix.parts.contains(&Part::ErrorType) {
             return Err(format!("Prefix cannot contain {ERROR_TYPE}; use it in ErrorOutputPrefix"));
@@ -66,9 +67,11 @@ impl Prefix {
         if errors.is_empty() && prefix.has_expressions() {
             return Err("ErrorOutputPrefix is required when Prefix contains expressions".to_owned());
         }
+
         if !prefix.parts.iter().any(|part| matches!(part, Part::Time(_) | Part::Key(..))) {
             prefix = parse("Prefix", &format!("{data}{DATE_FOLDERS}"))?;
         }
+
         let errors = if errors.is_empty() { data } else { errors };
         let mut error_prefix = parse("ErrorOutputPrefix", errors)?;
         if !error_prefix.has_expressions() {
@@ -110,6 +113,7 @@ impl Prefix {
                 Part::Key(..) => out.push_str(keys.next().map_or("", String::as_str)),
             }
         }
+
         out
     }
 
@@ -118,10 +122,12 @@ impl Prefix {
         if keys.iter().any(|key| key.is_empty() || key.len() > MAX_PREFIX_BYTES) {
             return Err(format!("a partition key must have 1 to {MAX_PREFIX_BYTES} bytes"));
         }
+
         let time = zoned(LONGEST_DATE_MS, &TimeZone::UTC);
         let path = self.evaluate(&Values { time: &time, seed: "", error_type: LONGEST_ERROR_TYPE, keys });
         let mut folders = path.split('/');
         let name = folders.next_back().unwrap_or_default();
+
         let problem = if path.len() > MAX_PREFIX_BYTES {
             format!("is longer than {MAX_PREFIX_BYTES} bytes")
         } else if path.contains(|c: char| c.is_control() || c == '\\') {
@@ -133,6 +139,7 @@ impl Prefix {
         } else {
             return Ok(());
         };
+
         Err(format!("the evaluated prefix {problem}: {path:?}"))
     }
 }
@@ -155,8 +162,10 @@ fn parts(mut text: &str) -> Result<Vec<Part>, String> {
                 ));
             }
         });
+
         text = after;
     }
+
     parts.push(Part::Text(text.to_owned()));
     Ok(parts)
 }

@@ -59,6 +59,7 @@ impl Record {
             "attemptEndingTimestamp": now_ms(),
             "rawData": STANDARD.encode(&self.data),
         });
+
         if let (Some(line), Value::Object(details)) = (line.as_object_mut(), details) {
             line.extend(details);
         }

@@ -48,6 +48,7 @@ impl Firehose {
         let outbound = Arc::new(Outbound::new(settings)?);
         let buckets = Buckets::new(outbound.clone(), cluster.node_id());
         let scans = Semaphore::new(MAX_CONCURRENT_SCANS);
+
         Ok(Arc::new(Firehose {
             cluster,
             outbound,

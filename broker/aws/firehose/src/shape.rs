@@ -101,6 +101,7 @@ impl Shape {
             Shape::Struct(_) => (false, "an object".to_owned()),
             Shape::Unsupported(reason) => return Err(Invalid::Argument(format!("{path} is not supported: {reason}"))),
         };
+
         if valid { Ok(value.clone()) } else { Err(Invalid::Constraint(format!("{path} must be {expected}"))) }
     }
 }
@@ -117,6 +118,7 @@ fn normalize_members(groups: &[&[Member]], value: &Value, path: &str) -> Result<
         };
         members.insert((*name).to_owned(), normalized);
     }
+
     Ok(members.into())
 }
 

@@ -43,6 +43,7 @@ impl TimePattern {
                 }
             }
         }
+
         if quoted {
             return Err(format!("the date pattern {pattern:?} has an unclosed quote"));
         }
@@ -88,6 +89,7 @@ impl TimePattern {
                 }),
             }
         }
+
         Some(format)
     }
 }

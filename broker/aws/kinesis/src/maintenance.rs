@@ -26,6 +26,7 @@ impl Kinesis {
         let mut tasks = FuturesUnordered::new();
         let mut busy = BTreeSet::new();
         let mut ticks = tokio::time::interval(INTERVAL);
+
         loop {
             tokio::select! {
                 Some(id) = tasks.next() => drop(busy.remove(&id)),
@@ -79,5 +80,6 @@ async fn advance(kinesis: &Kinesis, view: View, splits: Vec<u128>) -> millrace_m
             tracing::info!(stream, shards = splits.len(), "split the throttled shards of an on-demand stream");
         }
     }
+
     view.topic.id
 }

@@ -50,6 +50,7 @@ pub fn begin(stream: &mut Stream, target: &BTreeSet<u128>) -> Vec<i32> {
         (first_id + new.len() as u32 - 1, low, high)
     };
     let mut pieces = Vec::new();
+
     for shard in stream.open_shards() {
         let mut rest = (shard.id, shard.low, shard.high);
         for &key in target.range(shard.low..=shard.high).filter(|key| **key > shard.low) {
@@ -58,11 +59,13 @@ pub fn begin(stream: &mut Stream, target: &BTreeSet<u128>) -> Vec<i32> {
         }
         pieces.push(rest);
     }
+
     let mut remaining = BTreeSet::new();
     for range in pieces.chunk_by(|_, next| !target.contains(&next.1)) {
         let merged = range.iter().copied().reduce(|left, right| add(vec![left.0, right.0], left.1, right.2));
         remaining.extend(merged.map(|(id, ..)| id));
     }
+
     let closes = |shard: &&mut Shard| shard.state == State::Open && !remaining.contains(&shard.id);
     for shard in stream.shards.iter_mut().filter(closes) {
         shard.state = State::Closing;
@@ -102,6 +105,7 @@ pub fn finish(stream: &mut Stream, ends: &[(i32, i64)], now_ms: i64, horizon_ms:
             *slot = end.max(*slot);
         }
     }
+
     let ends = &stream.partition_ends;
     let end_of =
         |shard: &Shard| shard.partition.and_then(|partition| ends.get(partition as usize)).copied().unwrap_or(0);

@@ -141,6 +141,7 @@ impl Cursor {
         let mut cursor =
             Cursor { stream: view.name().to_owned(), created_ms: view.created_ms, shard: shard.0, offset: 0 };
         let mut retries = kinesis.cluster.retries();
+
         loop {
             let view = cursor.view(kinesis).await?;
             match resolve(&view, view.retained(shard)?, start).await {
@@ -203,6 +204,7 @@ impl Cursor {
                 self.offset = record.offset;
                 break;
             }
+
             page.bytes = bytes;
             page.records.push(Record {
                 sequence_number: SequenceNumber::of_record(self.created_ms, shard.id, record.offset),
@@ -212,6 +214,7 @@ impl Cursor {
                 encryption_type: "NONE",
             });
         }
+
         page.has_more = self.offset < fetched.end_offset.min(end);
         page.is_last = self.offset >= end;
     }
@@ -252,6 +255,7 @@ async fn resolve(view: &View, shard: &Shard, start: Start) -> Result<i64, Cluste
             route.offset_at(ms.max(view.horizon_ms())).await?.map_or(end, |offset| offset.min(end))
         }
     };
+
     Ok(offset.max(shard.first_offset))
 }
 
@@ -260,6 +264,7 @@ async fn fetch(view: &View, shard: &Shard, mut read: Read) -> Result<Fetched, Cl
     let Some(route) = route(view, shard)?.filter(|_| read.from < end) else {
         return Ok(Fetched { records: Vec::new(), next_offset: end, end_offset: end });
     };
+
     match route.read(read).await {
         // Retention has deleted the offset, or an unclean election has truncated it.
         Err(ClusterError::OutOfRange) => {

@@ -26,10 +26,12 @@ pub async fn reshard(
         if !view.pending.is_empty() {
             return Err(Error::in_use(format!("Stream {name} is UPDATING; wait until it is ACTIVE.")));
         }
+
         let target = target(view)?;
         if target.len() > MAX_SHARDS {
             return Err(Error::limit_exceeded(format!("A stream cannot have more than {MAX_SHARDS} open shards.")));
         }
+
         let horizon = view.horizon_ms();
         stream.shards.retain(|shard| shard.closed_ms() > horizon);
         let fenced = plan::begin(stream, &target);
@@ -41,6 +43,7 @@ pub async fn reshard(
         }
         Ok(Some(Layout { fenced, ..stream.layout() }))
     };
+
     kinesis.update(name, begin).await?;
     // After a failure the stream stays UPDATING, and any broker's maintenance finishes it.
     if let Ok(view) = kinesis.view(&kinesis.cluster.image(), name) {
@@ -81,6 +84,7 @@ async fn committed_end(kinesis: &Kinesis, view: &View, partition: i32) -> Result
                 Err(ClusterError::Retriable(format!("partition {partition} has uncommitted records")))
             }
         };
+
         match attempt.await {
             Err(ClusterError::Retriable(_)) if retries.wait().await => {}
             result => return result,

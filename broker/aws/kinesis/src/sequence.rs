@@ -66,6 +66,7 @@ impl SequenceNumber {
                 return None;
             }
         }
+
         let high = limbs[0];
         let low = u128::from(limbs[1]) << 64 | u128::from(limbs[2]);
         let number = SequenceNumber {
@@ -88,6 +89,7 @@ impl fmt::Display for SequenceNumber {
                 dividend % CHUNK
             }) as u64
         };
+
         let last = next_chunk();
         let middle = next_chunk();
         let first = next_chunk();

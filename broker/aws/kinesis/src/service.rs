@@ -139,6 +139,7 @@ impl Kinesis {
                 image.topic(name).map_or("", |_| " A Kafka topic has this name, but only CreateStream makes a stream.");
             return Err(Error::not_found(format!("Stream {name} not found.{hint}")));
         };
+
         let cached = self.parsed.lock().get(name).cloned();
         let parsed = match cached {
             Some(cached) if cached.version == document.version => cached,

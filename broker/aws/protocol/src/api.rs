@@ -127,6 +127,7 @@ impl<S: Send + Sync + 'static> Api<S> {
                 None => rows.push((handler.is_some(), row.note, vec![row.name])),
             }
         }
+
         rows.sort_by_key(|(served, note, _)| (!served, !note.is_empty()));
         let line = |(served, note, names): (bool, &str, Vec<&str>)| {
             format!("| {} | {} | {note} |\n", names.join(", "), if served { "yes" } else { "no" })
@@ -183,5 +184,6 @@ fn match_route(route: &'static str, request: &Parts) -> Option<Vec<(&'static str
             None => return None,
         }
     }
+
     segments.next().is_none().then_some(labels)
 }

@@ -116,6 +116,7 @@ impl Call {
         if self.authorizer.allows_action(self.subject(), (action, arn), acl) {
             return Ok(());
         }
+
         let (operation, kind, name) = acl;
         let missing = if self.authorizer.uses_acls(self.subject()) {
             format!("no ACL allows {operation:?} on {kind:?} {name}")

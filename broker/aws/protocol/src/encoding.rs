@@ -55,6 +55,7 @@ impl Encoding {
                 })
             }
         };
+
         decoded.map_err(|message| {
             let is_well_formed = message.starts_with("missing field") || message.starts_with("unknown variant");
             let code = if is_well_formed { "ValidationException" } else { "SerializationException" };

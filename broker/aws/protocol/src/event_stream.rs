@@ -30,6 +30,7 @@ fn frame(headers: [(&str, &str); 3], payload: &[u8]) -> Bytes {
     frame.put_u32(total as u32);
     frame.put_u32(headers_len as u32);
     frame.put_u32(crc32fast::hash(&frame));
+
     for (name, value) in headers {
         frame.put_u8(name.len() as u8);
         frame.put_slice(name.as_bytes());
@@ -37,6 +38,7 @@ fn frame(headers: [(&str, &str); 3], payload: &[u8]) -> Bytes {
         frame.put_u16(value.len() as u16);
         frame.put_slice(value.as_bytes());
     }
+
     frame.put_slice(payload);
     frame.put_u32(crc32fast::hash(&frame));
     frame.into()

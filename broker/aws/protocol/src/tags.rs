@@ -38,6 +38,7 @@ pub fn add(tags: &mut Tags, new: impl IntoIterator<Item = (String, String)>) -> 
             )));
         }
     }
+
     Ok(())
 }
 

@@ -96,6 +96,7 @@ impl<'de> Deserialize<'de> for Timestamp {
             Value::Tag(_, value) => *value,
             value => value,
         };
+
         let parsed = match value {
             Value::Float(seconds) => Some(Timestamp::from_seconds(seconds)),
             Value::Integer(number) => i64::try_from(number).ok().map(|number| {
@@ -106,6 +107,7 @@ impl<'de> Deserialize<'de> for Timestamp {
                 .map(|at| Timestamp(at.unix_timestamp() * 1000 + i64::from(at.millisecond()))),
             _ => None,
         };
+
         parsed.ok_or_else(|| D::Error::custom("a timestamp must be a number of seconds since 1970"))
     }
 }

@@ -64,8 +64,10 @@ impl Video {
                     _ => at + previous.extent_ns,
                 },
             };
+
             placed.push((entry, position_ns));
         }
+
         let ((first, _), (last, last_ns)) = placed.first().zip(placed.last()).ok_or_else(no_fragments)?;
         let init = stream.init_segment(first, Some(last_ns + last.extent_ns)).await?;
         let segments = stream::iter(placed).then(move |(entry, position_ns)| {

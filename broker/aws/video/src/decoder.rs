@@ -92,6 +92,7 @@ impl Slot<'_> {
                 why + " Install ffmpeg 5.1 or later, or set aws.video.ffmpeg.path.",
             )
         })?;
+
         let write = async move {
             let mut input = std::pin::pin!(input);
             // ffmpeg exits once it has all frames.
@@ -101,6 +102,7 @@ impl Slot<'_> {
             drop(stdin);
             std::future::pending::<Result<(), Error>>().await
         };
+
         let mut stdout = stdout.take(max_bytes as u64);
         let mut output = BytesMut::new();
         let read = async { while stdout.read_buf(&mut output).await.is_ok_and(|read| read > 0) {} };
@@ -121,6 +123,7 @@ impl Slot<'_> {
         if let Some(height) = format.height {
             filter += &format!(",scale={}:{height}", format.width.map_or(-1, i64::from));
         }
+
         // ffmpeg's scale runs from 2, the best, to 31.
         let codec =
             format.jpeg_quality.map_or("png".to_owned(), |quality| format!("mjpeg -q:v {}", 31 - quality * 29 / 100));
@@ -128,6 +131,7 @@ impl Slot<'_> {
         command.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
         command.args(INPUT_ARGUMENTS.split_whitespace()).args(["-vf", &filter, "-c:v"]).args(codec.split(' '));
         command.args(["-frames:v", &timestamps_ns.len().to_string()]).args(OUTPUT_ARGUMENTS.split(' '));
+
         let mut process = Process(command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?);
         // The limits are in place before the process gets any input.
         for (resource, limit) in LIMITS {
@@ -138,6 +142,7 @@ impl Slot<'_> {
                 Rlimit { current: Some(limit), maximum: Some(limit) },
             )?;
         }
+
         let (stdin, stdout) =
             process.0.stdin.take().zip(process.0.stdout.take()).ok_or(std::io::ErrorKind::BrokenPipe)?;
         Ok((process, pipe::Sender::from_owned_fd(stdin.into())?, pipe::Receiver::from_owned_fd(stdout.into())?))

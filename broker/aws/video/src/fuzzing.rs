@@ -22,6 +22,7 @@ fn ingest(input: &[u8], piece_len: usize) -> Vec<(Bytes, usize)> {
             Some(piece) => ingest.parser.push(piece),
             None => ingest.parser.finish(),
         }
+
         loop {
             match ingest.next_action() {
                 Ok(Some(Action::Start(prefix))) => (open.1, open.0) = (prefix.len(), prefix),
@@ -33,6 +34,7 @@ fn ingest(input: &[u8], piece_len: usize) -> Vec<(Bytes, usize)> {
             }
         }
     }
+
     committed
 }
 
@@ -45,6 +47,7 @@ pub fn check(input: &[u8]) {
         assert_eq!(ingest(&bytes, bytes.len()), [(bytes.clone(), cluster_start)]);
         // PutMedia does not check lace sizes.
         let Ok(cluster) = Cluster::read(&bytes, cluster_start) else { continue };
+
         let _ = mp4::init_segment(&cluster.header, Some(1));
         let _ = mp4::media_segment(&cluster, 1, -cluster.timestamp_ns);
         let mut parser = Parser::default();
@@ -52,6 +55,7 @@ pub fn check(input: &[u8]) {
         let mut rewritten = cluster.header.without_duration();
         write_cluster(cluster.header.scale_ns, cluster.timestamp_ns, &cluster.blocks, 0, &mut rewritten);
         parser.push(&rewritten);
+
         let again = std::iter::from_fn(|| parser.next_event().ok()?).find_map(|event| collector.add(event).ok()?);
         let data = |cluster: Cluster| Vec::from_iter(cluster.frames.into_iter().map(|frame| frame.data));
         assert_eq!(again.map(data), Some(data(cluster)));

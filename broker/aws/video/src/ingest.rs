@@ -79,6 +79,7 @@ impl Ingest {
                 Event::ClusterEnd => return self.finish().map(|entry| Some(Action::Commit(entry))),
             }
         }
+
         Ok(None)
     }
 
@@ -116,11 +117,13 @@ impl Ingest {
         if let Some(empty) = self.spans.iter().position(Option::is_none).filter(|_| !self.allows_sparse_tracks) {
             return Err(missing(format!(" of track {}", header.tracks[empty].number)));
         }
+
         let mut tracks = std::iter::once(header.main_track()).chain(0..self.spans.len());
         let (track, span) =
             tracks.find_map(|track| Some((track, self.spans[track]?))).ok_or_else(|| missing(String::new()))?;
         let mut start_ns = span.first_ns;
         let mut ends_ns = vec![i64::MIN; self.spans.len()];
+
         for (track, span) in self.spans.iter().enumerate().filter_map(|(track, span)| Some((track, (*span)?))) {
             if span.frames > 1 {
                 self.frame_ns[track] = (span.last_ns - span.first_ns) / (span.frames - 1);
@@ -128,6 +131,7 @@ impl Ingest {
             start_ns = start_ns.min(span.first_ns);
             ends_ns[track] = span.last_ns + header.tracks[track].fixed_frame_ns().unwrap_or(self.frame_ns[track]);
         }
+
         Ok(Entry {
             producer_ms: self.origin_ms + self.timecode_ms().unwrap_or(0),
             lead_ns: span.first_ns - self.timecode_ns.unwrap_or(0),

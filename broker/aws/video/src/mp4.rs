@@ -44,6 +44,7 @@ fn codec(track: &Track) -> Result<Codec, Error> {
     if track.codec_private.is_empty() {
         return Err(Error::new("MissingCodecPrivateDataException", format!("{name}, but no CodecPrivate.")));
     }
+
     let narrow = |number: u64| u16::try_from(number).unwrap_or(0);
     let visual = Visual {
         data_reference_index: 1,
@@ -51,6 +52,7 @@ fn codec(track: &Track) -> Result<Codec, Error> {
         height: narrow(track.height),
         ..Visual::default()
     };
+
     let private = &mut &track.codec_private[..];
     let codec = match track.codec.as_str() {
         H264 => Avcc::decode_body(private).map(|avcc| Codec::Avc1(Avc1 { visual, avcc, ..Avc1::default() })),
@@ -69,6 +71,7 @@ fn codec(track: &Track) -> Result<Codec, Error> {
             Ok(Codec::Mp4a(Mp4a { audio, esds, btrt: None, taic: None }))
         }
     };
+
     codec.map_err(|error| {
         Error::new("InvalidCodecPrivateDataException", format!("{name}, and an invalid CodecPrivate: {error}"))
     })
@@ -82,6 +85,7 @@ fn trak(track_id: u32, track: &Track) -> Result<Trak, Error> {
     trak.tkhd.in_movie = true;
     trak.mdia.mdhd.timescale = TIMESCALE;
     trak.mdia.mdhd.language = "und".to_owned();
+
     if let Codec::Avc1(Avc1 { visual, .. }) | Codec::Hvc1(Hvc1 { visual, .. }) = &codec {
         trak.tkhd.width = visual.width.into();
         trak.tkhd.height = visual.height.into();
@@ -92,6 +96,7 @@ fn trak(track_id: u32, track: &Track) -> Result<Trak, Error> {
         trak.mdia.hdlr.handler = b"soun".into();
         trak.mdia.minf.smhd = Some(Default::default());
     }
+
     trak.mdia.minf.dinf.dref = Dref { entries: vec![DrefEntry::Url(Url::default())] };
     trak.mdia.minf.stbl.stsd.codecs = vec![codec];
     trak.mdia.minf.stbl.stco = Some(Stco::default());
@@ -108,10 +113,12 @@ pub fn init_segment(header: &Header, duration_ns: Option<i64>) -> Result<Bytes, 
         mvex.trex.push(Trex { track_id, default_sample_description_index: 1, ..Trex::default() });
         moov.mvhd.next_track_id = track_id + 1;
     }
+
     moov.mvhd.timescale = TIMESCALE;
     moov.mvhd.rate = 1.into();
     moov.mvhd.volume = 1.into();
     moov.mvex = Some(mvex);
+
     let ftyp =
         Ftyp { major_brand: b"iso6".into(), minor_version: 0, compatible_brands: vec![b"iso6".into(), b"mp41".into()] };
     Ok([encode(&ftyp)?, encode(&moov)?].concat().into())
@@ -122,15 +129,18 @@ fn traf(track_id: u32, track: &Track, frames: &[&Frame], shift_ns: i64) -> Traf 
     let presentation = |frame: &&Frame| ticks(frame.timestamp_ns.saturating_add(shift_ns).max(0));
     let mut decoding: Vec<_> = frames.iter().map(presentation).collect();
     decoding.sort_unstable();
+
     let first = decoding.first().copied().unwrap_or(0);
     let last = decoding.last().copied().unwrap_or(0);
     decoding.push(last + track.fixed_frame_ns().map_or((last - first) / (frames.len() as i64 - 1).max(1), ticks));
+
     let sample = |(frame, times): (&&Frame, &[i64])| TrunEntry {
         duration: Some(u32::try_from(times[1] - times[0]).unwrap_or(u32::MAX)),
         size: Some(frame.data.len() as u32),
         flags: Some(if frame.is_keyframe || !track.is_video { KEYFRAME_FLAGS } else { DELTA_FRAME_FLAGS }),
         cts: Some(presentation(frame) - times[0]),
     };
+
     let samples = TrunSamples::Explicit(frames.iter().zip(decoding.windows(2)).map(sample).collect());
     Traf {
         tfhd: Tfhd { track_id, default_base_is_moof: true, ..Tfhd::default() },
@@ -146,6 +156,7 @@ pub fn media_segment(cluster: &Cluster, sequence_number: u32, shift_ns: i64) -> 
     let mut pieces = vec![Bytes::new()];
     let mut starts = Vec::new();
     let mut data_bytes = 0;
+
     for (index, track) in cluster.header.tracks.iter().enumerate() {
         let frames: Vec<_> = cluster.frames.iter().filter(|frame| frame.track == index).collect();
         if !frames.is_empty() {
@@ -155,6 +166,7 @@ pub fn media_segment(cluster: &Cluster, sequence_number: u32, shift_ns: i64) -> 
             pieces.extend(frames.iter().map(|frame| frame.data.clone()));
         }
     }
+
     // The offsets do not change the length of the box.
     let data_start = encode(&moof)?.len() + BOX_HEADER_BYTES;
     for (trun, start) in moof.traf.iter_mut().flat_map(|traf| &mut traf.trun).zip(starts) {

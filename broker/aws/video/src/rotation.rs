@@ -19,25 +19,30 @@ pub async fn rotate_keys(video: Arc<Video>) {
     let log_limit = LogRateLimit::new();
     let mut last_error = None;
     let mut rotated = None;
+
     loop {
         tokio::time::sleep(RELOAD_INTERVAL).await;
         let path = path.clone();
         let Ok(loaded) = tokio::task::spawn_blocking(move || load_master_keys(&path)).await else { return };
+
         let error = loaded.map(|keys| *video.keys.write() = keys).err();
         if let Some(error) = error.as_ref().filter(|_| error != last_error) {
             tracing::warn!(%error, "failed to reload the master keys; the previous ones stay in use");
         }
         last_error = error;
+
         let image = video.cluster.image();
         let current_id = video.keys.read().current_id().map(str::to_owned);
         if rotated.as_ref().is_some_and(|(seen, id)| Arc::ptr_eq(seen, &image) && *id == current_id) {
             continue;
         }
+
         let mut has_failed = false;
         // One broker decides for each stream, so that brokers with different files do not undo each other's work.
         let is_led_here =
             |view: &View| view.topic.partition(INDEX_PARTITION).is_some_and(|it| it.leader == video.cluster.node_id());
         let is_due = |view: &View| view.stream.data_key.master_key_id != current_id && is_led_here(view);
+
         for view in Vec::from_iter(View::names(&image).filter_map(|name| View::find(&image, name).ok()).filter(is_due))
         {
             match rewrap(&video, &view).await {
@@ -52,6 +57,7 @@ pub async fn rotate_keys(video: Arc<Video>) {
                 }
             }
         }
+
         rotated = (!has_failed).then_some((image, current_id));
     }
 }

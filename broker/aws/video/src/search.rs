@@ -77,14 +77,17 @@ impl Storage {
         let mut found = Vec::new();
         let is_selected = |entry: &Entry| entry.offset < offsets.end && selector.matches(entry);
         let mut scan = self.time_ranges.scan(self.view.topic.id);
+
         loop {
             if selector.clock == Clock::ProducerTimestamp {
                 offset = scan.skip(offset, selector.start_ms..=selector.end_ms);
             }
+
             let page = self.page(offset, Duration::ZERO).await?;
             for entry in page.entries.iter() {
                 scan.record(entry);
             }
+
             let is_done = page.is_last || page.entries.last().is_some_and(|entry| selector.is_far_beyond(entry));
             found.extend(page.entries.into_iter().filter(is_selected).take(limit - found.len()));
             if is_done || page.next_offset >= offsets.end || found.len() == limit {

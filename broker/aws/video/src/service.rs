@@ -102,6 +102,7 @@ impl Video {
             media_type: view.stream.media_type,
             master_key_id: view.stream.data_key.master_key_id,
         };
+
         View::names(&image).filter_map(|name| View::find(&image, name).ok()).map(summary).collect()
     }
 

@@ -114,6 +114,7 @@ impl Storage {
                 Err(error) => Err(error),
             }
         };
+
         let expired = || Error::not_found(format!("Fragment {} has expired.", entry.number)).with_status(404);
         let value = self.request(MEDIA_PARTITION, read).await?.ok_or_else(expired)?.value.unwrap_or_default();
         cipher.decrypt(&chunk_context(entry, index), &value).map(Bytes::from).ok_or_else(damaged)
@@ -142,6 +143,7 @@ impl Storage {
                 result => result,
             }
         };
+
         let Fetched { records, next_offset, end_offset } = self.request(INDEX_PARTITION, fetch).await?;
         let horizon_ms = self.view.horizon_ms();
         let mut entries = Vec::new();

@@ -52,6 +52,7 @@ impl Scan<'_> {
             _ => return,
         };
         self.open = Some((offset + 1, range));
+
         if (offset + 1) % SPAN_ENTRIES == 0 {
             let mut ranges = self.ranges.0.lock();
             if ranges.len() == MAX_SPANS {

@@ -89,6 +89,7 @@ impl Writer {
                 Some(bytes) => self.ingest.parser.push(bytes),
                 None => self.ingest.parser.finish(),
             }
+
             let is_last = data.map(drop).is_none();
             while let Some(action) = self.ingest.next_action()? {
                 match action {
@@ -102,6 +103,7 @@ impl Writer {
                     Action::Commit(entry) => self.commit(entry).await?,
                 }
             }
+
             if is_last {
                 return Ok(());
             }

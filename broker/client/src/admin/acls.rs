@@ -63,6 +63,7 @@ impl Client {
             .with_host_filter(filter.host.as_deref().map(str_bytes))
             .with_operation(filter.operation.map_or(ANY, Operation::code))
             .with_permission_type(filter.permission.map_or(ANY, Permission::code));
+
         let response = self.send(&request).await?;
         check(RESOURCE, response.error_code, response.error_message.as_deref())?;
         let mut acls = Vec::new();
@@ -72,6 +73,7 @@ impl Client {
                 decode_acl(codes, &resource.resource_name, &acl.principal, &acl.host)
             }));
         }
+
         acls.sort();
         Ok(acls)
     }
@@ -88,6 +90,7 @@ impl Client {
                 .with_operation(acl.operation.code())
                 .with_permission_type(acl.permission.code())
         });
+
         let response = self.mutate(&CreateAclsRequest::default().with_creations(creations.collect())).await?;
         let results = response.results.iter();
         Ok(results.map(|result| check(RESOURCE, result.error_code, result.error_message.as_deref())).collect())
@@ -105,6 +108,7 @@ impl Client {
                 .with_operation(acl.operation.code())
                 .with_permission_type(acl.permission.code())
         });
+
         let response = self.mutate(&DeleteAclsRequest::default().with_filters(filters.collect())).await?;
         let mut removed = Vec::new();
         for result in &response.filter_results {
@@ -115,6 +119,7 @@ impl Client {
                 removed.extend(decode_acl(codes, &acl.resource_name, &acl.principal, &acl.host));
             }
         }
+
         Ok(removed)
     }
 }

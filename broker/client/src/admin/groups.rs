@@ -62,16 +62,19 @@ impl Client {
             Err(error) if error.is_unsupported() => {}
             found => return found,
         }
+
         match self.describe_streams_group(coordinator, name).await {
             Err(Error::Api { code: ErrorCode::GroupIdNotFound, .. }) => {}
             Err(error) if error.is_unsupported() => {}
             found => return found,
         }
+
         match self.describe_share_group(coordinator, name).await {
             Err(Error::Api { code: ErrorCode::GroupIdNotFound, .. }) => {}
             Err(error) if error.is_unsupported() => {}
             found => return found,
         }
+
         let request = DescribeGroupsRequest::default().with_groups(vec![group_id(name)]);
         let response = self.broker(coordinator).send(&request).await?;
         let result = response.groups.into_iter().next().ok_or(Error::MissingEntry("group"))?;
@@ -80,6 +83,7 @@ impl Client {
         if &*result.group_state == DEAD {
             check(&resource, ErrorCode::GroupIdNotFound.code(), None)?;
         }
+
         let consumers = &*result.protocol_type == CONSUMER_PROTOCOL;
         Ok(Group {
             is_share: false,
@@ -96,6 +100,7 @@ impl Client {
         let response = self.broker(coordinator).send(&request).await?;
         let result = response.groups.into_iter().next().ok_or(Error::MissingEntry("group"))?;
         check(&format!("group {name}"), result.error_code, result.error_message.as_deref())?;
+
         let member = |member: ConsumerMember| Member {
             id: member.member_id.to_string(),
             instance_id: member.instance_id.map(|id| id.to_string()),
@@ -103,6 +108,7 @@ impl Client {
             host: member.client_host.to_string(),
             partitions: assigned(member.assignment),
         };
+
         Ok(Group {
             is_share: false,
             state: result.group_state.to_string(),
@@ -118,6 +124,7 @@ impl Client {
         let response = self.broker(coordinator).send(&request).await?;
         let result = response.groups.into_iter().next().ok_or(Error::MissingEntry("group"))?;
         check(&format!("group {name}"), result.error_code, result.error_message.as_deref())?;
+
         let subtopologies = result.topology.and_then(|topology| topology.subtopologies).unwrap_or_default();
         Ok(Group {
             is_share: false,
@@ -134,6 +141,7 @@ impl Client {
         let response = self.broker(coordinator).send(&request).await?;
         let result = response.groups.into_iter().next().ok_or(Error::MissingEntry("group"))?;
         check(&format!("group {name}"), result.error_code, result.error_message.as_deref())?;
+
         let members = result.members.into_iter().map(|member| Member {
             id: member.member_id,
             instance_id: None,
@@ -141,6 +149,7 @@ impl Client {
             host: member.client_host,
             partitions: member.assignment.topic_partitions.into_iter().map(|t| (t.topic_name, t.partitions)).collect(),
         });
+
         let state = result.group_state;
         let assignor = result.assignor_name;
         Ok(Group { is_share: true, state, assignor, last_rebalance: None, members: members.collect() })
@@ -161,15 +170,18 @@ impl Client {
             request.group_id = group_id(group);
             request.topics = None;
         }
+
         let response = connection.send_version(version, &request).await?;
         let resource = format!("offsets of group {group}");
         check(&resource, response.error_code, None)?;
+
         let mut offsets = Offsets::new();
         for topic in &response.topics {
             for partition in &topic.partitions {
                 offsets.insert((topic.name.to_string(), partition.partition_index), partition.committed_offset);
             }
         }
+
         for result in &response.groups {
             check(&resource, result.error_code, None)?;
             for topic in &result.topics {
@@ -178,6 +190,7 @@ impl Client {
                 }
             }
         }
+
         Ok(offsets)
     }
 }

@@ -44,6 +44,7 @@ impl Client {
         let request = DescribeLogDirsRequest::default().with_topics(None);
         let response = self.broker(broker).send(&request).await?;
         check(&format!("directories of broker {}", broker.id), response.error_code, None)?;
+
         let mut dirs = Vec::new();
         for dir in response.results {
             let code = ErrorCode::from_code(dir.error_code).unwrap_or(ErrorCode::UnknownServerError);
@@ -55,6 +56,7 @@ impl Client {
                     is_future: partition.is_future_key,
                 }));
             }
+
             dirs.push(LogDir {
                 broker: broker.id,
                 path: dir.log_dir.to_string(),
@@ -64,6 +66,7 @@ impl Client {
                 free_bytes: Some(dir.usable_bytes).filter(|bytes| *bytes >= 0),
             });
         }
+
         Ok(dirs)
     }
 

@@ -91,6 +91,7 @@ impl Client {
                 }
             }
         }
+
         let mut found = BTreeMap::new();
         for broker in &metadata.brokers {
             let Some(topics) = by_leader.remove(&broker.node_id.0) else { continue };
@@ -99,6 +100,7 @@ impl Client {
                 .with_isolation_level(isolation as i8)
                 .with_topics(topics);
             let response = self.broker(&Broker::from(broker)).send(&request).await?;
+
             for topic in &response.topics {
                 for partition in topic.partitions.iter().filter(|partition| partition.error_code == 0) {
                     found.insert(
@@ -108,6 +110,7 @@ impl Client {
                 }
             }
         }
+
         Ok(found)
     }
 
@@ -123,6 +126,7 @@ impl Client {
                 let key = (name_of(topic).to_owned(), partition.partition_index);
                 let leader = metadata.brokers.iter().find(|broker| broker.node_id == partition.leader_id);
                 let (Some(offset), Some(leader)) = (offsets.get(&key), leader) else { continue };
+
                 // A broker returns one whole batch despite the size limit, but only for a request's first partition.
                 let entry = FetchPartition::default()
                     .with_partition(key.1)
@@ -141,6 +145,7 @@ impl Client {
                 found.extend(batch.as_deref().and_then(timestamps).map(|timestamps| (key, timestamps)));
             }
         }
+
         Ok(found)
     }
 }

@@ -30,10 +30,12 @@ impl Client {
                 .with_match_type(if name.is_some() { EXACT } else { DEFAULT })
                 .with_match(name.as_deref().map(str_bytes))
         };
+
         let components = entity.map_or_else(Vec::new, |entity| entity.parts().into_iter().map(component).collect());
         let request = DescribeClientQuotasRequest::default().with_components(components).with_strict(entity.is_some());
         let response = self.send(&request).await?;
         check("quotas", response.error_code, response.error_message.as_deref())?;
+
         let mut quotas = Vec::new();
         for entry in response.entries.iter().flatten() {
             let parts = entry.entity.iter();
@@ -45,6 +47,7 @@ impl Client {
             limits.sort_by(|a, b| a.0.cmp(&b.0));
             quotas.push(Quota { entity, limits });
         }
+
         quotas.sort_by(|a, b| a.entity.cmp(&b.entity));
         Ok(quotas)
     }
@@ -65,6 +68,7 @@ impl Client {
                 .with_value(value.unwrap_or_default())
                 .with_remove(value.is_none())
         };
+
         let entry = EntryData::default()
             .with_entity(entity.parts().into_iter().map(part).collect())
             .with_ops(limits.iter().map(op).collect());

@@ -29,6 +29,7 @@ impl Client {
             names.map(|names| names.iter().map(|name| UserName::default().with_name(str_bytes(name))).collect());
         let response = self.send(&DescribeUserScramCredentialsRequest::default().with_users(names)).await?;
         check("users", response.error_code, response.error_message.as_deref())?;
+
         let mut users = BTreeMap::new();
         for user in &response.results {
             if user.error_code == ErrorCode::ResourceNotFound.code() {
@@ -39,6 +40,7 @@ impl Client {
             let known = known.filter_map(|info| Some((ScramMechanism::from_code(info.mechanism)?, info.iterations)));
             users.insert(user.user.to_string(), known.collect());
         }
+
         Ok(users)
     }
 
@@ -62,6 +64,7 @@ impl Client {
             self.alter_scram_credentials(AlterUserScramCredentialsRequest::default().with_upsertions(vec![upsertion]))
                 .await?;
         }
+
         Ok(())
     }
 

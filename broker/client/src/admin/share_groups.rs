@@ -47,6 +47,7 @@ impl Client {
         let resource = format!("offsets of group {group}");
         let mut positions = Positions::default();
         check(&resource, result.error_code, result.error_message.as_deref())?;
+
         for topic in &result.topics {
             for partition in &topic.partitions {
                 check(&resource, partition.error_code, partition.error_message.as_deref())?;
@@ -56,6 +57,7 @@ impl Client {
                 positions.lags.extend(known(partition.lag));
             }
         }
+
         Ok(positions)
     }
 
@@ -69,6 +71,7 @@ impl Client {
             });
             AlterShareGroupOffsetsRequestTopic { topic_name: topic[0].0.0.clone(), partitions: partitions.collect() }
         });
+
         let request = AlterShareGroupOffsetsRequest { group_id: group.to_owned(), topics: topics.collect() };
         let response = self.mutate_at(coordinator, &request).await?;
         check(&format!("group {group}"), response.error_code, response.error_message.as_deref())?;

@@ -68,6 +68,7 @@ impl Client {
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+
         Ok(())
     }
 
@@ -81,6 +82,7 @@ impl Client {
         } else {
             request.topic_names = names.iter().map(|name| topic_name(name)).collect();
         }
+
         let response = self.mutate_on(&connection, &request).await?;
         let failed = response.responses.iter().filter_map(|result| {
             let name = result.name.as_ref().map_or_else(String::new, |name| name.to_string());

@@ -50,6 +50,7 @@ impl Client {
                 state: txn.transaction_state.to_string(),
             }));
         }
+
         all.sort_by(|a, b| a.id.cmp(&b.id));
         Ok(all)
     }
@@ -88,12 +89,14 @@ impl Client {
                 }
             }
         }
+
         let mut open = Vec::new();
         for (leader, topics) in requests.into_values() {
             let topic = |(name, indexes): (String, _)| {
                 TopicRequest::default().with_name(topic_name(&name)).with_partition_indexes(indexes)
             };
             let request = DescribeProducersRequest::default().with_topics(topics.into_iter().map(topic).collect());
+
             for topic in self.broker(&leader).send(&request).await?.topics {
                 for partition in topic.partitions {
                     let key = (topic.name.to_string(), partition.partition_index);
@@ -106,6 +109,7 @@ impl Client {
                 }
             }
         }
+
         Ok(open)
     }
 
@@ -119,6 +123,7 @@ impl Client {
             .with_topics(vec![
                 WritableTxnMarkerTopic::default().with_name(topic_name(topic)).with_partition_indexes(vec![*index]),
             ]);
+
         let response =
             self.mutate_at(&open.leader, &WriteTxnMarkersRequest::default().with_markers(vec![marker])).await?;
         let mut results = response.markers.iter().flat_map(|marker| &marker.topics).flat_map(|topic| &topic.partitions);

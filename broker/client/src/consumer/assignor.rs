@@ -28,6 +28,7 @@ pub(super) async fn assign(
         }
         assignments.insert(member.member_id, Vec::new());
     }
+
     let names: Vec<String> = subscribers.keys().cloned().collect();
     for topic in &client.metadata(Some(&names)).await?.topics {
         let mut members = subscribers.remove(name_of(topic)).unwrap_or_default();
@@ -40,6 +41,7 @@ pub(super) async fn assign(
             assignments.entry(member.clone()).or_default().push(range);
         }
     }
+
     let encode = |(id, partitions)| {
         let assignment =
             ConsumerProtocolAssignment::default().with_assigned_partitions(partitions).with_user_data(None);

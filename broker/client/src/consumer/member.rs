@@ -88,6 +88,7 @@ impl GroupMember {
             }
             _ => return Err(error),
         }
+
         tokio::time::sleep(RETRY_BACKOFF).await;
         Ok(())
     }
@@ -98,6 +99,7 @@ impl GroupMember {
         let protocol = JoinGroupRequestProtocol::default()
             .with_name(str_bytes(assignor::NAME))
             .with_metadata(encode_consumer_message(&subscription)?);
+
         let request = JoinGroupRequest::default()
             .with_group_id(group_id(&self.group))
             .with_session_timeout_ms(SESSION_TIMEOUT_MS)
@@ -105,6 +107,7 @@ impl GroupMember {
             .with_member_id(self.member_id.clone())
             .with_protocol_type(str_bytes(CONSUMER_PROTOCOL))
             .with_protocols(vec![protocol]);
+
         // A separate connection, so that heartbeats keep the short timeout.
         let coordinator = self.client.dedicated_with_timeout(self.coordinator.broker(), JOIN_TIMEOUT);
         let joined = coordinator.send(&request).await?;
@@ -114,6 +117,7 @@ impl GroupMember {
         if joined.error_code == ErrorCode::InconsistentGroupProtocol.code() {
             return Err(Error::InconsistentAssignor { group: self.group.clone(), assignor: assignor::NAME });
         }
+
         self.check(joined.error_code)?;
         self.generation = joined.generation_id;
         let assignments = if joined.leader == joined.member_id {
@@ -121,6 +125,7 @@ impl GroupMember {
         } else {
             Vec::new()
         };
+
         let request = SyncGroupRequest::default()
             .with_group_id(group_id(&self.group))
             .with_generation_id(self.generation)
@@ -128,6 +133,7 @@ impl GroupMember {
             .with_protocol_type(Some(str_bytes(CONSUMER_PROTOCOL)))
             .with_protocol_name(Some(str_bytes(assignor::NAME)))
             .with_assignments(assignments);
+
         let synced = coordinator.send(&request).await?;
         self.check(synced.error_code)?;
         let topics = decode_assignment(synced.assignment).unwrap_or_default().into_iter();
@@ -182,6 +188,7 @@ impl GroupMember {
                 ),
             }
         }
+
         let request = OffsetCommitRequest::default()
             .with_group_id(group_id(&self.group))
             .with_generation_id_or_member_epoch(self.generation)

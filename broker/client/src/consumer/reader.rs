@@ -97,6 +97,7 @@ impl PartitionReader {
             last_refresh: None,
             responses: 0,
         };
+
         reader.remove_finished();
         reader
     }
@@ -120,10 +121,12 @@ impl PartitionReader {
             self.find_leaders().await?;
             self.reset_out_of_range().await?;
             self.send_fetches();
+
             let Some(fetch) = self.in_flight.join_next().await else {
                 tokio::time::sleep(REFRESH_BACKOFF).await;
                 continue;
             };
+
             let fetch = fetch.map_err(|error| millrace_wire::ClientError::Io(error.into()))?;
             let fetched = self.complete(fetch)?;
             // Prefetch while the caller processes these records.
@@ -132,6 +135,7 @@ impl PartitionReader {
                 return Ok(Some(fetched));
             }
         }
+
         Ok(None)
     }
 
@@ -153,11 +157,13 @@ impl PartitionReader {
                 let cause = Box::new(cause.clone());
                 return Err(Error::FetchTimeout { topic: topic.clone(), partition: *partition, cause });
             }
+
             if let Some(last) = self.last_refresh {
                 tokio::time::sleep(REFRESH_BACKOFF.saturating_sub(last.elapsed())).await;
             }
             self.last_refresh = Some(Instant::now());
             self.client.topics(&self.topics(|_| true)).await?;
+
             for ((topic, partition), position) in &mut self.positions {
                 let Some(leader) = self.client.leader(topic, *partition) else {
                     position.fail(Error::NoLeader { topic: topic.clone(), partitions: vec![*partition] });
@@ -169,6 +175,7 @@ impl PartitionReader {
                 }
             }
         }
+
         Ok(())
     }
 
@@ -178,10 +185,12 @@ impl PartitionReader {
         if topics.is_empty() {
             return Ok(());
         }
+
         let metadata = self.client.metadata(Some(&topics)).await?;
         let positions = &self.positions;
         let filter = |topic: &str, index| positions.get(&(topic.to_owned(), index)).is_some_and(|at| at.out_of_range);
         let starts = self.client.list_offsets(&metadata, filter, EARLIEST).await?;
+
         for (partition, start) in starts {
             if let Some(position) = self.positions.get_mut(&partition) {
                 (self.client.config().on_event)(Event::OffsetReset { partition, from: position.offset, to: start });
@@ -189,6 +198,7 @@ impl PartitionReader {
                 position.out_of_range = false;
             }
         }
+
         self.remove_finished();
         Ok(())
     }
@@ -204,6 +214,7 @@ impl PartitionReader {
                 by_leader.entry(leader).or_default().push((key.clone(), position.offset));
             }
         }
+
         for (leader, offsets) in by_leader {
             let Some(broker) = self.leaders.get(&leader).cloned() else { continue };
             let request = fetch_request(&offsets, self.isolation);
@@ -228,6 +239,7 @@ impl PartitionReader {
                 return Ok(Vec::new());
             }
         };
+
         check("records", response.error_code, None)?;
         self.responses += 1;
         let mut fetched = Vec::new();
@@ -245,6 +257,7 @@ impl PartitionReader {
                 }
             }
         }
+
         self.remove_finished();
         Ok(fetched)
     }
@@ -274,16 +287,19 @@ impl Position {
             }
             return Ok(None);
         }
+
         self.failure = None;
         let read_committed = isolation == IsolationLevel::ReadCommitted;
         if read_committed && data.last_stable_offset >= 0 {
             // A bounded range ends at an open transaction instead of waiting for it.
             self.to = self.to.map(|to| to.min(data.last_stable_offset.max(self.offset)));
         }
+
         let from = self.offset;
         let mut aborted = AbortedFilter::new(data.aborted_transactions.filter(|_| read_committed).unwrap_or_default());
         let mut next_offset = from;
         let mut has_gaps = false;
+
         let mut records = decode_filtered(data.records.unwrap_or_default(), from, |batch| {
             let view = batch.view();
             let end = view.last_offset() + 1;
@@ -291,6 +307,7 @@ impl Position {
             next_offset = next_offset.max(end);
             !aborted.is_aborted(view)
         })?;
+
         self.offset = next_offset;
         if let Some(to) = self.to {
             records.retain(|record| record.offset < to);
@@ -311,6 +328,7 @@ fn fetch_request(offsets: &[(TopicPartition, i64)], isolation: IsolationLevel) -
             None => topics.push(FetchTopic::default().with_topic(topic_name(topic)).with_partitions(vec![partition])),
         }
     }
+
     FetchRequest::default()
         .with_replica_id(BrokerId(-1))
         .with_max_wait_ms(FETCH_MAX_WAIT_MS)

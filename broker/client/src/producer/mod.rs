@@ -48,6 +48,7 @@ impl BrokerClient {
             data.partition_data
                 .push(PartitionProduceData::default().with_index(*index).with_records(Some(batch.clone())));
         }
+
         let request = ProduceRequest::default()
             .with_acks(acks as i16)
             .with_timeout_ms(SERVER_TIMEOUT_MS)
@@ -58,6 +59,7 @@ impl BrokerClient {
             connection.send_one_way(version, &request).await?;
             return Ok(batches.iter().map(|(index, _)| (*index, Ok(-1))).collect());
         }
+
         let response = connection.send_version(version, &request).await?;
         let partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
         let results = partitions.map(|partition| {
@@ -69,6 +71,7 @@ impl BrokerClient {
             let checked = check(&resource, code.unwrap_or(0), cause.or(partition.error_message.as_deref()));
             (partition.index, checked.map(|()| partition.base_offset))
         });
+
         Ok(results.collect())
     }
 }
@@ -98,6 +101,7 @@ impl Producer {
         client.topics(&names).await?;
         let limits = client.topic_config(&names, "max.message.bytes").await?;
         let limit = limits.get(topic).and_then(|limit| limit.parse().ok()).unwrap_or(DEFAULT_MAX_MESSAGE_BYTES);
+
         Ok(Producer {
             client: client.clone(),
             topic: topic.to_owned(),
@@ -148,6 +152,7 @@ impl Producer {
             self.sequences.clear();
         }
         self.needs_new_id = true;
+
         let mut unsent: Vec<(i32, &[Record])> = records.iter().map(|(index, records)| (*index, &records[..])).collect();
         let mut base_offsets = BTreeMap::new();
         loop {
@@ -156,6 +161,7 @@ impl Producer {
                 self.needs_new_id = false;
                 return Ok(base_offsets);
             }
+
             let mut batches = BTreeMap::new();
             for (partition, records) in &mut unsent {
                 let (batch, rest) = records.split_at(batch_len(records, self.max_batch_bytes));
@@ -198,6 +204,7 @@ impl Producer {
             tokio::time::sleep(RETRY_BACKOFF).await;
             self.client.topics(std::slice::from_ref(&self.topic)).await?;
         }
+
         Ok(())
     }
 
@@ -220,10 +227,12 @@ impl Producer {
                 None => return Err(Error::UnknownPartition { topic: topic.clone(), partition }),
             }
         }
+
         let mut retriable =
             (!leaderless.is_empty()).then(|| Error::NoLeader { topic: topic.clone(), partitions: leaderless });
         let requests: Vec<_> =
             by_leader.values().map(|(leader, batches)| leader.produce(topic, self.acks, batches)).collect();
+
         // A failure must not hide the acknowledgements of other partitions.
         let mut fatal = None;
         for response in join_all(requests).await {
@@ -239,6 +248,7 @@ impl Producer {
                     continue;
                 }
             };
+
             for (partition, result) in results {
                 match result {
                     Ok(offset) => {
@@ -250,6 +260,7 @@ impl Producer {
                 }
             }
         }
+
         if let Some(error) = fatal {
             return Err(error);
         }
@@ -274,6 +285,7 @@ async fn init_producer_id(client: &Client) -> Result<Option<(i64, i16)>, Error> 
         .with_producer_id(ProducerId(-1))
         .with_producer_epoch(-1);
     let start = Instant::now();
+
     loop {
         let response = client.send(&request).await?;
         match ErrorCode::from_code(response.error_code) {

@@ -17,12 +17,14 @@ fn murmur2(data: &[u8]) -> u32 {
         word = (word ^ (word >> 24)).wrapping_mul(M);
         hash = hash.wrapping_mul(M) ^ word;
     }
+
     if !rest.is_empty() {
         for (at, byte) in rest.iter().enumerate() {
             hash ^= u32::from(*byte) << (8 * at);
         }
         hash = hash.wrapping_mul(M);
     }
+
     hash = (hash ^ (hash >> 13)).wrapping_mul(M);
     hash ^ (hash >> 15)
 }

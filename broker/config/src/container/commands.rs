@@ -12,6 +12,7 @@ pub(super) fn substitute(variables: &mut Variables) -> Result<(), String> {
             variables.extend(output(variables, command)?.map(|value| (target.to_owned(), value)));
         }
     }
+
     replace(variables, "PORT_COMMAND")?;
     let host = replace(variables, "HOSTNAME_COMMAND")?;
     if !variables.contains_key("KAFKA_LISTENERS")

@@ -26,6 +26,7 @@ impl Format {
         let given = variables.get("STORAGE_FORMAT_ARGS").map(String::as_str).unwrap_or_default();
         let mut words = saved.split_terminator('\0').chain(given.split_whitespace());
         let mut format = Format::default();
+
         while let Some(word) = words.next() {
             let (option, attached) = word.split_once('=').map_or((word, None), |(option, value)| (option, Some(value)));
             let mut value = || {
@@ -39,6 +40,7 @@ impl Format {
                 _ => {}
             }
         }
+
         Ok(format)
     }
 }

@@ -45,6 +45,7 @@ fn secrets(root: &Path, variables: &mut Variables) -> Result<(), String> {
             variables.insert(variable("PASSWORD"), text.trim().to_owned());
         }
     }
+
     Ok(())
 }
 
@@ -56,6 +57,7 @@ fn bitnami(root: &Path, file_keys: &[String], variables: &mut Variables) -> Resu
     let text = |name: &str| find(name).map(|path| read(&path)).transpose();
     let password = take(variables, "KAFKA_CERTIFICATE_PASSWORD");
     let mut defaults = vec![("KEY_PASSWORD", password.clone())];
+
     match take(variables, "KAFKA_TLS_TYPE").map(|kind| kind.to_ascii_uppercase()).as_deref() {
         None | Some("JKS") => defaults.extend([
             ("KEYSTORE_LOCATION", location("kafka.keystore.jks")),
@@ -70,6 +72,7 @@ fn bitnami(root: &Path, file_keys: &[String], variables: &mut Variables) -> Resu
         ]),
         Some(other) => return Err(format!("KAFKA_TLS_TYPE={other}: must be JKS or PEM")),
     }
+
     let has_keystore = find("kafka.keystore.jks").or_else(|| find("kafka.keystore.key")).is_some();
     let is_default = has_keystore && !variables.contains_key("KAFKA_TLS_CLIENT_AUTH");
     defaults.push(("CLIENT_AUTH", is_default.then(|| "required".to_owned())));

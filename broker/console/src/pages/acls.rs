@@ -22,6 +22,7 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
             "kind": acl.kind.name(), "pattern": acl.pattern.name(), "name": acl.name, "host": acl.host,
         })
     });
+
     Reply::page(
         "acls.html",
         json!({
@@ -43,6 +44,7 @@ fn acl(form: &Params) -> Result<Acl, Error> {
         None if kind == ResourceKind::Cluster => CLUSTER_NAME,
         _ => form.required("name")?,
     };
+
     Ok(Acl {
         kind,
         pattern: choice(form, "pattern", Pattern::ALL, Pattern::name)?,

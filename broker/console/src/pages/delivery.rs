@@ -43,6 +43,7 @@ async fn describe(client: &Client, image: &Image, name: &str) -> Value {
         Some(topic) => lag(client, topic, &progress["offsets"]).await,
         None => None,
     };
+
     json!({
         "name": name,
         "source": stream["source"]["kind"],

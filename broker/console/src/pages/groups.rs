@@ -19,12 +19,14 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
         let what = format!("{count} partition(s) of {OFFSETS_TOPIC} have no leader, so their groups are not listed.");
         lags.errors.push(Error::failed(what, "The overview shows the cause."));
     }
+
     let rows = lags.groups.iter().map(|group| {
         let mut row = json!(group.listing);
         row["lag"] = group.total().into();
         row["topics"] = json!(Vec::from_iter(group.topics.keys()));
         row
     });
+
     let problems: Vec<_> = lags.errors.iter().map(problem).collect();
     Reply::page("groups.html", json!({ "table": Table::new(rows.collect(), cx.params, "name")?, "problems": problems }))
 }
@@ -51,6 +53,7 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
     for one in &mut partitions {
         one.lag = committed.lags.get(&(one.topic.clone(), one.partition)).copied().or(one.lag);
     }
+
     let mut topics: Vec<_> = partitions.iter().map(|one| &one.topic).collect();
     topics.dedup();
     let members = group.members.iter().map(|member| {
@@ -58,6 +61,7 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
         json!({ "id": member.id, "client_id": member.client_id, "host": member.host, "partitions": partitions })
     });
     let with_offset = || partitions.iter().filter(|one| one.committed.is_some());
+
     Reply::page(
         "group.html",
         json!({
@@ -104,6 +108,7 @@ pub async fn reset(cx: &Cx<'_>) -> Result<Reply, Error> {
         Some(((topic.to_owned(), partition.parse().ok()?), offset.parse().ok()?))
     };
     cx.params.required("offset")?;
+
     let offsets = cx.params.all("offset").map(entry).collect::<Option<_>>();
     let offsets = offsets.ok_or_else(|| invalid("offset", "must be topic:partition:offset"))?;
     let (coordinator, _) = find(&cx.client, name).await?;

@@ -69,6 +69,7 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
     let topics = &cluster.metadata.topics;
     let own = || topics.iter().filter(|topic| !is_internal(name_of(topic)));
     let partitions = || topics.iter().flat_map(|topic| &topic.partitions);
+
     Reply::page(
         "overview.html",
         json!({

@@ -26,6 +26,7 @@ pub async fn produce(cx: &Cx<'_>) -> Result<Reply, Error> {
     if !(0..producer.partitions()).contains(&partition) {
         return Err(invalid("partition", format!("must be between 0 and {}", producer.partitions() - 1)));
     }
+
     producer.send(&BTreeMap::from([(partition, vec![record])])).await?;
     Reply::done("records", &[("name", topic)], "produced")
 }
@@ -40,6 +41,7 @@ fn record(form: &Params) -> Result<Record, Error> {
         };
         Ok::<_, Error>(Some(Bytes::from(bytes)))
     };
+
     let value = match (decode("value")?, form.get("tombstone")) {
         (Some(_), Some(_)) => return Err(invalid("value", "must be empty for a tombstone")),
         (None, Some(_)) => None,

@@ -24,6 +24,7 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
             rows.push(row);
         }
     }
+
     let keys = QuotaKey::ALL.map(QuotaKey::name);
     Reply::page("quotas.html", json!({ "table": Table::new(rows, cx.params, USER)?, "keys": keys }))
 }
@@ -35,6 +36,7 @@ pub async fn alter(cx: &Cx<'_>) -> Result<Reply, Error> {
     let entity = QuotaEntity::from_parts([USER, CLIENT_ID, IP].into_iter().filter_map(part))
         .map_err(|why| Error::usage(why, "Enter a user, a client id, both, or an IP address."))?;
     let key = cx.params.required("key")?;
+
     let value = match cx.params.get("unset") {
         Some(_) => None,
         None => {
@@ -42,6 +44,7 @@ pub async fn alter(cx: &Cx<'_>) -> Result<Reply, Error> {
             Some(plain.parse().map_err(|_| invalid("value", "must be a number"))?)
         }
     };
+
     cx.client.alter_quotas(&entity, &[(key.to_owned(), value)], false).await?;
     Reply::done("quotas", &[], if value.is_some() { "changed" } else { "deleted" })
 }

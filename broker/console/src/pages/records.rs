@@ -70,15 +70,18 @@ async fn select(cx: &Cx<'_>, topic: &str, start: Start) -> Result<Selection, Err
         let what = format!("The console reads up to {MAX_PARTITIONS} partitions at once, and the topic has {count}.");
         return Err(Error::usage(what, "Choose one on the Partitions tab."));
     }
+
     let given = match cx.params.get("cursor") {
         Some(text) => Cursor::parse(text).ok_or_else(|| invalid("cursor", "is malformed"))?,
         None => Cursor(chosen.clone().map(|partition| (partition, PENDING)).collect()),
     };
     let begins = cx.client.list_offsets(&metadata, |_, index| chosen.contains(&index), EARLIEST).await?;
+
     // Before the last stable offsets, so that records that arrive in between do not count as unstable.
     let high_watermarks = cx.client.list_offsets(&metadata, |_, index| chosen.contains(&index), LATEST).await?;
     let ends = cx.client.last_stable_offsets(&metadata).await?;
     let is_pending = |index| chosen.contains(&index) && given.0.get(&index) == Some(&PENDING);
+
     // A live listing reads a partition that returns from the time at which the listing began.
     let time = if let Start::Time(time) = start { Some(time) } else { cx.params.number("since")? };
     let at_time = match time {
@@ -86,11 +89,13 @@ async fn select(cx: &Cx<'_>, topic: &str, start: Start) -> Result<Selection, Err
         None => Offsets::new(),
     };
     let mut selection = Selection { partitions: count, ..Selection::default() };
+
     for partition in chosen {
         // The cursor lacks a partition that is finished, or was added since the listing began.
         let Some(earlier) = given.0.get(&partition).cloned().or((start == Start::Live).then_some(0..0)) else {
             continue;
         };
+
         let key = (topic.to_owned(), partition);
         let is_new = earlier == PENDING;
         let resolve = || {
@@ -107,6 +112,7 @@ async fn select(cx: &Cx<'_>, topic: &str, start: Start) -> Result<Selection, Err
                     Some(*at_time.get(&key)?).filter(|offset| *offset >= 0).unwrap_or(high_watermark)..end
                 }
             };
+
             // Retention may have advanced since the previous step.
             let from = range.start.max(begin).min(end);
             Some((from..range.end.clamp(from, end), (high_watermark - end.max(range.start)).max(0)))
@@ -116,12 +122,14 @@ async fn select(cx: &Cx<'_>, topic: &str, start: Start) -> Result<Selection, Err
             selection.cursor.0.insert(partition, earlier);
             continue;
         };
+
         if is_new || start == Start::Live {
             selection.added += range.end - range.start;
             selection.unstable += unstable;
         }
         selection.cursor.0.insert(partition, range);
     }
+
     Ok(selection)
 }
 
@@ -142,12 +150,14 @@ async fn list_step(cx: &Cx<'_>, topic: &str) -> Result<Reply, Error> {
         format: Format::named(cx.params.get("format")),
         max_rows: cx.params.number::<usize>("rows")?.unwrap_or(PAGE_RECORDS).clamp(1, PAGE_RECORDS),
     };
+
     let _permit = cx.scans.acquire(&cx.holder.caller).await;
     let mut step = scan.step(cursor.clone()).await?;
     step.rest.0.extend(cursor.pending().map(|partition| (partition, PENDING)));
     unavailable.extend(&step.unavailable);
     unavailable.sort_unstable();
     unavailable.dedup();
+
     let total = cx.params.number::<i64>("total")?.unwrap_or(0).saturating_add(added).max(cursor.remaining());
     let unstable = unstable.saturating_add(cx.params.number("unstable")?.unwrap_or(0));
     let can_continue = step.rest.0.keys().any(|partition| !unavailable.contains(partition));
@@ -158,6 +168,7 @@ async fn list_step(cx: &Cx<'_>, topic: &str) -> Result<Reply, Error> {
         }
         _ => (can_continue.then(|| step.rest.clone()), 0),
     };
+
     Reply::page(
         "records.html",
         json!({
@@ -184,6 +195,7 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
     if !(0..cx.client.partition_count(topic).unwrap_or(0)).contains(&partition) {
         return Err(millrace_client::Error::UnknownPartition { topic: topic.into(), partition }.into());
     }
+
     let _permit = cx.scans.acquire(&cx.holder.caller).await;
     let fetched = fetch(&cx.client, (topic, partition), offset, 1).await?;
     let Some(record) = fetched.records.into_iter().find(|record| record.offset == offset) else {
@@ -194,6 +206,7 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
         let row = Row::new(partition, &record, Format::named(cx.params.get("format")), IN_FULL);
         return Reply::page("record.html", json!({ "row": row }));
     };
+
     let Record { key, value, .. } = record;
     let (part, bytes) = if part == "key" { ("key", key) } else { ("value", value) };
     // The topic exists, so its name has only letters, digits, dots, dashes and underscores.

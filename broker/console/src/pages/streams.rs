@@ -76,6 +76,7 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
     let known: Vec<_> = open.iter().filter_map(|shard| received(shard)).collect();
     let total = known.iter().sum();
     let percent = |key: u128| key as f64 / u128::MAX as f64 * 100.0;
+
     let shards: Vec<_> = open
         .iter()
         .map(|shard| {
@@ -92,6 +93,7 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
             })
         })
         .collect();
+
     Reply::page(
         "stream.html",
         json!({

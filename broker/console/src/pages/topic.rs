@@ -24,6 +24,7 @@ pub async fn partitions(cx: &Cx<'_>) -> Result<Reply, Error> {
         let range = recent.as_ref()?.get(&(name.to_owned(), partition))?;
         Some((range.end - range.start) as f64 / RATE_SECONDS as f64)
     };
+
     let rows = topic.partitions.iter().map(|partition| {
         let mut row = json!(extents.of(name, partition));
         let replicas = partition.replica_nodes.iter().map(|id| (id.0, partition.isr_nodes.contains(id)));
@@ -33,6 +34,7 @@ pub async fn partitions(cx: &Cx<'_>) -> Result<Reply, Error> {
         row["rate"] = rate(partition.partition_index).into();
         row
     });
+
     Reply::page(
         "topic.html",
         json!({
@@ -64,6 +66,7 @@ pub async fn settings(cx: &Cx<'_>) -> Result<Reply, Error> {
         Err(error) => return Ok(Reply::error_in("topic_settings.html", error)),
     };
     settings.sort_by_key(|setting| setting.source != Source::DynamicTopicConfig);
+
     let rows = settings.iter().map(|setting| {
         json!({
             "key": setting.key,
@@ -73,6 +76,7 @@ pub async fn settings(cx: &Cx<'_>) -> Result<Reply, Error> {
             "about": config_sources::definition(ResourceKind::Topic, &setting.key).map(|definition| definition.doc),
         })
     });
+
     Reply::page("topic_settings.html", json!({ "settings": Vec::from_iter(rows) }))
 }
 
@@ -89,6 +93,7 @@ pub async fn alter(cx: &Cx<'_>) -> Result<Reply, Error> {
             None => changes.set.push(setting_with_unit(&line).map_err(|why| invalid("value", why))?),
         }
     }
+
     let alteration = Alteration { topic, partitions, changes: &changes };
     alteration.apply(&cx.client, true).await?;
     if cx.params.get("accept_loss").is_none()
@@ -96,6 +101,7 @@ pub async fn alter(cx: &Cx<'_>) -> Result<Reply, Error> {
     {
         return Err(Error::failed(loss, "Tick \"Allow deleting records\" to continue."));
     }
+
     alteration.apply(&cx.client, false).await?;
     Reply::done(if partitions.is_some() { "topic" } else { "topic-settings" }, &[("name", topic)], "changed")
 }

@@ -30,6 +30,7 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     let shows_internal = cx.params.get("internal").is_some();
     metadata.topics.retain(|topic| shows_internal || !is_internal(name_of(topic)));
     metadata.topics.sort_by(|a, b| name_of(a).cmp(name_of(b)));
+
     let sorts_by_extent = matches!(cx.params.get("sort"), Some("records" | "-records" | "bytes" | "-bytes"));
     let extents =
         async { if sorts_by_extent { Extents::fetch(&cx.client, &metadata).await } else { Ok(Extents::default()) } };
@@ -42,6 +43,7 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
         *groups += 1;
         *sum = lag::add(*sum, *lag);
     }
+
     let rows = metadata.topics.iter().map(|topic| {
         let Listed { name, partitions, replication_factor, offline, under_replicated, records, bytes, .. } =
             Listed::new(topic, &extents);
@@ -51,6 +53,7 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
             "under_replicated": under_replicated, "records": records, "bytes": bytes, "groups": groups, "lag": lag,
         })
     });
+
     let mut table = Table::new(rows.collect(), cx.params, "name")?;
     complete(&cx.client, &mut table.rows, sorts_by_extent.then_some(extents)).await?;
     Reply::page("topics.html", json!({ "table": table }))
@@ -66,6 +69,7 @@ async fn complete(client: &Client, rows: &mut [Value], extents: Option<Extents>)
         None => Extents::fetch(client, &metadata).await?,
     };
     let recent = recent(client, &metadata, RATE_SECONDS * 1000).await.unwrap_or_default();
+
     for topic in &metadata.topics {
         let Listed { name, records, bytes, .. } = Listed::new(topic, &extents);
         let Some(row) = rows.remove(&name) else { continue };
@@ -75,6 +79,7 @@ async fn complete(client: &Client, rows: &mut [Value], extents: Option<Extents>)
         row["records"] = records.into();
         row["bytes"] = bytes.into();
     }
+
     Ok(())
 }
 
@@ -88,6 +93,7 @@ pub async fn create(cx: &Cx<'_>) -> Result<Reply, Error> {
         replication_factor: cx.params.number("replicas")?,
         configs: configs.collect::<Result<_, _>>()?,
     };
+
     let created = cx.client.create_topic(&topic, false).await?;
     check(&format!("topic {}", topic.name), created.error_code, created.error_message.as_deref())
         .map_err(|error| with_hint(error, ResourceKind::Topic, &topic.configs))?;
@@ -103,6 +109,7 @@ pub async fn delete(cx: &Cx<'_>) -> Result<Reply, Error> {
     if cx.params.get("confirm") != Some(name) {
         return Err(Error::usage("The name does not match.", "Type the topic's name to delete it."));
     }
+
     match cx.client.delete_topics(&[name.to_owned()]).await?.pop() {
         Some((_, error)) => Err(error.into()),
         None => Reply::done("topics", &[], "deleted"),

@@ -17,6 +17,7 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
         |txn| json!({ "id": txn.id, "state": txn.state, "producer_id": txn.producer_id, "coordinator": txn.coordinator }),
     );
     let mut table = Table::new(rows.collect(), cx.params, "id")?;
+
     for row in &mut table.rows {
         let Some(coordinator) = brokers.iter().find(|broker| row["coordinator"] == broker.id) else { continue };
         let txn = cx.client.describe_transaction(coordinator, row["id"].as_str().unwrap_or_default()).await?;
@@ -29,5 +30,6 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
         // It may have ended since it was listed.
         row["age_ms"] = Some(txn.transaction_start_time_ms).filter(|ms| *ms > 0).map(|ms| now_ms() - ms).into();
     }
+
     Reply::page("transactions.html", json!({ "table": table }))
 }

@@ -49,6 +49,7 @@ pub fn show(bytes: &[u8], wanted: Format, limit: usize) -> Shown {
         }
         result => result.ok(),
     };
+
     let is_json = |text: &str| !truncated && serde_json::from_str::<IgnoredAny>(text).is_ok();
     let (format, text) = match (wanted, utf8.filter(|text| !text.contains(is_unprintable))) {
         (Format::Json, Some(text)) if is_json(text) => (Format::Json, indent(text)),
@@ -90,6 +91,7 @@ fn indent(json: &str) -> String {
         out.push('\n');
         out.extend(std::iter::repeat_n("  ", depth.min(MAX_INDENT_LEVELS)));
     };
+
     for character in json.chars() {
         if in_string {
             in_string = is_escaped || character != '"';
@@ -97,9 +99,11 @@ fn indent(json: &str) -> String {
             out.push(character);
             continue;
         }
+
         if character.is_ascii_whitespace() {
             continue;
         }
+
         let closes = matches!(character, '}' | ']');
         depth = depth.saturating_sub(closes.into());
         if closes != just_opened {
@@ -114,6 +118,7 @@ fn indent(json: &str) -> String {
             _ => in_string = character == '"',
         }
     }
+
     out
 }
 

@@ -139,12 +139,14 @@ impl Scan<'_> {
             scanned_bytes: 0,
             has_failed: false,
         };
+
         let mut partitions: Vec<_> = cursor.0.into_iter().map(partition).collect();
         let mut step = Step::default();
         if self.search.is_some() {
             // A step may not reach every partition, so the next one starts with those that are furthest behind.
             partitions.sort_by_key(|one| Reverse(one.unread.end - one.unread.start));
         }
+
         while step.rows.len() < self.max_rows {
             while partitions.iter().any(Partition::needs_records) && Instant::now() < deadline {
                 for partition in partitions.iter_mut().filter(|one| one.needs_records() && Instant::now() < deadline) {
@@ -155,12 +157,14 @@ impl Scan<'_> {
                     }
                 }
             }
+
             let queues = partitions.iter_mut().map(|one| &mut one.queue).filter(|queue| !queue.is_empty());
             let time = |queue: &&mut VecDeque<Row>| queue[0].timestamp;
             let next = if self.newest_first { queues.max_by_key(time) } else { queues.min_by_key(time) };
             let Some(row) = next.and_then(VecDeque::pop_front) else { break };
             step.rows.push(row);
         }
+
         for Partition { index, mut unread, queue, scanned_bytes, has_failed, .. } in partitions {
             step.scanned_bytes += scanned_bytes;
             match queue.front() {
@@ -171,6 +175,7 @@ impl Scan<'_> {
             step.rest.0.extend((!unread.is_empty()).then_some((index, unread)));
             step.unavailable.extend(has_failed.then_some(index));
         }
+
         Ok(step)
     }
 
@@ -186,6 +191,7 @@ impl Scan<'_> {
                 }
             }
         }
+
         let (matches, next) = self.read(partition, partition.unread.clone()).await?;
         partition.unread.start = matches.get(partition.capacity).map_or(next, |record| record.offset);
         partition.queue.extend(matches.iter().take(partition.capacity).map(|record| self.row(partition.index, record)));
@@ -198,6 +204,7 @@ impl Scan<'_> {
         let mut from = first;
         let before = partition.scanned_bytes;
         let mut newest = VecDeque::new();
+
         while from < end {
             // A first window is always completed, so that every step makes progress.
             if partition.window > partition.capacity as i64 && Instant::now() > deadline {
@@ -210,6 +217,7 @@ impl Scan<'_> {
             newest.truncate(partition.capacity);
             from = next;
         }
+
         let is_full = newest.len() == partition.capacity;
         partition.unread.end = newest.back().filter(|_| is_full).map_or(first, |oldest| oldest.offset);
         if !is_full {
@@ -232,6 +240,7 @@ impl Scan<'_> {
         records.truncate(records.partition_point(|record| record.offset < range.end));
         partition.scanned_bytes += records.iter().map(estimated_size).sum::<usize>();
         records.retain(|record| self.matches(record));
+
         // An empty response means that no committed record follows.
         let next = if next_offset > range.start { next_offset.min(range.end) } else { range.end };
         Ok((records, next))

@@ -30,6 +30,7 @@ pub fn decode(bytes: Bytes, mut each: impl FnMut(i64, Entry)) -> Result<Option<i
         }
         next_offset = Some(view.last_offset().saturating_add(1));
     }
+
     if batches.remaining() > 0 { Err("the last batch is truncated".into()) } else { Ok(next_offset) }
 }
 

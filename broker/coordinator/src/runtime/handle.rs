@@ -63,6 +63,7 @@ impl<'a, S: StateMachine> PartitionHandle<'a, S> {
         let PartitionHandle { shared, partition } = self;
         let mut batch = BatchBuilder::new();
         batch.append(shared.now().wall_ms, Some(unused_key), None);
+
         let timeout = shared.runtime_config().commit_timeout;
         let append = shared.log.append(partition.index, partition.epoch, batch.finish());
         async move {

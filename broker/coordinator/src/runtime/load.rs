@@ -20,6 +20,7 @@ pub async fn load<S: StateMachine>(shared: &Shared<S>, partition: &Partition<S>)
     let now = shared.now();
     let mut offset = bounds.start_offset;
     let mut skipped = 0;
+
     while offset < bounds.end_offset {
         let read_from = offset;
         for bytes in shared.log.read(partition.index, offset).await? {
@@ -36,15 +37,19 @@ pub async fn load<S: StateMachine>(shared: &Shared<S>, partition: &Partition<S>)
                     }
                 }
             });
+
             let next = next.map_err(|error| LogError::Unknown(format!("at offset {offset}: {error}")))?;
             offset = offset.max(next.unwrap_or(offset));
         }
+
         if offset == read_from {
             return Err(LogError::Unknown(format!("a read at offset {offset} returned no records")));
         }
+
         // Other partitions and client connections share this thread.
         tokio::task::yield_now().await;
     }
+
     await_commit(shared, partition, bounds.end_offset).await?;
     if bounds.end_offset > bounds.start_offset {
         S::log_event(partition.index, Event::Loaded { state: &state, bytes: bounds.bytes });

@@ -104,11 +104,13 @@ impl<S: StateMachine> Runtime<S> {
         if partitions.contains_key(&index) {
             return;
         }
+
         let partition = Arc::new(Partition::new(index, epoch));
         partitions.insert(index, partition.clone());
         let mut writers = self.writers.lock();
         let previous = writers.remove(&index);
         let run = writer::run(Arc::downgrade(&self.shared), partition);
+
         let task = tokio::spawn(async move {
             // The previous writer's in-flight appends must reach the log before it is read.
             if let Some(previous) = previous {

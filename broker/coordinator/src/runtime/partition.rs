@@ -85,6 +85,7 @@ impl<S: StateMachine> Partition<S> {
             committed_seq: 0,
             deferred: VecDeque::new(),
         };
+
         Partition {
             index,
             epoch,
@@ -117,6 +118,7 @@ impl<S: StateMachine> Partition<S> {
         let Effects { records, transaction, marker, .. } = &mut inner.effects;
         let queue = &mut inner.queue;
         let transaction = transaction.take();
+
         if wrote {
             let max_batch_bytes = shared.runtime_config().max_batch_bytes;
             match transaction {
@@ -129,6 +131,7 @@ impl<S: StateMachine> Partition<S> {
             records.clear();
             inner.queued_seq += 1;
         }
+
         let ready = inner.defer_responses();
         let commit = if await_commit { inner.commit_receiver() } else { None };
         // Stored under the lock, or it could overwrite the deadline of a later transition.
@@ -208,6 +211,7 @@ impl<S: StateMachine> Partition<S> {
         if matches!(inner.phase, Phase::Closed) {
             return;
         }
+
         // A closed partition never loads, so `loaded` must not wait for it.
         self.loaded.send_replace(matches!(next, Phase::Closed));
         let mut effects = Effects::default();
@@ -216,6 +220,7 @@ impl<S: StateMachine> Partition<S> {
         }
         inner.queue = Queue::default();
         inner.committed_seq = inner.queued_seq;
+
         let deferred = std::mem::take(&mut inner.deferred);
         self.next_deadline_ms.store(NO_DEADLINE, Ordering::Release);
         drop(inner);

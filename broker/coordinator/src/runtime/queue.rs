@@ -38,6 +38,7 @@ impl Queue {
         if self.open.len() + records.iter().map(size_of).sum::<usize>() + HEADER_RESERVE > max_batch {
             self.seal();
         }
+
         for (key, value) in records.iter() {
             let size = size_of((key, value));
             if !self.open.is_empty() && self.open.len() + size + HEADER_RESERVE > max_batch {

@@ -45,14 +45,17 @@ pub async fn run<S: StateMachine>(shared: Weak<Shared<S>>) {
                 partition.run_if_active(&shared, S::expire);
             }
         }
+
         for partition in &partitions {
             if partition.next_deadline_ms.load(Ordering::Acquire) <= now_ms {
                 partition.run_if_active(&shared, S::tick);
             }
         }
+
         let next_ms = partitions.into_iter().map(|partition| partition.next_deadline_ms.load(Ordering::Acquire)).min();
         let until_ms = next_ms.unwrap_or(NO_DEADLINE).min(*expiration_ms).min(now_ms + MAX_SLEEP_MS);
         shared.timers.sleeping_until_ms.store(until_ms, Ordering::Release);
+
         let sleep_ms = (until_ms - shared.now().monotonic_ms).max(0) as u64;
         tokio::select! {
             () = tokio::time::sleep(Duration::from_millis(sleep_ms)) => {}

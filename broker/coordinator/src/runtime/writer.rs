@@ -26,9 +26,11 @@ pub async fn run<S: StateMachine>(weak: Weak<Shared<S>>, partition: Arc<Partitio
             backoff.reset();
             result = write(&weak, &partition).await;
         }
+
         let Err(error) = result else {
             return;
         };
+
         S::log_event(partition.index, Event::Failed(&error));
         partition.fail(error.error_code());
         tokio::time::sleep(backoff.next_delay()).await;
@@ -42,12 +44,14 @@ async fn write<S: StateMachine>(shared: &Weak<Shared<S>>, partition: &Partition<
         let Some(shared) = shared.upgrade() else {
             return Ok(());
         };
+
         while let Some(Batches { batches, last_seq }) = partition.take_batches() {
             // All batches are appended before any is awaited.
             try_join_all(batches.into_iter().map(|batch| shared.log.append(partition.index, partition.epoch, batch)))
                 .await?;
             partition.committed(last_seq);
         }
+
         if partition.is_closed() {
             return Ok(());
         }

@@ -41,6 +41,7 @@ impl Broker {
         let heartbeat = u64::try_from(self.config.current().heartbeat_interval_ms).unwrap_or_default();
         let mut lease = self.lease.clone();
         let mut served = self.applied_index.clone();
+
         let current = async {
             let index = if self.controller.is_sole_controller() {
                 self.controller.images().borrow().index
@@ -49,6 +50,7 @@ impl Broker {
             };
             served.wait_for(|served| *served >= index).await.ok().map(|_| ())
         };
+
         let limit = Duration::from_millis(heartbeat) + RESPONSE_TIMEOUT;
         tokio::time::timeout(limit, current).await.is_ok_and(|current| current.is_some())
     }

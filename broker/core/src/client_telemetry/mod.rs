@@ -93,6 +93,7 @@ impl ClientTelemetry {
             }
             _ => {}
         }
+
         if push.subscription_id != subscription_id {
             return Err(ErrorCode::UnknownSubscriptionId);
         } else if push.codec != 0 && !CODECS.contains(&push.codec) {
@@ -102,6 +103,7 @@ impl ClientTelemetry {
         } else if of.metrics.is_empty() {
             return Ok(());
         }
+
         let codec = if push.payload.is_empty() { 0 } else { push.codec as u8 };
         let payload = decompress(codec, &push.payload, max_bytes as u64).map_err(|error| match error {
             DecodeError::LimitExceeded => ErrorCode::TelemetryTooLarge,
@@ -109,6 +111,7 @@ impl ClientTelemetry {
         })?;
         let samples = payload::read(payload.into(), |name| of.requests(name), MAX_CLIENT_BYTES);
         let samples = Arc::new(samples.map_err(|_| ErrorCode::InvalidRecord)?);
+
         let client = Client {
             subscription_id,
             // Clients time their pushes with another clock.
@@ -117,6 +120,7 @@ impl ClientTelemetry {
             bytes: CLIENT_BYTES + key.iter().map(String::len).sum::<usize>() + samples.bytes,
             samples: samples.clone(),
         };
+
         let refused = if self.clients.lock().replace(key, client, now) { 0 } else { samples.values.len() };
         self.dropped.fetch_add(samples.dropped + refused as u64, Ordering::Relaxed);
         Ok(())

@@ -109,6 +109,7 @@ pub fn read(payload: Bytes, requested: impl Fn(&str) -> bool, max_bytes: usize) 
             }
         }
     }
+
     Ok(samples)
 }
 
@@ -141,6 +142,7 @@ fn labels(attributes: Vec<Bytes>) -> Result<Option<BTreeMap<String, String>>, De
             labels.insert(name, value.replace(char::is_control, " "));
         }
     }
+
     Ok(Some(labels))
 }
 

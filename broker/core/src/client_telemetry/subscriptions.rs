@@ -65,6 +65,7 @@ impl Subscriptions {
             let interval_ms = config.get(INTERVAL).and_then(|ms| ms.trim().parse().ok());
             union.interval_ms = union.interval_ms.min(interval_ms.unwrap_or(DEFAULT_INTERVAL_MS));
         }
+
         if union.metrics.contains(ALL) {
             union.metrics.retain(|prefix| prefix == ALL);
         }
@@ -75,6 +76,7 @@ impl Subscriptions {
         if self.index.replace(image.index) == Some(image.index) {
             return;
         }
+
         let configs = image.configs_of(ResourceKind::ClientMetrics);
         let compile = |config: &Arc<ConfigMap>| {
             if let Some(known) = self.all.iter().find(|(known, _)| Arc::ptr_eq(known, config)) {
@@ -84,6 +86,7 @@ impl Subscriptions {
             let compiled = conditions.map(|(at, pattern)| Some((at, whole(pattern).ok()?)));
             Some((config.clone(), compiled.collect::<Option<_>>()?))
         };
+
         self.all = configs.filter_map(|(_, config)| compile(config)).collect();
     }
 }

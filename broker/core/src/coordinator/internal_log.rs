@@ -78,6 +78,7 @@ impl CoordinatorLog for InternalLog {
             Ok(partition) => partition,
             Err(error) => return ready(Err(error)).boxed(),
         };
+
         let spec = FetchSpec {
             reader: Reader::Consumer,
             offset,
@@ -87,6 +88,7 @@ impl CoordinatorLog for InternalLog {
             current_leader_epoch: ANY_EPOCH,
             last_fetched_epoch: ANY_EPOCH,
         };
+
         async move { Ok(partition.read(spec).await.map_err(|error| read_error(&error))?.batches) }.boxed()
     }
 

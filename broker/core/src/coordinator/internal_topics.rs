@@ -24,6 +24,7 @@ pub async fn ensure(broker: &Broker, name: &str) -> Result<(), ErrorCode> {
     if image.topic(name).is_some() {
         return Ok(());
     }
+
     let active = image.brokers().filter(|broker| broker.is_active()).count();
     let topic = new_topic(name, &broker.config.current(), active);
     let registered = image.brokers().count();
@@ -33,6 +34,7 @@ pub async fn ensure(broker: &Broker, name: &str) -> Result<(), ErrorCode> {
         tracing::debug!(factor, registered, "too few brokers to create {name}");
         return Err(ErrorCode::CoordinatorNotAvailable);
     }
+
     let command = Command::CreateTopics { topics: vec![topic], validate_only: false };
     let failure = match broker.submit_once(command).await {
         Ok(Reply::CreateTopics(results)) => results.into_iter().find_map(|result| match result {
@@ -42,6 +44,7 @@ pub async fn ensure(broker: &Broker, name: &str) -> Result<(), ErrorCode> {
         Ok(_) => None,
         Err(error) => Some(error),
     };
+
     match failure {
         None => Ok(()),
         Some(error) => {
@@ -75,6 +78,7 @@ fn new_topic(name: &str, config: &BrokerConfig, brokers: usize) -> NewTopic {
             groups.offsets_segment_bytes,
         ),
     };
+
     let possible = i16::try_from(brokers.max(1)).unwrap_or(i16::MAX);
     let sole_controller =
         config.roles.controller && config.quorum_voters.len() <= 1 && config.quorum_bootstrap.len() <= 1;

@@ -74,6 +74,7 @@ impl FetchSessions {
             if request.id != NO_SESSION {
                 self.cache.lock().remove(request.id);
             }
+
             let partitions = requested_partitions(&request);
             return Ok(match request.epoch {
                 FINAL_EPOCH => FetchContext::Sessionless(partitions),
@@ -84,6 +85,7 @@ impl FetchSessions {
                 },
             });
         }
+
         self.cache.lock().open_incremental(now_ms, &request)
     }
 
@@ -109,6 +111,7 @@ impl FetchSessions {
         if cache.sessions.len() >= cache.slots && !cache.evict_for(now_ms, privileged, partitions.len()) {
             return NO_SESSION;
         }
+
         let id = cache.new_id();
         let state = Mutex::new(State { epoch: next_epoch(INITIAL_EPOCH), partitions, last_full_scan_ms: now_ms });
         let session = Arc::new(Session { id, by_topic_id, feed, created_ms: now_ms, state });
@@ -134,6 +137,7 @@ impl Cache {
             self.remove(request.id);
             return Err(SessionError::NotFound);
         }
+
         let upsert = |(key, partition, wanted): &(_, i32, _)| state.partitions.upsert(key, *partition, *wanted);
         let mut due = request.partitions.iter().map(upsert).collect();
         state.partitions.remove_all(request.forgotten.iter().map(|(key, partition)| (key, *partition)));
@@ -142,6 +146,7 @@ impl Cache {
             self.remove(request.id);
             return Ok(FetchContext::Sessionless(requested_partitions(request)));
         }
+
         state.epoch = next_epoch(state.epoch);
         let epoch = state.epoch;
         if session.feed.is_some() && now_ms - state.last_full_scan_ms >= FULL_SCAN_INTERVAL_MS {
@@ -167,6 +172,7 @@ impl Cache {
             self.remove(id);
             return true;
         }
+
         let candidates = if privileged { &self.evictable_by_privileged } else { &self.evictable_by_all };
         match candidates.first() {
             Some(&candidate) if (privileged, size, 0) > candidate => {
@@ -191,17 +197,20 @@ impl Cache {
         let Some(entry) = self.sessions.get_mut(&id) else {
             return;
         };
+
         let privileged = entry.session.is_privileged();
         let size = entry.session.state.lock().partitions.len();
         if entry.used_ms != now_ms {
             self.by_last_use.remove(&(entry.used_ms, id));
             self.by_last_use.insert((now_ms, id));
         }
+
         let old = (privileged, entry.size, id);
         self.partitions = self.partitions - entry.size + size;
         let old_enough = now_ms - entry.session.created_ms > EVICTION_MS;
         entry.used_ms = now_ms;
         entry.size = size;
+
         let new = (privileged, size, id);
         if old != new {
             self.evictable_by_all.remove(&old);

@@ -231,6 +231,7 @@ impl Session {
                 included: Some(Vec::new()),
             };
         }
+
         let mut included = Vec::with_capacity(outcomes.len());
         let mut returned_data = Vec::new();
         for (at, (target, outcome)) in targets.partitions.iter().zip(outcomes).enumerate() {
@@ -239,6 +240,7 @@ impl Session {
                 returned_data.push(at);
             }
         }
+
         // Followers are served from the change feed, so the read order does not apply to them.
         if self.feed.is_none() {
             state.partitions.move_to_end(&returned_data);

@@ -112,6 +112,7 @@ impl PartitionMap {
         let hasher = &self.hasher;
         let same = |slot: &u32| row(rows, *slot).is_some_and(|r| (r.topic, r.partition) == (topic, partition));
         let rehash = |slot: &u32| row(rows, *slot).map_or(0, |r| hasher.hash_one((r.topic, r.partition)));
+
         match self.index.entry(hash, same, rehash) {
             Entry::Occupied(found) => {
                 let slot = *found.get();
@@ -157,6 +158,7 @@ impl PartitionMap {
                 topics.push(TargetTopic { key: topic.key.clone(), known_name: topic.name.clone() });
             }
         }
+
         let mut partitions = Vec::with_capacity(self.order.len());
         for slot in &self.order {
             if let Some(row) = row(&self.rows, *slot) {
@@ -181,6 +183,7 @@ impl PartitionMap {
             });
             targets.partitions.push(row.target(*slot, at));
         }
+
         targets
     }
 
@@ -208,6 +211,7 @@ impl PartitionMap {
         if positions.is_empty() || positions.len() == self.order.len() {
             return;
         }
+
         let mut moved = Vec::with_capacity(positions.len());
         let mut next = positions.iter().peekable();
         let mut at = 0;
@@ -219,6 +223,7 @@ impl PartitionMap {
             }
             !hit
         });
+
         self.order.append(&mut moved);
     }
 
@@ -236,16 +241,19 @@ impl PartitionMap {
         let Some(topic) = self.topic_index.get(key).copied() else {
             return false;
         };
+
         let hash = self.hasher.hash_one((topic, partition));
         let rows = &self.rows;
         let same = |slot: &u32| row(rows, *slot).is_some_and(|r| (r.topic, r.partition) == (topic, partition));
         let Ok(found) = self.index.find_entry(hash, same) else {
             return false;
         };
+
         let (slot, _) = found.remove();
         if let Some(row) = self.rows.get_mut(slot as usize) {
             *row = None;
         }
+
         if let Some(Some(entry)) = self.topics.get_mut(topic as usize) {
             entry.partitions -= 1;
             if entry.partitions == 0 {
@@ -254,6 +262,7 @@ impl PartitionMap {
                 self.free_topics.push(topic);
             }
         }
+
         true
     }
 }

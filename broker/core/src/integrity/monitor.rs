@@ -82,6 +82,7 @@ impl StorageMonitor {
         if replaced.is_empty() {
             return Vec::new();
         }
+
         let image = self.broker.image();
         let node = self.broker.node_id;
         let awaits_election = |key: &PartitionKey| {
@@ -102,6 +103,7 @@ impl StorageMonitor {
             write_partition_lists(&self.broker);
             self.listed = Some((changes, begin + (begin.elapsed() * LIST_INTERVAL_FACTOR).min(MAX_LIST_INTERVAL)));
         }
+
         self.set_aside.retain(|path| path.exists());
         let remedy = "Check the disk. Delete this directory once no partition is under-replicated or offline.";
         let set_aside = |path: &PathBuf| Fault::new(FaultKind::SetAside, path, "damaged data was moved here", remedy);
@@ -158,6 +160,7 @@ fn diverged(broker: &Broker, conflict: &Conflict) -> Option<Fault> {
             "If the leader does not change, it has committed other records since. Save these with `millrace storage dump`, then reassign the replica away and back.",
         ),
     };
+
     let fault =
         Fault::new(FaultKind::Diverged, broker.replicas.logs().slot(conflict.partition)?.dir.path(), cause, remedy);
     Some(

@@ -100,6 +100,7 @@ impl Loggers {
                 loggers.set.get_mut().insert(logger, level);
             }
         }
+
         let (filter, handle) = reload::Layer::new(loggers.targets());
         let output = fmt::layer().with_writer(std::io::stderr);
         let output = if json {
@@ -113,6 +114,7 @@ impl Loggers {
                 .event_format(ShowLogger { format, json })
                 .boxed()
         };
+
         // A second call, as in tests, leaves the first subscriber installed.
         if tracing_subscriber::registry().with(filter).with(output).try_init().is_ok() {
             loggers.reload = Some(handle);
@@ -143,6 +145,7 @@ impl Loggers {
                 }
             }
         }
+
         if let Some(handle) = &self.reload {
             // Cannot fail: the subscriber lives as long as the process.
             let _ = handle.reload(self.targets());

@@ -78,6 +78,7 @@ pub fn sum<'a>(shards: impl Iterator<Item = &'a Histogram>, total: Option<u64>) 
         }
         sum_us += shard.sum_us.load(Ordering::Relaxed);
     }
+
     let recorded: u64 = counts.iter().sum();
     counts[0] += total.unwrap_or(recorded).saturating_sub(recorded);
     let bound = |at: usize| (1u64 << (FIRST_BOUND_LOG2 as usize + at)) as f64 / MICROS;

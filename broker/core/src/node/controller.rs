@@ -72,6 +72,7 @@ impl ControllerState {
         if Arc::ptr_eq(&applied, &image) {
             return;
         }
+
         self.config.update(&image);
         self.authorizer.follow(image.acls());
         self.authorizer.follow_topics(&image);

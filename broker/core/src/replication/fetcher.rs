@@ -78,6 +78,7 @@ impl FetchTask {
             // A new partition's log end was not durable yet, and its wakeup is consumed. The caller waits for that sync.
             return;
         }
+
         let now = self.replication.clock.monotonic_ms();
         let backoff = async {
             match self.fetcher.wake_at() {
@@ -85,6 +86,7 @@ impl FetchTask {
                 None => std::future::pending().await,
             }
         };
+
         tokio::select! {
             () = backoff => {}
             () = self.fetcher.woken() => {}
@@ -114,11 +116,13 @@ impl FetchTask {
         if matches!(failure, FetchError::Connection(ConnectionError::Io(_))) {
             self.replication.suspects.suspect(leader);
         }
+
         if self.failing {
             tracing::debug!(leader, %failure, "fetch from the leader failed again");
         } else {
             tracing::info!(leader, %failure, "fetch from the leader failed; retrying");
         }
+
         self.failing = true;
         self.fetcher.failed(self.replication.clock.monotonic_ms());
     }
@@ -128,12 +132,14 @@ impl FetchTask {
         let settings = &config.replication;
         let partitions = partitions(fetch);
         let forgotten = forgotten(fetch);
+
         // Paused partitions are not in this request, so it must return by the time they resume.
         let pause = self
             .fetcher
             .wake_at()
             .map(|at| u64::try_from(at - self.replication.clock.monotonic_ms()).unwrap_or(0).max(1));
         let wait_ms = u64::from(settings.fetch_wait_ms).min(pause.unwrap_or(u64::MAX));
+
         let request = FollowerFetchRequest {
             max_wait_ms: i32::try_from(wait_ms).unwrap_or(i32::MAX),
             min_bytes: settings.fetch_min_bytes,
@@ -145,10 +151,12 @@ impl FetchTask {
             partitions: &partitions,
             forgotten: &forgotten,
         };
+
         let max_wait = Duration::from_millis(settings.fetch_wait_ms.into());
         let fetcher = self.fetcher.clone();
         let connection = self.connect().await?;
         connection.send(&request).await?;
+
         let early = tokio::select! {
             biased;
             response = connection.receive(max_wait) => Some(response?),
@@ -205,14 +213,17 @@ impl FetchTask {
             }
             error => return self.fail(&FetchError::ErrorResponse(error)),
         }
+
         self.session.advance(response.session_id);
         self.replication.suspects.clear(self.fetcher.leader());
         if std::mem::take(&mut self.failing) {
             tracing::info!(leader = self.fetcher.leader(), "resumed fetching from the leader");
         }
+
         let throttle = u64::try_from(response.throttle_ms).unwrap_or(0);
         self.replication.meters.replicated_in(response.record_bytes());
         self.count_throttled(&response);
+
         let fetched = ReplicaFetched { partitions: response.partitions.into_iter().map(fetched).collect() };
         let high_watermarks: Vec<(Key, i64)> =
             fetched.partitions.iter().map(|p| ((p.topic_id, p.index), p.high_watermark)).collect();
@@ -247,6 +258,7 @@ impl FetchTask {
         let Some(rate) = self.replication.settings().replication.follower_rate else {
             return;
         };
+
         let image = self.replication.images.borrow().clone();
         let node = self.replication.node_id;
         let is_throttled = |p: &&FetchedPartition| {
@@ -256,6 +268,7 @@ impl FetchTask {
                 !in_sync && throttle::is_throttled_replica(&image, &topic.name, FOLLOWER_REPLICAS, p.index, node)
             })
         };
+
         let mut bytes = 0;
         for partition in response.partitions.iter().filter(is_throttled) {
             bytes += partition.records.len();
@@ -298,6 +311,7 @@ fn partitions(fetch: &ReplicaFetch) -> Vec<FollowedPartition> {
             high_watermark: partition.committed,
         })
         .collect();
+
     partitions.sort_by_key(|partition| (partition.topic_id, partition.index));
     partitions
 }

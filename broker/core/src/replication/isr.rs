@@ -36,6 +36,7 @@ async fn propose(replication: &Replication, changes: &[IsrChange]) -> Option<Per
         broker_epoch: *replication.epoch.borrow(),
         changes: changes.to_vec(),
     };
+
     match replication.controller.submit(command).await {
         Ok(Reply::AlterPartition(Ok(results))) => {
             // First apply whatever else changed with this decision, such as the minimum ISR size.

@@ -142,10 +142,12 @@ impl LeaderConnection {
         if let Some(bytes) = options.receive_buffer {
             SockRef::from(&stream).set_recv_buffer_size(bytes)?;
         }
+
         let stream = match &options.tls {
             None => Either::Left(stream),
             Some(tls) => Either::Right(Box::new(tls_handshake(tls, &address.host, stream).await?)),
         };
+
         let mut connection = LeaderConnection {
             stream,
             client_id,
@@ -156,6 +158,7 @@ impl LeaderConnection {
             sasl: options.sasl,
             reauthenticate_at: None,
         };
+
         connection.authenticate().await?;
         Ok(connection)
     }
@@ -213,6 +216,7 @@ impl LeaderConnection {
             if self.size.is_none() {
                 self.size = take_frame_size(&mut self.buffer, MAX_RESPONSE_BYTES)?;
             }
+
             let missing = match self.size {
                 None => 4 - self.buffer.len(),
                 Some(size) if self.buffer.len() == size => {
@@ -221,6 +225,7 @@ impl LeaderConnection {
                 }
                 Some(size) => size - self.buffer.len(),
             };
+
             self.buffer.reserve(missing.min(MAX_RESERVE_BYTES));
             let mut spare = (&mut self.buffer).limit(missing);
             let reading = tokio::time::timeout(read_timeout, self.stream.read_buf(&mut spare)).await;

@@ -93,6 +93,7 @@ impl Replication {
         tasks.spawn(restarting("cleaner-reports", self.clone(), log_reports::report_cleaning));
         tasks.spawn(restarting("follower-lag", self.clone(), check_follower_lag));
         tasks.spawn(restarting("replication-settings", self.clone(), apply_config_changes));
+
         let mut started = BTreeSet::new();
         loop {
             // The list is sorted, so a new fetcher may precede running ones.

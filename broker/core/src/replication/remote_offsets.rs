@@ -54,11 +54,13 @@ impl RemoteOffsets {
                 leaders.entry(partition.leader).or_default().push(*lookup);
             }
         }
+
         let queries = leaders.into_iter().map(|(leader, lookups)| {
             let connection = self.connections.remove(&leader);
             async move { (leader, timeout(LOOKUP_TIMEOUT, query_leader(broker, leader, connection, lookups)).await) }
         });
         let mut found = Vec::new();
+
         for (leader, response) in join_all(queries).await {
             match response {
                 Ok(Ok((connection, infos))) => {
@@ -69,6 +71,7 @@ impl RemoteOffsets {
                 Err(_) => tracing::debug!(leader, "offset lookup for consumer lag timed out"),
             }
         }
+
         found
     }
 }
@@ -89,6 +92,7 @@ async fn query_leader(
             LeaderConnection::connect(&address, format!("broker-{}-lag", broker.node_id), options).await?
         }
     };
+
     let mut found: BTreeMap<OffsetLookup, OffsetInfo> = BTreeMap::new();
     let mut pending = lookups;
     for _ in 0..MAX_REQUESTS {
@@ -100,11 +104,13 @@ async fn query_leader(
             }
             found.insert(lookup, info);
         }
+
         pending.retain(|lookup| found.contains_key(lookup));
         if pending.is_empty() {
             break;
         }
     }
+
     Ok(((address, connection), found.into_iter().collect()))
 }
 
@@ -122,6 +128,7 @@ async fn fetch(
         max_bytes: 1,
         high_watermark: None,
     };
+
     let partitions: Vec<FollowedPartition> = lookups.iter().map(partition).collect();
     let request = FollowerFetchRequest {
         max_wait_ms: 0,
@@ -135,6 +142,7 @@ async fn fetch(
         partitions: &partitions,
         forgotten: &[],
     };
+
     connection.send(&request).await?;
     let response = connection.receive(Duration::ZERO).await?;
     let to_info = |fetched: FetchedPartition| {

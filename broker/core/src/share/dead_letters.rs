@@ -37,6 +37,7 @@ pub async fn run(broker: &Broker, hosted: &Hosted) -> Infallible {
             hosted.wake_dead_letters.notified().await;
             continue;
         }
+
         let rules = broker.share_rules(&hosted.key.group);
         let written = write(broker, hosted, pending, &rules).await;
         hosted.inner.lock().has_stuck_dead_letters = written.is_err();
@@ -72,6 +73,7 @@ async fn write(
         partition: hosted.key.partition,
         copy_records: rules.copy_dead_letters,
     };
+
     let max_bytes = usize::try_from(broker.config.topic_config(&broker.image(), name).max_message_bytes).unwrap_or(0);
     let now_ms = broker.clock.now_ms();
     // Decompression is too slow for a thread that serves connections.
@@ -92,12 +94,14 @@ async fn usable_topic(broker: &Broker, name: &str) -> Result<std::sync::Arc<Topi
             "its name must start with errors.deadletterqueue.topic.name.prefix={prefix}, and not with __"
         ));
     }
+
     if broker.image().topic(name).is_none() && config.share.create_dead_letter_topics {
         let mut topic = NewTopic::new(name.to_owned(), -1, -1);
         topic.configs.push((ENABLE.to_owned(), Some("true".to_owned())));
         let created = broker.submit_and_apply(Command::CreateTopics { topics: vec![topic], validate_only: false });
         created.await.map_err(|error| error.to_string())?;
     }
+
     let image = broker.image();
     let topic = image.topic(name).ok_or_else(|| format!("the topic does not exist; create it with {ENABLE}=true"))?;
     let is_enabled = image.topic_config(name).and_then(|own| parse_bool(own.get(ENABLE)?.trim())) == Some(true);
@@ -110,6 +114,7 @@ async fn append(broker: &Broker, topic: &TopicImage, index: i32, batch: BytesMut
         let send = |peer: std::sync::Arc<_>| async move { produce(&peer, (&topic.name, index), batch.freeze()).await };
         return broker.call_peer((leader, Lane::DeadLetters), send).await;
     }
+
     let partition = broker.replicas.partition_by_id(&topic.id, index).map_err(|error| error.to_string())?;
     let now_ms = broker.clock.now_ms();
     let cx = AppendCx {
@@ -120,6 +125,7 @@ async fn append(broker: &Broker, topic: &TopicImage, index: i32, batch: BytesMut
         after_gap: false,
         leader_epoch: None,
     };
+
     let accepted = partition.check(batch, cx).and_then(|batch| partition.append_as_leader(batch, cx));
     let accepted = accepted.map_err(|error| error.to_string())?;
     accepted.ack.within(COMMIT_TIMEOUT).await.map_err(|error| error.to_string())

@@ -103,6 +103,7 @@ impl Fetch<'_> {
             }
             results.push(result);
         }
+
         results
     }
 
@@ -115,6 +116,7 @@ impl Fetch<'_> {
         let Fetch { broker, rules, waiter } = *self;
         let mut record_bytes = hosted.reader.lock().await;
         let Some(from) = hosted.next_offset(rules, waiter)? else { return Ok(Delivered::default()) };
+
         let records = demand.max_records.min(rules.max_in_flight.into()) as usize;
         let wanted = record_bytes.map_or(FIRST_READ_BYTES, |bytes| bytes.saturating_mul(records + records / 8));
         let memory = broker.response_memory.hold(wanted.saturating_add(READ_MARGIN_BYTES).min(max_bytes));
@@ -128,6 +130,7 @@ impl Fetch<'_> {
             Err(ReadError::Storage(_)) => return Err(ErrorCode::KafkaStorageError),
             Err(_) => return Err(ErrorCode::NotLeaderOrFollower),
         };
+
         let aborted = data.aborted.iter().map(|txn| AbortedTxn {
             producer_id: txn.producer_id,
             first_offset: txn.first_offset,
@@ -138,10 +141,12 @@ impl Fetch<'_> {
             hosted.replica.watch(waiter, data.seen);
             return Ok(Delivered::default());
         };
+
         *record_bytes = Some(data.bytes.div_ceil((last.last - first.first + 1).max(1) as usize));
         if !hosted.is_led() {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
+
         let now_ms = broker.clock.monotonic_ms();
         let acquired =
             hosted.change(rules, |state| state.acquire((from, &ranges), demand, rules, now_ms)).unwrap_or_default();
@@ -149,6 +154,7 @@ impl Fetch<'_> {
             // The read had only aborted or finished records, and the next one starts after them.
             waiter.fire();
         }
+
         let delivered = keep_acquired(data.batches, &ranges, acquired);
         hosted.replica.count_fetch(delivered.bytes);
         Ok(delivered)

@@ -38,6 +38,7 @@ pub fn apply(
             }
             ChangeKind::DeleteTopics(_) | ChangeKind::DeleteGroup => (*partition, StateRequest::Delete),
         });
+
         let results = call_all(&broker, &change.group_id, requests.collect()).await;
         let failures = Failures::from_iter(results.into_iter().filter_map(|(p, result)| Some((p, result.err()?))));
         if let Some(error) = failures.values().find(|error| error.code != ErrorCode::UnknownTopicId) {
@@ -46,6 +47,7 @@ pub fn apply(
         broker.groups.finish_share_change(&change, &failures.keys().copied().collect()).await?;
         Ok(failures)
     });
+
     async move { task.await.map_err(|_| ErrorCode::NotCoordinator)? }
 }
 
@@ -116,6 +118,7 @@ async fn end_offsets(broker: &Broker, partitions: Vec<TopicPartition>) -> BTreeM
             remote.entry(leader).or_default().push((name.to_owned(), index));
         }
     }
+
     let asked = remote.iter().map(|(leader, partitions)| {
         broker.call_peer((*leader, Lane::Share), move |peer| async move { latest_offsets(&peer, partitions).await })
     });

@@ -45,6 +45,7 @@ async fn attempt(broker: &Broker, key: &ShareKey, request: &StateRequest) -> Res
     if *request != StateRequest::Delete && image.topic_by_id(&key.topic).is_none() {
         return Err(ErrorCode::UnknownTopicId.into());
     }
+
     let Some(index) = ShareCoordinator::partition_for(&image, key) else {
         if matches!(request, StateRequest::Delete | StateRequest::Summary) {
             return Ok(ShareState::default());
@@ -55,10 +56,12 @@ async fn attempt(broker: &Broker, key: &ShareKey, request: &StateRequest) -> Res
         internal_topics::ensure(broker, SHARE_GROUP_STATE).await?;
         return Err(ErrorCode::CoordinatorLoadInProgress.into());
     };
+
     let coordinator = image.partition(SHARE_GROUP_STATE, index).map_or(-1, |partition| partition.leader);
     if coordinator == broker.node_id {
         return broker.share_coordinator.execute(key, request).await;
     }
+
     let sent = broker
         .call_peer((coordinator, Lane::Share), |peer| async move { share_state::send(&peer, key, request).await });
     match sent.await.map_err(|why| ApiError::new(ErrorCode::CoordinatorNotAvailable, why))? {

@@ -51,6 +51,7 @@ pub fn host(broker: &Arc<Broker>, key: ShareKey, replica: Arc<Partition>) -> Res
     if let Some(hosted) = state.partitions.get(&key).filter(|hosted| hosted.is_open()) {
         return Ok(hosted.clone());
     }
+
     let hosted = Arc::new(Hosted::new(key.clone(), replica, led_since));
     let previous = state.partitions.insert(key, hosted.clone());
     for old in previous.iter().filter(|previous| !previous.is_led()) {
@@ -70,10 +71,12 @@ async fn run(broker: Arc<Broker>, hosted: Arc<Hosted>, mut previous: Option<Arc<
         previous = None;
         task::serve(&broker, &hosted).await
     };
+
     tokio::select! {
         error = serve => hosted.close(error),
         () = hosted.closed() => previous.iter().for_each(|previous| previous.close(ErrorCode::NotLeaderOrFollower)),
     }
+
     let partitions = &mut broker.share_partitions.0.lock().partitions;
     if partitions.get(&hosted.key).is_some_and(|current| Arc::ptr_eq(current, &hosted)) {
         partitions.remove(&hosted.key);

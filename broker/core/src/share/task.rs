@@ -29,12 +29,14 @@ pub async fn serve(broker: &Broker, hosted: &Hosted) -> ErrorCode {
             return error;
         }
     };
+
     let store_start_offset = async {
         if is_new {
             tokio::time::sleep(START_OFFSET_DELAY).await;
             hosted.change(&broker.share_rules(&hosted.key.group), SharePartition::touch);
         }
     };
+
     let background = async {
         tokio::join!(
             store_start_offset,
@@ -44,6 +46,7 @@ pub async fn serve(broker: &Broker, hosted: &Hosted) -> ErrorCode {
         )
         .1
     };
+
     tokio::select! {
         error = write_changes(broker, hosted) => error,
         never = background => match never {},
@@ -57,12 +60,14 @@ async fn load(broker: &Broker, hosted: &Hosted) -> Result<bool, ErrorCode> {
     if !hosted.is_led() {
         return Err(ErrorCode::NotLeaderOrFollower);
     }
+
     let mut state = ShareState { leader_epoch, ..call(broker, hosted, &StateRequest::Read { leader_epoch }).await? };
     let rules = broker.share_rules(&hosted.key.group);
     let is_new = state.start_offset < 0;
     if is_new {
         state.start_offset = reset_offset(broker, hosted, rules.offset_reset).await?;
     }
+
     let mut inner = hosted.inner.lock();
     inner.state = Some(SharePartition::load(&state, &rules));
     inner.wake_fetches();
@@ -75,6 +80,7 @@ async fn reset_offset(broker: &Broker, hosted: &Hosted, reset: OffsetReset) -> R
         OffsetReset::Earliest => OffsetSpec::Earliest,
         OffsetReset::ByDuration(ms) => OffsetSpec::Timestamp(broker.clock.now_ms().saturating_sub(ms).max(0)),
     };
+
     loop {
         let query =
             OffsetQuery { spec, isolation: Isolation::ReadUncommitted, current_leader_epoch: -1, any_replica: false };
@@ -105,6 +111,7 @@ async fn write_changes(broker: &Broker, hosted: &Hosted) -> ErrorCode {
             hosted.wake_writer.notified().await;
             continue;
         };
+
         match call(broker, hosted, &StateRequest::Write(change)).await {
             Ok(_) => hosted.confirm(version),
             Err(error) => return error,
@@ -120,6 +127,7 @@ async fn call(broker: &Broker, hosted: &Hosted, request: &StateRequest) -> Resul
             Err(error) => error,
         };
         let key = &hosted.key;
+
         match error.code {
             ErrorCode::FencedLeaderEpoch | ErrorCode::FencedStateEpoch => return Err(ErrorCode::NotLeaderOrFollower),
             // The group has no state for the partition: it was never assigned, or its offsets were deleted.

@@ -99,6 +99,7 @@ impl Hosted {
             state.acknowledge(owner, batches, rules, Clock.monotonic_ms())?;
             Ok(if only_renews { 0 } else { state.version() })
         });
+
         async move {
             let reloaded = || ApiError::new(ErrorCode::InvalidRecordState, "The locks ended with a change of leader.");
             let version = applied.unwrap_or_else(|| Err(reloaded()))?;
@@ -122,6 +123,7 @@ impl Hosted {
                 self.wake_dead_letters.notify_one();
             }
         }
+
         if let Some(deadline_ms) = state.next_deadline().filter(|at| inner.timer_ms.is_none_or(|timer| *at < timer)) {
             inner.timer_ms = Some(deadline_ms);
             self.wake_timer.notify_one();

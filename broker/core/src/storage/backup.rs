@@ -177,6 +177,7 @@ impl Backups {
             let (content, size) = session.files.get(name).ok_or_else(unknown)?;
             let from = position.min(*size);
             let to = position.saturating_add(CHUNK_BYTES).min(*size);
+
             match content {
                 Content::Memory(bytes) => Ok(bytes.slice(from as usize..to as usize)),
                 Content::File(path) => {

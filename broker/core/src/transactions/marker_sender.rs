@@ -78,14 +78,17 @@ async fn send(broker: &Broker, task: &MarkerTask, leader: NodeId, request: &Mark
             })
             .await
     };
+
     let codes = match sent {
         Ok(codes) => codes,
         Err(error) => return (partitions, error),
     };
+
     // A newer epoch in the partition means that this transaction has already ended there. A fenced coordinator retries
     // until it learns that it no longer leads.
     let done = [ErrorCode::None, ErrorCode::InvalidProducerEpoch];
     partitions.retain(|partition| !codes.get(partition).is_some_and(|code| done.contains(code)));
+
     let code = partitions.last().and_then(|partition| codes.get(partition));
     (partitions, code.map_or("", |code| code.default_message()).to_owned())
 }

@@ -54,11 +54,13 @@ pub async fn ask(
     if mode == Mode::Verify && !broker.config.current().transactions.verify_partitions {
         return Ok(Refused::new());
     }
+
     let coordinator =
         broker.transactions.verifier(id, producer.id, &broker.image()).ok_or(ErrorCode::CoordinatorNotAvailable)?;
     if coordinator == broker.node_id {
         return ask_local(broker, (id, producer), partitions, mode).await;
     }
+
     let sent = broker.call_peer((coordinator, Lane::Verification), |peer| async move {
         let writer = (id, producer.id, producer.epoch);
         match add_partitions_to_txn(&peer, writer, partitions, &broker.image(), mode == Mode::Verify).await {
@@ -66,12 +68,14 @@ pub async fn ask(
             other => other.map(Some),
         }
     });
+
     let response =
         sent.await.inspect_err(|error| tracing::debug!(coordinator, error, "failed to verify a transaction"));
     let Some(codes) = response.map_err(|_| ErrorCode::CoordinatorNotAvailable)? else {
         tracing::warn!(coordinator, "failed to verify a transaction: this broker's principal needs ClusterAction");
         return Err(ErrorCode::ClusterAuthorizationFailed);
     };
+
     let asked = partitions.iter().flat_map(|(topic, indexes)| indexes.iter().map(|index| (topic.clone(), *index)));
     let refused = asked.filter_map(|partition| match codes.get(&partition) {
         Some(ErrorCode::None) => None,
@@ -81,5 +85,6 @@ pub async fn ask(
         }
         Some(error) => Some((partition, *error)),
     });
+
     Ok(refused.collect())
 }

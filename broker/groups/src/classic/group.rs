@@ -124,6 +124,7 @@ impl<W: Waiters> ClassicGroup<W> {
         group.state_time_ms = stored.state_time_ms;
         group.generation = stored.generation;
         group.leader = stored.leader.map(Arc::from);
+
         let protocol = stored.protocol.clone().unwrap_or_default();
         for member in stored.members {
             group.insert(Member {
@@ -141,6 +142,7 @@ impl<W: Waiters> ClassicGroup<W> {
                 session: SlidingDeadline::default(),
             });
         }
+
         group.protocol = stored.protocol;
         group.protocol_type = Some(stored.protocol_type).filter(|kind| !kind.is_empty());
         group.subscribed = group.subscribed_topics();
@@ -159,6 +161,7 @@ impl<W: Waiters> ClassicGroup<W> {
             subscription: member.metadata(protocol),
             assignment: member.assignment.clone(),
         };
+
         GroupMetadata {
             protocol_type: self.protocol_type.clone().unwrap_or_default(),
             generation: self.generation,
@@ -290,6 +293,7 @@ impl<W: Waiters> ClassicGroup<W> {
         let mut member = self.members.remove(old_id)?;
         let join = member.awaiting_join.take();
         self.awaiting_joins -= usize::from(join.is_some());
+
         let sync = member.awaiting_sync.take();
         if self.pending_syncs.remove(old_id) {
             self.pending_syncs.insert(new_id.clone());
@@ -301,6 +305,7 @@ impl<W: Waiters> ClassicGroup<W> {
             self.static_members.insert(instance.clone(), new_id.clone());
         }
         member.id = new_id.clone();
+
         // The new-member timeout applies only to a first join.
         member.is_new = false;
         self.members.insert(new_id, member);
@@ -381,10 +386,12 @@ impl<W: Waiters> ClassicGroup<W> {
         if !self.uses_consumer_protocol() {
             return None;
         }
+
         let mut topics = BTreeSet::new();
         if self.members.is_empty() {
             return Some(topics);
         }
+
         let protocol = self.protocol.as_deref()?;
         for member in self.members.values() {
             read_topics(&member.metadata(protocol), &mut topics).ok()?;

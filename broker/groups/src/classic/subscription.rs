@@ -83,6 +83,7 @@ pub fn encode_assignment<'a>(
     let mut out = Vec::new();
     out.put_i16(Reader::new(metadata.clone()).i16().unwrap_or(0).clamp(0, MAX_VERSION));
     out.put_i32(topics.len() as i32);
+
     for (name, partitions) in topics {
         put_string(&mut out, name);
         out.put_i32(partitions.len() as i32);
@@ -90,6 +91,7 @@ pub fn encode_assignment<'a>(
             out.put_i32(*index);
         }
     }
+
     out.put_i32(-1);
     out.into()
 }

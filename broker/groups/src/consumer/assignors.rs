@@ -57,6 +57,7 @@ fn uniform(topics: &[Topic], previous: &[&Assignment]) -> Vec<Assignment> {
     let owners: BTreeMap<Partition, usize> = owned.collect();
     let mut pools = BTreeMap::new();
     let mut loads = vec![0; previous.len()];
+
     for Topic { id, partitions, members } in topics {
         let new = || Pool { members, held: vec![Vec::new(); members.len()], free: Vec::new() };
         // Topics with few subscribers leave the least choice, so they go first.
@@ -71,11 +72,13 @@ fn uniform(topics: &[Topic], previous: &[&Assignment]) -> Vec<Assignment> {
             }
         }
     }
+
     for _ in 0..MAX_PASSES {
         if pools.values_mut().map(|pool| pool.balance(&mut loads)).sum::<usize>() == 0 {
             break;
         }
     }
+
     let mut targets = vec![Assignment::new(); previous.len()];
     for pool in pools.into_values() {
         for (member, held) in pool.members.iter().zip(pool.held) {
@@ -93,6 +96,7 @@ impl Pool<'_> {
         for held in self.held.iter_mut() {
             held.sort_by_key(|(topic, index)| (*index, *topic));
         }
+
         let mut all: BTreeSet<(usize, usize)> = self.members.iter().map(|member| loads[*member]).zip(0..).collect();
         let mut holders: BTreeSet<_> = all.iter().copied().filter(|(_, at)| !self.held[*at].is_empty()).collect();
         let mut given = 0;
@@ -108,8 +112,10 @@ impl Pool<'_> {
                 all.insert((*load, at));
                 holders.extend((!self.held[at].is_empty()).then_some((*load, at)));
             }
+
             given += 1;
         }
+
         given
     }
 }

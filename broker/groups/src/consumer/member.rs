@@ -82,6 +82,7 @@ impl Member {
             let previous_epoch = if revoking == now.revoking { now.previous_epoch } else { now.epoch };
             return Current { epoch: now.epoch, previous_epoch, state: MemberState::Revoking, assigned, revoking };
         }
+
         let mut state = MemberState::Stable;
         for partition in self.target.iter().filter(|p| is_subscribed(&p.0) && !now.assigned.contains_key(p)) {
             if taken.contains(partition) && !now.revoking.contains_key(partition) {
@@ -90,6 +91,7 @@ impl Member {
                 assigned.insert(*partition, assignment_epoch);
             }
         }
+
         let previous_epoch = if now.epoch == assignment_epoch { now.previous_epoch } else { now.epoch };
         Current { epoch: assignment_epoch, previous_epoch, state, assigned, revoking: Owned::new() }
     }

@@ -150,6 +150,7 @@ impl GroupCoordinator {
             })?;
             Ok((offsets, (!has_lease).then(|| partition.confirm_leadership(&unused_offset_key()))))
         });
+
         async move {
             let (offsets, confirmation) = started?;
             if let Some(confirmation) = confirmation {

@@ -58,6 +58,7 @@ impl ConsumerKey<&str> {
             ConsumerKey::Current(id) => (8, Some(id)),
             ConsumerKey::Regex(regex) => (16, Some(regex)),
         };
+
         out.put_i16(version);
         for text in [group].into_iter().chain(name) {
             put_string(out, text);
@@ -131,6 +132,7 @@ impl Value for Subscription {
         put_compact_string(out, &self.regex);
         out.put_i32(self.rebalance_timeout_ms);
         put_optional(out, self.assignor.as_deref());
+
         let classic = self.classic.as_ref().map(|classic| {
             let mut out = vec![1];
             out.put_i32(classic.session_timeout_ms);
@@ -143,6 +145,7 @@ impl Value for Subscription {
             put_tag(&mut out, None);
             out
         });
+
         put_tag(out, classic.as_deref());
     }
 
@@ -155,6 +158,7 @@ impl Value for Subscription {
             1 => Ok(Some(ClassicMember { session_timeout_ms: reader.i32()?, protocols: array(reader, protocol)? })),
             _ => Ok(None),
         };
+
         Ok(Subscription {
             instance_id: reader.nullable_string(true)?,
             rack_id: reader.nullable_string(true)?,

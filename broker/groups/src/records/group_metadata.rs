@@ -50,6 +50,7 @@ impl GroupMetadata {
         put_nullable_string(out, self.leader.as_deref());
         out.put_i64(self.state_time_ms.unwrap_or(-1));
         out.put_i32(self.members.len() as i32);
+
         for member in &self.members {
             put_string(out, &member.member_id);
             put_nullable_string(out, member.instance_id.as_deref());
@@ -68,6 +69,7 @@ impl GroupMetadata {
         if !(0..=NEWEST_READABLE_VERSION).contains(&version) {
             return Err(DecodeError::UnknownVersion { what: "GroupMetadataValue", version });
         }
+
         let flexible = version >= 4;
         let mut group = GroupMetadata {
             protocol_type: reader.string(flexible)?,
@@ -77,6 +79,7 @@ impl GroupMetadata {
             state_time_ms: None,
             members: Vec::new(),
         };
+
         if version >= 2 {
             group.state_time_ms = Some(reader.i64()?).filter(|at| *at >= 0);
         }
@@ -102,6 +105,7 @@ fn decode_member(reader: &mut Reader, version: i16) -> Result<MemberMetadata, De
         subscription: reader.bytes(flexible)?,
         assignment: reader.bytes(flexible)?,
     };
+
     if flexible {
         reader.tagged(|_, _| Ok(()))?;
     }

@@ -42,11 +42,13 @@ impl OffsetValue {
             out.put_i64(expire);
             return;
         }
+
         out.put_i16(CURRENT_VERSION);
         out.put_i64(self.offset);
         out.put_i32(self.leader_epoch);
         put_compact_string(out, &self.metadata);
         out.put_i64(self.commit_time_ms);
+
         if self.topic_id.is_zero() {
             put_uvarint(out, 0);
         } else {
@@ -63,6 +65,7 @@ impl OffsetValue {
         if !(0..=CURRENT_VERSION).contains(&version) {
             return Err(DecodeError::UnknownVersion { what: "OffsetCommitValue", version });
         }
+
         let flexible = version >= 4;
         let mut value = OffsetValue {
             offset: reader.i64()?,
@@ -72,9 +75,11 @@ impl OffsetValue {
             expire_time_ms: None,
             topic_id: TopicId::ZERO,
         };
+
         if version == EXPIRING_VERSION {
             value.expire_time_ms = Some(reader.i64()?).filter(|at| *at >= 0);
         }
+
         if flexible {
             reader.tagged(|tag, mut field| {
                 if tag == TOPIC_ID_TAG && field.len() == 16 {
@@ -83,6 +88,7 @@ impl OffsetValue {
                 Ok(())
             })?;
         }
+
         Ok(value)
     }
 }

@@ -78,6 +78,7 @@ impl From<&Current> for StreamsGroupCurrentMemberAssignmentValue {
                 OwnedIds { subtopology_id, partitions, assignment_epochs }
             }))
         };
+
         Self {
             member_epoch: current.epoch,
             previous_member_epoch: current.previous_epoch,
@@ -104,6 +105,7 @@ impl From<StreamsGroupCurrentMemberAssignmentValue> for Current {
             }
             owned
         };
+
         Current {
             epoch,
             previous_epoch: value.previous_member_epoch,

@@ -26,6 +26,7 @@ impl<W: Waiters> Shard<W> {
                 Group::Consumer(_) => ("consumer", CONSUMER),
                 Group::Streams(_) => ("streams", "streams"),
             };
+
             let listing = || GroupListing {
                 group_id: id.to_string(),
                 protocol_type: protocol_type.to_owned(),
@@ -34,6 +35,7 @@ impl<W: Waiters> Shard<W> {
             };
             (matches(&filter.states, state) && matches(&filter.types, group_type)).then(listing)
         };
+
         self.groups.iter().filter_map(listed).collect()
     }
 
@@ -98,6 +100,7 @@ impl<W: Waiters> Shard<W> {
         if let Some(mut change) = self.streams_change(group_id, now, records) {
             change.clear();
         }
+
         let Some(entry) = self.groups.get_mut(group_id) else { return };
         let was_stored = std::mem::take(&mut entry.stored);
         if let Group::Classic(group) =

@@ -32,15 +32,18 @@ impl<W: Waiters> Shard<W> {
         if checked.is_ok() && !self.reserve_metadata(metadata_bytes(&join.protocols)) {
             checked = Err(ErrorCode::CoordinatorNotAvailable);
         }
+
         match self.streams_group(&join.group_id).filter(|_| checked.is_ok()).map(|group| group.members.is_empty()) {
             Some(true) => self.reset_group(&join.group_id, now, &mut out.records),
             Some(false) => checked = Err(ErrorCode::InconsistentGroupProtocol),
             None => {}
         }
+
         if let Err(error) = checked {
             out.responses.push((Response::Join(waiter, JoinResponse::error(error, join.member_id)), Release::Now));
             return;
         }
+
         match self.consumer_group(&join.group_id).map(|group| group.members.is_empty()) {
             Some(true) => self.reset_group(&join.group_id, now, &mut out.records),
             Some(false) => {
@@ -50,6 +53,7 @@ impl<W: Waiters> Shard<W> {
             }
             None => {}
         }
+
         if !self.groups.contains_key(&*join.group_id) {
             if !join.member_id.is_empty() {
                 let response = JoinResponse::error(ErrorCode::UnknownMemberId, join.member_id);
@@ -58,6 +62,7 @@ impl<W: Waiters> Shard<W> {
             }
             self.groups.insert(Arc::from(&*join.group_id), Entry::new(now.wall_ms));
         }
+
         // Moved out because the transition borrows the shard.
         let mut uuids: UuidSource = std::mem::replace(&mut self.uuids, Box::new(|| [0; 16]));
         if let Some(mut transition) = self.transition(&join.group_id, now, out) {
@@ -71,10 +76,12 @@ impl<W: Waiters> Shard<W> {
         if join.group_id.is_empty() || !storable(&join.group_id) {
             return Err(ErrorCode::InvalidGroupId);
         }
+
         let session = self.settings.min_session_timeout_ms..=self.settings.max_session_timeout_ms;
         if !session.contains(&join.session_timeout_ms) {
             return Err(ErrorCode::InvalidSessionTimeout);
         }
+
         // Reject strings that are too long for the group's record.
         let prefix = join.instance_id.as_ref().map_or(join.client_id.len(), String::len);
         let stored = [&join.member_id, &join.client_host, &join.protocol_type];
@@ -104,6 +111,7 @@ impl<W: Waiters> Shard<W> {
             };
             self.metadata_bytes = bytes + self.groups.values().map(of_group).sum::<usize>();
         }
+
         self.metadata_bytes <= MAX_METADATA_BYTES
     }
 }
@@ -179,10 +187,12 @@ impl<W: Waiters> Transition<'_, W> {
             }
             return;
         }
+
         if let Err(error) = self.group.check_member(id, join.instance_id.as_deref()) {
             self.reject_join(waiter, error, id);
             return;
         }
+
         let same = self.group.members.get(id).is_some_and(|m| m.protocols == join.protocols);
         match self.group.state {
             State::PreparingRebalance => self.update_member(join, waiter, "rejoined"),
@@ -208,6 +218,7 @@ impl<W: Waiters> Transition<'_, W> {
         if self.group.state == State::PreparingRebalance && self.group.initial_rebalance {
             self.group.new_member_added = true;
         }
+
         let member = Member {
             id: id.clone(),
             instance_id: join.instance_id.clone(),
@@ -222,6 +233,7 @@ impl<W: Waiters> Transition<'_, W> {
             awaiting_sync: None,
             session: SlidingDeadline::default(),
         };
+
         let reason = format!("{} joined", member.label());
         self.group.add(member, &join.protocol_type);
         // A new member cannot send heartbeats, and a disconnect goes unnoticed while its request waits. The timeout
@@ -250,17 +262,20 @@ impl<W: Waiters> Transition<'_, W> {
         let Some(old) = self.group.replace_static(old_id, new_id.clone()) else {
             return;
         };
+
         if let Some(waiter) = old.join {
             self.reject_join(waiter, ErrorCode::FencedInstanceId, old_id);
         }
         if let Some(waiter) = old.sync {
             self.respond_sync(waiter, SyncResponse::error(ErrorCode::FencedInstanceId), Release::Now);
         }
+
         if let Some(member) = self.group.members.get_mut(&new_id) {
             member.session.cancel(self.timers);
             member.client_id = join.client_id.clone();
             member.client_host = join.client_host.clone();
         }
+
         self.group.update(&new_id, &join.protocols, timeouts(join));
         self.restart_session(&new_id, None);
         match self.group.state {
@@ -295,6 +310,7 @@ impl<W: Waiters> Transition<'_, W> {
             tracing::warn!(group = &*self.id, %error, "the group metadata record exceeds max.message.bytes");
             return;
         }
+
         let mut response = self.generation_response(new_id);
         if join.supports_skipping_assignment {
             response.skip_assignment = self.group.is_leader(new_id);

@@ -20,11 +20,13 @@ impl<W: Waiters> Shard<W> {
         if let Some(mut change) = self.change(&request.group_id, now, &mut out.records) {
             return change.classic_heartbeat(request);
         }
+
         let mut transition = self.transition(&request.group_id, now, out).ok_or(ErrorCode::UnknownMemberId)?;
         transition.group.check_member(&request.member_id, request.instance_id.as_deref())?;
         if request.generation != transition.group.generation {
             return Err(ErrorCode::IllegalGeneration);
         }
+
         transition.restart_session(&request.member_id, None);
         match transition.group.state {
             State::Empty => Err(ErrorCode::UnknownMemberId),
@@ -51,6 +53,7 @@ impl<W: Waiters> Shard<W> {
         let Some(mut transition) = self.transition(group_id, now, out) else {
             return Ok(members.into_iter().map(|leaving| left(leaving, ErrorCode::UnknownMemberId)).collect());
         };
+
         let mut response = Vec::with_capacity(members.len());
         let mut rebalance_reason = None;
         for leaving in members {
@@ -63,6 +66,7 @@ impl<W: Waiters> Shard<W> {
             };
             response.push(left(leaving, error));
         }
+
         if let Some(reason) = rebalance_reason {
             match transition.group.state {
                 State::Stable | State::CompletingRebalance => transition.prepare_rebalance(reason),
@@ -70,6 +74,7 @@ impl<W: Waiters> Shard<W> {
                 State::Empty => {}
             }
         }
+
         self.remove_if_unused(group_id);
         Ok(response)
     }
@@ -92,6 +97,7 @@ impl<W: Waiters> Transition<'_, W> {
             self.group.check_member(&leaving.member_id, instance)?;
             Arc::from(&*leaving.member_id)
         };
+
         let reason = leaving.reason.as_deref().unwrap_or("not provided");
         tracing::debug!(group = &*self.id, member = &*id, reason, "member left the group");
         let label = self.group.label(&id);

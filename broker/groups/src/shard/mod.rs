@@ -191,6 +191,7 @@ impl<W: Waiters> Shard<W> {
         let id = self.groups.get_key_value(id)?.0.clone();
         let entry = self.groups.get_mut(&id)?;
         let Group::Classic(group) = &mut entry.group else { return None };
+
         Some(Transition {
             id,
             group,

@@ -89,6 +89,7 @@ impl<W: Waiters> Shard<W> {
         if !self.groups.contains_key(&*commit.group_id) {
             self.groups.insert(Arc::from(&*commit.group_id), Entry::new(now.wall_ms));
         }
+
         // Kafka counts UTF-16 code units.
         let limit = self.settings.offset_metadata_max_bytes;
         let too_large =
@@ -96,6 +97,7 @@ impl<W: Waiters> Shard<W> {
         let expire_time_ms = commit.retention_ms.map(|retention| now.wall_ms.saturating_add(retention));
         let group = &*commit.group_id;
         let mut response = Vec::with_capacity(commit.topics.len());
+
         for topic in commit.topics {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             // The handler may have checked the topic just before its offsets were removed.
@@ -109,6 +111,7 @@ impl<W: Waiters> Shard<W> {
                     partitions.push((index, ErrorCode::OffsetMetadataTooLarge));
                     continue;
                 }
+
                 partitions.push((index, ErrorCode::None));
                 let value = OffsetValue {
                     offset,
@@ -118,14 +121,17 @@ impl<W: Waiters> Shard<W> {
                     expire_time_ms,
                     topic_id: topic.id,
                 };
+
                 out.records.put(|buf| put_offset_key(buf, group, &topic.name, index), |buf| value.encode(buf));
                 match out.transaction {
                     None => self.put_offset(group, &topic.name, index, value),
                     Some(producer) => self.put_pending(producer, group, (topic.name.clone(), index), value),
                 }
             }
+
             response.push(TopicResult { name: topic.name, partitions });
         }
+
         self.remove_if_unused(group);
         response
     }
@@ -141,10 +147,12 @@ impl<W: Waiters> Shard<W> {
         if let Some(group) = self.streams_group(&commit.group_id) {
             return group.check_commit(commit, false);
         }
+
         let Some(mut transition) = self.transition(&commit.group_id, now, out) else {
             // A commit from an admin tool or a consumer without membership creates the group.
             return if commit.generation < 0 { Ok(()) } else { Err(commit.unknown_group_error) };
         };
+
         check_commit(transition.group, commit)?;
         if matches!(transition.group.state, State::Stable | State::PreparingRebalance) {
             transition.restart_session(&commit.member_id, None);
@@ -198,6 +206,7 @@ impl<W: Waiters> Shard<W> {
         if let Some(topics) = &fetch.topics {
             return topics.iter().map(|topic| fetch_topic(offsets, topic)).collect();
         }
+
         let mut all: Vec<FetchedTopic> = Vec::new();
         for (topic, index, value) in offsets.into_iter().flat_map(Offsets::iter) {
             if all.last().is_none_or(|last| last.name != topic) {
@@ -207,6 +216,7 @@ impl<W: Waiters> Shard<W> {
                 last.partitions.push(fetched(index, Some(value)));
             }
         }
+
         all
     }
 
@@ -220,11 +230,13 @@ impl<W: Waiters> Shard<W> {
         if group_id.is_empty() {
             return Err(ErrorCode::InvalidGroupId);
         }
+
         self.refuse_share_group(group_id)?;
         let group = &self.groups.get(group_id).ok_or(ErrorCode::GroupIdNotFound)?.group;
         if matches!(group, Group::Classic(group) if group.state != State::Empty && !group.uses_consumer_protocol()) {
             return Err(ErrorCode::NonEmptyGroup);
         }
+
         let subscribed: Vec<bool> = topics.iter().map(|(topic, _)| group.is_subscribed(topic)).collect();
         let mut response = Vec::with_capacity(topics.len());
         for ((name, indexes), subscribed) in topics.into_iter().zip(subscribed) {
@@ -238,6 +250,7 @@ impl<W: Waiters> Shard<W> {
             }
             response.push(TopicResult { name, partitions });
         }
+
         Ok(response)
     }
 
@@ -250,9 +263,11 @@ impl<W: Waiters> Shard<W> {
                 committed.extend(partitions.keys().map(|index| (id.clone(), topic, *index)));
             }
         }
+
         for (id, topic, index) in committed {
             self.delete_offset(&id, topic, index, &mut out.records);
         }
+
         let pending = self.groups.iter().flat_map(|(id, entry)| entry.pending.keys().map(move |key| (id.clone(), key)));
         for (id, (topic, index)) in Vec::from_iter(pending.filter(|(_, (topic, _))| deleted(topic))) {
             self.delete_offset(&id, &topic, index, &mut out.records);
@@ -285,6 +300,7 @@ impl<W: Waiters> Shard<W> {
             is_expired(&entry.group, topic, value, now.wall_ms, retention_ms) && !entry.pending.contains(topic, index)
         });
         self.producers.expire(now.wall_ms.saturating_sub(retention_ms));
+
         let ids: Vec<Arc<str>> = self.groups.keys().cloned().collect();
         for id in ids {
             // A share group has its offsets in the share coordinator, and stays until it is deleted.
@@ -318,6 +334,7 @@ fn check_commit<W: Waiters>(group: &ClassicGroup<W>, commit: &OffsetCommit) -> R
     if commit.generation < 0 && group.state == State::Empty {
         return Ok(());
     }
+
     if commit.generation >= 0 || !commit.member_id.is_empty() || commit.instance_id.is_some() {
         group.check_member(&commit.member_id, commit.instance_id.as_deref())?;
         if commit.generation != group.generation {
@@ -326,6 +343,7 @@ fn check_commit<W: Waiters>(group: &ClassicGroup<W>, commit: &OffsetCommit) -> R
     } else if group.state != State::Empty {
         return Err(ErrorCode::UnknownMemberId);
     }
+
     if group.state == State::CompletingRebalance {
         return Err(ErrorCode::RebalanceInProgress);
     }
@@ -347,6 +365,7 @@ fn is_expired<W: Waiters>(group: &Group<W>, topic: &str, value: &OffsetValue, no
         },
         Group::Share(_) => return false,
     };
+
     let is_old = match value.expire_time_ms {
         Some(at_ms) => now_ms >= at_ms,
         None => now_ms.saturating_sub(since_ms) >= retention_ms,

@@ -55,9 +55,11 @@ impl<W: Waiters> Transition<'_, W> {
         if let Some(mut pending) = self.group.pending_joins.get(member_id).copied() {
             pending.cancel(self.timers);
         }
+
         let Some(mut member) = self.group.remove(member_id) else {
             return;
         };
+
         member.session.cancel(self.timers);
         if let Some(waiter) = member.awaiting_join {
             self.respond_join(waiter, JoinResponse::error(ErrorCode::UnknownMemberId, ""), Release::Now);
@@ -93,6 +95,7 @@ impl<W: Waiters> Transition<'_, W> {
         }
         self.group.pending_syncs.clear();
         self.cancel_sync_timer();
+
         let initial = self.group.state == State::Empty;
         self.group.transition_to(State::PreparingRebalance, self.now.wall_ms);
         if initial {
@@ -154,17 +157,20 @@ impl<W: Waiters> Transition<'_, W> {
         if self.group.state != State::PreparingRebalance {
             return;
         }
+
         self.cancel_join_timer();
         let absent = |m: &&crate::classic::Member<W>| m.awaiting_join.is_none() && !m.is_static();
         let absent: Vec<Arc<str>> = self.group.members.values().filter(absent).map(|m| m.id.clone()).collect();
         for id in &absent {
             self.remove_member(id);
         }
+
         if !self.group.members.is_empty() && !self.group.elect_joined_leader() {
             tracing::debug!(group = &*self.id, "no member rejoined; extending the rebalance");
             self.wait_for_joins(self.group.rebalance_timeout_ms().max(MIN_RETRY_MS));
             return;
         }
+
         self.group.next_generation(self.now.wall_ms);
         if self.group.state == State::Empty {
             // A crash before the commit restores the previous generation, whose members then time out.
@@ -189,6 +195,7 @@ impl<W: Waiters> Transition<'_, W> {
             self.restart_session(&id, None);
             self.group.pending_syncs.insert(id);
         }
+
         let at_ms = self.now.monotonic_ms + i64::from(self.group.rebalance_timeout_ms());
         self.cancel_sync_timer();
         self.group.sync_timer = Some(self.timers.set(at_ms, TimerKey::Sync { group: self.id.clone() }));

@@ -43,6 +43,7 @@ impl<W: Waiters> Shard<W> {
             (Key::Streams { group, key }, None) => self.replay_streams_tombstone(&group, key, wall_ms),
             (Key::Group { group }, None) => self.replay_group_tombstone(&group, wall_ms),
         }
+
         Ok(())
     }
 

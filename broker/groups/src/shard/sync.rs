@@ -22,12 +22,14 @@ impl<W: Waiters> Shard<W> {
                 .responses
                 .push((Response::Sync(waiter, response.unwrap_or_else(SyncResponse::error)), Release::Committed));
         }
+
         let rejection = if sync.group_id.is_empty() {
             Some(ErrorCode::InvalidGroupId)
         } else {
             self.transition(&sync.group_id, now, out)
                 .map_or(Some(ErrorCode::UnknownMemberId), |transition| transition.check_sync(&sync).err())
         };
+
         if let Some(error) = rejection {
             out.responses.push((Response::Sync(waiter, SyncResponse::error(error)), Release::Now));
         } else if let Some(mut transition) = self.transition(&sync.group_id, now, out) {
@@ -42,10 +44,12 @@ impl<W: Waiters> Transition<'_, W> {
         if group.state == State::Empty {
             return Err(ErrorCode::UnknownMemberId);
         }
+
         group.check_member(&sync.member_id, sync.instance_id.as_deref())?;
         if sync.generation != group.generation {
             return Err(ErrorCode::IllegalGeneration);
         }
+
         let differs = |sent: &Option<String>, own: &Option<String>| sent.is_some() && own.is_some() && sent != own;
         if differs(&sync.protocol_type, &group.protocol_type) || differs(&sync.protocol, &group.protocol) {
             return Err(ErrorCode::InconsistentGroupProtocol);
@@ -61,12 +65,14 @@ impl<W: Waiters> Transition<'_, W> {
         if self.group.pending_syncs.is_empty() {
             self.cancel_sync_timer();
         }
+
         if self.group.state == State::Stable {
             let assignment = self.group.members.get(&*sync.member_id).map(|m| m.assignment.clone());
             let response = self.assignment(assignment.unwrap_or_default());
             self.respond_sync(waiter, response, Release::Committed);
             return;
         }
+
         let member = self.group.members.get_mut(&*sync.member_id);
         if let Some(old) = member.and_then(|m| m.awaiting_sync.replace(waiter)) {
             self.respond_sync(old, SyncResponse::error(ErrorCode::RebalanceInProgress), Release::Now);
@@ -92,6 +98,7 @@ impl<W: Waiters> Transition<'_, W> {
         for (id, member) in &mut self.group.members {
             member.assignment = assignments.remove(&**id).unwrap_or_default();
         }
+
         let before = self.group.state_time_ms;
         self.group.transition_to(State::Stable, self.now.wall_ms);
         if let Err(error) = self.store() {
@@ -102,6 +109,7 @@ impl<W: Waiters> Transition<'_, W> {
             self.prepare_rebalance("failed to store the assignment");
             return;
         }
+
         let ids: Vec<Arc<str>> = self.group.members.keys().cloned().collect();
         for id in ids {
             let Some(member) = self.group.members.get_mut(&id) else {

@@ -19,6 +19,7 @@ impl<W: Waiters> Shard<W> {
             | TimerKey::Sync { group }
             | TimerKey::Consumer { group, .. }
             | TimerKey::Streams { group, .. }) = &key;
+
             let group = group.clone();
             match (key, self.transition(&group, now, out)) {
                 (TimerKey::Share { member, .. }, _) => {
@@ -31,6 +32,7 @@ impl<W: Waiters> Shard<W> {
                 (TimerKey::Streams { member, .. }, _) => self.on_streams_timeout(&group, &member, timer, now, out),
                 (_, None) => {}
             }
+
             self.remove_if_unused(&group);
         }
     }
@@ -55,6 +57,7 @@ impl<W: Waiters> Transition<'_, W> {
         let Some(phase) = self.group.join_phase.filter(|phase| phase.timer() == timer) else {
             return;
         };
+
         self.group.join_phase = None;
         match phase {
             JoinPhase::Initial { delay_ms, remaining_ms, .. } if self.group.new_member_added && remaining_ms > 0 => {
@@ -71,16 +74,19 @@ impl<W: Waiters> Transition<'_, W> {
         if self.group.sync_timer != Some(timer) {
             return;
         }
+
         self.group.sync_timer = None;
         let waiting = matches!(self.group.state, State::CompletingRebalance | State::Stable);
         if !waiting || self.group.pending_syncs.is_empty() {
             return;
         }
+
         let absent = std::mem::take(&mut self.group.pending_syncs);
         let first = absent.first().map(|id| self.group.label(id)).unwrap_or_default();
         for id in &absent {
             self.remove_member(id);
         }
+
         let all = absent.len();
         self.prepare_rebalance(format!("{all} member(s) sent no SyncGroup in time, including {first}"));
     }

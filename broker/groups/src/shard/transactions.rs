@@ -126,13 +126,16 @@ impl<W: Waiters> Shard<W> {
         if let Some(group) = self.streams_group(&commit.group_id) {
             return group.check_commit(commit, true);
         }
+
         let Some(Entry { group: Group::Classic(group), .. }) = self.groups.get(&*commit.group_id) else {
             return if commit.generation < 0 { Ok(()) } else { Err(ErrorCode::IllegalGeneration) };
         };
+
         let names_member = !commit.member_id.is_empty() || commit.instance_id.is_some();
         if commit.generation < 0 && (group.members.is_empty() || !names_member) {
             return Ok(());
         }
+
         group.check_member(&commit.member_id, commit.instance_id.as_deref())?;
         if commit.generation == group.generation { Ok(()) } else { Err(ErrorCode::IllegalGeneration) }
     }
@@ -166,6 +169,7 @@ impl<W: Waiters> Shard<W> {
                 return Err(ErrorCode::TransactionCoordinatorFenced);
             }
         }
+
         out.marker = Some(marker);
         self.apply_marker(marker, now.wall_ms);
         Ok(())
@@ -180,6 +184,7 @@ impl<W: Waiters> Shard<W> {
             last_marker_ms: wall_ms,
             groups: BTreeSet::new(),
         };
+
         for group in self.producers.by_id.insert(marker.producer_id, after).unwrap_or_default().groups {
             let Some(Entry { pending, offsets, .. }) = self.groups.get_mut(&*group) else { continue };
             pending.0.retain(|(topic, partition), values| {
@@ -192,6 +197,7 @@ impl<W: Waiters> Shard<W> {
                 }
                 !values.is_empty()
             });
+
             self.remove_if_unused(&group);
         }
     }

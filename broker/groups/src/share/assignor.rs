@@ -24,6 +24,7 @@ fn assign_pool(members: &[usize], partitions: &[Partition], current: &[&Assignme
     let mut free: BTreeMap<_, _> = partitions.iter().map(|partition| (*partition, sharing)).collect();
     let held = |member: usize| Vec::from_iter(current[member].iter().filter(|partition| free.contains_key(partition)));
     let mut members: Vec<_> = members.iter().map(|member| (*member, held(*member))).collect();
+
     // The larger quotas go to the members that can keep the most.
     members.sort_by_key(|(_, held)| Reverse(held.len()));
     let mut unfilled = VecDeque::new();
@@ -38,6 +39,7 @@ fn assign_pool(members: &[usize], partitions: &[Partition], current: &[&Assignme
         }
         unfilled.extend((quota > 0).then_some((*member, quota)));
     }
+
     for (partition, left) in free {
         for _ in 0..left {
             let at = unfilled.iter().position(|(member, _)| !targets[*member].contains(&partition));

@@ -178,5 +178,6 @@ pub fn replay(group: &mut ShareGroup, key: ShareKey<String>, value: Bytes) -> Re
             group.deleting = value.deleting_topics.iter().map(|topic| TopicId(topic.topic_id)).collect();
         }
     }
+
     Ok(())
 }

@@ -11,22 +11,26 @@ pub fn assign(members: &[(&str, &Tasks)], tasks: &[(Task, usize)]) -> Vec<Tasks>
     if members.is_empty() {
         return Vec::new();
     }
+
     let mut previous: BTreeMap<&Task, Vec<usize>> = BTreeMap::new();
     for (at, (_, target)) in members.iter().enumerate() {
         for task in target.iter() {
             previous.entry(task).or_default().push(at);
         }
     }
+
     let holders = |task: &Task, role| previous.get(&task.with_role(role)).into_iter().flatten().copied();
     let mut targets = Targets::new(members);
     let max_standbys = BTreeSet::from_iter(members.iter().map(|(process, _)| process)).len() - 1;
     let standbys = tasks.iter().flat_map(|(task, count)| vec![task.with_role(Role::Standby); max_standbys.min(*count)]);
     let mut total = 0;
+
     for mut left in [Vec::from_iter(tasks.iter().map(|(task, _)| task.clone())), standbys.collect()] {
         total += left.len();
         let share = total / members.len();
         let mut extra = total % members.len();
         extra = extra.saturating_sub(targets.tasks.iter().filter(|tasks| tasks.len() > share).count());
+
         // A member that must give up tasks keeps some of every subtopology.
         left.sort_by_key(|task| task.partition);
         for role in [Role::Active, Role::Standby] {
@@ -40,6 +44,7 @@ pub fn assign(members: &[(&str, &Tasks)], tasks: &[(Task, usize)]) -> Vec<Tasks>
                 false
             });
         }
+
         left.sort();
         for task in left {
             let least_loaded = targets.by_load.iter().map(|(_, _, at)| *at).find(|at| targets.may_hold(*at, &task));
@@ -48,6 +53,7 @@ pub fn assign(members: &[(&str, &Tasks)], tasks: &[(Task, usize)]) -> Vec<Tasks>
             }
         }
     }
+
     targets.tasks
 }
 

@@ -120,6 +120,7 @@ impl StreamsGroup {
             }
             found
         };
+
         let of_member = |member: &Member| {
             let endpoint = member.metadata.user_endpoint.clone()?;
             let active = partitions(member, Role::Active);
@@ -134,6 +135,7 @@ impl StreamsGroup {
         if commit.needs_no_member(self.members.is_empty(), is_transactional) {
             return Ok(());
         }
+
         let current = &self.members.get(&*commit.member_id).ok_or(ErrorCode::UnknownMemberId)?.current;
         if !is_transactional && !commit.supports_member_epoch() {
             return Err(ErrorCode::UnsupportedVersion);

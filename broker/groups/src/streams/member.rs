@@ -84,6 +84,7 @@ impl Member {
         if owns_any(&now.revoking) {
             return now.clone();
         }
+
         let (mut assigned, revoking): (Owned, Owned) =
             now.assigned.clone().into_iter().partition(|(task, _)| self.target.contains(task));
         if owns_any(&revoking) {
@@ -95,6 +96,7 @@ impl Member {
                 revoking,
             };
         }
+
         let mut state = MemberState::Stable;
         for task in self.target.iter().filter(|task| !now.assigned.contains_key(task)) {
             if is_free(task) {
@@ -103,6 +105,7 @@ impl Member {
                 state = MemberState::Waiting;
             }
         }
+
         let previous_epoch = if now.epoch == assignment_epoch { now.previous_epoch } else { now.epoch };
         Current { epoch: assignment_epoch, previous_epoch, state, assigned, revoking: Owned::new() }
     }

@@ -57,10 +57,12 @@ pub fn validate(topology: &Topology) -> Result<(), ApiError> {
             );
             return Err(invalid(why));
         }
+
         let exist = |indexes: &[i16], len| indexes.iter().all(|index| usize::try_from(*index).is_ok_and(|at| at < len));
         let sources = sub.source_topics.len();
         let repartitions = sub.repartition_source_topics.len();
         let mut groups = sub.copartition_groups.iter();
+
         if !ids.insert(&sub.subtopology_id) {
             return Err(invalid("Two subtopologies have the same id."));
         } else if sources + repartitions == 0 {
@@ -74,6 +76,7 @@ pub fn validate(topology: &Topology) -> Result<(), ApiError> {
             return Err(invalid("A copartition group has an index that names no topic of its subtopology."));
         }
     }
+
     Ok(())
 }
 
@@ -102,10 +105,12 @@ impl<'a> Planner<'a> {
             let why = format!("Source topics {} are missing.", summarize(missing.into_iter()));
             return Err(Stop::Wait(Status::MissingSourceTopics, why));
         }
+
         self.decide_repartition_topics()?;
         subtopologies.iter().try_for_each(|sub| self.copartition(sub))?;
         let task_counts: Vec<_> = subtopologies.iter().map(|sub| self.widest_input(sub).unwrap_or(0)).collect();
         let mut missing = BTreeMap::new();
+
         for (sub, tasks) in subtopologies.iter().zip(&task_counts) {
             let repartitions = sub.repartition_source_topics.iter().map(|t| (t, self.count(&t.name).unwrap_or(0)));
             for (topic, expected) in repartitions.chain(sub.state_changelog_topics.iter().map(|t| (t, *tasks))) {
@@ -119,9 +124,11 @@ impl<'a> Planner<'a> {
                 }
             }
         }
+
         if missing.is_empty() {
             return Ok(Plan { task_counts, ..Plan::default() });
         }
+
         let why = format!("Internal topics are missing: {}", summarize(missing.keys().copied()));
         let obstacle = Some((Status::MissingInternalTopics, why));
         let missing_topics = missing.into_values().collect();
@@ -147,6 +154,7 @@ impl<'a> Planner<'a> {
         let subtopologies = &self.topology.subtopologies;
         let mut repartitions = subtopologies.iter().flat_map(|sub| &sub.repartition_source_topics);
         self.decided.extend(repartitions.clone().filter(|t| t.partitions > 0).map(|t| (&*t.name, t.partitions)));
+
         let mut pending = Vec::from_iter(subtopologies);
         for _ in 0..MAX_PASSES {
             let before = pending.len();
@@ -159,6 +167,7 @@ impl<'a> Planner<'a> {
                 break;
             }
         }
+
         repartitions.find(|topic| self.count(&topic.name).is_none()).map_or(Ok(()), |topic| {
             Err(Stop::Invalid(format!(
                 "Repartition topic {} has no partition count: no chain of at most {MAX_PASSES} subtopologies leads to it from a source topic.",
@@ -175,6 +184,7 @@ impl<'a> Planner<'a> {
                 group.repartition_source_topics.iter().map(|at| &sub.repartition_source_topics[*at as usize]);
             let mut fixed: BTreeMap<_, _> = sources.filter_map(|name| Some((name, self.existing(name)?))).collect();
             fixed.extend(repartitions.clone().filter(|t| t.partitions > 0).map(|t| (&t.name, t.partitions)));
+
             let widest = repartitions.clone().filter_map(|topic| self.count(&topic.name)).max();
             let Some(count) = fixed.values().next().copied().or(widest) else { continue };
             if fixed.values().any(|other| *other != count) {
@@ -184,6 +194,7 @@ impl<'a> Planner<'a> {
             }
             self.decided.extend(repartitions.map(|topic| (&*topic.name, count)));
         }
+
         Ok(())
     }
 }

@@ -83,6 +83,7 @@ impl BatchFilter {
         if batch.base_offset() >= self.until {
             return Ok(Some(bytes.clone()));
         }
+
         let starts_epoch =
             std::mem::replace(&mut self.progress.leader_epoch, batch.leader_epoch()) != batch.leader_epoch();
         // A replica that copies this log learns the leader epochs from its batches, and needs all to find a divergence.
@@ -90,6 +91,7 @@ impl BatchFilter {
         if batch.is_control() {
             return self.marker(batch, bytes, needs_header);
         }
+
         let records = if self.aborted.contains(batch) { None } else { self.records(batch, bytes)? };
         let retained = records.or_else(|| {
             let header = || if batch.count() > 0 { empty(batch).freeze() } else { bytes.clone() };
@@ -116,6 +118,7 @@ impl BatchFilter {
         if data == Some(true) || is_needed {
             return Ok(Some(bytes.clone()));
         }
+
         match batch.delete_horizon() {
             // A follower can copy a marker that already has a horizon. It stays until a pass has removed the data.
             Some(_) if self.is_expired(batch) && data.is_none() => {
@@ -140,6 +143,7 @@ impl BatchFilter {
         let mut has_tombstone = false;
         self.progress.keep.clear();
         self.keys.hash(unpacked.records(), &mut self.progress.records)?;
+
         for record in &self.progress.records {
             let offset = batch.base_offset() + i64::from(record.offset_delta);
             let is_latest = || record.key.is_some_and(|key| self.keys.get(key).is_none_or(|latest| latest <= offset));
@@ -148,10 +152,12 @@ impl BatchFilter {
             has_tombstone |= keep && record.is_tombstone && !is_exempt;
             self.progress.keep.push(keep);
         }
+
         // A tombstone's retention starts once every earlier value of its key is gone.
         let horizon = (has_tombstone && batch.last_offset() < self.until).then(|| self.schedule_deletion(batch));
         let new_horizon = horizon.filter(|_| !batch.has_delete_horizon());
         let keep = &self.progress.keep;
+
         Ok(if !keep.contains(&true) {
             None
         } else if keep.contains(&false) || new_horizon.is_some() {

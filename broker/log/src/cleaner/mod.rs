@@ -85,11 +85,13 @@ impl PartitionLog {
         let config = self.config();
         let location = self.location();
         location.plog.flush(plan.until)?;
+
         let last_batch = self.index(plan.until - 1, 1)?.pop();
         let mut pass = Pass { log: self, location, last_batch, throttle };
         let from = plan.checkpoint.clean_end;
         let mut producers = HashMap::new();
         self.for_each_producer(&mut |id, producer| _ = producers.insert(id, LastWrite::of(producer)))?;
+
         let mut filter = BatchFilter {
             keys: KeyMap::new(from, (plan.until - from) as usize, map_bytes),
             until: plan.until,
@@ -102,9 +104,11 @@ impl PartitionLog {
             max_message_bytes: usize::try_from(config.max_message_bytes).unwrap_or(0),
             progress: Progress::default(),
         };
+
         filter.until = pass.map_keys(from, &mut filter)?;
         let cleaned = pass.rewrite(&mut filter)?;
         pass.check()?;
+
         let clean_end = filter.until;
         let next_horizon_ms = filter.progress.next_horizon_ms;
         Checkpoint { clean_end, next_horizon_ms, ..plan.checkpoint }.store(&pass.location)?;
@@ -139,6 +143,7 @@ impl Pass<'_> {
             if batches.is_empty() {
                 break;
             }
+
             for bytes in &batches {
                 let batch = view(bytes)?;
                 let malformed = |cause| CleanError::Batch { offset: batch.base_offset(), cause };
@@ -146,6 +151,7 @@ impl Pass<'_> {
                 if batch.is_control() || filter.aborted.contains(batch) {
                     continue;
                 }
+
                 let unpacked = unpack(batch, filter.max_message_bytes).map_err(malformed)?;
                 filter.keys.hash(unpacked.records(), &mut filter.progress.records).map_err(malformed)?;
                 for record in &filter.progress.records {
@@ -156,6 +162,7 @@ impl Pass<'_> {
                 }
             }
         }
+
         Ok(at)
     }
 
@@ -170,6 +177,7 @@ impl Pass<'_> {
             if extents.is_empty() {
                 break;
             }
+
             for extent in extents {
                 at = extent.last_offset + 1;
                 let metas = self.location.plog.index(extent.first_offset, extent_len(extent.first_offset, at))?;
@@ -181,6 +189,7 @@ impl Pass<'_> {
                         retained.map_err(|cause| CleanError::Batch { offset: batch.base_offset(), cause })?;
                     cleaned.read += bytes.len() as u64;
                     step.is_changed |= retained.as_ref().is_none_or(|new| new.as_ptr() != bytes.as_ptr());
+
                     let Some(new) = retained else { continue };
                     // A slice would keep the whole read buffer alive.
                     let new = if new.as_ptr() == bytes.as_ptr() { Bytes::copy_from_slice(&new) } else { new };
@@ -188,12 +197,14 @@ impl Pass<'_> {
                     cleaned.retained += new.len() as u64;
                     step.new.push(stored_batch(view(&new)?, new.clone()));
                 }
+
                 step.extents += 1;
                 if step.new_bytes >= STEP_BYTES || step.old.len() >= STEP_BATCHES {
                     self.commit(std::mem::take(&mut step), &mut filter.progress)?;
                 }
             }
         }
+
         self.commit(step, &mut filter.progress).map(|()| cleaned)
     }
 

@@ -202,8 +202,10 @@ impl PartitionLog {
                     batches.filter(|batch| range.contains(&batch.last_offset)).map(|batch| u64::from(batch.size)).sum()
                 };
             }
+
             from = last.last_offset + 1;
         }
+
         Ok(bytes)
     }
 
@@ -222,6 +224,7 @@ impl PartitionLog {
             if known_old_end.is_none() && batches.iter().any(|batch| batch.max_timestamp < 0) {
                 known_old_end = Some(old_end()?);
             }
+
             let is_newer = |batch: &&BatchMeta| match batch.max_timestamp {
                 ..0 => known_old_end.is_some_and(|end| batch.last_offset >= end),
                 timestamp => timestamp > newest_ms,
@@ -231,6 +234,7 @@ impl PartitionLog {
             }
             at = batches.last().map_or(until, |batch| batch.last_offset + 1);
         }
+
         Ok(until)
     }
 }

@@ -136,6 +136,7 @@ impl Producer {
         if Marker::read(batch).is_some_and(|marker| marker.coordinator_epoch < self.coordinator_epoch) {
             return Err(AppendError::CoordinatorFenced { producer_id, current: self.coordinator_epoch });
         }
+
         if origin == Origin::Client && self.epoch != NO_PRODUCER_EPOCH {
             let sequence = batch.base_sequence();
             let last = if epoch == self.epoch { self.last_sequence() } else { NO_SEQUENCE };
@@ -144,6 +145,7 @@ impl Producer {
                 return Err(AppendError::OutOfOrderSequence { producer_id, sequence, last });
             }
         }
+
         if self.txn_first_offset >= 0 && !batch.is_transactional() && !batch.is_control() {
             return Err(AppendError::InvalidTxnState { producer_id });
         }
@@ -155,6 +157,7 @@ impl Producer {
         if batch.last_offset() <= self.last_offset() {
             return;
         }
+
         if batch.producer_epoch() != self.epoch {
             self.epoch = batch.producer_epoch();
             self.len = 0;
@@ -163,12 +166,14 @@ impl Producer {
             self.batches.copy_within(1.., 0);
             self.len -= 1;
         }
+
         self.batches[usize::from(self.len)] = BatchMetadata {
             last_sequence: batch.last_sequence(),
             offset_delta: batch.last_offset_delta(),
             last_offset: batch.last_offset(),
             timestamp: batch.max_timestamp(),
         };
+
         self.len += 1;
         self.last_timestamp = batch.max_timestamp();
         if batch.is_transactional() && self.txn_first_offset < 0 {
@@ -185,6 +190,7 @@ impl Producer {
         self.last_timestamp = batch.max_timestamp();
         self.marker_offset = batch.base_offset();
         self.follows_abort = !marker.committed;
+
         let open = std::mem::replace(&mut self.txn_first_offset, -1);
         CompletedTxn {
             producer_id: marker.producer_id,
@@ -207,6 +213,7 @@ impl Producer {
         if self.txn_first_offset >= to {
             self.txn_first_offset = -1;
         }
+
         let lost = before != (self.len, self.txn_first_offset);
         if lost && let Some(last) = self.batches().last() {
             self.last_timestamp = last.timestamp;
@@ -316,6 +323,7 @@ impl Producers {
         if !batch.has_producer_id() {
             return Ok(AppendDecision::Append);
         }
+
         let producer_id = batch.producer_id();
         let known = self.get(producer_id);
         if origin == Origin::Client {
@@ -325,12 +333,14 @@ impl Producers {
             if let Some(retained) = known.and_then(|p| p.duplicate_of(batch)) {
                 return Ok(AppendDecision::Duplicate(retained));
             }
+
             let epoch = batch.producer_epoch();
             let is_verified = match guard {
                 TxnGuard::None => false,
                 TxnGuard::VerifiedAt { offset, .. } => known.is_none_or(|p| p.marker_offset < offset),
                 TxnGuard::EpochPerTxn => true,
             };
+
             // An old epoch gets its own error below.
             if batch.is_transactional()
                 && !is_verified
@@ -339,6 +349,7 @@ impl Producers {
                 return Err(AppendError::InvalidTxnState { producer_id });
             }
         }
+
         match known {
             Some(known) => known.check(batch, origin, guard)?,
             // Accepting this batch would make the retry of the rejected one out of order for good.
@@ -349,6 +360,7 @@ impl Producers {
             // The producer's state may have expired, so accept any sequence.
             None => {}
         }
+
         Ok(AppendDecision::Append)
     }
 
@@ -357,6 +369,7 @@ impl Producers {
         if !batch.has_producer_id() {
             return None;
         }
+
         let id = batch.producer_id();
         if batch.is_control() {
             let marker = Marker::read(batch)?;
@@ -364,6 +377,7 @@ impl Producers {
             self.open.remove(&(txn.first_offset, id));
             return Some(txn);
         }
+
         let producer = self.map.entry(id).or_default();
         producer.apply(batch);
         if producer.txn_first_offset == batch.base_offset() {

@@ -72,6 +72,7 @@ impl Handshakes {
         let context = tls.context();
         let acceptor = TlsAcceptor::from(Arc::clone(context.server()));
         let mut accepting = acceptor.accept(ReadAhead::new(stream));
+
         let stream = loop {
             match timeout(TICK, &mut accepting).await {
                 Ok(accepted) => break accepted.map_err(|error| HandshakeError::Failed(explain(&error)))?,
@@ -79,6 +80,7 @@ impl Handshakes {
                 Err(_) => {}
             }
         };
+
         let certificates = stream.get_ref().1.peer_certificates();
         let principal = context.principal(certificates).map_err(|why| HandshakeError::NoPrincipal(why.to_string()))?;
         Ok((stream, principal))

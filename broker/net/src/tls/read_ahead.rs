@@ -33,6 +33,7 @@ impl<IO: AsyncRead + Unpin> AsyncRead for ReadAhead<IO> {
             ready!(poll_read_buf(Pin::new(io), cx, &mut fresh))?;
             *buffer = fresh;
         }
+
         let taken = buffer.len().min(out.remaining());
         out.put_slice(&buffer[..taken]);
         buffer.advance(taken);

@@ -19,6 +19,7 @@ pub async fn watch(listeners: Arc<TlsListeners>, live: Arc<LiveConfig>) {
     if listeners.iter().next().is_none() {
         return;
     }
+
     let mut changes = live.subscribe();
     let mut last_warning: Option<Instant> = None;
     loop {
@@ -33,6 +34,7 @@ pub async fn watch(listeners: Arc<TlsListeners>, live: Arc<LiveConfig>) {
                 }
             }
         });
+
         if check.await.is_ok() && warning_due {
             last_warning = Some(Instant::now());
         }

@@ -199,6 +199,7 @@ impl IsrTracker {
             }
             return;
         }
+
         if state.partition_epoch != self.partition_epoch {
             self.partition_epoch = state.partition_epoch;
             let before = std::mem::replace(&mut self.isr, state.isr.clone());
@@ -209,6 +210,7 @@ impl IsrTracker {
                 }
             }
         }
+
         for removed in self.followers.iter().filter(|follower| !state.replicas.contains(&follower.id)) {
             removed.notify(Change::Urgent);
         }
@@ -255,11 +257,13 @@ impl IsrTracker {
         let Some(at) = self.followers.iter().position(|follower| follower.id == position.id) else {
             return false;
         };
+
         let follower = &mut self.followers[at];
         // Subscribe and record the position in one step, so that the follower misses no later change.
         if !position.subscriber.is_none_or(|subscriber| follower.subscribe(subscriber)) {
             return false;
         }
+
         if follower.broker_epoch != position.broker_epoch && !self.isr.contains(&position.id) {
             // The broker restarted and may have lost data.
             follower.reset_caught_up();
@@ -272,6 +276,7 @@ impl IsrTracker {
         } else if position.end >= follower.leader_end {
             follower.caught_up_ms = follower.caught_up_ms.max(follower.fetched_ms);
         }
+
         follower.leader_end = log.durable_end;
         follower.fetched_ms = cx.now_ms;
         self.maybe_expand(at, log, cx)

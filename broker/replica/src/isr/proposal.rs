@@ -70,9 +70,11 @@ impl IsrTracker {
         if self.is_stale(leader_epoch, partition_epoch) {
             return false;
         }
+
         for follower in self.followers.iter_mut() {
             follower.joining = false;
         }
+
         match &mut self.pending {
             Some(pending) if pending.expands && pending.outcome_unknown => {
                 pending.in_flight = false;

@@ -53,6 +53,7 @@ impl IsrTracker {
         if self.pending.is_some() {
             return false;
         }
+
         let lags = |id: &NodeId| {
             self.followers.iter().any(|r| r.id == *id && self.isr.contains(id) && !r.is_caught_up(log.durable_end, cx))
         };
@@ -60,6 +61,7 @@ impl IsrTracker {
         if isr.len() == self.isr.len() {
             return false;
         }
+
         self.pending = Some(PendingChange::new(isr, false));
         true
     }

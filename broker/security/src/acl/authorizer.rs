@@ -76,6 +76,7 @@ impl AuthorizerConfig {
             }
             users.push(Principal::read(name));
         }
+
         Ok(AuthorizerConfig { super_users: users, allow_if_no_acl: open })
     }
 }
@@ -325,6 +326,7 @@ impl Authorizer {
         if let Some(decision) = self.iam_decision(subject, |keys, owner| keys.decide(owner, operation, kind, name)) {
             return consume(decision);
         }
+
         let (config, index) = match &self.mode {
             Mode::AllowAll => return consume(Decision::Unguarded),
             Mode::DenyAll => return consume(Decision::Nobody),
@@ -333,6 +335,7 @@ impl Authorizer {
         if config.super_users.contains(subject.principal) || subject.principal.is_in_process() {
             return consume(Decision::SuperUser);
         }
+
         consume(match index.load().decide(subject, operation, kind, name) {
             Decision::Uncovered if config.allow_if_no_acl => self.open_default(subject, kind, name),
             decision => decision,
@@ -402,10 +405,12 @@ impl Authorizer {
         if !self.has_acls() || !matches!(operation, Operation::Read | Operation::Write) || may_be_backing_topic(topic) {
             return check();
         }
+
         let version = self.version();
         if cache.contains(version, operation, topic) {
             return Ok(Granted { value: topic, operation });
         }
+
         let granted = check()?;
         cache.insert(version, operation, topic);
         Ok(granted)

@@ -55,6 +55,7 @@ impl AclIndex {
         let Some(names) = self.kinds.get(&kind) else {
             return Decision::Uncovered;
         };
+
         let mut decision = Decision::Uncovered;
         for matcher in names.matching(name).flatten() {
             if decision == Decision::Uncovered {
@@ -68,6 +69,7 @@ impl AclIndex {
                 }
             }
         }
+
         decision
     }
 
@@ -92,6 +94,7 @@ impl AclIndex {
         let Some(names) = self.kinds.get(&kind) else {
             return false;
         };
+
         let applies = |matcher: &AclMatcher, permission| {
             let matches_operation = [operation, Operation::All].contains(&matcher.acl.operation);
             matcher.acl.permission == permission && matches_operation && matcher.matches_subject(subject)
@@ -101,6 +104,7 @@ impl AclIndex {
         if denied(names.literal.get(WILDCARD)) {
             return false;
         }
+
         let all = names.literal.values().chain(names.prefixed.values()).flatten();
         all.filter(|matcher| applies(matcher, Permission::Allow)).any(|matcher| {
             let Acl { pattern, name, .. } = &*matcher.acl;

@@ -57,6 +57,7 @@ impl MasterKeys {
                 _ => Err(std::io::Error::other(format!("it exceeds {MAX_FILE_BYTES} bytes"))),
             }
         };
+
         let keys = read().map_err(|error| error.to_string()).and_then(|bytes| MasterKeys::parse(&bytes));
         keys.map_err(|why| format!("{}: {why}", path.display()))
     }
@@ -69,6 +70,7 @@ impl MasterKeys {
         let lines = (1..)
             .zip(text.lines())
             .flat_map(|(number, line)| line.split('\r').map(move |line| (number, without_comment(line))));
+
         for (number, line) in lines.filter(|(_, line)| !line.is_empty()) {
             let (id, key) =
                 line.split_once('=').map_or(("", ""), |(id, key)| (id.trim(), key.trim().trim_matches(['"', '\''])));
@@ -81,6 +83,7 @@ impl MasterKeys {
             }
             keys.0.push((id.to_owned(), cipher));
         }
+
         if keys.0.is_empty() { Err(format!("it has no key; {FORM}")) } else { Ok(keys) }
     }
 

@@ -274,6 +274,7 @@ fn read(value: &Value, managed_arn: Option<&str>) -> Result<Table, String> {
         })?),
         None => None,
     };
+
     let mut table = Table { uses_policies: resources.is_some(), ..Table::default() };
     let resources = match managed_arn {
         Some(arn) => Some(ArnPrefixes::of(arn).ok_or("managed.cluster.arn is not the ARN of a cluster")?),
@@ -284,11 +285,13 @@ fn read(value: &Value, managed_arn: Option<&str>) -> Result<Table, String> {
     if file.get("Hosts").is_some() {
         table.hosts = file.strings("Hosts")?.into_iter().map(|host| Pattern::new(&host.to_ascii_lowercase())).collect();
     }
+
     let keys = file.get("AccessKeys").and_then(Value::as_array);
     let keys = keys.ok_or_else(|| format!("{} is not an array", file.path("AccessKeys")))?;
     for (i, key) in keys.iter().enumerate() {
         table.add(key, format!("AccessKeys[{i}]"), resources.as_ref())?;
     }
+
     let users = file
         .get("Users")
         .map(|users| users.as_array().ok_or_else(|| format!("{} is not an array", file.path("Users"))));
@@ -296,6 +299,7 @@ fn read(value: &Value, managed_arn: Option<&str>) -> Result<Table, String> {
         let user = Object::read(user, format!("Users[{i}]"), &["UserName", "PolicyDocument"])?;
         table.add_user(&user, resources.as_ref())?;
     }
+
     let owners: BTreeSet<Arc<str>> = table.keys.values().map(|key| key.user.clone()).collect();
     table.users.retain(|user, _| owners.contains(user));
     Ok(table)
@@ -318,10 +322,12 @@ impl Table {
         if id.contains('/') {
             return Err(format!("{} must not contain /", key.path("AccessKeyId")));
         }
+
         let user: Arc<str> = user.into();
         if self.keys.contains_key(id) {
             return Err(format!("{} is a duplicate", key.path("AccessKeyId")));
         }
+
         if active {
             self.keys.insert(id.to_owned(), Key { user, signer: Signer::new(secret) });
         }

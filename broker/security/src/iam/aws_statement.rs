@@ -26,6 +26,7 @@ impl AwsStatement {
             };
             items.iter().filter_map(pattern).collect()
         };
+
         AwsStatement {
             allows,
             actions: patterns("Action", |action| action.contains(':'), str::to_ascii_lowercase),

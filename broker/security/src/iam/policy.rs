@@ -21,6 +21,7 @@ impl ArnPrefixes {
         let ["arn", _, "kafka", _, _, resource] = parts[..] else { return None };
         let path = resource.strip_prefix("cluster/")?;
         path.split_once('/').filter(|(name, id)| !name.is_empty() && !id.is_empty() && !id.contains('/'))?;
+
         let prefix = parts[..5].join(":");
         let named = |kind: &str| format!("{prefix}:{kind}/{path}/");
         Some(Self(BTreeMap::from([
@@ -61,11 +62,13 @@ impl Policy {
             Some(one) => vec![(path, one)],
             None => return Err(format!("{path} is missing")),
         };
+
         for (at, statement) in statements {
             self.aws.push(AwsStatement::read(statement));
             if is_for_other_services(statement) {
                 continue;
             }
+
             let resources = resources.ok_or_else(|| {
                 format!("{at} needs a top-level ClusterArn, which identifies this cluster in policies")
             })?;
@@ -75,6 +78,7 @@ impl Policy {
                 None => self.kafka.push(Statement::read(statement, at, resources)?),
             }
         }
+
         Ok(())
     }
 
@@ -119,6 +123,7 @@ impl Statement {
             _ => return Err(format!("{} is neither Allow nor Deny", statement.path("Effect"))),
         };
         let mut permits = Vec::new();
+
         for action in statement.strings("Action")? {
             if action != "*" && !action.split_once(':').is_some_and(|(service, name)| is_word(service) && is_word(name))
             {
@@ -131,6 +136,7 @@ impl Statement {
                 None => return Err(unknown()),
             }
         }
+
         let mut names = Vec::new();
         for resource in statement.strings("Resource")? {
             if resource.contains("${") {
@@ -139,14 +145,17 @@ impl Statement {
                     statement.path("Resource")
                 ));
             }
+
             if resource != "*" && !is_arn(resource) {
                 return Err(format!("{}: {resource:?} is neither an ARN nor *", statement.path("Resource")));
             }
+
             let pattern = Pattern::new(resource);
             for (kind, prefix) in &resources.0 {
                 names.extend(pattern.after_prefix(prefix).into_iter().map(|rest| (*kind, rest)));
             }
         }
+
         Ok(Self { allows, permits, names })
     }
 

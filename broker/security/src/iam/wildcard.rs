@@ -50,6 +50,7 @@ impl Pattern {
             }
             self.skip_stars(&mut reached);
         }
+
         reached
     }
 

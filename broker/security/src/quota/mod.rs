@@ -91,6 +91,7 @@ impl Quotas {
         if version == 0 {
             return None;
         }
+
         cache.get(version, client, || {
             let config = self.config.load();
             let now_ms = now_ms();

@@ -24,6 +24,7 @@ pub fn find<'a>(quotas: &Quotas, key: QuotaKey, user: &'a str, client: &'a str) 
     let all = (Some(user), None);
     let both =
         |user: &EntityName, client: &EntityName| QuotaEntity::UserClient { user: user.clone(), client: client.clone() };
+
     let ranked = [
         (both(&by_user, &by_client), one),
         (both(&by_user, &None), one),
@@ -34,6 +35,7 @@ pub fn find<'a>(quotas: &Quotas, key: QuotaKey, user: &'a str, client: &'a str) 
         (QuotaEntity::Client(by_client), (None, Some(client))),
         (QuotaEntity::Client(None), (None, Some(client))),
     ];
+
     ranked.into_iter().find_map(|(entity, (user, client))| {
         let rate = quotas.get(&entity)?.get(key)?.get();
         Some(Resolved { rate, user, client })
@@ -61,6 +63,7 @@ impl AddressRates {
                 Some(Err(_)) => {}
             }
         }
+
         rates
     }
 

@@ -125,6 +125,7 @@ impl Login {
         if !in_range || !first.nonce.starts_with(&self.nonce) || first.nonce.len() == self.nonce.len() {
             return Err(malformed);
         }
+
         let Credentials { user, password } = &self.credentials;
         let salted = salted_password(scram, password.expose(), &first.salt, first.iterations);
         let keys = ClientKeys::new(scram, &salted);

@@ -66,6 +66,7 @@ impl Entry {
         let Some(Token::Word(name)) = tokens.next() else {
             return Err("it does not begin with a login module".to_owned());
         };
+
         let module = Module::named(&name).ok_or_else(|| {
             format!("the login module {name} is not available; use {PLAIN}, {SCRAM}, {OAUTH} or {IAM}")
         })?;
@@ -86,6 +87,7 @@ impl Entry {
                 Module::Iam => false,
             }
         };
+
         match self.options.keys().find(|key| !known(key)) {
             Some(key) => Err(format!("the option {key} is not available")),
             None => Ok(()),
@@ -134,6 +136,7 @@ impl JaasFile {
                 return Err(format!("section {name} appears twice"));
             }
         }
+
         Ok(JaasFile(sections))
     }
 
@@ -211,6 +214,7 @@ fn options(tokens: &mut impl Iterator<Item = Token>) -> Result<BTreeMap<String, 
     if !matches!(tokens.next(), Some(Token::Word(flag)) if FLAGS.contains(&flag.to_ascii_lowercase().as_str())) {
         return Err(format!("the login module must be followed by one of {}", FLAGS.join(", ")));
     }
+
     let mut options = BTreeMap::new();
     loop {
         match tokens.next() {
@@ -257,6 +261,7 @@ fn tokens(text: &str) -> Result<Vec<Token>, String> {
             rest = &rest[first.len_utf8()..];
         }
     }
+
     Ok(tokens)
 }
 
@@ -291,6 +296,7 @@ fn quoted(text: &str, quote: char) -> Result<(String, &str), String> {
             _ => word.push(c),
         }
     }
+
     Err("a quote is not closed".to_owned())
 }
 

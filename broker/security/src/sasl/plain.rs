@@ -76,6 +76,7 @@ impl PlainServer {
         if user.is_empty() {
             return Err(Failure::disclosed("Authentication failed: username not specified"));
         }
+
         if password.is_empty() {
             return Err(Failure::disclosed("Authentication failed: password not specified").with_user(user));
         }

@@ -193,6 +193,7 @@ impl Session {
         if self.identity.is_some() {
             self.begin_reauthentication(now)?;
         }
+
         let mechanism = Mechanism::from_name(name).filter(|mechanism| self.config.mechanisms.contains(mechanism));
         let Some((mechanism, exchange)) = mechanism.and_then(|m| Some((m, self.exchange(m, nonce)?))) else {
             self.phase = Phase::Failed;
@@ -207,6 +208,7 @@ impl Session {
                 principal: None,
             });
         };
+
         self.phase = Phase::Authenticating { mechanism, exchange, framed };
         Ok(())
     }
@@ -247,6 +249,7 @@ impl Session {
         let Phase::Authenticating { mechanism, exchange, .. } = &mut self.phase else {
             return Err(AuthError::already_authenticated("SaslAuthenticate"));
         };
+
         let mechanism = *mechanism;
         let step = match &self.identity {
             Some((previous, _)) if *previous != mechanism => Err(Failure {
@@ -259,6 +262,7 @@ impl Session {
             }),
             _ => exchange.step(token),
         };
+
         self.by_token = exchange.is_by_token();
         self.access_key = exchange.take_access_key();
         match step {
@@ -289,11 +293,13 @@ impl Session {
             };
             return Err(self.fail(mechanism, failure));
         }
+
         let max_lifetime = self.config.lifetimes.get(&mechanism).copied();
         let lifetime = max_lifetime.into_iter().chain(credential_lifetime).min();
         self.expires = lifetime.and_then(|lifetime| now.checked_add(lifetime));
         self.identity = Some((mechanism, user.clone()));
         self.phase = Phase::Authenticated;
+
         let lifetime_ms = lifetime.map_or(0, |lifetime| i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX));
         Ok(AuthProgress { token, user: Some(user), lifetime_ms })
     }
@@ -306,6 +312,7 @@ impl Session {
             format!("Authentication failed during {stage} due to invalid credentials with SASL mechanism {mechanism}")
         };
         let of_user = user.as_ref().map(|user| format!(" of user {}", sanitize(user)));
+
         AuthError {
             code: ErrorCode::SaslAuthenticationFailed,
             message: client_message.unwrap_or_else(generic),

@@ -52,6 +52,7 @@ impl Request<'_> {
         let pairs = pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")));
         let mut query: Vec<(String, String)> = pairs.map(|(name, value)| (recode(name), recode(value))).collect();
         query.sort_unstable();
+
         let query: Vec<String> = query.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let headers: String = signed_headers.split(';').map(|name| format!("{name}:{}\n", self.header(name))).collect();
         let path = path.join("/");

@@ -76,6 +76,7 @@ impl<'a> Authorization<'a> {
         if signed_at.abs_diff(now) > MAX_CLOCK_SKEW {
             return Err(SignatureError::Expired(format_timestamp(now)));
         }
+
         // Otherwise an intercepted request could be replayed as another operation.
         let is_signed = |name: &str| self.signed_headers.split(';').any(|signed| signed == name);
         let selectors = ["x-amz-target", "x-amzn-stream-name", "x-amzn-stream-arn"];
@@ -131,6 +132,7 @@ pub fn sign(
     if let Some(token) = &credentials.session_token {
         headers.insert("x-amz-security-token", HeaderValue::from_str(token.expose())?);
     }
+
     let mut names: Vec<&str> = headers.keys().map(|name| name.as_str()).collect();
     names.sort_unstable();
     let names = names.join(";");

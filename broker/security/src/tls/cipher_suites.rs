@@ -38,6 +38,7 @@ pub fn provider(wanted: &[String]) -> Result<CryptoProvider, TlsError> {
         };
         cipher_suites = wanted.iter().map(find).collect::<Result<_, _>>()?;
     }
+
     #[expect(deprecated, reason = "ring lacks post-quantum key exchange, which no Kafka client requests")]
     let ring = ring::default_provider();
     Ok(CryptoProvider { cipher_suites, ..ring })
@@ -53,6 +54,7 @@ pub fn versions(wanted: &[String]) -> Result<Vec<&'static SupportedProtocolVersi
         "TLSv1.2" => Ok(&version::TLS12),
         other => Err(TlsError::value(PROTOCOLS, other, "is not available; choose from TLSv1.3 and TLSv1.2")),
     };
+
     // Java disables these too, so a list may name them beside a newer version.
     let is_current = |name: &&String| !["TLSv1", "TLSv1.1"].contains(&name.as_str());
     match wanted {

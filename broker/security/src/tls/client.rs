@@ -27,6 +27,7 @@ pub fn client_config(settings: &TlsSettings) -> Result<Arc<ClientConfig>, TlsErr
         None
     };
     let algorithms = provider.signature_verification_algorithms;
+
     let trust = match keystore::trusted(settings)? {
         none if none.is_empty() => Trust::from_system(algorithms).ok_or_else(|| {
             let reason = "is not set, and this machine has no system CA certificates; set it to a file with CA certificates, or install ca-certificates";

@@ -117,6 +117,7 @@ impl TlsContext {
             );
             return Err(TlsError::new(KEYSTORE, reason));
         }
+
         match old.names.difference(&new.names).next() {
             Some(name) if !settings.allow_san_changes => {
                 let reason = format!(

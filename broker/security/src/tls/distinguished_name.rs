@@ -52,6 +52,7 @@ fn escaped(value: &str) -> String {
     let inner = value.trim_matches(is_space);
     let lead = value.len() - value.trim_start_matches(is_space).len();
     let mut text = String::with_capacity(value.len());
+
     for (at, c) in value.char_indices() {
         let is_outside = at < lead || at >= lead + inner.len();
         match c {
@@ -60,5 +61,6 @@ fn escaped(value: &str) -> String {
             _ => text.push(c),
         }
     }
+
     text
 }

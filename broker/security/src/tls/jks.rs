@@ -78,6 +78,7 @@ impl<'a> Cursor<'a> {
                 _ => return None,
             }
         }
+
         Some(store)
     }
 

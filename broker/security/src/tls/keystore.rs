@@ -113,6 +113,7 @@ pub fn trusted(settings: &TlsSettings) -> Result<Vec<CertificateDer<'static>>, T
                     archive.certs.iter().map(|bag| owned_certificate(bag.cert.as_der())).collect()
                 }
             };
+
             non_empty(found).ok_or_else(|| invalid("holds no certificate".to_owned()))
         }
         (None, None) => Ok(Vec::new()),
@@ -170,12 +171,14 @@ fn from_file(path: &Path, settings: &TlsSettings) -> Result<Identity, TlsError> 
     if jks::is_java_store(&content.bytes) {
         return from_java_store(&content.bytes, settings).map_err(invalid);
     }
+
     let Some(text) = text(&content.bytes) else {
         let read = |password: &str| KeyStore::from_pkcs12(&content.bytes, password, Pkcs12ImportPolicy::Strict);
         let store = open(&settings.keystore, "ssl.keystore.password", read).map_err(invalid)?;
         warn_if(settings.keystore.password.is_none());
         return from_archive(&store).map_err(invalid);
     };
+
     let found = pem::sections(&text).map_err(invalid)?;
     let is_unencrypted = |section: &Section| is_key(section) && section.label != ENCRYPTED;
     warn_if(found.iter().any(is_unencrypted));
@@ -234,6 +237,7 @@ fn from_sections(keys: &[Section], chain: &[Section], password: Option<&Secret>)
     if key.has_headers {
         return Err("the private key uses legacy PEM encryption; convert it with openssl pkcs8 -topk8".to_owned());
     }
+
     let der = key.der.clone();
     let key = match key.label.as_str() {
         "RSA PRIVATE KEY" => PrivateKeyDer::Pkcs1(der.into()),

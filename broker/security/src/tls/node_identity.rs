@@ -43,10 +43,12 @@ pub fn check<H: AsRef<str>>(certificate: &CertificateDer<'_>, node: i32, hosts: 
     if usage.is_some_and(|usage| !usage.value.server_auth && !usage.value.any) {
         return Err(NodeCertError::ClientOnly(subject));
     }
+
     let named = node_ids(&parsed);
     if !named.is_empty() && !named.contains(&node.to_string().as_str()) {
         return Err(NodeCertError::WrongNode { subject, named: format!("node {}", named.join(", ")), node });
     }
+
     let hosts = || hosts.iter().map(AsRef::as_ref);
     // A version 1 certificate has no alternative names and matches no host.
     let matches_host = |host: &str| {

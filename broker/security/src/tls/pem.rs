@@ -21,6 +21,7 @@ pub fn sections(text: &str) -> Result<Vec<Section>, String> {
     const DASHES: &str = "-----";
     let mut found = Vec::new();
     let mut rest = text;
+
     while let Some(at) = rest.find(BEGIN) {
         rest = &rest[at + BEGIN.len()..];
         let broken = |label: &str| format!("the PEM section {label} has no END line or is not valid Base64");
@@ -33,6 +34,7 @@ pub fn sections(text: &str) -> Result<Vec<Section>, String> {
         found.push(Section { label: label.to_owned(), has_headers, der });
         rest = after;
     }
+
     Ok(found)
 }
 

@@ -64,6 +64,7 @@ impl PrincipalRules {
             let Some(parsed) = parsed else {
                 return Err(invalid(rule, "write DEFAULT, or RULE:pattern/replacement/ optionally followed by L or U"));
             };
+
             if parsed.get(1).is_some() {
                 rules.push(Rule::Default);
             } else if let Some(pattern) = parsed.get(2) {
@@ -77,6 +78,7 @@ impl PrincipalRules {
                 rules.push(Rule::Replace(Box::new(replace)));
             }
         }
+
         Ok(Self(rules))
     }
 
@@ -130,6 +132,7 @@ impl Replace {
                 None => break,
             };
         }
+
         out + &name[copied..]
     }
 
@@ -157,11 +160,13 @@ fn pieces(replacement: &str, groups: usize) -> Result<Vec<Piece>, String> {
                     return Err("a $ in the replacement must be followed by a group number; write \\$ for a literal $"
                         .to_owned());
                 };
+
                 let mut group = first as usize;
                 if group > groups {
                     text.push('$');
                     continue;
                 }
+
                 rest.next();
                 while let Some(longer) = rest.peek().and_then(|c| c.to_digit(10)).map(|d| group * 10 + d as usize)
                     && longer <= groups
@@ -174,6 +179,7 @@ fn pieces(replacement: &str, groups: usize) -> Result<Vec<Piece>, String> {
             c => text.push(c),
         }
     }
+
     pieces.push(Piece::Text(text));
     Ok(pieces)
 }

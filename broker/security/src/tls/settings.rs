@@ -79,6 +79,7 @@ impl TlsSettings {
             location: text(location).map(PathBuf::from),
             password: secret(password),
         };
+
         Self {
             keystore: store("ssl.keystore.location", "ssl.keystore.password"),
             key: secret("ssl.keystore.key"),

@@ -77,6 +77,7 @@ impl ClientCertVerifier for ClientVerifier {
         if parsed.key_usage().map_or(true, |usage| usage.is_some_and(|usage| !usage.value.digital_signature())) {
             return Err(CertificateError::InvalidPurpose.into());
         }
+
         let verified = match &self.webpki {
             Some(webpki) => webpki.verify_client_cert(end_entity, intermediates, now),
             None => Err(CertificateError::UnknownIssuer.into()),
@@ -119,6 +120,7 @@ impl ServerCertVerifier for ServerVerifier {
                 verify_server_name(&parsed, server_name)?;
             }
         }
+
         Ok(ServerCertVerified::assertion())
     }
 

@@ -12,6 +12,7 @@ pub fn settings(config: &BrokerConfig, region: String) -> Result<Settings, Strin
     let url = |setting, text: &Option<String>| text.as_deref().map(|text| parse_url(setting, text)).transpose();
     let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
     let default_directory = || config.log_dirs.first().cloned().unwrap_or_default().join(BUCKETS);
+
     Ok(Settings {
         region: variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION")).unwrap_or(region),
         s3_endpoint: url("aws.s3.endpoint", &aws.s3_endpoint)?,

@@ -53,6 +53,7 @@ impl AwsListeners {
         if self.0.is_empty() {
             return Ok(None);
         }
+
         let config = broker.config.current();
         let cluster =
             Cluster::new(Arc::new(LocalNode::new(broker.clone(), server.clone())), config.aws.replication_factor);
@@ -62,6 +63,7 @@ impl AwsListeners {
             region: config.aws.region.clone(),
             account: config.aws.account.clone(),
         };
+
         let mut tasks = JoinSet::new();
         let stop = CancellationToken::new();
         let live = broker.config.clone();
@@ -69,20 +71,24 @@ impl AwsListeners {
         let kinesis =
             Kinesis::new(cluster.clone(), move || live.current().aws.kinesis_rate_limits, events, stop.clone());
         tasks.spawn(restarting("kinesis-maintenance", kinesis.clone(), Kinesis::maintain));
+
         let settings = firehose::settings(&config, access.location(None).region);
         let firehose = settings.and_then(|settings| Firehose::new(cluster.clone(), settings));
         let firehose = firehose.map_err(|why| StartError::part("Firehose", why))?;
         tasks.spawn(restarting("firehose-supervisor", firehose.clone(), millrace_firehose::supervise));
         tasks.spawn(restarting("firehose-key-rotation", firehose.clone(), millrace_firehose::rotate_keys));
+
         let video = Video::new(cluster, video_settings(&config), stop.clone());
         let video = video.map_err(|why| StartError::part("video streams", why))?;
         tasks.spawn(restarting("video-key-rotation", video.clone(), millrace_video::rotate_keys));
+
         let mut services = vec![millrace_kinesis::API.serve(&kinesis), millrace_firehose::API.serve(&firehose)];
         services.push(millrace_video::API.serve(&video));
         let memory = usize::try_from(config.memory_limit).unwrap_or(usize::MAX);
         let endpoint = Arc::new(Endpoint::new(services, access, memory).with_quotas(quota_source(broker)));
         let tls = broker.tls.get(AWS_LISTENER).cloned().map(crate::http::tls_source);
         let mut listeners = JoinSet::new();
+
         for listener in self.0 {
             let address = listener.local_addr().map(|address| address.to_string()).unwrap_or_default();
             tracing::info!(address, tls = tls.is_some(), "serving the AWS APIs");
@@ -98,6 +104,7 @@ impl AwsListeners {
         if let Some(keys) = keys {
             return Authentication::Keys(keys);
         }
+
         let clients = config.listeners.iter().filter_map(|listener| broker.tls.get(&listener.name));
         let has_mutual_tls = { clients }.any(|tls| tls.context().node_auth() != NodeAuth::NotRequested);
         if has_mutual_tls || !config.sasl.listeners.is_empty() || config.authorizer.is_some() {
@@ -106,6 +113,7 @@ impl AwsListeners {
             );
             return Authentication::Nobody;
         }
+
         if self.0.iter().filter_map(|listener| listener.local_addr().ok()).any(|address| !address.ip().is_loopback()) {
             tracing::warn!("aws.listeners serves only clients on this machine; to serve others, {REMEDY}");
         }

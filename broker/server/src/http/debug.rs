@@ -94,6 +94,7 @@ async fn tasks() -> String {
         // Writing to a string cannot fail.
         let _ = writeln!(page, "{worker:<6}{busy:>8.1}{:>9}", metrics.worker_park_count(worker));
     }
+
     page += "\nthread            state     CPU s\n";
     for Thread { name, state, cpu_s } in threads() {
         let _ = writeln!(page, "{name:<18}{state:<5}{cpu_s:>10.2}");

@@ -87,6 +87,7 @@ impl HttpServer {
         let mut console_url = None;
         let state = HttpState { loggers, ..HttpState::default() };
         let mut servers = JoinSet::new();
+
         for address in &config.http_listeners {
             match millrace_http::bind(address).await {
                 Ok(listener) => {
@@ -105,6 +106,7 @@ impl HttpServer {
                 ),
             }
         }
+
         Ok(HttpServer { state, console, console_url, _servers: servers })
     }
 

@@ -27,10 +27,12 @@ async fn capture(uri: Uri, kind: &'static str, render: fn(&Profile) -> rpprof::R
         return (StatusCode::BAD_REQUEST, format!("seconds must be a number from 1 to {MAX_SECONDS}\n"))
             .into_response();
     };
+
     let sampler = match Sampler::start() {
         Ok(sampler) => sampler,
         Err(error) => return (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")).into_response(),
     };
+
     // A client that disconnects drops this future, which stops the sampler.
     tokio::time::sleep(duration).await;
     let page = tokio::task::spawn_blocking(move || render(&sampler.finish()?)).await;

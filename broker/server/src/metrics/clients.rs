@@ -23,6 +23,7 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker) {
     let clients = broker.metrics.clients.latest(Instant::now());
     page.one(&CLIENTS, clients.len());
     page.one(&DROPPED, broker.metrics.clients.dropped.load(Ordering::Relaxed));
+
     let mut by_name: BTreeMap<&str, Vec<Metric>> = BTreeMap::new();
     for (key, samples) in &clients {
         for ((name, labels), value) in samples.values.iter().filter(|_| page.reserve_line()) {
@@ -32,6 +33,7 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker) {
             by_name.entry(name).or_default().push(metric);
         }
     }
+
     let named = |(name, metrics)| family(&format!("{PREFIX}{name}"), "Pushed by a client.", MetricType::GAUGE, metrics);
     page.foreign(by_name.into_iter().map(named).collect());
 }

@@ -117,6 +117,7 @@ impl Lags {
                 rows.push(Row { group: &group.group_id, topic: &report.topic, positions, finished: None });
             }
         }
+
         for ShareReport { group, topic, finished } in shared.iter().filter(|r| page.shows_topic(&r.topic.topic)) {
             let positions = positions(broker, &image, topic);
             rows.push(Row { group, topic: &topic.topic, positions, finished: Some(finished) });
@@ -127,6 +128,7 @@ impl Lags {
                 position.lag = (position.lag - finished.and_then(|all| all.get(&position.key.1)).unwrap_or(&0)).max(0);
             }
         }
+
         rows.retain(|row| !row.positions.is_empty());
         self.resolve_timestamps(&mut rows);
         write_series(page, &rows, broker.clock.now_ms());
@@ -140,6 +142,7 @@ impl Lags {
             let offset = lowest.entry(position.key).or_insert(position.offset);
             *offset = position.offset.min(*offset);
         }
+
         let is_due = self.last_query.is_none_or(|last_query| last_query.elapsed() >= REMOTE_QUERY_INTERVAL);
         if is_due && !lowest.is_empty() {
             let wanted = lowest.iter().map(|((topic, index), offset)| OffsetLookup {
@@ -154,6 +157,7 @@ impl Lags {
                 seen.into_iter().map(|(one, result)| ((one.topic, one.index), (one.offset, result))).collect();
             self.last_query = Some(Instant::now());
         }
+
         for row in rows {
             row.positions.retain_mut(|position| {
                 if position.local.is_some() {
@@ -178,6 +182,7 @@ impl Lags {
                 lagging.push((key, known, position));
             }
         }
+
         // Refresh the oldest cache entries first.
         lagging.sort_by_key(|(_, known, _): &(_, Option<CachedTimestamp>, _)| known.map(|known| known.scrape));
         let mut left = MAX_LOOKUPS;
@@ -190,6 +195,7 @@ impl Lags {
                     self.look_up(position).or(known)
                 }
             };
+
             if let Some(cached) = cached {
                 position.ms = cached.ms;
                 self.known.insert(key, cached);
@@ -231,9 +237,11 @@ fn write_series(page: &mut Page<'_>, rows: &[Row<'_>], now_ms: i64) {
             }
         });
     };
+
     each(&SUM, &|row| row.positions.iter().map(|position| position.lag).sum::<i64>() as f64);
     each(&MAX, &|row| row.positions.iter().map(|position| position.lag).max().unwrap_or(0) as f64);
     each(&MAX_SECONDS, &|row| row.positions.iter().map(seconds).fold(0.0, f64::max));
+
     let mut single = |series: &Series, value: &dyn Fn(&Position) -> f64| {
         page.many(series, |out| {
             for (row, position) in rows.iter().flat_map(|row| row.positions.iter().map(move |position| (row, position)))
@@ -244,6 +252,7 @@ fn write_series(page: &mut Page<'_>, rows: &[Row<'_>], now_ms: i64) {
             }
         });
     };
+
     single(&EACH, &|position| position.lag as f64);
     single(&EACH_SECONDS, &seconds);
     single(&OFFSET, &|position| position.offset as f64);

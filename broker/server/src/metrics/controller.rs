@@ -58,15 +58,18 @@ pub fn collect(page: &mut Page<'_>, link: &ControllerLink, counted: &mut PerImag
     let image = link.images().borrow().clone();
     page.one(&INDEX, image.index);
     let Some(controller) = link.controller() else { return };
+
     let quorum = controller.quorum();
     page.one(&TERM, i64::from(quorum.epoch));
     page.one(&LEADER, i64::from(quorum.leader.unwrap_or(NO_NODE)));
     page.one(&COMMITTED, (quorum.high_watermark - 1).max(0));
+
     // Standby controllers report this too, so that a new active controller's first election shows as an increase.
     page.one(&UNCLEAN, controller.unclean_elections());
     if !controller.is_active() {
         return;
     }
+
     cluster_gauges(page, counted.of(&image, ClusterCounts::of));
     page.one(&KNOWN, image.live_brokers().count());
     if page.shows(TOPIC_PARTITIONS.level) {
@@ -77,6 +80,7 @@ pub fn collect(page: &mut Page<'_>, link: &ControllerLink, counted: &mut PerImag
             }
         });
     }
+
     page.many(&LAG, |out| {
         for node in quorum.voters.iter().chain(&quorum.observers).filter(|node| node.log_end >= 0) {
             out.put(&[("node", &node.id.to_string())], (quorum.high_watermark - node.log_end).max(0));
@@ -95,6 +99,7 @@ fn cluster_gauges(page: &mut Page<'_>, all: ClusterCounts) {
         (&BROKERS, all.active),
         (&FENCED, all.fenced),
     ];
+
     for (series, value) in gauges {
         page.one(series, value);
     }

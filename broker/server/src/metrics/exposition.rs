@@ -74,9 +74,11 @@ impl<'a> Page<'a> {
         if !self.shows(series.level) || !(is_own || self.config.names.has_kafka_names()) {
             return;
         }
+
         let before = self.budget;
         let mut samples = Samples { kind: series.kind, metrics: Vec::new(), budget: &mut self.budget };
         fill(&mut samples);
+
         let metrics = samples.metrics;
         if !is_own {
             // Only series in the response count against the limit.
@@ -85,6 +87,7 @@ impl<'a> Page<'a> {
         if metrics.is_empty() {
             return;
         }
+
         self.aliases.add(series, &metrics, &mut self.budget);
         if is_own {
             self.families.push(family(series.name, series.help, kind(series.kind), metrics));
@@ -149,6 +152,7 @@ impl Samples<'_> {
             bucket.set_cumulative_count(seen);
             bucket
         };
+
         let buckets = spread.buckets.iter().map(bucket).collect();
         let mut histogram = Histogram::default();
         histogram.set_bucket(buckets);
@@ -186,6 +190,7 @@ fn to_open_metrics(text: &str) -> String {
             out += line;
         }
     }
+
     out + "# EOF\n"
 }
 

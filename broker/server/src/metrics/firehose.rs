@@ -57,12 +57,14 @@ pub fn collect(page: &mut Page<'_>, firehose: &Firehose) {
     if streams.is_empty() {
         return;
     }
+
     page.one(&MEMORY, firehose.reserved_bytes());
     for (series, counter) in &COUNTERS {
         page.many(series, |out| {
             streams.iter().for_each(|(name, it)| out.put(&[(LABEL, name)], counter(it).load(Relaxed)))
         });
     }
+
     for (series, gauge) in &GAUGES {
         let owned = streams.iter().filter(|(_, stats)| stats.is_owner.load(Relaxed));
         page.many(series, |out| owned.for_each(|(name, stats)| out.put(&[(LABEL, name)], gauge(stats))));

@@ -106,6 +106,7 @@ impl Change {
         if *count <= 0.0 {
             return 0.0;
         }
+
         let rank = quantile * count;
         let mut lower = 0.0;
         let mut below = 0.0;

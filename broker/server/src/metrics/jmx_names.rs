@@ -46,12 +46,14 @@ impl<'a> Aliases<'a> {
         if series.bean.is_none() || !self.names.has_kafka_names() {
             return;
         }
+
         for metric in metrics {
             let change = match series.kind {
                 Kind::Gauge => Change::default(),
                 Kind::Counter => self.history.counter(series.name, metric),
                 Kind::Histogram => self.history.histogram(series.name, metric),
             };
+
             for bean in series.bean.into_iter().chain(series.also) {
                 if self.names.jmx {
                     self.add_jmx(series, bean, metric, &change, budget);
@@ -76,11 +78,13 @@ impl<'a> Aliases<'a> {
         if let Some(name) = of_kafka_exporter(bean) {
             return put(name.to_owned(), MetricType::GAUGE, labels(metric, "consumergroup"), value(metric));
         }
+
         let domain = bean.domain.replace('.', "_");
         // The rules spell this type without the underscore.
         let kind = if bean.kind == RAFT { "raftmetrics" } else { bean.kind };
         let name = |name: &str| format!("{domain}_{kind}_{name}").to_lowercase().replace('-', "_");
         let own = || labels(metric, "groupId");
+
         match series.kind {
             Kind::Gauge => {
                 put(name(&bean_name(bean, metric)), MetricType::GAUGE, own(), value(metric));
@@ -88,6 +92,7 @@ impl<'a> Aliases<'a> {
                 if let Some(of) = bean.name.strip_suffix("Percent") {
                     put(name(&format!("{of}_percent")), MetricType::GAUGE, own(), value(metric));
                 }
+
                 match bean.kind {
                     HANDLERS => {
                         let rate = name(&format!("{}_OneMinuteRate", bean.name));
@@ -123,6 +128,7 @@ impl<'a> Aliases<'a> {
         if bean.kind == EXPORTER {
             return;
         }
+
         if matches!(bean.kind, SOCKETS | RAFT) {
             // Socket metrics have the same name in both schemes; emit them once.
             if (bean.kind == RAFT || !self.names.jmx) && budget.take(1) {
@@ -130,12 +136,14 @@ impl<'a> Aliases<'a> {
             }
             return;
         }
+
         let named = || [label("name", &bean_name(bean, metric))].into_iter().chain(labels(metric, "groupId")).collect();
         let mut put = |attribute: &str, value: f64| {
             if budget.take(1) {
                 self.put(format!("{prefix}_{attribute}"), MetricType::GAUGE, named(), value);
             }
         };
+
         match series.kind {
             // Kafka exposes this one as a meter.
             Kind::Gauge if bean.kind == HANDLERS => put("OneMinuteRate", value(metric)),

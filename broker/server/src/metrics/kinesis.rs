@@ -53,6 +53,7 @@ pub fn collect(page: &mut Page<'_>, kinesis: &Kinesis) {
             out.put(&[("stream", stream), ("shard", id)], seconds(counters));
         }
     });
+
     for (of_stream, of_shard, value) in &COUNTERS {
         page.many(of_stream, |out| {
             for (stream, _, shards) in &streams {

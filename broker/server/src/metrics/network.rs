@@ -43,6 +43,7 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker, server: &Server<Dispatcher>
             out.put(&[("listener", listener)], get(open));
         }
     });
+
     let counters = [
         (&ACCEPTED, &net.accepted),
         (&REJECTED, &net.rejected_per_ip),
@@ -52,6 +53,7 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker, server: &Server<Dispatcher>
         (&RECEIVED, &net.bytes_in),
         (&SENT, &net.bytes_out),
     ];
+
     for (series, counter) in counters {
         page.one(series, get(counter));
     }

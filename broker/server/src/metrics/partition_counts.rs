@@ -37,6 +37,7 @@ impl ClusterCounts {
             fenced: image.brokers().filter(|broker| broker.fenced).count() as u64,
             ..ClusterCounts::default()
         };
+
         for topic in image.topics_by_id() {
             all.topics += 1;
             for partition in &topic.partitions {
@@ -46,6 +47,7 @@ impl ClusterCounts {
                 all.moving += u64::from(partition.is_reassigning());
             }
         }
+
         all
     }
 }
@@ -81,6 +83,7 @@ impl BrokerCounts {
                 }
             }
         }
+
         share
     }
 }

@@ -77,6 +77,7 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker) {
     if !page.shows(Level::PerTopicPerPartition) {
         return;
     }
+
     let all = broker.replicas.partitions().into_iter();
     let shown: Vec<Snapshot> = all.filter(|partition| page.shows_topic(partition.topic())).map(snapshot).collect();
     let series: [(&Series, Value); 7] = [
@@ -88,6 +89,7 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker) {
         (&AT_MIN, |snapshot| snapshot.led.map(|(in_sync, _, min_isr)| i64::from(in_sync == min_isr))),
         (&REPLICAS, |snapshot| i64::try_from(snapshot.led?.1).ok()),
     ];
+
     for (series, value) in series.into_iter().chain(EXPORTED.iter().map(|(series, value)| (series, *value))) {
         page.many(series, |out| {
             for snapshot in &shown {

@@ -60,6 +60,7 @@ impl Process {
         }
         page.many(&READ, |out| out.put(&[], disk_bytes("read_bytes")));
         page.many(&WRITTEN, |out| out.put(&[], disk_bytes("write_bytes")));
+
         // jemalloc refreshes its statistics only when the epoch advances.
         if epoch::advance().is_ok()
             && let (Ok(allocated), Ok(resident)) = (stats::allocated::read(), stats::resident::read())

@@ -63,6 +63,7 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker, share: BrokerCounts) {
         (&SENT, meters.bytes_out()),
         (&LAG, meters.max_lag().unsigned_abs()),
     ];
+
     for (series, value) in series {
         page.one(series, value);
     }

@@ -65,6 +65,7 @@ pub fn collect(page: &mut Page<'_>, requests: &RequestMetrics, malformed: u64) {
     page.many(&REQUESTS, |out| served.iter().for_each(|(name, _, total)| out.put(&[("request", name)], total.count())));
     page.one(&MALFORMED, malformed);
     page.many(&TOTAL, |out| served.iter().for_each(|(name, _, total)| out.spread(&[("request", name)], total)));
+
     let phases: [(&Series, Phase); 5] = [
         (&QUEUE, |phases| &phases.queue),
         (&LOCAL, |phases| &phases.local),
@@ -72,6 +73,7 @@ pub fn collect(page: &mut Page<'_>, requests: &RequestMetrics, malformed: u64) {
         (&RESPONSE, |phases| &phases.response),
         (&THROTTLE, |phases| &phases.throttle),
     ];
+
     for (series, phase) in phases {
         page.many(series, |out| {
             for (name, place, total) in &served {

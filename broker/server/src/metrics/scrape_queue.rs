@@ -56,6 +56,7 @@ impl Scrapes {
         let queue = self.0.lock().clone();
         let Some(Queue { scraper, permit }) = queue else { return Err(ScrapeError::Starting) };
         let Ok(permit) = permit.acquire_owned().await else { return Err(ScrapeError::Stopping) };
+
         // Keep it off the threads that serve clients.
         let result = tokio::task::spawn_blocking(move || {
             let result = scrape(&scraper);

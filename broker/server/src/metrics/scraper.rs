@@ -117,21 +117,25 @@ impl Scraper {
         page.one(&SECONDS, state.took.as_secs_f64());
         page.one(&BYTES, state.bytes);
         security::certificates(&mut page, &self.sources.tls);
+
         let broker = self.serving.as_ref().map(|serving| &*serving.broker);
         storage::space(&mut page, broker, self.sources.metadata_dir.as_deref());
         if let Some(BrokerSources { broker, server, aws }) = &self.serving {
             let image = broker.image();
             let shutting_down = image.broker(broker.node_id).is_some_and(|broker| broker.in_controlled_shutdown);
             page.one(&STATE, if shutting_down { PENDING_CONTROLLED_SHUTDOWN } else { RUNNING });
+
             let metrics = &broker.metrics;
             requests::collect(&mut page, &metrics.requests, metrics.malformed.load(Ordering::Relaxed));
             network::collect(&mut page, broker, server);
             security::collect(&mut page, broker, server.stats());
+
             let share = state.share.of(&image, |image| BrokerCounts::of(image, broker.node_id));
             replication::collect(&mut page, broker, share);
             storage::collect(&mut page, broker);
             cleaner::collect(&mut page, broker);
             transactions::collect(&mut page, broker);
+
             let reports = broker.groups.reports();
             groups::collect(&mut page, &reports);
             let shared = share_groups::collect(&mut page, broker);
@@ -140,11 +144,13 @@ impl Scraper {
                 kinesis::collect(&mut page, &aws.kinesis);
                 firehose::collect(&mut page, &aws.firehose);
             }
+
             // The most numerous series come last, so that the series limit cuts them first.
             topics::collect(&mut page, broker);
             partitions::collect(&mut page, broker);
             clients::collect(&mut page, broker);
         }
+
         let left_out = page.left_out();
         page.always(&LEFT_OUT, left_out);
         let filled = finish(page);

@@ -47,9 +47,11 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker, net: &NetStats) {
         (&FAILED_AUTHENTICATIONS, &logins.failed),
         (&THROTTLED, &broker.metrics.throttled),
     ];
+
     for (series, counter) in counters {
         page.one(series, counter.load(Ordering::Relaxed));
     }
+
     page.many(&DENIALS, |out| {
         for (principal, count) in broker.authorizer.denials().counts() {
             let name = principal.map(|principal| principal.to_string()).unwrap_or_default();

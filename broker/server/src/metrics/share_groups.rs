@@ -26,6 +26,7 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker) -> Vec<ShareReport> {
     let (sessions, partitions) = broker.share_partitions.counts();
     page.one(&SESSIONS, sessions);
     page.one(&PARTITIONS, partitions);
+
     let image = broker.image();
     let mut reports = BTreeMap::<(Arc<str>, TopicId), ShareReport>::new();
     for (key, state) in broker.share_coordinator.summaries() {
@@ -38,5 +39,6 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker) -> Vec<ShareReport> {
         report.topic.offsets.push((key.partition, key.topic, state.start_offset));
         report.finished.insert(key.partition, state.delivery_complete_count.max(0).into());
     }
+
     reports.into_values().collect()
 }

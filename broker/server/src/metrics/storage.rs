@@ -129,6 +129,7 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker) {
     page.one(&TAIL, dirs.iter().map(|dir| dir.stats.tail_bytes).sum::<u64>());
     page.one(&REPAIRED, broker.storage.repaired_batches.load(Ordering::Relaxed));
     page.one(&SCRUBBED, broker.storage.scrubbed_bytes.load(Ordering::Relaxed));
+
     let mut faults = broker.storage.faults().to_vec();
     faults.dedup_by(|a, b| (a.kind, &a.file, &a.partition, &a.offsets) == (b.kind, &b.file, &b.partition, &b.offsets));
     page.many(&FAULT, |out| {
@@ -136,6 +137,7 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker) {
             out.put(&[("kind", kind.label()), ("file", file), ("replica", partition), ("offsets", offsets)], 1u64);
         }
     });
+
     let mut each = |series: &Series, value: &dyn Fn(&Dir) -> u64| {
         page.many(series, |out| dirs.iter().for_each(|dir| out.put(&[("dir", &dir.path)], value(dir))));
     };
@@ -143,6 +145,7 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker) {
     for (series, value) in STORE.iter() {
         each(series, &|dir| value(&dir.stats));
     }
+
     let times: [(&Series, Timed); 3] =
         [(&SYNC, |stats| &stats.sync), (&WRITE, |stats| &stats.write), (&INGEST, |stats| &stats.ingest)];
     for (series, latency) in times {

@@ -25,6 +25,7 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker) {
             oldest_ms = oldest_ms.max(if txn.start_ms < 0 { 0 } else { now_ms - txn.start_ms });
         }
     });
+
     page.one(&OPEN, open);
     page.one(&OLDEST, (oldest_ms as f64 / 1000.0).max(oldest_in_partitions(broker).as_secs_f64()));
 }

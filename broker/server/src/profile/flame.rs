@@ -64,6 +64,7 @@ impl Drawing {
         let y = (self.rows - row - 1) * ROW;
         let name = escape(name);
         let seconds = call.count as f64 * self.period_s;
+
         // Writing to a string cannot fail.
         let _ = writeln!(
             self.text,
@@ -73,6 +74,7 @@ impl Drawing {
             ROW - 1,
             colour(&name),
         );
+
         let mut from = from;
         for (name, above) in &call.calls {
             if above.count >= self.least {
@@ -101,6 +103,7 @@ pub fn draw(report: &Report) -> String {
         let names = stack.frames.iter().flatten().rev().map(Symbol::name);
         all.add([stack.thread_name_or_id()].into_iter().chain(names), count.unsigned_abs() as u64);
     }
+
     let least = (all.count as f64 * LEAST).ceil() as u64;
     let rows = all.depth(least);
     let period_s = 1.0 / f64::from(report.timing.frequency);

@@ -62,6 +62,7 @@ impl RevisionFollower {
                     false
                 }
             };
+
             let changed = self.images.changed();
             let changed = if done { changed.await } else { timeout(RETRY_PAUSE, changed).await.unwrap_or(Ok(())) };
             if changed.is_err() {
@@ -77,6 +78,7 @@ impl RevisionFollower {
             let properties = image.configurations().revision(id)?.properties.clone();
             Some(StoredRevision { configuration: id.configuration.clone(), number: id.number, properties })
         });
+
         if self.copy.running() == target.as_ref() {
             // Forget a failed attempt once its revision is no longer assigned.
             if self.copy.rejected().is_some() {
@@ -84,6 +86,7 @@ impl RevisionFollower {
             }
             return Ok(false);
         }
+
         if self.copy.rejected().is_some_and(|(refused, _)| refused == target.as_ref()) {
             return Ok(false);
         }
@@ -92,6 +95,7 @@ impl RevisionFollower {
             self.copy.reject_without_restart(target, &why)?;
             return Ok(false);
         }
+
         let at_start = |stored: Option<&StoredRevision>| stored.map(|s| revision::parts(&s.properties).at_start);
         let [old, new] = [self.copy.running(), target.as_ref()].map(|stored| at_start(stored).unwrap_or_default());
         let mut changed = old.keys().chain(new.keys()).filter(|key| old.get(*key) != new.get(*key));
@@ -100,6 +104,7 @@ impl RevisionFollower {
             self.copy.set_running(target)?;
             return Ok(false);
         }
+
         tracing::info!("restarting to apply {}", display_revision(id));
         self.copy.set_next(target)?;
         Ok(true)
@@ -113,6 +118,7 @@ impl RevisionFollower {
         if !is_needed || require_configurations(image).is_err() {
             return true;
         }
+
         let refused = self.copy.rejected();
         let report = RevisionReport {
             broker: self.node_id,
@@ -123,6 +129,7 @@ impl RevisionFollower {
         if all.report(self.node_id).is_some_and(|known| **known == report) {
             return true;
         }
+
         let command = ConfigurationCommand::Report(report);
         // The next image shows whether the report was committed.
         drop(self.controller.submit(Command::Configuration { command, validate_only: false }).await);

@@ -105,6 +105,7 @@ impl LocalRevision {
             Some(next) => next.revision.as_ref(),
             None => self.state.runs.as_ref(),
         };
+
         match stored {
             Some(stored) => {
                 let id = stored.id();

@@ -57,10 +57,12 @@ impl KeyFile {
             tokio::time::sleep(POLL_INTERVAL).await;
             let path = self.path.clone();
             let Ok(text) = tokio::task::spawn_blocking(move || read(&path)).await else { continue };
+
             let now = fingerprint(&text);
             if now == self.last {
                 continue;
             }
+
             let reloaded = text.and_then(|text| self.keys.replace(&text).map_err(|error| error.to_string()));
             let path = self.path.display();
             match reloaded {

@@ -51,19 +51,23 @@ pub async fn start(
     let claimed =
         identity::claim(identity::configured_dirs(config), config.node_id, cluster_id.as_deref(), &mut rand::random)?;
     let options = options::controller_options(config, &claimed, transport);
+
     // Reload certificates while waiting for the quorum too: a bad certificate may be what blocks it.
     let mut tasks = JoinSet::new();
     tasks.spawn(options::reload_certificates(tls.clone(), live.clone()));
+
     let controller = tokio::spawn(Controller::start(options)).await.map_err(|error| part(&error))?;
     let controller = controller.map_err(|error| part(&error))?;
     let link = Arc::new(ControllerLink::local(controller));
     let data = claimed.format(link.cluster_id())?;
     let clients = clients.serve((live.clone(), options::net_options(config)), link.clone(), loggers);
     tasks.spawn(restarting("ballast", data.paths(), ballast::keep));
+
     let images = link.images();
     tasks.spawn(restarting("controller-settings", live.clone(), move |live| follow_settings(live, images.clone())));
     let sources = NodeSources { tls, metadata_dir: data.metadata_path() };
     http.serve_metrics(Scraper::new(live.clone(), link.clone(), sources, None));
+
     let identity = Identity::of(config.node_id, link.cluster_id());
     let export = Export { identity, config: live, scrapes: http.scrapes().clone(), tracer: Arc::default() };
     tasks.spawn(restarting("telemetry-export", export, Export::run));

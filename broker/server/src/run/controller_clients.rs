@@ -58,6 +58,7 @@ impl ClientQueue {
                 Some(first) = self.connections.recv() => first,
                 _ = &mut stopped => return,
             };
+
             // A copy, because the broker applies images to its own only while it is registered.
             let state = ControllerState::new(live.fork(), controller, self.login.take(), loggers);
             let config = live.current();
@@ -69,6 +70,7 @@ impl ClientQueue {
             }
             server.shutdown().await;
         };
+
         ControllerClients { stop, task: tokio::spawn(critical("controller-clients", serve)) }
     }
 

@@ -34,6 +34,7 @@ impl Coordinators {
         let steady_ms = move || i64::try_from(started.elapsed().as_millis()).unwrap_or(i64::MAX);
         let clock = Arc::new(move || Now { wall_ms: Clock.now_ms(), monotonic_ms: steady_ms() });
         let log = |topic| Arc::new(InternalLog::of(topic, replicas.clone(), Clock));
+
         let groups = GroupCoordinator::start(Dependencies {
             settings: Arc::new(group_settings(config, &config.topic_defaults.0)),
             partitions: config.groups.offsets_partitions,
@@ -41,6 +42,7 @@ impl Coordinators {
             clock: clock.clone(),
             uuids: Box::new(|| Box::new(rand::random)),
         });
+
         let share = ShareCoordinator::new(log(SHARE_GROUP_STATE), clock.clone());
         let settings = transaction_settings(config, &config.topic_defaults.0);
         let (transactions, marker_tasks) =
@@ -55,6 +57,7 @@ impl Coordinators {
         let config = live.current();
         self.groups.configure(group_settings(&config, &live.topic_config(image, CONSUMER_OFFSETS)));
         self.transactions.configure(transaction_settings(&config, &live.topic_config(image, TRANSACTION_STATE)));
+
         let count = |topic| image.topic(topic).map_or(0, |topic| topic.partitions.len() as i32);
         let led_since = |topic, index| replicas.partition(topic, index).ok()?.led_since();
         // A topic that was deleted and created again must be loaded again.
@@ -66,12 +69,14 @@ impl Coordinators {
         }
         self.groups.follow_leadership(count(CONSUMER_OFFSETS), |index| led_since(CONSUMER_OFFSETS, index));
         self.transactions.follow_leadership(count(TRANSACTION_STATE), |index| led_since(TRANSACTION_STATE, index));
+
         let settings = || share_settings(&config, &live.topic_config(image, SHARE_GROUP_STATE));
         self.share.follow(image, settings, |index| led_since(SHARE_GROUP_STATE, index));
         let removed = diff::topics(before, image).removed;
         if !removed.is_empty() {
             self.share.drop_deleted_topics();
         }
+
         let gone = |id| before.topic_name(id).filter(|name| image.topic(name).is_none()).map(str::to_owned);
         let deleted: Vec<String> = removed.iter().filter_map(gone).collect();
         if deleted.len() < removed.len() {

@@ -59,6 +59,7 @@ pub fn missing_dirs(image: &Image, config: &BrokerConfig, present: &[DataDir]) -
             && !accepted.contains(&id.to_string())
     };
     let mut missing = BTreeMap::<DirId, Vec<String>>::new();
+
     for topic in image.topics() {
         for (index, partition) in topic.partitions.iter().enumerate().filter(|(_, one)| one.replicas.len() == 1) {
             if let Some(id) = partition.dir_of(config.node_id).filter(is_missing) {
@@ -66,6 +67,7 @@ pub fn missing_dirs(image: &Image, config: &BrokerConfig, present: &[DataDir]) -
             }
         }
     }
+
     let offline = |(id, partitions): (DirId, Vec<String>)| {
         let what = format!(
             "the directory with the only replica of {} is missing. Mount it and list it in log.dirs, or restore a backup. To continue without those records, start once with accept.lost.log.dirs={id}; see docs/recovery.md",

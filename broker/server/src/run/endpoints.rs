@@ -55,6 +55,7 @@ pub fn load_tls(config: &BrokerConfig) -> Result<TlsListeners, StartError> {
         );
         return Err(StartError::Listener { listener: listener.clone(), why });
     }
+
     let listener_error = |(listener, why): (String, TlsError)| StartError::Listener { listener, why: why.to_string() };
     TlsListeners::load(&config.tls).map_err(listener_error)
 }
@@ -93,6 +94,7 @@ impl ControllerTransport {
         {
             check_unencrypted(config, listener, &[address])?;
         }
+
         warn_if_unauthenticated(config, tls);
         let tls = tls.get(&config.controller_listener_name).cloned();
         let authorizer =
@@ -198,6 +200,7 @@ fn check_unencrypted(config: &BrokerConfig, listener: &Listener, addresses: &[So
         );
         return Err(StartError::Listener { listener: listener.name.clone(), why });
     }
+
     tracing::warn!(
         listener = listener.name,
         "SASL_PLAINTEXT encrypts nothing: an eavesdropper between {address} and its clients can read all data, including PLAIN passwords"

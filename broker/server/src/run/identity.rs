@@ -59,6 +59,7 @@ pub fn configured_dirs(config: &BrokerConfig) -> Vec<ConfiguredDir> {
             }
         }
     }
+
     configured_dirs
 }
 
@@ -132,6 +133,7 @@ pub fn claim(
         if let Some(identity) = &identity {
             check_node(&config_dir, identity, node_id)?;
         }
+
         // A restore that ran as another user must not pass for a new, empty cluster.
         let restored = config_dir.path.join(RESTORED_METADATA);
         if let Some(error) = File::open(&restored).err().filter(|_| restored.symlink_metadata().is_ok()) {
@@ -139,15 +141,18 @@ pub fn claim(
                 format!("cannot be read ({error}); make the user that runs the node the owner of the restored files");
             return Err(StartError::path(&restored, why));
         }
+
         if ballast::free_bytes(&config_dir.path).is_ok_and(|free| free < MIN_FREE_BYTES) {
             ballast::release(&config_dir.path);
         }
         found.push((config_dir, lock, identity));
     }
+
     // Any other directory may be full: it rejects writes and still serves reads.
     if let Some((config_dir, ..)) = found.iter().find(|(config_dir, ..)| config_dir.metadata).or(found.first()) {
         check_space(config_dir)?;
     }
+
     let cluster_id = common_cluster_id(&found, requested)?;
     let mut dirs: Vec<DataDir> = Vec::with_capacity(found.len());
     for (config_dir, lock, identity) in found {
@@ -163,6 +168,7 @@ pub fn claim(
         let cluster_id = identity.map(|identity| identity.cluster_id);
         dirs.push(DataDir { config_dir, id, cluster_id, _lock: lock });
     }
+
     let metadata = dirs.pop_if(|dir| !dir.config_dir.data);
     Ok(Claimed { node_id, cluster_id, dirs, metadata })
 }
@@ -191,12 +197,14 @@ impl Claimed {
                 Some(_) => {}
                 None => format(config_dir, cluster_id, node_id, *id)?,
             }
+
             // The controllers have the metadata now.
             let restored = config_dir.path.join(RESTORED_METADATA);
             if restored.exists() {
                 std::fs::remove_file(restored).map_err(|e| unusable(config_dir, &e, "written to"))?;
             }
         }
+
         Ok(DataDirs { cluster_id: cluster_id.to_owned(), dirs, metadata })
     }
 }
@@ -206,6 +214,7 @@ fn lock(config_dir: &ConfiguredDir) -> Result<File, StartError> {
     std::fs::create_dir_all(path).map_err(|e| unusable(config_dir, &e, "created"))?;
     let file = OpenOptions::new().create(true).truncate(false).write(true).open(path.join(LOCK));
     let file = file.map_err(|e| unusable(config_dir, &e, "written to"))?;
+
     match flock(&file, FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => Ok(file),
         Err(rustix::io::Errno::WOULDBLOCK) => {
@@ -260,12 +269,14 @@ fn read(config_dir: &ConfiguredDir) -> Result<Option<Identity>, StartError> {
             return Err(unusable(&ConfiguredDir { path: path.join(IDENTITY), ..config_dir.clone() }, &error, "read"));
         }
     };
+
     let entries = properties::parse(&text).map_err(bad)?;
     let value = |key: &str| entries.iter().rev().find(|e| e.key == key).map(|e| e.value.trim());
     let damaged = || {
         bad("it is damaged; restore it from a backup, or delete it to register the directory as a new disk".to_owned())
     };
     let version: u32 = value("version").and_then(|v| v.parse().ok()).ok_or_else(damaged)?;
+
     if version > FORMAT {
         return Err(StartError::path(
             path,
@@ -274,6 +285,7 @@ fn read(config_dir: &ConfiguredDir) -> Result<Option<Identity>, StartError> {
             ),
         ));
     }
+
     let cluster_id = value("cluster.id").filter(|v| !v.is_empty()).ok_or_else(damaged)?.to_owned();
     let node_id = value("node.id").and_then(|v| v.parse().ok()).ok_or_else(damaged)?;
     let directory_id = value("directory.id").and_then(|v| v.parse().ok()).ok_or_else(damaged)?;
@@ -313,6 +325,7 @@ fn common_cluster_id(found: &[Found], requested: Option<&str>) -> Result<Option<
             }
         }
     }
+
     Ok(common.map(|(id, _)| id))
 }
 
@@ -329,10 +342,12 @@ impl Stopped {
             let why = format!("there is no {IDENTITY}; name one directory of log.dirs or metadata.log.dir");
             return Err(StartError::path(path, why));
         }
+
         let lock = File::open(path.join(LOCK)).ok();
         if lock.as_ref().is_some_and(|file| flock(file, FlockOperation::NonBlockingLockExclusive).is_err()) {
             return Err(StartError::path(path, "a node is using this directory; stop it first".to_owned()));
         }
+
         Ok(Stopped {
             config_dir: ConfiguredDir { path: path.to_owned(), setting: "log.dirs", data: true, metadata: false },
             _lock: lock,

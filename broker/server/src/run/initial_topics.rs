@@ -24,6 +24,7 @@ pub async fn create(broker: &Broker, mut topics: Vec<NewTopic>) -> Vec<(NewTopic
         let failure = failure.filter(|error| error.code != ErrorCode::TopicAlreadyExists);
         missing.extend(failure.map(|error| (topic, error.message)));
     }
+
     missing
 }
 
@@ -32,6 +33,7 @@ pub async fn retry(broker: &Broker, mut missing: Vec<(NewTopic, String)>) {
     for (topic, why) in &missing {
         tracing::warn!(why, "failed to create topic {} of KAFKA_CREATE_TOPICS; retrying", topic.name);
     }
+
     for _ in 1..MAX_ATTEMPTS {
         if missing.is_empty() {
             return;
@@ -39,6 +41,7 @@ pub async fn retry(broker: &Broker, mut missing: Vec<(NewTopic, String)>) {
         tokio::time::sleep(RETRY_INTERVAL).await;
         missing = create(broker, missing.into_iter().map(|(topic, _)| topic).collect()).await;
     }
+
     for (topic, why) in missing {
         tracing::error!(why, "gave up creating topic {} of KAFKA_CREATE_TOPICS", topic.name);
     }

@@ -122,6 +122,7 @@ impl Lifecycle {
                 }
                 Err(RegisterError::Duplicate(error) | RegisterError::Retriable(error)) => error,
             };
+
             if last_logged.elapsed() > LOG_INTERVAL {
                 last_logged = Instant::now();
                 tracing::info!("waiting for the controllers to register this broker: {}", error.message);
@@ -157,6 +158,7 @@ impl Lifecycle {
                     self.register_again().await;
                 }
             }
+
             let last_response = *self.last_response.borrow();
             disconnected &= last_response.elapsed() > self.timing.session;
             if !disconnected && last_response.elapsed() > self.timing.session {
@@ -167,6 +169,7 @@ impl Lifecycle {
                     last_response.elapsed().as_millis()
                 );
             }
+
             tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
@@ -188,6 +191,7 @@ impl Lifecycle {
                     return error.code == ErrorCode::StaleBrokerEpoch;
                 }
             }
+
             let fast = *self.shutting_down.borrow() || *self.state.borrow() == BrokerState::Fenced;
             tokio::select! {
                 () = tokio::time::sleep(if fast { FAST_HEARTBEAT } else { self.timing.heartbeat }) => {}
@@ -267,6 +271,7 @@ impl LifecycleHandle {
             if let Ok(Err(_)) = tokio::time::timeout(LOG_INTERVAL, self.state.changed()).await {
                 std::future::pending::<()>().await;
             }
+
             if last_logged.elapsed() >= LOG_INTERVAL {
                 last_logged = Instant::now();
                 let applied_index = *applied_index.borrow();
@@ -278,6 +283,7 @@ impl LifecycleHandle {
                 );
             }
         }
+
         let index = controller.images().borrow().index;
         drop(applied_index.clone().wait_for(|applied_index| *applied_index >= index).await);
     }
@@ -289,6 +295,7 @@ impl LifecycleHandle {
         if !id.is_some_and(others) {
             return;
         }
+
         self.shut_down.send_replace(true);
         let shutting_down = async {
             let started = Instant::now();
@@ -299,6 +306,7 @@ impl LifecycleHandle {
             }
             started.elapsed()
         };
+
         match tokio::time::timeout(SHUTDOWN_TIMEOUT, shutting_down).await {
             Ok(took) => tracing::info!(ms = took.as_millis(), "controlled shutdown finished"),
             Err(_) => tracing::warn!("controlled shutdown timed out after {SHUTDOWN_TIMEOUT:?}; stopping anyway"),

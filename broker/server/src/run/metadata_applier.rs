@@ -54,6 +54,7 @@ impl MetadataApplier {
         if !Arc::ptr_eq(before.quotas(), image.quotas()) {
             self.quotas.update(image.quotas());
         }
+
         let replicas = self.replicas.clone();
         let config = self.config.clone();
         let target = image.clone();

@@ -71,8 +71,10 @@ pub fn sasl_configs(
             access_keys: access_keys.filter(|_| config.sasl.access_keys.is_some()).cloned(),
             clock: unix_time,
         };
+
         (name.clone(), Arc::new(sasl))
     };
+
     config.sasl.listeners.iter().map(one).collect()
 }
 
@@ -208,6 +210,7 @@ pub fn group_settings(config: &BrokerConfig, topic: &TopicConfig) -> GroupSettin
         ref streams,
         ..
     } = config.groups;
+
     GroupSettings {
         min_session_timeout_ms,
         max_session_timeout_ms,
@@ -260,6 +263,7 @@ pub async fn maintain(broker: Arc<Broker>) {
             producer_state_bytes: config.memory_limit / PRODUCER_MEMORY_DIVISOR,
         }
     };
+
     let _cleaner = Cleaner::start(broker.clone())
         .inspect_err(|error| tracing::error!(%error, "failed to start the log cleaner; compacted topics will grow"));
     broker.replicas.clone().maintain(move || clock.now_ms(), options).await;

@@ -111,6 +111,7 @@ pub fn settings(
     if program == Program::Broker {
         return Ok(settings);
     }
+
     let missing = CONTROLLER_DEFAULTS.iter().filter(|(key, _)| settings.explicit(key).is_none());
     let given = missing.map(|(key, value)| format!("{key}={value}"));
     let settings = gather(&overrides.iter().cloned().chain(given).collect::<Vec<_>>())?;
@@ -132,6 +133,7 @@ fn run(program: Program, mut args: Args) -> Result<Exit, StartError> {
     if let Some(request) = &args.storage_tool {
         return storage_tool::run(request).map(|()| Exit::Stopped);
     }
+
     let mut variables = utf8_variables(std::env::vars_os())?;
     let mut new_cluster_id = None;
     if args.container {
@@ -141,6 +143,7 @@ fn run(program: Program, mut args: Args) -> Result<Exit, StartError> {
         variables = container.variables;
         new_cluster_id = container.new_cluster_id;
     }
+
     let loaded = settings(program, args.file.as_deref(), &variables, &args.overrides);
     if args.check_config {
         let lenient = || Settings::load_valid(args.file.as_deref(), variables.iter().cloned(), &args.overrides);
@@ -154,6 +157,7 @@ fn run(program: Program, mut args: Args) -> Result<Exit, StartError> {
         let refusal = ConfigError::Invalid("correct the refused settings".to_owned());
         return if is_accepted { Ok(Exit::Stopped) } else { Err(refusal.into()) };
     }
+
     let settings = loaded?;
     let settings = if args.container { settings.with_container_defaults() } else { settings };
     let cluster_id = args.cluster_id.filter(|id| !id.is_empty()).or_else(|| settings.cluster_id().map(str::to_owned));
@@ -165,21 +169,25 @@ fn run(program: Program, mut args: Args) -> Result<Exit, StartError> {
         print!("{}", print(&copy.overlay(settings)?));
         return Ok(Exit::Stopped);
     }
+
     let loggers = Arc::new(install_log(&settings, &variables));
     install_panic_hook();
     tracing::debug!(options = allocator_options(), "allocator");
     file_limit::raise_limit();
     copy.record_start()?;
+
     let limit = copy.is_trial().then_some(TRIAL_TIMEOUT);
     let result = copy.overlay(settings).map_err(StartError::from);
     let kafka_line = args.container.then(|| kafka_ready_line(own.node_id));
     let result = result.and_then(|settings| run_node(serve(settings, cluster_id, loggers, limit, kafka_line)));
     let Err(error) = result else { return result };
+
     // The file records whether the node joined the cluster with the new revision.
     let mut copy = LocalRevision::read(&own)?;
     if !copy.is_trial() {
         return Err(error);
     }
+
     tracing::warn!(%error, "failed to start with the new configuration; restarting with the previous one");
     copy.reject(&error.to_string())?;
     Ok(Exit::Restart)
@@ -201,6 +209,7 @@ fn run_node(node: impl Future<Output = Result<Exit, StartError>>) -> Result<Exit
         .max_blocking_threads(BLOCKING_THREADS)
         .build()
         .map_err(|error| StartError::part("threads", error))?;
+
     let result = runtime.block_on(async {
         // A graceful shutdown could wait for the dead task, or mark half-changed state as clean.
         tokio::select! {
@@ -209,6 +218,7 @@ fn run_node(node: impl Future<Output = Result<Exit, StartError>>) -> Result<Exit
             result = node => result,
         }
     });
+
     // All durable state is on disk by now, so blocked threads need not be joined.
     runtime.shutdown_background();
     millrace_security::audit::flush();
@@ -244,11 +254,13 @@ async fn serve(
         _ = interrupt.recv() => return Ok(Exit::Stopped),
         why = startup_timeout(limit) => return Err(why),
     };
+
     let print_ready = async {
         let print = |line| println!("{}", format_line(line, json));
         running.announce(|ready| std::iter::once(ready).chain(kafka_line).for_each(print)).await;
         std::future::pending::<()>().await;
     };
+
     let end = tokio::select! {
         _ = terminate.recv() => Exit::Stopped,
         _ = interrupt.recv() => Exit::Stopped,
@@ -256,6 +268,7 @@ async fn serve(
         () = running.must_restart() => Exit::Restart,
         () = print_ready => Exit::Stopped,
     };
+
     tracing::info!("stopping");
     // A second signal skips the graceful shutdown.
     tokio::select! {

@@ -59,6 +59,7 @@ impl BrokerReadiness {
         if *self.state.borrow() != BrokerState::Active {
             return Err("the active controller has fenced this broker, or it is shutting down".to_owned());
         }
+
         let index = self.images.borrow().index;
         let served = timeout(CHECK_TIMEOUT, self.served.wait_for(|served| *served >= index)).await;
         if !served.is_ok_and(|served| served.is_ok()) {
@@ -67,6 +68,7 @@ impl BrokerReadiness {
         if !self.has_caught_up() {
             return Err("this broker's replicas are not in sync yet".to_owned());
         }
+
         let loaded = timeout(CHECK_TIMEOUT, self.groups.loaded()).await;
         loaded.map_err(|_| "committed offsets are still loading".to_owned())
     }

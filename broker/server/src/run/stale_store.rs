@@ -19,6 +19,7 @@ pub fn compare(stored: Registration, (node, dir): (NodeId, DirId), image: &Image
     if stored.index > image.index {
         return Some(Older::Metadata);
     }
+
     // The controller already treats the replicas of any other directory as lost.
     let broker = image.broker(node).filter(|broker| broker.dirs.contains(&dir))?;
     if Registration::short_id(broker.incarnation.0) == stored.incarnation {

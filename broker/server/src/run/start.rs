@@ -169,6 +169,7 @@ pub async fn start(
     let tls = Arc::new(endpoints::load_tls(&config)?);
     let bound = endpoints::bind(&config, &net, &tls).await?;
     endpoints::check_sasl_plaintext(&config, &bound)?;
+
     let http = HttpServer::open_with_tls(&config, PROGRAM, loggers.clone(), tls.get(CONSOLE_LISTENER).cloned()).await?;
     let aws = AwsListeners::bind(&config).await?;
     let keys = config.sasl.listeners.iter().filter_map(|(name, sasl)| Some((name, sasl.tokens.as_ref()?)));
@@ -176,12 +177,14 @@ pub async fn start(
     let (transport, clients) = ControllerTransport::open(&config, &tls)?;
     let claimed =
         identity::claim(identity::configured_dirs(&config), config.node_id, cluster_id.as_deref(), &mut rand::random)?;
+
     // Reload certificates while waiting for the controllers too: a bad certificate may be what blocks the connection.
     let mut certificates = Tasks(vec![tokio::spawn(options::reload_certificates(tls.clone(), live.clone()))]);
     let (mut base, data, recorder) = within(deadline, open_components(live, claimed, transport)).await?;
     base.deadline = deadline;
     base.tls = tls;
     base.keys = keys;
+
     let clients = clients.serve((base.live.clone(), net.clone()), base.controller.clone(), loggers.clone());
     let mut running = serve(base, data, recorder, Ports { bound, http, aws }, net, loggers).await?;
     running.controller_clients = Some(clients);
@@ -201,6 +204,7 @@ async fn connect_controllers(
         let controller = tokio::spawn(starting).await.map_err(|error| part(&error))?;
         return Ok(ControllerLink::local(controller.map_err(|error| part(&error))?));
     }
+
     ControllerLink::connect(options::remote_options(config, claimed.cluster_id.clone(), transport)).await.map_err(|error| match error {
         ControllerError::WrongCluster { found, wanted, .. } => part(&format!(
             "the controllers belong to cluster {found}, but this broker belongs to {wanted}; correct controller.quorum.bootstrap.servers or controller.quorum.voters, or choose other directories with log.dirs"
@@ -226,6 +230,7 @@ async fn open_components(
         config.managed_cluster_arn.as_deref(),
     )?;
     let open = || tokio::task::block_in_place(|| stores::open(&claimed.dirs, &config));
+
     let (controller, attempts) = if claimed.cluster_id.is_some() || config.is_only_controller() {
         // The order matters: opening blocks this task.
         let (link, stores) = tokio::join!(connect_controllers(&config, &claimed, transport), async { open() });
@@ -233,6 +238,7 @@ async fn open_components(
     } else {
         (connect_controllers(&config, &claimed, transport).await?, open())
     };
+
     // A directory that has an identity must have a store, so a new one is formatted only after its store has opened.
     stores::check_new(&claimed.dirs, &attempts)?;
     let mut data = claimed.format(controller.cluster_id())?;
@@ -245,6 +251,7 @@ async fn open_components(
     let quotas = Arc::new(Quotas::new(config.quota_windows));
     let tokens = Arc::new(DelegationTokenCache::new(config.delegation.secret.as_ref(), options::unix_time));
     let controller = Arc::new(controller);
+
     Ok((
         Components {
             live,
@@ -294,9 +301,11 @@ async fn serve(
     let access_keys = base.access_keys.take();
     let aws_keys = access_keys.as_ref().map(|file| file.keys.clone());
     net.sasl_listeners = options::sasl_configs(&config, &scram, &keys, aws_keys.as_ref());
+
     let (coordinators, marker_tasks) = Coordinators::start(&config, &base.replicas);
     let groups = coordinators.groups.clone();
     replication::configure(&base.replicas, &config);
+
     let (images, images_rx) = watch::channel(Arc::new(Image::default()));
     let (applied_index, applied_rx) = watch::channel(0);
     let applier = MetadataApplier {
@@ -310,31 +319,37 @@ async fn serve(
         images,
         applied_index,
     };
+
     let lease = LeaderLease::channel();
     let metadata = Metadata { images: images_rx, applied_index: applied_rx.clone(), lease: lease.subscribe() };
     let registration = options::registration(&config, base.replicas.dirs(), &bound, recorder.incarnation);
     let (lifecycle, mut handle) = lifecycle(&base, registration, applied_rx.clone(), lease);
     within(base.deadline, lifecycle.register(!base.clean)).await?;
+
     let mut tasks = Tasks(Vec::new());
     tasks.critical("metadata-applier", applier.run(base.controller.images()));
     tasks.critical("broker-lifecycle", lifecycle.run());
     handle.wait_until_active(&base.controller, &applied_rx).await;
     warn_of_ignored_flush_settings(&config, &metadata.images.borrow());
+
     let addresses = endpoints::display_addresses(&config, &bound);
     let broker = Arc::new(assemble(&base, metadata, handle.epoch.clone(), coordinators, loggers));
     net.limits = options::conn_limits(&base.live.current());
+
     let server = Arc::new(Server::start(bound, net, Arc::new(Dispatcher(broker.clone()))));
     tasks.restarting("log-maintenance", broker.clone(), options::maintain);
     tasks.critical("replication", Replication::of(&broker).run());
     tasks.critical("registration-recorder", recorder.follow(base.controller.images()));
     tasks.critical("marker-sender", marker_sender::run(broker.clone(), marker_tasks));
     tasks.critical("token-keys", keys.refresh());
+
     let live = base.live.clone();
     tasks.restarting("connection-limits", server.clone(), move |server| options::follow_settings(live.clone(), server));
     start_storage_tasks(&mut tasks, &broker, &data);
     if let Some(file) = access_keys {
         tasks.critical("access-keys", file.follow());
     }
+
     let sources = NodeSources { tls: base.tls.clone(), metadata_dir: data.metadata_path() };
     let aws = aws.serve(&broker, &server, aws_keys)?;
     let services = aws.as_ref().map(|aws| aws.services.clone());
@@ -344,16 +359,19 @@ async fn serve(
         tasks.restarting("console-sessions", console.clone(), |console| console.expire_sessions());
         http.serve_console(console);
     }
+
     let export = Export {
         identity: Identity::of(config.node_id, base.controller.cluster_id()),
         config: base.live,
         scrapes: http.scrapes().clone(),
         tracer: broker.tracer.clone(),
     };
+
     tasks.restarting("telemetry-export", export, Export::run);
     let metadata = (base.controller.images(), applied_rx);
     http.readiness()
         .begin(BrokerReadiness::of((config.node_id, &handle), metadata, groups.clone()).check(broker.storage.clone()));
+
     let (restart, restarting) = watch::channel(false);
     tasks.critical("configuration-revisions", revisions::RevisionFollower::new(&broker, restart)?.run());
     Ok(Running {
@@ -396,6 +414,7 @@ fn lifecycle(
     let ms = |ms: i32| Duration::from_millis(u64::try_from(ms).unwrap_or_default().max(1));
     let timing =
         Timing { heartbeat: ms(base.config.heartbeat_interval_ms), session: ms(base.config.session_timeout_ms) };
+
     let lifecycle = Lifecycle {
         controller: base.controller.clone(),
         replicas: base.replicas.clone(),
@@ -410,6 +429,7 @@ fn lifecycle(
         lease,
         shutting_down,
     };
+
     (lifecycle, LifecycleHandle { epoch: epoch_rx, state: state_rx, last_response: last_response_rx, shut_down })
 }
 
@@ -478,6 +498,7 @@ impl Running {
         if tokio::time::timeout(GROUP_LOAD_TIMEOUT, self.groups.loaded()).await.is_err() {
             tracing::warn!("some committed offsets are still loading");
         }
+
         let dirs: Vec<String> = self.data.dirs.iter().map(|dir| dir.config_dir.path.display().to_string()).collect();
         let brokers = self.broker.image().brokers().count();
         format!(
@@ -519,6 +540,7 @@ impl Running {
                 }
             }
         };
+
         tokio::select! {
             true = async { restart.wait_for(|restart| *restart).await.is_ok() } => {}
             () = index_damaged => {}
@@ -548,6 +570,7 @@ impl Running {
             self.handle.shut_down(&self.broker.controller).await;
         }
         self.broker.controller.transfer_leadership().await;
+
         let controller_clients = OptionFuture::from(self.controller_clients.take().map(ControllerClients::stop));
         tokio::join!(self.server.shutdown(), controller_clients);
         self.http.close().await;
@@ -560,6 +583,7 @@ impl Running {
             // The cancellation error is expected.
             drop(task.await);
         }
+
         let broker = self.broker.clone();
         let close = move || {
             write_partition_lists(&broker);
@@ -568,10 +592,12 @@ impl Running {
         let closed = tokio::task::spawn_blocking(close).await;
         let controller = self.broker.controller.clone();
         drop((self.broker, self.server));
+
         // A lingering connection may still hold the broker. Everything the controller acknowledged is durable anyway.
         if let Some(controller) = Arc::into_inner(controller) {
             controller.shutdown().await;
         }
+
         let part = |error: &dyn std::fmt::Display| StartError::part("data directories", error);
         closed.map_err(|error| part(&error))?.map_err(|error| part(&error))
     }

@@ -78,6 +78,7 @@ pub async fn recover(
     let is_clean = |(dir, attempt): (&DataDir, &Attempt)| {
         attempt.as_ref().is_ok_and(|store| synced || dir.cluster_id.is_none() || store.was_clean())
     };
+
     // An unclean registration removes the broker from the ELRs, after which it may copy its missing replicas again.
     let lacks_replicas = damaged_store::is_eligible_in(&missing, &image, config.node_id);
     let clean = !lacks_replicas && data.dirs.iter().zip(&attempts).all(is_clean);
@@ -93,6 +94,7 @@ pub async fn recover(
                 *path = dir.config_dir.path.display().to_string();
                 continue;
             }
+
             let kept = damaged_store::set_aside(dir, &data.cluster_id, config.node_id)?;
             let cleanup = kept.map(|kept| format!(", and delete {} once the replicas are in sync", kept.display()));
             tracing::error!(
@@ -106,10 +108,12 @@ pub async fn recover(
             }
         }
     }
+
     let stores = attempts.iter().flatten().cloned().collect();
     let recorder = tokio::task::block_in_place(|| Recorder::announce(stores, &image))?;
     let healthy = attempts.iter().any(Result::is_ok);
     let mut dirs = Vec::with_capacity(attempts.len());
+
     for (dir, attempt) in data.dirs.iter().zip(attempts) {
         let store = match attempt {
             Ok(store) => Ok(store as Arc<dyn LogStore>),
@@ -121,6 +125,7 @@ pub async fn recover(
         };
         dirs.push(DirSetup { path: dir.config_dir.path.clone(), id: dir.id, store });
     }
+
     dirs.extend(missing);
     Ok(Opened { dirs, clean, recorder })
 }
@@ -156,6 +161,7 @@ fn reject_stale(
             }
         }
     }
+
     Ok(stale)
 }
 

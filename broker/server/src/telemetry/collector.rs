@@ -44,6 +44,7 @@ impl Collector {
             let tls = ClientTlsConfig::new().with_native_roots();
             address = address.tls_config(tls).map_err(|error| chain(&error))?;
         }
+
         let attributes = identity.attributes.iter().map(|(key, value)| text(key, value)).collect();
         Ok(Collector {
             endpoint: endpoint.to_owned(),
@@ -93,6 +94,7 @@ impl Collector {
         if healthy == self.healthy {
             return;
         }
+
         self.healthy = healthy;
         let endpoint = &self.endpoint;
         match failure {

@@ -34,6 +34,7 @@ pub fn messages(families: Vec<MetricFamily>, started: u64) -> Vec<Vec<Metric>> {
             samples = later;
         }
     }
+
     messages
 }
 
@@ -61,6 +62,7 @@ impl Times {
                 Data::Gauge(Gauge { data_points: numbers(|sample| sample.get_gauge().get_value()) })
             }
         };
+
         Metric {
             name: family.name().to_owned(),
             description: family.help().to_owned(),
@@ -85,6 +87,7 @@ impl Times {
         let mut before = 0;
         let counts =
             up_to.chain([histogram.get_sample_count()]).map(|count| count - std::mem::replace(&mut before, count));
+
         HistogramDataPoint {
             attributes: attributes(sample),
             start_time_unix_nano: self.started,

@@ -63,6 +63,7 @@ impl Export {
                 return std::future::pending().await;
             }
         };
+
         tracing::info!(%endpoint, "exporting metrics and traces");
         self.tracer.set_sample_ratio(config.trace_ratio);
         let [mut traces, mut metrics] = [TRACE_INTERVAL, self.identity.metrics_interval].map(interval);

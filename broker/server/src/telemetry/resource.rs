@@ -39,6 +39,7 @@ impl Identity {
             attributes.retain(|(known, _)| *known != key);
             attributes.push((key, value));
         }
+
         let every = variable("OTEL_METRIC_EXPORT_INTERVAL").and_then(|ms| ms.trim().parse().ok());
         Identity {
             attributes,

@@ -55,6 +55,7 @@ impl ShareCoordinator {
         if count == 0 && runtime.get().is_none() {
             return;
         }
+
         let runtime = runtime.get_or_init(|| {
             let images = images.subscribe();
             let new_shard = move |settings, _| Shard::new(settings, images.clone());

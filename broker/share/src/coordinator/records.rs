@@ -75,6 +75,7 @@ pub fn put(records: &mut Records, (kind, key): (Kind, &ShareKey), (snapshot_epoc
                 .encode(out);
         }
     };
+
     records.put(|out| put_key(out, kind, key), put_value);
 }
 
@@ -108,6 +109,7 @@ pub fn decode_value(kind: Kind, bytes: Bytes) -> Result<Value, DecodeError> {
             })
         };
     }
+
     match kind {
         Kind::Snapshot => ShareSnapshotValue::decode(bytes).map(|value| value!(value, value.state_epoch)),
         Kind::Update => ShareUpdateValue::decode(bytes).map(|value| value!(value, -1)),

@@ -60,6 +60,7 @@ impl Shard {
         {
             return Err(ErrorCode::UnknownTopicOrPartition.into());
         }
+
         match *request {
             StateRequest::Initialize { state_epoch, start_offset } => {
                 self.initialize(key, state_epoch, start_offset, wall_ms, out)?
@@ -78,6 +79,7 @@ impl Shard {
                 return Ok(self.entries.get(key).map(|entry| entry.summary.clone()).unwrap_or_default());
             }
         }
+
         Ok(ShareState::default())
     }
 
@@ -109,6 +111,7 @@ impl Shard {
             Some(current) if current == state_epoch && start_offset == UNKNOWN_OFFSET => return Ok(()),
             _ => {}
         }
+
         let state = ShareState {
             state_epoch,
             leader_epoch: old.map_or(0, |old| old.summary.leader_epoch),
@@ -116,6 +119,7 @@ impl Shard {
             delivery_complete_count: if start_offset < 0 { -1 } else { 0 },
             batches: Vec::new(),
         };
+
         let snapshot_epoch = old.map_or(0, |old| old.snapshot_epoch.wrapping_add(1));
         records::put(out, (Kind::Snapshot, key), (snapshot_epoch, state.clone()), wall_ms);
         self.entries.insert(key.clone(), Entry::new(snapshot_epoch, state));
@@ -133,6 +137,7 @@ impl Shard {
         if change.batches.chunk_by(|a, b| a.last < b.first).count() > MAX_UNSORTED_BATCHES {
             return Err(invalid("The state batches must be sorted by offset."));
         }
+
         entry.update(change);
         let all = entry.batches.spans().len();
         let changed = entry.changes.spans().len();
@@ -140,6 +145,7 @@ impl Shard {
             let why = "The state exceeds max.message.bytes of __share_group_state.";
             return Err(ApiError::new(ErrorCode::MessageTooLarge, why));
         }
+
         if entry.updates > self.settings.updates_per_snapshot || changed > MAX_REPEATED_BATCHES.min(all / 2 + 1) {
             entry = Entry::new(entry.snapshot_epoch.wrapping_add(1), entry.state());
             records::put(out, (Kind::Snapshot, key), (entry.snapshot_epoch, entry.state()), wall_ms);
@@ -147,6 +153,7 @@ impl Shard {
             let update = ShareState { batches: entry.changes.spans().to_vec(), ..entry.summary };
             records::put(out, (Kind::Update, key), (entry.snapshot_epoch, update), wall_ms);
         }
+
         self.entries.insert(key.clone(), entry);
         Ok(())
     }
@@ -192,6 +199,7 @@ impl StateMachine for Shard {
             }
             (Kind::Update, None) => {}
         }
+
         Ok(())
     }
 

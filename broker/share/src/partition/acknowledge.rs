@@ -77,6 +77,7 @@ impl SharePartition {
                 }));
             }
         }
+
         self.apply(&edits);
         Ok(())
     }

@@ -48,10 +48,12 @@ impl SharePartition {
         let mut edits = Vec::new();
         // The first batch may be a redelivery from beyond a limit that has been lowered.
         let end = self.window_end(rules).max(next.saturating_add(1));
+
         for batch in batches {
             if next >= end {
                 break;
             }
+
             let last_skipped = if batch.is_aborted { batch.last } else { batch.first - 1 };
             for piece in self.records.pieces(next, last_skipped) {
                 match piece.value {
@@ -62,8 +64,10 @@ impl SharePartition {
                     Some(_) => {}
                 }
             }
+
             next = next.max(batch.last + 1);
         }
+
         self.apply(&edits);
         next - 1
     }
@@ -103,6 +107,7 @@ impl SharePartition {
                     {
                         break;
                     }
+
                     let last =
                         at_most(suspects.unwrap_or(i64::MAX).min(if demand.is_exact { missing } else { i64::MAX }));
                     chosen.push(Span { first: piece.first, last, value: known });
@@ -112,8 +117,10 @@ impl SharePartition {
                     last
                 }
             };
+
             missing -= last - piece.first + 1;
         }
+
         chosen
     }
 }
@@ -127,6 +134,7 @@ fn split(mut first: i64, last: i64, batches: &[LogBatch], size: i64, out: &mut V
             value: Delivery { phase: Phase::Available, count: 0, range: (first, last - first + 1) },
         });
     };
+
     for batch in batches.iter().take_while(|batch| batch.first <= last) {
         if batch.first - first >= size.max(1) {
             push(first, batch.first - 1);

@@ -46,6 +46,7 @@ impl SharePartition {
             version: 0,
             taken_version: 0,
         };
+
         partition.advance(state.start_offset);
         partition
     }
@@ -78,6 +79,7 @@ impl SharePartition {
         if !self.needs_write() {
             return None;
         }
+
         self.taken_version = self.version;
         let finished: i64 = self.records.spans().iter().filter(|span| span.value.is_finished()).map(Span::count).sum();
         let write = ShareState {

@@ -90,11 +90,13 @@ impl FileDeleter {
                     tracing::warn!(%error, path = %path.display(), "failed to delete a data file");
                 }
             }
+
             if pool.has_waiters() && begun.elapsed() > MAX_TURN && files.len() > 0 {
                 self.files.lock().extend(files);
                 return Some(Duration::ZERO);
             }
         }
+
         retry_after
     }
 }
@@ -106,12 +108,14 @@ fn delete_gradually(path: &Path, pool: &Pool) -> io::Result<bool> {
     if metadata.nlink() > 1 {
         return Ok(false);
     }
+
     let mut left = metadata.len();
     while left > STEP_BYTES {
         left -= STEP_BYTES;
         file.set_len(left)?;
         pool.throttle(Instant::now() + STEP_PAUSE);
     }
+
     fs::remove_file(path)?;
     Ok(true)
 }

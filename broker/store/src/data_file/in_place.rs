@@ -33,6 +33,7 @@ pub(crate) fn finish<'a>(segment: &Segment, rows: impl Iterator<Item = Row<'a>>)
     let mut table = TableEnd::at(start);
     let mut evictions = Vec::new();
     let mut bytes = segment.batch_bytes;
+
     for Row { log, batch, block, evict } in rows {
         let key = internal_key(data_key(segment.number, log, batch.last_offset));
         match block {
@@ -46,6 +47,7 @@ pub(crate) fn finish<'a>(segment: &Segment, rows: impl Iterator<Item = Row<'a>>)
             }
         }
     }
+
     let end = table.finish();
     let path = &segment.source.path;
     let write = || {
@@ -58,6 +60,7 @@ pub(crate) fn finish<'a>(segment: &Segment, rows: impl Iterator<Item = Row<'a>>)
         }
         Ok(bytes)
     };
+
     write().map_err(|error| failed(path, &error))
 }
 

@@ -86,6 +86,7 @@ impl<'a> SstFile<'a> {
                 Some(from) => self.evictions.push(from..at),
             }
         }
+
         if let Some(writeback) = &mut self.writeback {
             writeback.wrote(value.len() as u64);
         }
@@ -106,9 +107,11 @@ pub(crate) fn ingest(
     // RocksDB falls back to a copy only after some of the errors that link(2) reports.
     options.set_move_files(deleter.link((bucket, file), path));
     options.set_snapshot_consistency(false);
+
     // Files never overlap, so each fits the last level. RocksDB would otherwise check that by reading the next file,
     // and fail if that one is damaged.
     options.set_ingest_behind(true);
+
     let family = engine.family(&bucket.name())?;
     let ingested = engine.db.ingest_external_file_cf_opts(&family, &options, vec![path]);
     ingested.map_err(|e| {

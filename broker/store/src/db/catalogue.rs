@@ -45,12 +45,14 @@ impl Catalogue {
         if let Some(row) = engine.get_meta(CHECKPOINT_KEY)? {
             catalogue.checkpoint = Checkpoint::decode(&row).ok_or_else(bad)?;
         }
+
         engine.scan(META, b"B", b"C", &mut |key, value| {
             let id = BucketId::of_key(key).ok_or_else(bad)?;
             catalogue.buckets.insert(id, BucketRow::decode(value).ok_or_else(bad)?);
             Ok(true)
         })?;
         list_files(engine, &mut catalogue.buckets)?;
+
         for (id, row) in &catalogue.buckets {
             catalogue.summaries.insert(*id, Summary::of(row));
             let highest = catalogue.highest.entry(id.class).or_default();
@@ -109,11 +111,13 @@ impl Catalogue {
             }
             row.sealed = true;
         }
+
         let number = self.highest.get(&class).map_or(0, |n| n + 1);
         let id = BucketId { class, number };
         engine.db.create_cf(id.name(), &engine.data_options).map_err(|e| write_failed(engine.path(), &e))?;
         self.highest.insert(class, number);
         self.buckets.insert(id, BucketRow::default());
+
         // Even an empty bucket needs its row: recovery drops a column family without one as a crash leftover.
         changes.bucket(self, id);
         Ok(id)
@@ -129,9 +133,11 @@ fn list_files(engine: &Engine, buckets: &mut BTreeMap<BucketId, BucketRow>) -> R
             unlisted.insert(*id, sums);
         }
     }
+
     if unlisted.is_empty() {
         return Ok(());
     }
+
     engine.scan(META, b"X", b"Y", &mut |_, value| {
         let row = ExtentRow::decode(value).ok_or_else(|| corrupt(engine.path(), "malformed extent row"))?;
         let bucket = unlisted.get(&row.bucket).and_then(|_| buckets.get_mut(&row.bucket));
@@ -141,6 +147,7 @@ fn list_files(engine: &Engine, buckets: &mut BTreeMap<BucketId, BucketRow>) -> R
         }
         Ok(true)
     })?;
+
     for (id, sums) in unlisted {
         let Some(row) = buckets.get_mut(&id) else { continue };
         // The row does not say which file holds the dead bytes, so they are spread evenly.
@@ -149,6 +156,7 @@ fn list_files(engine: &Engine, buckets: &mut BTreeMap<BucketId, BucketRow>) -> R
             size.total += dead;
         }
     }
+
     Ok(())
 }
 

@@ -40,6 +40,7 @@ impl DamagedExtents {
                 return Ok(());
             }
         }
+
         let mut batches = Vec::new();
         let mut cause = None;
         for batch in row.batches.iter().filter(|batch| batch.last_offset >= from) {
@@ -48,6 +49,7 @@ impl DamagedExtents {
                 batches.push(*batch);
             }
         }
+
         // If the row has changed, its file was merged or deleted under this reader.
         let unchanged = extent_at(engine, log, offset)?.is_some_and(|(_, now)| now == row);
         if let Some(cause) = cause.filter(|_| unchanged) {

@@ -50,6 +50,7 @@ fn data_options(cache: &Cache) -> Options {
     table.set_block_cache(cache);
     table.set_block_restart_interval(1);
     table.set_index_block_restart_interval(8);
+
     // See `writer::ingest`. Parsing comes first: it copies `Options` without the references that the setters keep alive.
     let mut o = Options::default().get_options_from_string("cf_allow_ingest_behind=true").unwrap_or_default();
     o.set_env(&page_cache::ENV);
@@ -97,6 +98,7 @@ impl Engine {
             let missing = [META, ROWS].map(String::from).into_iter().filter(|name| !names.contains(name));
             names.extend(missing.collect::<Vec<_>>());
         }
+
         let families = names.iter().map(|name| {
             let mut o = if name.starts_with("d.") { data.clone() } else { Options::default() };
             if !name.starts_with("d.") {
@@ -104,6 +106,7 @@ impl Engine {
             }
             ColumnFamilyDescriptor::new(name, o)
         });
+
         let db = match ledger {
             Some(_) => Db::open_cf_descriptors(&base, path, families),
             None => Db::open_cf_descriptors_read_only(&base, path, families, false),
@@ -125,6 +128,7 @@ impl Engine {
             self.db.property_int_value_cf(&family, "rocksdb.cur-size-all-mem-tables").ok()?
         };
         let running = |what| self.db.property_int_value(what).ok().flatten().unwrap_or_default();
+
         EngineStats {
             cache_bytes: self.caches.iter().map(|cache| cache.get_usage() as u64).sum(),
             // Batches arrive as SST files and bypass the memtable.

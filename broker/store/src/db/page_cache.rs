@@ -80,10 +80,12 @@ unsafe extern "C" fn begin_read(path: *const c_char, offset: u64, len: u64) -> R
     if !is_uncached() || len == 0 {
         return -1;
     }
+
     // RocksDB does not expose its own descriptor.
     // SAFETY: the caller guarantees it.
     let opened = rustix::fs::open(unsafe { CStr::from_ptr(path) }, OFlags::RDONLY | OFlags::CLOEXEC, Mode::empty());
     let Some(file) = opened.ok().filter(|file| !is_cached(file, offset + len / 2)) else { return -1 };
+
     // Loading exactly this range keeps the read from triggering readahead, which can load megabytes.
     for at in (offset..offset + len).step_by(PREFETCH_STEP as usize) {
         advise(&file, at..(at + PREFETCH_STEP).min(offset + len), Advice::WillNeed);

@@ -54,12 +54,14 @@ pub(crate) fn read(
             }
             next += 1;
         }
+
         let complete = next == row.batches.len();
         if next > first {
             wanted.push((row, first, next));
         }
         Ok(complete)
     })?;
+
     for (row, first, next) in &wanted {
         match fetch(engine, log, row, &row.batches[*first..*next], chunk) {
             Ok(true) => {}
@@ -81,6 +83,7 @@ pub(crate) fn fetch(
     let Some(family) = engine.db.cf_handle(&row.bucket.name()) else {
         return Ok(false);
     };
+
     // Fills the block cache, because only cached values can be pinned.
     let options = ReadOptions::default();
     let mut at = 0;
@@ -93,9 +96,11 @@ pub(crate) fn fetch(
             at += small;
             continue;
         }
+
         let key = row.data_key(log, batches[at].last_offset);
         let value = engine.db.get_pinned_cf_opt(&family, key, &options).map_err(|e| read_failed(engine.path(), &e))?;
         let Some(value) = value else { return Ok(false) };
+
         chunk.bytes += value.len();
         chunk.batches.push(if value.len() < LARGE_BATCH {
             Bytes::copy_from_slice(&value)
@@ -104,6 +109,7 @@ pub(crate) fn fetch(
         });
         at += 1;
     }
+
     Ok(true)
 }
 
@@ -122,6 +128,7 @@ fn iterate(
         // Otherwise RocksDB asks the kernel to read ahead, and those pages stay cached.
         options.set_readahead_size(bytes);
     }
+
     let mut rows = engine.db.raw_iterator_cf_opt(family, options);
     let mut buffer = BytesMut::with_capacity(bytes);
     rows.seek(row.data_key(log, batches[0].last_offset));
@@ -138,8 +145,10 @@ fn iterate(
                 return Ok(false);
             }
         }
+
         rows.next();
     }
+
     Ok(true)
 }
 

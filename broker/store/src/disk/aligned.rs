@@ -29,6 +29,7 @@ impl AlignedBuf {
         // SAFETY: the layout's size is not zero.
         let start = unsafe { alloc_zeroed(layout) };
         let Some(start) = NonNull::new(start) else { handle_alloc_error(layout) };
+
         if len >= HUGE {
             // A failure is harmless.
             // SAFETY: the range is the new allocation, and the advice does not change its contents.

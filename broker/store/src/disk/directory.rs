@@ -64,6 +64,7 @@ pub(crate) fn prepare(path: &Path) -> Result<(), StoreError> {
         if !path.join("FORMAT").exists() {
             write_format(path, FIRST_FORMAT)?;
         }
+
         ["CLEAN", VERIFY_MARK]
             .map(|mark| path.join(mark))
             .iter()
@@ -74,6 +75,7 @@ pub(crate) fn prepare(path: &Path) -> Result<(), StoreError> {
         }
         std::fs::read_dir(path.join("ingest"))?.flatten().try_for_each(|leftover| std::fs::remove_file(leftover.path()))
     };
+
     prepare().map_err(|error| unwritable(path, &error))
 }
 

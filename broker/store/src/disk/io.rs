@@ -81,6 +81,7 @@ impl JournalIo for DiskIo {
                 SegmentIo::Buffered => (File::create_new(path)?, false),
             };
             let pause = if let SegmentIo::Zeroed(pause) = how { Some(pause) } else { None };
+
             // Not posix_fallocate: its fallback writes single bytes, which direct I/O rejects.
             let allocated = match fallocate(&file, FallocateFlags::empty(), 0, size) {
                 Ok(()) => true,
@@ -91,6 +92,7 @@ impl JournalIo for DiskIo {
                 // Without allocated space, a full disk would fail a journal write.
                 return Err(io::ErrorKind::Unsupported.into());
             }
+
             if !allocated || (direct && pause.is_some()) {
                 let zeroes = AlignedBuf::new(ZERO_CHUNK.min(size as usize));
                 let mut at = 0;
@@ -101,12 +103,14 @@ impl JournalIo for DiskIo {
                     pause.inspect(|pause| pause());
                 }
             }
+
             file.sync_all()?;
             if let Some(parent) = path.parent() {
                 File::open(parent)?.sync_all()?;
             }
             Ok(Box::new(DiskFile { file, size }) as Box<dyn JournalFile>)
         })();
+
         if created.is_err() {
             // Frees the partial file's space. The caller gets the original error.
             let _ = std::fs::remove_file(path);

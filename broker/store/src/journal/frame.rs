@@ -108,6 +108,7 @@ impl Header {
         out[32..36].copy_from_slice(&self.frames.to_le_bytes());
         out[36..40].copy_from_slice(&self.directory_crc.to_le_bytes());
         out[40..48].copy_from_slice(&self.body_len.to_le_bytes());
+
         let crc = crc32_iscsi(&out[..HEADER - 4]);
         out[HEADER - 4..].copy_from_slice(&crc.to_le_bytes());
         out
@@ -123,6 +124,7 @@ impl Header {
         {
             return None;
         }
+
         Some(Header {
             segment: u64::from_le_bytes(field(bytes, 8)),
             group: u64::from_le_bytes(field(bytes, 16)),
@@ -177,6 +179,7 @@ impl Entry {
             4 => Kind::Delete,
             _ => return None,
         };
+
         Some(Entry {
             kind,
             log: u64::from_le_bytes(field(bytes, 0)),

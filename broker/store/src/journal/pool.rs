@@ -137,11 +137,13 @@ impl Pool {
         let mut state = self.state.lock();
         state.write_once_requested = write_once && state.write_once_allowed && !state.write_once_unsupported;
         state.next_write_once.take_if(|_| !write_once).inspect(remove);
+
         loop {
             state.starved = false;
             if state.stopped {
                 return Ok(None);
             }
+
             if !self.files.fits(bytes) {
                 // Takes the smallest that fits, so that a larger batch later in the queue still finds its own.
                 let fitting = (0..state.oversize.len()).filter(|at| state.oversize[*at].file.size() >= bytes);
@@ -150,16 +152,19 @@ impl Pool {
                     None => Err(std::io::Error::other(format!("no segment was reserved for a batch of {bytes} bytes"))),
                 };
             }
+
             let file = match state.write_once_requested {
                 // The batches of every segment stay in memory until it is ingested.
                 _ if state.sealed.len() + usize::from(state.ingesting) >= self.limit => None,
                 true => state.next_write_once.take(),
                 false => state.free.pop(),
             };
+
             self.start_preallocation(&mut state);
             if file.is_some() {
                 return Ok(file);
             }
+
             if state.no_space && state.sealed.is_empty() && !state.ingesting {
                 state.starved = true;
                 state.reclaim_at = Some(Instant::now());
@@ -183,12 +188,14 @@ impl Pool {
             _ if state.free.is_empty() && state.regular < self.limit => Pool::preallocate_recycled,
             _ => return,
         };
+
         let pool = self.clone();
         let run = move || {
             preallocate(&pool);
             pool.state.lock().preallocating = false;
             pool.changed.notify_all();
         };
+
         // If the thread cannot start, the existing segments must suffice until the next call.
         state.preallocating = std::thread::Builder::new().name("store-segment".into()).spawn(run).is_ok();
         state.write_once_requested &= state.preallocating;
@@ -200,6 +207,7 @@ impl Pool {
         let state = &mut *self.state.lock();
         state.no_space = created.as_ref().is_err_and(|e| e.raw_os_error() == Some(libc::ENOSPC));
         state.write_once_requested &= created.is_ok();
+
         match created {
             Ok(file) => {
                 state.regular += 1;
@@ -271,6 +279,7 @@ impl Pool {
                 state.ingesting = true;
                 return Next::Segment(Box::new(segment));
             }
+
             match [deadline, state.reclaim_at].into_iter().flatten().min() {
                 Some(due) if due <= Instant::now() => {
                     state.reclaim_at = None;

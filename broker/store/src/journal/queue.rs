@@ -79,6 +79,7 @@ impl Op {
             own_crc: false,
             in_block: false,
         };
+
         Some(match self {
             Op::Append { log, batch, .. } => Entry {
                 last: batch.last_offset,
@@ -195,6 +196,7 @@ impl Queue {
             }
             self.filled.wait(&mut state);
         }
+
         let mut bytes = 0;
         while let Some(op) = state.ops.front() {
             let more = bytes + op.body().len() as u64;
@@ -204,6 +206,7 @@ impl Queue {
             bytes = more;
             group.extend(state.ops.pop_front());
         }
+
         state.bytes -= bytes;
         true
     }

@@ -63,6 +63,7 @@ pub(crate) fn replay(
         let Some(header) = Header::decode(&reader.at(position, HEADER as u64)?) else {
             break;
         };
+
         if header.segment != segment
             || header.group != chain.next_group
             || header.incarnation < chain.incarnation
@@ -70,6 +71,7 @@ pub(crate) fn replay(
         {
             break;
         }
+
         let group = reader.at(position, header.group_len())?;
         if (group.len() as u64) < header.group_len() {
             break;
@@ -77,6 +79,7 @@ pub(crate) fn replay(
         let Some(entries) = directory(&header, &group) else {
             break;
         };
+
         for (entry, body) in entries {
             frame(entry, group.slice(body));
         }
@@ -84,6 +87,7 @@ pub(crate) fn replay(
         chain.incarnation = header.incarnation;
         position += header.group_len().next_multiple_of(GROUP_ALIGN);
     }
+
     Ok(position)
 }
 
@@ -103,6 +107,7 @@ fn directory(header: &Header, group: &Bytes) -> Option<Vec<(Entry, std::ops::Ran
     if crc32_iscsi(directory) != header.directory_crc {
         return None;
     }
+
     let mut at = HEADER + directory.len();
     let mut out = Vec::with_capacity(header.frames as usize);
     for bytes in directory.chunks_exact(ENTRY) {
@@ -113,6 +118,7 @@ fn directory(header: &Header, group: &Bytes) -> Option<Vec<(Entry, std::ops::Ran
         }
         out.push((entry, range));
     }
+
     Some(out)
 }
 
@@ -134,6 +140,7 @@ impl Reader<'_> {
             self.start = start;
             self.data = Bytes::from_owner(buffer).slice(..n);
         }
+
         let from = (position - self.start) as usize;
         let to = (from + len as usize).min(self.data.len());
         Ok(self.data.slice(from.min(to)..to))

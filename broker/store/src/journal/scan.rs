@@ -54,6 +54,7 @@ pub(crate) fn scan(store: &Path, options: &StoreOptions, checkpoint: Checkpoint)
     let unreadable = |error: io::Error| refused(&dir, format!("cannot read the journal: {error}"));
     let unmarked = mark(0, checkpoint.incarnation, options.flush);
     let [marked_group, marked_incarnation, sync] = SyncMark::read(&store.join(JOURNAL_MARK)).unwrap_or(unmarked);
+
     // Only the last run's groups count as evidence: with `FlushPolicy::Os`, a power cut leaves holes.
     let was_synced = |header: &Header| {
         sync == 1 && marked_incarnation == checkpoint.incarnation && header.incarnation == checkpoint.incarnation
@@ -64,6 +65,7 @@ pub(crate) fn scan(store: &Path, options: &StoreOptions, checkpoint: Checkpoint)
     let mut next_segment = checkpoint.next_segment;
     let mut written_incarnation = 0;
     let mut end = None;
+
     for scanned in &mut files {
         let Some(header) = scanned.header else { continue };
         next_segment = next_segment.max(header.segment + 1);
@@ -71,6 +73,7 @@ pub(crate) fn scan(store: &Path, options: &StoreOptions, checkpoint: Checkpoint)
         if header.segment < checkpoint.next_segment {
             continue;
         }
+
         let mut later = Some(header);
         if header.group == chain.next_group {
             let mut keep = |entry, body| scanned.frames.push((entry, body));
@@ -80,8 +83,10 @@ pub(crate) fn scan(store: &Path, options: &StoreOptions, checkpoint: Checkpoint)
             end = Some(format!("; the readable part ends at byte {} of {}", scanned.position, scanned.path.display()));
             later = replay::successor(&*scanned.file, header.segment, scanned.position, chain).map_err(unreadable)?;
         }
+
         expected_group = later.filter(was_synced).map_or(0, |header| header.group).max(expected_group);
     }
+
     written_incarnation = written_incarnation.max(chain.incarnation);
     let loss = if written_incarnation > checkpoint.incarnation {
         // A run syncs its incarnation to RocksDB before it writes a group.
@@ -94,6 +99,7 @@ pub(crate) fn scan(store: &Path, options: &StoreOptions, checkpoint: Checkpoint)
     } else {
         None
     };
+
     Ok(Scan {
         files,
         next_group: chain.next_group,
@@ -121,6 +127,7 @@ fn open_files(dir: &Path, options: &StoreOptions) -> io::Result<Vec<ScannedFile>
     if !dir.exists() {
         return Ok(files);
     }
+
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
         if path.extension().is_some_and(|extension| extension == "seg") {
@@ -129,6 +136,7 @@ fn open_files(dir: &Path, options: &StoreOptions) -> io::Result<Vec<ScannedFile>
             files.push(ScannedFile { path, file, header, frames: Vec::new(), position: 0, next_group: 0 });
         }
     }
+
     files.sort_unstable_by_key(|file| file.header.map(|header| header.segment));
     Ok(files)
 }

@@ -111,6 +111,7 @@ impl GroupWriter {
             self.block.clear();
             self.written_back = 0;
         }
+
         if self.write_once {
             self.write_buffered(&header, bodies, file, position)?;
         } else {
@@ -131,10 +132,12 @@ impl GroupWriter {
         small.clear();
         small.extend_from_slice(&header.encode());
         small.extend_from_slice(&self.directory);
+
         // Each large batch, with its place in `small`.
         let mut large = Vec::new();
         let mut large_bytes = 0;
         let mut frames = self.directory.chunks_exact(ENTRY).map_while(Entry::decode).zip(bodies).peekable();
+
         while let Some((entry, body)) = frames.next() {
             if entry.in_block {
                 self.blocks.push(position + small.len() as u64 + large_bytes);
@@ -146,9 +149,11 @@ impl GroupWriter {
             } else {
                 small.extend_from_slice(body);
             }
+
             if large_bytes < WRITEBACK_STEP && frames.peek().is_some() {
                 continue;
             }
+
             let mut parts = Vec::with_capacity(2 * large.len() + 1);
             let mut from = 0;
             for (to, body) in large.drain(..) {
@@ -159,12 +164,14 @@ impl GroupWriter {
             file.write_parts_at(&mut parts, position)?;
             position += small.len() as u64 + std::mem::take(&mut large_bytes);
             small.clear();
+
             let complete = position / ALIGN as u64 * ALIGN as u64;
             if complete >= self.written_back + WRITEBACK_STEP - ALIGN as u64 {
                 file.start_writeback(self.written_back..complete);
                 self.written_back = complete;
             }
         }
+
         Ok(())
     }
 
@@ -179,6 +186,7 @@ impl GroupWriter {
         if self.buffer.len() < wanted {
             self.buffer = AlignedBuf::new(wanted.next_power_of_two());
         }
+
         let start = position - self.block.len() as u64;
         debug_assert!(start.is_multiple_of(ALIGN as u64));
         let mut out = ChunkWriter { buffer: &mut self.buffer, filled: 0, file, position: start };

@@ -22,6 +22,7 @@ pub(crate) fn apply_pending(core: &Core, engine: &Engine, catalogue: &mut Catalo
     // Logs deleted twice under one id have the same rows, whose bytes must be released only once.
     deleted.sort_by_key(|log| log.id);
     deleted.dedup_by_key(|log| log.id);
+
     let first = apply_all(core, engine, catalogue, &deleted);
     if first.is_err() {
         core.dirty.lock().extend(changed);
@@ -47,6 +48,7 @@ fn apply_all(
             }
         }
     }
+
     Ok(())
 }
 
@@ -66,6 +68,7 @@ fn apply_some(
             break;
         }
     }
+
     changes.commit(engine, catalogue, true)?;
     let applied = done.len();
     for (log, effect) in dirty.iter().zip(done) {
@@ -77,6 +80,7 @@ fn apply_some(
         state.stored_bytes = state.stored_bytes.saturating_sub(effect.truncated_bytes);
         state.head_end = effect.head_end;
     }
+
     Ok(applied)
 }
 
@@ -99,10 +103,12 @@ fn apply(
         let head = state.head(log.class(), core.truncation_of(log.id));
         (head, state.pending_truncation.as_deref().copied(), state.durably_deleted)
     };
+
     // Extents must stay until their bytes have been counted.
     let trim_to = head.log_start.min(head.counted_from);
     let mut effect =
         Effect { truncation, truncated_bytes: 0, trimmed_to: head.trimmed_to.max(trim_to), head_end: head.end };
+
     if deleted {
         let live = &mut |key: &[u8], row: &ExtentRow| {
             changes.bucket(catalogue, row.bucket).release(row.file, row.bytes());
@@ -112,6 +118,7 @@ fn apply(
         changes.delete(engine, &Head::key(log.id))?;
         return Ok(effect);
     }
+
     extents(engine, log.id, head.trimmed_to, &mut |last, row| {
         if last >= trim_to {
             return Ok(false);
@@ -120,6 +127,7 @@ fn apply(
         changes.delete(engine, &ExtentRow::key(log.id, last))?;
         Ok(true)
     })?;
+
     if let Some(to) = truncation {
         let from = to.max(head.log_start);
         extents(engine, log.id, from, &mut |last, mut row| {
@@ -131,6 +139,7 @@ fn apply(
                 }
                 keep
             });
+
             changes.bucket(catalogue, row.bucket).release(row.file, all - row.bytes());
             changes.delete(engine, &ExtentRow::key(log.id, last))?;
             if let Some(kept) = row.batches.last() {
@@ -138,9 +147,11 @@ fn apply(
             }
             Ok(true)
         })?;
+
         head.end = head.end.min(head.stored_end.max(to));
         effect.head_end = head.end;
     }
+
     head.trimmed_to = effect.trimmed_to;
     head.stored_bytes = head.stored_bytes.saturating_sub(effect.truncated_bytes);
     changes.put(engine, &Head::key(log.id), &head.encode())?;

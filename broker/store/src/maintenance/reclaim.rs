@@ -47,26 +47,31 @@ pub(crate) fn step(core: &Core, merge_after: Option<Duration>) -> Result<Option<
     if core.free() < rows {
         return Err(core.full(rows));
     }
+
     let catalogue = &mut *core.catalogue();
     pending::apply_pending(core, &engine, catalogue)?;
     if remove_dead(core, &engine, catalogue)? {
         return Ok(Some(Duration::ZERO));
     }
+
     // A merge may use half of the reserve, because it frees more than that right away.
     let spare = core.free().saturating_sub(core.options.reserve_bytes / 2);
     let Some(merge_after) = merge_after else {
         return Ok(None);
     };
+
     let Some(MergePlan { sources, step, urgent }) =
         plan_merge(catalogue, &core.options, core.refresh_available(), spare)
     else {
         catalogue.merge_due_since = None;
         return Ok(None);
     };
+
     let waited = catalogue.merge_due_since.get_or_insert_with(Instant::now).elapsed();
     if !urgent && waited < merge_after {
         return Ok(Some(merge_after - waited));
     }
+
     match merge(core, &engine, catalogue, (&sources, step)) {
         Ok(()) => {}
         Err(error @ StoreError::Corrupt { .. }) => {
@@ -76,6 +81,7 @@ pub(crate) fn step(core: &Core, merge_after: Option<Duration>) -> Result<Option<
         }
         Err(error) => return Err(error),
     }
+
     Ok(Some(Duration::ZERO))
 }
 
@@ -86,6 +92,7 @@ fn remove_dead(core: &Core, engine: &Engine, catalogue: &mut Catalogue) -> Resul
     let files = bucket.into_iter().flat_map(|(id, _)| catalogue.files_of(*id));
     let dead: Vec<FileId> = files.filter(|(_, size)| size.live == 0).map(|(file, _)| file).collect();
     let begun = Instant::now();
+
     for (id, file) in &dead {
         // The rows are deleted after the file, so that a crash in between leaves a file that is known to be dead.
         writer::remove(engine, (*id, *file))?;
@@ -98,6 +105,7 @@ fn remove_dead(core: &Core, engine: &Engine, catalogue: &mut Catalogue) -> Resul
             break;
         }
     }
+
     let empty = |(id, row): &(&BucketId, &BucketRow)| row.files.is_empty() && catalogue.is_closed(**id, row);
     let empty: Vec<BucketId> = catalogue.buckets.iter().filter(empty).map(|(id, _)| *id).collect();
     for id in empty {
@@ -110,6 +118,7 @@ fn remove_dead(core: &Core, engine: &Engine, catalogue: &mut Catalogue) -> Resul
         engine.db.drop_cf(&id.name()).map_err(|e| write_failed(engine.path(), &e))?;
         core.stats.drop_bucket();
     }
+
     Ok(!dead.is_empty())
 }
 
@@ -128,6 +137,7 @@ fn plan_merge(catalogue: &Catalogue, options: &StoreOptions, available: u64, spa
     let FileBytes { total, live } = catalogue.bytes();
     // The less space is available, the less may be dead.
     let allowed = (live * DEAD_PERCENT / 100 + DEAD_SEGMENTS * options.write_once_bytes).min(available);
+
     let mut candidates: Vec<(FileId, FileBytes)> = if total - live > allowed {
         let mut buckets: Vec<_> = catalogue.summaries.iter().map(|(id, summary)| (summary.sparsest, *id)).collect();
         buckets.retain(|(sparsest, _)| *sparsest < DENSE_PER_MILLE);
@@ -141,6 +151,7 @@ fn plan_merge(catalogue: &Catalogue, options: &StoreOptions, available: u64, spa
         let buckets = catalogue.summaries.iter().filter(|(_, summary)| summary.small_bytes.is_some_and(is_small));
         buckets.map(|(id, _)| small(*id)).find(|files: &Vec<_>| files.len() >= SMALL_FILES).unwrap_or_default()
     };
+
     // The sparsest files free the most space per byte copied.
     candidates.sort_by_key(|(_, size)| size.live_per_mille());
     let class = candidates.first().map(|((id, _), _)| id.class);
@@ -168,21 +179,25 @@ fn merge(
         live_extents(engine, *source, &mut extents)?;
     }
     extents.sort_unstable_by_key(|(log, last, _)| (*log, *last));
+
     let bytes: u64 = extents.iter().map(|(_, _, row)| row.bytes()).sum();
     let known: u64 = sources.iter().map(|(id, file)| catalogue.buckets[id].files[file].live).sum();
     if bytes != known {
         let what = format!("{} files hold {bytes} live bytes instead of {known}", sources.len());
         return Err(corrupt(engine.path(), what));
     }
+
     let _hold = core.pool.files.hold_space(bytes);
     let needed = core.options.reserve_bytes / 2 + bytes;
     if core.free() < needed {
         return Err(core.full(needed));
     }
+
     let mut changes = Changes::default();
     let Some((class, file)) = sources.first().map(|(id, _)| (id.class, catalogue.next_file())) else {
         return Ok(());
     };
+
     let bucket = catalogue.active(engine, &mut changes, class, core.options.bucket_bytes)?;
     let path = core.path.join("ingest").join(format!("{file:x}.sst"));
     let pacing = Pacing::per_mib(&core.pool, step);
@@ -190,12 +205,14 @@ fn merge(
         .and_then(|()| writer::ingest(&core.deleter, engine, (bucket, file), &path));
     remove_leftover(&path)?;
     copied?;
+
     let mut contents = Vec::with_capacity(extents.len());
     for (log, last, row) in extents {
         changes.bucket(catalogue, row.bucket).release(row.file, row.bytes());
         contents.extend(row.batches.first().map(|batch| (log, batch.base_offset)));
         changes.put(engine, &ExtentRow::key(log, last), &ExtentRow { bucket, file, ..row }.encode())?;
     }
+
     changes.put(engine, &schema::contents_key(bucket, file), &schema::encode_contents(&contents))?;
     changes.bucket(catalogue, bucket).add(file, bytes);
     changes.commit(engine, catalogue, true)?;
@@ -238,6 +255,7 @@ fn copy(
         let family = engine.family(&bucket.name())?;
         readers.insert((*bucket, *file), engine.db.raw_iterator_cf_opt(&family, options));
     }
+
     let missing = |log| corrupt(engine.path(), format!("a batch of log {log} is missing"));
     SstFile::with(engine, path, pacing, |file| {
         for (log, _, row) in extents {
@@ -257,6 +275,7 @@ fn copy(
                 reader.next();
             }
         }
+
         Ok(())
     })
 }

@@ -18,10 +18,12 @@ pub(crate) fn repair(core: &Core, damage: &Damage, copies: &[Bytes]) -> Result<(
         core.status.check()?;
         let mut catalogue = core.catalogue();
         pending::apply_pending(core, &engine, &mut catalogue)?;
+
         let Some(log) = core.logs.read().get(&damage.log).cloned() else { return Ok(()) };
         let Some((_, mut old)) = extent_at(&engine, log.id, *damage.offsets().start())? else { return Ok(()) };
         let start = log.state.lock().durable_start;
         old.batches.retain(|batch| batch.last_offset >= start);
+
         let mut new = Vec::new();
         let mut replaced = false;
         for meta in &old.batches {
@@ -35,6 +37,7 @@ pub(crate) fn repair(core: &Core, damage: &Damage, copies: &[Bytes]) -> Result<(
             let BatchMeta { base_offset, last_offset, leader_epoch, max_timestamp, .. } = meta;
             new.push(Batch { base_offset, last_offset, leader_epoch, max_timestamp, bytes });
         }
+
         drop(catalogue);
         if !replaced || replace::replace(core, &log, &old.batches, &new)? {
             return Ok(());

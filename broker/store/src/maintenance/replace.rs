@@ -25,6 +25,7 @@ pub(crate) fn replace(core: &Core, log: &Log, old: &[BatchMeta], new: &[Batch]) 
     if core.free() < needed {
         return Err(core.full(needed));
     }
+
     let file = core.catalogue().next_file();
     let path = core.path.join("ingest").join(format!("{file:x}.sst"));
     let write_and_commit = || {
@@ -37,6 +38,7 @@ pub(crate) fn replace(core: &Core, log: &Log, old: &[BatchMeta], new: &[Batch]) 
         }
         commit(core, &engine, log, old, new, NewFile { file, path: &path })
     };
+
     let replaced = write_and_commit();
     remove_leftover(&path)?;
     if let Err(error @ StoreError::Poisoned { .. }) = &replaced {
@@ -64,6 +66,7 @@ fn commit(
     let catalogue = &mut *core.catalogue();
     core.status.check()?;
     pending::apply_pending(core, engine, catalogue)?;
+
     let _not_counting = core.counting.write();
     let Some(sources) = source_extents(core, engine, log, old)? else { return Ok(false) };
     let mut changes = Changes::default();
@@ -71,6 +74,7 @@ fn commit(
         changes.bucket(catalogue, row.bucket).release(row.file, row.bytes());
         changes.delete(engine, &ExtentRow::key(log.id, *last))?;
     }
+
     if !new.is_empty() {
         let bucket = catalogue.active(engine, &mut changes, log.class(), core.options.bucket_bytes)?;
         writer::ingest(&core.deleter, engine, (bucket, file), path)?;
@@ -82,9 +86,11 @@ fn commit(
             contents.push((log.id, run[0].base_offset));
             bytes += row.bytes();
         }
+
         changes.put(engine, &schema::contents_key(bucket, file), &schema::encode_contents(&contents))?;
         changes.bucket(catalogue, bucket).add(file, bytes);
     }
+
     let mut head = log.state.lock().head(log.class(), core.truncation_of(log.id));
     let counted = |batch: BatchMeta| if batch.last_offset >= head.counted_from { u64::from(batch.size) } else { 0 };
     let removed: u64 = old.iter().copied().map(counted).sum();
@@ -113,11 +119,13 @@ fn source_extents(
         // A crash can restore the log start offset to this one, so only batches below it may be omitted.
         state.durable_start
     };
+
     let mut rows = Vec::new();
     index::extents(engine, log.id, first.last_offset, &mut |key, row| {
         rows.push((key, row));
         Ok(key < last.last_offset)
     })?;
+
     let is_needed = |batch: &&BatchMeta| batch.last_offset >= start;
     let stored = rows.iter().flat_map(|(_, row)| &row.batches).filter(is_needed);
     Ok((first.last_offset >= start && stored.eq(old)).then_some(rows))

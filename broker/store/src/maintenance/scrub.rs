@@ -21,20 +21,24 @@ pub(crate) fn scrub(
     let mut extents = Vec::new();
     let mut bytes = 0;
     let mut next = None;
+
     engine.scan(META, &log_key(b'X', from.0, from.1), b"Y", &mut |key, value| {
         let (Some(([log, last], [])), Some(row)) = (key.get(1..).map(<[u8]>::as_chunks), ExtentRow::decode(value))
         else {
             return Err(corrupt(engine.path(), "malformed extent row"));
         };
+
         let position = (u64::from_be_bytes(*log), i64::from_be_bytes(*last));
         if bytes >= max_bytes {
             next = Some(position);
             return Ok(false);
         }
+
         bytes += row.bytes().max(MIN_EXTENT_COST);
         extents.push((position, row));
         Ok(true)
     })?;
+
     for ((log, last), row) in extents {
         let Some(start) = core.logs.read().get(&log).map(|log| log.state.lock().log_start) else { continue };
         let live = &row.batches[row.batches.partition_point(|batch| batch.last_offset < start)..];
@@ -43,6 +47,7 @@ pub(crate) fn scrub(
             core.damaged.examine(&engine, log, last, start)?;
         }
     }
+
     if next.is_none() {
         // The pass itself has read the extent rows.
         engine.verify_index(b"X")?;

@@ -144,6 +144,7 @@ impl MemoryStore {
                             return;
                         }
                     }
+
                     shared.commit();
                 }
             })
@@ -151,6 +152,7 @@ impl MemoryStore {
                 path: "memory".into(),
                 what: format!("failed to start a thread: {e}"),
             })?;
+
         store.committer = Some(Arc::new(Committer { shared: store.shared.clone(), thread: Mutex::new(Some(thread)) }));
         Ok(store)
     }
@@ -161,6 +163,7 @@ impl MemoryStore {
         if stored.locked {
             return Err(StoreError::Refused { path: "memory".into(), what: "in use by another store".into() });
         }
+
         stored.locked = true;
         stored.clean = false;
         let mut logs = stored.logs.clone();
@@ -170,6 +173,7 @@ impl MemoryStore {
         for image in logs.values_mut() {
             image.finish_replay();
         }
+
         let shared = Shared {
             disk: disk.clone(),
             derive,
@@ -178,6 +182,7 @@ impl MemoryStore {
             committing: Mutex::new(()),
             paused: AtomicBool::new(false),
         };
+
         Ok(MemoryStore { shared: Arc::new(shared), committer: None })
     }
 
@@ -247,6 +252,7 @@ impl Shared {
             if state.queue.is_empty() || state.stopped.is_some() {
                 return;
             }
+
             let group = std::mem::take(&mut state.queue);
             if std::mem::take(&mut state.fail_next_sync) {
                 let error = StoreError::Poisoned { path: "memory".into(), what: "injected sync failure".into() };
@@ -259,6 +265,7 @@ impl Shared {
                         ends.insert(*id, end);
                     }
                 }
+
                 self.disk.state.lock().journal.extend(group);
                 for (id, end) in ends {
                     let Some(image) = state.logs.get_mut(&id) else {
@@ -271,6 +278,7 @@ impl Shared {
                 }
             }
         }
+
         for (observer, call) in calls {
             match call {
                 Ok(end) => observer.durable(end),
@@ -283,6 +291,7 @@ impl Shared {
         let _order = self.committing.lock();
         let state = &mut *self.state.lock();
         state.check()?;
+
         let mut rows = KvBatch::default();
         for (id, image) in &state.logs {
             let tail = image.durable_tail();
@@ -290,6 +299,7 @@ impl Shared {
                 self.derive.derive(*id, &tail, &self.disk.rows, &mut rows)?;
             }
         }
+
         self.disk.rows.write(rows, true)?;
         let disk = &mut *self.disk.state.lock();
         disk.journal.clear();

@@ -119,6 +119,7 @@ fn without_truncated(mut found: Vec<StoredBatch>) -> Vec<StoredBatch> {
             kept.push(batch);
         }
     }
+
     kept
 }
 

@@ -52,6 +52,7 @@ pub(crate) fn inspect(path: &Path, options: &StoreOptions) -> Result<Inspection,
         }
         None => Catalogue::empty(),
     };
+
     let mut journal = scan::scan(path, options, catalogue.checkpoint)?;
     journal.loss.take().map_or(Ok(Inspection { ledger, catalogue, journal }), Err)
 }

@@ -31,6 +31,7 @@ pub(crate) fn load_heads(engine: &Engine) -> Result<HashMap<PlogId, Arc<Log>>, S
         let (Some(id), Some(head)) = (id, Head::decode(value)) else {
             return Err(corrupt(engine.path(), "malformed head row"));
         };
+
         let log = Log::new(id, head.class);
         {
             let state = &mut *log.state.lock();
@@ -45,9 +46,11 @@ pub(crate) fn load_heads(engine: &Engine) -> Result<HashMap<PlogId, Arc<Log>>, S
             state.trimmed_to = head.trimmed_to;
             state.set_high_watermark(head.high_watermark);
         }
+
         logs.insert(id, Arc::new(log));
         Ok(true)
     })?;
+
     Ok(logs)
 }
 
@@ -74,6 +77,7 @@ pub(crate) fn journal(core: &Arc<Core>, engine: &Engine, scan: Scan) -> Result<C
     let io_error = |e: std::io::Error| refused(&dir, format!("cannot read the journal: {e}"));
     let mut used = Vec::new();
     let mut free = Vec::new();
+
     for scanned in scan.files {
         let source = core.pool.adopt(&scanned.path, scanned.file);
         let Some(header) = scanned.header.filter(|_| scanned.position > 0) else {
@@ -87,12 +91,14 @@ pub(crate) fn journal(core: &Arc<Core>, engine: &Engine, scan: Scan) -> Result<C
         }
         used.push(segment);
     }
+
     let incarnation = scan.incarnation + 1;
     let mut next_segment = scan.next_segment;
     if scan.synced_group < scan.next_group {
         scan::sync_segments(&core.path).map_err(io_error)?;
     }
     finish_replay(core, engine, incarnation)?;
+
     let words = scan::mark(scan.next_group, incarnation, core.options.flush);
     let mark = SyncMark::create(&core.path.join(scan::JOURNAL_MARK), words)?;
     let active = match used.pop_if(|segment| segment.source.usage != FileUsage::ReadOnly) {
@@ -107,12 +113,14 @@ pub(crate) fn journal(core: &Arc<Core>, engine: &Engine, scan: Scan) -> Result<C
             Segment::empty(file, next_segment - 1, scan.next_group)
         }
     };
+
     for file in free {
         core.pool.release(file);
     }
     for segment in used {
         core.pool.seal(segment);
     }
+
     let open_block = replay::open_block(&*active.source.file, active.position).map_err(io_error)?;
     Ok(Committer {
         core: core.clone(),
@@ -134,6 +142,7 @@ fn apply(core: &Arc<Core>, segment: &mut Segment, entry: Entry, body: Bytes) {
     let logs = &mut *core.logs.write();
     let log = logs.entry(entry.log).or_insert_with(|| Arc::new(Log::new(entry.log, entry.class))).clone();
     log.set_class(entry.class);
+
     let state = &mut *log.state.lock();
     match entry.kind {
         Kind::Append => {
@@ -191,6 +200,7 @@ fn finish_replay(core: &Arc<Core>, engine: &Engine, incarnation: u64) -> Result<
             core.mark_dirty(log, &mut state.dirty);
         }
     }
+
     let mut changes = Changes::default();
     changes.set_checkpoint(crate::schema::Checkpoint { incarnation, ..catalogue.checkpoint });
     changes.commit(engine, catalogue, true)

@@ -104,11 +104,13 @@ impl BucketRow {
         if reader.u8()? != VERSION {
             return None;
         }
+
         let sealed = reader.u8()? != 0;
         let sums = FileBytes { total: u64::from_le_bytes(reader.take()?), live: u64::from_le_bytes(reader.take()?) };
         if reader.0.is_empty() {
             return Some(BucketRow { sealed, files: BTreeMap::from([(UNLISTED, sums)]) });
         }
+
         let count = reader.varint()?;
         let mut next = || {
             Some((u64::from_le_bytes(reader.take()?), FileBytes { total: reader.varint()?, live: reader.varint()? }))

@@ -38,6 +38,7 @@ impl ExtentRow {
         out.extend_from_slice(&self.bucket.number.to_le_bytes());
         out.extend_from_slice(&self.file.to_le_bytes());
         put_varint(&mut out, self.batches.len() as u64);
+
         let mut before = BatchMeta { base_offset: 0, last_offset: -1, leader_epoch: 0, max_timestamp: 0, size: 0 };
         for batch in &self.batches {
             put_varint(&mut out, zigzag(batch.base_offset - before.last_offset - 1));
@@ -47,6 +48,7 @@ impl ExtentRow {
             put_varint(&mut out, u64::from(batch.size));
             before = *batch;
         }
+
         out
     }
 
@@ -55,6 +57,7 @@ impl ExtentRow {
         if reader.u8()? != VERSION {
             return None;
         }
+
         let class = RetentionClass::from_number(reader.u8()?)?;
         let bucket = BucketId { class, number: u32::from_le_bytes(reader.take()?) };
         let file = u64::from_le_bytes(reader.take()?);
@@ -63,11 +66,13 @@ impl ExtentRow {
         let mut last = -1i64;
         let mut epoch = 0i64;
         let mut timestamp = 0i64;
+
         for _ in 0..count {
             let base = last + 1 + unzigzag(reader.varint()?);
             last = base + unzigzag(reader.varint()?);
             epoch += unzigzag(reader.varint()?);
             timestamp = timestamp.wrapping_add(unzigzag(reader.varint()?));
+
             let size = reader.varint()? as u32;
             batches.push(BatchMeta {
                 base_offset: base,
@@ -77,6 +82,7 @@ impl ExtentRow {
                 size,
             });
         }
+
         Some(ExtentRow { bucket, file, batches })
     }
 }

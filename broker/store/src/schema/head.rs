@@ -49,6 +49,7 @@ impl Head {
         if reader.u8()? != VERSION {
             return None;
         }
+
         let class = RetentionClass::from_number(reader.u8()?)?;
         let mut next = || Some(i64::from_le_bytes(reader.take()?));
         Some(Head {

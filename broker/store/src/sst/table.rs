@@ -105,6 +105,7 @@ impl TableEnd {
             put_varint(&mut out, n);
             out
         };
+
         let sorted = [
             ("block.based.table.index.type", 0u32.to_le_bytes().to_vec()),
             ("column.family.id", number(ANY_FAMILY)),
@@ -121,6 +122,7 @@ impl TableEnd {
             ("raw.value.size", number(self.value_bytes)),
             ("tail.start.offset", number(index.start)),
         ];
+
         let mut block = Block::default();
         for (name, value) in sorted.iter() {
             block.put(format!("rocksdb.{name}").as_bytes(), value);

@@ -44,11 +44,13 @@ impl Committer {
         writer.resume(std::mem::take(&mut self.open_block));
         let mut group = Vec::new();
         let limit = (GROUP_BYTES as u64).min(self.core.options.segment_bytes);
+
         while self.core.queue.take(&mut group, limit) {
             let written = match self.write(&mut writer, &group) {
                 Ok(StoreState::Running) => self.finish(&mut group, &writer.blocks),
                 other => other,
             };
+
             match written {
                 Ok(StoreState::Running) => {}
                 Ok(StoreState::Stopped) => break,
@@ -61,10 +63,12 @@ impl Committer {
                 }
             }
         }
+
         let clean = self.core.queue.is_draining();
         if clean && self.core.options.flush == FlushPolicy::Os && scan::sync_segments(&self.core.path).is_ok() {
             self.mark.set(scan::mark(self.group, self.incarnation, FlushPolicy::Os));
         }
+
         // The store may have stopped before this group was written.
         fail_waiters(group, &StoreError::Closed);
         self.core.queue.fail(&StoreError::Closed);
@@ -76,6 +80,7 @@ impl Committer {
         let (frames, bytes) =
             changes().fold((0, 0), |(frames, bytes), op| (frames + 1, bytes + op.body().len() as u64));
         let need = padded_len(frames, bytes);
+
         let fits = |active: &Segment| match active.source.usage {
             // `append` has reserved a segment for this batch.
             _ if !self.core.pool.files.fits(need) => false,
@@ -88,15 +93,18 @@ impl Committer {
         if frames > 0 && !self.active.as_ref().is_some_and(fits) && self.roll(need)? == StoreState::Stopped {
             return Ok(StoreState::Stopped);
         }
+
         let Some(active) = &mut self.active else {
             return Ok(StoreState::Stopped);
         };
+
         let file = &*active.source.file;
         let sync = self.core.options.flush == FlushPolicy::Sync;
         writer.begin(active.source.usage == FileUsage::WriteOnce);
         for (entry, body) in group.iter().filter_map(|op| Some((op.entry()?, op.body()))) {
             writer.add(entry, body);
         }
+
         if frames > 0 {
             let header = Header {
                 segment: active.number,
@@ -106,6 +114,7 @@ impl Committer {
                 body_len: 0,
                 directory_crc: 0,
             };
+
             let started = Instant::now();
             let end = writer.write(header, changes().map(Op::body), file, active.position)?;
             let written = Instant::now();
@@ -116,12 +125,14 @@ impl Committer {
                 // The disk is behind. Waiting for it in each group avoids a long wait for a segment.
                 file.sync()?;
             }
+
             let counted = changes().filter(|op| !matches!(op, Op::HighWatermark { .. })).count();
             self.core.stats.group(counted, bytes, writer.len(), written - started, written.elapsed());
             self.group += 1;
             active.next_group = self.group;
             active.position = end;
         }
+
         if frames < group.len() && !sync {
             file.sync()?;
             scan::sync_segments(&self.core.path)?;
@@ -152,6 +163,7 @@ impl Committer {
         let Some(active) = &mut self.active else {
             return Ok(StoreState::Stopped);
         };
+
         for op in group.drain(..) {
             match op {
                 Op::Append { log, seq, batch } => {
@@ -202,6 +214,7 @@ impl Committer {
                 }
             }
         }
+
         for (log, end) in ends.into_values() {
             let (observer, durable_end) = {
                 let state = &mut *log.state.lock();
@@ -212,14 +225,17 @@ impl Committer {
                 state.durable_end = state.durable_end.max(end.min(state.end));
                 (state.observer.clone(), state.durable_end)
             };
+
             if let Some(observer) = observer {
                 observer.durable(durable_end);
             }
         }
+
         self.core.pool.prepare();
         if shrunk {
             self.core.pool.schedule_reclaim();
         }
+
         let segment_bytes = self.core.options.segment_bytes.max(active.source.file.size());
         // Tiny batches take more memory than segment space.
         let heavy = active.memory > segment_bytes + segment_bytes / 2;

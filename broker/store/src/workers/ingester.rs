@@ -28,6 +28,7 @@ pub(crate) fn run(core: &Arc<Core>) {
     if let Err(error) = core.deleter.schedule_orphans(known.into_iter()) {
         tracing::warn!(%error, path = %core.path.display(), "failed to list deleted data files");
     }
+
     let mut blocked = None;
     let mut turn: u32 = 0;
     let mut timeout = Some(Duration::ZERO);
@@ -36,6 +37,7 @@ pub(crate) fn run(core: &Arc<Core>) {
             Some(segment) => Next::Segment(segment),
             None => core.pool.next(timeout),
         };
+
         let done = match next {
             Next::Stop => return,
             Next::Reclaim => Ok(()),
@@ -54,6 +56,7 @@ pub(crate) fn run(core: &Arc<Core>) {
                 }
             },
         };
+
         core.pool.set_blocked(blocked.is_some());
         turn = turn.wrapping_add(1);
         // Waiting segments take priority over merges, unless they are waiting for disk space.
@@ -84,6 +87,7 @@ fn reclaim_space(core: &Core, merge_after: Option<Duration>) -> Result<Option<Du
     let unthrottled = core.has_waiters().then(|| core.pool.unthrottle());
     let left = core.deleter.delete_scheduled(&core.pool);
     drop(unthrottled);
+
     let full = core.refresh_available() < core.options.reserve_bytes / 16 || core.pool.is_blocked();
     if core.status.set_full(full) {
         let path = core.path.display();
@@ -93,6 +97,7 @@ fn reclaim_space(core: &Core, merge_after: Option<Duration>) -> Result<Option<Du
             tracing::info!(%path, "disk space is available again: accepting appends")
         }
     }
+
     let next = merge_after.is_none().then_some(Duration::ZERO);
     Ok([more, left, full.then_some(RETRY)].into_iter().flatten().min().or(next))
 }

@@ -66,10 +66,12 @@ pub(super) fn ingest(core: &Arc<Core>, segment: &Segment) -> Result<(), StoreErr
     if core.free() < needed {
         return Err(core.full(needed));
     }
+
     let pacing = Pacing::over(&core.pool, (core.pool.fill_time() * 3 / 4).min(MAX_WRITE_TIME), segment.position);
     // Writing is slow, so it happens before taking the catalogue lock.
     let mut files = Vec::new();
     let mut kept = None;
+
     for (class, of_class) in by_class(&parts) {
         let path = file_name(core, segment.number, class);
         remove_leftover(&path)?;
@@ -79,10 +81,12 @@ pub(super) fn ingest(core: &Arc<Core>, segment: &Segment) -> Result<(), StoreErr
         }
         files.push(path);
     }
+
     let catalogue = &mut *core.catalogue();
     pending::apply_pending(core, &engine, catalogue)?;
     // Batches truncated meanwhile stay in the files, but no extent row references them.
     parts.retain_mut(|part| part.refresh(core, segment));
+
     let mut changes = Changes::default();
     let mut bytes = 0;
     for (class, of_class) in by_class(&parts) {
@@ -92,6 +96,7 @@ pub(super) fn ingest(core: &Arc<Core>, segment: &Segment) -> Result<(), StoreErr
         changes.bucket(catalogue, bucket).files.insert(segment.number, FileBytes { total, live });
         bytes += live;
     }
+
     let mut rows = KvBatch::default();
     for part in &parts {
         if !part.batches.is_empty() {
@@ -101,6 +106,7 @@ pub(super) fn ingest(core: &Arc<Core>, segment: &Segment) -> Result<(), StoreErr
         let head = part.head(core);
         changes.put(&engine, &Head::key(part.log.id), &head.encode())?;
     }
+
     engine.add_ops(&mut changes.batch, rows)?;
     changes.set_checkpoint(Checkpoint {
         next_group: segment.next_group,
@@ -108,6 +114,7 @@ pub(super) fn ingest(core: &Arc<Core>, segment: &Segment) -> Result<(), StoreErr
         incarnation: catalogue.checkpoint.incarnation,
     });
     changes.commit(&engine, catalogue, true)?;
+
     // Includes the files that had no live batches left to ingest.
     files.iter().try_for_each(|path| remove_leftover(path))?;
     let mut freed = 0;
@@ -132,6 +139,7 @@ fn parts(core: &Core, segment: &Segment) -> Vec<Part> {
         live_from: 0,
         copied: false,
     };
+
     let mut parts: Vec<Part> = segment.touched.values().map(part).collect();
     parts.sort_unstable_by_key(|part| part.log.id);
     parts.retain_mut(|part| part.refresh(core, segment));
@@ -156,11 +164,13 @@ impl Part {
         let state = &*self.log.state.lock();
         let in_segment = state.tail.iter().take_while(|e| self.last_seq.is_some_and(|last| e.seq <= last));
         self.copied = in_segment.clone().all(|e| e.copied);
+
         let blocks = segment.touched.get(&self.log.id).map_or(&[][..], |touched| &touched.blocks);
         let block = |seq| blocks.binary_search_by_key(&seq, |(seq, _)| *seq).ok().map(|at| blocks[at].1);
         self.blocks = in_segment.clone().map(|e| block(e.seq)).collect();
         self.batches = in_segment.map(|e| e.batch.clone()).collect();
         self.live_from = self.batches.partition_point(|b| b.last_offset < state.durable_start);
+
         // A crash may undo the truncation, but can restore only what RocksDB has, so the log must end there.
         self.end = core
             .truncation_of(self.log.id)
@@ -215,6 +225,7 @@ fn keep_segment(core: &Core, segment: &Segment, parts: &[&Part], path: &Path) ->
     if segment.source.usage != FileUsage::WriteOnce || !segment.is_worth_keeping(in_blocks) {
         return Ok(None);
     }
+
     // The journal needs its own link until the checkpoint has passed the segment.
     if let Err(error) = std::fs::hard_link(&segment.source.path, path) {
         if error.kind() != ErrorKind::StorageFull {
@@ -222,6 +233,7 @@ fn keep_segment(core: &Core, segment: &Segment, parts: &[&Part], path: &Path) ->
         }
         return Ok(None);
     }
+
     let bytes = in_place::finish(segment, rows())?;
     core.stats.written_once(in_blocks);
     Ok(Some(bytes))
@@ -243,6 +255,7 @@ fn write_file(
         }
         Ok(())
     });
+
     if written.is_err() {
         remove_leftover(path)?;
     }
@@ -271,6 +284,7 @@ fn ingest_file(
         remove_leftover(&path)?;
         return Err(error);
     }
+
     let mut contents = Vec::new();
     let mut bytes = 0;
     for part in parts {
@@ -283,6 +297,7 @@ fn ingest_file(
             bytes += row.bytes();
         }
     }
+
     changes.put(engine, &schema::contents_key(bucket, segment), &schema::encode_contents(&contents))?;
     Ok((bucket, bytes))
 }

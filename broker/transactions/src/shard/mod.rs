@@ -119,6 +119,7 @@ impl Shard {
         if self.transactions.contains_key(id) {
             return self.change(id, now, out, |txn| txn.init(expected, timeout_ms, spare_id));
         }
+
         let txn = Transaction::new(spare_id.ok_or(Refusal::NeedsProducerId)?, timeout_ms, now.wall_ms);
         out.records.put(|key| put_key(key, id), |value| put_value(value, &txn));
         Ok(self.transactions.entry(id.into()).or_insert(txn).producer)
@@ -136,6 +137,7 @@ impl Shard {
         if self.missing(id, producer, partitions)?.is_empty() {
             return Ok(());
         }
+
         let max_bytes = self.settings.max_batch_bytes.saturating_sub(RECORD_OVERHEAD + id.len());
         self.next_check_ms.get_or_insert(now.monotonic_ms + self.settings.timeout_check_interval_ms);
         self.change(id, now, out, |txn| {
@@ -226,6 +228,7 @@ impl Shard {
                 txn.partitions.values().map(|indexes| indexes.len()).sum::<usize>(),
             )
         };
+
         let before = summary(txn);
         let result = transition(txn);
         if summary(txn) != before {

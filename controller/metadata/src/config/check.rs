@@ -89,6 +89,7 @@ fn check_list(def: &ConfigDef, value: &str) -> Result<(), Invalid> {
     if let Check::ThrottledReplicas = def.check {
         return check_throttled(&items);
     }
+
     for (i, item) in items.iter().enumerate() {
         if item.is_empty() {
             return invalid("the list has an empty item");
@@ -97,6 +98,7 @@ fn check_list(def: &ConfigDef, value: &str) -> Result<(), Invalid> {
             return invalid(format!("{item} is listed twice"));
         }
     }
+
     match def.check {
         Check::ListOf(words, may_be_empty) => {
             if let Some(item) = items.iter().find(|item| !words.contains(item)) {
@@ -166,6 +168,7 @@ fn is_time_part(mut rest: &str) -> bool {
             rest = after;
         }
     }
+
     rest.is_empty()
 }
 

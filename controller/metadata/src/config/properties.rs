@@ -22,6 +22,7 @@ pub fn parse(text: &str) -> Result<Vec<Entry>, String> {
         if logical.is_empty() || logical.starts_with(['#', '!']) {
             continue;
         }
+
         let mut last = number;
         while ends_with_continuation(&logical) {
             logical.pop();
@@ -29,11 +30,13 @@ pub fn parse(text: &str) -> Result<Vec<Entry>, String> {
             logical.push_str(next.trim_start_matches(is_blank));
             last = at;
         }
+
         let (key, value) = split(&logical);
         let line = number + 1;
         let unescaped = |part: &str| unescape(part).map_err(|why| format!("line {line}: {why}"));
         entries.push(Entry { line, last_line: last + 1, key: unescaped(key)?, value: unescaped(value)? });
     }
+
     Ok(entries)
 }
 
@@ -80,6 +83,7 @@ fn split(line: &str) -> (&str, &str) {
             return (&line[..at], rest.trim_start_matches(is_blank));
         }
     }
+
     (line, "")
 }
 
@@ -87,6 +91,7 @@ fn unescape(text: &str) -> Result<String, String> {
     if !text.contains('\\') {
         return Ok(text.to_owned());
     }
+
     let mut units: Vec<u16> = Vec::with_capacity(text.len());
     let mut chars = text.chars();
     let mut pair = [0u16; 2];
@@ -95,6 +100,7 @@ fn unescape(text: &str) -> Result<String, String> {
             units.extend_from_slice(c.encode_utf16(&mut pair));
             continue;
         }
+
         match chars.next() {
             None => {}
             Some('t') => units.push(u16::from(b'\t')),
@@ -109,6 +115,7 @@ fn unescape(text: &str) -> Result<String, String> {
             Some(other) => units.extend_from_slice(other.encode_utf16(&mut pair)),
         }
     }
+
     String::from_utf16(&units).map_err(|_| "a \\u escape is not a valid character".to_owned())
 }
 

@@ -38,17 +38,20 @@ pub fn parts(text: &str) -> Parts {
             parts.dynamic.insert((*key).to_owned(), topic::scale(value, *scale));
         }
     }
+
     for (key, value) in given {
         let Some(def) = broker::find(&key) else {
             parts.without_effect.push(key);
             continue;
         };
+
         if def.support == Support::KnownUnused {
             parts.without_effect.push(key.clone());
         }
         if UNIT_SYNONYMS.iter().any(|(other, ..)| *other == key) {
             continue;
         }
+
         match def.dynamic {
             Dynamic::ClusterWide => drop(parts.dynamic.insert(key, value)),
             Dynamic::ReadOnly | Dynamic::PerBroker if def.set_by == SetBy::Node => parts.node_only.push(key),
@@ -58,6 +61,7 @@ pub fn parts(text: &str) -> Parts {
             Dynamic::ReadOnly | Dynamic::PerBroker => {}
         }
     }
+
     parts
 }
 
@@ -75,10 +79,12 @@ pub fn check(text: &str) -> Result<(), ApiError> {
     if text.len() > REVISION_BYTES_MAX {
         return Err(invalid(format!("The properties have {} bytes; the maximum is {REVISION_BYTES_MAX}.", text.len())));
     }
+
     let entries = properties::parse(text).map_err(|why| invalid(format!("The properties cannot be parsed: {why}.")))?;
     if entries.is_empty() {
         return Err(invalid("The properties set nothing.".to_owned()));
     }
+
     let mut lines: BTreeMap<&str, usize> = BTreeMap::new();
     for entry in &entries {
         if let Some(line) = lines.insert(&entry.key, entry.line) {
@@ -102,6 +108,7 @@ fn check_setting(key: &str, value: &str) -> Result<(), String> {
     if is_node_only(key) {
         return Err(format!("{key} belongs to a single node; set it in that node's own configuration"));
     }
+
     let Some(def) = broker::find(key) else {
         return if broker::is_ignored(key) {
             Ok(())

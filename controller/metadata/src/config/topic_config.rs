@@ -145,6 +145,7 @@ impl TopicConfig {
                 *slot = parsed;
             }
         }
+
         match key {
             "cleanup.policy" => {
                 let items = list_items(value);

@@ -114,6 +114,7 @@ impl ActiveController {
         // A later attempt must not report that the command was never executed.
         let mut unknown_outcome = None;
         let mut leader_info = self.leader_info.clone();
+
         loop {
             leader_info.borrow_and_update();
             let error = match self.attempt(&command).await {
@@ -125,6 +126,7 @@ impl ActiveController {
             if Instant::now() >= deadline {
                 return Err(unknown_outcome.unwrap_or(error));
             }
+
             if let Ok(Err(_)) = tokio::time::timeout(RETRY_BACKOFF, leader_info.changed()).await {
                 return Err(unknown("the controller is shutting down"));
             }
@@ -186,6 +188,7 @@ impl ActiveController {
             let not_executed = error.code == ErrorCode::NotController;
             return if not_executed { Attempt::NotExecuted(error) } else { Attempt::Completed(Err(error)) };
         }
+
         self.leader_index.fetch_max(response.index, Ordering::Relaxed);
         let mut images = self.images.clone();
         let applied = images.wait_for(|image| image.index >= response.index);
@@ -193,6 +196,7 @@ impl ActiveController {
             let text = "The change is committed, but this node has not applied it yet.";
             return Attempt::Completed(Err(ApiError::new(ErrorCode::RequestTimedOut, text)));
         }
+
         let reply = response.reply.ok_or_else(|| unknown("the active controller sent no reply"));
         Attempt::Completed(reply.and_then(|reply| reply_from_pb(reply).map_err(unknown)))
     }

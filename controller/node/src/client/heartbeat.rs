@@ -105,6 +105,7 @@ impl HeartbeatSession {
                 }
             }
         };
+
         let result: Result<(Reply, Option<u64>), ApiError> =
             tokio::time::timeout(HEARTBEAT_TIMEOUT, result).await.map_err(|_| disconnected("the request timed out"))?;
         match result? {
@@ -120,6 +121,7 @@ impl HeartbeatSession {
             Route::Remote { leader_id, .. } => *leader_id,
         };
         let deposed = self.leader_info.wait_for(|s| s.leader.is_some_and(|leader| leader != leader_id));
+
         match &mut self.route {
             Route::Local(..) => drop(deposed.await),
             Route::Remote { responses, .. } => {

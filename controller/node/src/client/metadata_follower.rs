@@ -92,6 +92,7 @@ impl Remote {
         let leader_index = Arc::new(AtomicU64::new(0));
         let (fatal_error, fatal_errors) = oneshot::channel();
         let dialer = options.dialer.clone();
+
         let follower = Follower {
             options,
             image: Image::default(),
@@ -102,6 +103,7 @@ impl Remote {
             next: 0,
             last_logged: Instant::now(),
         };
+
         let task = tokio::spawn(critical("metadata-follower", follower.run()));
         let ready = image_receiver.wait_for(|image| !image.cluster_id.is_empty());
         let error = tokio::select! {
@@ -113,6 +115,7 @@ impl Remote {
             task.abort();
             return Err(error);
         }
+
         let cluster_id = image_receiver.borrow().cluster_id.to_string();
         let active = ActiveController::new(
             (Arc::from(cluster_id.as_str()), dialer),
@@ -160,12 +163,14 @@ impl Follower {
                 self.last_logged = Instant::now();
                 continue;
             }
+
             if let Some(error) = self.to_fatal_error(&cause)
                 && let Some(fatal_error) = self.fatal_error.take()
             {
                 // There is no receiver once `connect` has returned.
                 fatal_error.send(error).ok();
             }
+
             failures.push(format!("{host}:{port} ({cause})"));
             if failures.len() >= servers.len() {
                 self.log_failures(&failures);
@@ -236,6 +241,7 @@ impl Follower {
                     None => break,
                 }
             }
+
             // The last iteration may have fetched an event that it did not apply.
             if let Some(event) = next {
                 self.apply_event(event, &mut pending_image)?;
@@ -290,6 +296,7 @@ impl Follower {
                 }
             }
         }
+
         Ok(())
     }
 

@@ -69,6 +69,7 @@ impl Controller {
         if let Some([Record::ClusterId { id }, ..]) = restored.as_deref() {
             options.cluster_id.get_or_insert_with(|| id.clone());
         }
+
         let for_open = options.clone();
         let closable = ClosableKv::new(kv);
         let kv: Arc<dyn Kv> = closable.clone();
@@ -79,6 +80,7 @@ impl Controller {
         let others = if options.is_standalone() { Vec::new() } else { addresses(&options) };
         let first = restored.unwrap_or_else(|| initial_records(&opened.identity, &options));
         let (controller, fatal_error) = Controller::assemble(opened, options, closable).await?;
+
         match controller.await_ready(mode, &others, first, fatal_error).await {
             Ok(()) => Ok(controller),
             Err(error) => {
@@ -99,6 +101,7 @@ impl Controller {
         if alone {
             self.check_cluster_ids(others).await?;
         }
+
         let proposing = propose_initial_records(self.raft.clone(), self.images.clone(), first);
         tokio::select! {
             // Only an error of `proposing` matters: readiness already implies that the initial records are applied.
@@ -106,14 +109,17 @@ impl Controller {
             Err(error) = proposing => return Err(StartError::Raft(error.to_string())),
             Ok(error) = fatal_error => return Err(error),
         }
+
         let image = Arc::clone(&self.images.borrow());
         if let Some(newer) = unknown_level(self.features, &image.features) {
             return Err(newer.into());
         }
+
         let found = image.cluster_id.to_string();
         if found == self.identity.cluster_id {
             return Ok(());
         }
+
         let wanted = self.identity.cluster_id.clone();
         Err(StartError::WrongCluster { dir: "the quorum".to_owned(), found, wanted })
     }
@@ -124,6 +130,7 @@ impl Controller {
         let foreign = round.iter().filter_map(|(address, info)| Some((address, info.as_ref().ok()?)));
         let mut foreign =
             foreign.filter(|(_, info)| !info.cluster_id.is_empty() && info.cluster_id != self.identity.cluster_id);
+
         match foreign.next() {
             Some((address, info)) => Err(StartError::WrongCluster {
                 dir: format!("controller {address}"),
@@ -148,6 +155,7 @@ async fn discover_quorum(
     if options.requires_metadata() {
         return Err(options.missing());
     }
+
     let named = |v: &VoterAddress| v.node_id == options.node_id;
     if !options.voters.is_empty() && !options.voters.iter().any(named) {
         return Err(StartError::NotAVoter { node: options.node_id });
@@ -156,6 +164,7 @@ async fn discover_quorum(
         let address = options.voters.first().map(|v| (v.host.clone(), v.port)).or_else(|| options.advertised.clone());
         return Ok(StartMode::Initialize(single_voter(identity, address)));
     }
+
     let listener = options.listener.as_ref().map(|l| listen(l)).transpose();
     let listener = listener.map_err(|e| StartError::Raft(e.to_string()))?;
     let result = bootstrap_quorum(kv, options, identity, listener).await?;

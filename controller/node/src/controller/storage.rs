@@ -46,6 +46,7 @@ pub fn open(kv: Arc<dyn Kv>, options: &ControllerOptions, snapshot_after: usize)
         recent_entries: Arc::clone(&recent_entries),
     };
     let machine = StateMachine::open(Arc::clone(&kv), outputs).map_err(unreadable)?;
+
     // A store in memory has no directory.
     let origin = (!options.is_standalone() && options.dir.is_dir()).then(|| Origin::read(&options.dir));
     let has_mark = origin.is_some() && can_refetch(options);

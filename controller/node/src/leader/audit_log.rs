@@ -16,6 +16,7 @@ pub fn lines(before: &Image, records: &[Record]) -> Vec<String> {
             changes.entry(what).or_default().insert(name);
         }
     }
+
     let line = |(what, names): (&str, BTreeSet<String>)| {
         // Clients choose some of these names, so they are escaped.
         let shown: Vec<String> = names.iter().take(NAMES_MAX).map(|name| name.escape_debug().to_string()).collect();

@@ -114,6 +114,7 @@ impl DecisionLoop {
             } else {
                 now_ms + CHECK_INTERVAL_MS
             };
+
             tokio::select! {
                 // Process queued heartbeats before expiring sessions.
                 biased;
@@ -127,6 +128,7 @@ impl DecisionLoop {
                 },
                 () = tokio::time::sleep_until(self.clock.at(wake_ms)) => {}
             }
+
             self.compensate_for_stall(wake_ms);
             let image = self.leader_image();
             self.is_leader = image.is_some();
@@ -173,6 +175,7 @@ impl DecisionLoop {
         let now_ms = self.clock.now_ms();
         self.sessions.clear();
         self.liveness.reset();
+
         let me = controller_id(*self.raft.node_id());
         let silent =
             self.activity.leader_after(previous_term).map(|(leader, silence)| (controller_id(leader), silence));
@@ -184,6 +187,7 @@ impl DecisionLoop {
                 self.sessions.suspect(broker.id);
             }
         }
+
         self.tasks.start(now_ms);
         tracing::info!(term = self.last_led_term, "this node is the active controller");
         tokio::spawn(probe(Arc::clone(image), me, Arc::clone(&self.liveness)));
@@ -195,6 +199,7 @@ impl DecisionLoop {
         let mut next = Some(first);
         let mut requested = false;
         let mut bytes = 0;
+
         while let Some(pending) = next {
             requested |= !matches!(pending.command, Command::BrokerHeartbeat(_));
             let before = draft.len();
@@ -205,6 +210,7 @@ impl DecisionLoop {
                 replies.len() < BATCH_COMMANDS_MAX && draft.len() < RECORDS_PER_DECISION_MAX && bytes < BATCH_BYTES;
             next = if has_capacity { self.commands.try_recv().ok() } else { None };
         }
+
         let committed = match draft.is_empty() && requested {
             // A no-op reply needs the lease: without it, another leader may have changed the state.
             true => has_lease(&self.raft).await.then_some(()).ok_or(ErrorCode::NotController.into()),
@@ -216,6 +222,7 @@ impl DecisionLoop {
             )),
             false => self.commit(&image, draft, requested).await,
         };
+
         for (responder, reply) in replies {
             // The change stands even if the client has stopped waiting.
             drop(responder.send(committed.clone().map(|()| reply)));
@@ -227,6 +234,7 @@ impl DecisionLoop {
         if draft.is_empty() {
             return Ok(());
         }
+
         let records = draft.into_records();
         if let Some((name, level)) = missing_level(&image.features, &records) {
             // A bug in the state machine. Once committed, these records would permanently stop every older node.
@@ -235,6 +243,7 @@ impl DecisionLoop {
             tracing::error!(name, level, "dropped a decision whose records require a higher feature level");
             return Err(ApiError::new(ErrorCode::UnsupportedVersion, text));
         }
+
         let unclean = records.iter().filter(|record| is_unclean_election(record)).count();
         let audit_lines = if audit { lines(image, &records) } else { Vec::new() };
         propose(&self.raft, image.term, records).await?;
@@ -252,6 +261,7 @@ impl DecisionLoop {
             self.liveness.record_heartbeat(broker, broker_epoch, applied);
             self.sessions.record_heartbeat(broker, Session { broker_epoch, last_heartbeat_ms: now_ms, applied });
         };
+
         match (command, &reply) {
             (Command::RegisterBroker { registration, .. }, Reply::RegisterBroker(Ok(registered))) => {
                 renew_session(registration.id, registered.epoch, 0);
@@ -266,6 +276,7 @@ impl DecisionLoop {
             (Command::UnregisterBroker { broker }, Reply::UnregisterBroker(Ok(()))) => self.sessions.remove(*broker),
             _ => {}
         }
+
         reply
     }
 
@@ -289,10 +300,12 @@ impl DecisionLoop {
             Task::RemoveTokens => remove_expired_tokens(&mut draft, (self.wall_clock)()),
             Task::Advance => advance_operation(&mut draft, &mut self.cx(&[])),
         }
+
         let records = draft.len();
         if records >= ELECTIONS_PER_SWEEP_MAX {
             self.tasks.reschedule_now(task, now_ms);
         }
+
         match self.commit(&image, draft, false).await {
             Ok(()) if records > 0 => tracing::info!(?task, records, "completed a periodic task"),
             Ok(()) => {}
@@ -311,6 +324,7 @@ impl DecisionLoop {
         if self.sessions.get(broker).is_some_and(|s| s.broker_epoch == epoch) {
             self.sessions.remove(broker);
         }
+
         let live = draft.image().broker(broker).is_some_and(|b| b.epoch == epoch && !b.fenced);
         if live {
             let reason = if session_expired { "its session expired" } else { "its connection broke" };

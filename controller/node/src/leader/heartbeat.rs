@@ -24,6 +24,7 @@ fn response_to_pb(result: &Result<Reply, ApiError>, index: u64, has_lease: bool)
         index,
         has_lease: false,
     };
+
     match result {
         Ok(Reply::BrokerHeartbeat(Err(rejected))) | Err(rejected) => error(rejected),
         Ok(reply) => match reply_to_pb(reply).kind {
@@ -60,17 +61,20 @@ impl HeartbeatServer {
                 _ = self.stopping.changed() => return,
             };
             let Ok(Some(beat)) = beat else { return };
+
             let command = command_from_pb(pb::Command { kind: Some(pb::command::Kind::Heartbeat(beat)) });
             let Ok(Command::BrokerHeartbeat(beat)) = command else {
                 drop(out.send(Err(Status::invalid_argument("invalid heartbeat"))).await);
                 return;
             };
+
             let broker = beat.broker;
             let epoch = beat.broker_epoch;
             if let Err(denied) = require_node(identity.as_ref(), broker) {
                 drop(out.send(Err(denied)).await);
                 return;
             }
+
             let result = self.decisions.submit(Command::BrokerHeartbeat(beat)).await;
             let rejected = !matches!(result, Ok(Reply::BrokerHeartbeat(Ok(_))));
             // Check the lease before reading the index, so that the image is at least as new as the lease check.

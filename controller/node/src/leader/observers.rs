@@ -21,6 +21,7 @@ pub fn describe_quorum(
     let image = Arc::clone(&images.borrow());
     let now_ms = activity.now_ms();
     let caught_up = u64::try_from(quorum.high_watermark - 1).unwrap_or_default();
+
     let observer = |broker: &Arc<BrokerImage>| {
         let (applied, ago_ms) = liveness.last_heartbeat(broker.id)?;
         let at_ms = now_ms - ago_ms;
@@ -32,6 +33,7 @@ pub fn describe_quorum(
             last_caught_up_ms: if applied >= caught_up { now_ms } else { at_ms },
         })
     };
+
     let known: Vec<_> = quorum.voters.iter().chain(&quorum.observers).map(|v| v.id).collect();
     let others = image.brokers().filter(|broker| !known.contains(&broker.id));
     quorum.observers.extend(others.filter_map(observer));

@@ -57,6 +57,7 @@ impl PeriodicTasks {
             self.balance_ms = self.options.balance_every_ms.map_or(i64::MAX, |every| now_ms + every);
             return Some(Task::Balance);
         }
+
         if now_ms >= self.unclean_ms {
             self.unclean_ms = now_ms + self.options.unclean_every_ms;
             return Some(Task::ElectUnclean);

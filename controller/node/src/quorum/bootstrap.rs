@@ -78,6 +78,7 @@ pub async fn bootstrap_quorum(
         features,
         adopted: Arc::new(adopted),
     };
+
     let (stop, mut stopped) = watch::channel(());
     if let Some(listener) = listener {
         let router = Server::builder().add_service(QuorumServer::new(service.clone()));
@@ -87,6 +88,7 @@ pub async fn bootstrap_quorum(
         let serve = serve_at(router, (listener, acceptor), stop);
         tokio::spawn(critical("bootstrap-listener", async move { drop(serve.await) }));
     }
+
     let polling = poll_peers(options, identity, &service);
     let result = tokio::select! {
         result = polling => result?,
@@ -95,6 +97,7 @@ pub async fn bootstrap_quorum(
             members: None,
         },
     };
+
     drop(stop);
     let store = Arc::clone(kv);
     let row = identity.clone();
@@ -114,6 +117,7 @@ async fn poll_peers(
     let others: Vec<Address> =
         addresses(options).into_iter().filter(|address| address.node != Some(options.node_id)).collect();
     let dialer = options.address_book().dialer;
+
     loop {
         let round = identify_all(&dialer, &others).await;
         let waiting = match step(options, identity, &round)? {
@@ -126,10 +130,12 @@ async fn poll_peers(
             }
             Step::Wait(why) => why,
         };
+
         if Instant::now() >= next_log_at {
             next_log_at = Instant::now() + LOG_INTERVAL;
             tracing::warn!("the quorum is not formed yet; waiting for {}", waiting.join(", "));
         }
+
         let mut adopted = service.adopted.subscribe();
         drop(tokio::time::timeout(ROUND_BACKOFF, adopted.changed()).await);
     }
@@ -143,6 +149,7 @@ fn step(options: &ControllerOptions, identity: &Identity, round: &Round) -> Resu
     {
         return Err(StartError::SameId { node: duplicate.node });
     }
+
     let wanted = options.cluster_id.as_ref();
     if let Some((_, member)) = peers.iter().find(|(_, s)| !s.nodes.is_empty()) {
         return match wanted.filter(|wanted| **wanted != member.cluster_id) {
@@ -154,10 +161,12 @@ fn step(options: &ControllerOptions, identity: &Identity, round: &Round) -> Resu
             None => Ok(Step::Join(member.cluster_id.clone())),
         };
     }
+
     let absent = missing(round);
     if !absent.is_empty() {
         return Ok(Step::Wait(absent));
     }
+
     let lost_log = |(address, info): &(&Address, &PeerInfo)| {
         (!info.pristine).then(|| {
             format!("controller {address} (it has voted before but lost its log; empty its metadata directory)")
@@ -167,6 +176,7 @@ fn step(options: &ControllerOptions, identity: &Identity, round: &Round) -> Resu
     if !lost_log.is_empty() {
         return Ok(Step::Wait(lost_log));
     }
+
     let members = members(options, identity, &peers)?;
     if members.keys().next() != Some(&me) {
         let first = members.values().next().map_or(0, |peer| peer.controller);
@@ -190,6 +200,7 @@ fn members(
     let own = options.voters.iter().find(|v| v.node_id == identity.node_id);
     let own = own.map(|v| peer(identity.node_id, identity.dir, &v.host, v.port));
     let others = peers.iter().map(|(a, s)| peer(s.node, s.dir, &a.host, a.port));
+
     for peer in own.into_iter().chain(others) {
         let id = raft_id(peer.controller, peer.dir);
         if members.contains_key(&id) {
@@ -200,6 +211,7 @@ fn members(
         }
         members.insert(id, peer);
     }
+
     Ok(members)
 }
 
@@ -241,6 +253,7 @@ async fn send_bootstrap(
             Err(_) => Err(failed("no response")),
         }
     };
+
     let others = members.iter().filter(|(id, _)| **id != me).map(|(_, peer)| send_one(peer));
     futures::future::join_all(others).await.into_iter().collect()
 }
@@ -262,10 +275,12 @@ impl BootstrapService {
         if !members.contains_key(&raft_id(self.identity.node_id, self.identity.dir)) {
             return Err(Status::permission_denied("its directory id has changed"));
         }
+
         let known = [&self.configured_cluster_id, &self.identity.cluster_id];
         if let Some(other) = known.into_iter().find(|id| !id.is_empty() && **id != bootstrap.cluster_id) {
             return Err(Status::permission_denied(format!("it belongs to cluster {other}")));
         }
+
         let kv = Arc::clone(&self.kv);
         let identity = self.identity.clone();
         let cluster_id = bootstrap.cluster_id.clone();
@@ -292,6 +307,7 @@ impl QuorumService for BootstrapService {
             features: ranges(self.features),
             levels: BTreeMap::new(),
         };
+
         Ok(Response::new(info.to_pb(0)))
     }
 

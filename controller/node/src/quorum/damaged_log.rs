@@ -30,6 +30,7 @@ pub fn open_checked(options: &ControllerOptions) -> Result<KvStore, StoreError> 
         let what = "it has committed entries that the quorum has lost".to_owned();
         return Err(StoreError::Corrupt { path: options.dir.display().to_string(), what });
     }
+
     if let Some(committed) = identity.and_then(|identity| CommitMark::read(&options.dir, identity.dir))
         && let Ok(last) = stored_range(&kv).map(|(_, last)| last.map_or(0, |id| id.index()))
         && last < committed
@@ -40,6 +41,7 @@ pub fn open_checked(options: &ControllerOptions) -> Result<KvStore, StoreError> 
         );
         return Err(StoreError::Corrupt { path: options.dir.display().to_string(), what });
     }
+
     Ok(kv)
 }
 
@@ -60,6 +62,7 @@ pub async fn set_aside(options: &ControllerOptions, damage: &StartError) -> Resu
         }
         tokio::time::sleep(RETRY_BACKOFF).await;
     }
+
     let kept = rename_log(options, "damaged")?;
     tracing::error!(
         "the metadata log is damaged, so this controller fetches it again. Check the disk, and delete {}",

@@ -40,10 +40,12 @@ pub fn quorum_info(raft: &Raft, images: &watch::Receiver<Arc<Image>>, activity: 
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     let end = |index: Option<u64>| index.map_or(0, |i| i64::try_from(i).unwrap_or(i64::MAX - 1) + 1);
+
     // Raft's metrics lag slightly behind the image.
     let applied = end(metrics.last_applied.as_ref().map(|id| id.index()));
     let high_watermark = applied.max(end(Some(images.borrow().index)));
     let membership = metrics.membership_config.membership();
+
     let voter = |id: RaftId| {
         let me = id == metrics.id;
         let replicated = metrics.replication.as_ref().and_then(|r| r.get(&id)).and_then(|l| l.as_ref());
@@ -56,6 +58,7 @@ pub fn quorum_info(raft: &Raft, images: &watch::Receiver<Arc<Image>>, activity: 
             progress.unwrap_or(FollowerProgress { fetched_ms: -1, caught_up_ms: -1 })
         };
         let dir = membership.get_node(&id).map(|p| p.dir).unwrap_or_default();
+
         Voter {
             id: controller_id(id),
             dir,
@@ -64,6 +67,7 @@ pub fn quorum_info(raft: &Raft, images: &watch::Receiver<Arc<Image>>, activity: 
             last_caught_up_ms: progress.caught_up_ms,
         }
     };
+
     QuorumInfo {
         leader: metrics.current_leader.map(controller_id),
         epoch: i32::try_from(metrics.current_term).unwrap_or(i32::MAX),
@@ -81,6 +85,7 @@ pub fn quorum_to_pb(quorum: &QuorumInfo) -> pb::QuorumReply {
         last_fetch_ms: v.last_fetch_ms,
         last_caught_up_ms: v.last_caught_up_ms,
     };
+
     pb::QuorumReply {
         error: None,
         leader: quorum.leader.unwrap_or(-1),
@@ -101,6 +106,7 @@ pub fn quorum_from_pb(reply: pb::QuorumReply) -> Result<QuorumInfo, DecodeError>
             last_caught_up_ms: r.last_caught_up_ms,
         })
     };
+
     let replicas =
         |list: Vec<pb::QuorumReplica>| list.into_iter().map(replica).collect::<Result<Vec<_>, DecodeError>>();
     Ok(QuorumInfo {

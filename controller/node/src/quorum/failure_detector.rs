@@ -71,6 +71,7 @@ impl FailureDetector {
                 }
                 continue;
             };
+
             let (host, port) = self.address_book.address_of(&peer);
             let mut leader_info = self.leader_info.clone();
             tokio::select! {
@@ -82,6 +83,7 @@ impl FailureDetector {
                     continue;
                 }
             }
+
             if self.vote_gate.admits(self.log.last()) && refuses_connections(host, port).await {
                 self.campaign(leader, &peer).await;
             }
@@ -110,6 +112,7 @@ impl FailureDetector {
             let address = |(host, port): (&str, u16), node| Address { node: Some(node), host: host.to_owned(), port };
             peers.map(|peer| address(self.address_book.address_of(peer), peer.controller)).collect()
         };
+
         let last_entry = async |address: &Address| {
             let info = tokio::time::timeout(PROBE_TIMEOUT, identify(&self.address_book.dialer, address)).await;
             info.ok().and_then(Result::ok).map_or((0, 0), |info| info.last)
@@ -129,6 +132,7 @@ impl FailureDetector {
             voters.iter().position(|id| *id == now.id)
         };
         let Some(rank) = rank.and_then(|rank| u32::try_from(rank).ok()) else { return };
+
         tracing::info!(controller = peer.controller, "the active controller's process has died");
         tokio::time::sleep(STAGGER * rank).await;
         for _ in 0..CAMPAIGNS {

@@ -43,6 +43,7 @@ pub async fn start_quorum(raft: &Raft, mode: StartMode) -> Result<bool, StartErr
         raft.initialize(members).await.map_err(|e| failed(&e))?;
         return Ok(alone);
     }
+
     let me = *raft.node_id();
     // Read Raft's state, not its metrics, which are empty just after startup.
     let alone = raft.with_raft_state(move |state| state.membership_state.effective().voter_ids().eq([me])).await;
@@ -70,6 +71,7 @@ pub async fn wait_until_ready(
                 // A leader remembered from before the restart may be dead.
                 metrics.current_leader.is_some() && activity.leader_seen_within(LEADER_SILENCE_MAX)
             };
+
             let (term, empty) = {
                 let image = images.borrow_and_update();
                 (image.term, image.cluster_id.is_empty())
@@ -77,6 +79,7 @@ pub async fn wait_until_ready(
             if !empty && (leader_term(raft) == Some(term) || (has_leader && !alone)) {
                 return Ok(());
             }
+
             tokio::select! {
                 changed = metrics.changed() => changed.map_err(|e| StartError::Raft(e.to_string()))?,
                 changed = images.changed() => changed.map_err(|e| StartError::Raft(e.to_string()))?,
@@ -88,6 +91,7 @@ pub async fn wait_until_ready(
         // No timeout: the other voters may start at any time.
         return waiting.await;
     }
+
     let limit = Duration::from_secs(LEADER_TIMEOUT_S);
     tokio::time::timeout(limit, waiting).await.map_err(|_| StartError::NoLeader(LEADER_TIMEOUT_S))?
 }
@@ -109,6 +113,7 @@ pub async fn propose_initial_records(
         if !empty {
             return Ok(());
         }
+
         if term > 0 && leader_term(&raft) == Some(term) {
             match propose(&raft, term, initial.clone()).await {
                 // The next leader proposes them.
@@ -116,6 +121,7 @@ pub async fn propose_initial_records(
                 done => return done,
             }
         }
+
         let closed = |what: String| ApiError::new(ErrorCode::UnknownServerError, what);
         tokio::select! {
             changed = metrics.changed() => changed.map_err(|e| closed(e.to_string()))?,

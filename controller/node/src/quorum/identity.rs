@@ -26,11 +26,13 @@ pub fn load_or_create(kv: &dyn Kv, options: &ControllerOptions, rng: &mut dyn Rn
     if let Some(found) = load(kv, options)? {
         return Ok(found);
     }
+
     let mut random = || {
         let mut bytes = [0; 16];
         rng.fill_bytes(&mut bytes);
         DirId::from_random(bytes)
     };
+
     let identity = Identity {
         node_id: options.node_id,
         // Every new log gets a new directory id, so that an empty log is never mistaken for the lost one.
@@ -41,6 +43,7 @@ pub fn load_or_create(kv: &dyn Kv, options: &ControllerOptions, rng: &mut dyn Rn
             String::new()
         },
     };
+
     store(kv, &identity, !options.is_standalone())?;
     Ok(identity)
 }

@@ -84,6 +84,7 @@ impl QuorumJoiner {
             if should_log {
                 next_log_at = Instant::now() + LOG_INTERVAL;
             }
+
             let leads = leader == Some(self.id());
             if leads {
                 let round = identify_all(&self.address_book.dialer, &self.silent_members(&membership)).await;
@@ -91,6 +92,7 @@ impl QuorumJoiner {
                     return;
                 }
             }
+
             match leader {
                 Some(leader) if leads || self.activity.leader_seen_within(SILENCE_TIMEOUT) => {
                     self.maintain(leader, &membership, should_log).await;
@@ -139,6 +141,7 @@ impl QuorumJoiner {
         } else {
             self.request_change(leader, membership, Kind::Observe(self.me.clone())).await
         };
+
         if let Err(error) = result
             && should_log
         {
@@ -166,6 +169,7 @@ impl QuorumJoiner {
         let previous = membership.voter_ids().filter_map(|id| membership.get_node(&id));
         let previous = previous.into_iter().find(|voter| voter.controller == self.me.controller);
         let may_join = self.auto_join || is_lost_voter(&self.members.images.borrow(), self.me.controller);
+
         match previous {
             Some(_) if named => return self.request_change(leader, membership, Kind::Replace(self.me.clone())).await,
             None if may_join => return self.request_change(leader, membership, Kind::Add(self.me.clone())).await,
@@ -183,6 +187,7 @@ impl QuorumJoiner {
             ),
             Some(_) | None => {}
         }
+
         Ok(())
     }
 

@@ -53,6 +53,7 @@ impl MembershipManager {
         if leader_term(&self.raft).is_none() {
             return Err(ErrorCode::NotController.into());
         }
+
         let done = async {
             match change.kind {
                 Kind::Observe(peer) => self.observe(peer).await,
@@ -61,6 +62,7 @@ impl MembershipManager {
                 Kind::Remove(voter) => self.remove(voter).await,
             }
         };
+
         let timed_out = || ApiError::new(ErrorCode::RequestTimedOut, "The quorum did not commit the change in time.");
         tokio::time::timeout(change.limit, done).await.map_err(|_| timed_out())?
     }
@@ -77,18 +79,21 @@ impl MembershipManager {
             Some(_) => return self.apply(ChangeMembers::SetNodes(BTreeMap::from([(id, peer)])), true).await,
             None => {}
         }
+
         let (stale, others): (BTreeSet<RaftId>, BTreeSet<RaftId>) =
             now.learner_ids().partition(|id| now.get_node(id).is_some_and(|p| p.controller == peer.controller));
         if others.len() >= OBSERVERS_MAX {
             let why = format!("The quorum already has {OBSERVERS_MAX} observers.");
             return Err(ApiError::new(ErrorCode::InvalidRequest, why));
         }
+
         // An unreachable controller may still be starting; its features are checked again before it becomes a voter.
         if let Ok(info) = identify(&self.dialer, &address(&peer)).await
             && info.id() == id
         {
             self.check_features(&peer, &info)?;
         }
+
         // `stale` holds earlier directories of the same controller.
         let changes = vec![ChangeMembers::RemoveNodes(stale), ChangeMembers::AddNodes(BTreeMap::from([(id, peer)]))];
         self.apply(ChangeMembers::Batch(changes), true).await
@@ -118,10 +123,12 @@ impl MembershipManager {
             let why = format!("{label} belongs to cluster \"{}\", not {}.", info.cluster_id, self.cluster);
             return Err(ApiError::new(ErrorCode::InconsistentClusterId, why));
         }
+
         self.check_features(peer, &info)?;
         self.observe(peer.clone()).await?;
         let mut metrics = self.raft.metrics();
         let goal = metrics.borrow_watched().last_log_index;
+
         loop {
             {
                 let now = metrics.borrow_and_update();
@@ -165,6 +172,7 @@ impl MembershipManager {
             hand_over(&self.raft).await;
             return Err(ErrorCode::NotController.into());
         }
+
         self.check_majority_without(&now, id).await?;
         self.apply(ChangeMembers::RemoveVoters(BTreeSet::from([id])), false).await
     }
@@ -181,11 +189,13 @@ impl MembershipManager {
                 *info = Err("its directory id has changed".to_owned());
             }
         }
+
         let unreachable = missing(&round);
         let left = others.len() + 1;
         if left - unreachable.len() > left / 2 {
             return Ok(());
         }
+
         let why = format!(
             "Without that voter, the remaining {left} would have no majority, because some are unreachable: {}. Start them, or remove them first.",
             unreachable.join(", ")
@@ -250,6 +260,7 @@ impl MembershipManager {
             raft.change_membership(changes, retain).await
         };
         let changed = tokio::spawn(steps).await;
+
         match changed.map_err(|e| unknown(&e))? {
             Ok(_) => Ok(()),
             Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Err(ErrorCode::NotController.into()),

@@ -67,6 +67,7 @@ pub fn raft_config(timing: Timing) -> Result<Config, StartError> {
         quorum_loss_probe_interval: Some(2 * longest),
         ..Config::default()
     };
+
     config.validate().map_err(|e| StartError::Raft(e.to_string()))
 }
 

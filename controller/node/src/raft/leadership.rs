@@ -68,6 +68,7 @@ pub async fn hand_over(raft: &Raft) {
         others.max_by_key(|(_, matched)| matched.as_ref().map(|id| id.index())).map(|(id, _)| *id)
     };
     let Some(successor) = successor else { return };
+
     let transferred = async {
         raft.trigger().transfer_leader(successor).await.ok()?;
         while metrics.borrow_and_update().current_leader == Some(*raft.node_id()) {
@@ -75,6 +76,7 @@ pub async fn hand_over(raft: &Raft) {
         }
         Some(())
     };
+
     if tokio::time::timeout(TRANSFER_TIMEOUT, transferred).await.is_err() {
         tracing::info!("no other controller took over the leadership within {TRANSFER_TIMEOUT:?}");
     }
@@ -91,6 +93,7 @@ pub async fn log_quorum_loss(raft: Raft, lease: Duration) {
         let has_quorum = leader_term_with_quorum(&raft, lease).is_some();
         let before = checks;
         checks = if leads && !has_quorum { before + 1 } else { 0 };
+
         if checks == CHECKS_BEFORE_WARNING {
             tracing::warn!(
                 "the active controller lost contact with the quorum majority: topics, leaders and configs cannot change until it is restored"

@@ -66,15 +66,18 @@ impl RecentEntries {
         let Some(first) = ring.entries.front().map(|e| e.index) else {
             return Next::TooFarBehind;
         };
+
         if index > 0 && index >= first {
             let at = usize::try_from(index - first).unwrap_or(usize::MAX);
             if ring.entries.get(at).is_some_and(|e| e.term != term) {
                 return Next::Diverged;
             }
         }
+
         if index + 1 < first {
             return Next::TooFarBehind;
         }
+
         let skip = usize::try_from(index + 1 - first).unwrap_or(usize::MAX);
         Next::Entries(ring.entries.iter().skip(skip).take(BATCH).cloned().collect())
     }

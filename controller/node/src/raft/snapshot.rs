@@ -31,6 +31,7 @@ pub fn chunks(image: &Image) -> impl Iterator<Item = Vec<pb::Record>> + '_ {
             bytes += encoded_len(&record);
             chunk.push(record);
         }
+
         Some(chunk)
     })
 }
@@ -43,6 +44,7 @@ pub fn store(kv: &dyn Kv, snapshot: &Snapshot) -> io::Result<()> {
     if current(kv)?.is_some_and(|current| current.index > image.index) {
         return Ok(());
     }
+
     let name = image.index;
     let mut count = 0;
     for records in chunks(image) {
@@ -51,12 +53,14 @@ pub fn store(kv: &dyn Kv, snapshot: &Snapshot) -> io::Result<()> {
         kv.write(batch, false).map_err(io::Error::other)?;
         count += 1;
     }
+
     let current = pb::StoredSnapshot {
         index: image.index,
         term: image.term,
         chunks: count,
         meta: Some(snapshot_meta_to_pb(&snapshot.meta)),
     };
+
     let mut batch = KvBatch::default();
     batch.put(keys::SNAPSHOT, encode(&current));
     let (first, end) = keys::all_chunks();

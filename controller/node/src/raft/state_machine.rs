@@ -49,6 +49,7 @@ impl StateMachine {
             current: Arc::default(),
             storing: Arc::default(),
         };
+
         if let Some(snapshot) = current {
             machine.restore(snapshot);
         }
@@ -99,6 +100,7 @@ impl RaftStateMachine<Types> for StateMachine {
             self.applied = Some(entry.log_id);
             self.image.index = entry.log_id.index();
             self.image.term = entry.log_id.committed_leader_id().term;
+
             let mut records = Arc::from([]);
             let applied = match &entry.payload {
                 EntryPayload::Blank => true,
@@ -114,9 +116,11 @@ impl RaftStateMachine<Types> for StateMachine {
                     true
                 }
             };
+
             self.outputs.recent_entries.push(AppliedEntry { index: self.image.index, term: self.image.term, records });
             responses.extend(responder.map(|responder| (responder, applied)));
         }
+
         // Publish the image first, so that a caller that gets a response finds its change there.
         self.outputs.images.send_replace(Arc::new(self.image.clone()));
         for (responder, applied) in responses {

@@ -84,6 +84,7 @@ impl Subscription {
         if self.server.leader_info.has_changed().map_err(|_| Closed)? {
             self.send_leader_info().await?;
         }
+
         let image = self.server.images.borrow_and_update().clone();
         match self.server.recent_entries.after(self.index, self.term) {
             Next::Entries(entries) if !entries.is_empty() => {
@@ -100,6 +101,7 @@ impl Subscription {
                 return Err(Closed);
             }
         }
+
         let server = &mut self.server;
         let quiet = tokio::select! {
             changed = server.images.changed() => changed.map(|()| false).map_err(|_| Closed)?,
@@ -111,6 +113,7 @@ impl Subscription {
             _ = server.stopping.changed() => return Err(Closed),
             () = self.out.closed() => return Err(Closed),
         };
+
         if quiet { self.send_leader_info().await } else { Ok(()) }
     }
 

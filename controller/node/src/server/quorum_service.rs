@@ -21,6 +21,7 @@ fn peer_info(services: &Services) -> (PeerInfo, u64) {
     let metrics = metrics.borrow_watched();
     let membership = metrics.membership_config.membership();
     let nodes: std::collections::BTreeMap<_, _> = membership.nodes().map(|(id, peer)| (*id, peer.clone())).collect();
+
     let peer_info = PeerInfo {
         node: controller_id(metrics.id),
         dir: services.dir,
@@ -34,6 +35,7 @@ fn peer_info(services: &Services) -> (PeerInfo, u64) {
         features: ranges(services.features),
         levels: services.images.borrow().features.clone(),
     };
+
     (peer_info, metrics.current_term)
 }
 

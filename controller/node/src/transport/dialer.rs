@@ -55,6 +55,7 @@ impl Dialer {
             .http2_keep_alive_interval(PING_INTERVAL)
             .keep_alive_timeout(PING_TIMEOUT)
             .keep_alive_while_idle(true);
+
         Some(match (&self.tls, &self.sasl) {
             (None, None) => endpoint.connect_lazy(),
             _ => endpoint.connect_with_connector_lazy(Connector { dialer: self.clone(), host: host.to_owned(), port }),
@@ -65,11 +66,13 @@ impl Dialer {
         let stream = TcpStream::connect((host.as_str(), port)).await?;
         stream.set_nodelay(true)?;
         let Some(tls) = &self.tls else { return self.handshake(Box::new(stream)).await };
+
         let config = tls.client().ok_or_else(|| {
             io::Error::other("no truststore to verify its certificate; set ssl.truststore.location on this node")
         })?;
         let name = ServerName::try_from(host);
         let name = name.map_err(|_| io::Error::other("the host is not a valid TLS server name"))?;
+
         // With TLS 1.3 a rejected client certificate shows only in the first read.
         let connected =
             async { self.handshake(Box::new(TlsConnector::from(config).connect(name, stream).await?)).await };
@@ -89,6 +92,7 @@ impl Dialer {
             sasl_mechanism,
             ..Default::default()
         };
+
         // `None` until the server has responded.
         let mut last_response: Option<pb::HandshakeResponse> = None;
         loop {
@@ -101,6 +105,7 @@ impl Dialer {
                 (None, false) => {}
                 (Some(_), _) => return Err(denied("it did not complete the SASL exchange".to_owned())),
             }
+
             write_message(&mut stream, &request).await?;
             let response: pb::HandshakeResponse = read_message(&mut stream).await?;
             if !response.error.is_empty() {

@@ -50,12 +50,14 @@ impl NodeEndpoints {
         if image.cluster_id.is_empty() && any_resolves_to(&self.bootstrap, address).await {
             return Some(NodeIds::Any);
         }
+
         let mut known: BTreeSet<NodeId> = self.address_book.static_voters.keys().copied().collect();
         known.extend(image.brokers().map(|broker| broker.id));
         if let Some((raft, _)) = &self.quorum {
             let metrics = raft.metrics();
             known.extend(metrics.borrow_watched().membership_config.nodes().map(|(_, peer)| peer.controller));
         }
+
         let others = known.into_iter().filter(|node| Some(*node) != self.alone);
         let found =
             join_all(others.map(async |node| any_resolves_to(&self.hosts_of(node), address).await.then_some(node)));

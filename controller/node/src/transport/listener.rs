@@ -91,6 +91,7 @@ impl Acceptor {
         if !stream.peek(&mut first).await.is_ok_and(|read| read > 0) {
             return Ok(None);
         }
+
         let addresses = stream.set_nodelay(true).and_then(|()| Ok((stream.local_addr()?, stream.peer_addr()?)));
         let (local_addr, peer_addr) = addresses.map_err(|error| error.to_string())?;
         let (stream, certificate) = self.establish_tls(stream, first[0] == TLS_HANDSHAKE_RECORD).await?;
@@ -101,6 +102,7 @@ impl Acceptor {
             let why = "too many Kafka clients are connected, or wait for this controller to join the quorum";
             return queued.map(|()| None).map_err(|_| why.to_owned());
         }
+
         let identity =
             PeerIdentity { nodes: NodeIds::Any, user: None, address, certificate: certificate.map(Arc::new) };
         let identity = self.authenticator.admit_node(&mut stream, identity).await?;

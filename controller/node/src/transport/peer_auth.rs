@@ -96,6 +96,7 @@ impl PeerAuthenticator {
             identity.nodes = self.admit_anonymous(&identity).await?;
             return Ok(identity);
         }
+
         let request: pb::HandshakeRequest = read_message(stream).await.map_err(|error| self.explain(&error))?;
         identity.nodes = NodeIds::Declared(request.node_id);
         let authenticated = self.authenticate(stream, &request, &mut identity).await;
@@ -107,6 +108,7 @@ impl PeerAuthenticator {
         if response.error.is_empty() {
             return Ok(identity);
         }
+
         // The peer has received the reason, so a failed shutdown does not matter.
         stream.shutdown().await.ok();
         Err(format!("it claims to be node {}: {}", request.node_id, response.error))

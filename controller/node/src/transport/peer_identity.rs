@@ -90,6 +90,7 @@ impl PeerIdentity {
             | Command::Configuration { .. }
             | Command::Operation { .. } => return Ok(()),
         };
+
         self.check_node_id(by).map_err(|why| ApiError::new(ErrorCode::ClusterAuthorizationFailed, why))
     }
 }

@@ -25,6 +25,7 @@ pub(super) fn advance(draft: &mut Draft, operation: &mut Operation, to: Option<&
         OperationState::Cancelling | OperationState::Failing => roll_back(draft, operation, cx),
         OperationState::Planned | OperationState::Done | OperationState::Cancelled | OperationState::Failed => return,
     }
+
     // A broker that restarted leads nothing. Automatic leader rebalancing later covers replicas that cannot lead yet.
     if operation.state.is_finished() {
         drop(election::leaders(draft, false, None, cx.defaults));
@@ -84,9 +85,11 @@ fn roll_forward(draft: &mut Draft, operation: &mut Operation, to: Option<&Revisi
         }
         return;
     }
+
     if must_wait(draft.image(), operation, cx.defaults) {
         return;
     }
+
     // The active controller goes last, so that the controller fails over only once.
     let waiting = operation.steps.iter_mut().filter(|step| step.state == StepState::Waiting);
     if let Some(step) = waiting.min_by_key(|step| step.broker == cx.me) {
@@ -124,6 +127,7 @@ fn mark_applied(draft: &mut Draft, to: Option<&RevisionId>, cx: &Cx<'_>) -> Resu
         let changes = [ConfigChange { resource, ops, replace: false }];
         configs::alter(draft, &changes, cx.defaults).into_iter().try_for_each(|(_, result)| result)?;
     }
+
     let applied = Applied { current: to.cloned(), previous: all.applied().current.clone(), overwritten: covered };
     draft.push(Record::AppliedRevision(Box::new(applied)));
     Ok(())
@@ -145,6 +149,7 @@ fn roll_back(draft: &Draft, operation: &mut Operation, cx: &Cx<'_>) {
         }
         return;
     }
+
     // Revert the broker in mid-change without a health check: it may be the reason why the cluster is unhealthy.
     let changing = operation.steps.iter().position(|step| step.state == StepState::Changing);
     let changed = || operation.steps.iter().rposition(|step| step.state == StepState::Changed);

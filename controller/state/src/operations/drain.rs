@@ -40,6 +40,7 @@ pub(super) fn plan(
             Some(_) => format!("Broker {id} has no other directory for the replicas in {path}."),
         }));
     }
+
     if holder.dir.is_none()
         && let Some((partition, factor)) = unmovable_partition(image, id)
     {
@@ -48,6 +49,7 @@ pub(super) fn plan(
         );
         return Err(invalid_request(why));
     }
+
     if bytes_per_second < 0 {
         return Err(invalid_request(format!("The throttle cannot be negative: {bytes_per_second} bytes per second.")));
     }
@@ -87,6 +89,7 @@ pub(super) fn advance(
         operation.state = OperationState::Done;
         return;
     }
+
     if operation.state == OperationState::Planned {
         if !must_wait(draft.image(), operation, cx.defaults) {
             operation.state = OperationState::Running;
@@ -100,11 +103,14 @@ pub(super) fn advance(
                 None => sweep(draft, cx.defaults, |p| p.leader == holder.broker, |c| c),
             }
         }
+
         return;
     }
+
     if holder.dir.is_none() {
         return advance_broker_drain(draft, operation, holder.broker, cx);
     }
+
     // The broker starts no further move while its directory is unmarked.
     mark(draft, holder, !operation.paused);
     if !operation.paused && count(draft.image(), holder) == 0 {
@@ -121,12 +127,14 @@ fn advance_broker_drain(draft: &mut Draft, operation: &mut Operation, broker: No
         let lost = p.replicas.iter().any(|replica| image.broker(*replica).is_none());
         p.removing.contains(&broker) && (lost || p.adding.iter().any(|to| full.contains(to)))
     });
+
     // Wait until the new replicas of the current batch are in sync.
     let moves = |p: &PartitionImage| p.removing.contains(&broker);
     let moving = draft.image().topics_by_id().any(|topic| topic.partitions.iter().any(moves));
     if moving || must_wait(draft.image(), operation, cx.defaults) {
         return;
     }
+
     match start_batch(draft, broker, cx) {
         Ok(topics) => {
             operation.state = if topics.is_some() { OperationState::Running } else { OperationState::Done };
@@ -163,6 +171,7 @@ fn start_batch(draft: &mut Draft, broker: NodeId, cx: &mut Cx<'_>) -> Result<Opt
     loads.exclude(|id| is_full(draft, id));
     let mut moves = Vec::new();
     let mut left = false;
+
     for (topic, partition, p) in indexed(draft.image().topics()).filter(|(_, _, p)| p.replicas.contains(&broker)) {
         left = true;
         // Another reassignment is in progress.
@@ -176,6 +185,7 @@ fn start_batch(draft: &mut Draft, broker: NodeId, cx: &mut Cx<'_>) -> Result<Opt
             break;
         }
     }
+
     for ((topic, partition), result) in reassignment::partitions(draft, &moves, false, cx.defaults) {
         result.map_err(|error| format!("{topic}-{partition} cannot move: {}", error.message))?;
     }

@@ -37,6 +37,7 @@ fn partition_problem(
     if !partition.has_leader() {
         return Some("has no leader".to_owned());
     }
+
     let missing = |r: &&NodeId| !partition.isr.contains(r) && !partition.adding.contains(r) && !is_ignored(r);
     if let Some(replica) = partition.replicas.iter().find(missing) {
         return Some(format!("is not in sync on broker {replica}"));
@@ -44,6 +45,7 @@ fn partition_problem(
     if partition.replicas.iter().any(is_ignored) {
         return None;
     }
+
     let min = min_isr(image, topic, partition, defaults);
     (partition.isr.len() < min).then(|| format!("has fewer than {min} replicas in sync"))
 }

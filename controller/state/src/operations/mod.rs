@@ -35,6 +35,7 @@ pub fn advance_operation(draft: &mut Draft, cx: &mut Cx<'_>) {
         }
         OperationKind::Rebalance { left, pace, .. } => rebalance::advance(draft, &mut operation, &left, pace, cx),
     }
+
     if operation != *before {
         save(draft, operation, cx.wall_ms);
     }
@@ -96,6 +97,7 @@ pub(crate) fn apply_manual_reassignments(
         } else {
             operation.kind = OperationKind::Rebalance { partitions: *partitions, left, pace: *pace };
         }
+
         save(draft, operation, cx.wall_ms);
     }
 }
@@ -142,6 +144,7 @@ pub(crate) fn decide(draft: &mut Draft, command: &OperationCommand, cx: &mut Cx<
         OperationAction::Cancel(id) => return cancel(draft, *id, cx).map(|()| *id),
         OperationAction::Rebalance { plan, pace } => rebalance::plan(draft.image(), plan, *pace)?,
     };
+
     plan(draft, kind, command, cx.wall_ms)
 }
 
@@ -173,6 +176,7 @@ fn to_roll_back(draft: &Draft) -> Result<OperationKind, ApiError> {
     if let Some(operation) = image.operations().open() {
         return Err(invalid_request(format!("Operation {} has not ended; cancel it, or wait for it.", operation.id)));
     }
+
     let applied = image.configurations().applied();
     if applied.current.is_none() {
         return Err(invalid_request("No configuration is applied.".to_owned()));
@@ -192,11 +196,13 @@ fn plan(draft: &mut Draft, kind: OperationKind, command: &OperationCommand, now_
     if let Some(same) = open.iter().find(|operation| operation.kind.has_same_goal(&kind)) {
         return Err(invalid_request(format!("Operation {} already does that: {}.", same.id, same.kind)));
     }
+
     let id = operations.next_id();
     let surplus = (operations.len() + 1).saturating_sub(OPERATIONS_KEPT);
     for old in over.iter().take(surplus) {
         draft.push(Record::RemoveOperation { id: old.id });
     }
+
     let mut operation = Operation {
         id,
         kind,
@@ -210,6 +216,7 @@ fn plan(draft: &mut Draft, kind: OperationKind, command: &OperationCommand, now_
         started_ms: 0,
         ended_ms: 0,
     };
+
     if matches!(operation.kind, OperationKind::Apply { .. }) {
         apply::plan_brokers(draft, &mut operation, now_ms);
     }
@@ -237,6 +244,7 @@ fn cancel(draft: &mut Draft, id: i64, cx: &Cx<'_>) -> Result<(), ApiError> {
         }
         (state, _) => state,
     };
+
     save(draft, operation, cx.wall_ms);
     Ok(())
 }

@@ -28,6 +28,7 @@ pub(super) fn plan(image: &Image, plan: &[Placement], pace: RebalanceLimits) -> 
         let why = "A plan needs at least one partition, at least one concurrent move and a non-negative throttle.";
         return Err(invalid_request(why.to_owned()));
     }
+
     for Placement { topic, partition, replicas } in plan {
         if image.partition(topic, *partition).is_none() {
             let why = format!("There is no partition {topic}-{partition}.");
@@ -35,6 +36,7 @@ pub(super) fn plan(image: &Image, plan: &[Placement], pace: RebalanceLimits) -> 
         }
         validate_assignment(image, replicas, None)?;
     }
+
     let partitions = i32::try_from(plan.len()).unwrap_or(i32::MAX);
     Ok(OperationKind::Rebalance { partitions, left: plan.into(), pace })
 }
@@ -54,14 +56,17 @@ pub(super) fn advance(
         operation.reason = why;
         return;
     }
+
     if must_wait(draft.image(), operation, cx.defaults) {
         return;
     }
+
     if operation.state == OperationState::Planned {
         operation.state = OperationState::Running;
         operation.started_ms = cx.wall_ms;
         throttle::topics(draft, topics(plan), Some(pace.bytes_per_second), cx.defaults);
     }
+
     match start_moves(draft, plan, pace, cx.defaults) {
         Ok(true) => {}
         Ok(false) => {
@@ -109,6 +114,7 @@ fn start_moves(
         // Reordering the same replicas completes immediately.
         slots -= usize::from(placement.is_in_progress(draft.image()));
     }
+
     Ok(plan.iter().any(|placement| !placement.is_complete(draft.image())))
 }
 

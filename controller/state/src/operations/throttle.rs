@@ -35,16 +35,19 @@ pub(super) fn topics<'a>(
     if names.peek().is_none() {
         return;
     }
+
     let known: BTreeSet<&str> = names.filter(|topic| draft.image().topic(topic).is_some()).collect();
     if bytes_per_second == Some(0) || known.is_empty() && bytes_per_second.is_some() {
         return;
     }
+
     let rate = bytes_per_second.map(|rate| rate.to_string());
     let every = bytes_per_second.map(|_| EVERY);
     let topics = known.into_iter().map(|topic| change(ResourceKind::Topic, topic, &REPLICAS, every));
     let brokers = draft.image().brokers();
     let brokers = brokers.map(|broker| change(ResourceKind::Broker, &broker.id.to_string(), &RATES, rate.as_deref()));
     let changes: Vec<ConfigChange> = topics.chain(brokers).collect();
+
     // Cannot fail: the resources exist and the values are valid.
     drop(configs::alter(draft, &changes, defaults));
 }

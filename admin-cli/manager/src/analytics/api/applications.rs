@@ -81,6 +81,7 @@ pub async fn create(service: Arc<Applications>, mut call: Call) -> Result<Respon
     let name = input.application_name;
     authorize(&call, &name)?;
     service.store.check_new(&name).map_err(aws_error)?;
+
     let description = input.application_description;
     validate::length(
         "applicationDescription",
@@ -88,15 +89,18 @@ pub async fn create(service: Arc<Applications>, mut call: Call) -> Result<Respon
         0..=MAX_DESCRIPTION_CHARS,
     )?;
     input.application_mode.map(|mode| one_of("ApplicationMode", mode, &["STREAMING"])).transpose()?;
+
     let logs_to_cloud_watch = input.cloud_watch_logging_options.is_some_and(|list| !list.is_empty());
     refuse(logs_to_cloud_watch, "CloudWatchLoggingOptions", READ_THE_LOG)?;
     let mut tags = Tags::new();
     tags::add(&mut tags, input.tags.into_iter().flatten().map(|tag| (tag.key, tag.value)))?;
+
     let runtime = configuration::runtime(input.runtime_environment)?;
     let role = role(input.service_execution_role)?;
     let mut spec = Spec { runtime, role, ..Spec::default() };
     let code = configure(&service, &mut spec, input.application_configuration.unwrap_or_default()).await?;
     spec.code = code.as_ref().map(|code| code.code(FIRST_JAR));
+
     let id = format!("{:08x}", rand::random::<u32>());
     let created_ms = now_ms();
     let application = Application {
@@ -111,6 +115,7 @@ pub async fn create(service: Arc<Applications>, mut call: Call) -> Result<Respon
         counter: FIRST_JAR,
         ..Application::default()
     };
+
     let output = json!({"ApplicationDetail": detail(&call, &application)});
     let install = |dir: &_| code.map_or(Ok(()), |code| code.install(dir, FIRST_JAR));
     service.store.create_with(&name, application, install).map_err(aws_error)?;

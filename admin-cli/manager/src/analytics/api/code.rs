@@ -67,16 +67,19 @@ impl CodeConfiguration {
         let Some(Content { text_content, zip_file_content, s3_content_location }) = self.code_content else {
             return Ok(None);
         };
+
         let expected = if text_content.is_some() { "PLAINTEXT" } else { "ZIPFILE" };
         self.code_content_type
             .map(|given| one_of("CodeContentType for this content", given, &[expected]))
             .transpose()?;
+
         let (source, blob) = match (text_content, zip_file_content, s3_content_location) {
             (Some(sql), None, None) => return check_syntax(service, &sql).await.map(|()| Some(Received::Sql(sql))),
             (None, Some(blob), None) => (None, blob),
             (None, None, Some(location)) => (Some(location.source(current)?), Blob::default()),
             _ => return Err(Error::invalid_argument("Give one of TextContent, ZipFileContent and S3ContentLocation.")),
         };
+
         // Beside the applications, so that a rename moves it. The store removes this prefix after a crash.
         let staged = tempfile::Builder::new().prefix(".tmp-").tempdir_in(service.store.dir(""));
         let staged = staged.context("failed to store the jar").map_err(aws_error)?;
@@ -85,6 +88,7 @@ impl CodeConfiguration {
         if let Some(source) = &source {
             bytes = source.copy_to(&file, MAX_FILE_BYTES).await.map_err(aws_error)?.bytes;
         }
+
         let is_uploaded = source.is_none();
         let check = move || {
             if is_uploaded {
@@ -92,6 +96,7 @@ impl CodeConfiguration {
             }
             Ok(has_main_class(&file))
         };
+
         if files::blocking(check).await.map_err(aws_error)? {
             Ok(Some(Received::Jar { staged, bytes, source }))
         } else {
@@ -147,6 +152,7 @@ async fn check_syntax(service: &Applications, sql: &str) -> Result<(), Error> {
     // Not an internal failure, which SDKs would retry without showing what to install.
     let runner = service.runner().await.map_err(|error| Error::new("InvalidRequestException", error.to_string()))?;
     let job = Job { mode: Mode::Parse, sql: Some(sql.to_owned()), ..Job::default() };
+
     let parse = async {
         let _permit = service.parsers.acquire().await;
         let mut session = Session::start(runner, &job, Session::directory()?, false).await?;
@@ -154,6 +160,7 @@ async fn check_syntax(service: &Applications, sql: &str) -> Result<(), Error> {
         session.close().await;
         event
     };
+
     match parse.await.map_err(aws_error)? {
         Some(Event::Failed(failure)) => Err(invalid_code(failure.with_remedy())),
         _ => Ok(()),

@@ -160,6 +160,7 @@ impl Configuration {
         refuse(self.sql_application_configuration.is_some(), "SqlApplicationConfiguration", in_sql)?;
         refuse(self.vpc_configurations.is_some_and(|list| !list.is_empty()), "VpcConfigurations", "remove it")?;
         refuse(self.zeppelin_application_configuration.is_some(), "ZeppelinApplicationConfiguration", "remove it")?;
+
         let encrypt = "encrypt the file system of the data directory";
         refuse(self.application_encryption_configuration.is_some(), "ApplicationEncryptionConfiguration", encrypt)?;
         if let Some(flink) = self.flink_application_configuration {
@@ -194,6 +195,7 @@ impl Flink {
                 )?,
                 min_pause_ms: validate::number("minPauseBetweenCheckpoints", min_pause_ms, 0..=MAX_CHECKPOINT_MS)?,
             };
+
             spec.checkpoints = custom(
                 "CheckpointConfiguration",
                 input.configuration_type,
@@ -202,6 +204,7 @@ impl Flink {
                 Checkpoints::default(),
             )?;
         }
+
         if let Some(input) = self.monitoring_configuration {
             let old = spec.monitoring.clone().unwrap_or_default();
             let metrics_levels = ["APPLICATION", "TASK", "OPERATOR", "PARALLELISM"];
@@ -217,6 +220,7 @@ impl Flink {
                     &metrics_levels,
                 )?,
             };
+
             spec.monitoring = custom(
                 "MonitoringConfiguration",
                 input.configuration_type,
@@ -225,6 +229,7 @@ impl Flink {
                 Monitoring::default(),
             )?;
         }
+
         if let Some(input) = self.parallelism_configuration {
             refuse(
                 input.auto_scaling_enabled == Some(true),
@@ -238,6 +243,7 @@ impl Flink {
             )?;
             spec.parallelism = custom("ParallelismConfiguration", input.configuration_type, spec.parallelism, new, 1)?;
         }
+
         Ok(())
     }
 }
@@ -257,6 +263,7 @@ impl Environment {
             let properties = secrets::unmask(properties, old.get(&id).unwrap_or(&Settings::default()));
             spec.groups.entry(id).or_default().0.extend(properties.map_err(aws_error)?.0);
         }
+
         Ok(())
     }
 }

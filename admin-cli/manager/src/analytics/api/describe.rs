@@ -37,6 +37,7 @@ pub fn detail(call: &Call, application: &Application) -> Value {
     detail["CreateTimestamp"] = json!(timestamp(application.created_ms));
     detail["LastUpdateTimestamp"] = json!(timestamp(application.updated_ms));
     detail["ConditionalToken"] = json!(conditional_token(application));
+
     detail["ApplicationConfigurationDescription"] = json!({
         "ApplicationCodeConfigurationDescription": spec.code.as_ref().map(code),
         "FlinkApplicationConfigurationDescription": flink(spec),
@@ -48,6 +49,7 @@ pub fn detail(call: &Call, application: &Application) -> Value {
             "FlinkRunConfigurationDescription": {"AllowNonRestoredState": application.allow_non_restored_state},
         },
     });
+
     detail
 }
 

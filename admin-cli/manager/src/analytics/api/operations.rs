@@ -67,6 +67,7 @@ pub async fn list(service: Arc<Applications>, mut call: Call) -> Result<Response
             && input.operation_status.is_none_or(|status| status == operation.outcome)
     });
     operations.reverse();
+
     let (operations, token) = input.page.of(operations, |operation| newest_first(operation.number))?;
     call.reply(
         &json!({"ApplicationOperationInfoList": Vec::from_iter(operations.iter().map(info)), "NextToken": token}),

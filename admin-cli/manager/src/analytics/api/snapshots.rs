@@ -56,6 +56,7 @@ pub async fn create(service: Arc<Applications>, mut call: Call) -> Result<Respon
             "An application has at most {MAX_SNAPSHOTS} snapshots; delete one."
         )));
     }
+
     let create = |application: &mut Application| application.create_snapshot(&input.snapshot_name, now_ms());
     service.store.update(&input.application_name, create).map_err(aws_error)?;
     call.reply(&Empty {})

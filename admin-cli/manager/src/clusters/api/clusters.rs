@@ -88,6 +88,7 @@ pub fn bootstrap_brokers(clusters: &Clusters, call: &mut Call) -> Result<Value> 
         !matches!(state, "CREATING" | "DELETING" | "FAILED"),
         "cluster {name} is {state}, so it has no bootstrap brokers"
     );
+
     let field = |listener| match listener {
         Listener::Plaintext => "bootstrapBrokerString",
         Listener::Tls => "bootstrapBrokerStringTls",
@@ -113,8 +114,10 @@ pub fn list_nodes(clusters: &Clusters, call: &mut Call) -> Result<Value> {
             "nodeARN": format!("{}/{}", cluster.meta.arn.replacen(":cluster/", ":broker/", 1), node.id),
             "nodeType": "BROKER",
         });
+
         (node.id, view)
     });
+
     rest::page(call, "nodeInfoList", nodes)
 }
 

@@ -59,6 +59,7 @@ pub async fn delete(clusters: &Clusters, call: &mut Call) -> Result<Value> {
     if let Some(cluster) = clusters.store.list().into_iter().find(uses) {
         return Err(Error::Invalid(format!("configuration {name} is in use by cluster {}", cluster.meta.name)));
     }
+
     clusters.configurations.remove(&name).await?;
     Ok(json!({"arn": arn, "state": "DELETING"}))
 }

@@ -45,6 +45,7 @@ fn status(clusters: &Clusters, cluster: &Cluster) -> Result<ClusterStatus> {
             last_exit: process.last_exit.map(|exit| exit.cause),
         })
     });
+
     let operation = cluster.operations.last();
     Ok(ClusterStatus {
         name: cluster.meta.name.clone(),

@@ -130,6 +130,7 @@ pub fn security(clusters: &Clusters, call: &mut Call) -> Result<Value> {
             replace(&mut sasl.scram, scram);
             replace(&mut sasl.iam, iam);
         }
+
         let encryption = &mut spec.encryption_info;
         let transit = encryption_info.encryption_in_transit;
         replace(&mut encryption.encryption_at_rest, encryption_info.encryption_at_rest);

@@ -51,6 +51,7 @@ pub fn create(connectors: &Connectors, call: &mut Call) -> Result<Value> {
         serde_json::from_value(target.into()).map_err(|error| Error::Invalid(format!("invalid request: {error}")))?;
     target.check()?;
     ensure!(changes.capacity.is_some(), "Capacity is missing");
+
     let setup = apply(connectors, &name, Setup::default(), changes)?;
     let connector =
         Connector::new(Meta::new(&call.location, ("kafkaconnect", "connector"), name.clone(), tags)?, target, setup);

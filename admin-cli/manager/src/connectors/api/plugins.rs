@@ -70,6 +70,7 @@ fn view(plugin: &Plugin) -> Value {
     let object_version = if let Source::S3 { version, .. } = &plugin.source { version.clone() } else { None };
     let file = installed.and_then(|file| file.as_ref().ok());
     let failure = installed.and_then(|result| result.as_ref().err());
+
     json!({
         "creationTime": time(plugin.meta.created_ms),
         "customPluginArn": plugin.meta.arn,

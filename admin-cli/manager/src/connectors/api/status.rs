@@ -42,6 +42,7 @@ fn status(connectors: &Connectors, connector: &Connector) -> Result<ConnectorSta
         let pid = process.pid();
         Ok(WorkerStatus { id, pid, last_exit: process.last_exit.map(|exit| connector.redactor().redact(&exit.cause)) })
     });
+
     Ok(ConnectorStatus {
         name: connector.meta.name.clone(),
         arn: connector.meta.arn.clone(),

@@ -29,6 +29,7 @@ pub fn describe_operation(connectors: &Connectors, call: &mut Call) -> Result<Va
     let missing = || Error::NotFound(format!("operation {arn:.300} does not exist"));
     let connector = connectors.store.named_in(arn).ok_or_else(missing)?;
     let operation = connector.operations.iter().find(|operation| operation.arn == arn).ok_or_else(missing)?;
+
     let details = json!({
         "connectorArn": connector.meta.arn,
         "errorInfo": operation.error.as_ref().map(|message| json!({"code": "OperationFailed", "message": message})),
@@ -37,6 +38,7 @@ pub fn describe_operation(connectors: &Connectors, call: &mut Call) -> Result<Va
         "targetConnectorConfiguration": shown(call, &operation.target.configuration),
         "targetWorkerSetting": worker_setting(&operation.target),
     });
+
     Ok(merge(operation_summary(operation), details))
 }
 

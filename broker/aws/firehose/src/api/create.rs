@@ -87,6 +87,7 @@ fn source(request: &Value) -> Result<Source, Error> {
     let kind = SourceKind::deserialize(&given["DeliveryStreamType"])
         .map_err(|_| Error::invalid_argument(format!("DeliveryStreamType {name} is not supported.")))?;
     let mut members = Value::Null;
+
     for (member_kind, member) in SOURCE_MEMBERS {
         match (member_kind == kind, given.get(member)) {
             (true, Some(configuration)) => members = configuration.clone(),
@@ -99,6 +100,7 @@ fn source(request: &Value) -> Result<Source, Error> {
             _ => {}
         }
     }
+
     Ok(Source { kind, members, topic: None })
 }
 

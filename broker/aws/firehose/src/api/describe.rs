@@ -32,6 +32,7 @@ pub async fn describe(firehose: Arc<Firehose>, mut call: Call) -> Result<Respons
     authorize(&call, &name, Operation::Describe)?;
     let (stream, _) = find(&firehose, &call, &name).await?;
     let is_listed = after.is_none_or(|after| after.as_str() < DESTINATION_ID);
+
     let mut description = json!({
         "DeliveryStreamName": name,
         "DeliveryStreamARN": arn(&call, &name),
@@ -43,6 +44,7 @@ pub async fn describe(firehose: Arc<Firehose>, mut call: Call) -> Result<Respons
         "Destinations": Vec::from_iter(is_listed.then(|| visible_destination(&firehose, &call, &stream).describe())),
         "HasMoreDestinations": false,
     });
+
     let failure = failure(&firehose, &stream).await?;
     for (member, value) in [
         ("LastUpdateTimestamp", stream.updated.map(seconds)),
@@ -53,6 +55,7 @@ pub async fn describe(firehose: Arc<Firehose>, mut call: Call) -> Result<Respons
             description[member] = value;
         }
     }
+
     call.reply(&json!({ "DeliveryStreamDescription": description }))
 }
 
@@ -90,6 +93,7 @@ async fn failure(firehose: &Firehose, stream: &DeliveryStream) -> Result<Option<
         return Ok(None);
     };
     let Some(error) = &progress.error else { return Ok(None) };
+
     let since = jiff::Timestamp::from_second(error.since / 1000).unwrap_or_default();
     let mut details = format!("{}: {}. Failing since {since}.", error.code, error.message.trim_end_matches('.'));
     if let Ok(topic) = Topic::source_of(&firehose.cluster, stream)
@@ -123,5 +127,6 @@ pub async fn list(firehose: Arc<Firehose>, mut call: Call) -> Result<Response, E
         });
         paging::page(listed, limit as usize)
     };
+
     call.reply(&json!({ "DeliveryStreamNames": names, "HasMoreDeliveryStreams": more }))
 }

@@ -66,6 +66,7 @@ pub fn authorize_source<'a>(call: &Call, kind: SourceKind, members: &'a Value) -
                     "A video stream's topic cannot be a source. Read it with GetMedia.",
                 ));
             }
+
             call.authorize_topic(Operation::Read, name)?;
             // This broker may not know the topic's owner yet.
             if is_protected_topic(name) {

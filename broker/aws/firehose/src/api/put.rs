@@ -79,6 +79,7 @@ async fn append(firehose: &Firehose, call: &Call, name: &str, entries: Vec<Entry
             format!("The records have {bytes} bytes, and a call may have {MAX_CALL_BYTES}; send fewer at once.");
         return Err(Error::invalid_argument(message));
     }
+
     let topic = direct_put_topic(firehose, call, name).await?;
     let append = |route: Route| {
         let capacity = millrace_records::HEADER_LEN + bytes + count * RECORD_FRAME_BYTES;
@@ -89,11 +90,13 @@ async fn append(firehose: &Firehose, call: &Call, name: &str, entries: Vec<Entry
         }
         async move { route.append(batch.finish()).await }
     };
+
     let unavailable = |error| Error::new("ServiceUnavailableException", format!("{error}")).with_status(503);
     let first = topic.request(0, append).await.map_err(unavailable)?;
     let stats = firehose.stats_of(name);
     add(&stats.incoming_records, count);
     add(&stats.incoming_bytes, bytes);
+
     let id = topic.id.to_string();
     Ok((first..).take(count).map(|offset| Accepted { record_id: format!("{id}.{offset}") }).collect())
 }

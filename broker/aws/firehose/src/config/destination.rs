@@ -176,6 +176,7 @@ fn merge(current: &mut Value, update: &Value) {
         *current = update.clone();
         return;
     };
+
     for (name, change) in changes.iter().filter(|(_, change)| !change.is_null()) {
         let name = match name.as_str() {
             "S3Update" => "S3Configuration",

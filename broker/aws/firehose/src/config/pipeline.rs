@@ -48,6 +48,7 @@ impl Pipeline {
         if members["SecretsManagerConfiguration"]["Enabled"] == true {
             return Err("SecretsManagerConfiguration is not supported: put the secret in the configuration".to_owned());
         }
+
         let s3 = if *kind == Kind::ExtendedS3 { members } else { &members["S3Configuration"] };
         let layout = |members: &Value| Layout::new(members, name, version);
         let backup = match members.text("S3BackupMode") {
@@ -58,6 +59,7 @@ impl Pipeline {
             "AllDocuments" | "AllEvents" | "AllData" => Some(layout(s3)?),
             _ => None,
         };
+
         let target = match kind {
             Kind::ExtendedS3 => Target::S3(Conversion::new(&members["DataFormatConversionConfiguration"])?),
             Kind::Redshift => Target::Redshift(Redshift::new(members)?),
@@ -66,6 +68,7 @@ impl Pipeline {
             Kind::Splunk => Target::Endpoint(Endpoint::Splunk(Splunk::new(members)?)),
             Kind::HttpEndpoint => Target::Endpoint(Endpoint::Http(Http::new(members)?)),
         };
+
         let hints = members.get("BufferingHints").unwrap_or(&s3["BufferingHints"]);
         let pipeline = Pipeline {
             buffer_bytes: hints.number("SizeInMBs") as usize * MIB,
@@ -76,6 +79,7 @@ impl Pipeline {
             s3: layout(s3)?,
             backup,
         };
+
         pipeline.check_partitioning(members["DynamicPartitioningConfiguration"]["Enabled"] == true)?;
         pipeline.check_compression()?;
         Ok(pipeline)
@@ -98,6 +102,7 @@ impl Pipeline {
         } else {
             return Ok(());
         };
+
         Err(problem.to_owned())
     }
 

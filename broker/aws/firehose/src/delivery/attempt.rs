@@ -160,6 +160,7 @@ impl Attempt<'_> {
                 |record| self.planned.processors.finish(record, &Keys::new(), Ok(Keys::new()), &self.planned.s3.prefix);
             return Ok(self.load_source(buffer).await?.into_iter().map(finish).collect());
         };
+
         let topic =
             Topic { cluster: self.firehose.cluster.clone(), id: staged.topic.parse().map_err(Failure::internal)? };
         let mut reader = RangeReader::new(&topic, std::slice::from_ref(buffer));
@@ -205,10 +206,12 @@ impl Attempt<'_> {
         let (indexes, records): (Vec<_>, Vec<_>) = records.into_iter().enumerate().filter(is_unsent).unzip();
         let failures = self.send_runs(endpoint, &records, memory).await;
         task.unsent = Some(failures.keys().map(|position| indexes[*position]).collect());
+
         let was_evicted = failures.values().any(|failure| failure.code == EVICTED);
         task.attempts += u32::from(!was_evicted);
         let is_final = !failures.is_empty() && !was_evicted && self.is_out_of_time(task);
         let (retried, rejected): (Vec<_>, Vec<_>) = failures.into_iter().partition(|(_, it)| it.retriable && !is_final);
+
         if let Some((_, last)) = rejected.last() {
             let error = |(position, failure): &(usize, Arc<Failure>)| {
                 let record = &records[*position];
@@ -217,6 +220,7 @@ impl Attempt<'_> {
             let errors = rejected.iter().map(error).collect();
             let layout = self.current.s3.clone();
             let error_type = endpoint.error_type();
+
             // Another attempt may reject other records, so it must not replace this object.
             let naming = Naming { seed: uuid::Uuid::new_v4().to_string(), ..naming };
             let object = blocking(move || layout.errors(&naming, error_type, errors)).await??;
@@ -225,6 +229,7 @@ impl Attempt<'_> {
             task.gave_up = Some(Failure::clone(last));
             task.unsent = Some(retried.iter().map(|(position, _)| indexes[*position]).collect());
         }
+
         retried.first().map_or(Ok(()), |(_, failure)| Err(Failure::clone(failure)))
     }
 
@@ -254,8 +259,10 @@ impl Attempt<'_> {
                     }
                 }
             }
+
             first += run.len();
         }
+
         failures
     }
 
@@ -277,6 +284,7 @@ impl Attempt<'_> {
             }
             Err(failure) => return Err(failure),
         }
+
         Ok(())
     }
 }

@@ -50,6 +50,7 @@ impl Cutter {
         if offsets.is_empty() {
             return;
         }
+
         let open = &mut self.open;
         match self.last.entry(partition) {
             Entry::Occupied(last) if open.ranges[*last.get()].to == offsets.start => {
@@ -60,11 +61,13 @@ impl Cutter {
                 open.ranges.push(Range { partition, from: offsets.start, to: offsets.end });
             }
         }
+
         for record in records {
             self.data_bytes += record.data.len();
             open.weight += record.weight();
             open.oldest = Some(record.origin.arrival.min(open.oldest.unwrap_or(i64::MAX)));
         }
+
         if self.data_bytes >= limits.data_bytes || open.weight >= limits.weight {
             self.close();
         }

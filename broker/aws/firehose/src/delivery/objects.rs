@@ -40,6 +40,7 @@ pub fn build(
     let mut unprocessed = Vec::new();
     let mut unconverted = Vec::new();
     let mut excess = Vec::new();
+
     for processed in input {
         match processed {
             Processed::Ok(record, keys) if partitions.len() >= MAX_PARTITIONS && !partitions.contains_key(&keys) => {
@@ -53,6 +54,7 @@ pub fn build(
             Processed::Failed(record) => unprocessed.push(record),
         }
     }
+
     let layout = &pipeline.s3;
     let mut output = Output::default();
     for (keys, mut records) in partitions {
@@ -68,11 +70,13 @@ pub fn build(
             }
             Target::S3(None) | Target::Redshift(_) => Some((volume(&records), layout.data(naming, &keys, records)?)),
         };
+
         if let Some(((count, bytes), object)) = object {
             output.delivered = (output.delivered.0 + count, output.delivered.1 + bytes);
             output.data.push(object);
         }
     }
+
     let failed = [
         ("processing-failed", unprocessed),
         ("format-conversion-failed", unconverted),

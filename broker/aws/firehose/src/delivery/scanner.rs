@@ -49,6 +49,7 @@ impl Scanner {
         let topic = Topic::source_of(&firehose.cluster, stream)?;
         let queued: BTreeSet<i32> = self.queue.iter().copied().collect();
         self.queue.extend(topic.partitions().filter(|partition| !queued.contains(partition)));
+
         let mut result = Ok(());
         while self.plan_length() == self.cutter.full.len()
             && let Some(partition) = self.queue.pop_front()
@@ -61,6 +62,7 @@ impl Scanner {
                 Err(error) => result = Err(Failure::new(UNAVAILABLE, error)),
             }
         }
+
         result
     }
 
@@ -82,6 +84,7 @@ impl Scanner {
             unpack(stream, partition, stored, &mut records);
             self.cutter.add(partition, std::mem::replace(&mut position, next)..next, &records, limits);
         }
+
         self.cutter.add(partition, position..fetched.next_offset, [], limits);
         let opened = self.opened.filter(|_| self.cutter.full.len() == full).unwrap_or_else(Instant::now);
         self.opened = Some(opened).filter(|_| !self.cutter.open.ranges.is_empty());

@@ -146,8 +146,10 @@ impl Stager<'_> {
                         }
                     }
                 }
+
                 (queue, (input, weight), failed)
             };
+
             let failed;
             (queue, self.input, failed) = blocking(work).await?;
             self.append(failed).await?;
@@ -155,6 +157,7 @@ impl Stager<'_> {
                 self.step().await?;
             }
         }
+
         Ok(())
     }
 
@@ -163,6 +166,7 @@ impl Stager<'_> {
         let Some(function) = &self.pipeline.processors.lambda else {
             return self.finish(records.into_iter().map(|it| Transformed::Ok(it, BTreeMap::new())).collect()).await;
         };
+
         let invoke = |run| function.transform(&self.firehose.outbound, &self.events, run);
         let invocations: Vec<_> = runs(&records, lambda::MAX_RECORDS, function.buffer_bytes).map(invoke).collect();
         let responses = stream::iter(invocations).buffered(MAX_CONCURRENT_INVOCATIONS).collect();
@@ -198,12 +202,14 @@ impl Stager<'_> {
         // With some room, the output of one source buffer usually stays one buffer.
         let limits = Limits::of(self.pipeline, &self.firehose.memory);
         let limits = Limits { data_bytes: limits.data_bytes + limits.data_bytes / 4, ..limits };
+
         for run in runs(&records, usize::MAX, BATCH_BYTES) {
             let mut batch = BatchBuilder::new();
             let now = now_ms();
             for record in run.iter() {
                 batch.append(now, Some(&record.key), Some(&record.data));
             }
+
             let batch = &batch.finish();
             let append = |route: Route| async move {
                 route.append(batch.clone()).await.map_err(|error| ClusterError::Retriable(error.to_string()))
@@ -213,6 +219,7 @@ impl Stager<'_> {
                 self.cutter.add(0, offset..offset + 1, [record], limits);
             }
         }
+
         Ok(())
     }
 }

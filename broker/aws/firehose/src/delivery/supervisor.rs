@@ -46,10 +46,12 @@ pub async fn supervise(firehose: Arc<Firehose>) {
         let this = broker.map(|broker| Owner { broker: broker.id, epoch: broker.epoch });
         follow(&image, &mut deliveries);
         run_workers(&firehose, &image, this, &mut deliveries);
+
         let mut changes = leftovers(&image, &deliveries);
         if broker.is_some_and(|broker| broker.is_active()) {
             changes.extend(claims(&image, this, &mut deliveries));
         }
+
         for change in changes.into_iter().take(MAX_CHANGES_PER_TICK) {
             // Usually another broker was first. If not, the next tick tries again.
             if let Err(error) = firehose.cluster.alter(vec![change]).await {
@@ -97,6 +99,7 @@ fn run_workers(
             delivery.worker = Some(AbortOnDropHandle::new(task));
         }
     }
+
     firehose.stats.lock().retain(|name, stats| {
         stats.is_owner.store(deliveries.get(name).is_some_and(|it| it.worker.is_some()), Ordering::Relaxed);
         has_stream(image, name)
@@ -126,11 +129,13 @@ fn claims(image: &Image, this: Option<Owner>, deliveries: &mut BTreeMap<String, 
     let mut running = deliveries.values().filter(|delivery| delivery.worker.is_some()).count() as u32;
     let max_delay = if image.brokers().nth(1).is_some() { MAX_CLAIM_DELAY } else { Duration::ZERO };
     let mut changes = Vec::new();
+
     for (name, delivery) in deliveries {
         if delivery.ownership.owner.is_some_and(is_live) || !has_stream(image, name) {
             delivery.orphaned_since = None;
             continue;
         }
+
         let waited = delivery.orphaned_since.get_or_insert_with(Instant::now).elapsed();
         if waited >= max_delay.min(CLAIM_DELAY * running)
             && changes.len() < MAX_CHANGES_PER_TICK
@@ -140,5 +145,6 @@ fn claims(image: &Image, this: Option<Owner>, deliveries: &mut BTreeMap<String, 
             running += 1;
         }
     }
+
     changes
 }

@@ -141,6 +141,7 @@ impl Worker {
                 }
             }
         }
+
         let due = self.scanner.take(stream, pipeline).map(|buffers| self.due = buffers);
         self.publish();
         if let Err(pause) = due {
@@ -161,6 +162,7 @@ impl Worker {
             staged = Some(output);
             self.setback = failure.or(self.setback.take());
         }
+
         self.progress.plan = Some(Plan {
             id: uuid::Uuid::new_v4().simple().to_string(),
             version: stream.version,
@@ -169,6 +171,7 @@ impl Worker {
             staged,
             schema,
         });
+
         self.tasks = Tasks::new();
         self.is_retry = false;
         self.save().await
@@ -181,6 +184,7 @@ impl Worker {
             self.due = self.progress.plan.take().map(|plan| plan.source).unwrap_or_default();
             return Ok(());
         }
+
         let planned =
             if plan.version == stream.version { pipeline.clone() } else { Arc::new(self.planned(plan, stream)?) };
         let is_retry = std::mem::replace(&mut self.is_retry, true);
@@ -209,6 +213,7 @@ impl Worker {
             None if self.progress.error.take().is_some() => tracing::info!(stream = self.name, "delivery resumed"),
             None => {}
         }
+
         self.save().await?;
         self.publish();
         if stream.source.kind == SourceKind::DirectPut {
@@ -235,15 +240,18 @@ impl Worker {
         if failure.code != EXPIRED {
             return Ok(());
         }
+
         self.setback = Some(failure.clone());
         source.trim(&mut self.due).await?;
         let Some(mut plan) = self.progress.plan.clone() else { return Ok(()) };
+
         source.trim(&mut plan.source).await?;
         if let Some(staged) = &mut plan.staged
             && let Some(topic) = self.staging_topic(staged)
         {
             topic.trim(&mut staged.buffers).await?;
         }
+
         // A former owner also finds its records deleted. It fails to store the shorter plan.
         self.progress.plan = Some(plan);
         self.tasks.clear();
@@ -285,6 +293,7 @@ impl Worker {
                 Err(_) => sleep(FIRST_BACKOFF).await,
             }
         }
+
         self.version = change.version;
         Ok(())
     }

@@ -54,6 +54,7 @@ impl Buckets {
             }
             stored
         };
+
         stored.map_err(|error| failure(bucket, &error))
     }
 
@@ -83,11 +84,13 @@ impl Buckets {
             let path = Path::parse(format!("{bucket}/{key}")).map_err(Failure::internal)?;
             return Ok((Box::new(blocking(open).await??.with_fsync(true)), path));
         };
+
         // Explicit credentials keep `object_store` from looking for others. The caller retries.
         let builder = match credentials {
             Some(provider) => AmazonS3Builder::new().with_credentials(provider.clone()),
             None => AmazonS3Builder::new().with_access_key_id("").with_secret_access_key("").with_skip_signature(true),
         };
+
         let store = builder
             .with_endpoint(endpoint.as_str())
             // TLS already protects the body, so hashing it would only cost time.
@@ -97,6 +100,7 @@ impl Buckets {
             .with_http_connector(connector.clone())
             .with_retry(RetryConfig { max_retries: 0, ..RetryConfig::default() })
             .build();
+
         Ok((Box::new(store.map_err(Failure::internal)?), Path::parse(key).map_err(Failure::internal)?))
     }
 }

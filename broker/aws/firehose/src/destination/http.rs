@@ -49,10 +49,12 @@ impl Http {
         let identity = [("x-amz-firehose-request-id", request_id.as_str()), ("x-amz-firehose-source-arn", arn)];
         let mut headers = headers(&identity).map_err(Failure::internal)?;
         headers.extend(self.headers.clone());
+
         let compression = self.compression;
         let records = records.to_vec();
         let body_id = request_id.clone();
         let body = blocking(move || compression.compress(body(&body_id, &records), "")).await?;
+
         let post = Post {
             service: "HttpEndpoint",
             url: self.url.clone(),
@@ -62,6 +64,7 @@ impl Http {
             timeout: TIMEOUT,
             max_response_bytes: MAX_RESPONSE_BYTES,
         };
+
         let response = outbound.post(post).await?;
         let returned = format!("the endpoint returned {}", response.summary());
         match response.status {

@@ -51,6 +51,7 @@ impl OpenSearch {
         if cluster.is_some() != members["DomainARN"].is_null() {
             return Err("specify either DomainARN or ClusterEndpoint".to_owned());
         }
+
         let index = members.text("IndexName");
         let forbidden = |c: char| c.is_uppercase() || c.is_control() || " \\/*?\"<>|,#:".contains(c);
         if index.contains(forbidden) || index.starts_with(['_', '-', '+']) {
@@ -58,6 +59,7 @@ impl OpenSearch {
                 "IndexName must be lower case, without spaces or \\/*?\"<>|,#: and not start with _, - or +".into()
             );
         }
+
         let rotation = TimePattern::parse(match members.text("IndexRotationPeriod") {
             "OneHour" => "-yyyy-MM-dd-HH",
             "OneDay" => "-yyyy-MM-dd",
@@ -65,6 +67,7 @@ impl OpenSearch {
             "OneMonth" => "-yyyy-MM",
             _ => "",
         })?;
+
         Ok(OpenSearch {
             elasticsearch,
             cluster,
@@ -133,14 +136,17 @@ impl OpenSearch {
                 Err(why) => failed.push((index, Failure::permanent("OS.MalformedData", why))),
             }
         }
+
         if sent.is_empty() {
             return Ok(failed);
         }
+
         let items = self.bulk(outbound, body).await?;
         if items.len() != sent.len() {
             let message = format!("the response has {} items for {} documents", items.len(), sent.len());
             return Err(Failure::new("OS.InvalidResponse", message));
         }
+
         for (index, Item { status, error }) in sent.into_iter().zip(items) {
             match status {
                 // A conflict means that an earlier attempt stored the document.
@@ -149,6 +155,7 @@ impl OpenSearch {
                 _ => failed.push((index, Failure::new(status.to_string(), error))),
             }
         }
+
         Ok(failed)
     }
 
@@ -163,6 +170,7 @@ impl OpenSearch {
             timeout: TIMEOUT,
             max_response_bytes: MAX_RESPONSE_BYTES,
         };
+
         let response = outbound.post(post).await?;
         match serde_json::from_slice::<BulkResponse>(&response.body) {
             Ok(bulk) if response.status == StatusCode::OK => {

@@ -40,6 +40,7 @@ impl Redshift {
         let (Some(user), Some(password)) = (members["Username"].as_str(), members["Password"].as_str()) else {
             return Err("Username and Password are required".to_owned());
         };
+
         let mut config = tokio_postgres::Config::new();
         config.host(address.host_str().unwrap_or_default().trim_matches(['[', ']'])).port(port).dbname(database);
         config.user(user).password(password).ssl_mode(ssl).connect_timeout(CONNECT_TIMEOUT);
@@ -57,6 +58,7 @@ impl Redshift {
         let failed = |code, error: tokio_postgres::Error| {
             Failure::new(code, format!("{}: {}", self.address.authority(), root_cause(&error)))
         };
+
         let run = async {
             let connected = self.config.connect(MakeRustlsConnect::new(outbound.tls.clone())).await;
             let (client, connection) = connected.map_err(|error| failed("Redshift.ConnectionFailed", error))?;
@@ -64,6 +66,7 @@ impl Redshift {
             let execute = async move { client.batch_execute(statement.trim_end()).await };
             tokio::join!(execute, connection).0.map_err(|error| failed("Redshift.CopyFailed", error))
         };
+
         let timed_out = |_| Failure::new("Redshift.Timeout", format!("COPY did not finish within {COPY_TIMEOUT:?}"));
         tokio::time::timeout(COPY_TIMEOUT, run).await.map_err(timed_out)?
     }

@@ -48,6 +48,7 @@ impl Splunk {
         if body.is_empty() {
             return Ok(());
         }
+
         let channel = derived_uuid(&[stream_id]).to_string();
         let accepted = self.post(outbound, &channel, &self.endpoint, body).await?;
         let Some(ack) = accepted["ackId"].as_u64() else {
@@ -55,6 +56,7 @@ impl Splunk {
             let invalid = || Failure::new("Splunk.InvalidResponse", "the response is not that of a collector");
             return if accepted["code"] == 0 { Ok(()) } else { Err(invalid()) };
         };
+
         let deadline = Instant::now() + self.ack_timeout;
         let mut pause = Backoff::new(FIRST_ACK_POLL, MAX_ACK_POLL);
         while Instant::now() < deadline {
@@ -64,6 +66,7 @@ impl Splunk {
                 return Ok(());
             }
         }
+
         let message = format!("Splunk did not acknowledge within {:?}; it may have indexed the data", self.ack_timeout);
         Err(Failure::new("Splunk.AckTimeout", message))
     }
@@ -80,6 +83,7 @@ impl Splunk {
             timeout: TIMEOUT,
             max_response_bytes: MAX_RESPONSE_BYTES,
         };
+
         let response = outbound.post(post).await?;
         let json = response.json();
         let returned = format!("the collector returned {}", response.summary());

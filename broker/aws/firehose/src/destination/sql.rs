@@ -12,6 +12,7 @@ pub fn identifiers(member: &str, text: &str, separator: char) -> Result<String, 
     let invalid = || format!("{member} must be identifiers separated by {separator:?}; double-quote unusual ones");
     let mut quoted = Vec::new();
     let mut rest = Some(text);
+
     while let Some(text) = rest {
         let found = pattern.captures(text).ok_or_else(invalid)?;
         let name = found.get(1).map_or_else(|| found[2].to_lowercase(), |name| name.as_str().to_owned());
@@ -21,6 +22,7 @@ pub fn identifiers(member: &str, text: &str, separator: char) -> Result<String, 
             more => Some(more.strip_prefix(separator).ok_or_else(invalid)?),
         };
     }
+
     Ok(quoted.join(&separator.to_string()))
 }
 

@@ -52,6 +52,7 @@ impl Layout {
         let name_bytes = stream.len() + NAME_SUFFIX_BYTES + extension.len().max(MANIFEST_EXTENSION.len());
         let (prefix, error_prefix) =
             Prefix::parse_pair(members.text("Prefix"), members.text("ErrorOutputPrefix"), name_bytes)?;
+
         let zone = match members.text("CustomTimeZone") {
             "" | "UTC" => TimeZone::UTC,
             // The built-in rules give the same keys on every broker, and the container image has no others.
@@ -59,6 +60,7 @@ impl Layout {
                 .and_then(|(name, rules)| TimeZone::tzif(name, rules).ok())
                 .ok_or_else(|| format!("CustomTimeZone {name} is unknown; use a name such as Asia/Tokyo"))?,
         };
+
         Ok(Layout {
             bucket: members.text("BucketARN").rsplit(':').next().unwrap_or_default().to_owned(),
             prefix,

@@ -46,6 +46,7 @@ impl Query {
         if code.matches(['(', '[', '{']).count() > MAX_BRACKETS || symbols > MAX_SYMBOLS {
             return Err(format!("the query may have {MAX_BRACKETS} brackets and {MAX_SYMBOLS} words and symbols"));
         }
+
         let invalid = || format!("{code:?} is not a valid jq expression; an example is {{id: .customer.id}}");
         growth(&jaq_core::load::parse(code, |parser| parser.term()).ok_or_else(invalid)?, 0)?;
         let program = format!("{PRELUDE} {code}");
@@ -63,11 +64,13 @@ impl Query {
         if objects.next().is_some() {
             return Err("the record has more than one JSON document; add the RecordDeAggregation processor".to_owned());
         }
+
         let run = || {
             let context = Ctx::<JustLut<Val>>::new(&self.0.lut, Vars::new([]));
             let result = self.0.id.run((context, input)).next()?;
             Some(result.map_err(|error| error.get_err().map(|error| error.to_string()).unwrap_or_default()))
         };
+
         // A panic would otherwise block the delivery stream at this record.
         match catch_unwind(AssertUnwindSafe(run)).map_err(|_| "the query failed")? {
             Some(Ok(Val::Obj(members))) => {
@@ -94,10 +97,12 @@ fn growth(term: &Term<&str>, depth: usize) -> Result<usize, String> {
     if depth > MAX_DEPTH {
         return Err(format!("the query is nested more than {MAX_DEPTH} levels deep, or has that many keys"));
     }
+
     let growth = |term: &Term<&str>| growth(term, depth);
     let refuse = |what: &str| Err(format!("the query cannot use {what}; use a Lambda processor for that"));
     let sum = |terms: &mut dyn Iterator<Item = &Term<&str>>| terms.map(growth).sum::<Result<usize, String>>();
     let is_number = |term: &Term<&str>| matches!(term, Term::Num(_));
+
     let factor = match term {
         _ if literal_length(term).is_some() => 1,
         Term::Id => 1,

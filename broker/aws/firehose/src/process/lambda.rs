@@ -84,6 +84,7 @@ impl Lambda {
                 && !text.is_empty()
                 && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_$.".contains(c))
         };
+
         let (name, qualifier) = match arn.split(':').collect::<Vec<_>>()[..] {
             ["arn", _, "lambda", _, _, "function", name] if valid(name) => (name, None),
             ["arn", _, "lambda", _, _, "function", name, qualifier] if valid(name) && valid(qualifier) => {
@@ -91,6 +92,7 @@ impl Lambda {
             }
             _ => return Err("LambdaArn must be arn:aws:lambda:<region>:<account>:function:<name>[:<version>]".into()),
         };
+
         Ok(Lambda {
             arn: arn.to_owned(),
             name: name.to_owned(),
@@ -128,10 +130,12 @@ impl Lambda {
             }
             attempts += 1;
         };
+
         let mut by_id: HashMap<&str, Vec<&OutputRecord>> = HashMap::new();
         for returned in output.iter().flat_map(|output| &output.records) {
             by_id.entry(&returned.record_id).or_default().push(returned);
         }
+
         let result = |record: &Record| {
             let returned = by_id.get(record.origin.id().as_str()).map_or(&[][..], Vec::as_slice);
             output.as_ref().map_err(Failure::clone).and_then(|_| interpret(record, returned)).unwrap_or_else(
@@ -140,6 +144,7 @@ impl Lambda {
                 },
             )
         };
+
         (records.iter().map(result).collect(), output.as_ref().err().cloned())
     }
 
@@ -154,6 +159,7 @@ impl Lambda {
             let message = format!("the request has {} bytes, and Lambda accepts {MAX_PAYLOAD_BYTES}", body.len());
             return Err(Failure::permanent("Lambda.InvokeLimitExceeded", message));
         }
+
         let headers = headers(&[("content-type", "application/json"), ("x-amz-invocation-type", "RequestResponse")]);
         let post = Post {
             service: "Lambda",
@@ -164,6 +170,7 @@ impl Lambda {
             timeout: TIMEOUT,
             max_response_bytes: MAX_PAYLOAD_BYTES,
         };
+
         let response = outbound.post(post).await?;
         if response.status != StatusCode::OK {
             return Err(Failure::new("Lambda.InvokeFailed", format!("Lambda returned {}", response.summary())));
@@ -171,6 +178,7 @@ impl Lambda {
         if response.headers.contains_key("x-amz-function-error") {
             return Err(Failure::new("Lambda.FunctionError", format!("the function failed: {}", response.summary())));
         }
+
         let invalid = |error| format!("the function must return {{\"records\": [...]}}: {error}");
         serde_json::from_slice(&response.body).map_err(|e| Failure::new("Lambda.JsonProcessingException", invalid(e)))
     }
@@ -204,6 +212,7 @@ fn interpret(record: &Record, returned: &[&OutputRecord]) -> Result<Transformed,
         Some("ProcessingFailed") => return Err(fail("ProcessingFailed", "the function returned ProcessingFailed")),
         _ => return Err(fail("InvalidReturnFormat", "result must be Ok, Dropped or ProcessingFailed")),
     }
+
     let data = returned.data.as_ref().or(returned.kafka_record_value.as_ref());
     let data = data.and_then(|data| STANDARD.decode(data).ok());
     let data = data.ok_or_else(|| fail("InvalidReturnFormat", "the record's data is missing or not base64"))?;
@@ -215,5 +224,6 @@ fn interpret(record: &Record, returned: &[&OutputRecord]) -> Result<Transformed,
         };
         Some((name.clone(), text))
     });
+
     Ok(Transformed::Ok(Record { data: data.into(), ..record.clone() }, keys.collect()))
 }

@@ -77,6 +77,7 @@ impl Processors {
                 self.delimiter = Some(delimiter.replace("\\n", "\n").replace("\\r", "\r").replace("\\t", "\t").into());
             }
         }
+
         Ok(())
     }
 

@@ -46,6 +46,7 @@ impl Unpacking {
         if self.gzip {
             data = decompress(&data).map_err(|why| Failure::permanent("Decompression.Failed", why))?;
         }
+
         if self.log_messages {
             let invalid = |error| Failure::permanent("CloudWatchLogProcessing.Failed", error);
             let events: LogEvents = serde_json::from_slice(&data).map_err(invalid)?;
@@ -54,6 +55,7 @@ impl Unpacking {
             }
             data = events.log_events.iter().flat_map(|event| [&event.message, "\n"]).collect::<String>().into();
         }
+
         let parts = match &self.sub_records {
             None => vec![&data[..]],
             Some(kind) => split(&data, kind).map_err(|why| Failure::permanent("RecordDeAggregation.Failed", why))?,

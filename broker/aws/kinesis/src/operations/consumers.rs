@@ -85,12 +85,14 @@ impl Input {
                 ));
             }
         };
+
         let hide_time = |mut denied: Error| {
             denied.message = denied
                 .message
                 .replace(&format!("/{}:{}", consumer.name, consumer.created), &format!("/{}:*", consumer.name));
             denied
         };
+
         consumer.authorize(call, operation).map_err(hide_time)?;
         Ok(consumer)
     }
@@ -101,6 +103,7 @@ pub async fn register(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response,
     let stream_name = input.stream.authorize(&call, Operation::Read)?;
     let name = names::check("consumerName", validate::required("consumerName", input.consumer_name.as_deref())?)?;
     names::authorize_tags(&call, "kinesis:TagResource", stream_name, Operation::Read, input.tags.as_ref())?;
+
     let mut consumer = Consumer { created_ms: Timestamp::now().0, tags: Tags::new() };
     tags::add(&mut consumer.tags, input.tags.clone().unwrap_or_default())?;
     let add = |_: &View, stream: &mut Stream| match stream.consumers.insert(name.to_owned(), consumer.clone()) {
@@ -110,6 +113,7 @@ pub async fn register(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response,
         ))),
         None => Ok(None),
     };
+
     kinesis.update(stream_name, add).await?;
     let output = Described::Consumer(description(&call, stream_name, name, &consumer));
     call.reply(&output)
@@ -139,6 +143,7 @@ pub async fn list(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Err
         None => (input.stream.name()?.to_owned(), String::new()),
     };
     names::authorize(&call, &stream, Operation::Describe)?;
+
     let limit = validate::number("maxResults", input.max_results.unwrap_or(100), 1..=10_000)?;
     let view = kinesis.current(&stream).await?;
     let listed = view.consumers.iter().filter(|(name, _)| **name > after);

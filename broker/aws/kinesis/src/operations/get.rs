@@ -86,12 +86,14 @@ pub async fn get_records(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Respon
     let limit = validate::number("limit", input.limit.unwrap_or(MAX_RECORDS as i64), 1..=MAX_RECORDS as i64)? as usize;
     let mut cursor = parse_iterator(&input.shard_iterator)?;
     StreamRef { name: Some(cursor.stream.clone()), arn: input.stream_arn }.authorize(&call, Operation::Read)?;
+
     let mut view = cursor.view(&kinesis).await?;
     let is_rate_limited = (kinesis.is_rate_limited)();
     stop_dry_run(input.dry_run)?;
     if is_rate_limited && !view.traffic(cursor.shard, |traffic| traffic.admit_read(Instant::now())) {
         return Err(view.throughput_exceeded(cursor.shard));
     }
+
     let start = cursor.clone();
     let mut page = Page::default();
     view = cursor.read(&kinesis, &mut page, limit, (FIRST_FETCH_BYTES.min(limit << 12), Duration::ZERO)).await?;
@@ -104,10 +106,12 @@ pub async fn get_records(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Respon
         call.reserve(max_bytes * 2).await?;
         view = cursor.read(&kinesis, &mut page, limit, (max_bytes, Duration::ZERO)).await?;
     }
+
     page.count(&view, cursor.shard);
     if is_rate_limited {
         view.traffic(cursor.shard, |traffic| traffic.read_bytes.take(page.bytes, Instant::now()));
     }
+
     call.reply(&RecordsOutput {
         millis_behind_latest: page.millis_behind(),
         next_shard_iterator: (!page.is_last).then(|| paging::token(&cursor)),

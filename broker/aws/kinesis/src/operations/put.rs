@@ -94,6 +94,7 @@ impl Entry {
                 view.name()
             )));
         }
+
         match &self.explicit_hash_key {
             Some(text) => names::hash_key("explicitHashKey", text),
             None => Ok(hash_key(self.partition_key.as_bytes())),
@@ -115,6 +116,7 @@ pub async fn put_records(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Respon
     let stream = StreamRef { name: stream_name, arn: stream_arn };
     let name = stream.authorize(&call, Operation::Write)?;
     validate::length("records", entries.len(), 1..=MAX_ENTRIES)?;
+
     let outcomes = put(&kinesis, name, &entries, dry_run).await?;
     let failed_record_count = outcomes.iter().filter(|outcome| outcome.is_err()).count();
     let result = |outcome: Outcome| match outcome {
@@ -124,6 +126,7 @@ pub async fn put_records(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Respon
         }
         Err(Error { code, message, .. }) => EntryResult::Failed { error_code: code, error_message: message },
     };
+
     let records = outcomes.into_iter().map(result).collect();
     call.reply(&RecordsOutput { failed_record_count, records, encryption_type: "NONE" })
 }
@@ -141,6 +144,7 @@ async fn put(kinesis: &Kinesis, name: &str, entries: &[Entry], dry_run: Option<b
     if entries.iter().map(Entry::size).sum::<usize>() > MAX_RECORD_BYTES {
         return Err(Error::invalid_argument("The records of one call must not exceed 10 MiB; send fewer."));
     }
+
     stop_dry_run(dry_run)?;
     let mut outcomes: Vec<Option<Outcome>> = if (kinesis.is_rate_limited)() {
         entries.iter().zip(&hashes).map(|(entry, hash)| throttle(&view, *hash, entry.size()).map(Err)).collect()
@@ -148,6 +152,7 @@ async fn put(kinesis: &Kinesis, name: &str, entries: &[Entry], dry_run: Option<b
         vec![None; entries.len()]
     };
     let mut retries = kinesis.cluster.retries();
+
     let failure = loop {
         let Some(why) = append_remaining(&view, entries, &hashes, &mut outcomes).await else { break String::new() };
         if !retries.wait().await {
@@ -158,6 +163,7 @@ async fn put(kinesis: &Kinesis, name: &str, entries: &[Entry], dry_run: Option<b
             _ => return Err(Error::not_found(format!("Stream {name} was deleted."))),
         }
     };
+
     let unavailable = || Err(Error::internal(format!("The record was not stored: {failure}")));
     Ok(outcomes.into_iter().map(|outcome| outcome.unwrap_or_else(unavailable)).collect())
 }
@@ -184,6 +190,7 @@ async fn append_remaining(
             None => _ = cause.get_or_insert_with(|| "its shard is being split or merged".to_owned()),
         }
     }
+
     let now = Timestamp::now().0;
     let appends = batches.into_iter().map(|((shard, partition), indexes)| async move {
         let bytes: usize = indexes.iter().map(|index| entries[*index].size()).sum();
@@ -193,6 +200,7 @@ async fn append_remaining(
         }
         (view.route(partition).append(batch.finish()).await, shard, indexes, bytes)
     });
+
     for (result, shard, indexes, bytes) in join_all(appends).await {
         match result {
             Ok(base_offset) => {
@@ -209,5 +217,6 @@ async fn append_remaining(
             Err(error) => indexes.into_iter().for_each(|index| outcomes[index] = Some(Err(error.clone().into()))),
         }
     }
+
     cause
 }

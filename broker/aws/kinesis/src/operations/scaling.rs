@@ -70,6 +70,7 @@ pub async fn split(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Er
     let id = shard_id("shardToSplit", &input.shard_to_split)?;
     let key = hash_key("newStartingHashKey", &input.new_starting_hash_key)?;
     call.charge_partitions(1)?;
+
     let target = |view: &View| {
         let Shard { low, high, .. } = *open_shard(view, id)?;
         if key <= low || key > high {
@@ -77,6 +78,7 @@ pub async fn split(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Er
         }
         Ok(plan::boundaries(view).into_iter().chain([key]).collect())
     };
+
     reshard(&kinesis, name, target).await?;
     call.reply(&Empty {})
 }
@@ -86,6 +88,7 @@ pub async fn merge(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Er
     let name = input.stream.authorize(&call, Operation::Alter)?;
     let first = shard_id("shardToMerge", &input.shard_to_merge)?;
     let second = shard_id("adjacentShardToMerge", &input.adjacent_shard_to_merge)?;
+
     let target = |view: &View| {
         let a = open_shard(view, first)?;
         let b = open_shard(view, second)?;
@@ -95,6 +98,7 @@ pub async fn merge(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Er
         }
         Ok(plan::boundaries(view).into_iter().filter(|key| *key != boundary).collect())
     };
+
     reshard(&kinesis, name, target).await?;
     call.reply(&Empty {})
 }
@@ -104,6 +108,7 @@ pub async fn update_count(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Respo
     let stream_name = input.stream.authorize(&call, Operation::Alter)?;
     let target_shard_count = validate::number("targetShardCount", input.target_shard_count, 1..=i64::MAX)? as usize;
     validate::pattern("scalingType", input.scaling_type == "UNIFORM_SCALING", "UNIFORM_SCALING")?;
+
     let current_shard_count = kinesis.current(stream_name).await?.open_shards().len();
     let target = |view: &View| {
         check_provisioned(view)?;
@@ -118,6 +123,7 @@ pub async fn update_count(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Respo
         }
         Ok(plan::uniform_boundaries(view, target_shard_count))
     };
+
     call.charge_partitions(target_shard_count.saturating_sub(current_shard_count).min(current_shard_count))?;
     reshard(&kinesis, stream_name, target).await?;
     let stream_arn = stream_arn(&call, stream_name);

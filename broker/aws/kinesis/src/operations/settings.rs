@@ -57,12 +57,14 @@ async fn set_retention(kinesis: &Kinesis, mut call: Call, refused: Ordering, ins
             format!("The retention period must be between {MIN_RETENTION_HOURS} and {MAX_RETENTION_HOURS} hours.");
         return Err(Error::invalid_argument(why));
     }
+
     let current = kinesis.current(name).await?.retention_hours();
     if hours.cmp(&current) == refused {
         return Err(Error::invalid_argument(format!(
             "Stream {name} retains {current} hours; use {instead} to set {hours}."
         )));
     }
+
     let op = ConfigOp {
         key: RETENTION_CONFIG.to_owned(),
         op: ConfigOpKind::Set,
@@ -140,10 +142,12 @@ async fn set_monitoring(
             SHARD_METRICS.join(", ")
         )));
     }
+
     let is_named = |metric: &&str| listed.iter().any(|name| name == "ALL" || name == metric);
     let named = SHARD_METRICS.into_iter().filter(is_named).map(str::to_owned).collect();
     let current = kinesis.current(stream_name).await?.shard_metrics.clone();
     set(kinesis, stream_name, |stream| stream.shard_metrics = combine(&stream.shard_metrics, &named)).await?;
+
     let output = MonitoringOutput {
         stream_name,
         stream_arn: stream_arn(&call, stream_name),

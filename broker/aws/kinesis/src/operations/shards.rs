@@ -74,6 +74,7 @@ impl Input {
                 None => Ok(paging::parse_token(token)?),
             };
         }
+
         let mut after = self.exclusive_start_shard_id;
         let (time_ms, and_later) =
             match self.shard_filter.map(|filter| (filter.kind, filter.shard_id, filter.timestamp)) {
@@ -92,6 +93,7 @@ impl Input {
                     return Err(Error::invalid_argument(why));
                 }
             };
+
         let stream = self.stream.name()?.to_owned();
         let created = self.stream_creation_timestamp.map(Timestamp::seconds);
         Ok(Listing { stream, created, after: after.unwrap_or_default(), time_ms, and_later })
@@ -103,11 +105,13 @@ pub async fn list(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Err
     let limit = validate::number("maxResults", input.max_results.unwrap_or(PAGE), 1..=10_000)?.min(PAGE);
     let mut listing = input.listing()?;
     names::authorize(&call, &listing.stream, Operation::Describe)?;
+
     let view = kinesis.current(&listing.stream).await?;
     let created = Timestamp(view.created_ms).seconds();
     if listing.created.is_some_and(|other| other != created) {
         return Err(Error::not_found(format!("Stream {} with that creation time not found.", listing.stream)));
     }
+
     let time = listing.time_ms.max(view.horizon_ms()).max(view.created_ms);
     let is_listed = |shard: &&Shard| {
         shard.closed_ms() > time
@@ -117,6 +121,7 @@ pub async fn list(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Err
     let listed = view.shards.iter().filter(is_listed).map(|shard| shapes::shard(&view, shard));
     let (shards, has_more) = paging::page(listed, limit as usize);
     listing.created = Some(created);
+
     let last = shards.last().filter(|_| has_more);
     let next_token = last.map(|last| paging::token(&Listing { after: last.shard_id.to_string(), ..listing }));
     call.reply(&Output { shards, next_token })

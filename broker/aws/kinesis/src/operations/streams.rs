@@ -44,6 +44,7 @@ impl CreateInput {
         if self.record_distribution_strategy.is_some_and(|strategy| strategy != "USER_PARTITION_KEY") {
             return Err(Error::invalid_argument("RecordDistributionStrategy must be USER_PARTITION_KEY."));
         }
+
         let on_demand = self.stream_mode_details.map_or(self.shard_count.is_none(), StreamModeDetails::is_on_demand);
         let count = match (on_demand, self.shard_count) {
             (true, None) => self.warm_throughput_mi_bps.unwrap_or(0).max(ON_DEMAND_SHARDS),
@@ -56,6 +57,7 @@ impl CreateInput {
         if count > MAX_SHARDS {
             return Err(Error::limit_exceeded(format!("A stream cannot have more than {MAX_SHARDS} open shards.")));
         }
+
         let max_record_kib = max_record_kib(self.max_record_size_in_ki_b.unwrap_or(DEFAULT_MAX_RECORD_KIB))?;
         let mut stream = Stream { created_ms: Timestamp::now().0, on_demand, max_record_kib, ..Stream::default() };
         tags::add(&mut stream.tags, self.tags.unwrap_or_default())?;
@@ -72,9 +74,11 @@ pub async fn create(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, E
     if is_internal(&name) || is_protected_topic(&name) {
         return Err(Error::invalid_argument(format!("{name} is the name of an internal topic; choose another.")));
     }
+
     let stream = input.stream()?;
     let layout = stream.layout();
     call.charge_partitions(layout.shards.len())?;
+
     // One batch holds a whole call, with the overhead of its records.
     let retention = (24 * HOUR_MS).to_string();
     let max_batch = (MAX_RECORD_BYTES + (64 << 10)).to_string();
@@ -85,6 +89,7 @@ pub async fn create(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, E
         ("retention.bytes", "-1"),
         (RETENTION_CONFIG, &retention),
     ];
+
     let create_topic = Some(kinesis.cluster.new_topic(&name, layout.partitions, &configs));
     let change =
         DocumentChange { create_topic, layout: Some(layout), ..cluster::put(&document_key(&name), ABSENT, &stream)? };

@@ -69,15 +69,18 @@ pub async fn subscribe(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response
     let input: Input = call.input()?;
     let consumer = ConsumerRef::parse(&input.consumer_arn)?;
     consumer.authorize(&call, Operation::Read)?;
+
     let shard = names::shard_id("shardId", &input.shard_id)?;
     let view = kinesis.local(&consumer.stream, |view| consumer.find(view).and(view.retained(shard)).map(drop)).await?;
     let cursor = Cursor::at(&kinesis, &view, shard, &input.starting_position).await?;
     stop_dry_run(input.dry_run)?;
+
     let lease = view.parsed.local.subscriptions.acquire(&consumer.name, shard.0).ok_or_else(|| {
         Error::in_use(format!("Consumer {} subscribed to {shard} less than 5 seconds ago.", consumer.name))
     })?;
     let ends = Instant::now() + LIFETIME;
     let rate = TokenBucket::for_reads();
+
     let subscription = Subscription {
         kinesis,
         consumer,
@@ -89,6 +92,7 @@ pub async fn subscribe(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response
         reserved: None,
         holder: call.holder(),
     };
+
     let events = stream::unfold(Some(subscription), |subscription| async {
         let mut subscription = subscription?;
         let event = subscription.next().await?;
@@ -118,6 +122,7 @@ impl Subscription {
         if is_rate_limited {
             sleep(self.rate.take(0, Instant::now())).await;
         }
+
         let mut page = Page::default();
         let wait = std::mem::replace(&mut self.wait, HEARTBEAT).min(left);
         let start = self.cursor.clone();
@@ -129,6 +134,7 @@ impl Subscription {
         if page.has_more {
             self.wait = Duration::ZERO;
         }
+
         let Cursor { created_ms, shard, offset, .. } = self.cursor;
         page.count(&view, shard);
         self.rate.take(if is_rate_limited { page.bytes } else { 0 }, Instant::now());
@@ -152,10 +158,12 @@ impl Subscription {
         if bytes <= SMALL_EVENT_BYTES {
             return None;
         }
+
         self.reserved = memory.try_reserve(&self.holder, bytes * EVENT_COPIES).ok();
         if self.reserved.is_some() {
             return None;
         }
+
         *page = Page::default();
         match ends.partition_point(|end| *end <= SMALL_EVENT_BYTES) {
             0 => {
@@ -181,6 +189,7 @@ impl Subscription {
                     .await
                     .is_ok()
             };
+
             tokio::select! {
                 read = self.cursor.read(&self.kinesis, page, limit, (EVENT_BYTES, wait)) => return read,
                 true = changed => {}

@@ -92,6 +92,7 @@ impl Route {
         let (Some(state), Some(broker)) = (state, broker) else {
             return Err(ClusterError::Retriable(format!("partition {topic}-{partition} has no leader")));
         };
+
         let is_gone =
             |now: &Arc<Image>| now.broker(broker.id).is_none_or(|now| now.epoch != broker.epoch || now.fenced);
         let mut gone = std::pin::pin!(async { drop(images.wait_for(is_gone).await) });

@@ -25,6 +25,7 @@ pub fn media_playlist(session: &Session, token: &str, entries: &[Entry], is_fina
         format!("#EXT-X-MEDIA-SEQUENCE:{}", entries.first().map_or(0, |entry| entry.offset - session.first)),
         format!("#EXT-X-DISCONTINUITY-SEQUENCE:{}", entries.first().map_or(0, discontinuities)),
     ];
+
     lines.extend((session.mode == PlaybackMode::OnDemand).then(|| "#EXT-X-PLAYLIST-TYPE:VOD".to_owned()));
     for (entry, previous) in entries.iter().zip([None].into_iter().chain(entries.iter().map(Some))) {
         let query = format!("Index={}&SessionToken={token}", entry.offset);
@@ -34,6 +35,7 @@ pub fn media_playlist(session: &Session, token: &str, entries: &[Entry], is_fina
         if previous.is_none_or(|previous| previous.tracks_hash != entry.tracks_hash) {
             lines.push(format!("#EXT-X-MAP:URI=\"getMP4InitFragment.mp4?{query}\""));
         }
+
         if session.shows_timestamps {
             let time = Encoding::Json.encode(&IsoTimestamp(Timestamp(entry.time_ms(session.selector.clock))));
             lines.push(format!(
@@ -43,6 +45,7 @@ pub fn media_playlist(session: &Session, token: &str, entries: &[Entry], is_fina
         }
         lines.push(format!("#EXTINF:{:.3},\ngetMP4MediaFragment.mp4?{query}", entry.duration_ms() as f64 / 1000.0));
     }
+
     lines.extend(is_final.then(|| "#EXT-X-ENDLIST".to_owned()));
     lines.join("\n") + "\n"
 }

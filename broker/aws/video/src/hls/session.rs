@@ -75,6 +75,7 @@ impl Session {
             let session = stream.cipher.decrypt(CONTEXT, &URL_SAFE_NO_PAD.decode(encrypted).ok()?)?;
             Some((Encoding::Cbor.decode::<Session>(&session).ok()?, stream))
         };
+
         match open().ok_or_else(|| refused("token is not valid"))? {
             (session, _) if session.expires_ms < Timestamp::now().0 => Err(refused("has expired")),
             opened => Ok(opened),
@@ -94,12 +95,14 @@ impl Session {
                 (self.first.max(end - self.max_fragments as i64), end)
             }
         };
+
         let mut entries = storage.select_within(self.selector, from..end, self.max_fragments).await?;
         // Of the fragments that a producer has sent again, the last remains. A live playlist cannot withdraw one.
         if (self.mode, self.selector.clock) == (PlaybackMode::OnDemand, Clock::ProducerTimestamp) {
             let last: BTreeMap<_, _> = entries.iter().map(|entry| (entry.producer_ms, entry.offset)).collect();
             entries.retain(|entry| last[&entry.producer_ms] == entry.offset);
         }
+
         let is_final = match self.mode {
             PlaybackMode::Live => false,
             PlaybackMode::LiveReplay => storage.entry(end).await?.is_some_and(|next| self.is_after_end(&next)),

@@ -78,6 +78,7 @@ pub fn visit(element: &[u8], mut visit: impl FnMut(MatroskaSpec)) -> Result<(), 
     let mut depth = 0_usize;
     decoder.allow_errors(&[AllowableErrors::InvalidTagIds, AllowableErrors::HierarchyProblems]);
     decoder.set_max_allowable_tag_size(Some(element.len()));
+
     while let Some(found) = decoder.decode_eof(&mut input).map_err(|error| invalid(error.to_string()))? {
         match found.tag.as_master() {
             Some(Master::Start) if depth == MAX_DEPTH => return Err(invalid("elements are nested too deeply")),
@@ -87,5 +88,6 @@ pub fn visit(element: &[u8], mut visit: impl FnMut(MatroskaSpec)) -> Result<(), 
         }
         visit(found.tag);
     }
+
     Ok(())
 }

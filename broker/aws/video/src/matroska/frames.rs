@@ -81,6 +81,7 @@ impl ClusterCollector {
         let data = data.unwrap_or_else(|| self.data.into());
         let mut frames = Vec::new();
         let mut blocks = Vec::new();
+
         for block in &self.blocks {
             frames.extend(block.split(&header, &data)?);
             let Block { track, timestamp_ns, is_keyframe, .. } = *block;
@@ -89,6 +90,7 @@ impl ClusterCollector {
             let timestamp_at = block.timestamp_at - block.element.start;
             blocks.push(BlockElement { track, timestamp_ns, is_keyframe, bytes, timestamp_at });
         }
+
         Ok(Cluster { header, timestamp_ns: self.timestamp_ns, frames, blocks })
     }
 }
@@ -147,9 +149,11 @@ impl Block {
                     (usize::try_from(size?).ok()?, length)
                 }
             };
+
             sizes.push(size);
             *data = &data[length..];
         }
+
         Some(sizes)
     }
 }

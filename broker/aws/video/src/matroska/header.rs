@@ -53,12 +53,14 @@ impl Header {
                 _ => {}
             })?;
         }
+
         if !matches!(doc_type.trim_end_matches('\0'), "matroska" | "webm") {
             return Err(invalid("DocType is neither matroska nor webm"));
         }
         if !(1..=MAX_SCALE_NS).contains(&scale_ns) {
             return Err(invalid("TimestampScale is not between 1 ns and 1 s"));
         }
+
         let info_start = ebml.len() + SEGMENT_START.len();
         Ok(Header {
             bytes: [ebml, &SEGMENT_START, info, tracks].concat().into(),
@@ -113,6 +115,7 @@ fn read_tracks(element: &[u8]) -> Result<Vec<Track>, MediaError> {
         let why = format!("The media has {} tracks, and the limit is {MAX_TRACKS}; remove some.", tracks.len());
         return Err(ErrorId::MoreThanAllowedTracksFound.because(why));
     }
+
     let is_unique = |track: &Track| tracks.iter().filter(|other| other.number == track.number).count() == 1;
     if tracks.is_empty() || !tracks.iter().all(is_unique) {
         return Err(invalid("there is no track, or two have the same number"));

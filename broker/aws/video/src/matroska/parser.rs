@@ -125,6 +125,7 @@ impl Parser {
                 None => Step::Continue,
             });
         }
+
         let Some(cluster) = &mut self.cluster else { return self.segment_child() };
         if let Some(OpenGroup { start, end, block, has_reference }) =
             cluster.group.take_if(|group| group.end == cluster.position)
@@ -133,6 +134,7 @@ impl Parser {
             let element = start as usize..end as usize;
             return Ok(Step::Event(Event::Block(Block { is_keyframe: !has_reference, element, ..block })));
         }
+
         if cluster.end != Some(cluster.position) {
             let Some(head) = Head::read(&self.input)? else { return Ok(Step::NeedInput) };
             if !head.ends_cluster() || cluster.end.is_some() || cluster.group.is_some() {
@@ -142,6 +144,7 @@ impl Parser {
                 return Ok(step);
             }
         }
+
         Ok(self.end_cluster()?.map_or(Step::Continue, Step::Event))
     }
 
@@ -160,6 +163,7 @@ impl Parser {
             ));
         }
         let Some(head) = Head::read(&self.input)? else { return Ok(Step::NeedInput) };
+
         match head.id {
             ebml::SEGMENT => self.input.advance(head.len),
             ebml::CLUSTER => return self.start_cluster(head),
@@ -181,6 +185,7 @@ impl Parser {
         if size > self.input.len() as u64 {
             return Ok(Step::NeedInput);
         }
+
         // A copy does not keep the input buffer alive.
         let element = Bytes::copy_from_slice(&self.input.split_to(size as usize));
         match head.id {
@@ -189,6 +194,7 @@ impl Parser {
             ebml::TRACKS => self.tracks = element,
             _ => return Ok(Step::Event(Event::Tags(element))),
         }
+
         self.header = None;
         Ok(Step::Continue)
     }
@@ -239,10 +245,12 @@ impl OpenCluster {
         if self.group.as_ref().map(|group| group.end).or(self.end).is_some_and(|end| start + size > end) {
             return Err(invalid("an element is larger than its parent"));
         }
+
         let end = within_limit(start + size)?;
         let Some(body) = body.get(..size.min(MAX_BLOCK_HEAD_BYTES) as usize) else { return Ok(Step::NeedInput) };
         let element = std::mem::replace(&mut self.position, end);
         let block = is_block.then(|| self.block(body, element as usize, start as usize..end as usize)).transpose()?;
+
         match (&mut self.group, block) {
             (None, Some(block)) => return Ok(Step::Event(Event::Block(block))),
             (Some(group), Some(block)) => group.block = Some(block),
@@ -254,6 +262,7 @@ impl OpenCluster {
             }
             (None, None) => {}
         }
+
         Ok(Step::Continue)
     }
 
@@ -282,6 +291,7 @@ impl OpenCluster {
             let why = format!("A fragment exceeds {MAX_FRAGMENT_FRAMES} frames; start clusters more often.");
             return Err(ErrorId::MaxFragmentSizeReached.because(why));
         }
+
         let unknown =
             || ErrorId::TrackNumberMismatch.because(format!("A frame has the undeclared track number {number}."));
         let base_ns = self.timestamp_ns.ok_or_else(|| invalid("a block precedes its Cluster's Timestamp"))?;

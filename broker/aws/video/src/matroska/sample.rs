@@ -26,6 +26,7 @@ pub fn cluster(timestamp_ms: u8, has_size: bool) -> Vec<u8> {
         write(ebml::SIMPLE_BLOCK, b"\x82\x00\x10\x84\x01ccdd"),
         write(ebml::SIMPLE_BLOCK, b"\x82\x00\x20\x86\x02\x82\xBEeefggg"),
     ];
+
     if has_size {
         write(ebml::CLUSTER, &children.concat())
     } else {

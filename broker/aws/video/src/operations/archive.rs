@@ -39,6 +39,7 @@ pub async fn list_fragments(video: Arc<Video>, mut call: Call) -> Result<Respons
         (None, Some(selector)) => (selector.selector(None)?, None),
         (None, None) => (Selector::ALL, None),
     };
+
     let entries = storage.select(selector, from, limit + 1).await?;
     let describe = |entry: &Entry| {
         json!({
@@ -49,6 +50,7 @@ pub async fn list_fragments(video: Arc<Video>, mut call: Call) -> Result<Respons
             "FragmentLengthInMilliseconds": entry.duration_ms(),
         })
     };
+
     let token = entries.get(limit).map(|next| paging::token(&(selector, next.offset)));
     call.reply(&json!({"Fragments": Vec::from_iter(entries.iter().take(limit).map(describe)), "NextToken": token}))
 }

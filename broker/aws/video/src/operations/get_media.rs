@@ -34,6 +34,7 @@ fn fragment(stream: OpenStream, entry: Entry) -> Media {
         write_tags(&[("MILLIS_BEHIND_NOW", behind_ms.to_string()), ("CONTINUATION_TOKEN", entry.number.to_string())]);
     let chunks = entry.chunks.len();
     let shared = Arc::new((stream, entry, before));
+
     let pieces = stream::iter(0..chunks).then(move |index| {
         let shared = shared.clone();
         async move {
@@ -44,6 +45,7 @@ fn fragment(stream: OpenStream, entry: Entry) -> Media {
             Ok::<_, Error>(stream::iter(header.into_iter().chain([chunk])).map(Ok))
         }
     });
+
     pieces.try_flatten().chain(stream::iter([Ok(after.into())])).boxed()
 }
 
@@ -83,6 +85,7 @@ impl StartSelector {
             StartType::FragmentNumber => validate::required("afterFragmentNumber", self.after_fragment_number)?,
             StartType::ContinuationToken => validate::required("continuationToken", self.continuation_token)?,
         };
+
         let number = parse_number(&after)?;
         match storage.by_number(number).await? {
             Some(entry) => Ok(entry.offset + 1),
@@ -143,12 +146,14 @@ pub async fn for_fragment_list(video: Arc<Video>, mut call: Call) -> Result<Resp
     let input: ListInput = call.input()?;
     let stream = video.open(input.stream.authorize(&video, &call, Operation::Read).await?, call.holder())?;
     validate::length("fragments", input.fragments.0.len(), 1..=MAX_LISTED_FRAGMENTS)?;
+
     let permit = video.connect(&stream)?;
     let mut entries = Vec::new();
     for number in &input.fragments.0 {
         let missing = || Error::not_found(format!("The stream has no fragment {number}.")).with_status(404);
         entries.push(stream.storage.by_number(parse_number(number)?).await?.ok_or_else(missing)?);
     }
+
     let media = stream::iter(entries).flat_map(move |entry| {
         let _held = &permit;
         fragment(stream.clone(), entry)

@@ -66,6 +66,7 @@ pub async fn create_session(video: Arc<Video>, mut call: Call) -> Result<Respons
     if input.container_format.is_some_and(|format| format != "FRAGMENTED_MP4") {
         return Err(Error::invalid_argument("ContainerFormat must be FRAGMENTED_MP4."));
     }
+
     let mode = input.playback_mode.unwrap_or_default();
     let created_ms = Timestamp::now().0;
     let selector = selector(mode, input.selector.unwrap_or_default())?;
@@ -77,6 +78,7 @@ pub async fn create_session(video: Arc<Video>, mut call: Call) -> Result<Respons
     let max_fragments =
         input.max_media_playlist_fragment_results.unwrap_or(if mode == PlaybackMode::OnDemand { 1000 } else { 5 });
     validate::number("maxMediaPlaylistFragmentResults", max_fragments, 1..=MAX_PLAYLIST_FRAGMENTS)?;
+
     let from = match mode {
         PlaybackMode::Live => Some((stream.storage.end().await? - max_fragments as i64).max(0)),
         PlaybackMode::LiveReplay | PlaybackMode::OnDemand => None,
@@ -85,6 +87,7 @@ pub async fn create_session(video: Arc<Video>, mut call: Call) -> Result<Respons
     let last = entries.last().filter(|last| mode != PlaybackMode::Live || last.is_recent(MAX_LIVE_AGE_MS));
     let (first, last) = entries.first().zip(last).ok_or_else(no_fragments)?;
     stream.init_segment(first, None).await?;
+
     let session = Session {
         user: Some(call.principal.to_string()),
         mode,
@@ -98,6 +101,7 @@ pub async fn create_session(video: Arc<Video>, mut call: Call) -> Result<Respons
         discontinuities: input.discontinuity_mode.unwrap_or_default(),
         shows_timestamps: input.display_fragment_timestamp == Some(Display::Always),
     };
+
     let endpoint = data_endpoint(&video, &call)?;
     let token = session.token(&stream)?;
     call.reply(

@@ -92,6 +92,7 @@ impl Input {
         if end_ms.saturating_sub(start_ms) > MAX_RANGE_MS {
             return Err(Error::invalid_argument("EndTimestamp must be at most 300 seconds after StartTimestamp."));
         }
+
         let interval = self.sampling_interval.unwrap_or(DEFAULT_INTERVAL_MS);
         let interval = validate::number("samplingInterval", interval, MIN_INTERVAL_MS..=i64::MAX)?;
         let limit =
@@ -128,6 +129,7 @@ impl Page<'_> {
         let Ok(cluster) = Cluster::read(&self.video.load(&self.stream, entry).await?, entry.cluster_start) else {
             return Ok(None);
         };
+
         let frames = cluster.frames.iter().filter(|frame| frame.track == cluster.header.main_track());
         let timestamps = frames.map(|frame| frame.timestamp_ns);
         let displayed = |at_ms: &i64| {
@@ -149,12 +151,14 @@ impl Page<'_> {
             self.fail(times_ms, "MEDIA_ERROR");
             return Ok(true);
         };
+
         // In an open GOP, leading frames refer to the previous fragment.
         let run = entries.iter().rev().take_while(|earlier| earlier.discontinuities == entry.discontinuities);
         let keyframe = run.enumerate().skip(usize::from(is_leading)).find(|(_, earlier)| earlier.starts_with_keyframe);
         let keyframe = keyframe.map_or(0, |(distance, _)| distance);
         let mut distinct = frames.clone();
         distinct.dedup();
+
         let input = matroska(self.stream.clone(), entries[entries.len() - 1 - keyframe..].to_vec());
         let decoded = self.slot.decode(input, &distinct, self.format, self.free_bytes).await?;
         let is_alone = self.images.is_empty() && decoded.images.is_empty();
@@ -162,6 +166,7 @@ impl Page<'_> {
             self.fail(times_ms, "MEDIA_ERROR");
             return Ok(true);
         }
+
         for (at, frame) in times_ms.iter().zip(frames) {
             let image = decoded.images.get(distinct.partition_point(|earlier| *earlier < frame));
             let Some(image) = image.filter(|image| image.len() < self.free_bytes) else { return Ok(false) };
@@ -172,6 +177,7 @@ impl Page<'_> {
                 image_content: Some(Blob(image.clone())),
             });
         }
+
         Ok(true)
     }
 }
@@ -195,6 +201,7 @@ pub async fn get_images(video: Arc<Video>, mut call: Call) -> Result<Response, E
     let input: Input = call.input()?;
     let stream = video.open(input.stream.authorize(&video, &call, Operation::Read).await?, call.holder())?;
     stream.storage.view.require_retention()?;
+
     let clock = input.image_selector_type;
     let format = input.image_format()?;
     let (times_ms, next_ms) = input.timestamps()?;
@@ -203,6 +210,7 @@ pub async fn get_images(video: Arc<Video>, mut call: Call) -> Result<Response, E
     let slot = video.decoder.slot(&stream.holder).await?;
     let selector = Selector { clock, start_ms, end_ms };
     let entries = selector.ordered(stream.storage.select(selector, None, MAX_PAGE_FRAGMENTS).await?);
+
     // The entries up to the one that contains a time, or none.
     let prefix = |at: &i64| {
         let exact = entries.iter().rposition(|entry| clock == Clock::ProducerTimestamp && entry.displays(*at));
@@ -215,6 +223,7 @@ pub async fn get_images(video: Arc<Video>, mut call: Call) -> Result<Response, E
             break;
         }
     }
+
     // Base64 takes a third more.
     call.reserve((MAX_PAGE_BYTES - page.free_bytes) / 3 * 4 + (4 << 10)).await?;
     let next_token = times_ms.get(page.images.len()).copied().or(next_ms).map(|at| paging::token(&at));

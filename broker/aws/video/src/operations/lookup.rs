@@ -65,6 +65,7 @@ impl StreamRef {
                 format!("Allow that action in a policy, or {operation:?} on the topic {} in an ACL.", acl_topic(name));
             return Err(Error::access_denied(format!("{why} {remedy}")));
         }
+
         view.and_then(|view| {
             if created_ms.is_none_or(|ms| ms == view.stream.created_ms) { Ok(view) } else { Err(not_found(name)) }
         })

@@ -47,6 +47,7 @@ pub async fn put_media(video: Arc<Video>, mut call: Call) -> Result<Response, Er
     let (sender, mut acks) = mpsc::channel(MAX_QUEUED_ACKS);
     let writer = Writer::new(stream, ingest, sender).await?;
     let upload = call.upload()?;
+
     tokio::spawn(async move {
         // An upload can outlast its user's permission.
         let admit = || {
@@ -56,5 +57,6 @@ pub async fn put_media(video: Arc<Video>, mut call: Call) -> Result<Response, Er
         video.stop.run_until_cancelled(writer.run(upload, admit)).await;
         drop(permit);
     });
+
     Ok(streaming_response("application/json", stream::poll_fn(move |cx| acks.poll_recv(cx)).map(Ok)))
 }

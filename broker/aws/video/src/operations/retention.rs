@@ -36,6 +36,7 @@ pub async fn update(video: Arc<Video>, mut call: Call) -> Result<Response, Error
     let change =
         validate::number("dataRetentionChangeInHours", input.data_retention_change_in_hours, 1..=MAX_RETENTION_HOURS)?;
     let hours = |view: &View| view.retention_hours() + input.operation as i64 * change;
+
     // The version changes first, so that only one of two concurrent calls proceeds.
     let edit = |view: &View| match (next_version(view, &input.current_version)?, hours(view)) {
         (stream, 0..=MAX_RETENTION_HOURS) => Ok(view.replace(&stream)?),
@@ -43,6 +44,7 @@ pub async fn update(video: Arc<Video>, mut call: Call) -> Result<Response, Error
             "The retention would be {hours} hours; it must be between 0 and {MAX_RETENTION_HOURS}."
         ))),
     };
+
     let view = input.stream.change(&video, (&call, Operation::AlterConfigs), edit).await?;
     let value = Some(retention_ms(hours(&view)).to_string());
     let ops = vec![ConfigOp { key: RETENTION_CONFIG.to_owned(), op: ConfigOpKind::Set, value }];

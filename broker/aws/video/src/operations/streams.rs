@@ -97,6 +97,7 @@ fn new_topic(video: &Video, name: &str, retention_hours: i64) -> NewTopic {
         ("retention.bytes", "-1"),
         (RETENTION_CONFIG, &retention),
     ];
+
     video.cluster.new_topic(&format!("{:.240}.{}", acl_topic(name), random_id(VIDEO_ID_CHARS)), PARTITIONS, &configs)
 }
 
@@ -111,17 +112,20 @@ pub async fn create(video: Arc<Video>, mut call: Call) -> Result<Response, Error
     }
     features::require(&video.cluster.image(), VIDEO_STREAMS, "Video streams").map_err(ClusterError::from)?;
     input.attributes.validate()?;
+
     let hours =
         validate::number("dataRetentionInHours", input.data_retention_in_hours.unwrap_or(0), 0..=MAX_RETENTION_HOURS)?;
     if input.stream_storage_configuration.is_some_and(|storage| storage.default_storage_tier != "HOT") {
         return Err(Error::invalid_argument("DefaultStorageTier must be HOT."));
     }
+
     let Attributes { device_name, media_type } = input.attributes;
     let data_key = new_data_key(&video, name, input.kms_key_id.as_deref())?;
     let mut stream =
         Stream { created_ms, version: new_version(), device_name, media_type, tags: Tags::new(), data_key };
     tags::add(&mut stream.tags, input.tags.unwrap_or_default())?;
     call.charge_partitions(PARTITIONS as usize)?;
+
     let create_topic = Some(new_topic(&video, name, hours));
     match video
         .cluster
@@ -131,9 +135,11 @@ pub async fn create(video: Arc<Video>, mut call: Call) -> Result<Response, Error
         Err(ClusterError::Conflict) => return Err(Error::in_use(format!("Stream {name} already exists."))),
         result => result?,
     }
+
     if stream.data_key.master_key_id.is_none() {
         tracing::warn!(stream = name, "the data key of a new video stream is not encrypted; set {}", keys::SETTING);
     }
+
     let arn = call.location.arn(SERVICE, resource(name, created_ms));
     call.reply(&json!({"StreamARN": arn}))
 }
@@ -198,6 +204,7 @@ pub async fn list(video: Arc<Video>, mut call: Call) -> Result<Response, Error> 
     if operator.is_some_and(|operator| operator != "BEGINS_WITH") {
         return Err(Error::invalid_argument("ComparisonOperator must be BEGINS_WITH."));
     }
+
     let image = video.cluster.current_image().await;
     let prefix = prefix.unwrap_or_default();
     let (streams, has_more) = {
@@ -209,6 +216,7 @@ pub async fn list(video: Arc<Video>, mut call: Call) -> Result<Response, Error> 
             limit,
         )
     };
+
     let token = streams.last().filter(|_| has_more).map(|last| paging::token(&last.stream_name));
     call.reply(&json!({"StreamInfoList": streams, "NextToken": token}))
 }

@@ -28,6 +28,7 @@ pub async fn fetch(server: &JwksServer) -> Result<String, String> {
     if response.status() != StatusCode::OK {
         return Err(format!("the server returned {}", response.status()));
     }
+
     let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await.map_err(failed)? {
         if body.len() + chunk.len() > MAX_RESPONSE_BYTES {
@@ -47,6 +48,7 @@ async fn client(server: &JwksServer) -> Result<Client, String> {
     } else {
         trust_nothing()?
     };
+
     Client::builder()
         .tls_backend_preconfigured(tls)
         .user_agent(concat!("millrace/", env!("CARGO_PKG_VERSION")))

@@ -52,6 +52,7 @@ impl TokenKeys {
                 None => None,
             };
             let unknown_key = Arc::new(Notify::new());
+
             if let Some(keys) = &keys {
                 let unknown = Mutex::new(UnknownKeyIds::default());
                 let unknown_key = unknown_key.clone();
@@ -61,6 +62,7 @@ impl TokenKeys {
                     }
                 });
             }
+
             let rules = Arc::new(JwtValidator {
                 keys,
                 issuer: config.issuer.clone(),
@@ -68,10 +70,12 @@ impl TokenKeys {
                 user_claim: config.user_claim.clone(),
                 skew: Duration::from_secs(config.skew_seconds),
             });
+
             let source = config.keys.clone();
             all.refreshers.extend(source.map(|source| Refresher { source, rules: rules.clone(), unknown_key }));
             all.rules.insert(listener.clone(), rules);
         }
+
         Ok(all)
     }
 
@@ -99,6 +103,7 @@ async fn load_initial(source: &JwksSource) -> Result<KeySet, String> {
             source.backoff_max.min(STARTUP_RETRY_TIME)
         }
     };
+
     read(source, retry_for, KeySet::read).await.map_err(|why| {
         format!("{source}: {why}; fix sasl.oauthbearer.jwks.endpoint.url or the key set it points to, and restart")
     })
@@ -120,6 +125,7 @@ async fn read<T>(
                 .map_err(|error| error.to_string()),
             JwksLocation::Server(server) => fetch::fetch(server).await,
         };
+
         let why = match text.and_then(|text| parse(&text).map_err(|error| error.to_string())) {
             Ok(parsed) => return Ok(parsed),
             Err(why) => why,

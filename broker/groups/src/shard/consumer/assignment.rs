@@ -36,12 +36,14 @@ impl Change<'_> {
         if self.group.assignment.0 >= self.group.epoch.0 {
             return Ok(());
         }
+
         let interval_ms =
             self.setting("consumer.assignment.interval.ms", self.settings.consumer.assignment_interval_ms);
         // A clock that was set back does not delay the assignment.
         if (0..i64::from(interval_ms)).contains(&self.now.wall_ms.saturating_sub(self.group.assignment.1)) {
             return Ok(());
         }
+
         self.group.assignment.1 = self.now.wall_ms;
         let targets = match self.targets() {
             Ok(targets) => targets,
@@ -52,10 +54,12 @@ impl Change<'_> {
             self.group.members.entry(id).and_modify(|member| member.target = target);
         }
         self.group.topics = self.group.all_topics();
+
         let hash = self.group.hash_topics(&self.image);
         if std::mem::replace(&mut self.group.epoch.1, hash) != hash {
             self.put(ConsumerKey::Epoch, &{ self.group.epoch });
         }
+
         // Last, so that a coordinator that loads only some of the targets computes them again.
         self.group.assignment = Epoch(self.group.epoch.0, self.now.wall_ms);
         self.put(ConsumerKey::AssignmentEpoch, &{ self.group.assignment });
@@ -69,12 +73,14 @@ impl Change<'_> {
         let mut members = Vec::from_iter(&self.group.members);
         members
             .sort_by_key(|(_, member)| (member.subscription.instance_id.is_none(), &member.subscription.instance_id));
+
         let mut subscribers: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         for (at, (_, member)) in members.iter().enumerate() {
             for topic in self.group.topics_of(&member.subscription) {
                 subscribers.entry(topic).or_default().push(at);
             }
         }
+
         let topics = subscribers.into_iter().filter_map(|(name, mut members)| {
             members.dedup();
             self.image.topic(name).map(|topic| Topic {
@@ -83,11 +89,13 @@ impl Change<'_> {
                 members,
             })
         });
+
         let topics = Vec::from_iter(topics);
         let targets = assignor(&topics, &Vec::from_iter(members.iter().map(|(_, member)| &member.target)));
         // The record of a member that is revoking partitions never has more than its previous target.
         let bytes =
             |target: &Assignment| target.len() * PARTITION_BYTES + 2 * target.len().min(topics.len()) * TOPIC_BYTES;
+
         if let Some(((id, _), target)) =
             members.iter().zip(&targets).find(|(_, target)| bytes(target) > self.settings.max_value_bytes())
         {
@@ -97,6 +105,7 @@ impl Change<'_> {
             );
             return Err((Arc::clone(id), ApiError::new(ErrorCode::UnknownServerError, why)));
         }
+
         let changed = members.into_iter().zip(targets).filter(|((_, member), target)| member.target != *target);
         Ok(changed.map(|((id, _), target)| (id.clone(), target)).collect())
     }
@@ -108,11 +117,13 @@ impl Change<'_> {
         else {
             return false;
         };
+
         let is_subscribed =
             |id: &_| self.image.topic_name(id).is_some_and(|name| group.subscribes(&member.subscription, name));
         let next = member.next((group.assignment.0, &group.taken), is_subscribed, owned);
         let is_changed = !next.assigned.keys().eq(member.current.assigned.keys());
         let is_classic = member.is_classic();
+
         if next != member.current {
             let is_next_revocation = next.revoking.keys().all(|p| !member.current.revoking.contains_key(p));
             if !is_classic && (is_next_revocation || next.state != MemberState::Revoking) {
@@ -121,6 +132,7 @@ impl Change<'_> {
             }
             self.set_current(id, next);
         }
+
         is_changed
     }
 

@@ -56,6 +56,7 @@ impl<W: Waiters> Shard<W> {
                 LeftMember { member_id, instance_id, error: found.err().unwrap_or(ErrorCode::None) }
             })
             .collect();
+
         self.fence(group_id, &ids, "left", now, out);
         Ok(left)
     }
@@ -66,6 +67,7 @@ impl Change<'_> {
         let instance_id = join.instance_id.as_deref();
         let policy = &self.settings.consumer;
         self.check_capacity(id, instance_id).map_err(|error| error.code)?;
+
         let classic = self.group.members.values().filter_map(|member| member.subscription.classic.as_ref());
         let is_common = |name: &str| classic.clone().all(|other| other.protocols.iter().any(|p| p.name == name));
         let is_supported = join.protocol_type == CONSUMER && join.protocols.iter().any(|p| is_common(&p.name));
@@ -75,6 +77,7 @@ impl Change<'_> {
         if instance_id.is_none() && join.member_id.is_empty() && join.require_known_member_id {
             return Ok(JoinResponse::error(ErrorCode::MemberIdRequired, &**id));
         }
+
         let first = &join.protocols[0];
         let embedded =
             read_subscription(&first.metadata, &self.image).map_err(|_| ErrorCode::InconsistentGroupProtocol)?;
@@ -83,6 +86,7 @@ impl Change<'_> {
         if 2 * bytes + join.client_id.len() + instance_id.map_or(0, str::len) > self.settings.max_value_bytes() {
             return Err(ErrorCode::InvalidRequest);
         }
+
         match instance_id {
             None => {}
             Some(_) if !join.member_id.is_empty() => self.group.member(id, instance_id).map(drop)?,
@@ -90,6 +94,7 @@ impl Change<'_> {
                 self.group.static_members.get(instance).cloned().iter().for_each(|old| self.replace(old, id))
             }
         }
+
         let subscription = Subscription {
             instance_id: join.instance_id.clone(),
             rack_id: embedded.rack_id,
@@ -103,10 +108,12 @@ impl Change<'_> {
             }),
             ..Subscription::default()
         };
+
         let has_new_topics = self.subscribe(id, subscription);
         self.maybe_assign(id).map_err(|error| error.code)?;
         self.reconcile(id, Some(&embedded.owned), has_new_topics);
         self.restart_session(id);
+
         // The deadline for joining ends, and the one for SyncGroup begins.
         self.set_deadline(id, false);
         self.set_deadline(id, true);
@@ -131,9 +138,11 @@ impl Change<'_> {
             self.set_deadline(&id, true);
             return Err(ErrorCode::RebalanceInProgress);
         }
+
         let assignment = encode_assignment(member.current.assigned.keys(), &first.metadata, &self.image);
         self.set_deadline(&id, false);
         self.restart_session(&id);
+
         let protocol_type = sync.protocol_type.clone();
         let protocol = sync.protocol.clone();
         Ok(SyncResponse { error: ErrorCode::None, protocol_type, protocol, assignment })
@@ -145,6 +154,7 @@ impl Change<'_> {
         let instance_id = request.instance_id.as_deref();
         self.classic_member(&id, instance_id, request.generation)?;
         self.restart_session(&id);
+
         // The group may have no member of the consumer protocol, whose heartbeat would do this.
         self.maybe_assign(&id).map_err(|error| error.code)?;
         let Member { current, target, .. } = self.group.member(&id, None)?;

@@ -36,10 +36,12 @@ impl<W: Waiters> Shard<W> {
         if request.member_epoch == 0 {
             self.upgrade(&request.group_id, now, out)?;
         }
+
         let id: Arc<str> = request.member_id.as_str().into();
         let Some(mut change) = self.change(&request.group_id, now, &mut out.records) else {
             return Err(self.not_found(&request.group_id, "consumer"));
         };
+
         if request.member_epoch >= 0 {
             let group_id = request.group_id.clone();
             let matched = Cell::new(0);
@@ -49,6 +51,7 @@ impl<W: Waiters> Shard<W> {
                 topics
             };
             let response = change.heartbeat(id, request, &counting);
+
             // A member that was refused leaves the group in its protocol.
             if response.is_err() && change.should_downgrade() {
                 self.downgrade(&group_id, Some("a member of the consumer protocol was refused".to_owned()), now, out);
@@ -56,6 +59,7 @@ impl<W: Waiters> Shard<W> {
             self.metadata_bytes += matched.get();
             return response;
         }
+
         let current = &change.group.member(&id, request.instance_id.as_deref())?.current;
         if request.member_epoch == LEFT_STATIC {
             let assigned = current.assigned.keys().map(|partition| (*partition, 0)).collect();
@@ -64,6 +68,7 @@ impl<W: Waiters> Shard<W> {
         } else {
             self.fence(&request.group_id, &[id], "left", now, out);
         }
+
         let ConsumerHeartbeat { member_id, member_epoch, .. } = request;
         Ok(ConsumerHeartbeatResponse { member_id, member_epoch, interval_ms: 0, assignment: None })
     }
@@ -80,6 +85,7 @@ impl<W: Waiters> Shard<W> {
             .into_iter()
             .chain([instance_id, rack_id, regex].into_iter().flatten());
         let bytes: usize = names.clone().chain(request.topics.iter().flatten()).map(|text| text.len() + 3).sum();
+
         let invalid = match () {
             () if is_blank(member_id) && (*epoch > 0 || *epoch == -1) => Some("MemberId can't be empty."),
             () if is_blank(group_id) => Some("GroupId can't be empty."),
@@ -106,6 +112,7 @@ impl<W: Waiters> Shard<W> {
         if let Some(why) = invalid {
             return Err(ApiError::new(ErrorCode::InvalidRequest, why));
         }
+
         let offered: Vec<_> =
             self.settings.consumer.assignors.iter().filter_map(|name| Some(assignors::find(name)?.0)).collect();
         if request.assignor.as_deref().is_some_and(|name| !offered.contains(&name)) {
@@ -200,12 +207,14 @@ impl Change<'_> {
         if regex.is_empty() || old.is_some_and(is_fresh) {
             return Ok(false);
         }
+
         let matches = Matches { topics: matcher(regex, &self.image), index, at_ms };
         if matches.topics.iter().map(|topic| topic.len() + 2).sum::<usize>() > self.settings.max_value_bytes() {
             let why =
                 "The matching topic names exceed max.message.bytes of __consumer_offsets; match fewer or raise it.";
             return Err(ApiError::new(ErrorCode::InvalidRequest, why));
         }
+
         let is_changed = old.map_or(!matches.topics.is_empty(), |old| old.topics != matches.topics);
         if is_changed || old.is_none() {
             self.put(ConsumerKey::Regex(regex), &matches);

@@ -35,11 +35,13 @@ impl<W: Waiters> Shard<W> {
             }
             Some(Group::Classic(_)) | None => {}
         }
+
         self.reject_parked(id, ErrorCode::RebalanceInProgress, out);
         self.reset_group(id, now, &mut out.records);
         let entry = self.groups.entry(id.into()).or_insert_with(|| Entry::new(now.wall_ms));
         entry.group = Group::Consumer(ConsumerGroup::new(epoch));
         entry.stored = true;
+
         if let Some(mut change) = self.change(id, now, &mut out.records) {
             change.put(ConsumerKey::Epoch, &{ change.group.epoch });
             change.put(ConsumerKey::AssignmentEpoch, &{ change.group.assignment });
@@ -56,10 +58,12 @@ impl<W: Waiters> Shard<W> {
         let members: Vec<_> = group.members.keys().cloned().collect();
         self.reset_group(id, now, &mut out.records);
         self.groups.entry(id.into()).and_modify(|entry| entry.group = Group::Classic(group));
+
         let Some(mut transition) = self.transition(id, now, out) else { return };
         for member in members.iter() {
             transition.restart_session(member, None);
         }
+
         let failure = transition.store().err().map(|_| "failed to store the assignment".to_owned());
         for reason in reason.or(failure) {
             transition.prepare_rebalance(reason);
@@ -80,12 +84,14 @@ fn convert<W: Waiters>(
     } else if group.members.len() > settings.consumer.max_size {
         return Err("it exceeds group.consumer.max.size");
     }
+
     let convert = |old: &classic::Member<W>| {
         let malformed = "a member's subscription or assignment is malformed";
         let embedded =
             read_subscription(&old.protocols.first().ok_or(malformed)?.metadata, image).map_err(|_| malformed)?;
         let target = read_assignment(&old.assignment, image).map_err(|_| malformed)?;
         let target = target.ok_or("its assignor stores user data, so switch to a standard assignor first")?;
+
         let subscription = Subscription {
             instance_id: old.instance_id.clone(),
             rack_id: embedded.rack_id,
@@ -99,6 +105,7 @@ fn convert<W: Waiters>(
             }),
             ..Subscription::default()
         };
+
         let epoch = group.generation;
         let mut bytes = Vec::new();
         let assigned = target.iter().map(|partition| (*partition, epoch)).collect();
@@ -110,6 +117,7 @@ fn convert<W: Waiters>(
         }
         Ok((old.id.clone(), Member { subscription, target, current, ..Member::default() }))
     };
+
     group.members.values().map(convert).collect()
 }
 
@@ -135,6 +143,7 @@ impl Change<'_> {
                 subscription: metadata,
             }
         });
+
         let mut group = ClassicGroup::restore(GroupMetadata {
             protocol_type: CONSUMER.to_owned(),
             // The generation that the members know.
@@ -144,6 +153,7 @@ impl Change<'_> {
             state_time_ms: Some(self.now.wall_ms),
             members: stored.collect(),
         });
+
         for (id, member, classic) in members {
             let timeouts = Timeouts {
                 rebalance_ms: member.subscription.rebalance_timeout_ms,
@@ -151,6 +161,7 @@ impl Change<'_> {
             };
             group.update(id, &classic.protocols, timeouts);
         }
+
         group.protocol = group.select_protocol();
         group.subscribed = Some(self.group.all_topics());
         group

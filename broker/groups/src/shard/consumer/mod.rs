@@ -154,12 +154,14 @@ impl Change<'_> {
         if old == Some(&subscription) {
             return false;
         }
+
         let is_changed = match old {
             Some(old) => (&old.topics, &old.regex) != (&subscription.topics, &subscription.regex),
             None => self.group.topics_of(&subscription).next().is_some(),
         };
         let cause = if old.is_some() { "changed its subscription" } else { "joined" };
         self.put(ConsumerKey::Member(id), &subscription);
+
         let member = Member { subscription, ..self.group.remove(id).unwrap_or_default() };
         let reason = format!("{} {cause}", member.label());
         self.group.insert(id.clone(), member);

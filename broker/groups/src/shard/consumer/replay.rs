@@ -27,6 +27,7 @@ impl<W: Waiters> Shard<W> {
         ) -> Result<Apply, DecodeError> {
             V::decode(value).map(|value| Box::new(|group: &mut ConsumerGroup| apply(group, value)) as Apply)
         }
+
         let apply = match key {
             ConsumerKey::Epoch => decode(value, |group, epoch: Epoch| group.epoch = epoch),
             ConsumerKey::AssignmentEpoch => decode(value, |group, epoch: Epoch| group.assignment = epoch),
@@ -43,6 +44,7 @@ impl<W: Waiters> Shard<W> {
                 decode(value, |group, v: Current| group.members.entry(id.into()).or_default().current = v)
             }
         }?;
+
         let entry = self.groups.entry(Arc::from(id)).or_insert_with(|| Entry::new(wall_ms));
         if !matches!(entry.group, Group::Consumer(_)) {
             entry.group = Group::Consumer(ConsumerGroup::new(1));

@@ -31,6 +31,7 @@ impl<W: Waiters> Shard<W> {
         if request.member_epoch == 0 {
             self.ensure_share_group(&request.group_id, now.wall_ms);
         }
+
         let mut change = self.share_change(&request.group_id, now, records)?;
         change.check_member(&request.member_id, request.member_epoch)?;
         if request.member_epoch == LEAVE {
@@ -42,6 +43,7 @@ impl<W: Waiters> Shard<W> {
                 initialize: None,
             });
         }
+
         change.heartbeat(request)
     }
 
@@ -66,6 +68,7 @@ impl<W: Waiters> Shard<W> {
             }
             () => return Ok(()),
         };
+
         Err(ApiError::new(ErrorCode::InvalidRequest, why))
     }
 }
@@ -93,12 +96,14 @@ impl ShareChange<'_> {
         let epoch_before = self.group.epoch;
         self.subscribe(&id, request);
         self.restart_session(&id);
+
         let mut initialize = None;
         if self.group.checked_index != Some(self.image.index) {
             self.follow_topics();
             initialize = self.initialize_subscribed()?;
         }
         self.maybe_assign();
+
         let is_changed = self.reconcile(&id, self.group.epoch != epoch_before);
         let member = self.group.members.get(&id).ok_or(ErrorCode::UnknownMemberId)?;
         Ok(ShareHeartbeatResponse {
@@ -119,12 +124,14 @@ impl ShareChange<'_> {
         if !has_new_topics && is_same_client && (request.rack_id.is_none() || request.rack_id == old.rack_id) {
             return;
         }
+
         *old = ShareSubscription {
             rack_id: request.rack_id.or(old.rack_id.take()),
             client_id: request.client_id,
             client_host: request.client_host,
             topics: request.topics.unwrap_or(std::mem::take(&mut old.topics)),
         };
+
         self.put(ShareKey::Member(id));
         if has_new_topics {
             self.bump(if is_new { "a member joined" } else { "a member changed its subscription" });
@@ -146,6 +153,7 @@ impl ShareChange<'_> {
         if group.assignment_epoch >= group.epoch {
             return;
         }
+
         let interval_ms = self.setting("share.assignment.interval.ms", self.settings.share.assignment_interval_ms);
         let is_initializing =
             group.changing_since_ms.is_some_and(|since| now.monotonic_ms - since < INITIALIZATION_WAIT_MS);
@@ -154,10 +162,12 @@ impl ShareChange<'_> {
         if is_recent || (interval_ms > 0 && is_initializing) {
             return;
         }
+
         for (id, target) in self.changed_targets() {
             self.group.members.entry(id.clone()).and_modify(|member| member.target = target);
             self.put(ShareKey::Target(&id));
         }
+
         // Last, so that a coordinator that loads only some of the targets computes them again.
         self.group.assignment_epoch = self.group.epoch;
         self.group.assigned_at_ms = now.wall_ms;
@@ -172,10 +182,12 @@ impl ShareChange<'_> {
                 subscribers.entry(topic).or_default().push(at);
             }
         }
+
         let mut pools = Pools::new();
         for (topic, members) in subscribers.into_iter().filter_map(|(name, m)| Some((self.image.topic_id(name)?, m))) {
             pools.entry(members).or_default().extend(self.group.initialized.range((topic, 0)..=(topic, i32::MAX)));
         }
+
         let targets = assignor::assign(&pools, &Vec::from_iter(members.values().map(|member| &member.target)));
         let changed = members.iter().zip(targets).filter(|((_, member), target)| member.target != *target);
         changed.map(|((id, _), target)| (id.clone(), target)).collect()
@@ -189,6 +201,7 @@ impl ShareChange<'_> {
         else {
             return false;
         };
+
         let is_subscribed =
             |topic| image.topic_name(topic).is_some_and(|name| member.subscription.topics.contains(name));
         let assigned = Assignment::from_iter(member.target.iter().filter(|(topic, _)| is_subscribed(topic)).copied());

@@ -77,6 +77,7 @@ impl<W: Waiters> Shard<W> {
             subscription: member.subscription.clone(),
             assignment: member.assigned.clone(),
         };
+
         let members = group.members.iter().map(describe).collect();
         Ok(ShareGroupDescription {
             state: group.state(),

@@ -33,6 +33,7 @@ impl<W: Waiters> Shard<W> {
             },
             (_, None) => {}
         }
+
         Ok(())
     }
 }

@@ -81,6 +81,7 @@ impl<W: Waiters> Shard<W> {
         if group.changing_since_ms.take_if(|since_ms| *since_ms == done.began_ms).is_none() {
             return Err(ErrorCode::NotCoordinator.into());
         }
+
         group.checked_index = None;
         let confirmed = done.partitions.keys().filter(|partition| !failed.contains(partition));
         if done.kind == ChangeKind::Initialize {
@@ -93,6 +94,7 @@ impl<W: Waiters> Shard<W> {
             let finished = BTreeSet::from_iter(confirmed.map(|(topic, _)| topic).filter(|t| !unfinished.contains(t)));
             group.deleting.retain(|topic| !finished.contains(topic));
         }
+
         if done.kind != ChangeKind::DeleteGroup || !failed.is_empty() {
             change.put(ShareKey::Partitions);
             return Ok(());
@@ -101,6 +103,7 @@ impl<W: Waiters> Shard<W> {
             change.put(ShareKey::Partitions);
             return Err(ErrorCode::NonEmptyGroup.into());
         }
+
         for key in [ShareKey::Partitions, ShareKey::AssignmentEpoch, ShareKey::Epoch] {
             key.delete(records, &done.group_id);
         }
@@ -171,6 +174,7 @@ impl ShareChange<'_> {
         self.group.deleting.retain(exists);
         self.group.changing_since_ms = Some(self.now.monotonic_ms);
         self.put(ShareKey::Partitions);
+
         let began_ms = self.now.monotonic_ms;
         // With the time, a recreated group has higher epochs than its predecessor, whose share partitions are then fenced.
         let seconds = i32::try_from(self.now.wall_ms / 1000 - STATE_EPOCH_ORIGIN_S).unwrap_or(0).max(0);

@@ -84,6 +84,7 @@ impl Change<'_> {
         } else if (0..i64::from(interval_ms)).contains(&self.now.wall_ms.saturating_sub(last.assignment_timestamp)) {
             return Some("Assignment delayed due to the configured assignment interval.");
         }
+
         let mut tasks = Vec::new();
         let standbys = self.standby_replicas().unsigned_abs() as usize;
         for (sub, count) in topology.subtopologies.iter().zip(&plan.task_counts) {
@@ -91,6 +92,7 @@ impl Change<'_> {
             tasks
                 .extend(tasks_of(Role::Active, &sub.subtopology_id, &Vec::from_iter(0..*count)).map(|t| (t, standbys)));
         }
+
         tasks.sort();
         let members: Vec<_> = self.group.members.values().map(|m| (&*m.metadata.process_id, &m.target)).collect();
         let targets = self.group.members.iter().zip(assignor::assign(&members, &tasks));
@@ -99,6 +101,7 @@ impl Change<'_> {
             self.put(StreamsKey::Target(&id), &target_value(&target));
             self.group.members.entry(id).and_modify(|member| member.target = target);
         }
+
         // Last, so that a coordinator that loads only some of the targets computes them again.
         (self.group.assignment.assignment_epoch, self.group.assignment.assignment_timestamp) =
             (epoch, self.now.wall_ms);

@@ -16,6 +16,7 @@ impl<W: Waiters> Shard<W> {
                 topic.partitions = image.topic(&topic.name).map_or(topic.partitions, |t| t.partitions.len() as i32);
             }
         }
+
         let members = group.members.iter().map(|(id, member)| StreamsMemberDescription {
             id: id.to_string(),
             epoch: member.current.epoch,
@@ -23,6 +24,7 @@ impl<W: Waiters> Shard<W> {
             assignment: member.current.assigned.keys().cloned().collect(),
             target: member.target.clone(),
         });
+
         Some(StreamsGroupDescription {
             state: group.state(),
             epoch: group.metadata.epoch,

@@ -38,9 +38,11 @@ impl<W: Waiters> Shard<W> {
             entry.group = Group::Streams(StreamsGroup::new());
             entry.stored = true;
         }
+
         let Some(mut change) = self.streams_change(&request.group_id, now, &mut out.records) else {
             return Err(self.not_found(&request.group_id, "streams"));
         };
+
         let id: Arc<str> = request.member_id.as_str().into();
         match change.group.members.get(&id) {
             None if request.member_epoch != 0 => {
@@ -76,6 +78,7 @@ impl<W: Waiters> Shard<W> {
             () if !request.owned.as_ref().is_some_and(Tasks::is_empty) => Some("A joining member must own no tasks."),
             () => topology.is_none().then_some("A joining member must send its topology."),
         };
+
         why.map_or(Ok(()), |why| Err(invalid(why)))?;
         topology.iter().try_for_each(topology::validate)?;
         let old = self.streams_group(group_id).and_then(|group| group.members.get(&**member_id)).map(|m| &m.metadata);
@@ -188,6 +191,7 @@ impl Change<'_> {
             subtopologies.sort_by(|a, b| a.subtopology_id.cmp(&b.subtopology_id));
             (topology.epoch, subtopologies)
         };
+
         match (&self.group.topology, sent) {
             (None, None) => Err(ErrorCode::FencedMemberEpoch.into()),
             (None, Some(sent)) => Ok(Arc::new(sent)),
@@ -204,12 +208,14 @@ impl Change<'_> {
         if old == Some(&metadata) {
             return None;
         }
+
         let cause = if old.is_some() { "changed its metadata" } else { "joined" };
         if self.group.members.is_empty() {
             let delay_ms = self.setting("streams.initial.rebalance.delay.ms", self.settings.streams.initial_delay_ms);
             self.group.delayed_until_ms = Some(self.now.monotonic_ms + i64::from(delay_ms));
         }
         self.put(StreamsKey::Member(id), &metadata);
+
         let member = self.group.members.entry(id.clone()).or_default();
         member.metadata = metadata;
         Some(format!("{} {cause}", member.label()))

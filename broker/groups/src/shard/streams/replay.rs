@@ -67,6 +67,7 @@ fn apply(group: &mut StreamsGroup, key: StreamsKey<String>, value: Bytes) -> Res
             group.set_current(&id.into(), StreamsGroupCurrentMemberAssignmentValue::decode(value)?.into())
         }
     }
+
     Ok(())
 }
 

@@ -83,6 +83,7 @@ fn verify(keys: &Arc<AccessKeys>, request: &Request, now: Duration) -> Result<Au
     if !keys.accepts_host(&request.host) {
         return failed(Failure::disclosed("The request is signed for a host that does not belong to this cluster"));
     }
+
     let (user, key) = keys.find(&request.key_id);
     let expected = signature(&key, &request.scope(), &request.string_to_sign());
     let valid = bool::from(expected.as_bytes().ct_eq(request.signature.as_bytes()));

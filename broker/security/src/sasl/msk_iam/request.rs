@@ -68,6 +68,7 @@ impl Request {
         let url = URL_SAFE_NO_PAD.decode(token.trim_end_matches('=')).map_err(|_| NOT_A_REQUEST)?;
         let url = std::str::from_utf8(&url).map_err(|_| NOT_A_REQUEST)?;
         let (host, query) = url.strip_prefix("https://").and_then(|rest| rest.split_once('?')).ok_or(NOT_A_REQUEST)?;
+
         // Amazon's Java library writes no path.
         let host = host.strip_suffix('/').unwrap_or(host);
         let mut fields = Map::from_iter([("host".to_owned(), Value::from(host))]);
@@ -87,6 +88,7 @@ impl Request {
         if host.is_empty() || !host.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err("the token has no valid host");
         }
+
         let action = fields.take_exact("action", ACTION)?;
         let algorithm = fields.take_exact("x-amz-algorithm", ALGORITHM)?;
         let credential = fields.take("x-amz-credential")?;
@@ -98,16 +100,19 @@ impl Request {
         if !fields.0.is_empty() {
             return Err("the token has an unknown field");
         }
+
         let parts: Vec<&str> = credential.split('/').collect();
         let [key_id, day, region, SERVICE, TERMINATOR] = parts[..] else {
             return Err("x-amz-credential is malformed");
         };
+
         let signed_at =
             parse_timestamp(&date).filter(|_| date.get(..DAY_LEN) == Some(day)).ok_or("x-amz-date is invalid")?;
         let seconds = Some(&expires).filter(|text| text.bytes().all(|byte| byte.is_ascii_digit()));
         let seconds: u32 = seconds.and_then(|text| text.parse().ok()).ok_or("x-amz-expires is not a number")?;
         let key_id = key_id.to_owned();
         let region = region.to_owned();
+
         let mut query = vec![
             ("Action", action),
             ("X-Amz-Algorithm", algorithm),
@@ -115,9 +120,11 @@ impl Request {
             ("X-Amz-Date", date.clone()),
             ("X-Amz-Expires", expires),
         ];
+
         // The session token of temporary credentials is signed, but not validated: the secret key authenticates.
         query.extend(session.transpose()?.map(|session| ("X-Amz-Security-Token", session)));
         query.push(("X-Amz-SignedHeaders", headers));
+
         let validity = Duration::from_secs(seconds.into()).min(MAX_VALIDITY);
         Ok(Self { host, key_id, signature, date, region, signed_at, validity, query })
     }
@@ -133,6 +140,7 @@ impl Request {
         let credential =
             format!("{key_id}/{}/{region}/{SERVICE}/{TERMINATOR}", date.get(..DAY_LEN).unwrap_or_default());
         let expires = MAX_VALIDITY.as_secs().to_string();
+
         let fields = [
             ("user-agent", USER_AGENT),
             ("host", host),
@@ -144,6 +152,7 @@ impl Request {
             ("x-amz-signedheaders", HEADER),
             ("x-amz-signature", ""),
         ];
+
         let fields = fields.into_iter().chain(session.map(|token| ("x-amz-security-token", token)));
         Self::from_fields(Fields(fields.map(|(name, value)| (name.to_owned(), value.into())).collect()))
     }

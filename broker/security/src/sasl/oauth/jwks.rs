@@ -98,6 +98,7 @@ impl KeySet {
         if header.contains_key("crit") {
             return Err(InvalidToken("the token requires a critical extension"));
         }
+
         let algorithm = text(header, "alg").ok_or(InvalidToken("the token has no alg header"))?;
         let named = text(header, "kid");
         let keys = self.keys.load();
@@ -112,9 +113,11 @@ impl KeySet {
                 return Ok(());
             }
         }
+
         if known {
             return Err(InvalidToken("the signature is wrong"));
         }
+
         if let (Some(id), Some(on_unknown_key)) = (named, self.on_unknown_key.get()) {
             on_unknown_key(id);
         }
@@ -168,6 +171,7 @@ fn read(key: &Map<String, Value>) -> Option<Key> {
     if text(key, "use").is_some_and(|purpose| purpose != "sig") || !key.get("key_ops").is_none_or(verifies) {
         return None;
     }
+
     let bytes = |name: &str| URL_SAFE_NO_PAD.decode(text(key, name)?.trim_end_matches('=')).ok();
     // RFC 7518, 6.3.1.1: some providers send a leading zero.
     let number = |name: &str| bytes(name).map(|bytes| bytes.into_iter().skip_while(|byte| *byte == 0).collect());
@@ -176,6 +180,7 @@ fn read(key: &Map<String, Value>) -> Option<Key> {
         let y = bytes("y")?;
         (x.len() == len && y.len() == len).then(|| [&[4][..], &x, &y].concat())
     };
+
     let public = match (text(key, "kty")?, text(key, "crv")) {
         ("RSA", _) => PublicKey::Rsa { n: number("n")?, e: number("e")? },
         ("OKP", Some("Ed25519")) => PublicKey::Ed25519(bytes("x")?),

@@ -38,6 +38,7 @@ impl JwtValidator {
         let [header, payload, signature] = token.splitn(4, '.').collect::<Vec<_>>()[..] else {
             return Err(InvalidToken("the token does not have three parts"));
         };
+
         let signed = &token[..header.len() + 1 + payload.len()];
         let header = object(header).ok_or(InvalidToken("the token's header is malformed"))?;
         match &self.keys {
@@ -49,6 +50,7 @@ impl JwtValidator {
             None if text(&header, "alg") == Some("none") && signature.is_empty() => {}
             None => return Err(InvalidToken("no JWKS is configured, so only unsecured tokens are accepted")),
         }
+
         self.claims(&object(payload).ok_or(InvalidToken("the token's claims are malformed"))?, now)
     }
 
@@ -59,6 +61,7 @@ impl JwtValidator {
         if expires + skew <= now {
             return Err(InvalidToken("the token has expired"));
         }
+
         let not_before = time(claims, "nbf")?;
         let issued = time(claims, "iat")?;
         if not_before.into_iter().chain(issued).any(|at| at - skew > now || at > expires) {
@@ -70,12 +73,14 @@ impl JwtValidator {
         if self.issuer.as_deref().is_some_and(|issuer| text(claims, "iss") != Some(issuer)) {
             return Err(InvalidToken("the token is from another issuer"));
         }
+
         if self.audiences.is_empty() && self.keys.is_some() && claims.contains_key("aud") {
             return Err(InvalidToken("the token has an audience, and sasl.oauthbearer.expected.audience is not set"));
         }
         if !self.audiences.is_empty() && !self.matches_audience(claims.get("aud")) {
             return Err(InvalidToken("the token is for another audience"));
         }
+
         let user = text(claims, &self.user_claim).map(str::trim).filter(|user| !user.is_empty());
         let user = user.ok_or(InvalidToken("the token has no user claim"))?.to_owned();
         let lifetime = Duration::try_from_secs_f64((expires - now).max(0.0));

@@ -128,6 +128,7 @@ fn read(message: &str) -> Option<(Option<String>, &str)> {
             auth = Some(value);
         }
     }
+
     let (scheme, token) = auth?.split_once(' ')?;
     scheme.eq_ignore_ascii_case("bearer").then(|| (authzid, token.trim_start_matches(' ')))
 }

@@ -85,6 +85,7 @@ impl DelegationTokenCache {
         if !self.is_enabled() {
             return;
         }
+
         let mut state = self.state.write();
         let State { tokens: current, secrets, ids } = &mut *state;
         secrets.retain(|id, secret| {
@@ -94,6 +95,7 @@ impl DelegationTokenCache {
             }
             retained
         });
+
         for id in tokens.keys() {
             if !secrets.contains_key(id)
                 && let Some(hmac) = self.sign(*id)
@@ -102,6 +104,7 @@ impl DelegationTokenCache {
                 ids.insert(hmac, *id);
             }
         }
+
         *current = tokens.clone();
     }
 
@@ -117,6 +120,7 @@ impl DelegationTokenCache {
         if !self.is_enabled() {
             return Err("delegation tokens need delegation.token.secret.key");
         }
+
         let found = || {
             let id: TokenId = id.parse().ok()?;
             let state = self.state.read();

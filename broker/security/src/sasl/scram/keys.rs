@@ -125,6 +125,7 @@ pub fn text_of(bytes: &[u8]) -> String {
         *to = *from;
     }
     number[0] &= (1 << (TEXT_BITS % 8)) - 1;
+
     let mut text = Vec::new();
     while number.iter().any(|byte| *byte != 0) {
         let mut rest = 0u32;
@@ -135,5 +136,6 @@ pub fn text_of(bytes: &[u8]) -> String {
         }
         text.push(char::from(DIGITS[rest as usize]));
     }
+
     text.iter().rev().collect()
 }

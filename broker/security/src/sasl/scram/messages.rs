@@ -79,6 +79,7 @@ pub fn unescaped(text: &str) -> Option<String> {
         });
         rest = &rest[at + 3..];
     }
+
     name.push_str(rest);
     (!name.is_empty() && !name.contains('\0')).then_some(name)
 }

@@ -84,6 +84,7 @@ impl ScramServer {
         if first.authzid.is_some_and(|authzid| authzid != first.user) {
             return Err(Failure::disclosed(AUTHZID_MISMATCH).with_user(&first.user));
         }
+
         self.by_token = first.token_auth;
         let (user, token, lookup) = if first.token_auth {
             self.token_credential(&first.user)?
@@ -121,10 +122,12 @@ impl ScramServer {
         if !last.nonce.ends_with(&nonce) {
             return failed("nonce mismatch");
         }
+
         let auth = auth_message(&client_first_bare, &server_first, last.without_proof);
         let proved = proved_key(&lookup.credential, self.mechanism, &auth, &last.proof);
         let signature = hmac(self.mechanism, &lookup.credential.server_key, &[auth.as_bytes()]);
         let valid = bool::from(proved.ct_eq(&lookup.credential.stored_key));
+
         // Rejects a password that changed, or a token that expired, since the first message.
         let current = match &token {
             Some(token) => self.cache.tokens.find(&token.id, self.mechanism).is_ok(),
@@ -133,6 +136,7 @@ impl ScramServer {
         if !(valid && lookup.real && current) {
             return failed("wrong password, or no such user");
         }
+
         let lifetime = token.map(|token| token.lifetime);
         let last = format!("v={}", encoded(&signature)).into_bytes();
         Ok(Step::Done { last, user: Principal::user(user), lifetime })

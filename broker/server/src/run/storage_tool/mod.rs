@@ -53,6 +53,7 @@ pub fn run(request: &str) -> Result<(), StartError> {
             repair(&dir, &claimed, [rebuild, accept_stale, delete_unknown], &mut out)
         }
     };
+
     done.and_then(|()| Ok(out.flush()?)).map_err(|error| StartError::part("storage", error))
 }
 
@@ -73,12 +74,14 @@ fn dump(
     for problem in &survey.store.problems {
         writeln!(out, "{}", json!({"error": problem.to_string()}))?;
     }
+
     let mut matched = false;
     for (id, log) in &survey.store.logs {
         let (name, index) = survey.partition(*id);
         if topic.as_ref().is_some_and(|topic| *topic != name) || partition.is_some_and(|wanted| wanted != index) {
             continue;
         }
+
         matched = true;
         for batch in &log.batches {
             let meta = batch.meta;
@@ -96,6 +99,7 @@ fn dump(
             writeln!(out, "{line}")?;
         }
     }
+
     if matched || (topic.is_none() && partition.is_none()) {
         Ok(())
     } else {
@@ -111,6 +115,7 @@ fn repair(dir: &Path, claimed: &Stopped, steps: [bool; 3], out: &mut impl Write)
         claimed.replace_id()?;
         forget_registration(&dir.join(STORE))?;
     }
+
     if delete_unknown {
         let options = StoreOptions { expect: Expect::Intact, ..StoreOptions::default() };
         let store = open_log_store(dir.join(STORE), options, Arc::new(LogDerive))?;
@@ -120,6 +125,7 @@ fn repair(dir: &Path, claimed: &Stopped, steps: [bool; 3], out: &mut impl Write)
         }
         logs.close()?;
     }
+
     partition_list::write(dir, listed.into_iter().filter(|entry| !(entry.unknown && delete_unknown)))?;
     [STORE, IDENTITY]
         .map(|name| dir.join(name))

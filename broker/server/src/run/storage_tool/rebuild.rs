@@ -32,6 +32,7 @@ pub fn rebuild(dir: &Path, claimed: &Stopped) -> Result<Option<PathBuf>, Failure
         copy(&Survey::open(dir)?, &partial).inspect_err(|_| drop(fs::remove_dir_all(&partial)))?;
         fs::rename(&partial, &complete)?;
     }
+
     claimed.replace_id()?;
     let kept = layout::set_store_aside(dir)?;
     fs::rename(&complete, &store)?;

@@ -49,6 +49,7 @@ pub fn report(dir: &Path) -> Result<Report, StoreError> {
     if has_metadata {
         report.other_problems.extend(KvStore::verify(dir.join(METADATA)).err().map(|error| error.to_string()));
     }
+
     if dir.join(STORE).exists() || !has_metadata || layout::had_store(dir) {
         let survey = Survey::open(dir)?;
         report.store_problems.extend(survey.store.problems.iter().map(ToString::to_string));
@@ -57,6 +58,7 @@ pub fn report(dir: &Path) -> Result<Report, StoreError> {
         }
         report.partitions.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
     }
+
     Ok(report)
 }
 
@@ -69,6 +71,7 @@ impl Survey {
             // Logs without a row were deleted.
             store.logs.retain(|id, _| assignments.contains_key(id));
         }
+
         for Entry { log, generation, topic_id, partition, .. } in
             listed.values().filter(|e| store.logs.contains_key(&e.log))
         {
@@ -76,6 +79,7 @@ impl Survey {
             let assignment = Assignment { topic, partition: *partition, role: Role::Current, generation: *generation };
             assignments.entry(*log).or_insert(assignment);
         }
+
         // An unfinished move between directories is only a copy.
         store.logs.retain(|id, _| assignments.get(id).is_none_or(|assignment| assignment.role == Role::Current));
         Ok(Survey { store, assignments, listed })

@@ -122,9 +122,11 @@ pub fn dynamic_update_error(name: &str, per_broker: bool) -> Option<String> {
             (false, _) => Some(format!("{name}: only a listener's ssl settings can be changed while the broker runs")),
         };
     }
+
     let Some(def) = find(name) else {
         return Some(format!("{name} is not a broker setting"));
     };
+
     match def.dynamic {
         Dynamic::ReadOnly => {
             Some(format!("{name} cannot be changed while the broker runs; set it in its configuration"))

@@ -122,6 +122,7 @@ impl Log {
         let state = Arc::new(Mutex::new(state));
         let shared = Arc::clone(&state);
         let alone = SingleNode::default();
+
         let writer = Writer::start(Arc::clone(&kv), alone.clone(), move |flushed| {
             let mut state = shared.lock();
             state.durable = flushed.unwrap_or(state.durable);
@@ -131,6 +132,7 @@ impl Log {
                 mark.advance(index);
             }
         })?;
+
         Ok(Log { kv, writer, state, alone })
     }
 
@@ -174,6 +176,7 @@ impl Log {
             bad.is_none() && bytes < READ_BYTES
         })
         .map_err(io::Error::other)?;
+
         bad.map_or(Ok(entries), Err)
     }
 
@@ -188,6 +191,7 @@ impl Log {
                 if from >= to {
                     return Ok(entries);
                 }
+
                 let oldest = state.recent.front().map_or(state.next_index(), |(e, _)| e.log_id.index());
                 if from >= oldest {
                     let skip = (from - oldest) as usize;
@@ -197,6 +201,7 @@ impl Log {
                 }
                 oldest.min(to)
             };
+
             let kv = Arc::clone(&self.kv);
             let read = tokio::task::spawn_blocking(move || Log::read_disk(&*kv, from, in_memory));
             let mut read = read.await.map_err(io::Error::other)??;
@@ -306,9 +311,11 @@ impl RaftLogStorage<Types> for Log {
                 state.last = last;
             }
         }
+
         let mut batch = KvBatch::default();
         batch.delete_range(keys::entry(from), keys::entries_end());
         self.writer.write(batch).await?;
+
         // New entries at these indexes are not durable yet, and must not be evicted until they are.
         let mut state = self.state.lock();
         state.durable = state.durable.min(from.saturating_sub(1));
@@ -326,6 +333,7 @@ impl RaftLogStorage<Types> for Log {
                 state.last = Some(upto);
             }
         }
+
         let mut batch = KvBatch::default();
         batch.put(keys::PURGED, encode(&log_id_to_pb(&upto)));
         batch.delete_range(keys::entry(0), keys::entry(upto.index() + 1));

@@ -97,6 +97,7 @@ fn write(kv: &dyn Kv, alone: &SingleNode, batch: KvBatch, durable: bool) -> Resu
             done => return done,
         }
     }
+
     kv.write(batch, durable)
 }
 
@@ -106,6 +107,7 @@ fn run(kv: &dyn Kv, alone: &SingleNode, queue: &Receiver<Job>, mut written: impl
     // Writes that nobody waits for and that met a full disk. Raft would learn of their failure only with its next
     // write, possibly long after the disk has space again, so they are repeated with that write.
     let mut deferred = KvBatch::default();
+
     while let Ok(first) = queue.recv() {
         let mut group: Vec<Job> = std::iter::once(first).chain(queue.try_iter()).take(GROUP_MAX).collect();
         let mut batch = std::mem::take(&mut deferred);
@@ -113,10 +115,12 @@ fn run(kv: &dyn Kv, alone: &SingleNode, queue: &Receiver<Job>, mut written: impl
         for job in group.iter_mut() {
             batch.ops.append(&mut job.batch.ops);
         }
+
         let deferrable = group
             .iter()
             .all(|job| matches!(job.done, Completion::Silent | Completion::Dropped { .. }))
             .then(|| batch.clone());
+
         if failure.is_none()
             && let Err(error) = write(kv, alone, batch, durable)
         {
@@ -127,6 +131,7 @@ fn run(kv: &dyn Kv, alone: &SingleNode, queue: &Receiver<Job>, mut written: impl
             tracing::error!(%error, "failed to write the metadata log; the controller is stopping");
             failure = Some(error.to_string());
         }
+
         for job in group {
             let result = failure.as_ref().map_or(Ok(()), |what| Err(io::Error::other(what.clone())));
             if result.is_ok() {

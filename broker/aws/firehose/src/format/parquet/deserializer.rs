@@ -55,6 +55,7 @@ impl Deserializer {
                 .to_strptime()
                 .ok_or_else(|| format!("the timestamp format {pattern:?} has a field that cannot be parsed")),
         };
+
         let formats = members["HiveJsonSerDe"].list("TimestampFormats");
         let mut deserializer = Deserializer {
             case_sensitive: openx["CaseInsensitive"] == false,
@@ -62,6 +63,7 @@ impl Deserializer {
             columns: HashMap::new(),
             timestamp_formats: formats.iter().map(format).collect::<Result<_, _>>()?,
         };
+
         for (column, key) in openx["ColumnToJsonKeyMappings"].as_object().into_iter().flatten() {
             let key = deserializer.fold_case(key.as_str().unwrap_or_default());
             deserializer.columns.insert(key, deserializer.fold_case(column));
@@ -126,6 +128,7 @@ impl Deserializer {
                 return Err(format!("several keys map to the column {}", fields.list[position].0));
             }
         }
+
         let convert = |((name, kind), value): (&(String, Type), Option<&Val>)| {
             self.convert(kind, value.unwrap_or(&Val::Null), budget).map_err(|error| format!("{name}: {error}"))
         };
@@ -185,10 +188,12 @@ fn scaled(text: &str, scale: u8) -> Option<(i128, bool)> {
     if whole.is_empty() && fraction.is_empty() {
         return None;
     }
+
     let point = whole.len() as i64 + i64::from(exponent.parse::<i16>().ok()?) + i64::from(scale);
     let mut number = 0i128;
     let mut exact = true;
     let mut round_up = false;
+
     for (digit, position) in whole.chars().chain(fraction.chars()).zip(0..) {
         let digit = digit.to_digit(10)?;
         if position < point {
@@ -198,6 +203,7 @@ fn scaled(text: &str, scale: u8) -> Option<(i128, bool)> {
             round_up = round_up || position == point && digit >= 5;
         }
     }
+
     let zeros = (point - (whole.len() + fraction.len()) as i64).max(0) as u32;
     Some((sign * number.checked_mul(10i128.checked_pow(zeros)?)?.checked_add(round_up.into())?, exact))
 }

@@ -22,10 +22,12 @@ pub async fn schema(outbound: &Outbound, endpoint: &Url, table: &Value) -> Resul
             ("AWSGlue.GetTableVersion", json!({ "TableName": name, "VersionId": version }), "/TableVersion/Table")
         }
     };
+
     request["DatabaseName"] = database.into();
     if let Some(catalog) = table.get("CatalogId") {
         request["CatalogId"] = catalog.clone();
     }
+
     let headers = headers(&[("content-type", "application/x-amz-json-1.1"), ("x-amz-target", operation)]);
     let post = Post {
         service: "Glue",
@@ -36,6 +38,7 @@ pub async fn schema(outbound: &Outbound, endpoint: &Url, table: &Value) -> Resul
         timeout: TIMEOUT,
         max_response_bytes: MAX_RESPONSE_BYTES,
     };
+
     let response = outbound.post(post).await?;
     let json = response.json();
     let columns = json.pointer(pointer).map_or(&[][..], |table| table["StorageDescriptor"].list("Columns"));
@@ -43,6 +46,7 @@ pub async fn schema(outbound: &Outbound, endpoint: &Url, table: &Value) -> Resul
         let message = format!("Glue returned no columns for the table {database}.{name}: {}", response.summary());
         return Err(Failure::new("DataFormatConversion.EntityNotFound", message));
     }
+
     let columns: Vec<_> = columns.iter().map(|it| format!("{}:{}", it.text("Name"), it.text("Type"))).collect();
     Ok(format!("struct<{}>", columns.join(",")))
 }

@@ -34,6 +34,7 @@ impl Inference<'_> {
                 _ => Type::Unknown,
             };
         }
+
         match (&mut *kind, value) {
             (_, Val::Null) | (Type::Boolean, Val::Bool(_)) => {}
             (Type::Integer(_) | Type::Double, Val::Num(Num::Int(_))) => {}
@@ -56,6 +57,7 @@ impl Inference<'_> {
             }
             _ => *kind = Type::String,
         }
+
         Ok(())
     }
 }

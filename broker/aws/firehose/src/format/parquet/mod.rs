@@ -45,6 +45,7 @@ impl Conversion {
         if members["Enabled"] != true {
             return Ok(None);
         }
+
         let options = &members["OutputFormatConfiguration"]["Serializer"]["ParquetSerDe"];
         let properties = WriterProperties::builder()
             .set_compression(match options.text("Compression") {
@@ -58,6 +59,7 @@ impl Conversion {
             })
             .set_dictionary_enabled(options["EnableDictionaryCompression"] == true)
             .set_data_page_size_limit(options["PageSizeBytes"].as_u64().unwrap_or(DEFAULT_PAGE_BYTES) as usize);
+
         Ok(Some(Conversion {
             table: members["SchemaConfiguration"].clone(),
             deserializer: Deserializer::new(&members["InputFormatConfiguration"]["Deserializer"])?,
@@ -100,6 +102,7 @@ impl Conversion {
             let details = json!({ "lastErrorCode": failure.code, "lastErrorMessage": failure.message });
             failed.push(record.clone().into_error(&failure, 1, details));
         };
+
         let schema = match schema {
             Some(text) => self.parse_schema(text)?,
             None => {
@@ -109,12 +112,14 @@ impl Conversion {
                 schema
             }
         };
+
         let Type::Struct(fields) = &schema else {
             for record in records.drain(..) {
                 fail(&record, "the record has no fields".to_owned());
             }
             return Ok(Converted { file: None, failed });
         };
+
         let mut writer = Writer::new(fields, self.properties.clone()).map_err(Failure::internal)?;
         let mut empty = true;
         for record in std::mem::take(records) {
@@ -127,6 +132,7 @@ impl Conversion {
                 Err(why) => fail(&record, why),
             }
         }
+
         Ok(Converted { file: Some(writer.finish().map_err(Failure::internal)?).filter(|_| !empty), failed })
     }
 }

@@ -101,10 +101,12 @@ impl<'a> Parser<'a> {
             let nested = self.nested(&name, depth + 1)?;
             return self.symbol('>').map(|()| nested);
         }
+
         let decimal = |precision: u32, scale: u32| {
             let valid = (1..=u32::from(MAX_PRECISION)).contains(&precision) && scale <= precision;
             valid.then_some(Type::Decimal(precision as u8, scale as u8))
         };
+
         Some(match (name.as_str(), &self.arguments()?[..]) {
             ("boolean", []) => Type::Boolean,
             ("tinyint", []) => Type::Integer(8),

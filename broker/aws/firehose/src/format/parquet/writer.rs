@@ -125,6 +125,7 @@ impl<'a> Writer<'a> {
                 )
             };
         }
+
         let mut group = self.file.next_row_group()?;
         for column in self.columns.iter_mut().map(std::mem::take) {
             let Some(mut writer) = group.next_column()? else { break };
@@ -138,8 +139,10 @@ impl<'a> Writer<'a> {
                 ColumnWriter::FixedLenByteArrayColumnWriter(typed) => write_as!(typed, column, Bytes, Into::into),
                 ColumnWriter::Int96ColumnWriter(typed) => write_column(typed, column, |_| None),
             }?;
+
             writer.close()?;
         }
+
         self.buffered_bytes = 0;
         group.close().map(drop)
     }
@@ -166,6 +169,7 @@ fn node(name: &str, kind: &Type, repetition: Repetition) -> Result<TypePtr> {
     let primitive = |physical, logical| {
         Node::primitive_type_builder(name, physical).with_repetition(repetition).with_logical_type(logical)
     };
+
     let builder = match kind {
         Type::Struct(fields) => return group(name, repetition, None, children(fields)?),
         Type::List(element) => {
@@ -197,5 +201,6 @@ fn node(name: &str, kind: &Type, repetition: Repetition) -> Result<TypePtr> {
         Type::Date => primitive(Physical::INT32, Some(LogicalType::Date)),
         Type::Timestamp => primitive(Physical::INT64, Some(LogicalType::timestamp(true, TimeUnit::MICROS))),
     };
+
     builder.build().map(Arc::new)
 }
