@@ -9,6 +9,7 @@ from pathlib import Path
 
 import stages
 from commands import stop_all
+from history import History
 from results import Result, failed, summary
 
 TIERS = {"quick": (stages.QUICK, "target/debug"), "full": (stages.FULL, "target/release")}
@@ -23,7 +24,7 @@ def select(tier: dict[str, stages.Stage], names: list[str]) -> list[str]:
     return [name for name in tier if name in wanted]
 
 
-def run_stages(tier: dict[str, stages.Stage], names: list[str]) -> list[Result]:
+def run_stages(tier: dict[str, stages.Stage], names: list[str], history: History | None) -> list[Result]:
     results: list[Result] = []
     started = os.environ.get("TEST_STARTED")
     seconds = {"prerequisites": time.time() - float(started)} if started else {}
@@ -33,6 +34,8 @@ def run_stages(tier: dict[str, stages.Stage], names: list[str]) -> list[Result]:
         found = tier[name]()
         seconds[name] = time.monotonic() - start
         results += found
+        if history:
+            history.record(name, found)
         if name in stages.GATES and failed(found):
             print(f"{name} failed, so no later stage ran")
             break
@@ -42,16 +45,35 @@ def run_stages(tier: dict[str, stages.Stage], names: list[str]) -> list[Result]:
     return results
 
 
+def resume(names: list[str], history: History) -> tuple[list[str], list[Result]]:
+    """The parts that still have to run, and the recorded results of the others."""
+    remaining = []
+    recorded = []
+    for name in names:
+        # The binaries may have been rebuilt from another commit since.
+        if name != "build" and (results := history.passed(name)):
+            print(f"== {name}: passed earlier on this commit")
+            recorded += results
+        else:
+            remaining.append(name)
+    return remaining, recorded
+
+
 def main() -> int:
     tier, binaries = TIERS[sys.argv[1]]
     names = select(tier, sys.argv[2:])
+    history = History.open(Path.cwd()) if tier is stages.FULL else None
+    results: list[Result] = []
+    if history and not sys.argv[2:]:
+        names, results = resume(names, history)
+
     os.environ["MILLRACE_BIN"] = str(Path(binaries).resolve())
     os.environ.pop("MILLRACE_ALLOW_SKIPS", None)
     if not os.environ.get("CI"):
         os.environ["MILLRACE_ALLOW_SKIPS"] = "1"
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
-        results = run_stages(tier, names)
+        results += run_stages(tier, names, history)
     except KeyboardInterrupt:
         stop_all()
         return 128 + signal.SIGINT

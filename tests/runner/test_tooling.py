@@ -11,6 +11,7 @@ from unittest import mock
 
 import suites
 from commands import missing, rows
+from history import History
 from results import SKIP_MARKER, Result, from_junit, from_row, summary
 
 
@@ -54,6 +55,32 @@ def test_every_suite_run_belongs_to_one_tier():
 def test_an_empty_selection_of_suites_fails():
     with mock.patch.dict(os.environ, SUITES="conformance"):
         assert outcomes(suites.run_suites(suites.FULL)) == ["fail"]
+
+
+def test_only_a_pass_of_the_same_commit_and_selection_is_resumed():
+    with tempfile.TemporaryDirectory() as path:
+        checkout = Path(path)
+        git = ["git", "-C", path, "-c", "user.name=test", "-c", "user.email=test@localhost"]
+        commit = [*git, "commit", "-q", "--allow-empty", "--no-gpg-sign", "-m", "test"]
+        (checkout / ".gitignore").write_text("target")
+        for command in [[*git, "init", "-q"], [*git, "add", "."], commit]:
+            subprocess.run(command, check=True)
+
+        results = [Result("own", "a", "pass"), Result("own", "b", "skip", "needs root")]
+        history = History.open(checkout)
+        history.record("rust", results)
+        history.record("fuzz", [Result("check", "fuzz", "fail")])
+        assert [History.open(checkout).passed(part) for part in ("rust", "fuzz", "docker")] == [results, None, None]
+        with mock.patch.dict(os.environ, SUITES="another"):
+            assert History.open(checkout).passed("rust") is None
+
+        subprocess.run(commit, check=True)
+        history.record("docker", results)
+        assert history.passed("docker") is None
+        assert History.open(checkout).passed("rust") is None
+
+        (checkout / "uncommitted").touch()
+        assert History.open(checkout) is None
 
 
 def build_deps(**changes):
