@@ -25,7 +25,20 @@ def scripts(suffix: str) -> list[str]:
     return sorted(str(path) for path in found if str(path) not in exempt and "target" not in path.parts)
 
 
-def javac(directory: Path, pom: str) -> list[Result]:
+def image_scripts() -> list[str]:
+    """The commands of the container image, which have no extension."""
+    return sorted(str(path) for name in ("bin", "confluent") for path in Path("docker/image", name).iterdir())
+
+
+def go_vet(module: str) -> list[Result]:
+    if not shutil.which("go"):
+        return missing("check", f"go vet {module}", "go")
+    if status := run(["bash", "tests/retry.sh", "go", "-C", module, "mod", "download"]):
+        return [failure(f"modules of {module}", status)]
+    return check(f"go vet {module}", ["go", "-C", module, "vet", "."])
+
+
+def javac(directory: Path, pom: str, lints: str = "all") -> list[Result]:
     """Compiles the Java programs in a directory with warnings as errors."""
     output = Path("target/javac", directory).absolute()
     jars = ["mvn", "-q", "-f", pom, "dependency:build-classpath", f"-Dmdep.outputFile={output}/classpath"]
@@ -35,7 +48,15 @@ def javac(directory: Path, pom: str) -> list[Result]:
         return [failure(f"jars of {directory}", status)]
     sources = sorted(map(str, directory.glob("*.java")))
     # `path` and `classfile` warn about the contents of the jars.
-    flags = ["-Xlint:all,-path,-classfile", "-Werror", "-proc:none", "-cp", f"@{output}/classpath", "-d", str(output)]
+    flags = [
+        f"-Xlint:{lints},-path,-classfile",
+        "-Werror",
+        "-proc:none",
+        "-cp",
+        f"@{output}/classpath",
+        "-d",
+        str(output),
+    ]
     return check(f"javac {directory}", ["javac", f"-J{FAST_START}", *flags, *sources])
 
 
@@ -50,11 +71,15 @@ def lint() -> list[Result]:
     sources = [path for path in python if not Path(path).name.startswith("test_")]
     results = [
         *check("rustfmt", [*CARGO, "fmt", "--all", "--check"]),
-        *check("shellcheck", ["shellcheck", "-x", ".ci/run", *scripts(".sh")]),
+        *check("shellcheck", ["shellcheck", "-x", ".ci/run", *image_scripts(), *scripts(".sh")]),
         *check("ruff", ["ruff", "check", "-q", *python]),
         *check("ruff format", ["ruff", "format", "-q", "--diff", *python]),
         *check("mypy", ["mypy", "--strict", "--cache-dir", "target/mypy", *sources]),
         *eslint(),
+        *go_vet("tests/suites/secured/franz"),
+        # `Mutations.java` predates the linters and calls a deprecated method.
+        *javac(Path("tests/conformance/src/conformance"), "tests/conformance/pom.xml", "all,-deprecation"),
+        *javac(Path("tests/tests/share_groups"), "tests/conformance/pom.xml"),
         *javac(APPLICATIONS / "streams", "tests/conformance/pom.xml"),
         *javac(Path("tests/src/chaos"), "tests/conformance/pom.xml"),
         *javac(APPLICATIONS / "flink", f"{APPLICATIONS}/flink/pom.xml"),
