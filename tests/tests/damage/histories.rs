@@ -199,6 +199,9 @@ fn a_leader_that_was_elected_alone_commits_while_the_others_stay_down() -> Resul
 fn an_elected_replica_deletes_the_records_that_were_trimmed_while_it_was_down() -> Result<()> {
     for (offset, table) in [("1", &[("b", "1"), ("c", "1")][..]), ("2", &[("c", "1")])] {
         let mut cluster = start(&plan(), &[1, 2], "delete", "2")?;
+        // Broker 2 leads, and broker 1 stays the preferred replica.
+        cluster.restart(1)?;
+        wait_for_isr(&mut cluster, &[1, 2])?;
         put(&cluster, &[("a", Some("1"))])?;
         put(&cluster, &[("b", Some("1"))])?;
         cluster.stop(1)?;
