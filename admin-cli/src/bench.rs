@@ -390,7 +390,9 @@ mod tests {
     #[test]
     fn long_latencies_are_recorded_in_full() {
         let mut latencies = histogram().unwrap();
-        [1, 5_000_000, u64::MAX].into_iter().for_each(|micros| latencies.saturating_record(micros));
+        for micros in [1, 5_000_000, u64::MAX] {
+            latencies.saturating_record(micros);
+        }
         let reported = [0.3, 0.6, 1.0].map(|part| latencies.value_at_quantile(part) as f64 / MICROS / 1000.0);
         assert!(
             reported[0] < 0.001 && (reported[1] - 5.0).abs() < 0.01 && (reported[2] - 3600.0).abs() < 4.0,

@@ -38,7 +38,9 @@ const MODERN: &[(&str, &str)] = &[("group.protocol", "consumer")];
 fn settle(cluster: &mut Cluster, consumers: &[&BaseConsumer], total: usize) -> Result<Vec<BTreeSet<String>>> {
     let mut overlap = false;
     let shares = cluster.wait("an even assignment", TIMEOUT, |_| {
-        consumers.iter().for_each(|consumer| drop(consumer.poll(Duration::from_millis(10))));
+        for consumer in consumers.iter() {
+            drop(consumer.poll(Duration::from_millis(10)));
+        }
         let mut shares = Vec::new();
         for consumer in consumers {
             let list = consumer.assignment()?;

@@ -14,6 +14,8 @@ mod clients;
 mod cluster;
 mod command;
 mod compaction;
+// The tests of released behaviour do not follow later style rules.
+#[allow(clippy::needless_for_each)]
 mod compat;
 mod console;
 mod consumer_groups;

@@ -16,7 +16,9 @@ fn a_batch_that_is_recompressed_gets_consecutive_offsets() -> Result<()> {
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 1))?;
     cluster.create_topic("t", 1, 1, &[("compression.type", "zstd")])?;
     let mut batch = Batch { count: 3, ..Batch::of_values([], 1_000) };
-    [b"a", b"b", b"c"].iter().for_each(|value| push_record(&mut batch.payload, 0, *value));
+    for value in [b"a", b"b", b"c"].iter() {
+        push_record(&mut batch.payload, 0, *value);
+    }
     cluster.connect(1)?.produce_all("t", &[(0, &batch.encode())], -1)?;
     let mut kcat = require::command("kcat");
     // Cargo's library path points to the tests' own librdkafka.

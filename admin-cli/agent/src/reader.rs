@@ -115,7 +115,9 @@ impl Reader {
             }
         }
 
-        errors.into_iter().for_each(|(path, error)| _ = self.tracker.failed(&path, error));
+        for (path, error) in errors {
+            self.tracker.failed(&path, error);
+        }
         self.update_metrics();
         pass.unsettled |= self.tracker.postponed;
         Ok(pass)

@@ -134,7 +134,7 @@ impl Subcommand for Restore {
         let mut done = 0;
         for writes in if self.only.dry_run { &[false][..] } else { &[false, true] } {
             for (entry, dir, name) in &files {
-                if writes {
+                if *writes {
                     copy(&self.backup, entry, &mut manifest::create_file(dir, name)?)?;
                 } else {
                     copy(&self.backup, entry, &mut io::sink())?;

@@ -139,7 +139,7 @@ impl ClusterSnapshot {
             for id in new.iter() {
                 *flows.entry(*id).or_default() += size(&now);
             }
-            for id in old.first() {
+            if let Some(id) = old.first() {
                 *flows.entry(-1 - *id).or_default() += bytes;
             }
             moves.push(Move { replicas: old.to_vec(), bytes, to: now });

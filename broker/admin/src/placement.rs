@@ -57,7 +57,7 @@ impl BrokerLoads<'_> {
             for id in placed.replicas.iter() {
                 *loads.replicas.entry(*id).or_default() += 1;
             }
-            for id in placed.replicas.first() {
+            if let Some(id) = placed.replicas.first() {
                 *loads.leaders.entry(*id).or_default() += 1;
             }
         }

@@ -40,7 +40,9 @@ pub fn translate(values: &mut BTreeMap<String, Setting>) -> Vec<(String, String)
 
     for (old, successors) in RENAMED {
         let Some(set) = values.remove(old) else { continue };
-        successors.iter().for_each(|new| _ = values.entry((*new).to_owned()).or_insert_with(|| set.clone()));
+        for new in successors.iter() {
+            values.entry((*new).to_owned()).or_insert_with(|| set.clone());
+        }
         notices.push((old.to_owned(), format!("applies as {}, unless that is set", successors.join(" and "))));
     }
     notices

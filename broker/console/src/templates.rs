@@ -54,7 +54,7 @@ fn count(value: i64) -> String {
 fn scaled(mut value: f64, step: f64, units: &[&str]) -> String {
     let mut unit = 0;
     while value.abs() >= step && unit + 1 < units.len() {
-        value = value / step;
+        value /= step;
         unit += 1;
     }
     let decimals = if value.abs() < 1.0 { 2 } else { usize::from(value.abs() < 100.0) };
@@ -97,7 +97,9 @@ mod tests {
 
     #[test]
     fn every_template_compiles() {
-        files::TEMPLATES.iter().for_each(|(name, _)| drop(environment().get_template(name).unwrap()));
+        for (name, _) in files::TEMPLATES.iter() {
+            drop(environment().get_template(name).unwrap());
+        }
     }
 
     #[test]

@@ -235,7 +235,9 @@ proptest! {
 fn a_tombstone_stays_for_delete_retention_ms_after_its_first_pass() {
     let dir = tempfile::tempdir().unwrap();
     let replica = Replica::open(&dir, config());
-    [("a", Some("1")), ("a", None), ("b", Some("2"))].into_iter().for_each(|(key, value)| replica.put(5, key, value));
+    for (key, value) in [("a", Some("1")), ("a", None), ("b", Some("2"))] {
+        replica.put(5, key, value);
+    }
     assert_eq!(replica.offsets_after_cleaning(1_000), [1, 2]);
     assert_eq!(replica.committed()[0].timestamp, 5);
     assert_eq!(replica.offsets_after_cleaning(1_099), [1, 2]);
@@ -300,9 +302,9 @@ fn records_without_a_key_are_removed_once_the_policy_changes() {
 fn tombstones_cause_one_more_pass_and_leave_the_dirty_range_alone() {
     let dir = tempfile::tempdir().unwrap();
     let replica = Replica::open(&dir, TopicConfig { min_cleanable_dirty_ratio: 0.5, ..config() });
-    [("a", Some("1")), ("b", None), ("c", Some("1")), ("d", Some("1"))]
-        .into_iter()
-        .for_each(|(k, v)| replica.put(0, k, v));
+    for (k, v) in [("a", Some("1")), ("b", None), ("c", Some("1")), ("d", Some("1"))] {
+        replica.put(0, k, v);
+    }
     assert_eq!(replica.offsets_after_cleaning(1_000), [0, 1, 2, 3]);
     replica.put(0, "a", None);
     assert_eq!(replica.offsets_after_cleaning(1_100), [0, 2, 3, 4]);

@@ -245,7 +245,9 @@ proptest! {
     fn eviction_changes_no_decision(ops in proptest::collection::vec(op(), 1..80)) {
         let (mut leader, mut follower) = (Node::new(), Node::new());
         // A producer whose every batch is truncated keeps the epoch of its truncated marker, so each keeps a batch.
-        [1, 3, 5].into_iter().for_each(|id| _ = leader.send(batch((id, 0), 0)).unwrap());
+        for id in [1, 3, 5] {
+            leader.send(batch((id, 0), 0)).unwrap();
+        }
         follower.log.append_as_follower(leader.batches(0), 0).unwrap();
         for op in ops {
             let expected = reference(&leader);

@@ -19,9 +19,9 @@ fn program() -> Command {
 
 fn with(overrides: &[&str]) -> Command {
     let mut command = program();
-    overrides.iter().for_each(|o| {
+    for o in overrides.iter() {
         command.args(["--override", o]);
-    });
+    }
     command
 }
 
@@ -260,7 +260,9 @@ fn an_unwritable_directory_is_rejected_and_unchanged() {
     let assert_denied = |data: &Path| {
         let line = startup_error(as_nobody(home.path(), data));
         assert!(line.contains(&data.display().to_string()), "{line}");
-        remedy.iter().for_each(|word| assert!(line.contains(word), "{word:?} is not in {line:?}"));
+        for word in remedy.iter() {
+            assert!(line.contains(word), "{word:?} is not in {line:?}");
+        }
     };
     let (empty, used) = (home.path().join("empty"), home.path().join("used"));
     Broker::start(in_dir(&used, &[])).stop();

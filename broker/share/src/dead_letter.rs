@@ -111,7 +111,9 @@ mod tests {
     #[test]
     fn a_full_batch_ends_early_and_an_oversized_record_is_not_copied() {
         let mut log = BatchBuilder::new();
-        [10, 10, 5_000, 900, 900].into_iter().for_each(|len| log.append(0, Some(b"k"), Some(&vec![7; len])));
+        for len in [10, 10, 5_000, 900, 900] {
+            log.append(0, Some(b"k"), Some(&vec![7; len]));
+        }
         let source = Source { group: "g".into(), topic: "t".into(), partition: 3, copy_records: true };
         let pending = [Span { first: 1, last: 9, value: (2, true) }];
         let (batch, covered) = build(&source, &pending, &[log.finish().freeze()], 2_500, 0);

@@ -168,9 +168,13 @@ proptest! {
         second in prop::collection::vec(step(), 0..20),
     ) {
         let mut old = Image::default();
-        first.iter().for_each(|s| take(&mut old, s));
+        for s in first.iter() {
+            take(&mut old, s);
+        }
         let mut new = old.clone();
-        second.iter().for_each(|s| take(&mut new, s));
+        for s in second.iter() {
+            take(&mut new, s);
+        }
         let diff = diff::topics(&old, &new);
         for broker in 0..5 {
             let partitions = || new.topics().flat_map(|topic| &topic.partitions);

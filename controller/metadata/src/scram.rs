@@ -150,7 +150,9 @@ mod tests {
     #[test]
     fn removing_the_last_credential_removes_the_user() {
         let mut users = ScramUsers::default();
-        ScramMechanism::ALL.iter().for_each(|mechanism| users.set(&user("alice", *mechanism)));
+        for mechanism in ScramMechanism::ALL.iter() {
+            users.set(&user("alice", *mechanism));
+        }
         assert_eq!((users.len(), users.of("alice").unwrap().len()), (1, 2));
         users.remove("alice", ScramMechanism::Sha256);
         users.remove("alice", ScramMechanism::Sha256);

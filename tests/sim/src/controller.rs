@@ -38,7 +38,9 @@ impl Controller {
     pub fn new(rng: StdRng, now_ms: i64) -> Controller {
         let mut image = Image::at(FIRST, 1);
         let records = bootstrap(CLUSTER, TABLE, None);
-        records.iter().for_each(|r| image.apply(r));
+        for r in records.iter() {
+            image.apply(r);
+        }
         let mut controller = Controller {
             entries: vec![Entry { records, image: Arc::new(image) }],
             sessions: Sessions::new(SESSION_MS),
@@ -131,7 +133,9 @@ impl Controller {
         let mut image = (**self.image()).clone();
         image.index += 1;
         image.term = self.term;
-        records.iter().for_each(|r| image.apply(r));
+        for r in records.iter() {
+            image.apply(r);
+        }
         self.entries.push(Entry { records, image: Arc::new(image) });
     }
 

@@ -64,7 +64,9 @@ impl Bench {
         let (mut file, mut line) = (BufWriter::new(File::create(dir.path().join("app.log"))?), [0; RECORD]);
         for number in 0..lines {
             fill(&mut line, number);
-            line.iter_mut().for_each(|byte| *byte = b'0' + *byte % 64);
+            for byte in line.iter_mut() {
+                *byte = b'0' + *byte % 64;
+            }
             line[RECORD - 1] = b'\n';
             file.write_all(&line)?;
         }

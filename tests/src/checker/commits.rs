@@ -7,7 +7,9 @@ use super::{Commit, CommitKind, Violation};
 /// Compares each fetched or acknowledged offset with those acknowledged earlier.
 pub fn commits(all: &[Commit], out: &mut Vec<Violation>) {
     let mut partitions: BTreeMap<i32, Vec<Commit>> = BTreeMap::new();
-    all.iter().for_each(|c| partitions.entry(c.partition).or_default().push(*c));
+    for c in all.iter() {
+        partitions.entry(c.partition).or_default().push(*c);
+    }
     for list in partitions.values_mut() {
         list.sort_by_key(|c| c.begun);
         backward(list, out);

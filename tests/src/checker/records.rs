@@ -149,7 +149,9 @@ fn ends(history: &History, positions: &BTreeMap<Id, LogRecord>, out: &mut Vec<Vi
             acks.entry(send.partition).or_default().push(Ack { time, at, epoch, resent: send.resent });
         }
     }
-    acks.values_mut().for_each(|list| list.sort_by_key(|ack| ack.time));
+    for list in acks.values_mut() {
+        list.sort_by_key(|ack| ack.time);
+    }
     let mut queries: BTreeMap<i32, Vec<EndOffset>> = BTreeMap::new();
     history.ends.iter().for_each(|end| queries.entry(end.partition).or_default().push(*end));
     for (partition, mut list) in queries {

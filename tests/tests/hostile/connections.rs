@@ -127,7 +127,9 @@ fn ten_thousand_unauthenticated_connections() {
         let silent: Vec<Conn> = (0..silent).map(open).collect();
         let mut slow: Vec<Conn> = (0..slow).map(open).collect();
         let request = frame(key::API_VERSIONS, 0, 1, &vec![0; 16_000]);
-        slow.iter_mut().for_each(|conn| conn.send_bytes(&request[..request.len() - 1]).unwrap());
+        for conn in slow.iter_mut() {
+            conn.send_bytes(&request[..request.len() - 1]).unwrap();
+        }
         let all = silent.len() + slow.len() + handshaken.len();
         // The last ones may still be in the listen backlog.
         let there = || Ok((proc::open_files(broker.pid())? >= files + all).then_some(()));

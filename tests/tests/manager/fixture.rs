@@ -82,7 +82,9 @@ impl Drop for Machine {
         // Repeated, because a manager may restart a process before it is killed itself.
         let _ = proc::wait_for("all processes to exit", EXIT_TIMEOUT, || {
             let left = self.processes();
-            left.iter().for_each(|pid| drop(proc::signal(*pid, Signal::KILL)));
+            for pid in left.iter() {
+                drop(proc::signal(*pid, Signal::KILL));
+            }
             Ok(left.is_empty().then_some(()))
         });
     }

@@ -111,7 +111,9 @@ fn a_lone_controller_reports_no_active_one(was_active: bool) {
     // The active controller dies last, so that no other is elected.
     let mut others: Vec<i32> = ids.iter().copied().filter(|other| *other != id).collect();
     others.sort_by_key(|other| *other == ids[active]);
-    others.iter().for_each(|id| cluster.kill9(*id).unwrap());
+    for id in others.iter() {
+        cluster.kill9(*id).unwrap();
+    }
 
     let is_lost = || Ok((!leads(port) && gauge(port, "millrace_quorum_leader") == Some(-1.0)).then_some(()));
     proc::wait_for("the quorum's loss", TIMEOUT, is_lost).unwrap();

@@ -123,7 +123,9 @@ fn dashboard() -> Vec<String> {
     let targets = panels.filter_map(|panel| panel["targets"].as_array()).flatten();
     let mut expressions: Vec<String> = targets.map(|target| target["expr"].as_str().unwrap().to_owned()).collect();
     for (variable, value) in [("$__rate_interval", "10s"), ("$instance", ".*"), ("$topic", ".*"), ("$group", ".*")] {
-        expressions.iter_mut().for_each(|expression| *expression = expression.replace(variable, value));
+        for expression in expressions.iter_mut() {
+            *expression = expression.replace(variable, value);
+        }
     }
     expressions
 }

@@ -176,7 +176,7 @@ impl Application {
 
         let number = self.begin("UpdateApplication", now_ms);
         let versions = Some((self.version, self.version + 1));
-        for operation in self.operations.last_mut() {
+        if let Some(operation) = self.operations.last_mut() {
             operation.versions = versions;
         }
         self.version += 1;

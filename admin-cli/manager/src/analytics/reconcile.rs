@@ -102,7 +102,7 @@ impl Applications {
         if files.has_started() {
             self.store.set(name, |record| {
                 record.started(now_ms());
-                for cause in cause {
+                if let Some(cause) = cause {
                     record.record_failure(cause, now_ms());
                 }
             })?;

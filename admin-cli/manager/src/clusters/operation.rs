@@ -130,7 +130,7 @@ impl Operation {
 
     /// Fails the current step. The first failure also replaces the later steps with a rollback.
     pub fn fail(&mut self, cause: String) {
-        for step in self.step_mut() {
+        if let Some(step) = self.step_mut() {
             step.status = StepStatus::Failed;
         }
         if self.error.is_some() {

@@ -244,7 +244,7 @@ impl Spec {
 
         let racks = subnets.len();
         ensure!(
-            brokers % racks == 0,
+            brokers.is_multiple_of(racks),
             "the number of brokers ({brokers}) must be a multiple of the number of subnets or racks ({racks})"
         );
         ensure!((1..=MAX_VOLUME_GIB).contains(&volume), "a volume has 1 to {MAX_VOLUME_GIB} GiB, not {volume}");

@@ -125,7 +125,7 @@ impl<S: StateMachine> Partition<S> {
                 None => queue.push(records, now.wall_ms, max_batch_bytes),
                 Some(producer) => queue.push_transactional(records, producer, now.wall_ms, max_batch_bytes),
             }
-            for marker in marker.take() {
+            if let Some(marker) = marker.take() {
                 queue.push_marker(marker, now.wall_ms);
             }
             records.clear();

@@ -48,7 +48,7 @@ pub fn assign(members: &[(&str, &Tasks)], tasks: &[(Task, usize)]) -> Vec<Tasks>
         left.sort();
         for task in left {
             let least_loaded = targets.by_load.iter().map(|(_, _, at)| *at).find(|at| targets.may_hold(*at, &task));
-            for at in least_loaded {
+            if let Some(at) = least_loaded {
                 targets.add(at, task.clone());
             }
         }

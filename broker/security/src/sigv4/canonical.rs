@@ -90,7 +90,9 @@ pub fn signature(signer: &Signer, scope: &[&str], string_to_sign: &str) -> Strin
 
 fn hex(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(2 * bytes.len());
-    bytes.iter().for_each(|byte| _ = write!(text, "{byte:02x}"));
+    for byte in bytes.iter() {
+        _ = write!(text, "{byte:02x}");
+    }
     text
 }
 

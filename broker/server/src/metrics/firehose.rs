@@ -61,7 +61,9 @@ pub fn collect(page: &mut Page<'_>, firehose: &Firehose) {
     page.one(&MEMORY, firehose.reserved_bytes());
     for (series, counter) in &COUNTERS {
         page.many(series, |out| {
-            streams.iter().for_each(|(name, it)| out.put(&[(LABEL, name)], counter(it).load(Relaxed)))
+            for (name, it) in streams.iter() {
+                out.put(&[(LABEL, name)], counter(it).load(Relaxed));
+            }
         });
     }
 

@@ -27,7 +27,7 @@ pub fn messages(families: Vec<MetricFamily>, started: u64) -> Vec<Vec<Metric>> {
                 remaining = MAX_POINTS;
             }
             let (now, later) = samples.split_at(remaining.min(samples.len()));
-            for message in messages.last_mut() {
+            if let Some(message) = messages.last_mut() {
                 message.push(times.metric(family, now));
             }
             remaining -= now.len();
@@ -117,7 +117,9 @@ mod tests {
         (0..topics).for_each(|n| bytes.with_label_values(&[n.to_string()]).inc_by(2.0));
         let time = HistogramOpts::new("millrace_time_seconds", "Time.").buckets(vec![0.25, 0.5]);
         let time = Histogram::with_opts(time).unwrap();
-        [0.125, 0.375, 0.375, 1.0].into_iter().for_each(|seconds| time.observe(seconds));
+        for seconds in [0.125, 0.375, 0.375, 1.0] {
+            time.observe(seconds);
+        }
         [bytes.collect(), time.collect()].concat()
     }
 

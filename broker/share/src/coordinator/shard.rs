@@ -193,7 +193,7 @@ impl StateMachine for Shard {
             // After compaction, an update may precede the only snapshot, which includes it.
             (Kind::Update, Some((epoch, change))) => {
                 let entry = self.entries.get_mut(&key).filter(|entry| entry.snapshot_epoch == epoch);
-                for entry in entry {
+                if let Some(entry) = entry {
                     entry.update(&change);
                 }
             }

@@ -67,7 +67,9 @@ impl Harness {
 
     fn write_markers(&mut self) -> Vec<MarkerTask> {
         let tasks = std::mem::take(&mut self.tasks);
-        tasks.iter().for_each(|task| self.run(|shard, _, now, out| shard.markers_written(task, now, out)));
+        for task in tasks.iter() {
+            self.run(|shard, _, now, out| shard.markers_written(task, now, out));
+        }
         tasks
     }
 

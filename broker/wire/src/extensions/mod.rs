@@ -57,7 +57,9 @@ mod tests {
         let rebalance = GroupRebalance { at_ms: 7, reason: "why".into() };
         let mut tagged = rebalance.tagged();
         assert_eq!(GroupRebalance::among(&tagged), Some(rebalance));
-        tagged.values_mut().for_each(|bytes| bytes.truncate(9));
+        for bytes in tagged.values_mut() {
+            bytes.truncate(9);
+        }
         assert_eq!((GroupRebalance::among(&tagged), GroupRebalance::among(&BTreeMap::new())), (None, None));
     }
 

@@ -180,10 +180,12 @@ fn step(options: &ControllerOptions, identity: &Identity, round: &Round) -> Resu
     let members = members(options, identity, &peers)?;
     if members.keys().next() != Some(&me) {
         let first = members.values().next().map_or(0, |peer| peer.controller);
-        return Ok(Step::Wait(vec![match members.contains_key(&me) {
-            true => format!("controller {first} to initialize the quorum"),
-            false => "a quorum; this controller is not in controller.quorum.bootstrap.servers".to_owned(),
-        }]));
+        let awaited = if members.contains_key(&me) {
+            format!("controller {first} to initialize the quorum")
+        } else {
+            "a quorum; this controller is not in controller.quorum.bootstrap.servers".to_owned()
+        };
+        return Ok(Step::Wait(vec![awaited]));
     }
     Ok(Step::Initialize(choose_cluster_id(wanted, identity, &peers)?, members))
 }

@@ -90,7 +90,9 @@ fn a_killed_leader_is_replaced_without_an_election_timeout() {
     let mut processes = machines(3);
     start_all(&mut processes);
     let at = wait_for("a leader", || leader(&processes));
-    processes.iter().for_each(|p| p.controller().disable_election_timeout());
+    for p in processes.iter() {
+        p.controller().disable_election_timeout();
+    }
     processes[at].kill();
     let next = &processes[wait_for("another leader", || leader(&processes))];
     assert!(next.run(write_marker(next.controller(), "after")));
@@ -103,11 +105,15 @@ fn slow_disks_cause_no_election() {
     const SYNC_MS: u64 = 250;
     const FETCH_TIMEOUT_MS: u64 = 12_000;
     let mut processes = machines(3);
-    processes.iter_mut().for_each(|p| p.options.fetch_timeout_ms = FETCH_TIMEOUT_MS);
+    for p in processes.iter_mut() {
+        p.options.fetch_timeout_ms = FETCH_TIMEOUT_MS;
+    }
     start_all(&mut processes);
     let at = wait_for("a leader", || leader(&processes));
     let epoch = processes[at].controller().quorum().epoch;
-    processes.iter().for_each(|p| p.delay_ms.store(SYNC_MS, Ordering::Relaxed));
+    for p in processes.iter() {
+        p.delay_ms.store(SYNC_MS, Ordering::Relaxed);
+    }
     for (n, process) in (0..=FETCH_TIMEOUT_MS / SYNC_MS).zip(processes.iter().cycle()) {
         assert!(process.run(write_marker(process.controller(), &format!("slow-{n}"))), "write {n}");
     }
@@ -128,14 +134,18 @@ fn stall(process: &Process) -> Vec<std::sync::mpsc::Sender<()>> {
 #[test]
 fn silent_leader_is_kept_for_the_configured_fetch_timeout() {
     let mut processes = machines(3);
-    processes.iter_mut().for_each(|p| p.options.fetch_timeout_ms = 6_000);
+    for p in processes.iter_mut() {
+        p.options.fetch_timeout_ms = 6_000;
+    }
     start_all(&mut processes);
     let at = wait_for("a leader", || leader(&processes));
     let controller = processes[at].controller().clone();
     // Every follower hears from the leader after this instant, so a slow machine cannot violate the lower bound.
     let begin = Instant::now();
     assert!(processes[at].run(write_marker(&controller, "before")));
-    processes.iter().for_each(|p| wait_for("replication of the marker", || has_marker(p, "before").then_some(())));
+    for p in processes.iter() {
+        wait_for("replication of the marker", || has_marker(p, "before").then_some(()));
+    }
     let stalled = stall(&processes[at]);
     wait_for("another leader", || leader(&processes).filter(|now| *now != at));
     // The lease is half of the fetch timeout, and the election timeout at least five eighths of the other half.

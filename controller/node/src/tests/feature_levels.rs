@@ -42,7 +42,9 @@ fn registered(process: &Process) -> Vec<i32> {
 #[test]
 fn new_records_need_all_controllers_upgraded_and_the_level_raised() {
     let mut processes = machines(3);
-    processes.iter_mut().for_each(|p| p.options.defaults.features = LEGACY_TABLE);
+    for p in processes.iter_mut() {
+        p.options.defaults.features = LEGACY_TABLE;
+    }
     start_all(&mut processes);
     write(&processes, "before");
     // A rolling upgrade, with one rollback of the first controller.

@@ -101,7 +101,9 @@ fn concurrent_voter_additions_both_succeed() {
     let mut more: Vec<Process> = (4..=5).map(|id| joining_controller(id, &processes)).collect();
     start_all(&mut more);
     // Slow syncs make the changes overlap.
-    processes.iter().for_each(|process| process.delay_ms.store(50, Ordering::Relaxed));
+    for process in processes.iter() {
+        process.delay_ms.store(50, Ordering::Relaxed);
+    }
     let added: Vec<Result<(), ErrorCode>> = std::thread::scope(|scope| {
         let through = &processes[0];
         let asked: Vec<_> = more.iter().map(|next| scope.spawn(move || add(through, as_voter(next)))).collect();

@@ -141,7 +141,9 @@ fn drained_broker_leads_again_only_after_a_cancellation() {
 fn drain_avoids_full_brokers() {
     let mut cluster = Cluster::of(4);
     let names = ["a", "b", "c", "d", "e", "f"];
-    names.iter().for_each(|name| cluster.assigned(name, &[1, 2]));
+    for name in names.iter() {
+        cluster.assigned(name, &[1, 2]);
+    }
     let full = |cluster: &mut Cluster, id: NodeId| {
         let dirs = cluster.image.broker(id).unwrap().dirs.to_vec();
         cluster.sessions.set_full_dirs(id, &dirs);

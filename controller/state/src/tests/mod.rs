@@ -49,7 +49,9 @@ impl Cluster {
     /// A cluster bootstrapped at the default levels of `table`.
     pub fn bootstrapped(table: &[Feature]) -> Cluster {
         let mut image = Image::at(1, 1);
-        bootstrap("cluster", table, None).iter().for_each(|r| image.apply(r));
+        for r in bootstrap("cluster", table, None).iter() {
+            image.apply(r);
+        }
         Cluster {
             image,
             defaults: Defaults::default(),
@@ -94,7 +96,9 @@ impl Cluster {
         assert_eq!(missing_level(&self.image.features, &records), None, "{records:?}");
         if !records.is_empty() {
             self.image.index += 1;
-            records.iter().for_each(|r| self.image.apply(r));
+            for r in records.iter() {
+                self.image.apply(r);
+            }
             self.log.extend(records);
         }
     }

@@ -80,7 +80,9 @@ impl World {
             }
             Fault::Cut { node, peer, outgoing, incoming, ms } => {
                 let links = self.links(node, peer, (outgoing, incoming));
-                links.iter().for_each(|(from, to)| self.net.cut(*from, *to));
+                for (from, to) in links.iter() {
+                    self.net.cut(*from, *to);
+                }
                 self.after(ms * 1000, Event::End(FaultEnd::Heal(links)));
             }
             Fault::Lag { node, extra_ms, ms } => {

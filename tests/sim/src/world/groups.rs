@@ -121,7 +121,9 @@ impl World {
             heartbeats
                 .retain_mut(|(call, wait)| wait.now_or_never().map(|done| responses.push((*call, done))).is_none());
         }
-        responses.into_iter().for_each(|(call, response)| self.respond(call, response));
+        for (call, response) in responses {
+            self.respond(call, response);
+        }
         for (call, partition, result) in done {
             let topic = self.controller.image().topic_id(OFFSETS_TOPIC);
             let lost = topic.is_some_and(|topic| self.check.is_loss_allowed(&(topic, partition)));

@@ -65,7 +65,7 @@ impl<W: Waiters> Shard<W> {
         }
 
         let failure = transition.store().err().map(|_| "failed to store the assignment".to_owned());
-        for reason in reason.or(failure) {
+        if let Some(reason) = reason.or(failure) {
             transition.prepare_rebalance(reason);
         }
     }

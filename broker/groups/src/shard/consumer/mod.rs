@@ -130,12 +130,12 @@ impl Change<'_> {
     fn remove(&mut self, id: &str) -> Option<Member> {
         let mut member = self.group.remove(id)?;
         member.session.cancel(self.timers);
-        for timer in member.deadline.take() {
+        if let Some(timer) = member.deadline.take() {
             self.timers.cancel(timer);
         }
-        [ConsumerKey::Current(id), ConsumerKey::Target(id), ConsumerKey::Member(id)]
-            .into_iter()
-            .for_each(|key| self.delete(key));
+        for key in [ConsumerKey::Current(id), ConsumerKey::Target(id), ConsumerKey::Member(id)] {
+            self.delete(key);
+        }
         Some(member)
     }
 

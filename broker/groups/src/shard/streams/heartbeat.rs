@@ -143,7 +143,7 @@ impl Change<'_> {
         }
         let of_member = self.update_member(&id, metadata);
         let of_group = self.update_inputs(&topology, &plan, hash);
-        for reason in of_member.or(of_group) {
+        if let Some(reason) = of_member.or(of_group) {
             self.bump(reason);
         }
         statuses.extend(self.maybe_assign(&topology, &plan).map(|why| (Status::AssignmentDelayed, why.to_owned())));

@@ -96,7 +96,7 @@ impl Change<'_> {
     fn remove(&mut self, id: &Arc<str>) -> Option<Member> {
         let mut member = self.group.remove(id)?;
         member.session.cancel(self.timers);
-        for timer in member.deadline.take() {
+        if let Some(timer) = member.deadline.take() {
             self.timers.cancel(timer);
         }
         self.delete([StreamsKey::Current(id), StreamsKey::Target(id), StreamsKey::Member(id)]);
@@ -117,7 +117,7 @@ impl Change<'_> {
     /// Restarts the member's rebalance timeout if it has tasks to revoke, and stops it otherwise.
     fn reset_deadline(&mut self, id: &Arc<str>) {
         let Some(member) = self.group.members.get_mut(id) else { return };
-        for timer in member.deadline.take() {
+        if let Some(timer) = member.deadline.take() {
             self.timers.cancel(timer);
         }
         if !member.current.revoking.is_empty() {

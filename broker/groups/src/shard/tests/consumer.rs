@@ -244,7 +244,9 @@ proptest! {
         }
         for _ in 0..6 {
             h.advance(1_000);
-            clients.iter_mut().for_each(|client| step(&mut h, client));
+            for client in clients.iter_mut() {
+                step(&mut h, client);
+            }
         }
         let partitions = h.images.borrow().partition_count();
         prop_assert_eq!(h.shard.describe_consumer_group("g").unwrap().state, "Stable");

@@ -44,7 +44,9 @@ fn create(h: &Harness, name: &str, partitions: i32) {
 
 fn ready() -> Harness {
     let h = with_topic(3);
-    ["u", "r", "c"].into_iter().for_each(|name| create(&h, name, 4));
+    for name in ["u", "r", "c"] {
+        create(&h, name, 4);
+    }
     h
 }
 

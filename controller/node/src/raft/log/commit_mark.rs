@@ -59,7 +59,9 @@ mod tests {
         let (dir, id) = (parent.path().join("metadata"), DirId([7; 16]));
         let mut mark = CommitMark::open(&dir, id).unwrap();
         assert_eq!(CommitMark::read(&dir, id), None);
-        [9, 4].into_iter().for_each(|index| mark.advance(index));
+        for index in [9, 4] {
+            mark.advance(index);
+        }
         assert_eq!((CommitMark::read(&dir, id), CommitMark::read(&dir, DirId([8; 16]))), (Some(9), None));
         mark.file.write_all_at(&[1], 17).unwrap();
         assert_eq!(CommitMark::read(&dir, id), None);
