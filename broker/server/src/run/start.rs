@@ -337,7 +337,6 @@ async fn serve(
     net.limits = options::conn_limits(&base.live.current());
 
     let server = Arc::new(Server::start(bound, net, Arc::new(Dispatcher(broker.clone()))));
-    tasks.restarting("log-maintenance", broker.clone(), options::maintain);
     tasks.critical("replication", Replication::of(&broker).run());
     tasks.critical("registration-recorder", recorder.follow(base.controller.images()));
     tasks.critical("marker-sender", marker_sender::run(broker.clone(), marker_tasks));
@@ -393,6 +392,7 @@ fn start_storage_tasks(tasks: &mut Tasks, broker: &Arc<Broker>, data: &DataDirs)
     let (withdraw, withdrawn) = watch::channel(Default::default());
     tasks.critical("directory-assignments", DirectoryAssignments::of(broker, withdrawn).run());
     tasks.critical("storage-monitor", StorageMonitor::new(broker.clone(), &data.paths()).run(withdraw));
+    tasks.restarting("log-maintenance", broker.clone(), options::maintain);
     tasks.restarting("ballast", data.paths(), ballast::keep);
 
     for dir in broker.replicas.dirs() {
