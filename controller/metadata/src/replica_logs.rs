@@ -39,8 +39,12 @@ impl LogSummary {
     /// any of its own. Such a log must contain `other`, or have a committed record that `other` lacks. And no unclean
     /// election may have discarded those records.
     pub fn supersedes(&self, other: &LogSummary, node: NodeId, partition: &PartitionImage) -> bool {
+        if self.has_deleted_beyond(other, partition) {
+            return true;
+        }
+
         let Some(last) = self.epochs.last() else { return false };
-        if Some(last) <= other.epochs.last() {
+        if Some(last) <= other.epochs.last() || other.has_deleted_beyond(self, partition) {
             return false;
         }
 
@@ -52,12 +56,18 @@ impl LogSummary {
 
     /// Whether `other` lacks a record of this log that was committed since the last unclean election.
     pub fn has_committed_beyond(&self, other: &LogSummary, partition: &PartitionImage) -> bool {
-        let unclean_epoch = partition.unclean_epoch();
-        // Only committed records can be deleted.
-        let has_deleted_beyond = self.start > other.last.end && self.last.epoch >= unclean_epoch;
+        self.committed.is_some_and(|committed| committed.epoch >= partition.unclean_epoch() && other.lacks(committed))
+    }
 
-        has_deleted_beyond
-            || self.committed.is_some_and(|committed| committed.epoch >= unclean_epoch && other.lacks(committed))
+    /// Only committed records can be deleted, so a log that ends before this one starts is incomplete.
+    fn has_deleted_beyond(&self, other: &LogSummary, partition: &PartitionImage) -> bool {
+        self.start > other.last.end && self.has_current_offsets(partition)
+    }
+
+    /// Whether no unclean election has assigned this log's offsets again. A log without records may have lost its
+    /// epochs, and then counts as being from the first.
+    fn has_current_offsets(&self, partition: &PartitionImage) -> bool {
+        self.last.epoch.max(0) >= partition.unclean_epoch()
     }
 
     /// One past the last record that may be committed.
@@ -67,7 +77,7 @@ impl LogSummary {
 
     /// Moves the start to that of `other`, if the records that `other` has deleted are the same as in this log.
     fn adopt_start(&mut self, other: &LogSummary, partition: &PartitionImage) {
-        let is_emptied = other.start == other.last.end && other.last.epoch >= partition.unclean_epoch();
+        let is_emptied = other.start == other.last.end && other.has_current_offsets(partition);
         if (is_emptied || self.contains(other)) && other.start <= self.committable_end() {
             self.start = self.start.max(other.start);
         }

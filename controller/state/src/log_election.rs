@@ -34,10 +34,11 @@ impl<'a> LogElection<'a> {
             return None;
         }
 
+        // The number of rounds is limited, because logs of different histories can supersede each other in a cycle.
         let mut winner = eligible;
-        while let Some(next) = self.most_complete(|other| other.log.supersedes(&winner.log, other.node, self.partition))
-        {
-            winner = next;
+        for _ in &self.candidates {
+            let next = self.most_complete(|other| other.log.supersedes(&winner.log, other.node, self.partition));
+            winner = next.unwrap_or(winner);
         }
 
         // If the ELR has only older copies, the unregistered broker may have the only complete log.

@@ -115,7 +115,8 @@ impl Checker {
                 if let Some(then) = before.and_then(|b| b.partitions.get(index)) {
                     invariants::epochs(then, now)?;
                     self.elections += u64::from(then.leader != now.leader);
-                    match invariants::election((was, is), &topic.name, (then, now)) {
+                    let was_provisional = was.replica_logs((topic.id, index as i32)).commit_limit().is_some();
+                    match invariants::election((was, is), &topic.name, (then, now), was_provisional) {
                         Ok(Election::Clean) => {}
                         Ok(Election::Unclean) => {
                             let history = self.histories.entry(tp).or_default();

@@ -93,6 +93,7 @@ pub fn election(
     images: (&Image, &Image),
     name: &str,
     change: (&PartitionImage, &PartitionImage),
+    was_provisional: bool,
 ) -> Result<Election, Violation> {
     let (was, is) = change;
     let allowed = unclean_allowed(images.0, name) || unclean_allowed(images.1, name);
@@ -108,7 +109,7 @@ pub fn election(
         return Ok(Election::Clean);
     }
     // The logs were compared. The checker verifies that the new leader has all committed records.
-    let could_compare = was.isr.is_empty() || !was.elr.is_empty();
+    let could_compare = was.isr.is_empty() || !was.elr.is_empty() || was_provisional;
     if could_compare && is.unclean_epoch() < is.leader_epoch {
         return Ok(Election::Clean);
     }
