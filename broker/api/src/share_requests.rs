@@ -15,6 +15,9 @@ use crate::broker_endpoints::{self, Node};
 /// The length of a UUID with dashes.
 const MAX_MEMBER_ID_CHARS: usize = 36;
 
+/// The leader id and epoch of an error that redirects nowhere.
+const NO_LEADER: (i32, i32) = (-1, -1);
+
 /// The acknowledgements of a request, by partition.
 pub type Acknowledgements = BTreeMap<TopicPartition, Vec<AcknowledgementBatch>>;
 
@@ -122,19 +125,22 @@ impl<'a> Sender<'a> {
     }
 
     /// The leader's id and epoch if `error` tells the client to look for it (KIP-951). Adds its address to `nodes`.
+    ///
+    /// Otherwise [`NO_LEADER`]. Kafka leaves both at 0, and franz-go then fetches the partition from broker 0.
     pub fn leader_hint(
         &self,
         partition: TopicPartition,
         error: ErrorCode,
         nodes: &mut BTreeMap<i32, Node>,
-    ) -> Option<(i32, i32)> {
+    ) -> (i32, i32) {
         if error != ErrorCode::NotLeaderOrFollower {
-            return None;
+            return NO_LEADER;
         }
+
         let image = self.cx.broker.image();
-        let Some(partition) = image.partition_by_id(partition) else { return Some((-1, -1)) };
+        let Some(partition) = image.partition_by_id(partition) else { return NO_LEADER };
         nodes.extend(broker_endpoints::live_one(self.cx, &image, partition.leader).map(|node| (node.id, node)));
-        Some((partition.leader, partition.leader_epoch))
+        (partition.leader, partition.leader_epoch)
     }
 }
 

@@ -9,8 +9,12 @@ use anyhow::{Result, anyhow, ensure};
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
+use kafka_protocol::messages::share_acknowledge_request::{
+    AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch,
+};
 use kafka_protocol::messages::{
-    AlterClientQuotasRequest, CreatePartitionsRequest, DescribeShareGroupOffsetsRequest, TopicName,
+    AlterClientQuotasRequest, CreatePartitionsRequest, DescribeShareGroupOffsetsRequest, ShareAcknowledgeRequest,
+    TopicName,
 };
 use millrace_tests::cluster::share_consumer::{ACCEPT, Range, ShareConsumer};
 use millrace_tests::cluster::{Cluster, Plan};
@@ -141,6 +145,33 @@ fn the_waiting_fetch_of_a_closed_session_acquires_nothing() -> Result<()> {
 
     assert_eq!(waiting.join().map_err(|_| anyhow!("the fetch panicked"))??, []);
     assert_eq!(other.fetch(&[], ACCEPT)?, [range(5, 9, 2)]);
+    Ok(())
+}
+
+/// franz-go follows the leader of every partition error whose id and epoch are not negative.
+#[test]
+fn an_error_without_a_leader_change_names_no_leader() -> Result<()> {
+    let mut cluster = start(1, 1, &[])?;
+    produce(&mut cluster, 0, 0..10)?;
+    let mut holder = consumer(&cluster, "a")?;
+    let mut other = consumer(&cluster, "b")?;
+    holder.fetch(&[], ACCEPT)?;
+    other.acknowledge(&[], ACCEPT)?;
+
+    let batch = AcknowledgementBatch::default().with_acknowledge_types(vec![ACCEPT]);
+    let partition = AcknowledgePartition::default().with_acknowledgement_batches(vec![batch]);
+    let topic = AcknowledgeTopic::default().with_topic_id(other.request.topics[0].topic_id);
+    let request = ShareAcknowledgeRequest::default()
+        .with_group_id(other.request.group_id)
+        .with_member_id(other.request.member_id)
+        .with_share_session_epoch(1)
+        .with_topics(vec![topic.with_partitions(vec![partition])]);
+    let refused = &other.conn.request(1, &request)?.responses[0].partitions[0];
+    assert_eq!((refused.error_code, refused.current_leader.leader_id), (121, -1));
+
+    holder.request.topics[0].partitions[0].partition_index = 7;
+    let unknown = &holder.conn.request(1, &holder.request.with_max_wait_ms(0))?.responses[0].partitions[0];
+    assert_eq!((unknown.error_code, unknown.current_leader.leader_id), (3, -1));
     Ok(())
 }
 

@@ -39,7 +39,7 @@ async fn serve(cx: &Cx, request: ShareAcknowledgeRequest) -> Result<ShareAcknowl
 
     let mut nodes = BTreeMap::new();
     let topics = by_topic(results.into_iter().map(|(partition, result)| {
-        let hint = result.as_ref().err().and_then(|error| sender.leader_hint(partition, error.code, &mut nodes));
+        let hint = result.as_ref().err().map(|error| sender.leader_hint(partition, error.code, &mut nodes));
         let (error_code, error_message) = brief_status(&result);
         let (leader_id, leader_epoch) = hint.unwrap_or_default();
         let current_leader = LeaderIdAndEpoch { leader_id, leader_epoch };

@@ -77,7 +77,7 @@ async fn serve(cx: &Cx, mut request: ShareFetchRequest) -> Result<ShareFetchResp
         sender.close_session();
     }
     for (partition, result) in fetched {
-        let hint = result.as_ref().err().and_then(|error| sender.leader_hint(partition, *error, &mut nodes));
+        let hint = result.as_ref().err().map(|error| sender.leader_hint(partition, *error, &mut nodes));
         fill(entries.entry(partition).or_default(), result, hint);
     }
     let entries = entries.into_iter().map(|(p, entry)| (p, PartitionData { partition_index: p.1, ..entry }));
