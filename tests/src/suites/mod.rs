@@ -57,7 +57,8 @@ pub const SUITES: [Suite; 11] = [
     Suite { settings: &[("num.partitions", "3")], port: Some(9092), ..plain("rdkafka") },
     // Its records are dated 1970, so the first retention check would delete them.
     Suite { settings: &[("auto.create.topics.enable", "false"), ("log.retention.ms", "-1")], ..plain("rskafka") },
-    Suite { settings: &[("num.partitions", "3")], ..plain("kgo") },
+    // TestShareGroupETL expects every record, but its own consumers can release one five times, which archives it.
+    Suite { settings: &[("num.partitions", "3"), ("group.share.delivery.count.limit", "10")], ..plain("kgo") },
     Suite { reference: true, single: true, settings: &[NO_STREAMS_DELAY], ..plain("conformance") },
 ];
 
