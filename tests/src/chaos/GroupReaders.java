@@ -56,16 +56,28 @@ public class GroupReaders {
         config.put("group.id", "consumer");
         config.put("group.protocol", "consumer");
         config.put("auto.offset.reset", "earliest");
+        // A poll that fails may have advanced positions without returning their records.
+        config.put("enable.auto.commit", false);
         config.put("isolation.level", "read_committed");
 
         long begin = System.nanoTime();
         try (var consumer = new KafkaConsumer<>(config, BYTES, BYTES)) {
             consumer.subscribe(List.of(topic));
             while (System.nanoTime() - begin < MEMBER_NANOS) {
-                for (var record : consumer.poll(POLL)) {
+                var records = consumer.poll(POLL);
+                for (var record : records) {
                     System.out.println("read consumer " + record.partition() + " " + record.offset());
                 }
+                if (!records.isEmpty()) {
+                    consumer.commitAsync(records.nextOffsets(), null);
+                }
             }
+        } catch (IllegalStateException error) {
+            // After a leader change, the client's background thread can invalidate the position that poll advances.
+            if (!String.valueOf(error.getMessage()).contains("without a valid current position")) {
+                throw error;
+            }
+            throw new KafkaException(error);
         }
     }
 
