@@ -144,6 +144,9 @@ def test_kafka_changes_cannot_hide_behind_other_resources():
     delete_topics([*(f"absent{index}" for index in range(2000)), "victim"], 30_000)
     tail.expect_change("DeleteTopics", "Topic:victim")
 
+    # The summary of the failures must not arrive during a later test.
+    wait_for("the summary", lambda: sum(entry.get("count", 1) for entry in tail.find(event="change")) == 2001)
+
 
 def test_kafka_changes_that_time_out_are_all_named():
     names = [f"hurried{index}" for index in range(120)]
