@@ -39,13 +39,16 @@ class History:
         return self.checkout / "target/test-full" / self.commit / f"{part}.json"
 
     def passed(self, part: str) -> list[Result] | None:
-        """The part's recorded results, unless it failed or ran with another selection."""
+        """The part's recorded results, unless it failed, skipped one of our tests or ran with another selection."""
         try:
             record = json.loads(self.path(part).read_text())
         except (OSError, ValueError):
             return None
 
         results = [Result(**fields) for fields in record["results"]]
+        # A missing prerequisite may have been installed since.
+        if any(result.outcome == "skip" and result.category != "outside" for result in results):
+            return None
         return results if record["selection"] == self.selection and not failed(results) else None
 
     def record(self, part: str, results: list[Result]) -> None:

@@ -66,9 +66,11 @@ def test_only_a_pass_of_the_same_commit_and_selection_is_resumed():
         for command in [[*git, "init", "-q"], [*git, "add", "."], commit]:
             subprocess.run(command, check=True)
 
-        results = [Result("own", "a", "pass"), Result("own", "b", "skip", "needs root")]
+        results = [Result("own", "a", "pass"), Result("outside", "b", "skip")]
         history = History.open(checkout)
         history.record("rust", results)
+        history.record("package", [*results, Result("own", "c", "skip", "needs root")])
+        assert history.passed("package") is None
         history.record("fuzz", [Result("check", "fuzz", "fail")])
         assert [History.open(checkout).passed(part) for part in ("rust", "fuzz", "docker")] == [results, None, None]
         with mock.patch.dict(os.environ, SUITES="another"):
