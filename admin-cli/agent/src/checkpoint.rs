@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use crc_fast::crc32_iscsi;
@@ -152,15 +152,8 @@ impl CheckpointFile {
 
     /// Replaces the content atomically and durably.
     pub fn write(&self, bytes: &[u8]) -> Result<(), Error> {
-        let write = || {
-            let new = with_suffix(&self.path, ".new");
-            let mut file = File::create(&new)?;
-            file.write_all(bytes)?;
-            file.sync_all()?;
-            fs::rename(&new, &self.path)?;
-            File::open(self.path.parent().unwrap_or(&self.path))?.sync_all()
-        };
-        write().map_err(|error| Error::failed(format!("cannot write {}: {error}", self.path.display()), CHOOSE_PATH))
+        millrace_files::replace(&self.path, bytes)
+            .map_err(|error| Error::failed(format!("cannot write {}: {error}", self.path.display()), CHOOSE_PATH))
     }
 }
 

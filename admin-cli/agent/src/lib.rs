@@ -21,4 +21,5 @@ mod tail;
 pub use agent::{Options, Summary, dry_run, run};
 pub use config::Config;
 pub use error::Error;
+#[doc(hidden)]
 pub use sink::aws::http_client as aws_http_client;

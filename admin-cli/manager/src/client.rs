@@ -1,12 +1,13 @@
 //! Calls the local manager on behalf of a `millrace` command.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
+#[doc(hidden)]
+pub use millrace_aws_client::encode;
+use millrace_aws_client::{Error as CallError, Refusal, Request};
 use millrace_security::sasl::Secret;
-use millrace_security::sigv4::{self, AwsCredentials};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use millrace_security::sigv4::AwsCredentials;
 pub use reqwest::Method;
-use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
 use serde_json::Value;
 
 use crate::data_dir::{DataDir, Lock, first_key, parse_keys};
@@ -17,11 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const REGION: &str = "us-east-1";
 
 pub struct Client {
-    address: String,
-    /// What requests are signed for.
-    host: String,
-    credentials: AwsCredentials,
-    http: reqwest::Client,
+    client: millrace_aws_client::Client,
     _lock: Lock,
 }
 
@@ -36,49 +33,24 @@ impl Client {
         // The manager keeps its previous keys while the file is invalid.
         let host =
             parse_keys(&endpoint.keys).ok().and_then(|keys| keys.example_host()).unwrap_or_else(|| address.clone());
-        Ok(Client { address, host, credentials, http: http::client(TIMEOUT)?, _lock: lock })
+
+        let url = format!("http://{address}").parse().context("invalid address of the manager")?;
+        let client = millrace_aws_client::Client::new(http::client(TIMEOUT)?, url, Some(credentials));
+        Ok(Client { client: client.with_signed_host(host), _lock: lock })
     }
 
-    /// Calls a REST API. `service` is its signing name. [`encode`] the variable parts of `path`.
-    pub async fn rest(&self, service: &str, method: Method, path: &str, body: &Value) -> Result<Value> {
-        let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static("application/json"))]);
-        self.send(service, (method, path), headers, body).await
-    }
-
-    /// Sends a signed request with any headers, such as the `X-Amz-Target` of a JSON 1.1 API.
-    pub async fn send(
-        &self,
-        service: &str,
-        (method, path): (Method, &str),
-        mut headers: HeaderMap,
-        body: &Value,
-    ) -> Result<Value> {
-        let url = format!("http://{}{path}", self.address);
-        let body = if body.is_null() { String::new() } else { body.to_string() };
-        let uri = format!("http://{}{path}", self.host).parse().context("invalid path")?;
-        let now = UNIX_EPOCH.elapsed().unwrap_or_default();
-        let signed = sigv4::sign((&self.credentials, service), (&method, &uri), &mut headers, body.as_bytes(), now);
-        signed.context("invalid access key")?;
-
-        let lost = format!("no response from the manager at {}", self.address);
-        let response = self.http.request(method, url).headers(headers).body(body).send().await;
-        let response = response.map_err(reqwest::Error::without_url).context(&lost)?;
-        let status = response.status().as_u16();
-        let output: Value = serde_json::from_slice(&response.bytes().await.context(&lost)?).context(&lost)?;
-        let message = output["message"].as_str().unwrap_or_default().to_owned();
-
-        match status {
-            200..300 => Ok(output),
-            400 => Err(Error::Invalid(message)),
-            404 => Err(Error::NotFound(message)),
-            409 => Err(Error::Conflict(message)),
-            _ => Err(Error::Failed(message)),
+    /// Returns the JSON of the response. A refusal becomes the error that the manager's handler returned.
+    pub async fn send(&self, request: Request) -> Result<Value> {
+        match self.client.output(request).await {
+            Err(CallError::Refused(Refusal { status, message, .. })) => Err(match status.as_u16() {
+                400 => Error::Invalid(message),
+                404 => Error::NotFound(message),
+                409 => Error::Conflict(message),
+                _ => Error::Failed(message),
+            }),
+            Err(error @ CallError::InvalidCredentials) => Err(error).context("invalid access key"),
+            Err(error @ CallError::InvalidUrl) => Err(error).context("invalid path"),
+            output => output.context(format!("no response from the manager at {}", self.client.url().authority())),
         }
     }
-}
-
-/// Percent-encodes a path segment or a query value.
-pub fn encode(text: &str) -> String {
-    const RESERVED: &percent_encoding::AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
-    utf8_percent_encode(text, RESERVED).to_string()
 }

@@ -23,7 +23,6 @@ use etcetera::base_strategy::{BaseStrategy, Xdg};
 use millrace_security::iam::AccessKeys;
 use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use crate::error::{Context, Error, Result};
 use crate::files;
@@ -50,6 +49,23 @@ pub struct Lock {
 
 #[derive(Debug, Clone)]
 pub struct DataDir(PathBuf);
+
+/// The keys of a key file. Their fields are optional, because commands must find a key while the file is invalid.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct KeyFile {
+    access_keys: Vec<Key>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Key {
+    user_name: Option<String>,
+    access_key_id: Option<String>,
+    secret_access_key: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    status: Option<String>,
+}
 
 impl DataDir {
     /// The default is `millrace/manager` under `$XDG_DATA_HOME` or `~/.local/share`. Creates nothing.
@@ -155,8 +171,13 @@ impl DataDir {
         if !path.try_exists().at(&path)? {
             let id: String = rand::random::<[u8; 8]>().iter().map(|byte| format!("{byte:02X}")).collect();
             let secret = base64::engine::general_purpose::STANDARD.encode(rand::random::<[u8; 30]>());
-            let key = json!({"UserName": "admin", "AccessKeyId": format!("MILL{id}"), "SecretAccessKey": secret});
-            files::write_json(&path, &json!({"AccessKeys": [key]}))?;
+            let key = Key {
+                user_name: Some("admin".into()),
+                access_key_id: Some(format!("MILL{id}")),
+                secret_access_key: Some(secret),
+                status: None,
+            };
+            files::write_json(&path, &KeyFile { access_keys: vec![key] })?;
             tracing::info!("wrote an access key to {}", path.display());
         }
         Ok(path)
@@ -193,9 +214,12 @@ pub(crate) fn parse_keys(path: &Path) -> Result<AccessKeys> {
 
 /// The id and secret of the first active key in a key file.
 pub fn first_key(path: &Path) -> Result<(String, String)> {
-    let file: Value = serde_json::from_str(&read_keys(path)?).at(path)?;
-    let mut keys = file["AccessKeys"].as_array().into_iter().flatten().filter(|key| key["Status"] != "Inactive");
-    let key = keys.find_map(|key| Some((key["AccessKeyId"].as_str()?.into(), key["SecretAccessKey"].as_str()?.into())));
+    let json = serde_json::from_str(&read_keys(path)?).at(path)?;
+    // The error for a wrong type would quote the value, which may be a secret.
+    let file: KeyFile = serde_json::from_value(json).unwrap_or_default();
+
+    let mut keys = file.access_keys.into_iter().filter(|key| key.status.as_deref() != Some("Inactive"));
+    let key = keys.find_map(|key| key.access_key_id.zip(key.secret_access_key));
     key.ok_or_else(|| Error::Failed(format!("{} has no active access key", path.display())))
 }
 

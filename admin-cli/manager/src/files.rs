@@ -1,7 +1,7 @@
 //! Private, atomic and durable file operations.
 
-use std::fs::{self, DirBuilder, File};
-use std::io::{ErrorKind, Write};
+use std::fs::{self, DirBuilder};
+use std::io::ErrorKind;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
@@ -25,11 +25,7 @@ pub fn remove_dir(path: &Path) -> Result<()> {
 
 /// Replaces a file atomically and durably. Only its owner can read it.
 pub fn write(path: &Path, bytes: impl AsRef<[u8]>) -> Result<()> {
-    let dir = parent(path);
-    let mut file = tempfile::NamedTempFile::new_in(dir).at(path)?;
-    file.write_all(bytes.as_ref()).and_then(|()| file.as_file().sync_all()).at(path)?;
-    file.persist(path).at(path)?;
-    sync(dir)
+    millrace_files::replace_private(path, bytes).at(path)
 }
 
 pub fn write_json(path: &Path, value: &impl Serialize) -> Result<()> {
@@ -46,20 +42,15 @@ pub fn read_json<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
 
 /// Renames a file or directory durably.
 pub fn rename(from: &Path, to: &Path) -> Result<()> {
-    fs::rename(from, to).at(to)?;
-    sync(parent(to))
+    millrace_files::rename(from, to).at(to)
 }
 
 /// Makes a file's contents or a directory's entries durable.
 pub fn sync(path: &Path) -> Result<()> {
-    File::open(path).and_then(|file| file.sync_all()).at(path)
+    millrace_files::sync(path).at(path)
 }
 
 /// Runs slow file operations outside the runtime's thread.
 pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
     tokio::task::spawn_blocking(work).await.context("a background task failed")?
-}
-
-fn parent(path: &Path) -> &Path {
-    path.parent().unwrap_or(Path::new("/"))
 }

@@ -22,7 +22,6 @@ mod rest;
 mod secrets;
 pub mod server;
 pub mod settings;
-mod shape;
 pub mod source;
 pub mod status;
 pub mod store;

@@ -114,7 +114,8 @@ mod tests {
             &self.0
         }
 
-        async fn reconcile(&self, name: &str, (left, causes): Self::Record) -> Result<Next> {
+        async fn reconcile(&self, name: &str, record: Self::Record) -> Result<Next> {
+            let (left, causes) = record;
             match left {
                 0 => self.0.remove(name).await?,
                 2 if causes.is_empty() => return Err(Error::Failed("once".into())),

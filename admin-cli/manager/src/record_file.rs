@@ -1,10 +1,11 @@
-//! A record on disk: its JSON, or `{"encrypted": …}` if the data directory has master keys.
+//! A record on disk: its JSON with a format version, inside `{"encrypted": …}` if the data directory has master keys.
 
 use std::path::{Path, PathBuf};
 
 use millrace_security::encryption::{Encrypted, MasterKeys};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::error::{Context, Error, Result};
 use crate::files;
@@ -12,6 +13,10 @@ use crate::files;
 /// Usually a symbolic link to a file on another volume.
 const KEY_FILE: &str = "master-keys";
 const CONTEXT: &str = "manager record";
+/// Raise it when a release that ignores a change would misread the record.
+const FORMAT_VERSION: u64 = 1;
+/// A top-level field, because release 0.2.0 refuses unknown fields further down. Without it, the version is 1.
+const VERSION_FIELD: &str = "format_version";
 
 #[derive(Serialize, Deserialize)]
 struct Envelope {
@@ -34,7 +39,10 @@ impl RecordFiles {
     }
 
     /// Also rewrites the file unless the current key encrypts it. `None` if it does not exist.
-    pub fn read<T: Serialize + DeserializeOwned>(&self, path: &Path) -> Result<Option<T>> {
+    ///
+    /// # Errors
+    /// [`Error::Conflict`] if the record has a newer format.
+    pub fn read<T: DeserializeOwned>(&self, path: &Path) -> Result<Option<T>> {
         if !path.try_exists().at(path)? {
             return Ok(None);
         }
@@ -45,18 +53,91 @@ impl RecordFiles {
             json = self.keys.decrypt(CONTEXT, encrypted).at(&self.key_file)?;
         }
 
+        check_version(path, &json)?;
         let record = serde_json::from_slice(&json).at(path)?;
         if encrypted.as_ref().map(|encrypted| &*encrypted.master_key_id) != self.keys.current_id() {
-            self.write(path, &record)?;
+            self.write_bytes(path, &json)?;
         }
         Ok(Some(record))
     }
 
     pub fn write(&self, path: &Path, record: &impl Serialize) -> Result<()> {
-        let json = serde_json::to_vec_pretty(record).at(path)?;
-        match self.keys.encrypt(CONTEXT, &json).at(path)? {
+        let mut json = serde_json::to_value(record).at(path)?;
+        if let Some(fields) = json.as_object_mut() {
+            fields.insert(VERSION_FIELD.into(), FORMAT_VERSION.into());
+        }
+        self.write_bytes(path, &serde_json::to_vec_pretty(&json).at(path)?)
+    }
+
+    fn write_bytes(&self, path: &Path, json: &[u8]) -> Result<()> {
+        match self.keys.encrypt(CONTEXT, json).at(path)? {
             None => files::write(path, json),
             encrypted => files::write_json(path, &Envelope { encrypted }),
         }
+    }
+}
+
+fn check_version(path: &Path, json: &[u8]) -> Result<()> {
+    let record: Value = serde_json::from_slice(json).at(path)?;
+    let version = record.get(VERSION_FIELD).map_or(Ok(1), u64::deserialize).at(path)?;
+    if version > FORMAT_VERSION {
+        return Err(Error::Conflict(format!(
+            "{} has format version {version}, and this release reads up to version {FORMAT_VERSION}; \
+             run the newer release of millrace that wrote it",
+            path.display()
+        )));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+pub mod tests {
+    use std::fs;
+    use std::process::Command;
+
+    use super::*;
+
+    const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/compat/8babb661/manager.tar.zst");
+
+    fn released_record(resource: &str, dir: &Path) -> Value {
+        let archive = zstd::decode_all(fs::File::open(ARCHIVE).unwrap()).unwrap();
+        fs::write(dir.join("manager.tar"), archive).unwrap();
+
+        let entry = format!(".local/share/millrace/manager/{resource}/record.json");
+        let output = Command::new("tar").args(["-xOf", "manager.tar", &entry]).current_dir(dir).output().unwrap();
+        serde_json::from_slice(&output.stdout).unwrap()
+    }
+
+    /// Skips enums, whose keys are capitalized, and empty maps.
+    fn add_unknown_fields(value: &mut Value) {
+        let Value::Object(fields) = value else { return };
+        for field in fields.values_mut() {
+            add_unknown_fields(field);
+        }
+        if fields.keys().any(|key| key.starts_with(char::is_lowercase)) {
+            fields.insert("future".into(), "value".into());
+        }
+    }
+
+    /// Checks an upgrade from release 0.2.0, a rollback to it, and a rollback from a release with more fields.
+    pub fn assert_compatible<T: Serialize + DeserializeOwned>(resource: &str) {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("record.json");
+        let records = RecordFiles::open(dir.path()).unwrap();
+        let released = released_record(resource, dir.path());
+
+        files::write_json(&path, &released).unwrap();
+        let record: T = records.read(&path).unwrap().unwrap();
+        records.write(&path, &record).unwrap();
+
+        let mut written: Value = files::read_json(&path).unwrap().unwrap();
+        assert_eq!(written[VERSION_FIELD], FORMAT_VERSION);
+        for (name, value) in released.as_object().unwrap() {
+            assert_eq!(written.get(name), Some(value), "{name}");
+        }
+
+        add_unknown_fields(&mut written);
+        files::write_json(&path, &written).unwrap();
+        assert!(records.read::<T>(&path).unwrap().is_some());
     }
 }

@@ -24,7 +24,7 @@ pub struct Meta {
 }
 
 impl Meta {
-    pub fn new(location: &Location, (service, kind): (&str, &str), name: String, tags: Tags) -> Result<Meta> {
+    pub fn new(location: &Location, service: &str, kind: &str, name: String, tags: Tags) -> Result<Meta> {
         let arn = location.arn(service, format_args!("{kind}/{name}/{}", Uuid::new_v4()));
         let mut meta = Meta { name, arn, created_ms: now_ms(), version: String::new(), tags: Tags::new() };
         meta.renew_version();

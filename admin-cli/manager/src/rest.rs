@@ -2,10 +2,11 @@
 
 use millrace_aws::tags::Tags;
 use millrace_aws::{Call, IsoTimestamp, Response, Timestamp, paging};
+use millrace_aws_model::Decode;
+use millrace_aws_model::msk::{ListTagsForResourceResponse, TagResourceRequest};
 use millrace_security::{Operation, ResourceKind};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use crate::error::{Error, Result, ensure};
 use crate::resource::Resource;
@@ -14,7 +15,8 @@ use crate::store::Store;
 const MAX_PAGE_ITEMS: usize = 100;
 const DEFAULT_LOG_LINES: usize = 100;
 
-/// A table row for a handler `fn(&S, &mut Call) -> Result<Value>`. The row authorizes the call, so no handler can forget to.
+/// A table row for a handler `fn(&S, &mut Call) -> Result<Output>`. The row authorizes the call, so no handler can forget to.
+/// A creation is authorized before its ARN exists, so its handler calls `Call::name_resource` for the audit log.
 macro_rules! row {
     ($name:literal, $route:literal, $handler:path $(, $await:ident)?) => {
         millrace_aws::Operation::new(
@@ -39,19 +41,10 @@ pub fn authorize(call: &Call) -> Result<(), millrace_aws::Error> {
         .map_err(|error| error.with_status(403))
 }
 
-pub fn reply(call: Call, output: Result<Value>) -> Result<Response, millrace_aws::Error> {
+pub fn reply(call: Call, output: Result<impl Serialize>) -> Result<Response, millrace_aws::Error> {
     let error = |code, status, message| Err(millrace_aws::Error::new(code, message).with_status(status));
     match output {
-        Ok(mut output) => {
-            // A creation was authorized before its ARN existed.
-            let mut fields = output.as_object().into_iter().flatten();
-            if let Some((_, Value::String(arn))) = fields.find(|(name, _)| *name == "arn" || name.ends_with("Arn")) {
-                call.name_resource(arn);
-            }
-
-            remove_nulls(&mut output);
-            call.reply(&output)
-        }
+        Ok(output) => call.reply(&output),
         Err(Error::Invalid(message)) => error("BadRequestException", 400, message),
         Err(Error::NotFound(message)) => error("NotFoundException", 404, message),
         Err(Error::Conflict(message)) => error("ConflictException", 409, message),
@@ -59,8 +52,8 @@ pub fn reply(call: Call, output: Result<Value>) -> Result<Response, millrace_aws
     }
 }
 
-pub fn input<T: DeserializeOwned>(call: &mut Call) -> Result<T> {
-    call.input().map_err(|error| Error::Invalid(format!("invalid request: {}", error.message)))
+pub fn input<T: Decode>(call: &mut Call) -> Result<T> {
+    call.decode().map_err(|error| Error::Invalid(format!("invalid request: {error}")))
 }
 
 pub fn query(call: &Call, name: &str) -> Option<String> {
@@ -98,8 +91,13 @@ pub fn change<T: Resource, R>(store: &Store<T>, call: &Call, change: impl FnOnce
     if accept_dry_run(call) { change(&mut record) } else { store.update(&name, change) }
 }
 
-/// The requested page of `items`, under the key `field`. Each item comes with a unique key, by which they are sorted.
-pub fn page<K>(call: &Call, field: &str, items: impl IntoIterator<Item = (K, Value)>) -> Result<Value>
+pub struct Page<V> {
+    pub items: Vec<V>,
+    pub next_token: Option<String>,
+}
+
+/// The requested page of `items`. Each item comes with a unique key, by which they are sorted.
+pub fn page<K, V>(call: &Call, items: impl IntoIterator<Item = (K, V)>) -> Result<Page<V>>
 where
     K: Ord + Serialize + DeserializeOwned,
 {
@@ -110,39 +108,33 @@ where
     let after = after.transpose().map_err(|error| Error::Invalid(millrace_aws::Error::from(error).message))?;
     let later = items.into_iter().filter(|(key, _)| after.as_ref().is_none_or(|after| key > after));
     let (page, more) = paging::page(later, limit);
-    let token = page.last().filter(|_| more).map(|(key, _)| paging::token(key));
-    Ok(json!({field: Vec::from_iter(page.into_iter().map(|(_, item)| item)), "nextToken": token}))
+    let next_token = page.last().filter(|_| more).map(|(key, _)| paging::token(key));
+    Ok(Page { items: page.into_iter().map(|(_, item)| item).collect(), next_token })
 }
 
 /// A page of the resources whose names start with the query parameter `prefix`.
-pub fn list<T: Resource>(
-    store: &Store<T>,
-    call: &Call,
-    (field, prefix): (&str, &str),
-    view: fn(&T) -> Value,
-) -> Result<Value> {
+pub fn list<T: Resource, V>(store: &Store<T>, call: &Call, prefix: &str, view: fn(&T) -> V) -> Result<Page<V>> {
     let prefix = query(call, prefix).unwrap_or_default();
     let records = store.list().into_iter().filter(|record| record.meta().name.starts_with(&prefix));
-    page(call, field, records.map(|record| (record.meta().name.clone(), view(&record))))
+    page(call, records.map(|record| (record.meta().name.clone(), view(&record))))
 }
 
-/// ListTagsForResource, TagResource and UntagResource, which share a path.
-pub fn tags<T: Resource>(store: &Store<T>, call: &mut Call) -> Result<Value> {
-    #[derive(Deserialize)]
-    struct Input {
-        tags: Tags,
-    }
-
+/// ListTagsForResource, TagResource and UntagResource, which share a path. Only the first returns tags.
+/// MSK Connect has the same structures as MSK.
+pub fn tags<T: Resource>(store: &Store<T>, call: &mut Call) -> Result<ListTagsForResourceResponse> {
     let added = match call.operation {
-        "ListTagsForResource" => return Ok(json!({"tags": store.find(call.label("arn"))?.meta().tags})),
-        "TagResource" => input::<Input>(call)?.tags,
+        "ListTagsForResource" => {
+            let tags = store.find(call.label("arn"))?.meta().tags.clone();
+            return Ok(ListTagsForResourceResponse { tags: Some(tags) });
+        }
+        "TagResource" => input::<TagResourceRequest>(call)?.tags,
         _ => Tags::new(),
     };
     change(store, call, |record| {
         for key in call.query("tagKeys") {
             drop(record.meta_mut().tags.remove(&key));
         }
-        record.meta_mut().add_tags(added).map(|()| json!({}))
+        record.meta_mut().add_tags(added).map(|()| ListTagsForResourceResponse { tags: None })
     })
 }
 
@@ -153,24 +145,4 @@ pub fn kind(call: &Call) -> &str {
 
 pub fn time(epoch_ms: u64) -> IsoTimestamp {
     IsoTimestamp(Timestamp(i64::try_from(epoch_ms).unwrap_or(i64::MAX)))
-}
-
-/// Adds the fields of one JSON object to another.
-pub fn merge(mut object: Value, more: Value) -> Value {
-    if let (Some(fields), Value::Object(more)) = (object.as_object_mut(), more) {
-        fields.extend(more);
-    }
-    object
-}
-
-/// AWS leaves out a field that has no value.
-fn remove_nulls(value: &mut Value) {
-    match value {
-        Value::Object(fields) => {
-            fields.retain(|_, field| !field.is_null());
-            fields.values_mut().for_each(remove_nulls);
-        }
-        Value::Array(items) => items.iter_mut().for_each(remove_nulls),
-        _ => {}
-    }
 }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use millrace_aws::{Access, Authentication, Endpoint, MAX_CONNECTIONS_PER_ADDRESS, TlsSource};
 use millrace_security::Authorizer;
 use millrace_security::iam::AccessKeys;
@@ -55,7 +56,11 @@ pub struct Manager {
 }
 
 impl Manager {
-    pub async fn start(options: Options) -> Result<Manager> {
+    pub fn start(options: Options) -> BoxFuture<'static, Result<Manager>> {
+        Box::pin(Manager::open(options))
+    }
+
+    async fn open(options: Options) -> Result<Manager> {
         let dir = &options.data_dir;
         options.placement.check()?;
         // Before the lock, which ends a manager that a command started: a mistake here must not leave workloads alone.
@@ -80,7 +85,11 @@ impl Manager {
     }
 
     /// Serves requests and reconciles. Returns only if the manager exits when idle, or after a panic. Dropping it stops no workload.
-    pub async fn run(self) -> Result<()> {
+    pub fn run(self) -> BoxFuture<'static, Result<()>> {
+        Box::pin(self.serve_and_reconcile())
+    }
+
+    async fn serve_and_reconcile(self) -> Result<()> {
         let clusters = &self.clusters;
         let connectors = &self.connectors;
         let services = vec![

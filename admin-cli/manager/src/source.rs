@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use md5::{Digest, Md5};
+use millrace_files::Replacement;
 use object_store::aws::{AmazonS3, AmazonS3Builder};
 use object_store::{ClientOptions, GetOptions, ObjectStore, RetryConfig};
 use serde::{Deserialize, Serialize};
-use tempfile::NamedTempFile;
 
 use crate::error::{Context, Error, Result};
 use crate::files;
@@ -142,7 +142,7 @@ fn s3(bucket: &str) -> Result<AmazonS3, String> {
 struct Writer {
     source: Source,
     target: PathBuf,
-    file: NamedTempFile,
+    file: Replacement,
     md5: Md5,
     bytes: u64,
     max_bytes: u64,
@@ -150,7 +150,7 @@ struct Writer {
 
 impl Writer {
     fn new(source: Source, target: &Path, max_bytes: u64) -> Result<Writer> {
-        let file = NamedTempFile::new_in(target.parent().unwrap_or(target)).at(target)?;
+        let file = Replacement::private(target).at(target)?;
         Ok(Writer { source, target: target.to_owned(), file, md5: Md5::new(), bytes: 0, max_bytes })
     }
 
@@ -188,9 +188,7 @@ impl Writer {
     }
 
     fn finish(self) -> Result<Copied> {
-        self.file.as_file().sync_all().at(&self.target)?;
-        self.file.persist(&self.target).at(&self.target)?;
-        files::sync(self.target.parent().unwrap_or(&self.target))?;
+        self.file.commit().at(&self.target)?;
         Ok(Copied { bytes: self.bytes, md5: self.md5.finalize().iter().map(|byte| format!("{byte:02x}")).collect() })
     }
 }

@@ -43,7 +43,7 @@ impl<T: Record> Store<T> {
     /// Loads the records of a `kind`, such as `cluster` or `worker configuration`.
     ///
     /// # Errors
-    /// If a record is missing or damaged. Ignoring it would abandon its processes and data.
+    /// If a record is missing, damaged or in a newer format. Ignoring it would abandon its processes and data.
     pub fn open(data_dir: &Path, kind: &'static str) -> Result<Store<T>> {
         let root = data_dir.join(format!("{}s", kind.replace(' ', "-")));
         files::create_dir(&root)?;
@@ -61,7 +61,11 @@ impl<T: Record> Store<T> {
                 let missing = || Error::Failed(format!("{} has no {RECORD}", dir.display()));
                 let record = record_files.read(&dir.join(RECORD)).and_then(|record| record.ok_or_else(missing));
                 let remedy = "restore the file, or stop the resource's processes and move its directory away";
-                records.insert(name, record.map_err(|error| Error::Failed(format!("{error}; {remedy}")))?);
+                let record = record.map_err(|error| match error {
+                    Error::Conflict(_) => error,
+                    _ => Error::Failed(format!("{error}; {remedy}")),
+                });
+                records.insert(name, record?);
             }
         }
 
@@ -217,5 +221,18 @@ mod tests {
         fs::write(&file, "{").unwrap();
         let error = Store::<u32>::open(dir.path(), "thing").err().unwrap().to_string();
         assert!(error.contains("things/a/record.json") && file.exists(), "{error}");
+    }
+
+    #[test]
+    fn a_record_in_a_newer_format_is_refused_and_kept() {
+        let dir = tempfile::tempdir().unwrap();
+        Store::<u32>::open(dir.path(), "thing").unwrap().create("a", 1).unwrap();
+        let file = dir.path().join("things/a/record.json");
+        let newer = r#"{"format_version": 2}"#;
+        fs::write(&file, newer).unwrap();
+
+        let error = Store::<u32>::open(dir.path(), "thing").err().unwrap().to_string();
+        assert!(error.contains("has format version 2") && !error.contains("restore"), "{error}");
+        assert_eq!(fs::read_to_string(file).unwrap(), newer);
     }
 }

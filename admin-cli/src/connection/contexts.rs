@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{self, Write};
+use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
@@ -72,16 +72,9 @@ impl Contexts {
         let failed = |error: String| Error::failed(format!("{}: {error}", path.display()), "");
         let text = serde_saphyr::to_string(self).map_err(|error| failed(error.to_string()))?;
         let dir = path.parent().unwrap_or(Path::new("."));
-        let replace = || {
-            fs::create_dir_all(dir)?;
-            // The file is private from the moment it is created.
-            let mut file = tempfile::NamedTempFile::new_in(dir)?;
-            file.write_all(text.as_bytes())?;
-            file.as_file().sync_all()?;
-            file.persist(path).map_err(|error| error.error)
-        };
-
-        replace().map(|_| ()).map_err(|error: io::Error| failed(error.to_string()))
+        fs::create_dir_all(dir)
+            .and_then(|()| millrace_files::replace_private(path, text))
+            .map_err(|error: io::Error| failed(error.to_string()))
     }
 
     /// The settings and origin of the named context, or of the default context if there is one.

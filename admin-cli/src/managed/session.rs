@@ -5,7 +5,11 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use millrace_manager::client::{Client, Method, encode};
+use millrace_aws_client::Request;
+use millrace_aws_model::connect::DeleteConnectorRequest;
+use millrace_aws_model::msk::DeleteClusterRequest;
+use millrace_aws_model::{Operation, Route};
+use millrace_manager::client::{Client, Method};
 use millrace_manager::data_dir::DataDir;
 use millrace_manager::status::{ClusterStatus, ConnectorStatus};
 use serde::Serialize;
@@ -42,9 +46,9 @@ impl ManagerOptions {
 
 /// The status of a cluster or a connector.
 pub trait Workload: Serialize + DeserializeOwned {
+    type Delete: Operation + Default;
+
     const NOUN: &'static str;
-    /// The signing name of its API.
-    const SERVICE: &'static str;
 
     fn arn(&self) -> &str;
 
@@ -53,10 +57,11 @@ pub trait Workload: Serialize + DeserializeOwned {
 }
 
 macro_rules! workload {
-    ($status:ty, $noun:literal, $service:literal) => {
+    ($status:ty, $noun:literal, $delete:ty) => {
         impl Workload for $status {
+            type Delete = $delete;
+
             const NOUN: &'static str = $noun;
-            const SERVICE: &'static str = $service;
 
             fn arn(&self) -> &str {
                 &self.arn
@@ -69,15 +74,13 @@ macro_rules! workload {
     };
 }
 
-workload!(ClusterStatus, "cluster", "kafka");
-workload!(ConnectorStatus, "connector", "kafkaconnect");
+workload!(ClusterStatus, "cluster", DeleteClusterRequest);
+workload!(ConnectorStatus, "connector", DeleteConnectorRequest);
 
 /// A request that changes a workload.
 pub struct Change<'a> {
     pub name: &'a str,
-    pub method: Method,
-    pub path: String,
-    pub body: Value,
+    pub request: Request,
     pub dry_run: bool,
 }
 
@@ -114,7 +117,7 @@ pub struct Session<W> {
 
 impl<W: Workload> Session<W> {
     pub async fn list(&self) -> Result<Vec<W>, Error> {
-        self.get(&format!("/millrace/{}s", W::NOUN)).await
+        parse(self.client.send(Self::own_route("")).await?)
     }
 
     pub async fn status(&self, name: &str) -> Result<W, Error> {
@@ -122,14 +125,10 @@ impl<W: Workload> Session<W> {
         self.find(name).await?.ok_or_else(|| Error::failed(format!("{} {name} does not exist", W::NOUN), remedy))
     }
 
-    /// The path of a workload in AWS's API.
-    pub fn path(status: &W) -> String {
-        format!("/v1/{}s/{}", W::NOUN, encode(status.arn()))
-    }
-
     /// Reads one of Millrace's own routes below a workload.
     pub async fn read<T: DeserializeOwned>(&self, name: &str, route: &str) -> Result<T, Error> {
-        self.get(&format!("/millrace/{}s/{}/{route}", W::NOUN, encode(self.status(name).await?.arn()))).await
+        let request = Self::own_route(&format!("/{{arn}}/{route}")).label(self.status(name).await?.arn());
+        parse(self.client.send(request).await?)
     }
 
     pub async fn log(&self, name: &str, process: u32, lines: u32) -> Result<Log, Error> {
@@ -144,13 +143,13 @@ impl<W: Workload> Session<W> {
         done: &str,
         detail: impl FnOnce(&W) -> String,
     ) -> Result<Summary<Changed<W>>, Error> {
-        let Change { name, method, mut path, body, dry_run } = change;
+        let Change { name, mut request, dry_run } = change;
         let noun = W::NOUN;
-        let is_deletion = method == Method::DELETE;
+        let is_deletion = request.method == Method::DELETE;
         if dry_run {
-            path += if path.contains('?') { "&dryRun=true" } else { "?dryRun=true" };
+            request = request.query("dryRun", "true");
         }
-        self.client.rest(W::SERVICE, method, &path, &body).await?;
+        self.client.send(request).await?;
         cx.set_interrupt_message(format!("The manager continues the change. Follow it with `millrace {noun} list`."));
 
         let status = if dry_run { None } else { self.wait(name).await? };
@@ -176,9 +175,9 @@ impl<W: Workload> Session<W> {
         guard: Destructive,
         loss: &str,
     ) -> Result<Summary<Changed<W>>, Error> {
-        let path = Self::path(&self.status(name).await?);
+        let request = Request::new(&W::Delete::default()).label(self.status(name).await?.arn());
         guard.confirm(loss)?;
-        let change = Change { name, method: Method::DELETE, path, body: Value::Null, dry_run: guard.dry_run() };
+        let change = Change { name, request, dry_run: guard.dry_run() };
         self.change(cx, change, "deleted", |_| String::new()).await
     }
 
@@ -204,15 +203,18 @@ impl<W: Workload> Session<W> {
     }
 
     async fn find(&self, name: &str) -> Result<Option<W>, Error> {
-        let path = format!("/millrace/{}s?name={}", W::NOUN, encode(name));
-        match self.client.rest(W::SERVICE, Method::GET, &path, &Value::Null).await {
+        match self.client.send(Self::own_route("").query("name", name)).await {
             Err(millrace_manager::Error::NotFound(_)) => Ok(None),
             found => Ok(parse::<Vec<W>>(found?)?.pop()),
         }
     }
 
-    async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Error> {
-        parse(self.client.rest(W::SERVICE, Method::GET, path, &Value::Null).await?)
+    /// A request for one of Millrace's own routes.
+    fn own_route(suffix: &str) -> Request {
+        let route = Route::Rest { method: "GET", path: "/millrace" };
+        let mut request = Request::with_body(W::Delete::SIGNING_NAME, route, "".into());
+        request.path += &format!("/{}s{suffix}", W::NOUN);
+        request
     }
 }
 

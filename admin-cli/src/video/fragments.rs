@@ -1,9 +1,11 @@
 //! Reads a range of a stream, fragment by fragment.
 
 use clap::Args;
+use millrace_aws_client::Request;
+use millrace_aws_model::Timestamp;
+use millrace_aws_model::video_archive::{FragmentSelector, FragmentSelectorType, ListFragmentsInput, TimestampRange};
+use millrace_aws_model::video_media::{GetMediaInput, StartSelector, StartSelectorType};
 use millrace_video::matroska::{AWS_TAG_PREFIX, Cluster, ClusterCollector, Event, MediaError, Parser, read_tags};
-use serde::Deserialize;
-use serde_json::{Value, json};
 
 use super::endpoint::{Endpoint, EndpointOptions, disconnected};
 use crate::error::Error;
@@ -38,21 +40,6 @@ pub struct Tags {
     pub producer_ms: i64,
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Listing {
-    fragments: Vec<Listed>,
-    next_token: Option<String>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Listed {
-    fragment_number: String,
-    fragment_size_in_bytes: u64,
-    server_timestamp: f64,
-}
-
 fn invalid_media(error: MediaError) -> Error {
     Error::failed(visible(error.message), "")
 }
@@ -74,24 +61,35 @@ impl Tags {
 
 impl Range {
     /// The server timestamp of the first fragment, the number of the last one, and the bytes of all.
-    async fn measure(&self, endpoint: &Endpoint) -> Result<(Option<f64>, Option<String>, u64), Error> {
-        let seconds = |ms: i64| ms as f64 / 1000.0;
-        let range = json!({"StartTimestamp": seconds(self.from.unwrap_or(0)), "EndTimestamp": seconds(self.to.unwrap_or(i64::MAX))});
-        let selector = json!({"FragmentSelectorType": "SERVER_TIMESTAMP", "TimestampRange": range});
-        let mut input = json!({"StreamName": self.stream, "MaxResults": 1000, "FragmentSelector": selector});
+    async fn measure(&self, endpoint: &Endpoint) -> Result<(Option<Timestamp>, Option<String>, u64), Error> {
+        let range = TimestampRange {
+            start_timestamp: Some(Timestamp(self.from.unwrap_or(0))),
+            end_timestamp: Some(Timestamp(self.to.unwrap_or(i64::MAX))),
+        };
+        let selector = FragmentSelector {
+            fragment_selector_type: Some(FragmentSelectorType::ServerTimestamp),
+            timestamp_range: Some(range),
+        };
+        let mut input = ListFragmentsInput {
+            stream_name: Some(self.stream.clone()),
+            max_results: Some(1000),
+            fragment_selector: Some(selector),
+            ..Default::default()
+        };
+
         let mut first = None;
         let mut last = None;
         let mut bytes = 0;
 
         loop {
-            let listing: Listing = endpoint.call("listFragments", &input).await?;
+            let listing = endpoint.call(&input).await?;
             for fragment in listing.fragments {
                 first = first.or(Some(fragment.server_timestamp));
                 last = Some(fragment.fragment_number);
-                bytes += fragment.fragment_size_in_bytes;
+                bytes += fragment.fragment_size_in_bytes as u64;
             }
             let Some(token) = listing.next_token else { return Ok((first, last, bytes)) };
-            input["NextToken"] = token.into();
+            input.next_token = Some(token);
         }
     }
 
@@ -107,15 +105,18 @@ impl Range {
             return Err(Error::failed(visible(format!("stream {} has no fragment in this range", self.stream)), ""));
         }
 
-        let start = first.or(self.from.map(|ms| ms as f64 / 1000.0)).unwrap_or(0.0);
-        let mut selector: Value = json!({"StartSelectorType": "SERVER_TIMESTAMP", "StartTimestamp": start});
+        let start_selector = StartSelector {
+            start_selector_type: StartSelectorType::ServerTimestamp,
+            start_timestamp: Some(first.or(self.from.map(Timestamp)).unwrap_or_default()),
+            ..Default::default()
+        };
+        let mut input = GetMediaInput { stream_name: Some(self.stream.clone()), stream_arn: None, start_selector };
         let mut progress = shows_progress.then(|| Progress::bytes(total));
         let mut received = 0;
         let mut tags = Tags::default();
 
         loop {
-            let mut response =
-                endpoint.post("getMedia", &json!({"StreamName": self.stream, "StartSelector": selector})).await?;
+            let mut response = endpoint.send(Request::new(&input)).await?;
             let mut parser = Parser::default();
             let mut collector = ClusterCollector::default();
 
@@ -135,7 +136,11 @@ impl Range {
                     if !consume(&tags, cluster)? || (!self.follow && last.as_ref() == Some(&tags.number)) {
                         return Ok(());
                     }
-                    selector = json!({"StartSelectorType": "FRAGMENT_NUMBER", "AfterFragmentNumber": tags.number});
+                    input.start_selector = StartSelector {
+                        start_selector_type: StartSelectorType::FragmentNumber,
+                        after_fragment_number: Some(tags.number.clone()),
+                        ..Default::default()
+                    };
                 }
             }
 

@@ -8,12 +8,14 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use clap::Args;
+use millrace_aws_client::Request;
+use millrace_aws_model::Operation;
+use millrace_aws_model::video::{CreateStreamInput, DescribeStreamInput};
 use millrace_video::SPARSE_TRACKS_HEADER;
 use millrace_video::matroska::{Event, MediaError, Parser};
 use reqwest::header::{HeaderMap, HeaderValue};
-use reqwest::{Body, Response};
+use reqwest::{Body, Method, Response};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use tokio::sync::mpsc;
 
 use super::RECORDED;
@@ -155,9 +157,13 @@ impl Put {
         input: Arc<Input>,
     ) -> Result<Response, Error> {
         if self.create {
-            let stream = json!({"StreamName": self.stream, "DataRetentionInHours": self.retention_hours});
-            match endpoint.post("createStream", &stream).await {
-                Err(refusal) if refusal.code != "ResourceInUseException" => return Err(refusal.error),
+            let stream = CreateStreamInput {
+                stream_name: self.stream.clone(),
+                data_retention_in_hours: Some(self.retention_hours.into()),
+                ..Default::default()
+            };
+            match endpoint.client.call(&stream).await {
+                Err(error) if !error.is_in_use() => return Err(endpoint.explain(&error)),
                 _ => {}
             }
         }
@@ -179,7 +185,15 @@ impl Put {
         std::thread::spawn(move || input.outcome.set(input.read(source, |piece| sender.blocking_send(piece).is_ok())));
 
         let body = futures::stream::poll_fn(move |cx| pieces.poll_recv(cx).map(|piece| piece.map(Ok::<_, io::Error>)));
-        Ok(endpoint.send("putMedia", headers, Body::wrap_stream(body)).await?)
+        endpoint
+            .send(Request {
+                signing_name: CreateStreamInput::SIGNING_NAME,
+                method: Method::POST,
+                path: "/putMedia".to_owned(),
+                headers,
+                body: Body::wrap_stream(body),
+            })
+            .await
     }
 }
 
@@ -231,7 +245,9 @@ impl Subcommand for Put {
 
         if sent.dry_run {
             if !self.create {
-                endpoint.post("describeStream", &json!({"StreamName": self.stream})).await?;
+                endpoint
+                    .call(&DescribeStreamInput { stream_name: Some(self.stream.clone()), stream_arn: None })
+                    .await?;
             }
             let input = input.clone();
             let read = tokio::task::spawn_blocking(move || input.read(source, |_| true)).await;

@@ -50,15 +50,11 @@ mod tests {
 
     use super::*;
 
-    fn allows(
-        authentication: &Authentication,
-        (ip, is_tls): (&str, bool),
-        method: &str,
-        headers: &[(&str, &str)],
-    ) -> bool {
+    fn allows(authentication: &Authentication, peer: (&str, bool), method: &str, headers: &[(&str, &str)]) -> bool {
         let (authentication, hosts) = (authentication.clone(), vec!["kafka.test".to_owned()]);
         let options = Options { node_id: 1, path: "/console".to_owned(), read_only: false, hosts, authentication };
         let request = headers.iter().fold(Request::builder().method(method), |request, (k, v)| request.header(*k, *v));
+        let (ip, is_tls) = peer;
         let peer = Peer::new((ip.parse::<std::net::IpAddr>().unwrap(), 1).into(), is_tls);
         check(&options, &request.body(()).unwrap().into_parts().0, &peer).is_ok()
     }

@@ -1,14 +1,14 @@
 //! What the console needs from the broker that serves it.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use millrace_client::ClientConfig;
 use millrace_http::Holder;
-use millrace_metadata::Image;
+use millrace_metadata::NodeId;
 use millrace_security::Principal;
 use millrace_security::sasl::Mechanism;
 use serde::Serialize;
@@ -18,9 +18,13 @@ pub trait Host: Send + Sync {
     /// Settings for a client of the console's Kafka listener on behalf of `peer`, without credentials.
     fn client(&self, peer: SocketAddr) -> UserClient;
 
-    fn image(&self) -> Arc<Image>;
-
     fn counters(&self) -> Counters;
+
+    fn data_stream(&self, name: &str) -> Option<DataStream>;
+
+    fn delivery_stream_names(&self) -> Vec<String>;
+
+    fn delivery_stream(&self, name: &str) -> Option<DeliveryStream>;
 
     fn video_streams(&self) -> Vec<VideoStream>;
 
@@ -38,6 +42,50 @@ pub struct UserClient {
     pub config: ClientConfig,
     /// Whom this broker has authenticated on a connection of that client. Only the broker can tell that of a token.
     pub principal: Box<dyn Fn() -> Option<Principal> + Send + Sync>,
+}
+
+#[derive(Debug, Clone)]
+pub struct DataStream {
+    pub created_ms: i64,
+    pub on_demand: bool,
+    /// Sorted by hash key.
+    pub open_shards: Vec<Shard>,
+    pub closed_shards: usize,
+}
+
+#[derive(Debug, Clone)]
+pub struct Shard {
+    pub name: String,
+    pub id: u32,
+    pub parents: Vec<u32>,
+    /// The hash key range, inclusive.
+    pub low: u128,
+    pub high: u128,
+    pub partition: Option<i32>,
+    pub first_offset: i64,
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct DeliveryStream {
+    /// The `DeliveryStreamType`.
+    pub source: &'static str,
+    /// The kind of destination, such as `Splunk`.
+    pub destination: String,
+    /// The source's topic. `None` once it is deleted.
+    pub topic: Option<String>,
+    /// The broker that runs the delivery.
+    pub broker: Option<NodeId>,
+    /// The first undelivered offset, by partition.
+    pub offsets: BTreeMap<i32, i64>,
+    pub error: Option<DeliveryError>,
+}
+
+#[derive(Debug, Clone, Serialize)]
+pub struct DeliveryError {
+    pub code: String,
+    pub message: String,
+    /// When the failures began, in ms since 1970.
+    pub since: i64,
 }
 
 /// An MP4 file, produced as it is read.

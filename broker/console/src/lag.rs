@@ -39,7 +39,7 @@ pub async fn fetch(client: &Client) -> Result<Lags, Error> {
         let listings = list(client, &broker).await?;
         let mut offsets = offsets_of_all(client, &broker, &listings).await?;
         let with_offsets = |listing: Listing| (offsets.remove(&listing.name).unwrap_or_default(), listing);
-        Ok::<_, Error>(Vec::from_iter(listings.into_iter().map(with_offsets)))
+        Ok::<_, Error>(listings.into_iter().map(with_offsets).collect::<Vec<_>>())
     };
 
     let mut found = Vec::new();
@@ -52,7 +52,8 @@ pub async fn fetch(client: &Client) -> Result<Lags, Error> {
     }
 
     let topics: BTreeSet<_> = found.iter().flat_map(|(read, _)| read.offsets.keys().map(|(topic, _)| topic)).collect();
-    let metadata = client.metadata(Some(&Vec::from_iter(topics.into_iter().cloned()))).await?;
+    let names: Vec<_> = topics.into_iter().cloned().collect();
+    let metadata = client.metadata(Some(&names)).await?;
     let ends = client.list_offsets(&metadata, |_, _| true, LATEST).await.unwrap_or_default();
     for (positions, listing) in found {
         let mut topics = BTreeMap::new();

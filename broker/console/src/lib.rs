@@ -21,5 +21,8 @@ mod table;
 mod templates;
 
 pub use console::Console;
-pub use host::{Authentication, Clip, Counters, Host, Options, UserClient, VideoStream};
+pub use host::{
+    Authentication, Clip, Counters, DataStream, DeliveryError, DeliveryStream, Host, Options, Shard, UserClient,
+    VideoStream,
+};
 pub use millrace_http::Peer;

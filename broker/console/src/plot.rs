@@ -35,7 +35,7 @@ impl Plot {
         json!({
             "title": self.title,
             "scope": self.scope,
-            "latest": Vec::from_iter(self.series.iter().map(latest)),
+            "latest": self.series.iter().map(latest).collect::<Vec<_>>(),
             "svg": has_data.then_some(svg),
         })
     }
@@ -46,9 +46,10 @@ impl Plot {
         let top = highest.reduce(f64::max)?.max(1.0) * 1.15;
         let unit = self.base.powf(top.log(self.base).floor());
         let line = |(_, value): &Series| {
-            Vec::from_iter(
-                points.iter().filter_map(|point| Some((-(now - point.at).as_secs_f64(), value(point)? / unit))),
-            )
+            points
+                .iter()
+                .filter_map(|point| Some((-(now - point.at).as_secs_f64(), value(point)? / unit)))
+                .collect::<Vec<_>>()
         };
         let lines: Vec<_> = self.series.iter().map(line).collect();
         let span = (now - points.front()?.at).as_secs_f64().clamp(MIN_SPAN_SECONDS, WINDOW.as_secs_f64());

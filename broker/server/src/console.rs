@@ -12,11 +12,14 @@ use millrace_client::ClientConfig;
 use millrace_client::transport::{Connector, Stream, TcpConnector};
 use millrace_config::BrokerConfig;
 use millrace_config::listeners::Listener;
-use millrace_console::{Authentication, Clip, Console, Counters, Host, Options, UserClient, VideoStream};
+use millrace_console::{
+    Authentication, Clip, Console, Counters, DataStream, DeliveryError, DeliveryStream, Host, Options, Shard,
+    UserClient, VideoStream,
+};
 use millrace_core::Broker;
 use millrace_core::metrics::requests::api_slot;
 use millrace_http::Holder;
-use millrace_metadata::Image;
+use millrace_kinesis::ShardSummary;
 use millrace_net::{Adopted, Conn, Server};
 use millrace_security::Principal;
 use millrace_security::sasl::Mechanism;
@@ -145,14 +148,31 @@ impl Host for LocalHost {
         UserClient { config, principal: Box::new(principal) }
     }
 
-    fn image(&self) -> Arc<Image> {
-        self.broker.image()
-    }
-
     fn counters(&self) -> Counters {
         let (_, traffic) = self.broker.replicas.traffic();
         let times = self.broker.metrics.requests.sum(api_slot(PRODUCE), |phases| &phases.total, None);
         Counters { bytes_in: traffic.bytes_in, bytes_out: traffic.bytes_out, produce_times: times.buckets }
+    }
+
+    fn data_stream(&self, name: &str) -> Option<DataStream> {
+        let stream = millrace_kinesis::StreamSummary::of(&self.broker.image(), name)?;
+        Some(DataStream {
+            created_ms: stream.created_ms,
+            on_demand: stream.on_demand,
+            open_shards: stream.open_shards.into_iter().map(shown_shard).collect(),
+            closed_shards: stream.closed_shards,
+        })
+    }
+
+    fn delivery_stream_names(&self) -> Vec<String> {
+        millrace_firehose::StreamSummary::names(&self.broker.image())
+    }
+
+    fn delivery_stream(&self, name: &str) -> Option<DeliveryStream> {
+        let millrace_firehose::StreamSummary { source, destination, topic, broker, offsets, error } =
+            millrace_firehose::StreamSummary::of(&self.broker.image(), name)?;
+        let error = error.map(|it| DeliveryError { code: it.code.to_string(), message: it.message, since: it.since });
+        Some(DeliveryStream { source, destination, topic, broker, offsets, error })
     }
 
     fn video_streams(&self) -> Vec<VideoStream> {
@@ -180,6 +200,11 @@ impl Host for LocalHost {
             Ok(media.map_err(|error| error.message).boxed())
         })
     }
+}
+
+fn shown_shard(shard: ShardSummary) -> Shard {
+    let ShardSummary { name, id, parents, low, high, partition, first_offset } = shard;
+    Shard { name, id, parents, low, high, partition, first_offset }
 }
 
 /// Opens unauthenticated connections to the console's listener. The client then authenticates as the user.

@@ -1,102 +1,79 @@
 //! Calls PutRecords and PutRecordBatch.
 
-use std::error::Error as _;
-use std::sync::Arc;
-use std::time::UNIX_EPOCH;
-
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use http::header::CONTENT_TYPE;
-use http::{HeaderMap, HeaderValue, Method, Uri};
-use millrace_security::sigv4;
-use millrace_security::tls::{TlsSettings, client_config};
-use reqwest::redirect::Policy;
-use serde::Deserialize;
+use millrace_aws_client::{Client, Error as CallError, Request, http};
+use millrace_aws_model::Operation;
+use millrace_aws_model::firehose::{PutRecordBatchInput, PutRecordBatchOutput};
+use millrace_aws_model::kinesis::{PutRecordsInput, PutRecordsOutput};
 
 use crate::batch::Unsent;
 use crate::config::Endpoint;
 use crate::error::Error;
 
 const MAX_RESPONSE_BYTES: usize = 2 << 20;
+const TLS_HINT: &str = "for a listener without TLS write http://, and for a private CA set ssl.truststore.location";
 
-pub struct Service {
-    signing_name: &'static str,
-    target: &'static str,
-    name_field: &'static str,
-    has_keys: bool,
-}
-
-pub const KINESIS: Service = Service {
-    signing_name: "kinesis",
-    target: "Kinesis_20131202.PutRecords",
-    name_field: "StreamName",
-    has_keys: true,
-};
-pub const FIREHOSE: Service = Service {
-    signing_name: "firehose",
-    target: "Firehose_20150804.PutRecordBatch",
-    name_field: "DeliveryStreamName",
-    has_keys: false,
-};
-
-#[derive(Deserialize)]
-struct Response {
-    #[serde(rename = "Records", alias = "RequestResponses")]
-    entries: Vec<Entry>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Entry {
-    error_code: Option<String>,
-    error_message: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct ErrorResponse {
-    #[serde(rename = "__type")]
-    code: String,
-    #[serde(alias = "Message", default)]
-    message: String,
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Service {
+    Kinesis,
+    Firehose,
 }
 
 pub struct AwsSink {
-    service: &'static Service,
+    service: Service,
     /// The request body up to its first record.
     body_start: String,
-    endpoint: Endpoint,
-    uri: Uri,
-    http: reqwest::Client,
+    client: Client,
+}
+
+/// Why the service refused one record.
+struct RecordFailure {
+    code: String,
+    message: String,
+}
+
+impl RecordFailure {
+    fn new(code: Option<String>, message: Option<String>) -> Option<RecordFailure> {
+        Some(RecordFailure { code: code?, message: message.unwrap_or_default() })
+    }
 }
 
 impl AwsSink {
-    pub fn new(service: &'static Service, name: &str, endpoint: &Endpoint) -> Result<AwsSink, Error> {
-        let invalid = |why: String| Error::Config(format!("{}.endpoint: {why}", service.signing_name));
+    pub fn new(service: Service, name: &str, endpoint: &Endpoint) -> Result<AwsSink, Error> {
+        let (setting, name_field) = match service {
+            Service::Kinesis => ("kinesis.endpoint", "StreamName"),
+            Service::Firehose => ("firehose.endpoint", "DeliveryStreamName"),
+        };
+        let invalid = |why: String| Error::Config(format!("{setting}: {why}"));
+
         let http = http_client(&endpoint.url, endpoint.truststore.clone())
             .map_err(invalid)?
             .user_agent(concat!("millrace-agent/", env!("CARGO_PKG_VERSION")))
             .connect_timeout(endpoint.connect_timeout)
-            .timeout(endpoint.connect_timeout + endpoint.socket_timeout);
+            .timeout(endpoint.connect_timeout + endpoint.socket_timeout)
+            .build()
+            .map_err(|error| invalid(error.to_string()))?;
+        let client = Client::new(http, endpoint.url.clone(), Some(endpoint.credentials.clone()));
 
         Ok(AwsSink {
             service,
-            body_start: format!(r#"{{"{}":{},"Records":["#, service.name_field, serde_json::Value::from(name)),
-            endpoint: endpoint.clone(),
-            uri: endpoint.url.as_str().parse::<Uri>().map_err(|error| invalid(error.to_string()))?,
-            http: http.build().map_err(|error| invalid(error.to_string()))?,
+            body_start: format!(r#"{{"{name_field}":{},"Records":["#, serde_json::Value::from(name)),
+            client: client.with_max_response_bytes(MAX_RESPONSE_BYTES),
         })
     }
 
     /// Sends one request, and removes the records that were acknowledged.
     pub async fn put(&self, records: &mut Vec<Unsent>, key: impl Fn(&[u8]) -> Option<String>) -> Result<(), String> {
-        let body = self.call(self.body(records, key)).await?;
-        let response = serde_json::from_slice::<Response>(&body).ok().filter(|it| it.entries.len() == records.len());
-        let response =
-            response.ok_or_else(|| format!("{} did not answer as {} does", self.uri, self.service.target))?;
-        let mut entries = response.entries.iter();
-        records.retain(|_| entries.next().is_some_and(|entry| entry.error_code.is_some()));
-        match response.entries.into_iter().find_map(|entry| Some((entry.error_code?, entry.error_message))) {
-            Some((code, message)) => Err(format!("{code}: {}", message.unwrap_or_default())),
+        let failures = self.call(self.body(records, key)).await.map_err(|error| self.describe(&error))?;
+        if failures.len() != records.len() {
+            return Err(self.unexpected_response());
+        }
+
+        let mut failed = failures.iter().map(Option::is_some);
+        records.retain(|_| failed.next() == Some(true));
+        match failures.into_iter().flatten().next() {
+            Some(RecordFailure { code, message }) => Err(format!("{code}: {message}")),
             None => Ok(()),
         }
     }
@@ -112,7 +89,7 @@ impl AwsSink {
             body.resize(start + record.len().div_ceil(3) * 4, 0);
             // The slice has exactly the encoded length.
             let _ = STANDARD.encode_slice(record, &mut body[start..]);
-            if self.service.has_keys {
+            if self.service == Service::Kinesis {
                 body.extend(br#"","PartitionKey":""#);
                 body.extend(key(record).unwrap_or_else(|| rand::random::<u64>().to_string()).as_bytes());
             }
@@ -123,65 +100,49 @@ impl AwsSink {
         body
     }
 
-    async fn call(&self, body: Vec<u8>) -> Result<Vec<u8>, String> {
-        let mut headers = HeaderMap::new();
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-amz-json-1.1"));
-        headers.insert("x-amz-target", HeaderValue::from_static(self.service.target));
-
-        let signer = (&self.endpoint.credentials, self.service.signing_name);
-        let now = UNIX_EPOCH.elapsed();
-        sigv4::sign(signer, (&Method::POST, &self.uri), &mut headers, &body, now.unwrap_or_default())
-            .map_err(|_| "the access key, the session token or the region has a control character")?;
-
-        let request = self.http.post(self.endpoint.url.clone()).headers(headers).body(body);
-        let mut response = request.send().await.map_err(|error| self.describe(&error))?;
-        let mut body = Vec::new();
-        while let Some(chunk) = response.chunk().await.map_err(|error| self.describe(&error))? {
-            if body.len() + chunk.len() > MAX_RESPONSE_BYTES {
-                return Err(format!("{} sent a response of over {MAX_RESPONSE_BYTES} bytes", self.uri));
+    /// Returns an entry for each record.
+    async fn call(&self, body: Vec<u8>) -> Result<Vec<Option<RecordFailure>>, CallError> {
+        match self.service {
+            Service::Kinesis => {
+                let output: PutRecordsOutput = self.send::<PutRecordsInput>(body).await?;
+                let entries = output.records.into_iter();
+                Ok(entries.map(|entry| RecordFailure::new(entry.error_code, entry.error_message)).collect())
             }
-            body.extend(chunk);
+            Service::Firehose => {
+                let output: PutRecordBatchOutput = self.send::<PutRecordBatchInput>(body).await?;
+                let entries = output.request_responses.into_iter();
+                Ok(entries.map(|entry| RecordFailure::new(entry.error_code, entry.error_message)).collect())
+            }
         }
-
-        if response.status().is_success() {
-            return Ok(body);
-        }
-
-        Err(match serde_json::from_slice::<ErrorResponse>(&body) {
-            Ok(error) => format!("{}: {}", error.code, error.message),
-            Err(_) => format!("{} returned {}", self.uri, response.status()),
-        })
     }
 
-    fn describe(&self, error: &reqwest::Error) -> String {
-        let cause = std::iter::successors(error.source(), |error| (*error).source()).last();
-        let hint = if error.is_connect() && self.endpoint.url.scheme() == "https" {
-            "; for a listener without TLS write http://, and for a private CA set ssl.truststore.location"
-        } else {
-            ""
+    async fn send<O: Operation>(&self, body: Vec<u8>) -> Result<O::Output, CallError> {
+        self.client.output(Request::with_body(O::SIGNING_NAME, O::ROUTE, body.into())).await
+    }
+
+    fn describe(&self, error: &CallError) -> String {
+        let url = self.client.url();
+        match error {
+            CallError::Refused(_) | CallError::InvalidCredentials => error.to_string(),
+            CallError::Status(status) => format!("{url} returned {status}"),
+            CallError::TooLarge(limit) => format!("{url} sent a response of over {limit} bytes"),
+            CallError::Unexpected(_) => self.unexpected_response(),
+            CallError::NoResponse(cause) if cause.is_connect() && url.scheme() == "https" => {
+                format!("{url}: {error}; {TLS_HINT}")
+            }
+            CallError::NoResponse(_) | CallError::Disconnected(_) | CallError::InvalidUrl => format!("{url}: {error}"),
+        }
+    }
+
+    fn unexpected_response(&self) -> String {
+        let operation = match self.service {
+            Service::Kinesis => "Kinesis_20131202.PutRecords",
+            Service::Firehose => "Firehose_20150804.PutRecordBatch",
         };
-        format!("{}: {}{hint}", self.uri, cause.map_or_else(|| error.to_string(), ToString::to_string))
+        format!("{} did not answer as {operation} does", self.client.url())
     }
 }
 
-/// A client that connects only to `url`: it uses no proxy and follows no redirect. `truststore` replaces the system's CAs.
 pub fn http_client(url: &reqwest::Url, truststore: Option<String>) -> Result<reqwest::ClientBuilder, String> {
-    Ok(reqwest::Client::builder().tls_backend_preconfigured(tls(url, truststore)?).no_proxy().redirect(Policy::none()))
-}
-
-fn tls(url: &reqwest::Url, truststore: Option<String>) -> Result<rustls::ClientConfig, String> {
-    if url.scheme() != "https" {
-        // `reqwest` needs a TLS configuration even for HTTP, and the host may have no CA certificates.
-        #[expect(deprecated, reason = "no connection uses this provider")]
-        let builder = rustls::ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
-        let builder = builder.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
-        return Ok(builder.with_root_certificates(rustls::RootCertStore::empty()).with_no_client_auth());
-    }
-
-    let settings = TlsSettings::read(&|key| match key {
-        "ssl.truststore.location" => truststore.clone(),
-        "ssl.endpoint.identification.algorithm" => Some("https".to_owned()),
-        _ => None,
-    });
-    client_config(&settings).map(Arc::unwrap_or_clone).map_err(|error| error.to_string())
+    http::tls_for(url, truststore.as_deref()).map(http::direct).map_err(|error| error.to_string())
 }

@@ -11,7 +11,7 @@ use crate::batch::Unsent;
 use crate::config::{Destination, Flow, PartitionKey};
 use crate::error::Error;
 use crate::metrics::{FlowMetrics, Problem};
-use aws::{AwsSink, FIREHOSE, KINESIS};
+use aws::{AwsSink, Service};
 use topic::TopicSink;
 
 pub enum Sink {
@@ -23,8 +23,8 @@ impl Sink {
     /// Does not connect.
     pub fn new(flow: &Flow, kafka: Option<&ClientConfig>) -> Result<Sink, Error> {
         Ok(match &flow.destination {
-            Destination::Stream(name, endpoint) => Sink::Aws(AwsSink::new(&KINESIS, name, endpoint)?),
-            Destination::DeliveryStream(name, endpoint) => Sink::Aws(AwsSink::new(&FIREHOSE, name, endpoint)?),
+            Destination::Stream(name, endpoint) => Sink::Aws(AwsSink::new(Service::Kinesis, name, endpoint)?),
+            Destination::DeliveryStream(name, endpoint) => Sink::Aws(AwsSink::new(Service::Firehose, name, endpoint)?),
             Destination::Topic(name) => {
                 let kafka = kafka.ok_or_else(|| Error::Config(format!("topic {name} needs connection settings")))?;
                 Sink::Topic(TopicSink::new(name, kafka.clone()))

@@ -1,6 +1,7 @@
 //! An application's record and its transitions, without I/O. Requests begin a transition, and the reconciler ends it.
 
 use millrace_aws::tags::Tags;
+use millrace_aws_model::analytics::ApplicationStatus;
 use serde::{Deserialize, Serialize};
 
 use super::spec::Spec;
@@ -25,6 +26,21 @@ pub enum Status {
     Stopping,
     ForceStopping,
     Deleting,
+}
+
+impl From<Status> for ApplicationStatus {
+    fn from(status: Status) -> Self {
+        match status {
+            Status::Ready => Self::Ready,
+            Status::Starting => Self::Starting,
+            Status::Running => Self::Running,
+            Status::Updating => Self::Updating,
+            Status::RollingBack => Self::RollingBack,
+            Status::Stopping => Self::Stopping,
+            Status::ForceStopping => Self::ForceStopping,
+            Status::Deleting => Self::Deleting,
+        }
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -301,17 +317,17 @@ impl Application {
     }
 
     fn require(&self, allowed: &[Status]) -> Result<()> {
-        let names = |statuses: &[Status]| serde_json::json!(statuses).to_string().replace(['[', ']', '"'], "");
         if allowed.contains(&self.status) {
-            Ok(())
-        } else {
-            Err(Error::Conflict(format!(
-                "application {} is {}, and this request needs {}",
-                self.name,
-                names(&[self.status]),
-                names(allowed).replace(',', " or ")
-            )))
+            return Ok(());
         }
+
+        let status = ApplicationStatus::from(self.status);
+        let names: Vec<&str> = allowed.iter().map(|status| ApplicationStatus::from(*status).as_str()).collect();
+        Err(Error::Conflict(format!(
+            "application {} is {status}, and this request needs {}",
+            self.name,
+            names.join(" or ")
+        )))
     }
 
     fn restored_snapshot(&self) -> Result<Option<u64>> {

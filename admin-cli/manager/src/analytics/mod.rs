@@ -13,3 +13,13 @@ pub use api::API;
 pub use reconcile::Applications;
 pub use runner::{Failure, Job, Mode, Runner};
 pub use session::{Columns, Event, Session};
+
+#[cfg(test)]
+mod tests {
+    use crate::record_file::tests::assert_compatible;
+
+    #[test]
+    fn records_open_across_releases() {
+        assert_compatible::<super::application::Application>("applications/totals");
+    }
+}

@@ -130,7 +130,7 @@ fn from_csv(text: &str) -> Result<String, String> {
             _ if numbers[column] || booleans[column] => format!("{}:{value}", quoted(name)),
             _ => format!("{}:{}", quoted(name), quoted(value)),
         });
-        lines.extend(["{", &Vec::from_iter(fields).join(","), "}\n"]);
+        lines.extend(["{", &fields.collect::<Vec<_>>().join(","), "}\n"]);
         check_size(lines.len())?;
     }
 

@@ -13,8 +13,7 @@
 
 use std::path::{Path, PathBuf};
 
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
 
 use super::application::{Application, Run};
 use super::reference;
@@ -39,6 +38,14 @@ pub enum Request {
     /// With the snapshot's number.
     Snapshot(u64),
     Stop(u64),
+    Cancel,
+}
+
+#[derive(PartialEq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "UPPERCASE")]
+enum RequestFile {
+    Snapshot { directory: PathBuf },
+    Stop { directory: PathBuf },
     Cancel,
 }
 
@@ -90,12 +97,12 @@ impl RunFiles {
 
     pub fn request(&self, request: Request) -> Result<()> {
         let request = match request {
-            Request::Snapshot(number) => json!({"kind": "SNAPSHOT", "directory": self.snapshot_dir(number)}),
-            Request::Stop(number) => json!({"kind": "STOP", "directory": self.snapshot_dir(number)}),
-            Request::Cancel => json!({"kind": "CANCEL"}),
+            Request::Snapshot(number) => RequestFile::Snapshot { directory: self.snapshot_dir(number) },
+            Request::Stop(number) => RequestFile::Stop { directory: self.snapshot_dir(number) },
+            Request::Cancel => RequestFile::Cancel,
         };
         let file = self.dir.join("request.json");
-        if files::read_json::<Value>(&file)?.as_ref() == Some(&request) {
+        if files::read_json::<RequestFile>(&file)?.as_ref() == Some(&request) {
             Ok(())
         } else {
             files::write_json(&file, &request)

@@ -174,7 +174,7 @@ mod tests {
         let dir = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/flink/src")).unwrap();
         let mut files: Vec<String> = dir.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
         files.sort();
-        assert_eq!(files, Vec::from_iter(SOURCES.iter().map(|(name, _)| *name)));
+        assert_eq!(files, SOURCES.iter().map(|(name, _)| *name).collect::<Vec<_>>());
     }
 
     #[test]

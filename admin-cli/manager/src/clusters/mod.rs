@@ -16,3 +16,14 @@ mod steps;
 
 pub use driver::Driver;
 pub use service::{Clusters, Placement};
+
+#[cfg(test)]
+mod tests {
+    use crate::record_file::tests::assert_compatible;
+
+    #[test]
+    fn records_open_across_releases() {
+        assert_compatible::<super::record::Cluster>("clusters/shop");
+        assert_compatible::<super::configuration::Configuration>("configurations/base");
+    }
+}

@@ -19,6 +19,23 @@ pub enum Kind {
     RebootNode,
 }
 
+impl Kind {
+    pub fn name(self) -> &'static str {
+        match self {
+            Kind::Create => "CREATE",
+            Kind::IncreaseBrokerCount => "INCREASE_BROKER_COUNT",
+            Kind::DecreaseBrokerCount => "DECREASE_BROKER_COUNT",
+            Kind::UpdateBrokerType => "UPDATE_BROKER_TYPE",
+            Kind::UpdateBrokerStorage => "UPDATE_BROKER_STORAGE",
+            Kind::UpdateStorage => "UPDATE_STORAGE",
+            Kind::UpdateClusterConfiguration => "UPDATE_CLUSTER_CONFIGURATION",
+            Kind::UpdateMonitoring => "UPDATE_MONITORING",
+            Kind::UpdateSecurity => "UPDATE_SECURITY",
+            Kind::RebootNode => "REBOOT_NODE",
+        }
+    }
+}
+
 /// What a step does. The numbers are broker ids.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Action {
@@ -71,6 +88,18 @@ pub enum StepStatus {
     Cancelled,
 }
 
+impl StepStatus {
+    pub fn name(self) -> &'static str {
+        match self {
+            StepStatus::Pending => "PENDING",
+            StepStatus::InProgress => "IN_PROGRESS",
+            StepStatus::Completed => "COMPLETED",
+            StepStatus::Failed => "FAILED",
+            StepStatus::Cancelled => "CANCELLED",
+        }
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Step {
     pub action: Action,
@@ -104,13 +133,7 @@ pub struct Operation {
 }
 
 impl Operation {
-    pub fn new(
-        arn: String,
-        kind: Kind,
-        (source, target): (Spec, Spec),
-        actions: Vec<Action>,
-        now_ms: u64,
-    ) -> Operation {
+    pub fn new(arn: String, kind: Kind, source: Spec, target: Spec, actions: Vec<Action>, now_ms: u64) -> Operation {
         let steps = actions.into_iter().map(Step::new).collect();
         Operation { arn, kind, created_ms: now_ms, ended_ms: None, source, target, steps, error: None }
     }
@@ -170,7 +193,7 @@ mod tests {
         let target = Spec { number_of_broker_nodes: 3, ..Spec::default() };
         let actions = vec![Drain(5), Drain(4), Remove(5), Remove(4)];
         let mut operation =
-            Operation::new(String::new(), Kind::DecreaseBrokerCount, (Spec::default(), target), actions, 0);
+            Operation::new(String::new(), Kind::DecreaseBrokerCount, Spec::default(), target, actions, 0);
         operation.steps[0].status = StepStatus::Completed;
         operation.fail("first".into());
         let open = |operation: &Operation| -> Vec<Action> {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures::future::try_join_all;
+use millrace_aws_model::msk::ClusterState;
 
 use super::operation::{Action, Operation, StepStatus};
 use super::record::Cluster;
@@ -47,7 +48,7 @@ impl Workload for Clusters {
             Err(Error::Invalid(cause)) => Progress::Failed(cause),
             progress => progress?,
         };
-        if matches!(progress, Progress::Failed(_)) && cluster.state() == "CREATING" {
+        if matches!(progress, Progress::Failed(_)) && cluster.state() == ClusterState::Creating {
             self.stop_all(&cluster).await?;
         }
         self.store.set(name, |cluster| record(cluster, progress))?;

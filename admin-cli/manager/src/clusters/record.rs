@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use millrace_aws_model::msk::ClusterState;
 use serde::{Deserialize, Serialize};
 
 use super::driver::Driver;
@@ -63,7 +64,7 @@ resource!(Cluster);
 
 impl Cluster {
     /// A cluster whose creation is in progress. Its ports are not in `taken`.
-    pub fn new(meta: Meta, (driver, host): (Driver, String), spec: Spec, taken: BTreeSet<u16>) -> Result<Cluster> {
+    pub fn new(meta: Meta, driver: Driver, host: String, spec: Spec, taken: BTreeSet<u16>) -> Result<Cluster> {
         let mut cluster = Cluster {
             meta,
             driver,
@@ -111,16 +112,15 @@ impl Cluster {
         self.operations.last().filter(|operation| operation.kind == Kind::Create)?.error.as_deref()
     }
 
-    /// MSK's `ClusterState`.
-    pub fn state(&self) -> &'static str {
+    pub fn state(&self) -> ClusterState {
         match self.operation().map(|operation| operation.kind) {
-            _ if self.deleting => "DELETING",
-            Some(Kind::Create) => "CREATING",
-            Some(Kind::RebootNode) => "REBOOTING_BROKER",
-            Some(_) => "UPDATING",
-            None if self.failure().is_some() => "FAILED",
-            None if self.detail().is_some() => "HEALING",
-            None => "ACTIVE",
+            _ if self.deleting => ClusterState::Deleting,
+            Some(Kind::Create) => ClusterState::Creating,
+            Some(Kind::RebootNode) => ClusterState::RebootingBroker,
+            Some(_) => ClusterState::Updating,
+            None if self.failure().is_some() => ClusterState::Failed,
+            None if self.detail().is_some() => ClusterState::Healing,
+            None => ClusterState::Active,
         }
     }
 
@@ -137,7 +137,7 @@ impl Cluster {
 
     /// Starts an operation towards `target` and returns its ARN. `reboot` lists the brokers of a [`Kind::RebootNode`].
     pub fn begin(&mut self, kind: Kind, target: Spec, reboot: &[i32], taken: BTreeSet<u16>) -> Result<String> {
-        if !matches!(self.state(), "ACTIVE" | "HEALING") {
+        if !matches!(self.state(), ClusterState::Active | ClusterState::Healing) {
             let name = &self.meta.name;
             let state = self.state();
             return Err(Error::Invalid(format!("cluster {name} is {state}, and only an ACTIVE cluster can change")));
@@ -171,7 +171,7 @@ impl Cluster {
         };
 
         let arn = self.meta.operation_arn();
-        self.operations.push(Operation::new(arn.clone(), kind, (self.spec.clone(), target), actions, now_ms));
+        self.operations.push(Operation::new(arn.clone(), kind, self.spec.clone(), target, actions, now_ms));
         trim_history(&mut self.operations);
         Ok(arn)
     }

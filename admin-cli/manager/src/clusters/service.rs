@@ -130,7 +130,7 @@ impl Clusters {
         self.store.check_new(&meta.name)?;
         driver.check()?;
         self.check_configuration(&spec)?;
-        let cluster = Cluster::new(meta, (driver, self.placement.host.clone()), spec.with_defaults(), self.ports())?;
+        let cluster = Cluster::new(meta, driver, self.placement.host.clone(), spec.with_defaults(), self.ports())?;
         if !dry_run {
             let Cluster { meta, host, .. } = &cluster;
             self.store.create_with(&meta.name, cluster.clone(), |dir| certificates::generate(dir, meta.id(), host))?;

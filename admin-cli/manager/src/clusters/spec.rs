@@ -1,4 +1,4 @@
-//! A cluster's specification, in the shapes of MSK's API. An unknown field is refused instead of ignored.
+//! A cluster's stored specification. A `Value` is a member that accepts any JSON, and is kept as it was sent.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::error::{Error, Result, ensure};
-use crate::shape::shapes;
 
 pub const MAX_BROKERS: usize = 15;
 pub const MAX_VOLUME_GIB: u64 = 16_384;
@@ -17,73 +16,102 @@ const MONITORING_LEVELS: [&str; 4] = ["DEFAULT", "PER_BROKER", "PER_TOPIC_PER_BR
 /// `memory.limit` is this fraction of an instance's memory. The rest is for the page cache.
 const MEMORY_DIVISOR: u64 = 8;
 
-shapes! {
-    /// MSK's `ProvisionedRequest`.
-    Spec {
-        broker_node_group_info: NodeGroup,
-        kafka_version: String,
-        number_of_broker_nodes: usize,
-        #[serde(default)]
-        client_authentication: Authentication,
-        configuration_info: Option<ConfigurationInfo>,
-        #[serde(default)]
-        encryption_info: Encryption,
-        enhanced_monitoring: Option<String>,
-        open_monitoring: Option<Value>,
-        logging_info: Option<Value>,
-        rebalancing: Option<Value>,
-        storage_mode: Option<String>,
-    }
-    NodeGroup {
-        #[serde(rename = "brokerAZDistribution")]
-        broker_az_distribution: Option<String>,
-        client_subnets: Vec<String>,
-        instance_type: String,
-        security_groups: Option<Vec<String>>,
-        #[serde(default)]
-        storage_info: Storage,
-        connectivity_info: Option<Value>,
-        zone_ids: Option<Vec<String>>,
-    }
-    Storage {
-        #[serde(default)]
-        ebs_storage_info: Volume,
-    }
-    Volume {
-        provisioned_throughput: Option<Value>,
-        /// In GiB.
-        volume_size: Option<u64>,
-    }
-    Authentication {
-        sasl: Option<Sasl>,
-        tls: Option<Tls>,
-        unauthenticated: Option<Switch>,
-    }
-    Sasl {
-        scram: Option<Switch>,
-        iam: Option<Switch>,
-    }
-    Tls {
-        certificate_authority_arn_list: Option<Vec<String>>,
-        enabled: Option<bool>,
-    }
-    Switch {
-        #[serde(default)]
-        enabled: bool,
-    }
-    ConfigurationInfo {
-        arn: String,
-        revision: usize,
-    }
-    Encryption {
-        encryption_at_rest: Option<Value>,
-        #[serde(default)]
-        encryption_in_transit: InTransit,
-    }
-    InTransit {
-        client_broker: Option<ClientBroker>,
-        in_cluster: Option<bool>,
-    }
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Spec {
+    pub broker_node_group_info: NodeGroup,
+    pub kafka_version: String,
+    pub number_of_broker_nodes: usize,
+    #[serde(default)]
+    pub client_authentication: Authentication,
+    pub configuration_info: Option<ConfigurationInfo>,
+    #[serde(default)]
+    pub encryption_info: Encryption,
+    pub enhanced_monitoring: Option<String>,
+    pub open_monitoring: Option<Value>,
+    pub logging_info: Option<Value>,
+    pub rebalancing: Option<Value>,
+    pub storage_mode: Option<String>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct NodeGroup {
+    #[serde(rename = "brokerAZDistribution")]
+    pub broker_az_distribution: Option<String>,
+    pub client_subnets: Vec<String>,
+    pub instance_type: String,
+    pub security_groups: Option<Vec<String>>,
+    #[serde(default)]
+    pub storage_info: Storage,
+    pub connectivity_info: Option<Value>,
+    pub zone_ids: Option<Vec<String>>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Storage {
+    #[serde(default)]
+    pub ebs_storage_info: Volume,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Volume {
+    pub provisioned_throughput: Option<Value>,
+    /// In GiB.
+    pub volume_size: Option<u64>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Authentication {
+    pub sasl: Option<Sasl>,
+    pub tls: Option<Tls>,
+    pub unauthenticated: Option<Switch>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Sasl {
+    pub scram: Option<Switch>,
+    pub iam: Option<Switch>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Tls {
+    pub certificate_authority_arn_list: Option<Vec<String>>,
+    pub enabled: Option<bool>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Switch {
+    #[serde(default)]
+    pub enabled: bool,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ConfigurationInfo {
+    pub arn: String,
+    pub revision: usize,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Encryption {
+    pub encryption_at_rest: Option<Value>,
+    #[serde(default)]
+    pub encryption_in_transit: InTransit,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct InTransit {
+    pub client_broker: Option<ClientBroker>,
+    pub in_cluster: Option<bool>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use reqwest::Method;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::record::Connector;
 use super::worker::{REST_HOST, REST_USER};
@@ -39,6 +39,11 @@ struct Report {
     tasks: Vec<Reported>,
 }
 
+#[derive(Default, Deserialize)]
+struct Refusal {
+    message: String,
+}
+
 impl ConnectClient<'_> {
     /// Whether the worker has joined its group and serves requests.
     pub async fn is_healthy(&self) -> bool {
@@ -57,7 +62,7 @@ impl ConnectClient<'_> {
     /// # Errors
     /// [`Error::Invalid`] if Kafka Connect rejects the configuration.
     pub async fn configure(&self, configuration: &Settings) -> Result<()> {
-        self.call(Method::PUT, "config", Some(json!(configuration))).await.map(drop)
+        self.call(Method::PUT, "config", Some(configuration)).await.map(drop)
     }
 
     pub async fn set_paused(&self, paused: bool) -> Result<()> {
@@ -91,10 +96,11 @@ impl ConnectClient<'_> {
         Ok([report.connector].into_iter().chain(report.tasks).map(status).collect())
     }
 
-    async fn call(&self, method: Method, path: &str, body: Option<Value>) -> Result<Value> {
+    async fn call(&self, method: Method, path: &str, body: Option<&Settings>) -> Result<Value> {
         let request = self.request(method, &format!("connectors/{}/{path}", self.connector.meta.name));
         let request = request.header("content-type", "application/json");
-        let response = request.body(body.map(|body| body.to_string()).unwrap_or_default()).send().await;
+        let body = body.map(serde_json::to_vec).transpose().context("failed to encode the configuration")?;
+        let response = request.body(body.unwrap_or_default()).send().await;
         let response = response.map_err(reqwest::Error::without_url).context("no response from the worker")?;
         let status = response.status().as_u16();
         let output: Value = serde_json::from_slice(&response.bytes().await.unwrap_or_default()).unwrap_or_default();
@@ -102,7 +108,8 @@ impl ConnectClient<'_> {
             return Ok(output);
         }
 
-        let message = self.connector.redactor().redact(output["message"].as_str().unwrap_or_default());
+        let refusal: Refusal = serde_json::from_value(output).unwrap_or_default();
+        let message = self.connector.redactor().redact(&refusal.message);
         // The first lists all plugins, and the second names an endpoint that users cannot reach.
         let message = [", available connectors are", "You can also find"]
             .iter()

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use millrace_aws_model::connect::CustomPluginState;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
@@ -32,13 +33,12 @@ pub struct Plugin {
 resource!(Plugin);
 
 impl Plugin {
-    /// MSK Connect's `CustomPluginState`.
-    pub fn state(&self) -> &'static str {
+    pub fn state(&self) -> CustomPluginState {
         match self.installed {
-            _ if self.deleting => "DELETING",
-            None => "CREATING",
-            Some(Ok(_)) => "ACTIVE",
-            Some(Err(_)) => "CREATE_FAILED",
+            _ if self.deleting => CustomPluginState::Deleting,
+            None => CustomPluginState::Creating,
+            Some(Ok(_)) => CustomPluginState::Active,
+            Some(Err(_)) => CustomPluginState::CreateFailed,
         }
     }
 }

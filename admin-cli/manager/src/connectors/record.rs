@@ -1,5 +1,6 @@
 //! A connector's durable record, and its operations.
 
+use millrace_aws_model::connect::ConnectorState;
 use millrace_security::Secret;
 use serde::{Deserialize, Serialize};
 
@@ -129,18 +130,17 @@ impl Connector {
         self.operations.last_mut().filter(|operation| operation.ended_ms.is_none())
     }
 
-    /// MSK Connect's `ConnectorState`.
-    pub fn state(&self) -> &'static str {
+    pub fn state(&self) -> ConnectorState {
         match self.operation().map(|operation| operation.kind) {
-            _ if self.deleting => "DELETING",
-            Some(Kind::Update { .. }) => "UPDATING",
-            Some(Kind::Pause) => "PAUSING",
-            Some(Kind::Resume) => "RESUMING",
-            Some(Kind::Restart { .. }) => "RESTARTING",
-            None if self.failure.is_some() => "FAILED",
-            None if self.phase == Phase::Creating => "CREATING",
-            None if self.paused => "PAUSED",
-            None => "RUNNING",
+            _ if self.deleting => ConnectorState::Deleting,
+            Some(Kind::Update { .. }) => ConnectorState::Updating,
+            Some(Kind::Pause) => ConnectorState::Pausing,
+            Some(Kind::Resume) => ConnectorState::Resuming,
+            Some(Kind::Restart { .. }) => ConnectorState::Restarting,
+            None if self.failure.is_some() => ConnectorState::Failed,
+            None if self.phase == Phase::Creating => ConnectorState::Creating,
+            None if self.paused => ConnectorState::Paused,
+            None => ConnectorState::Running,
         }
     }
 
@@ -162,12 +162,16 @@ impl Connector {
     pub fn begin(&mut self, kind: Kind, target: Setup) -> Result<String> {
         let name = &self.meta.name;
         let state = self.state();
-        let allowed: &[&str] = match kind {
-            Kind::Pause => &["RUNNING", "FAILED"],
-            Kind::Resume => &["PAUSED", "FAILED"],
-            Kind::Update { .. } | Kind::Restart { .. } => &["RUNNING", "PAUSED", "FAILED"],
+        let allowed: &[ConnectorState] = match kind {
+            Kind::Pause => &[ConnectorState::Running, ConnectorState::Failed],
+            Kind::Resume => &[ConnectorState::Paused, ConnectorState::Failed],
+            Kind::Update { .. } | Kind::Restart { .. } => {
+                &[ConnectorState::Running, ConnectorState::Paused, ConnectorState::Failed]
+            }
         };
-        ensure!(allowed.contains(&state), "connector {name} is {state}; it must be {}", allowed.join(" or "));
+        let names: Vec<&str> = allowed.iter().map(|state| state.as_str()).collect();
+        ensure!(allowed.contains(&state), "connector {name} is {state}; it must be {}", names.join(" or "));
+
         self.paused = kind == Kind::Pause || (self.paused && kind != Kind::Resume);
         if self.phase == Phase::Rejected {
             self.phase = Phase::Creating;

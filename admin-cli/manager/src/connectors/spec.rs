@@ -1,62 +1,73 @@
-//! A connector's specification, in the shapes of MSK Connect's API.
+//! A connector's stored specification. A `Value` is a member that accepts any JSON, and is kept as it was sent.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::error::{Error, Result, ensure};
+use crate::error::{Result, ensure};
 use crate::settings::Settings;
-use crate::shape::shapes;
 use crate::source::Source;
 
 const MAX_WORKERS: usize = 10;
 const MAX_MCU: u32 = 8;
 pub const MAX_PLUGINS: usize = 16;
 
-shapes! {
-    /// The fields of CreateConnector that never change.
-    Target {
-        connector_description: Option<String>,
-        kafka_cluster: KafkaCluster,
-        kafka_cluster_client_authentication: ClientAuthentication,
-        kafka_cluster_encryption_in_transit: EncryptionInTransit,
-        kafka_connect_version: String,
-        log_delivery: Option<Value>,
-        network_type: Option<String>,
-        service_execution_role_arn: Option<String>,
-    }
-    KafkaCluster {
-        apache_kafka_cluster: ApacheKafkaCluster,
-    }
-    ApacheKafkaCluster {
-        bootstrap_servers: String,
-        vpc: Option<Value>,
-    }
-    ClientAuthentication {
-        authentication_type: String,
-    }
-    EncryptionInTransit {
-        encryption_type: String,
-    }
-    Capacity {
-        auto_scaling: Option<Value>,
-        provisioned_capacity: Option<ProvisionedCapacity>,
-    }
-    ProvisionedCapacity {
-        /// Only the `millrace` command leaves it out, to keep the current value.
-        mcu_count: Option<u32>,
-        worker_count: usize,
-    }
-    PluginReference {
-        custom_plugin: CustomPlugin,
-    }
-    CustomPlugin {
-        custom_plugin_arn: String,
-        revision: u64,
-    }
-    WorkerConfigurationReference {
-        worker_configuration_arn: String,
-        revision: u64,
-    }
+/// The fields of CreateConnector that never change.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Target {
+    pub connector_description: Option<String>,
+    pub kafka_cluster: KafkaCluster,
+    pub kafka_cluster_client_authentication: ClientAuthentication,
+    pub kafka_cluster_encryption_in_transit: EncryptionInTransit,
+    pub kafka_connect_version: String,
+    pub log_delivery: Option<Value>,
+    pub network_type: Option<String>,
+    pub service_execution_role_arn: Option<String>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct KafkaCluster {
+    pub apache_kafka_cluster: ApacheKafkaCluster,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ApacheKafkaCluster {
+    pub bootstrap_servers: String,
+    pub vpc: Option<Value>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ClientAuthentication {
+    pub authentication_type: String,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct EncryptionInTransit {
+    pub encryption_type: String,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PluginReference {
+    pub custom_plugin: CustomPlugin,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CustomPlugin {
+    pub custom_plugin_arn: String,
+    pub revision: u64,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct WorkerConfigurationReference {
+    pub worker_configuration_arn: String,
+    pub revision: u64,
 }
 
 /// What an update can change.
@@ -107,12 +118,9 @@ impl Target {
 }
 
 impl Setup {
-    pub fn set_capacity(&mut self, capacity: Capacity) -> Result<()> {
-        let Capacity { auto_scaling: None, provisioned_capacity: Some(capacity) } = capacity else {
-            return Err(Error::Invalid("automatic scaling is not supported: set only ProvisionedCapacity".into()));
-        };
-        let workers = capacity.worker_count;
-        let mcu = capacity.mcu_count.unwrap_or(self.worker.mcu_count.max(1));
+    /// Without `mcu_count`, the current value stays.
+    pub fn set_capacity(&mut self, workers: usize, mcu_count: Option<u32>) -> Result<()> {
+        let mcu = mcu_count.unwrap_or(self.worker.mcu_count.max(1));
         ensure!((1..=MAX_WORKERS).contains(&workers), "a connector has 1 to {MAX_WORKERS} workers, not {workers}");
         ensure!((1..=MAX_MCU).contains(&mcu), "a worker has 1 to {MAX_MCU} MCUs, not {mcu}");
         self.worker_count = workers;

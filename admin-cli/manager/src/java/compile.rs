@@ -58,7 +58,7 @@ impl Java {
         }
         // Concurrent builds produce equivalent jars, so either rename may win.
         let built = scratch.path().join(name);
-        pack(&root, &built).and_then(|()| fs::rename(&built, &jar)).map_err(Error::in_cache(&jar))?;
+        pack(&root, &built).and_then(|()| millrace_files::rename(&built, &jar)).map_err(Error::in_cache(&jar))?;
         Ok(jar)
     }
 }

@@ -54,7 +54,7 @@ fn pom(jars: &[&Jar<'_>]) -> String {
 
 /// `path` is `GROUP/ARTIFACT/VERSION/ARTIFACT-VERSION[-CLASSIFIER].jar`.
 fn dependency(path: &str) -> Option<String> {
-    let [file, version, artifact, group] = Vec::from_iter(path.rsplitn(4, '/'))[..] else { return None };
+    let [file, version, artifact, group] = path.rsplitn(4, '/').collect::<Vec<_>>()[..] else { return None };
     let classifier = file.strip_prefix(&format!("{artifact}-{version}"))?.strip_suffix(".jar")?.trim_start_matches('-');
     Some(format!(
         "<dependency><groupId>{}</groupId><artifactId>{artifact}</artifactId><version>{version}</version>\

@@ -1,18 +1,17 @@
 //! Fetches the jars of a lock file into the cache. A jar appears there only after its checksum matched.
 
-use std::error::Error as _;
 use std::io::{self, Read, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use std::{env, fs};
 
 use futures::{StreamExt, TryStreamExt, stream};
-use millrace_security::tls::{TlsSettings, client_config};
+use millrace_aws_client::http;
+use millrace_files::Replacement;
 use reqwest::{Client, Url};
 use ring::digest::{Context, SHA256};
-use tempfile::NamedTempFile;
 
 use super::Error;
 use super::lock::{self, Jar, hex};
@@ -133,9 +132,8 @@ impl Repository {
             }
             (Remote::Http(root, login), _) => {
                 let client = client()?;
-                let remote = (root, login.as_ref());
                 let downloads: Vec<_> =
-                    downloads.iter().map(|jar| self.download(&client, remote, jar, &advance)).collect();
+                    downloads.iter().map(|jar| self.download(&client, root, login.as_ref(), jar, &advance)).collect();
                 stream::iter(downloads).buffer_unordered(MAX_CONCURRENT_DOWNLOADS).try_collect::<()>().await?;
             }
         }
@@ -162,7 +160,7 @@ impl Repository {
             let mut buffer = vec![0; COPY_BUFFER_BYTES];
             loop {
                 match file.read(&mut buffer)? {
-                    0 => return partial.keep_if_intact(jar, &target),
+                    0 => return partial.keep_if_intact(jar),
                     read => partial.write(&buffer[..read])?,
                 }
             }
@@ -174,16 +172,15 @@ impl Repository {
     async fn download(
         &self,
         client: &Client,
-        (root, login): (&Url, Option<&Login>),
+        root: &Url,
+        login: Option<&Login>,
         jar: &Jar<'_>,
         advance: &(impl Fn(u64) + Sync),
     ) -> Result<(), Error> {
         let url = format!("{root}{}", jar.path);
         let target = jar.cached(&self.cache);
         let failed = |error: reqwest::Error| {
-            let error = error.without_url();
-            let cause = std::iter::successors(error.source(), |&cause| cause.source()).last();
-            Error::new(format!("failed to download {url}: {}", cause.unwrap_or(&error)), CHOOSE)
+            Error::new(format!("failed to download {url}: {}", http::root_cause(&error.without_url())), CHOOSE)
         };
         let mut request = client.get(&url);
         if let Some((user, password)) = login {
@@ -199,7 +196,7 @@ impl Repository {
             advance(chunk.len() as u64);
         }
 
-        if partial.keep_if_intact(jar, &target).map_err(Error::in_cache(&target))? {
+        if partial.keep_if_intact(jar).map_err(Error::in_cache(&target))? {
             return Ok(());
         }
         Err(differs(&url, jar))
@@ -213,11 +210,8 @@ fn differs(source: &str, jar: &Jar) -> Error {
 fn client() -> Result<Client, Error> {
     let failed =
         |why: String| Error::new(format!("cannot download jars: {why}"), "Install the package ca-certificates.");
-    let verify_names = |key: &str| (key == "ssl.endpoint.identification.algorithm").then(|| "https".to_owned());
-    let tls = client_config(&TlsSettings::read(&verify_names)).map_err(|error| failed(error.to_string()))?;
-    Client::builder()
-        .tls_backend_preconfigured(Arc::unwrap_or_clone(tls))
-        .user_agent(concat!("millrace/", env!("CARGO_PKG_VERSION")))
+    let tls = http::verifying_tls(None).map_err(|error| failed(error.to_string()))?;
+    http::proxied(tls)
         .connect_timeout(CONNECT_TIMEOUT)
         .read_timeout(READ_TIMEOUT)
         .build()
@@ -226,7 +220,7 @@ fn client() -> Result<Client, Error> {
 
 /// A jar that is being written under a temporary name.
 struct Partial {
-    file: NamedTempFile,
+    file: Replacement,
     digest: Context,
     bytes: u64,
 }
@@ -235,9 +229,10 @@ impl Partial {
     fn create(target: &Path) -> io::Result<Partial> {
         let dir = target.parent().unwrap_or(target);
         fs::create_dir_all(dir)?;
+
+        let file = Replacement::private(target)?;
         // Without this mode, only the owner could read a cache that users share.
-        let readable = std::os::unix::fs::PermissionsExt::from_mode(0o644);
-        let file = tempfile::Builder::new().permissions(readable).tempfile_in(dir)?;
+        file.file().set_permissions(fs::Permissions::from_mode(0o644))?;
         Ok(Partial { file, digest: Context::new(&SHA256), bytes: 0 })
     }
 
@@ -247,12 +242,11 @@ impl Partial {
         self.file.write_all(bytes)
     }
 
-    fn keep_if_intact(self, jar: &Jar, target: &Path) -> io::Result<bool> {
+    fn keep_if_intact(self, jar: &Jar) -> io::Result<bool> {
         if hex(self.digest.finish()) != jar.sha256 {
             return Ok(false);
         }
-        self.file.as_file().sync_all()?;
-        self.file.persist(target)?;
+        self.file.commit()?;
         Ok(true)
     }
 }

@@ -1,14 +1,14 @@
 //! `millrace cluster create`, `scale` and `delete`.
 
 use clap::{Args, ValueEnum};
-use millrace_manager::client::{Method, encode};
+use millrace_aws_client::Request;
+use millrace_aws_model::msk::{self, ClientBroker};
 use millrace_manager::status::ClusterStatus;
-use serde_json::json;
 
 use super::show::{GIVEN, listeners};
 use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::Error;
-use crate::managed::session::{Change, Changed, ManagerOptions, Session};
+use crate::managed::session::{Change, Changed, ManagerOptions};
 use crate::output::Summary;
 use crate::terminal::{Destructive, DryRun};
 
@@ -68,35 +68,44 @@ impl Subcommand for Create {
 
     async fn run(self, cx: &mut Cx) -> Result<Self::Output, Error> {
         let has = |listener| self.listeners.contains(&listener);
-        let enabled = |listener| json!({"enabled": has(listener)});
+        let enabled = |listener| Some(msk::Switch { enabled: has(listener) });
         let client_broker =
             match (has(Listener::Plaintext), self.listeners.iter().any(|kind| *kind != Listener::Plaintext)) {
-                (true, true) => "TLS_PLAINTEXT",
-                (true, false) => "PLAINTEXT",
-                (false, _) => "TLS",
+                (true, true) => ClientBroker::TlsPlaintext,
+                (true, false) => ClientBroker::Plaintext,
+                (false, _) => ClientBroker::Tls,
             };
 
-        let body = json!({
-            "clusterName": self.name,
-            "kafkaVersion": "4.3.x",
-            "numberOfBrokerNodes": self.broker_count,
-            "brokerNodeGroupInfo": {
-                "clientSubnets": self.racks,
-                "instanceType": self.instance_type,
-                "storageInfo": {"ebsStorageInfo": {"volumeSize": self.volume_size}},
+        let volume = msk::EbsStorageInfo { volume_size: Some(self.volume_size.into()), provisioned_throughput: None };
+        let mut request = Request::new(&msk::CreateClusterRequest {
+            cluster_name: self.name.clone(),
+            kafka_version: "4.3.x".into(),
+            number_of_broker_nodes: self.broker_count as usize,
+            broker_node_group_info: msk::BrokerNodeGroupInfo {
+                client_subnets: self.racks,
+                instance_type: self.instance_type,
+                storage_info: msk::StorageInfo { ebs_storage_info: volume },
+                ..Default::default()
             },
-            "clientAuthentication": {
-                "sasl": {"scram": enabled(Listener::Scram), "iam": enabled(Listener::Iam)},
-                "tls": enabled(Listener::Mtls),
-                "unauthenticated": {"enabled": has(Listener::Plaintext) || has(Listener::Tls)},
+            client_authentication: msk::ClientAuthentication {
+                sasl: Some(msk::Sasl { scram: enabled(Listener::Scram), iam: enabled(Listener::Iam) }),
+                tls: Some(msk::Tls { enabled: Some(has(Listener::Mtls)), certificate_authority_arn_list: None }),
+                unauthenticated: Some(msk::Switch { enabled: has(Listener::Plaintext) || has(Listener::Tls) }),
             },
-            "encryptionInfo": {"encryptionInTransit": {"clientBroker": client_broker}},
+            encryption_info: msk::EncryptionInfo {
+                encryption_in_transit: msk::EncryptionInTransit {
+                    client_broker: Some(client_broker),
+                    in_cluster: None,
+                },
+                encryption_at_rest: None,
+            },
+            ..Default::default()
         });
+        if let Some(image) = &self.docker_image {
+            request = request.query("dockerImage", image);
+        }
 
-        let image = self.docker_image.map(|image| format!("?dockerImage={}", encode(&image))).unwrap_or_default();
-        let path = format!("/v1/clusters{image}");
-        let dry_run = self.only.dry_run;
-        let change = Change { name: &self.name, method: Method::POST, path, body, dry_run };
+        let change = Change { name: &self.name, request, dry_run: self.only.dry_run };
         self.manager.connect().await?.change(cx, change, "created", |cluster| format!(": {}", listeners(cluster))).await
     }
 }
@@ -124,9 +133,13 @@ impl Subcommand for Scale {
     async fn run(self, cx: &mut Cx) -> Result<Self::Output, Error> {
         let session = self.manager.connect::<ClusterStatus>().await?;
         let cluster = session.status(&self.name).await?;
-        let path = format!("{}/nodes/count", Session::path(&cluster));
-        let body = json!({"currentVersion": cluster.version, "targetNumberOfBrokerNodes": self.count});
-        let change = Change { name: &self.name, method: Method::PUT, path, body, dry_run: self.only.dry_run };
+
+        let input = msk::UpdateBrokerCountRequest {
+            current_version: cluster.version,
+            target_number_of_broker_nodes: self.count as usize,
+        };
+        let request = Request::new(&input).label(&cluster.arn);
+        let change = Change { name: &self.name, request, dry_run: self.only.dry_run };
         session.change(cx, change, &format!("scaled to {} broker(s)", self.count), |_| String::new()).await
     }
 }

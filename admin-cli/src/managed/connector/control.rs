@@ -1,14 +1,14 @@
 //! `millrace connector pause`, `resume`, `restart` and `delete`.
 
 use clap::Args;
-use millrace_manager::client::Method;
+use millrace_aws_client::Request;
+use millrace_aws_model::connect::{PauseConnectorRequest, RestartConnectorRequest, ResumeConnectorRequest};
 use millrace_manager::status::ConnectorStatus;
-use serde_json::Value;
 
 use super::show::{GIVEN, tasks};
 use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::Error;
-use crate::managed::session::{Change, Changed, ManagerOptions, Session};
+use crate::managed::session::{Change, Changed, ManagerOptions};
 use crate::output::Summary;
 use crate::terminal::{Destructive, DryRun};
 
@@ -27,10 +27,10 @@ struct Selection {
 }
 
 impl Selection {
-    async fn request(self, cx: &mut Cx, method: Method, route: &str, done: &str) -> Result<Output, Error> {
+    async fn request(self, cx: &mut Cx, request: Request, done: &str) -> Result<Output, Error> {
         let session = self.manager.connect::<ConnectorStatus>().await?;
-        let path = format!("{}/{route}", Session::path(&session.status(&self.name).await?));
-        let change = Change { name: &self.name, method, path, body: Value::Null, dry_run: self.only.dry_run };
+        let request = request.label(&session.status(&self.name).await?.arn);
+        let change = Change { name: &self.name, request, dry_run: self.only.dry_run };
         session.change(cx, change, done, tasks).await
     }
 }
@@ -48,7 +48,7 @@ impl Subcommand for Pause {
     const EXAMPLES: &'static [Example] = &[example("millrace connector pause archive").given(GIVEN).on(Stage::Manager)];
 
     async fn run(self, cx: &mut Cx) -> Result<Output, Error> {
-        self.connector.request(cx, Method::PUT, "pause", "paused").await
+        self.connector.request(cx, Request::new(&PauseConnectorRequest {}), "paused").await
     }
 }
 
@@ -66,7 +66,7 @@ impl Subcommand for Resume {
         &[example("millrace connector resume archive").given(PAUSED).on(Stage::Manager)];
 
     async fn run(self, cx: &mut Cx) -> Result<Output, Error> {
-        self.connector.request(cx, Method::PUT, "resume", "resumed").await
+        self.connector.request(cx, Request::new(&ResumeConnectorRequest {}), "resumed").await
     }
 }
 
@@ -87,9 +87,8 @@ impl Subcommand for Restart {
         &[example("millrace connector restart archive --only-failed").given(GIVEN).on(Stage::Manager)];
 
     async fn run(self, cx: &mut Cx) -> Result<Output, Error> {
-        self.connector
-            .request(cx, Method::POST, &format!("restart?onlyFailedTasks={}", self.only_failed), "restarted")
-            .await
+        let request = Request::new(&RestartConnectorRequest {}).query("onlyFailedTasks", &self.only_failed.to_string());
+        self.connector.request(cx, request, "restarted").await
     }
 }
 

@@ -1,20 +1,20 @@
 //! `millrace connector create` and `update`.
 
 use clap::Args;
-use millrace_manager::client::Method;
+use millrace_aws_client::Request;
+use millrace_aws_model::connect;
 use millrace_manager::connectors::JARS;
 use millrace_manager::iam;
 use millrace_manager::java::{self, Java, Repository};
 use millrace_manager::settings::Settings;
 use millrace_manager::status::{ClusterStatus, ConnectorStatus};
-use serde_json::json;
 
 use super::input::SetupOptions;
 use super::show::{GIVEN, tasks};
 use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::Error;
 use crate::managed::download::{IAM_LIBRARY, download_progress};
-use crate::managed::session::{Change, Changed, ManagerOptions, Session};
+use crate::managed::session::{Change, Changed, ManagerOptions};
 use crate::output::Summary;
 use crate::terminal::DryRun;
 
@@ -71,25 +71,25 @@ impl Subcommand for Create {
         };
         target.settings.0.extend(worker_settings.0);
 
-        let body = json!({
-            "connectorName": self.name,
-            "connectorConfiguration": configuration,
-            "capacity": {"provisionedCapacity": {"workerCount": self.setup.workers.unwrap_or(1)}},
-            "kafkaCluster": {"apacheKafkaCluster": {"bootstrapServers": target.servers}},
-            "kafkaClusterClientAuthentication": {"authenticationType": target.authentication},
-            "kafkaClusterEncryptionInTransit": {"encryptionType": target.encryption},
-            "kafkaConnectVersion": "4.3.x",
-            "millracePlugins": plugins,
-            "millraceWorkerSettings": target.settings,
-        });
-
-        let request = |dry_run| Change {
-            name: &self.name,
-            method: Method::POST,
-            path: "/v1/connectors".into(),
-            body: body.clone(),
-            dry_run,
+        let input = connect::CreateConnectorRequest {
+            connector_name: self.name.clone(),
+            connector_configuration: configuration.0,
+            capacity: capacity(self.setup.workers.unwrap_or(1)),
+            kafka_cluster: connect::KafkaCluster {
+                apache_kafka_cluster: connect::ApacheKafkaCluster { bootstrap_servers: target.servers, vpc: None },
+            },
+            kafka_cluster_client_authentication: connect::KafkaClusterClientAuthentication {
+                authentication_type: target.authentication.into(),
+            },
+            kafka_cluster_encryption_in_transit: connect::KafkaClusterEncryptionInTransit {
+                encryption_type: target.encryption.into(),
+            },
+            kafka_connect_version: "4.3.x".into(),
+            millrace_plugins: plugins,
+            millrace_worker_settings: Some(target.settings.0),
+            ..Default::default()
         };
+        let request = |dry_run| Change { name: &self.name, request: Request::new(&input), dry_run };
 
         // Mistakes are reported before the download.
         let checked = session.change(cx, request(true), "created", tasks).await?;
@@ -101,6 +101,12 @@ impl Subcommand for Create {
             .await
             .map_err(|error| Error::failed(error.cause, error.remedy))?;
         session.change(cx, request(false), "created", tasks).await
+    }
+}
+
+fn capacity(workers: u32) -> connect::Capacity {
+    connect::Capacity {
+        provisioned_capacity: connect::ProvisionedCapacity { worker_count: workers as usize, mcu_count: None },
     }
 }
 
@@ -181,14 +187,16 @@ impl Subcommand for Update {
     async fn run(self, cx: &mut Cx) -> Result<Self::Output, Error> {
         let session = self.manager.connect::<ConnectorStatus>().await?;
         let connector = session.status(&self.name).await?;
-        let path = format!("{}?currentVersion={}", Session::path(&connector), connector.version);
-        let body = json!({
-            "connectorConfiguration": self.setup.configuration(Settings(connector.configuration))?,
-            "capacity": self.setup.workers.map(|count| json!({"provisionedCapacity": {"workerCount": count}})),
-            "millracePlugins": self.setup.plugins()?,
-            "millraceWorkerSettings": self.setup.worker_settings()?,
-        });
-        let change = Change { name: &self.name, method: Method::PUT, path, body, dry_run: self.only.dry_run };
+        let input = connect::UpdateConnectorRequest {
+            connector_configuration: Some(self.setup.configuration(Settings(connector.configuration))?.0),
+            capacity: self.setup.workers.map(capacity),
+            millrace_plugins: self.setup.plugins()?,
+            millrace_worker_settings: self.setup.worker_settings()?.map(|settings| settings.0),
+            ..Default::default()
+        };
+
+        let request = Request::new(&input).label(&connector.arn).query("currentVersion", &connector.version);
+        let change = Change { name: &self.name, request, dry_run: self.only.dry_run };
         session.change(cx, change, "updated", tasks).await
     }
 }

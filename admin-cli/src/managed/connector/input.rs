@@ -4,6 +4,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use millrace_aws_model::connect::MillracePlugin;
 use millrace_manager::settings::Settings;
 use millrace_manager::source::Source;
 
@@ -43,12 +44,13 @@ impl SetupOptions {
     }
 
     /// `None` if no plugin is given.
-    pub fn plugins(&self) -> Result<Option<Vec<Source>>, Error> {
+    pub fn plugins(&self) -> Result<Option<Vec<MillracePlugin>>, Error> {
         let sources: Vec<Source> =
             self.plugins.iter().map(|text| Source::from_argument(text)).collect::<Result<_, _>>()?;
         match sources.iter().find(|source| matches!(source, Source::File(path) if !path.is_file())) {
             Some(missing) => Err(Error::usage(format!("{missing} is not a file"), "Give a plugin's JAR or ZIP file.")),
-            None => Ok(Some(sources).filter(|sources| !sources.is_empty())),
+            None if sources.is_empty() => Ok(None),
+            None => Ok(Some(sources.into_iter().map(Into::into).collect())),
         }
     }
 

@@ -11,15 +11,18 @@ use std::sync::Arc;
 
 use millrace_aws::cluster::{ClusterError, parse};
 use millrace_aws::tags::Tags;
+use millrace_aws_model::firehose::{
+    DeliveryStreamType, DirectPutSourceConfiguration, KinesisStreamSourceConfiguration, MskSourceConfiguration,
+};
 use millrace_metadata::document::{
     FIREHOSE_KEY_PREFIX, FIREHOSE_PROGRESS_PREFIX, FIREHOSE_STAGING_PREFIX, FIREHOSE_TOPIC_PREFIX,
 };
 use millrace_metadata::{Image, NodeId, TopicImage};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::config::stored::StoredDestination;
+use crate::failure::Code;
 
 pub const STREAMS: &str = FIREHOSE_KEY_PREFIX;
 pub const PROGRESS: &str = FIREHOSE_PROGRESS_PREFIX;
@@ -51,21 +54,30 @@ pub fn owned_topic(image: &Image, key: &str) -> Option<Arc<TopicImage>> {
     image.topic_by_id(&image.documents().get(key)?.topic?).cloned()
 }
 
-/// The values of `DeliveryStreamType`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(tag = "kind", content = "members")]
 pub enum SourceKind {
-    DirectPut,
+    DirectPut(Option<DirectPutSourceConfiguration>),
     #[serde(rename = "KinesisStreamAsSource")]
-    Stream,
+    Stream(KinesisStreamSourceConfiguration),
     #[serde(rename = "MSKAsSource")]
-    Kafka,
+    Kafka(MskSourceConfiguration),
+}
+
+impl SourceKind {
+    pub fn stream_type(&self) -> DeliveryStreamType {
+        match self {
+            SourceKind::DirectPut(_) => DeliveryStreamType::DirectPut,
+            SourceKind::Stream(_) => DeliveryStreamType::KinesisStreamAsSource,
+            SourceKind::Kafka(_) => DeliveryStreamType::MskAsSource,
+        }
+    }
 }
 
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Source {
+    #[serde(flatten)]
     pub kind: SourceKind,
-    /// The source's normalized configuration, or null.
-    pub members: Value,
     /// The id of the topic to read. `None` for DirectPut. Another topic of the same name is not the source.
     pub topic: Option<String>,
 }
@@ -159,7 +171,7 @@ pub struct Plan {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LastError {
-    pub code: String,
+    pub code: Code,
     pub message: String,
     /// When the failures began, in ms since 1970.
     pub since: i64,
@@ -180,5 +192,22 @@ impl Progress {
     /// The undelivered offsets, given the end offsets of the partitions.
     pub fn lag(&self, ends: &BTreeMap<i32, i64>) -> i64 {
         ends.iter().map(|(partition, end)| (end - self.offsets.get(partition).unwrap_or(&0)).max(0)).sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sources_keep_their_stored_form() {
+        for json in [
+            r#"{"kind":"DirectPut","members":null,"topic":null}"#,
+            r#"{"kind":"DirectPut","members":{"ThroughputHintInMBs":1},"topic":null}"#,
+            r#"{"kind":"KinesisStreamAsSource","members":{"KinesisStreamARN":"a","RoleARN":"b"},"topic":"c"}"#,
+        ] {
+            let source: Source = serde_json::from_str(json).unwrap();
+            assert_eq!(serde_json::to_string(&source).unwrap(), json);
+        }
     }
 }

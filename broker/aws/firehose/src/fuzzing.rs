@@ -1,7 +1,6 @@
 //! Entry points for `tests/fuzz`. Each panics if an invariant does not hold.
 
 use jiff::tz::TimeZone;
-use serde_json::json;
 
 use crate::format::parquet::Conversion;
 use crate::kpl;
@@ -43,12 +42,12 @@ pub fn records(input: &str) {
         }
     }
 
-    let Ok(Some(conversion)) = Conversion::new(&json!({ "Enabled": true })) else { unreachable!() };
+    let Ok(conversion) = Conversion::new(&Default::default()) else { unreachable!() };
     for schema in [None, Some(first)] {
         let mut converted = records.clone();
         match conversion.convert(schema, &mut converted) {
             Ok(output) => assert_eq!(converted.len() + output.failed.len(), records.len()),
-            Err(failure) => assert_eq!(failure.code, "DataFormatConversion.InvalidSchema"),
+            Err(failure) => assert_eq!(failure.code.to_string(), "DataFormatConversion.InvalidSchema"),
         }
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
-use crate::failure::Failure;
+use crate::failure::{Code, Failure};
 
 const PERMIT_BYTES: usize = 1024;
 /// One reservation takes at most the external pool divided by this.
@@ -16,8 +16,6 @@ const EXTERNAL_SHARES: usize = 3;
 const SLOW_AFTER: Duration = Duration::from_secs(5);
 /// How long a reservation waits before it evicts slow peers.
 const EVICTION_INTERVAL: Duration = Duration::from_secs(1);
-/// The code of a request that was cancelled for its memory. Its records have not failed.
-pub const EVICTED: &str = "SlowResponse";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pool {
@@ -91,7 +89,7 @@ impl Reservation<'_> {
     /// Waits for a peer's response, and records whether it is slow. The reservation then moves to [`Pool::Slow`].
     ///
     /// # Errors
-    /// [`EVICTED`] if that pool is full while another delivery waits for memory.
+    /// [`Code::Evicted`] if that pool is full while another delivery waits for memory.
     pub async fn wait_for<T>(&mut self, response: impl Future<Output = T>, is_slow: &AtomicBool) -> Result<T, Failure> {
         let mut response = pin!(response);
         let early = timeout(SLOW_AFTER, &mut response).await;
@@ -117,5 +115,5 @@ fn evicted() -> Failure {
         "no response within {SLOW_AFTER:?} while other deliveries needed the memory, so the request will be repeated; \
          raise aws.firehose.memory.bytes"
     );
-    Failure::new(EVICTED, message)
+    Failure::new(Code::Evicted, message)
 }

@@ -1,19 +1,20 @@
 //! The HTTP client, TLS configuration and AWS credentials for all outgoing requests.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use millrace_aws::Encoding;
+use millrace_aws_client::http::{direct, root_cause};
+use millrace_security::tls::anonymous_client_config;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsAuthorizer, AwsCredentialProvider};
 use object_store::client::{HttpClient, HttpConnector};
 use reqwest::header::{HeaderMap, HeaderValue};
-use reqwest::redirect::Policy;
 use reqwest::{Client, StatusCode, Url};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio_rustls::rustls;
 
-use crate::failure::{Failure, root_cause};
+use crate::failure::Failure;
 use crate::request_secrets::RequestSecrets;
 use crate::settings::Settings;
 
@@ -54,9 +55,10 @@ pub struct Response {
 }
 
 impl Response {
-    /// Null unless the body is JSON.
-    pub fn json(&self) -> Value {
-        serde_json::from_slice(&self.body).unwrap_or_default()
+    /// The default unless the body is a JSON object of this type.
+    pub fn json<T: DeserializeOwned + Default>(&self) -> T {
+        let object = serde_json::from_slice(&self.body).map(Value::Object);
+        object.and_then(T::deserialize).unwrap_or_default()
     }
 
     /// The status and the start of the body, without the request's secrets. DescribeDeliveryStream returns it.
@@ -89,18 +91,9 @@ impl Outbound {
     pub fn new(settings: Settings) -> Result<Outbound, String> {
         let mut roots = rustls::RootCertStore::empty();
         roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        #[expect(deprecated, reason = "the workspace uses ring")]
-        let tls = rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .with_safe_default_protocol_versions()
-            .map_err(|error| error.to_string())?
-            .with_root_certificates(roots)
-            .with_no_client_auth();
+        let tls = anonymous_client_config(roots);
 
-        let client = Client::builder()
-            .tls_backend_preconfigured(tls.clone())
-            .user_agent(concat!("millrace/", env!("CARGO_PKG_VERSION")))
-            .no_proxy()
-            .redirect(Policy::none())
+        let client = direct(tls.clone())
             .connect_timeout(CONNECT_TIMEOUT)
             .timeout(DEFAULT_TIMEOUT)
             .pool_max_idle_per_host(MAX_IDLE_CONNECTIONS_PER_HOST)

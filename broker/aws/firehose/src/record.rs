@@ -3,9 +3,10 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use serde_json::{Value, json};
+use serde::Serialize;
 
-use crate::failure::Failure;
+use crate::failure::{Code, Failure};
+use crate::payload;
 
 /// Memory that a record takes beyond its key and data.
 const RECORD_OVERHEAD_BYTES: usize = 160;
@@ -49,22 +50,58 @@ impl Record {
         RECORD_OVERHEAD_BYTES + self.key.len() + self.data.len()
     }
 
-    /// The line of JSON that AWS writes under the error prefix. `details` is an object with further members.
-    pub fn into_error(self, failure: &Failure, attempts: u32, details: Value) -> Record {
-        let mut line = json!({
-            "attemptsMade": attempts,
-            "arrivalTimestamp": self.origin.arrival,
-            "errorCode": failure.code,
-            "errorMessage": failure.message,
-            "attemptEndingTimestamp": now_ms(),
-            "rawData": STANDARD.encode(&self.data),
+    /// The line of JSON that AWS writes under the error prefix.
+    pub fn into_error(self, failure: &Failure, attempts: u32, details: Option<ErrorDetails<'_>>) -> Record {
+        let line = payload::encode(&ErrorRecord {
+            attempts_made: attempts,
+            arrival_timestamp: self.origin.arrival,
+            error_code: &failure.code,
+            error_message: &failure.message,
+            attempt_ending_timestamp: now_ms(),
+            raw_data: STANDARD.encode(&self.data),
+            details,
         });
-
-        if let (Some(line), Value::Object(details)) = (line.as_object_mut(), details) {
-            line.extend(details);
-        }
-        Record { origin: self.origin, key: Bytes::new(), data: format!("{line}\n").into() }
+        Record { origin: self.origin, key: Bytes::new(), data: (line + "\n").into() }
     }
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct ErrorRecord<'a> {
+    attempts_made: u32,
+    arrival_timestamp: i64,
+    error_code: &'a Code,
+    error_message: &'a str,
+    attempt_ending_timestamp: i64,
+    raw_data: String,
+    #[serde(flatten)]
+    details: Option<ErrorDetails<'a>>,
+}
+
+/// The members that the failed step adds to an error record.
+#[derive(Serialize)]
+#[serde(untagged, rename_all_fields = "camelCase")]
+pub enum ErrorDetails<'a> {
+    Lambda {
+        lambda_arn: &'a str,
+    },
+    Conversion {
+        last_error_code: &'a Code,
+        last_error_message: &'a str,
+    },
+    Http {
+        subsequence_number: u32,
+        data_id: String,
+    },
+    OpenSearch {
+        es_document_id: Option<String>,
+        es_index_name: String,
+        es_type_name: &'a str,
+    },
+    Splunk {
+        #[serde(rename = "EventId")]
+        event_id: String,
+    },
 }
 
 /// A record after the processors.

@@ -12,10 +12,12 @@ mod service;
 mod shards;
 mod stream;
 mod subscriptions;
+mod summary;
 mod traffic;
 
 pub use api::API;
 pub use service::Kinesis;
 pub use shards::Shards;
 pub use stream::{MAX_RECORD_BYTES, document_key};
+pub use summary::{ShardSummary, StreamSummary};
 pub use traffic::Counters;

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use md5::{Digest, Md5};
 use millrace_aws::cluster::{ClusterError, Route};
-use millrace_aws::{Blob, Error, Timestamp, validate};
+use millrace_aws::{Blob, Error, Timestamp};
+use millrace_aws_model::SmallText;
+use millrace_aws_model::kinesis::{EncryptionType, Record, ShardIteratorType, StartingPosition};
 use millrace_client::leader::{Fetched, Read};
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +14,7 @@ use crate::sequence::SequenceNumber;
 use crate::service::{Kinesis, View};
 use crate::stream::{MAX_RECORD_BYTES, Shard, ShardId, State};
 
-pub const MAX_KEY_CHARS: usize = 256;
+const MAX_KEY_CHARS: usize = 256;
 /// Records per response.
 pub const MAX_RECORDS: usize = 10_000;
 /// What a record takes in a response besides its key and data.
@@ -30,25 +32,6 @@ pub struct Cursor {
     pub offset: i64,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
-pub enum PositionType {
-    AtSequenceNumber,
-    AfterSequenceNumber,
-    TrimHorizon,
-    Latest,
-    AtTimestamp,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct Position {
-    #[serde(rename = "Type")]
-    pub kind: PositionType,
-    pub sequence_number: Option<String>,
-    pub timestamp: Option<Timestamp>,
-}
-
 #[derive(Clone, Copy)]
 enum Start {
     Offset(i64),
@@ -56,21 +39,9 @@ enum Start {
     Latest,
 }
 
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct Record {
-    sequence_number: SequenceNumber,
-    approximate_arrival_timestamp: Timestamp,
-    data: Blob,
-    partition_key: String,
-    encryption_type: &'static str,
-}
-
-impl Record {
-    /// Bytes in a response, with the data in base64.
-    pub fn encoded_bytes(&self) -> usize {
-        RECORD_OVERHEAD + self.partition_key.len() + self.data.0.len() / 3 * 4
-    }
+/// Bytes in a response, with the data in base64.
+pub fn encoded_bytes(record: &Record) -> usize {
+    RECORD_OVERHEAD + record.partition_key.len() + record.data.0.len() / 3 * 4
 }
 
 #[derive(Default)]
@@ -100,44 +71,39 @@ impl Page {
     }
 }
 
-impl Position {
-    fn start(&self, view: &View, shard: &Shard) -> Result<Start, Error> {
-        use PositionType::{AfterSequenceNumber, AtSequenceNumber, AtTimestamp, Latest, TrimHorizon};
-        match (self.kind, &self.sequence_number, self.timestamp) {
-            (TrimHorizon, None, _) => Ok(Start::Time(0)),
-            (Latest, None, _) => Ok(Start::Latest),
-            (AtTimestamp, None, Some(at)) if at.0 <= Timestamp::now().0 + CLOCK_SKEW_MS => Ok(Start::Time(at.0)),
-            (AtTimestamp, None, Some(_)) => {
-                Err(Error::invalid_argument("The timestamp is in the future; its unit is seconds."))
-            }
-            (AtSequenceNumber | AfterSequenceNumber, Some(text), _) => {
-                validate::pattern("sequenceNumber", is_decimal(text, 129), "0|([1-9]\\d{0,128})")?;
-                let number = SequenceNumber::parse(text).filter(|number| number.belongs_to(view.created_ms, shard.id));
-                let offset = number.map(|number| number.offset(self.kind == AfterSequenceNumber));
-                let range = shard.first_offset..=shard.end_offset().unwrap_or(i64::MAX);
-                offset.filter(|offset| range.contains(offset)).map(Start::Offset).ok_or_else(|| {
-                    let id = ShardId(shard.id);
-                    let name = view.name();
-                    Error::invalid_argument(format!(
-                        "The sequence number {text} does not come from {id} of stream {name}."
-                    ))
-                })
-            }
-            _ => Err(Error::invalid_argument(
-                "AT_SEQUENCE_NUMBER and AFTER_SEQUENCE_NUMBER need a sequence number, and the other types take none. AT_TIMESTAMP needs a timestamp.",
-            )),
+fn start_of(position: &StartingPosition, view: &View, shard: &Shard) -> Result<Start, Error> {
+    use ShardIteratorType::{AfterSequenceNumber, AtSequenceNumber, AtTimestamp, Latest, TrimHorizon};
+    match (position.kind, position.sequence_number.as_deref(), position.timestamp) {
+        (TrimHorizon, None, _) => Ok(Start::Time(0)),
+        (Latest, None, _) => Ok(Start::Latest),
+        (AtTimestamp, None, Some(at)) if at.0 <= Timestamp::now().0 + CLOCK_SKEW_MS => Ok(Start::Time(at.0)),
+        (AtTimestamp, None, Some(_)) => {
+            Err(Error::invalid_argument("The timestamp is in the future; its unit is seconds."))
         }
+        (AtSequenceNumber | AfterSequenceNumber, Some(text), _) => {
+            let number = SequenceNumber::parse(text).filter(|number| number.belongs_to(view.created_ms, shard.id));
+            let offset = number.map(|number| number.offset(position.kind == AfterSequenceNumber));
+            let range = shard.first_offset..=shard.end_offset().unwrap_or(i64::MAX);
+            offset.filter(|offset| range.contains(offset)).map(Start::Offset).ok_or_else(|| {
+                let id = ShardId(shard.id);
+                let name = view.name();
+                Error::invalid_argument(format!("The sequence number {text} does not come from {id} of stream {name}."))
+            })
+        }
+        _ => Err(Error::invalid_argument(
+            "AT_SEQUENCE_NUMBER and AFTER_SEQUENCE_NUMBER need a sequence number, and the other types take none. AT_TIMESTAMP needs a timestamp.",
+        )),
     }
 }
 
-pub fn is_decimal(text: &str, max_digits: usize) -> bool {
-    let has_leading_zero = text.len() > 1 && text.starts_with('0');
-    (1..=max_digits).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit()) && !has_leading_zero
-}
-
 impl Cursor {
-    pub async fn at(kinesis: &Kinesis, view: &View, shard: ShardId, position: &Position) -> Result<Cursor, Error> {
-        let start = position.start(view, view.retained(shard)?)?;
+    pub async fn at(
+        kinesis: &Kinesis,
+        view: &View,
+        shard: ShardId,
+        position: &StartingPosition,
+    ) -> Result<Cursor, Error> {
+        let start = start_of(position, view, view.retained(shard)?)?;
         let mut cursor =
             Cursor { stream: view.name().to_owned(), created_ms: view.created_ms, shard: shard.0, offset: 0 };
         let mut retries = kinesis.cluster.retries();
@@ -177,7 +143,8 @@ impl Cursor {
         kinesis: &Kinesis,
         page: &mut Page,
         limit: usize,
-        (max_bytes, wait): (usize, Duration),
+        max_bytes: usize,
+        wait: Duration,
     ) -> Result<View, Error> {
         let mut retries = kinesis.cluster.retries();
         loop {
@@ -207,11 +174,11 @@ impl Cursor {
 
             page.bytes = bytes;
             page.records.push(Record {
-                sequence_number: SequenceNumber::of_record(self.created_ms, shard.id, record.offset),
+                sequence_number: SmallText::new(SequenceNumber::of_record(self.created_ms, shard.id, record.offset)),
                 approximate_arrival_timestamp: Timestamp(record.timestamp),
                 data: Blob(data),
                 partition_key: key,
-                encryption_type: "NONE",
+                encryption_type: Some(EncryptionType::None),
             });
         }
 

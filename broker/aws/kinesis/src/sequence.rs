@@ -9,8 +9,6 @@
 
 use std::fmt;
 
-use serde::{Serialize, Serializer};
-
 const VERSION: u64 = 2;
 const CREATED_MASK: u64 = (1 << 36) - 1;
 /// The largest power of ten in 64 bits.
@@ -94,12 +92,6 @@ impl fmt::Display for SequenceNumber {
         let middle = next_chunk();
         let first = next_chunk();
         write!(f, "{first}{middle:019}{last:019}")
-    }
-}
-
-impl Serialize for SequenceNumber {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
     }
 }
 

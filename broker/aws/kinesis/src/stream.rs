@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use millrace_aws::tags::Tags;
-use millrace_aws::{Error, validate};
+use millrace_aws_model::kinesis::StreamStatus;
 use millrace_metadata::command::Layout;
 use millrace_metadata::document::OpenShard;
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 use crate::sequence::SequenceNumber;
 
@@ -18,11 +18,6 @@ pub const MAX_RECORD_BYTES: usize = 10 << 20;
 pub const MAX_SHARDS: usize = 10_000;
 
 pub const DEFAULT_MAX_RECORD_KIB: usize = 1024;
-
-/// Validates a record size limit.
-pub fn max_record_kib(kib: usize) -> Result<usize, Error> {
-    validate::number("maxRecordSizeInKiB", kib, DEFAULT_MAX_RECORD_KIB..=MAX_RECORD_BYTES >> 10)
-}
 
 /// The key of a stream's document.
 pub fn document_key(name: &str) -> String {
@@ -103,8 +98,8 @@ impl Stream {
         open
     }
 
-    pub fn status(&self) -> &'static str {
-        if self.pending.is_empty() { "ACTIVE" } else { "UPDATING" }
+    pub fn status(&self) -> StreamStatus {
+        if self.pending.is_empty() { StreamStatus::Active } else { StreamStatus::Updating }
     }
 
     pub fn sequence_before(&self, shard: &Shard, offset: i64) -> SequenceNumber {
@@ -137,11 +132,5 @@ impl ShardId {
 impl fmt::Display for ShardId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "shardId-{:012}", self.0)
-    }
-}
-
-impl Serialize for ShardId {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_str(self)
     }
 }

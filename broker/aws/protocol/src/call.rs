@@ -10,13 +10,13 @@ use http::{HeaderValue, StatusCode};
 use http_body::Frame;
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full, StreamBody};
+use millrace_aws_model::{Decode, Empty, InputError};
 use millrace_http::{Budget, Holder, Peer, Reservation, origin};
 use millrace_security::audit::{self, Entry, Event, Outcome};
 use millrace_security::{Authorizer, Operation, Principal, ResourceKind, Subject};
 use parking_lot::Mutex;
 use percent_encoding::percent_decode_str;
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use crate::access::Location;
 use crate::caller::Caller;
@@ -32,10 +32,6 @@ pub type Response = http::Response<UnsyncBoxBody<Bytes, Error>>;
 
 /// A smaller response fits in the buffer of its connection, and reserves no memory.
 const SMALL_RESPONSE_BYTES: usize = 16 << 10;
-
-/// An input or output without fields.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct Empty {}
 
 #[derive(Serialize)]
 struct ErrorBody<'a> {
@@ -67,9 +63,13 @@ pub struct Call {
 }
 
 impl Call {
-    /// Decodes the body, and releases it.
-    pub fn input<T: DeserializeOwned>(&mut self) -> Result<T, Error> {
-        self.encoding.decode(&std::mem::take(&mut self.body))
+    /// Decodes and validates the body, and releases it.
+    pub fn decode<T: Decode>(&mut self) -> Result<T, InputError> {
+        let body = std::mem::take(&mut self.body);
+        match self.encoding {
+            Encoding::Json | Encoding::RestJson => millrace_aws_model::from_json(&body),
+            Encoding::Cbor => millrace_aws_model::from_cbor(&body),
+        }
     }
 
     /// The body of an [`upload`](crate::Operation::upload) operation.

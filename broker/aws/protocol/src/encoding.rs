@@ -40,10 +40,7 @@ impl Encoding {
         }
     }
 
-    /// An empty body counts as an empty object.
-    ///
-    /// # Errors
-    /// `ValidationException` for a missing field or an unknown enum value, or else `SerializationException`.
+    /// Decodes a token or another value that is not in a service model. An empty body counts as an empty object.
     pub fn decode<T: DeserializeOwned>(self, body: &[u8]) -> Result<T, Error> {
         let decoded = match self {
             _ if body.is_empty() => serde_json::from_str("{}").map_err(|error| error.to_string()),
@@ -57,9 +54,7 @@ impl Encoding {
         };
 
         decoded.map_err(|message| {
-            let is_well_formed = message.starts_with("missing field") || message.starts_with("unknown variant");
-            let code = if is_well_formed { "ValidationException" } else { "SerializationException" };
-            Error::new(code, message.chars().take(MAX_MESSAGE_CHARS).collect::<String>())
+            Error::new("SerializationException", message.chars().take(MAX_MESSAGE_CHARS).collect::<String>())
         })
     }
 
@@ -90,7 +85,29 @@ impl Encoding {
 
 #[cfg(test)]
 mod tests {
+    use millrace_aws_model::{Blob, IsoTimestamp, Timestamp};
+
     use super::*;
+
+    #[test]
+    fn timestamps_have_each_encodings_unit() {
+        let at = Timestamp(1_800_000_000_123);
+        assert_eq!(Encoding::Json.encode(&at).unwrap(), b"1800000000.123");
+        assert_eq!(Encoding::Json.decode(b"1800000000.123"), Ok(at));
+        assert_eq!(Encoding::Json.decode(b"\"2027-01-15T08:00:00.123Z\""), Ok(at));
+        let milliseconds = [&[0x1b][..], &at.0.to_be_bytes()].concat();
+        assert_eq!(Encoding::Cbor.encode(&at).unwrap(), milliseconds);
+        assert_eq!(Encoding::Cbor.decode(&[&[0xc1], &milliseconds[..]].concat()), Ok(at));
+        assert_eq!(Encoding::Json.encode(&IsoTimestamp(at)).unwrap(), b"\"2027-01-15T08:00:00.123Z\"");
+    }
+
+    #[test]
+    fn large_blobs_round_trip() {
+        let blob = Blob(vec![0xfe; 100_000].into());
+        for encoding in [Encoding::Json, Encoding::Cbor] {
+            assert_eq!(encoding.decode(&encoding.encode(&blob).unwrap()), Ok(blob.clone()));
+        }
+    }
 
     #[test]
     fn small_objects_weigh_more_than_text_of_the_same_length() {

@@ -1,5 +1,6 @@
 //! Errors in AWS's form.
 
+use millrace_aws_model::{InputError, Problem, Violation};
 use millrace_security::encryption::EncryptError;
 use millrace_security::sigv4::SignatureError;
 
@@ -71,6 +72,43 @@ impl Error {
     pub fn internal(message: impl Into<String>) -> Error {
         Error::new("InternalFailureException", message).with_status(500)
     }
+}
+
+impl From<InputError> for Error {
+    fn from(error: InputError) -> Error {
+        match error {
+            InputError::Malformed(message) => Error::new("SerializationException", message),
+            InputError::Violation(violation) => violation.into(),
+        }
+    }
+}
+
+/// In AWS's wording.
+impl From<Violation> for Error {
+    fn from(violation: Violation) -> Error {
+        let constraint = match violation.problem {
+            Problem::Type(_) | Problem::Unknown => return Error::new("SerializationException", violation.to_string()),
+            Problem::Unsupported(_) => return Error::invalid_argument(violation.to_string()),
+            Problem::Missing => "not be null".to_owned(),
+            Problem::Number { min, is_below: true, .. } => format!("have value greater than or equal to {min}"),
+            Problem::Number { max, is_below: false, .. } => format!("have value less than or equal to {max}"),
+            Problem::Length { min, is_below: true, .. } => format!("have length greater than or equal to {min}"),
+            Problem::Length { max, is_below: false, .. } => format!("have length less than or equal to {max}"),
+            Problem::Pattern(pattern) => format!("satisfy regular expression pattern: {pattern}"),
+            Problem::Enum(names) => format!("satisfy enum value set: [{}]", names.join(", ")),
+        };
+
+        let members: Vec<String> = violation.path.split('.').map(lower_first).collect();
+        Error::validation(format!(
+            "1 validation error detected: Value at '{}' failed to satisfy constraint: Member must {constraint}",
+            members.join(".")
+        ))
+    }
+}
+
+fn lower_first(name: &str) -> String {
+    let (first, rest) = name.split_at_checked(1).unwrap_or(("", name));
+    first.to_ascii_lowercase() + rest
 }
 
 impl From<EncryptError> for Error {

@@ -2,12 +2,12 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use millrace_aws_model::Timestamp;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::encoding::Encoding;
 use crate::error::Error;
-use crate::values::Timestamp;
 
 const TOKEN_LIFETIME_MS: i64 = 300_000;
 const MAX_TOKEN_LEN: usize = 2048;

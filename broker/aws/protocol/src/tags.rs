@@ -2,32 +2,22 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
+use millrace_aws_model::{Problem, Violation};
 
 use crate::error::Error;
-use crate::validate;
 
 /// Tags per resource.
 const MAX_TAGS: usize = 50;
-const MAX_KEY_CHARS: usize = 128;
-const MAX_VALUE_CHARS: usize = 256;
+const MAX_KEY_CHARS: i64 = 128;
+const MAX_VALUE_CHARS: i64 = 256;
 
 pub type Tags = BTreeMap<String, String>;
-
-/// A tag in the APIs that use lists.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct Tag {
-    pub key: String,
-    #[serde(default)]
-    pub value: String,
-}
 
 /// Adds or replaces tags. After an error, `tags` must be discarded.
 pub fn add(tags: &mut Tags, new: impl IntoIterator<Item = (String, String)>) -> Result<(), Error> {
     for (key, value) in new {
-        validate::length("tags.key", key.chars().count(), 1..=MAX_KEY_CHARS)?;
-        validate::length("tags.value", value.chars().count(), 0..=MAX_VALUE_CHARS)?;
+        check_length("tags.key", &key, 1, MAX_KEY_CHARS)?;
+        check_length("tags.value", &value, 0, MAX_VALUE_CHARS)?;
         if key.starts_with("aws:") {
             return Err(Error::invalid_argument(format!("The tag {key} uses the reserved prefix aws:.")));
         }
@@ -42,8 +32,16 @@ pub fn add(tags: &mut Tags, new: impl IntoIterator<Item = (String, String)>) -> 
     Ok(())
 }
 
+/// Not every service model has these bounds.
+fn check_length(path: &str, text: &str, min: i64, max: i64) -> Result<(), Violation> {
+    let length = text.chars().count() as i64;
+    if (min..=max).contains(&length) {
+        return Ok(());
+    }
+    Err(Violation { path: path.to_owned(), problem: Problem::Length { min, max, is_below: length < min } })
+}
+
 /// The tags whose keys follow `after`.
-pub fn after<'a>(tags: &'a Tags, after: Option<&'a str>) -> impl Iterator<Item = Tag> + 'a {
-    let later = tags.iter().filter(move |(key, _)| after.is_none_or(|after| key.as_str() > after));
-    later.map(|(key, value)| Tag { key: key.clone(), value: value.clone() })
+pub fn after<'a>(tags: &'a Tags, after: Option<&'a str>) -> impl Iterator<Item = (&'a String, &'a String)> {
+    tags.iter().filter(move |(key, _)| after.is_none_or(|after| key.as_str() > after))
 }

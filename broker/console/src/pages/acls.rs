@@ -27,8 +27,8 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
         "acls.html",
         json!({
             "table": Table::new(rows.collect(), cx.params, "principal")?,
-            "kinds": Vec::from_iter(ResourceKind::ALL.iter().map(|kind| kind.name())),
-            "operations": Vec::from_iter(Operation::ALL.iter().map(|operation| operation.name())),
+            "kinds": ResourceKind::ALL.iter().map(|kind| kind.name()).collect::<Vec<_>>(),
+            "operations": Operation::ALL.iter().map(|operation| operation.name()).collect::<Vec<_>>(),
         }),
     )
 }
@@ -59,7 +59,7 @@ fn acl(form: &Params) -> Result<Acl, Error> {
 pub async fn create(cx: &Cx<'_>) -> Result<Reply, Error> {
     let acl = acl(&cx.params.trimmed())?;
     if acl.operation != Operation::All && !acl.kind.operations().contains(&acl.operation) {
-        let valid = Vec::from_iter(acl.kind.operations().iter().map(|operation| operation.name())).join(", ");
+        let valid = acl.kind.operations().iter().map(|operation| operation.name()).collect::<Vec<_>>().join(", ");
         return Err(invalid("operation", format!("must be All or one of {valid} for this resource type")));
     }
     cx.client.create_acls(&[acl]).await?.into_iter().collect::<Result<(), _>>()?;

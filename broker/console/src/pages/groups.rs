@@ -23,7 +23,7 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     let rows = lags.groups.iter().map(|group| {
         let mut row = json!(group.listing);
         row["lag"] = group.total().into();
-        row["topics"] = json!(Vec::from_iter(group.topics.keys()));
+        row["topics"] = json!(group.topics.keys().collect::<Vec<_>>());
         row
     });
 
@@ -73,7 +73,7 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
             "lag_ms": with_offset().filter_map(|one| one.lag_ms).max(),
             "topics": topics,
             "uncommitted": uncommitted.names(),
-            "members": Vec::from_iter(members),
+            "members": members.collect::<Vec<_>>(),
             "table": Table::new(partitions.iter().map(|one| json!(one)).collect(), cx.params, "topic")?,
         }),
     )

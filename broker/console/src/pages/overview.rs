@@ -82,7 +82,7 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
             "quorum_failure": failure(quorum.as_ref().err()),
             "operations_failure": failure(operations.as_ref().err()),
             "quorum": quorum.ok().flatten(),
-            "operations": operations.is_ok().then(|| Vec::from_iter(running)),
+            "operations": operations.is_ok().then(|| running.collect::<Vec<_>>()),
         }),
     )
 }

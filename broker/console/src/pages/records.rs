@@ -197,7 +197,7 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
     }
 
     let _permit = cx.scans.acquire(&cx.holder.caller).await;
-    let fetched = fetch(&cx.client, (topic, partition), offset, 1).await?;
+    let fetched = fetch(&cx.client, topic, partition, offset, 1).await?;
     let Some(record) = fetched.records.into_iter().find(|record| record.offset == offset) else {
         let what = format!("Partition {topic}-{partition} has no committed record at offset {offset}.");
         return Err(Error::failed(what, "It may have been compacted or aborted, or be a transaction marker."));

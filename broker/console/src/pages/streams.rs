@@ -6,57 +6,19 @@ use millrace_admin::doctor::{SHARD_WINDOW_MINUTES, is_hot_shard};
 use millrace_admin::error::Error;
 use millrace_admin::topics::recent;
 use millrace_client::name_of;
-use millrace_metadata::document::Document;
-use serde::Deserialize;
 use serde_json::json;
 
 use crate::context::Cx;
+use crate::host::Shard;
 use crate::reply::Reply;
 use crate::table::Table;
-
-const KEY_PREFIX: &str = "kinesis/";
-
-/// The fields of a stream's stored document that are shown.
-#[derive(Deserialize)]
-struct Stream {
-    created_ms: i64,
-    on_demand: bool,
-    shards: Vec<Shard>,
-}
-
-#[derive(Deserialize)]
-struct Shard {
-    id: u32,
-    parents: Vec<u32>,
-    low: u128,
-    high: u128,
-    partition: Option<i32>,
-    first_offset: i64,
-    /// An object once the shard is closed.
-    state: serde_json::Value,
-}
-
-impl Stream {
-    fn parse(document: &Document) -> Option<Stream> {
-        serde_json::from_str(&document.value).ok()
-    }
-
-    /// Sorted by hash key.
-    fn open_shards(&self) -> Vec<&Shard> {
-        let mut open: Vec<_> = self.shards.iter().filter(|shard| shard.state.is_string()).collect();
-        open.sort_by_key(|shard| shard.low);
-        open
-    }
-}
 
 pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     let metadata = cx.client.metadata(None).await?;
     let visible: BTreeSet<_> = metadata.topics.iter().map(name_of).collect();
-    let image = cx.host.image();
-    let rows = image.documents().under(KEY_PREFIX).filter_map(|document| {
-        let name = document.key.strip_prefix(KEY_PREFIX).filter(|name| visible.contains(name))?;
-        let stream = Stream::parse(document)?;
-        let shards = stream.open_shards().len();
+    let rows = visible.into_iter().filter_map(|name| {
+        let stream = cx.host.data_stream(name)?;
+        let shards = stream.open_shards.len();
         Some(json!({ "name": name, "shards": shards, "on_demand": stream.on_demand, "created_ms": stream.created_ms }))
     });
     Reply::page("streams.html", json!({ "table": Table::new(rows.collect(), cx.params, "name")? }))
@@ -65,15 +27,15 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
 pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
     let name = cx.params.required("name")?;
     let metadata = cx.client.topics(&[name.to_owned()]).await?;
-    let stream = cx.host.image().documents().get(&format!("{KEY_PREFIX}{name}")).and_then(|found| Stream::parse(found));
+    let stream = cx.host.data_stream(name);
     let stream = stream.ok_or_else(|| Error::failed(format!("Topic {name} is not a Kinesis stream."), ""))?;
     let recent = recent(&cx.client, &metadata, SHARD_WINDOW_MINUTES * 60_000).await?;
     let received = |shard: &Shard| {
         let range = shard.partition.and_then(|partition| recent.get(&(name.to_owned(), partition)));
         range.map(|range| (range.end - shard.first_offset.max(range.start)).max(0))
     };
-    let open = stream.open_shards();
-    let known: Vec<_> = open.iter().filter_map(|shard| received(shard)).collect();
+    let open = &stream.open_shards;
+    let known: Vec<_> = open.iter().filter_map(received).collect();
     let total = known.iter().sum();
     let percent = |key: u128| key as f64 / u128::MAX as f64 * 100.0;
 
@@ -81,7 +43,7 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
         .iter()
         .map(|shard| {
             json!({
-                "name": format!("shardId-{:012}", shard.id),
+                "name": shard.name,
                 "id": shard.id,
                 "parents": shard.parents,
                 "partition": shard.partition,
@@ -99,7 +61,7 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
         json!({
             "total": (known.len() == open.len()).then_some(total),
             "minutes": SHARD_WINDOW_MINUTES,
-            "closed": stream.shards.len() - open.len(),
+            "closed": stream.closed_shards,
             "table": Table::new(shards.clone(), cx.params, "start")?,
             "shards": shards,
         }),

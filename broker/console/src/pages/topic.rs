@@ -30,7 +30,7 @@ pub async fn partitions(cx: &Cx<'_>) -> Result<Reply, Error> {
         let replicas = partition.replica_nodes.iter().map(|id| (id.0, partition.isr_nodes.contains(id)));
         row["partition"] = partition.partition_index.into();
         row["leader"] = partition.leader_id.0.into();
-        row["replicas"] = json!(Vec::from_iter(replicas));
+        row["replicas"] = json!(replicas.collect::<Vec<_>>());
         row["rate"] = rate(partition.partition_index).into();
         row
     });
@@ -77,7 +77,7 @@ pub async fn settings(cx: &Cx<'_>) -> Result<Reply, Error> {
         })
     });
 
-    Reply::page("topic_settings.html", json!({ "settings": Vec::from_iter(rows) }))
+    Reply::page("topic_settings.html", json!({ "settings": rows.collect::<Vec<_>>() }))
 }
 
 /// Adds partitions, sets `key` to `value`, or with `unset` resets it.

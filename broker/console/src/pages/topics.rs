@@ -63,7 +63,7 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
 async fn complete(client: &Client, rows: &mut [Value], extents: Option<Extents>) -> Result<(), Error> {
     let mut rows: HashMap<_, _> =
         rows.iter_mut().filter_map(|row| Some((row["name"].as_str()?.to_owned(), row))).collect();
-    let metadata = client.metadata(Some(&Vec::from_iter(rows.keys().cloned()))).await?;
+    let metadata = client.metadata(Some(&rows.keys().cloned().collect::<Vec<_>>())).await?;
     let extents = match extents {
         Some(extents) => extents,
         None => Extents::fetch(client, &metadata).await?,
@@ -85,7 +85,8 @@ async fn complete(client: &Client, rows: &mut [Value], extents: Option<Extents>)
 
 pub async fn create(cx: &Cx<'_>) -> Result<Reply, Error> {
     // As in a properties file, spaces may surround the equals sign.
-    let lines = cx.params.lines("settings").map(|line| Vec::from_iter(line.splitn(2, '=').map(str::trim)).join("="));
+    let lines =
+        cx.params.lines("settings").map(|line| line.splitn(2, '=').map(str::trim).collect::<Vec<_>>().join("="));
     let configs = lines.map(|line| setting_with_unit(&line).map_err(|why| invalid("settings", why)));
     let topic = NewTopic {
         name: cx.params.required("name")?.trim().to_owned(),

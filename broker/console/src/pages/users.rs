@@ -12,7 +12,7 @@ use crate::table::Table;
 
 pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     let rows = cx.client.describe_scram_users(None).await?.into_iter().map(|(name, credentials)| {
-        json!({ "name": name, "mechanisms": Vec::from_iter(credentials.keys().map(|mechanism| mechanism.name())) })
+        json!({ "name": name, "mechanisms": credentials.keys().map(|mechanism| mechanism.name()).collect::<Vec<_>>() })
     });
     Reply::page("users.html", json!({ "table": Table::new(rows.collect(), cx.params, "name")? }))
 }

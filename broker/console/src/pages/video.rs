@@ -19,7 +19,8 @@ fn acl_name(stream: &str) -> String {
 
 pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     let streams = cx.host.video_streams();
-    let allowed = describable(&cx.client, &Vec::from_iter(streams.iter().map(|one| acl_name(&one.name)))).await?;
+    let acl_names: Vec<_> = streams.iter().map(|stream| acl_name(&stream.name)).collect();
+    let allowed = describable(&cx.client, &acl_names).await?;
     let rows = streams.iter().filter(|stream| allowed.contains(&acl_name(&stream.name))).map(|stream| json!(stream));
     Reply::page("video_streams.html", json!({ "table": Table::new(rows.collect(), cx.params, "name")? }))
 }

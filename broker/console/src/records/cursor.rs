@@ -53,7 +53,7 @@ impl Cursor {
 impl fmt::Display for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let entries = self.0.iter().map(|(partition, range)| format!("{partition}.{}.{}", range.start, range.end));
-        f.write_str(&Vec::from_iter(entries).join("_"))
+        f.write_str(&entries.collect::<Vec<_>>().join("_"))
     }
 }
 

@@ -114,7 +114,8 @@ impl Partition {
 /// Reads committed records from one offset on.
 pub async fn fetch(
     client: &Client,
-    (topic, partition): (&str, i32),
+    topic: &str,
+    partition: i32,
     from: i64,
     max_bytes: usize,
 ) -> Result<Fetched, Error> {
@@ -236,7 +237,7 @@ impl Scan<'_> {
             None => MIN_FETCH_BYTES,
         };
         let Fetched { mut records, next_offset, .. } =
-            fetch(self.client, (self.topic, partition.index), range.start, max_bytes).await?;
+            fetch(self.client, self.topic, partition.index, range.start, max_bytes).await?;
         records.truncate(records.partition_point(|record| record.offset < range.end));
         partition.scanned_bytes += records.iter().map(estimated_size).sum::<usize>();
         records.retain(|record| self.matches(record));

@@ -114,17 +114,25 @@ fn date(headers: &HeaderMap) -> &str {
     headers.get(DATE).and_then(|date| date.to_str().ok()).unwrap_or_default()
 }
 
+/// A request to sign. The signature is added to its headers.
+pub struct Unsigned<'a> {
+    pub method: &'a Method,
+    pub uri: &'a Uri,
+    pub headers: &'a mut HeaderMap,
+    pub body: &'a [u8],
+}
+
 /// Signs a request and all its headers for the service with this signing name. `now` is the time since the Unix epoch.
 ///
 /// # Errors
 /// The credentials contain characters that a header cannot.
-pub fn sign(
-    (credentials, service): (&AwsCredentials, &str),
-    (method, uri): (&Method, &Uri),
-    headers: &mut HeaderMap,
-    body: &[u8],
+pub fn sign_request(
+    request: Unsigned<'_>,
+    credentials: &AwsCredentials,
+    service: &str,
     now: Duration,
 ) -> Result<(), InvalidHeaderValue> {
+    let Unsigned { method, uri, headers, body } = request;
     let date = format_timestamp(now);
     headers.remove(AUTHORIZATION);
     headers.insert(DATE, HeaderValue::from_str(&date)?);
@@ -144,4 +152,16 @@ pub fn sign(
     let value = format!("{ALGORITHM} Credential={credential}, SignedHeaders={names}, Signature={signature}");
     headers.insert(AUTHORIZATION, HeaderValue::from_str(&value)?);
     Ok(())
+}
+
+/// The name and signature of the 0.2 API.
+#[doc(hidden)]
+pub fn sign(
+    (credentials, service): (&AwsCredentials, &str),
+    (method, uri): (&Method, &Uri),
+    headers: &mut HeaderMap,
+    body: &[u8],
+    now: Duration,
+) -> Result<(), InvalidHeaderValue> {
+    sign_request(Unsigned { method, uri, headers, body }, credentials, service, now)
 }

@@ -39,9 +39,12 @@ pub fn provider(wanted: &[String]) -> Result<CryptoProvider, TlsError> {
         cipher_suites = wanted.iter().map(find).collect::<Result<_, _>>()?;
     }
 
-    #[expect(deprecated, reason = "ring lacks post-quantum key exchange, which no Kafka client requests")]
-    let ring = ring::default_provider();
-    Ok(CryptoProvider { cipher_suites, ..ring })
+    Ok(CryptoProvider { cipher_suites, ..default_provider() })
+}
+
+#[expect(deprecated, reason = "ring lacks post-quantum key exchange, which no Kafka client requests")]
+pub fn default_provider() -> CryptoProvider {
+    ring::default_provider()
 }
 
 /// The versions of `ssl.enabled.protocols`.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rustls::crypto::CryptoProvider;
 use rustls::sign::SingleCertAndKey;
-use rustls::{ClientConfig, SupportedProtocolVersion};
+use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
 
 use super::cipher_suites;
 use super::error::TlsError;
@@ -12,6 +12,15 @@ use super::keystore::{self, TRUSTSTORE};
 use super::settings::TlsSettings;
 use super::truststore::Trust;
 use super::verifier::ServerVerifier;
+
+/// A configuration with rustls's defaults that presents no certificate, and trusts `roots`.
+pub fn anonymous_client_config(roots: RootCertStore) -> ClientConfig {
+    ClientConfig::builder_with_provider(Arc::new(cipher_suites::default_provider()))
+        .with_safe_default_protocol_versions()
+        .expect("the default provider supports the default versions")
+        .with_root_certificates(roots)
+        .with_no_client_auth()
+}
 
 /// The configuration for a client that is not a broker. Without a keystore it presents no certificate. Without a
 /// truststore it trusts the system's CAs, as Java does.

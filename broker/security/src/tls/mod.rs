@@ -21,7 +21,7 @@ mod verifier;
 mod tests;
 
 pub use certificate_probe::CertificateProbe;
-pub use client::client_config;
+pub use client::{anonymous_client_config, client_config};
 pub use context::{NodeAuth, PrincipalError, TlsContext};
 pub use error::TlsError;
 pub use node_identity::NodeCertError;

@@ -1,8 +1,6 @@
 //! This node's copy of its revision and the outcome of its last attempt to start with another. One small JSON file,
 //! replaced atomically; the field names below are its format.
 
-use std::fs::File;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use millrace_config::{BrokerConfig, ConfigError, Settings};
@@ -189,14 +187,7 @@ impl LocalRevision {
     }
 
     fn write(&self) -> Result<(), StartError> {
-        let written = || {
-            let temporary = self.path.with_extension("new");
-            let mut file = File::create(&temporary)?;
-            file.write_all(&serde_json::to_vec_pretty(&self.state)?)?;
-            file.sync_all()?;
-            std::fs::rename(&temporary, &self.path)?;
-            self.path.parent().map_or(Ok(()), |dir| File::open(dir)?.sync_all())
-        };
+        let written = || millrace_files::replace(&self.path, serde_json::to_vec_pretty(&self.state)?);
         written().map_err(|error: std::io::Error| StartError::path(&self.path, error.to_string()))
     }
 }

@@ -12,7 +12,7 @@
 //! ```
 
 use std::fs::{File, OpenOptions};
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use millrace_config::BrokerConfig;
@@ -377,15 +377,7 @@ pub(super) fn format(
 ) -> Result<(), StartError> {
     let path = &config_dir.path;
     let text = format!("version={FORMAT}\ncluster.id={cluster_id}\nnode.id={node_id}\ndirectory.id={id}\n");
-    let write = || -> std::io::Result<()> {
-        let temporary = path.join(format!("{IDENTITY}.tmp"));
-        let mut file = File::create(&temporary)?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        std::fs::rename(&temporary, path.join(IDENTITY))?;
-        File::open(path)?.sync_all()
-    };
-    write().map_err(|e| unusable(config_dir, &e, "written to"))
+    millrace_files::replace(&path.join(IDENTITY), text).map_err(|e| unusable(config_dir, &e, "written to"))
 }
 
 // Names of the 0.1 API.

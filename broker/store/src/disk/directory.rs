@@ -1,7 +1,7 @@
 //! The data directory's lock, format version and marker files.
 
 use std::fs::{File, OpenOptions};
-use std::io::{self, Write};
+use std::io;
 use std::path::Path;
 
 use millrace_kv::{StoreError, corrupt, refused};
@@ -107,25 +107,16 @@ pub(crate) fn raise_format(path: &Path) -> io::Result<()> {
 }
 
 fn write_format(path: &Path, format: u32) -> io::Result<()> {
-    write_durably(path, "FORMAT", &format!("{FORMAT_PREFIX}{format}\n"))
+    millrace_files::replace(&path.join("FORMAT"), format!("{FORMAT_PREFIX}{format}\n"))
 }
 
 /// Writes the marker files of a cleanly closed store into a snapshot of `store`.
 pub(crate) fn mark_snapshot(store: &Path, snapshot: &Path) -> io::Result<()> {
-    write_durably(snapshot, "FORMAT", &std::fs::read_to_string(store.join("FORMAT"))?)?;
+    millrace_files::replace(&snapshot.join("FORMAT"), std::fs::read_to_string(store.join("FORMAT"))?)?;
     write_clean_marker(snapshot)
 }
 
 /// Records a clean shutdown.
 pub(crate) fn write_clean_marker(path: &Path) -> io::Result<()> {
-    write_durably(path, "CLEAN", "")
-}
-
-fn write_durably(dir: &Path, name: &str, text: &str) -> io::Result<()> {
-    let temporary = dir.join(format!("{name}.new"));
-    let mut file = File::create(&temporary)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    std::fs::rename(&temporary, dir.join(name))?;
-    File::open(dir)?.sync_all()
+    millrace_files::replace(&path.join("CLEAN"), "")
 }

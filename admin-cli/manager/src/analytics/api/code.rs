@@ -3,8 +3,9 @@
 use std::io::Read;
 use std::path::Path;
 
-use millrace_aws::{Blob, Error, validate};
-use serde::Deserialize;
+use millrace_aws::{Blob, Error};
+use millrace_aws_model::analytics as model;
+use millrace_aws_model::required;
 use tempfile::TempDir;
 
 use super::request::{aws_error, one_of};
@@ -16,40 +17,8 @@ use crate::error::Context;
 use crate::files;
 use crate::source::{MAX_FILE_BYTES, Source};
 
-const MAX_SQL_CHARS: usize = 102_400;
 const MAX_MANIFEST_BYTES: u64 = 1 << 20;
 const STAGED: &str = "jar";
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct CodeConfiguration {
-    #[serde(alias = "CodeContentTypeUpdate")]
-    code_content_type: Option<String>,
-    #[serde(alias = "CodeContentUpdate")]
-    code_content: Option<Content>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Content {
-    #[serde(alias = "TextContentUpdate")]
-    text_content: Option<String>,
-    #[serde(alias = "ZipFileContentUpdate")]
-    zip_file_content: Option<Blob>,
-    #[serde(alias = "S3ContentLocationUpdate")]
-    s3_content_location: Option<S3Location>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct S3Location {
-    #[serde(rename = "BucketARN", alias = "BucketARNUpdate")]
-    bucket_arn: Option<String>,
-    #[serde(alias = "FileKeyUpdate")]
-    file_key: Option<String>,
-    #[serde(alias = "ObjectVersionUpdate")]
-    object_version: Option<String>,
-}
 
 /// Code that has passed its checks.
 pub enum Received {
@@ -61,61 +30,58 @@ fn invalid_code(message: impl Into<String>) -> Error {
     Error::new("CodeValidationException", message)
 }
 
-impl CodeConfiguration {
-    /// `current` supplies the parts of an S3 location that an update omits.
-    pub async fn receive(self, service: &Applications, current: Option<&Code>) -> Result<Option<Received>, Error> {
-        let Some(Content { text_content, zip_file_content, s3_content_location }) = self.code_content else {
-            return Ok(None);
-        };
+/// `current` supplies the parts of an S3 location that an update omits.
+pub async fn receive(
+    input: model::ApplicationCodeConfiguration,
+    service: &Applications,
+    current: Option<&Code>,
+) -> Result<Option<Received>, Error> {
+    let Some(model::CodeContent { text_content, zip_file_content, s3_content_location }) = input.code_content else {
+        return Ok(None);
+    };
 
-        let expected = if text_content.is_some() { "PLAINTEXT" } else { "ZIPFILE" };
-        self.code_content_type
-            .map(|given| one_of("CodeContentType for this content", given, &[expected]))
-            .transpose()?;
+    let expected = if text_content.is_some() { "PLAINTEXT" } else { "ZIPFILE" };
+    input.code_content_type.map(|given| one_of("CodeContentType for this content", given, &[expected])).transpose()?;
 
-        let (source, blob) = match (text_content, zip_file_content, s3_content_location) {
-            (Some(sql), None, None) => return check_syntax(service, &sql).await.map(|()| Some(Received::Sql(sql))),
-            (None, Some(blob), None) => (None, blob),
-            (None, None, Some(location)) => (Some(location.source(current)?), Blob::default()),
-            _ => return Err(Error::invalid_argument("Give one of TextContent, ZipFileContent and S3ContentLocation.")),
-        };
+    let (source, blob) = match (text_content, zip_file_content, s3_content_location) {
+        (Some(sql), None, None) => return check_syntax(service, &sql).await.map(|()| Some(Received::Sql(sql))),
+        (None, Some(blob), None) => (None, blob),
+        (None, None, Some(location)) => (Some(source(location, current)?), Blob::default()),
+        _ => return Err(Error::invalid_argument("Give one of TextContent, ZipFileContent and S3ContentLocation.")),
+    };
 
-        // Beside the applications, so that a rename moves it. The store removes this prefix after a crash.
-        let staged = tempfile::Builder::new().prefix(".tmp-").tempdir_in(service.store.dir(""));
-        let staged = staged.context("failed to store the jar").map_err(aws_error)?;
-        let file = staged.path().join(STAGED);
-        let mut bytes = blob.0.len() as u64;
-        if let Some(source) = &source {
-            bytes = source.copy_to(&file, MAX_FILE_BYTES).await.map_err(aws_error)?.bytes;
+    // Beside the applications, so that a rename moves it. The store removes this prefix after a crash.
+    let staged = tempfile::Builder::new().prefix(".tmp-").tempdir_in(service.store.dir(""));
+    let staged = staged.context("failed to store the jar").map_err(aws_error)?;
+    let file = staged.path().join(STAGED);
+    let mut bytes = blob.0.len() as u64;
+    if let Some(source) = &source {
+        bytes = source.copy_to(&file, MAX_FILE_BYTES).await.map_err(aws_error)?.bytes;
+    }
+
+    let is_uploaded = source.is_none();
+    let check = move || {
+        if is_uploaded {
+            files::write(&file, blob.0)?;
         }
+        Ok(has_main_class(&file))
+    };
 
-        let is_uploaded = source.is_none();
-        let check = move || {
-            if is_uploaded {
-                files::write(&file, blob.0)?;
-            }
-            Ok(has_main_class(&file))
-        };
-
-        if files::blocking(check).await.map_err(aws_error)? {
-            Ok(Some(Received::Jar { staged, bytes, source }))
-        } else {
-            Err(invalid_code("The code is not a jar whose manifest has a Main-Class."))
-        }
+    if files::blocking(check).await.map_err(aws_error)? {
+        Ok(Some(Received::Jar { staged, bytes, source }))
+    } else {
+        Err(invalid_code("The code is not a jar whose manifest has a Main-Class."))
     }
 }
 
-impl S3Location {
-    fn source(self, current: Option<&Code>) -> Result<Source, Error> {
-        let (bucket, key) = match current {
-            Some(Code::Jar { source: Some(source), .. }) => Some(source.location()).unzip(),
-            _ => (None, None),
-        };
-        let bucket = validate::required("bucketARN", self.bucket_arn.or(bucket))?;
-        let key = validate::required("fileKey", self.file_key.or(key))?;
-        Source::new(&bucket, &key, self.object_version.as_deref().filter(|version| !version.is_empty()))
-            .map_err(aws_error)
-    }
+fn source(input: model::S3ContentLocation, current: Option<&Code>) -> Result<Source, Error> {
+    let (bucket, key) = match current {
+        Some(Code::Jar { source: Some(source), .. }) => Some(source.location()).unzip(),
+        _ => (None, None),
+    };
+    let bucket = required("bucketARN", input.bucket_arn.or(bucket))?;
+    let key = required("fileKey", input.file_key.or(key))?;
+    Source::new(&bucket, &key, input.object_version.as_deref().filter(|version| !version.is_empty())).map_err(aws_error)
 }
 
 impl Received {
@@ -148,7 +114,6 @@ fn has_main_class(jar: &Path) -> bool {
 
 /// Names are resolved at the start, because the topics need not exist yet.
 async fn check_syntax(service: &Applications, sql: &str) -> Result<(), Error> {
-    validate::length("textContent", sql.chars().count(), 1..=MAX_SQL_CHARS)?;
     // Not an internal failure, which SDKs would retry without showing what to install.
     let runner = service.runner().await.map_err(|error| Error::new("InvalidRequestException", error.to_string()))?;
     let job = Job { mode: Mode::Parse, sql: Some(sql.to_owned()), ..Job::default() };

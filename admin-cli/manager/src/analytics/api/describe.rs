@@ -1,7 +1,7 @@
 //! An application as `ApplicationDetail`.
 
 use millrace_aws::Call;
-use serde_json::{Value, json};
+use millrace_aws_model::analytics::{self as model, ApplicationRestoreType, CodeContentType, ConfigurationType};
 
 use super::request::{arn, timestamp};
 use crate::analytics::application::{Application, Restore};
@@ -13,83 +13,114 @@ pub fn conditional_token(application: &Application) -> String {
     format!("{}-{}", application.id, application.version)
 }
 
-pub fn summary(call: &Call, application: &Application) -> Value {
-    json!({
-        "ApplicationName": application.name,
-        "ApplicationARN": arn(call, &application.name),
-        "ApplicationStatus": application.status,
-        "ApplicationVersionId": application.version,
-        "RuntimeEnvironment": application.spec.runtime,
-        "ApplicationMode": "STREAMING",
-    })
-}
-
-pub fn detail(call: &Call, application: &Application) -> Value {
-    let spec = &application.spec;
-    let (restore_type, snapshot) = match &application.restore {
-        Restore::Latest => ("RESTORE_FROM_LATEST_SNAPSHOT", None),
-        Restore::Named(name) => ("RESTORE_FROM_CUSTOM_SNAPSHOT", Some(name)),
-        Restore::Skip => ("SKIP_RESTORE_FROM_SNAPSHOT", None),
-    };
-    let mut detail = summary(call, application);
-    detail["ApplicationDescription"] = json!(application.description);
-    detail["ServiceExecutionRole"] = json!(spec.role);
-    detail["CreateTimestamp"] = json!(timestamp(application.created_ms));
-    detail["LastUpdateTimestamp"] = json!(timestamp(application.updated_ms));
-    detail["ConditionalToken"] = json!(conditional_token(application));
-
-    detail["ApplicationConfigurationDescription"] = json!({
-        "ApplicationCodeConfigurationDescription": spec.code.as_ref().map(code),
-        "FlinkApplicationConfigurationDescription": flink(spec),
-        "EnvironmentPropertyDescriptions": {"PropertyGroupDescriptions": groups(spec)},
-        "ApplicationSnapshotConfigurationDescription": {"SnapshotsEnabled": !spec.snapshots_disabled},
-        "ApplicationSystemRollbackConfigurationDescription": {"RollbackEnabled": !spec.rollback_disabled},
-        "RunConfigurationDescription": {
-            "ApplicationRestoreConfigurationDescription": {"ApplicationRestoreType": restore_type, "SnapshotName": snapshot},
-            "FlinkRunConfigurationDescription": {"AllowNonRestoredState": application.allow_non_restored_state},
-        },
-    });
-
-    detail
-}
-
-fn code(code: &Code) -> Value {
-    match code {
-        Code::Sql(text) => json!({"CodeContentType": "PLAINTEXT", "CodeContentDescription": {"TextContent": text}}),
-        Code::Jar { bytes, source, .. } => {
-            let location = source.as_ref().map(|source| source.location());
-            let location = location.map(|(bucket, key)| json!({"BucketARN": bucket, "FileKey": key}));
-            let content = json!({"CodeSize": bytes, "S3ApplicationCodeLocationDescription": location});
-            json!({"CodeContentType": "ZIPFILE", "CodeContentDescription": content})
-        }
+pub fn summary(call: &Call, application: &Application) -> model::ApplicationDetail {
+    model::ApplicationDetail {
+        application_name: application.name.clone(),
+        application_arn: arn(call, &application.name),
+        application_status: application.status.into(),
+        application_version_id: application.version,
+        runtime_environment: application.spec.runtime.clone(),
+        application_mode: Some("STREAMING".into()),
+        ..Default::default()
     }
 }
 
-fn flink(spec: &Spec) -> Value {
-    let kind = |is_custom| if is_custom { "CUSTOM" } else { "DEFAULT" };
-    let checkpoints = spec.checkpoints.unwrap_or_default();
-    let monitoring = spec.monitoring.clone().unwrap_or_default();
-    json!({
-        "CheckpointConfigurationDescription": {
-            "ConfigurationType": kind(spec.checkpoints.is_some()),
-            "CheckpointingEnabled": checkpoints.enabled,
-            "CheckpointInterval": checkpoints.interval_ms,
-            "MinPauseBetweenCheckpoints": checkpoints.min_pause_ms,
-        },
-        "MonitoringConfigurationDescription": {
-            "ConfigurationType": kind(spec.monitoring.is_some()),
-            "LogLevel": monitoring.log_level,
-            "MetricsLevel": monitoring.metrics_level,
-        },
-        "ParallelismConfigurationDescription": {
-            "ConfigurationType": kind(spec.parallelism.is_some()),
-            "Parallelism": spec.parallelism.unwrap_or(1),
-            "CurrentParallelism": spec.parallelism.unwrap_or(1),
-            "AutoScalingEnabled": false,
-        },
-    })
+pub fn detail(call: &Call, application: &Application) -> model::ApplicationDetail {
+    let spec = &application.spec;
+    let configuration = model::ApplicationConfigurationDescription {
+        application_code_configuration_description: spec.code.as_ref().map(code),
+        flink_application_configuration_description: Some(flink(spec)),
+        environment_property_descriptions: Some(groups(spec)),
+        application_snapshot_configuration_description: Some(model::ApplicationSnapshotConfiguration {
+            snapshots_enabled: !spec.snapshots_disabled,
+            snapshot_mode: None,
+        }),
+        application_system_rollback_configuration_description: Some(model::ApplicationSystemRollbackConfiguration {
+            rollback_enabled: !spec.rollback_disabled,
+        }),
+        run_configuration_description: Some(run(application)),
+    };
+
+    model::ApplicationDetail {
+        application_description: application.description.clone(),
+        service_execution_role: Some(spec.role.clone()),
+        create_timestamp: Some(timestamp(application.created_ms)),
+        last_update_timestamp: Some(timestamp(application.updated_ms)),
+        conditional_token: Some(conditional_token(application)),
+        application_configuration_description: Some(configuration),
+        ..summary(call, application)
+    }
 }
 
-fn groups(spec: &Spec) -> Vec<Value> {
-    spec.groups.iter().map(|(id, group)| json!({"PropertyGroupId": id, "PropertyMap": mask(group)})).collect()
+fn run(application: &Application) -> model::RunConfigurationDescription {
+    let (application_restore_type, snapshot_name) = match &application.restore {
+        Restore::Latest => (ApplicationRestoreType::RestoreFromLatestSnapshot, None),
+        Restore::Named(name) => (ApplicationRestoreType::RestoreFromCustomSnapshot, Some(name.clone())),
+        Restore::Skip => (ApplicationRestoreType::SkipRestoreFromSnapshot, None),
+    };
+
+    model::RunConfigurationDescription {
+        application_restore_configuration_description: Some(model::ApplicationRestoreConfiguration {
+            application_restore_type,
+            snapshot_name,
+        }),
+        flink_run_configuration_description: Some(model::FlinkRunConfiguration {
+            allow_non_restored_state: Some(application.allow_non_restored_state),
+        }),
+    }
+}
+
+fn code(code: &Code) -> model::ApplicationCodeConfigurationDescription {
+    let mut content = model::CodeContentDescription::default();
+    let code_content_type = match code {
+        Code::Sql(text) => {
+            content.text_content = Some(text.clone());
+            CodeContentType::Plaintext
+        }
+        Code::Jar { bytes, source, .. } => {
+            content.code_size = Some(*bytes);
+            content.s3_application_code_location_description = source.as_ref().map(|source| {
+                let (bucket, key) = source.location();
+                model::S3ContentLocation { bucket_arn: Some(bucket), file_key: Some(key), object_version: None }
+            });
+            CodeContentType::Zipfile
+        }
+    };
+
+    model::ApplicationCodeConfigurationDescription { code_content_type, code_content_description: Some(content) }
+}
+
+fn flink(spec: &Spec) -> model::FlinkApplicationConfigurationDescription {
+    let kind = |is_custom| if is_custom { ConfigurationType::Custom } else { ConfigurationType::Default };
+    let checkpoints = spec.checkpoints.unwrap_or_default();
+    let monitoring = spec.monitoring.clone().unwrap_or_default();
+
+    model::FlinkApplicationConfigurationDescription {
+        checkpoint_configuration_description: Some(model::CheckpointConfiguration {
+            configuration_type: Some(kind(spec.checkpoints.is_some())),
+            checkpointing_enabled: Some(checkpoints.enabled),
+            checkpoint_interval: Some(checkpoints.interval_ms),
+            min_pause_between_checkpoints: Some(checkpoints.min_pause_ms),
+        }),
+        monitoring_configuration_description: Some(model::MonitoringConfiguration {
+            configuration_type: Some(kind(spec.monitoring.is_some())),
+            log_level: Some(monitoring.log_level),
+            metrics_level: Some(monitoring.metrics_level),
+        }),
+        parallelism_configuration_description: Some(model::ParallelismConfigurationDescription {
+            configuration_type: Some(kind(spec.parallelism.is_some())),
+            parallelism: Some(spec.parallelism.unwrap_or(1)),
+            current_parallelism: Some(spec.parallelism.unwrap_or(1)),
+            parallelism_per_kpu: None,
+            auto_scaling_enabled: Some(false),
+        }),
+    }
+}
+
+fn groups(spec: &Spec) -> model::EnvironmentPropertyDescriptions {
+    let groups = spec
+        .groups
+        .iter()
+        .map(|(id, group)| model::PropertyGroup { property_group_id: id.clone(), property_map: mask(group).0 });
+    model::EnvironmentPropertyDescriptions { property_group_descriptions: Some(groups.collect()) }
 }

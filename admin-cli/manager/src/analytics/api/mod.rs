@@ -7,11 +7,13 @@ mod describe;
 mod lifecycle;
 mod operations;
 mod request;
+mod row;
 mod snapshots;
 mod tags;
 
-use millrace_aws::{Api, Operation, operation};
+use millrace_aws::{Api, Operation};
 
+use self::row::row;
 use super::reconcile::Applications;
 
 /// A jar of 50 MiB in Base64, and the rest of the request.
@@ -26,22 +28,22 @@ pub static API: Api<Applications> = Api {
     signing_name: request::SERVICE,
     target_prefix: "KinesisAnalytics_20180523",
     operations: &[
-        operation!("CreateApplication", applications::create).max_body(MAX_UPLOAD_BYTES),
-        operation!("DescribeApplication", applications::describe),
-        operation!("ListApplications", applications::list),
-        operation!("UpdateApplication", applications::update).max_body(MAX_UPLOAD_BYTES),
-        operation!("DeleteApplication", applications::delete),
-        operation!("StartApplication", lifecycle::start),
-        operation!("StopApplication", lifecycle::stop),
-        operation!("CreateApplicationSnapshot", snapshots::create),
-        operation!("DescribeApplicationSnapshot", snapshots::describe),
-        operation!("ListApplicationSnapshots", snapshots::list),
-        operation!("DeleteApplicationSnapshot", snapshots::delete),
-        operation!("DescribeApplicationOperation", operations::describe),
-        operation!("ListApplicationOperations", operations::list),
-        operation!("TagResource", tags::add),
-        operation!("UntagResource", tags::remove),
-        operation!("ListTagsForResource", tags::list),
+        row!("CreateApplication", applications::create, await).max_body(MAX_UPLOAD_BYTES),
+        row!("DescribeApplication", applications::describe),
+        row!("ListApplications", applications::list),
+        row!("UpdateApplication", applications::update, await).max_body(MAX_UPLOAD_BYTES),
+        row!("DeleteApplication", applications::delete),
+        row!("StartApplication", lifecycle::start),
+        row!("StopApplication", lifecycle::stop),
+        row!("CreateApplicationSnapshot", snapshots::create),
+        row!("DescribeApplicationSnapshot", snapshots::describe),
+        row!("ListApplicationSnapshots", snapshots::list),
+        row!("DeleteApplicationSnapshot", snapshots::delete),
+        row!("DescribeApplicationOperation", operations::describe),
+        row!("ListApplicationOperations", operations::list),
+        row!("TagResource", tags::add),
+        row!("UntagResource", tags::remove),
+        row!("ListTagsForResource", tags::list),
         declared_in_sql("AddApplicationInput"),
         declared_in_sql("AddApplicationInputProcessingConfiguration"),
         declared_in_sql("AddApplicationOutput"),

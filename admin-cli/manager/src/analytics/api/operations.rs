@@ -1,75 +1,75 @@
 //! An application's recent operations, with the causes of failures.
 
-use std::sync::Arc;
+use millrace_aws::{Call, Error};
+use millrace_aws_model::analytics::{self as model, OperationStatus};
 
-use millrace_aws::{Call, Error, Response};
-use serde::Deserialize;
-use serde_json::{Value, json};
-
-use super::request::{Page, authorize, aws_error, newest_first, timestamp};
+use super::request::{aws_error, newest_first, page, timestamp};
 use crate::analytics::application::{Operation, Outcome};
 use crate::analytics::reconcile::Applications;
 
 /// The service model's limit.
 const MAX_ERROR_CHARS: usize = 512;
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Describe {
-    application_name: String,
-    operation_id: String,
+fn status(outcome: Outcome) -> OperationStatus {
+    match outcome {
+        Outcome::InProgress => OperationStatus::InProgress,
+        Outcome::Cancelled => OperationStatus::Cancelled,
+        Outcome::Successful => OperationStatus::Successful,
+        Outcome::Failed => OperationStatus::Failed,
+    }
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct List {
-    application_name: String,
-    operation: Option<String>,
-    operation_status: Option<Outcome>,
-    #[serde(flatten)]
-    page: Page,
+fn info(operation: &Operation) -> model::ApplicationOperationInfoDetails {
+    model::ApplicationOperationInfoDetails {
+        operation: operation.name.clone(),
+        operation_id: operation.number.to_string(),
+        start_time: timestamp(operation.started_ms),
+        end_time: timestamp(operation.ended_ms),
+        operation_status: status(operation.outcome),
+        ..Default::default()
+    }
 }
 
-fn info(operation: &Operation) -> Value {
-    json!({
-        "Operation": operation.name,
-        "OperationId": operation.number.to_string(),
-        "StartTime": timestamp(operation.started_ms),
-        "EndTime": timestamp(operation.ended_ms),
-        "OperationStatus": operation.outcome,
-    })
-}
-
-pub async fn describe(service: Arc<Applications>, mut call: Call) -> Result<Response, Error> {
-    let Describe { application_name: name, operation_id } = call.input()?;
-    authorize(&call, &name)?;
+pub fn describe(
+    service: &Applications,
+    _: &Call,
+    input: model::DescribeApplicationOperationRequest,
+) -> Result<model::DescribeApplicationOperationResponse, Error> {
+    let name = input.application_name;
     let application = service.store.get(&name).map_err(aws_error)?;
-    let operation = application.operations.iter().find(|operation| operation.number.to_string() == operation_id);
+    let operation = application.operations.iter().find(|operation| operation.number.to_string() == input.operation_id);
     let operation = operation.ok_or_else(|| Error::not_found(format!("Application {name} has no such operation.")))?;
+
     let mut details = info(operation);
     if let Some((from, to)) = operation.versions {
-        details["ApplicationVersionChangeDetails"] =
-            json!({"ApplicationVersionUpdatedFrom": from, "ApplicationVersionUpdatedTo": to});
+        details.application_version_change_details = Some(model::ApplicationVersionChangeDetails {
+            application_version_updated_from: from,
+            application_version_updated_to: to,
+        });
     }
     if let Some(error) = &operation.error {
-        let error = String::from_iter(error.chars().take(MAX_ERROR_CHARS));
-        details["OperationFailureDetails"] = json!({"ErrorInfo": {"ErrorString": error}});
+        let info = model::ErrorInfo { error_string: Some(error.chars().take(MAX_ERROR_CHARS).collect()) };
+        details.operation_failure_details = Some(model::OperationFailureDetails { error_info: Some(info) });
     }
-    call.reply(&json!({"ApplicationOperationInfoDetails": details}))
+    Ok(model::DescribeApplicationOperationResponse { application_operation_info_details: Some(details) })
 }
 
-pub async fn list(service: Arc<Applications>, mut call: Call) -> Result<Response, Error> {
-    let input: List = call.input()?;
-    authorize(&call, &input.application_name)?;
+pub fn list(
+    service: &Applications,
+    _: &Call,
+    input: model::ListApplicationOperationsRequest,
+) -> Result<model::ListApplicationOperationsResponse, Error> {
     let mut operations = service.store.get(&input.application_name).map_err(aws_error)?.operations;
     operations.retain(|operation| {
         input.operation.as_ref().is_none_or(|name| *name == operation.name)
-            && input.operation_status.is_none_or(|status| status == operation.outcome)
+            && input.operation_status.is_none_or(|wanted| wanted == status(operation.outcome))
     });
     operations.reverse();
 
-    let (operations, token) = input.page.of(operations, |operation| newest_first(operation.number))?;
-    call.reply(
-        &json!({"ApplicationOperationInfoList": Vec::from_iter(operations.iter().map(info)), "NextToken": token}),
-    )
+    let (operations, next_token) =
+        page(operations, input.limit, input.next_token, |operation| newest_first(operation.number));
+    Ok(model::ListApplicationOperationsResponse {
+        application_operation_info_list: Some(operations.iter().map(info).collect()),
+        next_token,
+    })
 }

@@ -1,26 +1,21 @@
-//! What all handlers share: authorization, paging and error codes.
+//! What all handlers share: ARNs, paging and error codes.
 
-use millrace_aws::{Call, Error, Timestamp, paging, validate};
-use millrace_security::{Operation, ResourceKind};
-use serde::Deserialize;
+use millrace_aws::{Call, Error, Location, Timestamp, check_name, paging};
 
 use crate::name::MAX_NAME_BYTES;
 
 pub const SERVICE: &str = "kinesisanalytics";
-const MAX_PAGE_ITEMS: usize = 50;
 
 pub fn arn(call: &Call, name: &str) -> String {
     call.location.arn(SERVICE, format_args!("application/{name}"))
 }
 
-/// Authorizes the call on an application.
-pub fn authorize(call: &Call, name: &str) -> Result<(), Error> {
-    validate::name("applicationName", name, MAX_NAME_BYTES)?;
-    authorize_arn(call, &arn(call, name))
-}
+/// The name in an application's ARN. It has the bounds of `ApplicationName`.
+pub fn name_in(arn: &str) -> Result<&str, Error> {
+    let name = Location::resource(SERVICE, arn).and_then(|resource| resource.strip_prefix("application/"));
+    let name = name.ok_or_else(|| Error::invalid_argument("ResourceARN is not the ARN of an application."))?;
 
-pub fn authorize_arn(call: &Call, arn: &str) -> Result<(), Error> {
-    call.authorize(arn, (Operation::Alter, ResourceKind::Cluster, "kafka-cluster"))
+    check_name(name, MAX_NAME_BYTES)
 }
 
 pub fn aws_error(error: crate::Error) -> Error {
@@ -57,25 +52,20 @@ pub fn check_created(field: &str, given: Timestamp, created_ms: u64) -> crate::R
     }
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct Page {
-    limit: Option<usize>,
-    next_token: Option<String>,
+/// Returns the page that follows `token`, and the next token. `key` must grow along `items`.
+pub fn page<T>(
+    items: Vec<T>,
+    limit: usize,
+    token: Option<String>,
+    key: impl Fn(&T) -> String,
+) -> (Vec<T>, Option<String>) {
+    let later = items.into_iter().filter(|item| token.as_ref().is_none_or(|token| key(item) > *token));
+    let (page, has_more) = paging::page(later, limit);
+    let next_token = page.last().filter(|_| has_more).map(&key);
+    (page, next_token)
 }
 
-impl Page {
-    /// Returns a page and the next token. `key` must grow along `items`.
-    pub fn of<T>(&self, items: Vec<T>, key: impl Fn(&T) -> String) -> Result<(Vec<T>, Option<String>), Error> {
-        let limit = validate::number("limit", self.limit.unwrap_or(MAX_PAGE_ITEMS), 1..=MAX_PAGE_ITEMS)?;
-        let later = items.into_iter().filter(|item| self.next_token.as_ref().is_none_or(|token| key(item) > *token));
-        let (page, has_more) = paging::page(later, limit);
-        let token = page.last().filter(|_| has_more).map(&key);
-        Ok((page, token))
-    }
-}
-
-/// A key for [`Page::of`] that lists higher numbers first.
+/// A key for [`page`] that lists higher numbers first.
 pub fn newest_first(number: u64) -> String {
     format!("{:020}", u64::MAX - number)
 }

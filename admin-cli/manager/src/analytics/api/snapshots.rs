@@ -1,52 +1,33 @@
 //! Snapshots, which are Flink savepoints.
 
-use std::sync::Arc;
+use millrace_aws::{Call, Empty, Error};
+use millrace_aws_model::analytics as model;
 
-use millrace_aws::{Call, Empty, Error, Response, Timestamp, validate};
-use serde::Deserialize;
-use serde_json::{Value, json};
-
-use super::request::{Page, authorize, aws_error, check_created, newest_first, timestamp};
-use crate::analytics::application::{Application, MAX_SNAPSHOTS, Snapshot};
+use super::request::{aws_error, check_created, newest_first, page, timestamp};
+use crate::analytics::application::{Application, MAX_SNAPSHOTS, Snapshot, SnapshotStatus};
 use crate::analytics::reconcile::Applications;
 use crate::process::now_ms;
 
-const MAX_NAME_CHARS: usize = 256;
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Input {
-    application_name: String,
-    snapshot_name: String,
-    snapshot_creation_timestamp: Option<Timestamp>,
+fn details(application: &Application, snapshot: &Snapshot) -> model::SnapshotDetails {
+    model::SnapshotDetails {
+        snapshot_name: snapshot.name.clone().unwrap_or_default(),
+        snapshot_status: match snapshot.status {
+            SnapshotStatus::Creating => model::SnapshotStatus::Creating,
+            SnapshotStatus::Ready => model::SnapshotStatus::Ready,
+            SnapshotStatus::Deleting => model::SnapshotStatus::Deleting,
+            SnapshotStatus::Failed => model::SnapshotStatus::Failed,
+        },
+        application_version_id: snapshot.version,
+        snapshot_creation_timestamp: Some(timestamp(snapshot.created_ms)),
+        runtime_environment: Some(application.spec.runtime.clone()),
+    }
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct List {
-    application_name: String,
-    #[serde(flatten)]
-    page: Page,
-}
-
-fn input(call: &mut Call) -> Result<Input, Error> {
-    let input: Input = call.input()?;
-    authorize(call, &input.application_name)?;
-    validate::name("snapshotName", &input.snapshot_name, MAX_NAME_CHARS).map(|()| input)
-}
-
-fn details(application: &Application, snapshot: &Snapshot) -> Value {
-    json!({
-        "SnapshotName": snapshot.name,
-        "SnapshotStatus": snapshot.status,
-        "ApplicationVersionId": snapshot.version,
-        "SnapshotCreationTimestamp": timestamp(snapshot.created_ms),
-        "RuntimeEnvironment": application.spec.runtime,
-    })
-}
-
-pub async fn create(service: Arc<Applications>, mut call: Call) -> Result<Response, Error> {
-    let input = input(&mut call)?;
+pub fn create(
+    service: &Applications,
+    _: &Call,
+    input: model::CreateApplicationSnapshotRequest,
+) -> Result<Empty, Error> {
     let application = service.store.get(&input.application_name).map_err(aws_error)?;
     if application.spec.snapshots_disabled {
         return Err(Error::new("InvalidRequestException", "Snapshots are disabled; update SnapshotsEnabled first."));
@@ -59,33 +40,42 @@ pub async fn create(service: Arc<Applications>, mut call: Call) -> Result<Respon
 
     let create = |application: &mut Application| application.create_snapshot(&input.snapshot_name, now_ms());
     service.store.update(&input.application_name, create).map_err(aws_error)?;
-    call.reply(&Empty {})
+    Ok(Empty {})
 }
 
-pub async fn describe(service: Arc<Applications>, mut call: Call) -> Result<Response, Error> {
-    let input = input(&mut call)?;
+pub fn describe(
+    service: &Applications,
+    _: &Call,
+    input: model::DescribeApplicationSnapshotRequest,
+) -> Result<model::DescribeApplicationSnapshotResponse, Error> {
     let application = service.store.get(&input.application_name).map_err(aws_error)?;
     let snapshot = application.snapshot(&input.snapshot_name).map_err(aws_error)?;
-    call.reply(&json!({"SnapshotDetails": details(&application, snapshot)}))
+    Ok(model::DescribeApplicationSnapshotResponse { snapshot_details: details(&application, snapshot) })
 }
 
-pub async fn list(service: Arc<Applications>, mut call: Call) -> Result<Response, Error> {
-    let input: List = call.input()?;
-    authorize(&call, &input.application_name)?;
+pub fn list(
+    service: &Applications,
+    _: &Call,
+    input: model::ListApplicationSnapshotsRequest,
+) -> Result<model::ListApplicationSnapshotsResponse, Error> {
     let application = service.store.get(&input.application_name).map_err(aws_error)?;
     let named = application.snapshots.iter().rev().filter(|snapshot| snapshot.name.is_some()).collect();
-    let (snapshots, token) = input.page.of(named, |snapshot: &&Snapshot| newest_first(snapshot.number))?;
+    let (snapshots, next_token) =
+        page(named, input.limit, input.next_token, |snapshot: &&Snapshot| newest_first(snapshot.number));
     let summaries: Vec<_> = snapshots.into_iter().map(|snapshot| details(&application, snapshot)).collect();
-    call.reply(&json!({"SnapshotSummaries": summaries, "NextToken": token}))
+    Ok(model::ListApplicationSnapshotsResponse { snapshot_summaries: Some(summaries), next_token })
 }
 
-pub async fn delete(service: Arc<Applications>, mut call: Call) -> Result<Response, Error> {
-    let input = input(&mut call)?;
-    let created = validate::required("snapshotCreationTimestamp", input.snapshot_creation_timestamp)?;
+pub fn delete(
+    service: &Applications,
+    _: &Call,
+    input: model::DeleteApplicationSnapshotRequest,
+) -> Result<Empty, Error> {
+    let created = input.snapshot_creation_timestamp;
     let delete = |application: &mut Application| {
         check_created("SnapshotCreationTimestamp", created, application.snapshot(&input.snapshot_name)?.created_ms)?;
         application.delete_snapshot(&input.snapshot_name)
     };
     service.store.update(&input.application_name, delete).map_err(aws_error)?;
-    call.reply(&Empty {})
+    Ok(Empty {})
 }

@@ -2,53 +2,46 @@
 
 use millrace_aws::tags::Tags;
 use millrace_aws::{Blob, Call};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use millrace_aws_model::msk::{self, ConfigurationState};
 
 use crate::clusters::configuration::{Configuration, Revision};
 use crate::clusters::record::Cluster;
 use crate::clusters::service::Clusters;
 use crate::error::{Error, Result};
 use crate::resource::Meta;
-use crate::rest::{self, merge, time};
+use crate::rest::{self, time};
 
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Input {
-    #[serde(default)]
-    name: String,
-    #[serde(default)]
-    kafka_versions: Vec<String>,
-    #[serde(default)]
-    description: String,
-    server_properties: Blob,
+pub fn create(clusters: &Clusters, call: &mut Call) -> Result<msk::DescribeConfigurationResponse> {
+    let input: msk::CreateConfigurationRequest = rest::input(call)?;
+    let meta = Meta::new(&call.location, "kafka", "configuration", input.name.clone(), Tags::new())?;
+    let mut configuration =
+        Configuration { meta, kafka_versions: input.kafka_versions.unwrap_or_default(), revisions: Vec::new() };
+    configuration.revise(input.description.unwrap_or_default(), &input.server_properties.0)?;
+
+    clusters.configurations.create(&input.name, configuration.clone())?;
+    call.name_resource(&configuration.meta.arn);
+    Ok(view(&configuration))
 }
 
-pub fn create(clusters: &Clusters, call: &mut Call) -> Result<Value> {
-    let input: Input = rest::input(call)?;
-    let meta = Meta::new(&call.location, ("kafka", "configuration"), input.name.clone(), Tags::new())?;
-    let mut configuration = Configuration { meta, kafka_versions: input.kafka_versions, revisions: Vec::new() };
-    configuration.revise(input.description, &input.server_properties.0)?;
-    let output = view(&configuration);
-    clusters.configurations.create(&input.name, configuration).map(|()| output)
-}
-
-pub fn update(clusters: &Clusters, call: &mut Call) -> Result<Value> {
-    let input: Input = rest::input(call)?;
+pub fn update(clusters: &Clusters, call: &mut Call) -> Result<msk::DescribeConfigurationResponse> {
+    let input: msk::UpdateConfigurationRequest = rest::input(call)?;
     rest::change(&clusters.configurations, call, |configuration| {
-        configuration.revise(input.description, &input.server_properties.0).map(|()| view(configuration))
+        configuration
+            .revise(input.description.unwrap_or_default(), &input.server_properties.0)
+            .map(|()| view(configuration))
     })
 }
 
-pub fn describe(clusters: &Clusters, call: &mut Call) -> Result<Value> {
+pub fn describe(clusters: &Clusters, call: &mut Call) -> Result<msk::DescribeConfigurationResponse> {
     Ok(view(&clusters.configurations.find(call.label("arn"))?))
 }
 
-pub fn list(clusters: &Clusters, call: &mut Call) -> Result<Value> {
-    rest::list(&clusters.configurations, call, ("configurations", "namePrefix"), view)
+pub fn list(clusters: &Clusters, call: &mut Call) -> Result<msk::ListConfigurationsResponse> {
+    let page = rest::list(&clusters.configurations, call, "namePrefix", view)?;
+    Ok(msk::ListConfigurationsResponse { configurations: Some(page.items), next_token: page.next_token })
 }
 
-pub async fn delete(clusters: &Clusters, call: &mut Call) -> Result<Value> {
+pub async fn delete(clusters: &Clusters, call: &mut Call) -> Result<msk::DeleteConfigurationResponse> {
     let Meta { name, arn, .. } = clusters.configurations.find(call.label("arn"))?.meta;
     let uses = |cluster: &Cluster| {
         [&cluster.spec, cluster.goal()]
@@ -61,36 +54,47 @@ pub async fn delete(clusters: &Clusters, call: &mut Call) -> Result<Value> {
     }
 
     clusters.configurations.remove(&name).await?;
-    Ok(json!({"arn": arn, "state": "DELETING"}))
+    Ok(msk::DeleteConfigurationResponse { arn: Some(arn), state: Some(ConfigurationState::Deleting) })
 }
 
-pub fn revision(clusters: &Clusters, call: &mut Call) -> Result<Value> {
+pub fn revision(clusters: &Clusters, call: &mut Call) -> Result<msk::DescribeConfigurationRevisionResponse> {
     let configuration = clusters.configurations.find(call.label("arn"))?;
     let number = call.label("revision").parse().map_err(|_| Error::Invalid("a revision is a whole number".into()))?;
     let revision = configuration.revision(number)?;
-    let content = json!({"arn": configuration.meta.arn, "serverProperties": Blob(revision.properties.clone().into())});
-    Ok(merge(revision_view(number, revision), content))
-}
 
-pub fn list_revisions(clusters: &Clusters, call: &mut Call) -> Result<Value> {
-    let configuration = clusters.configurations.find(call.label("arn"))?;
-    let revisions = (1..).zip(&configuration.revisions);
-    rest::page(call, "revisions", revisions.map(|(number, revision)| (number, revision_view(number, revision))))
-}
-
-fn view(configuration: &Configuration) -> Value {
-    let Configuration { meta, kafka_versions, revisions } = configuration;
-    json!({
-        "arn": meta.arn,
-        "creationTime": time(meta.created_ms),
-        "description": revisions.first().map(|first| &first.description),
-        "kafkaVersions": kafka_versions,
-        "latestRevision": revisions.last().map(|last| revision_view(revisions.len(), last)),
-        "name": meta.name,
-        "state": "ACTIVE",
+    Ok(msk::DescribeConfigurationRevisionResponse {
+        arn: Some(configuration.meta.arn.clone()),
+        creation_time: Some(time(revision.created_ms)),
+        description: Some(revision.description.clone()),
+        revision: Some(number),
+        server_properties: Some(Blob(revision.properties.clone().into())),
     })
 }
 
-fn revision_view(number: usize, revision: &Revision) -> Value {
-    json!({"creationTime": time(revision.created_ms), "description": revision.description, "revision": number})
+pub fn list_revisions(clusters: &Clusters, call: &mut Call) -> Result<msk::ListConfigurationRevisionsResponse> {
+    let configuration = clusters.configurations.find(call.label("arn"))?;
+    let revisions = (1..).zip(&configuration.revisions);
+    let page = rest::page(call, revisions.map(|(number, revision)| (number, revision_view(number, revision))))?;
+    Ok(msk::ListConfigurationRevisionsResponse { revisions: Some(page.items), next_token: page.next_token })
+}
+
+fn view(configuration: &Configuration) -> msk::DescribeConfigurationResponse {
+    let Configuration { meta, kafka_versions, revisions } = configuration;
+    msk::DescribeConfigurationResponse {
+        arn: Some(meta.arn.clone()),
+        creation_time: Some(time(meta.created_ms)),
+        description: revisions.first().map(|first| first.description.clone()),
+        kafka_versions: Some(kafka_versions.clone()),
+        latest_revision: revisions.last().map(|last| revision_view(revisions.len(), last)),
+        name: Some(meta.name.clone()),
+        state: Some(ConfigurationState::Active),
+    }
+}
+
+fn revision_view(number: usize, revision: &Revision) -> msk::ConfigurationRevision {
+    msk::ConfigurationRevision {
+        creation_time: time(revision.created_ms),
+        description: Some(revision.description.clone()),
+        revision: number,
+    }
 }

@@ -2,12 +2,13 @@
 
 mod clusters;
 mod configurations;
+mod convert;
 mod operations;
 mod status;
 mod updates;
 
 use millrace_aws::{Api, Call, Operation};
-use serde_json::Value;
+use millrace_aws_model::msk::ListTagsForResourceResponse;
 
 use super::service::Clusters;
 use crate::error::Result;
@@ -101,7 +102,7 @@ pub static API: Api<Clusters> = Api { signing_name: "kafka", target_prefix: "", 
     missing("UpdateTopic", "PUT /v1/clusters/{id}/topics/{id}").note(TOPICS),
 ]};
 
-fn tags(clusters: &Clusters, call: &mut Call) -> Result<Value> {
+fn tags(clusters: &Clusters, call: &mut Call) -> Result<ListTagsForResourceResponse> {
     match rest::kind(call) {
         "configuration" => rest::tags(&clusters.configurations, call),
         _ => rest::tags(&clusters.store, call),

@@ -1,7 +1,6 @@
 //! What MSK's API cannot show: processes, files, logs and Helm values.
 
 use millrace_aws::Call;
-use serde_json::{Value, json};
 
 use crate::clusters::driver::Driver;
 use crate::clusters::record::Cluster;
@@ -13,21 +12,21 @@ use crate::rest;
 use crate::status::{BrokerStatus, ClusterStatus};
 
 /// All clusters, or the one that the parameter `name` names.
-pub fn list(clusters: &Clusters, call: &mut Call) -> Result<Value> {
+pub fn list(clusters: &Clusters, call: &mut Call) -> Result<Vec<ClusterStatus>> {
     let all = match rest::query(call, "name") {
         Some(name) => vec![clusters.store.get(&name)?],
         None => clusters.store.list(),
     };
-    Ok(json!(all.iter().map(|cluster| status(clusters, cluster)).collect::<Result<Vec<_>>>()?))
+    all.iter().map(|cluster| status(clusters, cluster)).collect()
 }
 
-pub fn log(clusters: &Clusters, call: &mut Call) -> Result<Value> {
+pub fn log(clusters: &Clusters, call: &mut Call) -> Result<Vec<String>> {
     let cluster = clusters.store.find(call.label("arn"))?;
     let id = rest::number(call, "process")?.map_or(1, |id| i32::try_from(id).unwrap_or(i32::MAX));
-    Ok(json!(clusters.process(&cluster, cluster.node(id)?.id).tail(rest::log_lines(call)?)?))
+    clusters.process(&cluster, cluster.node(id)?.id).tail(rest::log_lines(call)?)
 }
 
-pub fn helm_values(clusters: &Clusters, call: &mut Call) -> Result<Value> {
+pub fn helm_values(clusters: &Clusters, call: &mut Call) -> Result<helm::Values> {
     let cluster = clusters.store.find(call.label("arn"))?;
     let revision = cluster.spec.configuration_info.as_ref().map(|info| clusters.revision(info)).transpose()?;
     helm::values(&cluster, &revision.unwrap_or_default().1)
@@ -51,7 +50,7 @@ fn status(clusters: &Clusters, cluster: &Cluster) -> Result<ClusterStatus> {
         name: cluster.meta.name.clone(),
         arn: cluster.meta.arn.clone(),
         version: cluster.meta.version.clone(),
-        state: cluster.state().to_owned(),
+        state: cluster.state().to_string(),
         detail: cluster.detail().map(str::to_owned),
         last_operation_error: operation.and_then(|operation| operation.error.clone()),
         instance_type: cluster.spec.broker_node_group_info.instance_type.clone(),

@@ -1,111 +1,66 @@
 //! Requests that start an operation on a cluster.
 
 use millrace_aws::Call;
-use serde_json::{Value, json};
+use millrace_aws_model::msk;
+use serde_json::Value;
 
 use crate::clusters::operation::Kind;
 use crate::clusters::service::Clusters;
-use crate::clusters::spec::{Authentication, ConfigurationInfo, Encryption, MAX_BROKERS, Sasl, Spec, Switch};
+use crate::clusters::spec::{Authentication, Encryption, MAX_BROKERS, Sasl, Spec, Switch};
 use crate::error::{Error, Result, ensure};
 use crate::rest;
-use crate::shape::shapes;
 
-shapes! {
-    BrokerCount {
-        current_version: String,
-        target_number_of_broker_nodes: usize,
-    }
-    BrokerType {
-        current_version: String,
-        target_instance_type: String,
-    }
-    BrokerStorage {
-        current_version: String,
-        #[serde(rename = "targetBrokerEBSVolumeInfo")]
-        volumes: Vec<BrokerVolume>,
-    }
-    BrokerVolume {
-        kafka_broker_node_id: String,
-        provisioned_throughput: Option<Value>,
-        #[serde(rename = "volumeSizeGB")]
-        gib: Option<u64>,
-    }
-    Storage {
-        current_version: String,
-        provisioned_throughput: Option<Value>,
-        storage_mode: Option<String>,
-        #[serde(rename = "volumeSizeGB")]
-        gib: Option<u64>,
-    }
-    Configuration {
-        current_version: String,
-        configuration_info: ConfigurationInfo,
-    }
-    Monitoring {
-        current_version: String,
-        enhanced_monitoring: Option<String>,
-        open_monitoring: Option<Value>,
-        logging_info: Option<Value>,
-    }
-    Security {
-        current_version: String,
-        #[serde(default)]
-        client_authentication: Authentication,
-        #[serde(default)]
-        encryption_info: Encryption,
-    }
-    Reboot {
-        broker_ids: Vec<String>,
-    }
-}
+/// The response of all these requests.
+type Started = msk::UpdateStorageResponse;
 
-pub fn broker_count(clusters: &Clusters, call: &mut Call) -> Result<Value> {
-    let BrokerCount { current_version, target_number_of_broker_nodes: count } = rest::input(call)?;
+pub fn broker_count(clusters: &Clusters, call: &mut Call) -> Result<Started> {
+    let msk::UpdateBrokerCountRequest { current_version, target_number_of_broker_nodes: count } = rest::input(call)?;
     update(clusters, call, &current_version, |spec| {
         let before = std::mem::replace(&mut spec.number_of_broker_nodes, count);
         Ok(if count < before { Kind::DecreaseBrokerCount } else { Kind::IncreaseBrokerCount })
     })
 }
 
-pub fn broker_type(clusters: &Clusters, call: &mut Call) -> Result<Value> {
-    let input: BrokerType = rest::input(call)?;
+pub fn broker_type(clusters: &Clusters, call: &mut Call) -> Result<Started> {
+    let input: msk::UpdateBrokerTypeRequest = rest::input(call)?;
     update(clusters, call, &input.current_version, |spec| {
         spec.broker_node_group_info.instance_type = input.target_instance_type;
         Ok(Kind::UpdateBrokerType)
     })
 }
 
-pub fn broker_storage(clusters: &Clusters, call: &mut Call) -> Result<Value> {
-    let input: BrokerStorage = rest::input(call)?;
-    let all = |volume: &BrokerVolume| volume.kafka_broker_node_id.eq_ignore_ascii_case("all");
-    let Some([volume]) = <[_; 1]>::try_from(input.volumes).ok().filter(|[volume]| all(volume)) else {
+pub fn broker_storage(clusters: &Clusters, call: &mut Call) -> Result<Started> {
+    let input: msk::UpdateBrokerStorageRequest = rest::input(call)?;
+    let all = |volume: &msk::BrokerEbsVolumeInfo| volume.kafka_broker_node_id.eq_ignore_ascii_case("all");
+    let Some([volume]) = <[_; 1]>::try_from(input.target_broker_ebs_volume_info).ok().filter(|[volume]| all(volume))
+    else {
         return Err(Error::Invalid(
             "all brokers have the same volume: give one entry with KafkaBrokerNodeId=All".into(),
         ));
     };
     update(clusters, call, &input.current_version, |spec| {
-        resize(spec, volume.gib, volume.provisioned_throughput).map(|()| Kind::UpdateBrokerStorage)
+        resize(spec, volume.volume_size_gb, volume.provisioned_throughput).map(|()| Kind::UpdateBrokerStorage)
     })
 }
 
-pub fn storage(clusters: &Clusters, call: &mut Call) -> Result<Value> {
-    let input: Storage = rest::input(call)?;
+pub fn storage(clusters: &Clusters, call: &mut Call) -> Result<Started> {
+    let input: msk::UpdateStorageRequest = rest::input(call)?;
     update(clusters, call, &input.current_version, |spec| {
         replace(&mut spec.storage_mode, input.storage_mode);
-        resize(spec, input.gib, input.provisioned_throughput).map(|()| Kind::UpdateStorage)
+        resize(spec, input.volume_size_gb, input.provisioned_throughput).map(|()| Kind::UpdateStorage)
     })
 }
 
-pub fn configuration(clusters: &Clusters, call: &mut Call) -> Result<Value> {
-    let input: Configuration = rest::input(call)?;
+pub fn configuration(clusters: &Clusters, call: &mut Call) -> Result<Started> {
+    let input: msk::UpdateClusterConfigurationRequest = rest::input(call)?;
     update(clusters, call, &input.current_version, |spec| {
-        spec.configuration_info = Some(input.configuration_info);
+        spec.configuration_info = Some(input.configuration_info.into());
         Ok(Kind::UpdateClusterConfiguration)
     })
 }
 
-pub fn monitoring(clusters: &Clusters, call: &mut Call) -> Result<Value> {
-    let input: Monitoring = rest::input(call)?;
+pub fn monitoring(clusters: &Clusters, call: &mut Call) -> Result<Started> {
+    let input: msk::UpdateMonitoringRequest = rest::input(call)?;
     update(clusters, call, &input.current_version, |spec| {
         replace(&mut spec.enhanced_monitoring, input.enhanced_monitoring);
         replace(&mut spec.open_monitoring, input.open_monitoring);
@@ -115,9 +70,12 @@ pub fn monitoring(clusters: &Clusters, call: &mut Call) -> Result<Value> {
 }
 
 /// What the request leaves out stays as it is. If `Unauthenticated` was never set, the first mechanism turns it off.
-pub fn security(clusters: &Clusters, call: &mut Call) -> Result<Value> {
-    let Security { current_version, client_authentication: given, encryption_info } = rest::input(call)?;
-    update(clusters, call, &current_version, |spec| {
+pub fn security(clusters: &Clusters, call: &mut Call) -> Result<Started> {
+    let input: msk::UpdateSecurityRequest = rest::input(call)?;
+    let given = Authentication::from(input.client_authentication);
+    let encryption_info = Encryption::from(input.encryption_info);
+
+    update(clusters, call, &input.current_version, |spec| {
         let auth = &mut spec.client_authentication;
         // Disabling the last mechanism must not open the cluster.
         if !auth.anonymous() {
@@ -140,13 +98,14 @@ pub fn security(clusters: &Clusters, call: &mut Call) -> Result<Value> {
     })
 }
 
-pub fn reboot(clusters: &Clusters, call: &mut Call) -> Result<Value> {
-    let ids: Result<Vec<i32>, _> = rest::input::<Reboot>(call)?.broker_ids.iter().map(|id| id.parse()).collect();
+pub fn reboot(clusters: &Clusters, call: &mut Call) -> Result<Started> {
+    let ids: Result<Vec<i32>, _> =
+        rest::input::<msk::RebootBrokerRequest>(call)?.broker_ids.iter().map(|id| id.parse()).collect();
     let ids = ids.unwrap_or_default();
     ensure!((1..=MAX_BROKERS).contains(&ids.len()), "BrokerIds must list 1 to {MAX_BROKERS} broker ids, such as 1");
     rest::change(&clusters.store, call, |cluster| {
         let operation = cluster.begin(Kind::RebootNode, cluster.spec.clone(), &ids, Default::default())?;
-        Ok(json!({"clusterArn": cluster.meta.arn, "clusterOperationArn": operation}))
+        Ok(Started { cluster_arn: Some(cluster.meta.arn.clone()), cluster_operation_arn: Some(operation) })
     })
 }
 
@@ -156,7 +115,7 @@ fn update(
     call: &Call,
     version: &str,
     edit: impl FnOnce(&mut Spec) -> Result<Kind>,
-) -> Result<Value> {
+) -> Result<Started> {
     let taken = clusters.ports();
     rest::change(&clusters.store, call, |cluster| {
         cluster.meta.check_version(version)?;
@@ -169,7 +128,7 @@ fn update(
             cluster.meta.name
         );
         let operation = cluster.begin(kind, target, &[], taken)?;
-        Ok(json!({"clusterArn": cluster.meta.arn, "clusterOperationArn": operation}))
+        Ok(Started { cluster_arn: Some(cluster.meta.arn.clone()), cluster_operation_arn: Some(operation) })
     })
 }
 

@@ -1,72 +1,69 @@
 //! Requests that create or change a connector.
 
 use millrace_aws::Call;
-use millrace_aws::tags::Tags;
-use serde::Deserialize;
-use serde_json::{Map, Value, json};
+use millrace_aws_model::connect::{self, CustomPluginState, UpdateConnectorRequest, UpdateConnectorResponse};
 
 use crate::connectors::record::{Connector, Kind};
 use crate::connectors::service::Connectors;
-use crate::connectors::spec::{Capacity, MAX_PLUGINS, PluginReference, Setup, Target, WorkerConfigurationReference};
+use crate::connectors::spec::{ClientAuthentication, EncryptionInTransit, MAX_PLUGINS, Setup, Target};
 use crate::connectors::worker_configuration;
-use crate::error::{Error, Result, ensure};
+use crate::error::{Result, ensure};
 use crate::resource::Meta;
 use crate::settings::Settings;
 use crate::source::Source;
 use crate::{rest, secrets};
 
-/// The fields that CreateConnector and UpdateConnector share.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Changes {
-    capacity: Option<Capacity>,
-    connector_configuration: Option<Settings>,
-    plugins: Option<Vec<PluginReference>>,
-    worker_configuration: Option<WorkerConfigurationReference>,
-    #[serde(default)]
-    use_default_worker_configuration: bool,
-    #[serde(default)]
-    skip_health_validation: bool,
-    /// Millrace's own: plugins and worker settings that need no resource of their own.
-    millrace_plugins: Option<Vec<Source>>,
-    millrace_worker_settings: Option<Settings>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Create {
-    connector_name: String,
-    #[serde(default)]
-    tags: Tags,
-    #[serde(flatten)]
-    changes: Changes,
-    #[serde(flatten)]
-    target: Map<String, Value>,
-}
-
-pub fn create(connectors: &Connectors, call: &mut Call) -> Result<Value> {
-    let Create { connector_name: name, tags, changes, target } = rest::input(call)?;
+pub fn create(connectors: &Connectors, call: &mut Call) -> Result<connect::CreateConnectorResponse> {
+    let input: connect::CreateConnectorRequest = rest::input(call)?;
+    let name = input.connector_name;
     connectors.store.check_new(&name)?;
-    let target: Target =
-        serde_json::from_value(target.into()).map_err(|error| Error::Invalid(format!("invalid request: {error}")))?;
-    target.check()?;
-    ensure!(changes.capacity.is_some(), "Capacity is missing");
 
+    let target = Target {
+        kafka_cluster: input.kafka_cluster.into(),
+        kafka_cluster_client_authentication: ClientAuthentication {
+            authentication_type: input.kafka_cluster_client_authentication.authentication_type,
+        },
+        kafka_cluster_encryption_in_transit: EncryptionInTransit {
+            encryption_type: input.kafka_cluster_encryption_in_transit.encryption_type,
+        },
+        connector_description: input.connector_description,
+        kafka_connect_version: input.kafka_connect_version,
+        log_delivery: input.log_delivery,
+        network_type: input.network_type,
+        service_execution_role_arn: input.service_execution_role_arn,
+    };
+    target.check()?;
+
+    let changes = UpdateConnectorRequest {
+        capacity: Some(input.capacity),
+        connector_configuration: Some(input.connector_configuration),
+        plugins: input.plugins,
+        worker_configuration: input.worker_configuration,
+        use_default_worker_configuration: input.use_default_worker_configuration,
+        skip_health_validation: input.skip_health_validation,
+        millrace_plugins: input.millrace_plugins,
+        millrace_worker_settings: input.millrace_worker_settings,
+    };
     let setup = apply(connectors, &name, Setup::default(), changes)?;
-    let connector =
-        Connector::new(Meta::new(&call.location, ("kafkaconnect", "connector"), name.clone(), tags)?, target, setup);
-    let output =
-        json!({"connectorArn": connector.meta.arn, "connectorName": name, "connectorState": connector.state()});
+
+    let meta = Meta::new(&call.location, "kafkaconnect", "connector", name.clone(), input.tags.unwrap_or_default())?;
+    let connector = Connector::new(meta, target, setup);
     if !rest::accept_dry_run(call) {
-        connectors.store.create(&name, connector)?;
+        connectors.store.create(&name, connector.clone())?;
     }
-    Ok(output)
+
+    call.name_resource(&connector.meta.arn);
+    Ok(connect::CreateConnectorResponse {
+        connector_state: Some(connector.state()),
+        connector_arn: Some(connector.meta.arn),
+        connector_name: Some(name),
+    })
 }
 
-pub fn update(connectors: &Connectors, call: &mut Call) -> Result<Value> {
-    let changes: Changes = rest::input(call)?;
+pub fn update(connectors: &Connectors, call: &mut Call) -> Result<UpdateConnectorResponse> {
+    let changes: UpdateConnectorRequest = rest::input(call)?;
     ensure!(rest::query(call, "currentVersion").is_some(), "CurrentVersion is missing");
-    let kind = Kind::Update { checks_tasks: !changes.skip_health_validation };
+    let kind = Kind::Update { checks_tasks: changes.skip_health_validation != Some(true) };
     rest::change(&connectors.store, call, |connector| {
         let target = apply(connectors, &connector.meta.name, connector.setup.clone(), changes)?;
         ensure!(
@@ -78,15 +75,15 @@ pub fn update(connectors: &Connectors, call: &mut Call) -> Result<Value> {
     })
 }
 
-pub fn pause(connectors: &Connectors, call: &mut Call) -> Result<Value> {
+pub fn pause(connectors: &Connectors, call: &mut Call) -> Result<UpdateConnectorResponse> {
     control(connectors, call, Kind::Pause)
 }
 
-pub fn resume(connectors: &Connectors, call: &mut Call) -> Result<Value> {
+pub fn resume(connectors: &Connectors, call: &mut Call) -> Result<UpdateConnectorResponse> {
     control(connectors, call, Kind::Resume)
 }
 
-pub fn restart(connectors: &Connectors, call: &mut Call) -> Result<Value> {
+pub fn restart(connectors: &Connectors, call: &mut Call) -> Result<UpdateConnectorResponse> {
     control(
         connectors,
         call,
@@ -94,29 +91,36 @@ pub fn restart(connectors: &Connectors, call: &mut Call) -> Result<Value> {
     )
 }
 
-pub fn delete(connectors: &Connectors, call: &mut Call) -> Result<Value> {
+pub fn delete(connectors: &Connectors, call: &mut Call) -> Result<connect::DeleteConnectorResponse> {
     rest::change(&connectors.store, call, |connector| {
         connector.deleting = true;
-        Ok(json!({"connectorArn": connector.meta.arn, "connectorState": connector.state()}))
+        Ok(connect::DeleteConnectorResponse {
+            connector_arn: Some(connector.meta.arn.clone()),
+            connector_state: Some(connector.state()),
+        })
     })
 }
 
-fn control(connectors: &Connectors, call: &Call, kind: Kind) -> Result<Value> {
+fn control(connectors: &Connectors, call: &Call, kind: Kind) -> Result<UpdateConnectorResponse> {
     rest::change(&connectors.store, call, |connector| begin(connector, kind, connector.setup.clone()))
 }
 
-fn begin(connector: &mut Connector, kind: Kind, target: Setup) -> Result<Value> {
+fn begin(connector: &mut Connector, kind: Kind, target: Setup) -> Result<UpdateConnectorResponse> {
     let operation = connector.begin(kind, target)?;
-    Ok(
-        json!({"connectorArn": connector.meta.arn, "connectorOperationArn": operation, "connectorState": connector.state()}),
-    )
+    Ok(UpdateConnectorResponse {
+        connector_arn: Some(connector.meta.arn.clone()),
+        connector_state: Some(connector.state()),
+        connector_operation_arn: Some(operation),
+    })
 }
 
 /// Checks `changes`, and applies them to the setup of the connector `name`.
-fn apply(connectors: &Connectors, name: &str, mut setup: Setup, changes: Changes) -> Result<Setup> {
-    changes.capacity.map_or(Ok(()), |capacity| setup.set_capacity(capacity))?;
+fn apply(connectors: &Connectors, name: &str, mut setup: Setup, changes: UpdateConnectorRequest) -> Result<Setup> {
+    if let Some(connect::Capacity { provisioned_capacity: capacity }) = changes.capacity {
+        setup.set_capacity(capacity.worker_count, capacity.mcu_count)?;
+    }
     if let Some(configuration) = changes.connector_configuration {
-        setup.configuration = secrets::unmask(configuration, &setup.configuration)?;
+        setup.configuration = secrets::unmask(Settings(configuration), &setup.configuration)?;
     }
     ensure!(setup.configuration.get("connector.class").is_some(), "the configuration has no connector.class");
     let named = setup.configuration.get("name").unwrap_or(name);
@@ -128,19 +132,20 @@ fn apply(connectors: &Connectors, name: &str, mut setup: Setup, changes: Changes
             let plugin = connectors.plugins.0.find(&reference.custom_plugin_arn)?;
             let name = &plugin.meta.name;
             let state = plugin.state();
-            ensure!(state == "ACTIVE", "custom plugin {name} is {state}; it must be ACTIVE");
+            ensure!(state == CustomPluginState::Active, "custom plugin {name} is {state}; it must be ACTIVE");
             ensure!(reference.revision == 1, "custom plugin {name} has only revision 1");
         }
-        worker.plugins = plugins;
+        worker.plugins = plugins.into_iter().map(Into::into).collect();
     }
-    if let Some(sources) = changes.millrace_plugins {
+    if let Some(plugins) = changes.millrace_plugins {
+        let sources: Vec<Source> = plugins.into_iter().map(Source::try_from).collect::<Result<_>>()?;
         worker.own_plugins = sources.into_iter().map(|source| (uuid::Uuid::new_v4().to_string(), source)).collect();
     }
     ensure!(
         worker.plugins.len() + worker.own_plugins.len() <= MAX_PLUGINS,
         "a connector has at most {MAX_PLUGINS} plugins"
     );
-    if changes.use_default_worker_configuration {
+    if changes.use_default_worker_configuration == Some(true) {
         ensure!(
             changes.worker_configuration.is_none(),
             "set either WorkerConfiguration or UseDefaultWorkerConfiguration"
@@ -151,9 +156,10 @@ fn apply(connectors: &Connectors, name: &str, mut setup: Setup, changes: Changes
     if let Some(reference) = changes.worker_configuration {
         let configuration = connectors.worker_configurations.find(&reference.worker_configuration_arn)?;
         ensure!(reference.revision == 1, "worker configuration {} has only revision 1", configuration.meta.name);
-        (worker.configuration, worker.settings) = (Some(reference), configuration.settings);
+        worker.configuration = Some(reference.into());
+        worker.settings = configuration.settings;
     }
-    if let Some(settings) = changes.millrace_worker_settings {
+    if let Some(settings) = changes.millrace_worker_settings.map(Settings) {
         worker_configuration::check(&settings)?;
         worker.settings.0.extend(settings.0);
     }

@@ -1,13 +1,14 @@
 //! MSK Connect's API. The routes under `/millrace` are extensions for the `millrace` command.
 
 mod changes;
+mod convert;
 mod plugins;
 mod status;
 mod views;
 mod worker_configurations;
 
 use millrace_aws::{Api, Call};
-use serde_json::Value;
+use millrace_aws_model::msk::ListTagsForResourceResponse;
 
 use super::service::Connectors;
 use crate::error::Result;
@@ -42,7 +43,7 @@ pub static API: Api<Connectors> = Api { signing_name: "kafkaconnect", target_pre
     row!("GetWorkerLog", "GET /millrace/connectors/{arn}/log", status::log).note(EXTENSION),
 ]};
 
-fn tags(connectors: &Connectors, call: &mut Call) -> Result<Value> {
+fn tags(connectors: &Connectors, call: &mut Call) -> Result<ListTagsForResourceResponse> {
     match rest::kind(call) {
         "custom-plugin" => rest::tags(&connectors.plugins.0, call),
         "worker-configuration" => rest::tags(&connectors.worker_configurations, call),

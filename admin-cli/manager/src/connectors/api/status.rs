@@ -1,7 +1,6 @@
 //! What MSK Connect's API cannot show: tasks, processes and logs.
 
 use millrace_aws::Call;
-use serde_json::{Value, json};
 
 use crate::connectors::record::Connector;
 use crate::connectors::service::Connectors;
@@ -11,15 +10,15 @@ use crate::secrets::mask;
 use crate::status::{ConnectorStatus, WorkerStatus};
 
 /// All connectors, or the one that the parameter `name` names.
-pub fn list(connectors: &Connectors, call: &mut Call) -> Result<Value> {
+pub fn list(connectors: &Connectors, call: &mut Call) -> Result<Vec<ConnectorStatus>> {
     let all = match rest::query(call, "name") {
         Some(name) => vec![connectors.store.get(&name)?],
         None => connectors.store.list(),
     };
-    Ok(json!(all.iter().map(|connector| status(connectors, connector)).collect::<Result<Vec<_>>>()?))
+    all.iter().map(|connector| status(connectors, connector)).collect()
 }
 
-pub fn log(connectors: &Connectors, call: &mut Call) -> Result<Value> {
+pub fn log(connectors: &Connectors, call: &mut Call) -> Result<Vec<String>> {
     let connector = connectors.store.find(call.label("arn"))?;
     let number = rest::number(call, "process")?.unwrap_or(1);
     let redactor = connector.redactor();
@@ -47,7 +46,7 @@ fn status(connectors: &Connectors, connector: &Connector) -> Result<ConnectorSta
         name: connector.meta.name.clone(),
         arn: connector.meta.arn.clone(),
         version: connector.meta.version.clone(),
-        state: connector.state().to_owned(),
+        state: connector.state().to_string(),
         detail: connector.detail().map(str::to_owned),
         last_operation_error: connector.operations.last().and_then(|operation| operation.error.clone()),
         bootstrap_servers: connector.target.bootstrap_servers().to_owned(),

@@ -4,37 +4,33 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use millrace_aws::cluster::{Route, put};
-use millrace_aws::tags::{self, Tag, Tags};
+use millrace_aws::tags::{self, Tags};
 use millrace_aws::{Call, Error, Response};
+use millrace_aws_model::firehose::{CreateDeliveryStreamInput, CreateDeliveryStreamOutput, DeliveryStreamType, Tag};
 use millrace_kinesis::Shards;
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::ABSENT;
 use millrace_security::{FIREHOSE_ID_CHARS, Operation, ResourceKind};
-use serde::Deserialize;
-use serde_json::{Value, json};
 
 use super::lookup::{alter, arn, authorize, authorize_source, check};
 use crate::config::destination::Destination;
-use crate::config::model::SOURCES;
+use crate::config_error::ConfigError;
 use crate::delivery::source::Topic;
 use crate::documents::{DeliveryStream, PROGRESS, Progress, Source, SourceKind, TOPIC_CONFIGS, acl_name};
 use crate::record::now_ms;
 use crate::service::Firehose;
-use crate::shape::Members;
 
-const SOURCE_MEMBERS: [(SourceKind, &str); 3] = [
-    (SourceKind::DirectPut, "DirectPutSourceConfiguration"),
-    (SourceKind::Stream, "KinesisStreamSourceConfiguration"),
-    (SourceKind::Kafka, "MSKSourceConfiguration"),
-];
+const DIRECT_MEMBER: &str = "DirectPutSourceConfiguration";
+const STREAM_MEMBER: &str = "KinesisStreamSourceConfiguration";
+const KAFKA_MEMBER: &str = "MSKSourceConfiguration";
 
 pub async fn create(firehose: Arc<Firehose>, mut call: Call) -> Result<Response, Error> {
-    let request = Value::Object(call.input()?);
-    let name = request.text("DeliveryStreamName");
+    let request: CreateDeliveryStreamInput = call.decode().map_err(ConfigError::Model)?;
+    let name = request.delivery_stream_name.as_str();
     authorize(&call, name, Operation::Create)?;
 
     let id = uuid::Uuid::new_v4().simple().to_string()[..FIREHOSE_ID_CHARS].to_owned();
-    let source = source(&request)?;
+    let source = Source { kind: source_kind(&request)?, topic: None };
     let destination = Destination::create(&request)?;
     let mut stream = DeliveryStream {
         name: name.to_owned(),
@@ -45,16 +41,17 @@ pub async fn create(firehose: Arc<Firehose>, mut call: Call) -> Result<Response,
         source,
         destination: firehose.encrypt(&destination, &id)?,
         id,
-        tags: initial_tags(&call, &request)?,
+        tags: initial_tags(&call, name, request.tags.unwrap_or_default())?,
     };
-    let topic = authorize_source(&call, stream.source.kind, &stream.source.members)?;
+    let topic = authorize_source(&call, &stream.source.kind)?;
     check(&firehose, &stream, &destination)?;
     call.charge_partitions(usize::from(topic.is_none()))?;
 
     let mut offsets = BTreeMap::new();
     if let Some(topic) = topic {
-        let topic = find_source(&firehose, stream.source.kind, topic).await?;
-        offsets = start_offsets(&topic, stream.source.members["ReadFromTimestamp"].as_f64()).await?;
+        let topic = find_source(&firehose, &stream.source.kind, topic).await?;
+        let read_from = request.msk_source_configuration.and_then(|source| source.read_from_timestamp);
+        offsets = start_offsets(&topic, read_from).await?;
         stream.source.topic = Some(topic.id.to_string());
     }
     let progress = Progress { stream_id: stream.id.clone(), owner: None, offsets, plan: None, error: None };
@@ -78,37 +75,39 @@ pub async fn create(firehose: Arc<Firehose>, mut call: Call) -> Result<Response,
         ])
     };
     alter(&firehose, attempt).await?;
-    call.reply(&json!({ "DeliveryStreamARN": stream.arn }))
+    call.reply(&CreateDeliveryStreamOutput { delivery_stream_arn: Some(stream.arn) })
 }
 
-fn source(request: &Value) -> Result<Source, Error> {
-    let given = SOURCES.normalize(request, "")?;
-    let name = given.text("DeliveryStreamType");
-    let kind = SourceKind::deserialize(&given["DeliveryStreamType"])
-        .map_err(|_| Error::invalid_argument(format!("DeliveryStreamType {name} is not supported.")))?;
-    let mut members = Value::Null;
-
-    for (member_kind, member) in SOURCE_MEMBERS {
-        match (member_kind == kind, given.get(member)) {
-            (true, Some(configuration)) => members = configuration.clone(),
-            (true, None) if kind != SourceKind::DirectPut => {
-                return Err(Error::invalid_argument(format!("DeliveryStreamType {name} requires {member}.")));
-            }
-            (false, Some(_)) => {
-                return Err(Error::invalid_argument(format!("{member} does not go with DeliveryStreamType {name}.")));
-            }
-            _ => {}
-        }
+fn source_kind(request: &CreateDeliveryStreamInput) -> Result<SourceKind, Error> {
+    let direct = &request.direct_put_source_configuration;
+    let stream = &request.kinesis_stream_source_configuration;
+    let kafka = &request.msk_source_configuration;
+    if kafka.as_ref().and_then(|it| it.read_from_timestamp).is_some_and(|time| !time.is_finite() || time < 0.0) {
+        return Err(Error::validation("MSKSourceConfiguration.ReadFromTimestamp must be a time after 1970"));
     }
 
-    Ok(Source { kind, members, topic: None })
+    let name = request.delivery_stream_type;
+    let (kind, expected) = match name {
+        DeliveryStreamType::DirectPut => (Some(SourceKind::DirectPut(direct.clone())), DIRECT_MEMBER),
+        DeliveryStreamType::KinesisStreamAsSource => (stream.clone().map(SourceKind::Stream), STREAM_MEMBER),
+        DeliveryStreamType::MskAsSource => (kafka.clone().map(SourceKind::Kafka), KAFKA_MEMBER),
+        DeliveryStreamType::DatabaseAsSource => {
+            return Err(Error::invalid_argument(format!("DeliveryStreamType {name} is not supported.")));
+        }
+    };
+
+    let members =
+        [(DIRECT_MEMBER, direct.is_some()), (STREAM_MEMBER, stream.is_some()), (KAFKA_MEMBER, kafka.is_some())];
+    for (member, is_given) in members {
+        if is_given && member != expected {
+            return Err(Error::invalid_argument(format!("{member} does not go with DeliveryStreamType {name}.")));
+        }
+    }
+    kind.ok_or_else(|| Error::invalid_argument(format!("DeliveryStreamType {name} requires {expected}.")))
 }
 
-fn initial_tags(call: &Call, request: &Value) -> Result<Tags, Error> {
-    let given = Option::<Vec<Tag>>::deserialize(&request["Tags"]);
-    let given = given.map_err(|error| Error::validation(format!("Tags is invalid: {error}")))?.unwrap_or_default();
+fn initial_tags(call: &Call, name: &str, given: Vec<Tag>) -> Result<Tags, Error> {
     if !given.is_empty() {
-        let name = request.text("DeliveryStreamName");
         let acl = (Operation::Create, ResourceKind::Topic, &*acl_name(name));
         call.authorize_action("firehose:TagDeliveryStream", &arn(call, name), acl)?;
     }
@@ -117,11 +116,12 @@ fn initial_tags(call: &Call, request: &Value) -> Result<Tags, Error> {
     Ok(all)
 }
 
-async fn find_source(firehose: &Firehose, kind: SourceKind, name: &str) -> Result<Topic, Error> {
+async fn find_source(firehose: &Firehose, kind: &SourceKind, name: &str) -> Result<Topic, Error> {
+    let is_kafka = matches!(kind, SourceKind::Kafka(_));
     let image = firehose.cluster.current_image().await;
     // Permission to read a stream must not open a plain topic of that name.
-    let topic = image.topic(name).filter(|topic| kind == SourceKind::Kafka || Shards::of(&image, topic).is_some());
-    let what = if kind == SourceKind::Kafka { "topic" } else { "stream" };
+    let topic = image.topic(name).filter(|topic| is_kafka || Shards::of(&image, topic).is_some());
+    let what = if is_kafka { "topic" } else { "stream" };
     let topic =
         topic.ok_or_else(|| Error::invalid_argument(format!("The {what} {name} does not exist; create it first.")))?;
     Ok(Topic { cluster: firehose.cluster.clone(), id: topic.id })

@@ -4,10 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millrace_aws::cluster::parse;
-use millrace_aws::{Call, Error, Response, paging, validate};
+use millrace_aws::{Call, Error, Response, Timestamp, paging};
+use millrace_aws_model::firehose::{
+    DeliveryStreamDescription, DeliveryStreamEncryptionConfiguration, DeliveryStreamEncryptionStatus,
+    DeliveryStreamFailureType, DeliveryStreamStatus, DescribeDeliveryStreamInput, DescribeDeliveryStreamOutput,
+    FailureDescription, KinesisStreamSourceDescription, ListDeliveryStreamsInput, ListDeliveryStreamsOutput,
+    MskSourceDescription, SourceDescription,
+};
 use millrace_security::Operation;
-use serde::Deserialize;
-use serde_json::{Value, json};
 
 use super::lookup::{arn, authorize, find};
 use crate::config::destination::{DESTINATION_ID, Destination};
@@ -15,48 +19,34 @@ use crate::delivery::source::Topic;
 use crate::documents::{DeliveryStream, PROGRESS, Progress, STREAMS, SourceKind, acl_name, load};
 use crate::service::Firehose;
 
-const DEFAULT_LIMIT: i64 = 10;
-const MAX_LIMIT: i64 = 10_000;
 /// After this long, the description omits the lag.
 const LAG_TIMEOUT: Duration = Duration::from_secs(2);
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct DescribeInput {
-    delivery_stream_name: String,
-    exclusive_start_destination_id: Option<String>,
-}
-
 pub async fn describe(firehose: Arc<Firehose>, mut call: Call) -> Result<Response, Error> {
-    let DescribeInput { delivery_stream_name: name, exclusive_start_destination_id: after } = call.input()?;
+    let DescribeDeliveryStreamInput { delivery_stream_name: name, exclusive_start_destination_id: after } =
+        call.decode()?;
     authorize(&call, &name, Operation::Describe)?;
     let (stream, _) = find(&firehose, &call, &name).await?;
     let is_listed = after.is_none_or(|after| after.as_str() < DESTINATION_ID);
+    let destination = is_listed.then(|| visible_destination(&firehose, &call, &stream));
+    let failure_description = failure(&firehose, &stream).await?;
 
-    let mut description = json!({
-        "DeliveryStreamName": name,
-        "DeliveryStreamARN": arn(&call, &name),
-        "DeliveryStreamStatus": "ACTIVE",
-        "DeliveryStreamEncryptionConfiguration": { "Status": "DISABLED" },
-        "DeliveryStreamType": stream.source.kind,
-        "VersionId": stream.version.to_string(),
-        "CreateTimestamp": seconds(stream.created),
-        "Destinations": Vec::from_iter(is_listed.then(|| visible_destination(&firehose, &call, &stream).describe())),
-        "HasMoreDestinations": false,
-    });
-
-    let failure = failure(&firehose, &stream).await?;
-    for (member, value) in [
-        ("LastUpdateTimestamp", stream.updated.map(seconds)),
-        ("Source", source(&stream)),
-        ("FailureDescription", failure),
-    ] {
-        if let Some(value) = value {
-            description[member] = value;
-        }
-    }
-
-    call.reply(&json!({ "DeliveryStreamDescription": description }))
+    let encryption = DeliveryStreamEncryptionConfiguration { status: Some(DeliveryStreamEncryptionStatus::Disabled) };
+    let delivery_stream_description = DeliveryStreamDescription {
+        delivery_stream_arn: arn(&call, &name),
+        delivery_stream_name: name,
+        delivery_stream_status: DeliveryStreamStatus::Active,
+        failure_description,
+        delivery_stream_encryption_configuration: Some(encryption),
+        delivery_stream_type: stream.source.kind.stream_type(),
+        version_id: stream.version.to_string(),
+        create_timestamp: Some(Timestamp(stream.created)),
+        last_update_timestamp: stream.updated.map(Timestamp),
+        source: source(stream),
+        destinations: destination.iter().map(Destination::describe).collect(),
+        has_more_destinations: false,
+    };
+    call.reply(&DescribeDeliveryStreamOutput { delivery_stream_description })
 }
 
 /// A caller who may create the delivery stream reads the query of its URL back, as Terraform needs.
@@ -72,23 +62,35 @@ fn visible_destination(firehose: &Firehose, call: &Call, stream: &DeliveryStream
     stream.destination.without_secrets()
 }
 
-fn seconds(ms: i64) -> Value {
-    (ms as f64 / 1000.0).into()
-}
+fn source(stream: DeliveryStream) -> Option<SourceDescription> {
+    let delivery_start_timestamp = Some(Timestamp(stream.created));
+    let mut description = SourceDescription::default();
 
-fn source(stream: &DeliveryStream) -> Option<Value> {
-    let mut members = Some(stream.source.members.clone()).filter(Value::is_object)?;
-    let name = match stream.source.kind {
-        SourceKind::DirectPut => return Some(json!({ "DirectPutSourceDescription": members })),
-        SourceKind::Stream => "KinesisStreamSourceDescription",
-        SourceKind::Kafka => "MSKSourceDescription",
-    };
-    members["DeliveryStartTimestamp"] = seconds(stream.created);
-    Some(json!({ name: members }))
+    match stream.source.kind {
+        SourceKind::DirectPut(None) => return None,
+        SourceKind::DirectPut(source) => description.direct_put_source_description = source,
+        SourceKind::Stream(source) => {
+            description.kinesis_stream_source_description = Some(KinesisStreamSourceDescription {
+                kinesis_stream_arn: Some(source.kinesis_stream_arn),
+                role_arn: Some(source.role_arn),
+                delivery_start_timestamp,
+            });
+        }
+        SourceKind::Kafka(source) => {
+            description.msk_source_description = Some(MskSourceDescription {
+                msk_cluster_arn: Some(source.msk_cluster_arn),
+                topic_name: Some(source.topic_name),
+                authentication_configuration: Some(source.authentication_configuration),
+                delivery_start_timestamp,
+                read_from_timestamp: source.read_from_timestamp,
+            });
+        }
+    }
+    Some(description)
 }
 
 /// The last error, until a later delivery succeeds.
-async fn failure(firehose: &Firehose, stream: &DeliveryStream) -> Result<Option<Value>, Error> {
+async fn failure(firehose: &Firehose, stream: &DeliveryStream) -> Result<Option<FailureDescription>, Error> {
     let Some((progress, _)) = load::<Progress>(&firehose.cluster.image(), PROGRESS, &stream.name)? else {
         return Ok(None);
     };
@@ -101,32 +103,25 @@ async fn failure(firehose: &Firehose, stream: &DeliveryStream) -> Result<Option<
     {
         details += &format!(" Lag: {} records.", progress.lag(&ends));
     }
-    Ok(Some(json!({ "Type": "UNKNOWN_ERROR", "Details": details })))
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct ListInput {
-    limit: Option<i64>,
-    delivery_stream_type: Option<String>,
-    exclusive_start_delivery_stream_name: Option<String>,
+    Ok(Some(FailureDescription { kind: DeliveryStreamFailureType::UnknownError, details }))
 }
 
 pub async fn list(firehose: Arc<Firehose>, mut call: Call) -> Result<Response, Error> {
-    let ListInput { limit, delivery_stream_type: kind, exclusive_start_delivery_stream_name: after } = call.input()?;
-    let limit = validate::number("limit", limit.unwrap_or(DEFAULT_LIMIT), 1..=MAX_LIMIT)?;
+    let ListDeliveryStreamsInput { limit, delivery_stream_type: kind, exclusive_start_delivery_stream_name: after } =
+        call.decode()?;
     let image = firehose.cluster.current_image().await;
     let (names, more) = {
         let is_visible = call.authorize_listing()?;
         let listed = image.documents().under(STREAMS).filter_map(|document| {
             let name = &document.key[STREAMS.len()..];
-            let has_kind =
-                |kind: &String| parse(document).is_ok_and(|it: DeliveryStream| json!(it.source.kind) == *kind);
+            let has_kind = |kind: &String| {
+                parse(document).is_ok_and(|it: DeliveryStream| it.source.kind.stream_type().as_str() == kind)
+            };
             let is_later = after.as_deref().is_none_or(|after| name > after);
             (is_later && is_visible(&acl_name(name)) && kind.as_ref().is_none_or(has_kind)).then_some(name)
         });
-        paging::page(listed, limit as usize)
+        paging::page(listed.map(str::to_owned), limit)
     };
 
-    call.reply(&json!({ "DeliveryStreamNames": names, "HasMoreDeliveryStreams": more }))
+    call.reply(&ListDeliveryStreamsOutput { delivery_stream_names: names, has_more_delivery_streams: more })
 }

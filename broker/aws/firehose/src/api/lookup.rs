@@ -1,20 +1,16 @@
 //! What the handlers share: authorization, and reading and changing a delivery stream's document.
 
 use millrace_aws::cluster::{ClusterError, put};
-use millrace_aws::{Call, Error, Location, validate};
+use millrace_aws::{Call, Error, Location};
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::VIDEO_TOPIC_PREFIX;
 use millrace_security::{Operation, ResourceKind, is_protected_topic};
-use serde::Deserialize;
-use serde_json::Value;
 
 use crate::config::destination::Destination;
 use crate::config::pipeline::Pipeline;
 use crate::documents::{DeliveryStream, STREAMS, SourceKind, acl_name, load};
 use crate::service::Firehose;
-use crate::shape::{Invalid, Members};
 
-pub const MAX_NAME_CHARS: usize = 64;
 /// As JSON.
 const MAX_DESTINATION_BYTES: usize = 128 << 10;
 /// With a copy in each plan, this leaves part of the documents' space to the other services.
@@ -22,45 +18,29 @@ const MAX_TOTAL_BYTES: usize = 24 << 20;
 /// How often a change is tried when others change the same document.
 const MAX_CONFLICTS: usize = 20;
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct Named {
-    pub delivery_stream_name: String,
-}
-
-impl From<Invalid> for Error {
-    fn from(invalid: Invalid) -> Error {
-        match invalid {
-            Invalid::Constraint(message) => Error::validation(message),
-            Invalid::Argument(message) => Error::invalid_argument(message),
-        }
-    }
-}
-
 pub fn arn(call: &Call, name: &str) -> String {
     call.location.arn("firehose", format_args!("deliverystream/{name}"))
 }
 
-/// Validates the name and authorizes the call. `operation` is what an ACL must allow.
+/// `operation` is what an ACL must allow.
 pub fn authorize(call: &Call, name: &str, operation: Operation) -> Result<(), Error> {
-    validate::name("deliveryStreamName", name, MAX_NAME_CHARS)?;
     call.authorize(&arn(call, name), (operation, ResourceKind::Topic, &acl_name(name)))
 }
 
 /// The topic of a stream or Kafka source, if the caller may read it. Deliveries run with the broker's rights.
-pub fn authorize_source<'a>(call: &Call, kind: SourceKind, members: &'a Value) -> Result<Option<&'a str>, Error> {
+pub fn authorize_source<'a>(call: &Call, kind: &'a SourceKind) -> Result<Option<&'a str>, Error> {
     match kind {
-        SourceKind::DirectPut => Ok(None),
-        SourceKind::Stream => {
-            let resource = Location::resource("kinesis", members.text("KinesisStreamARN"));
+        SourceKind::DirectPut(_) => Ok(None),
+        SourceKind::Stream(source) => {
+            let resource = Location::resource("kinesis", &source.kinesis_stream_arn);
             let name = resource.and_then(|resource| resource.strip_prefix("stream/"));
             let name = name.ok_or_else(|| Error::invalid_argument("KinesisStreamARN is not the ARN of a stream."))?;
             let arn = call.location.arn("kinesis", format_args!("stream/{name}"));
             call.authorize_action("kinesis:GetRecords", &arn, (Operation::Read, ResourceKind::Topic, name))?;
             Ok(Some(name))
         }
-        SourceKind::Kafka => {
-            let name = members.text("TopicName");
+        SourceKind::Kafka(source) => {
+            let name = source.topic_name.as_str();
             if name.starts_with(VIDEO_TOPIC_PREFIX) {
                 return Err(Error::invalid_argument(
                     "A video stream's topic cannot be a source. Read it with GetMedia.",
@@ -81,7 +61,7 @@ pub fn authorize_source<'a>(call: &Call, kind: SourceKind, members: &'a Value) -
 
 /// Checks the rules that span several members, the sizes, and that this broker's settings permit the destination.
 pub fn check(firehose: &Firehose, stream: &DeliveryStream, destination: &Destination) -> Result<(), Error> {
-    let bytes = destination.members.to_string().len();
+    let bytes = destination.to_json().to_string().len();
     if bytes > MAX_DESTINATION_BYTES {
         let why = format!(
             "The destination has {bytes} bytes, and the limit is {MAX_DESTINATION_BYTES}; use fewer mappings and attributes."
@@ -98,7 +78,7 @@ pub fn check(firehose: &Firehose, stream: &DeliveryStream, destination: &Destina
         return Err(Error::limit_exceeded(why));
     }
 
-    let pipeline = Pipeline::new(destination, &stream.name, stream.version).map_err(Error::invalid_argument)?;
+    let pipeline = Pipeline::new(destination, &stream.name, stream.version)?;
     pipeline.check_settings(&firehose.outbound.settings).map_err(Error::invalid_argument)
 }
 

@@ -2,32 +2,32 @@
 
 use std::sync::Arc;
 
-use millrace_aws::{Call, Empty, Error, Response, cluster, validate};
+use millrace_aws::{Call, Empty, Error, Response, cluster};
+use millrace_aws_model::firehose::{
+    DeleteDeliveryStreamInput, StopDeliveryStreamEncryptionInput, UpdateDestinationInput,
+};
 use millrace_security::Operation;
-use serde_json::Value;
 
-use super::lookup::{Named, alter, authorize, authorize_source, check, find, modify};
+use super::lookup::{alter, authorize, authorize_source, check, find, modify};
 use crate::config::destination::{DESTINATION_ID, Destination};
-use crate::config::model::NO_ENCRYPTION;
+use crate::config_error::ConfigError;
 use crate::documents::DeliveryStream;
 use crate::record::now_ms;
 use crate::service::Firehose;
-use crate::shape::Members;
 
 pub async fn destination(firehose: Arc<Firehose>, mut call: Call) -> Result<Response, Error> {
-    let request = Value::Object(call.input()?);
-    let name = request.text("DeliveryStreamName");
+    let request: UpdateDestinationInput = call.decode().map_err(ConfigError::Model)?;
+    let name = request.delivery_stream_name.as_str();
     authorize(&call, name, Operation::Alter)?;
-    let expected =
-        validate::required("currentDeliveryStreamVersionId", request["CurrentDeliveryStreamVersionId"].as_str())?;
+
     let update = |stream: &mut DeliveryStream| {
         // The caller could otherwise send the source's records to a destination of their own.
-        authorize_source(&call, stream.source.kind, &stream.source.members)?;
-        if expected != stream.version.to_string() {
+        authorize_source(&call, &stream.source.kind)?;
+        if request.current_delivery_stream_version_id != stream.version.to_string() {
             let message = format!("The current version of {name} is {}; describe it and try again.", stream.version);
             return Err(Error::new("ConcurrentModificationException", message));
         }
-        if request.text("DestinationId") != DESTINATION_ID {
+        if request.destination_id.as_deref() != Some(DESTINATION_ID) {
             return Err(Error::invalid_argument(format!("DestinationId must be {DESTINATION_ID}.")));
         }
 
@@ -50,7 +50,7 @@ pub async fn destination(firehose: Arc<Firehose>, mut call: Call) -> Result<Resp
 
 /// The supervisors remove the progress document and the staging topic.
 pub async fn delete(firehose: Arc<Firehose>, mut call: Call) -> Result<Response, Error> {
-    let Named { delivery_stream_name: name } = call.input()?;
+    let DeleteDeliveryStreamInput { delivery_stream_name: name } = call.decode()?;
     authorize(&call, &name, Operation::Delete)?;
     let attempt = || async {
         let (stream, version) = find(&firehose, &call, &name).await?;
@@ -62,12 +62,12 @@ pub async fn delete(firehose: Arc<Firehose>, mut call: Call) -> Result<Response,
 
 pub async fn start_encryption(firehose: Arc<Firehose>, call: Call) -> Result<Response, Error> {
     stop_encryption(firehose, call).await?;
-    Err(Error::invalid_argument(format!("{NO_ENCRYPTION}.")))
+    Err(Error::invalid_argument("Millrace does not encrypt stored records; encrypt the brokers' volumes instead."))
 }
 
 /// Encryption is always off, so this only checks the name and the caller.
 pub async fn stop_encryption(firehose: Arc<Firehose>, mut call: Call) -> Result<Response, Error> {
-    let Named { delivery_stream_name: name } = call.input()?;
+    let StopDeliveryStreamEncryptionInput { delivery_stream_name: name } = call.decode()?;
     authorize(&call, &name, Operation::Alter)?;
     find(&firehose, &call, &name).await?;
     call.reply(&Empty {})

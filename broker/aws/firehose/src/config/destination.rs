@@ -1,34 +1,19 @@
-//! A destination in the form of AWS's API: created from a request, merged with an update, and described.
+//! A destination in the form of AWS's API, and where its secrets are.
 
+use millrace_aws_model::Secret;
+use millrace_aws_model::firehose::{
+    BufferingHints, ElasticsearchDestinationConfiguration, ExtendedS3DestinationConfiguration,
+    HttpEndpointDestinationConfiguration, RedshiftDestinationConfiguration, S3DestinationConfiguration,
+    SplunkDestinationConfiguration,
+};
+use reqwest::Url;
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
-
-use super::model;
-use crate::shape::{Invalid, Shape};
+use serde_json::Value;
 
 /// The only destination of a delivery stream.
 pub const DESTINATION_ID: &str = "destinationId-000000000001";
-const SECRETS: [&str; 3] = ["AccessKey", "HECToken", "Password"];
-const URLS: [&str; 3] = ["Url", "HECEndpoint", "ClusterEndpoint"];
-/// JSON pointers to the URLs, whose query may hold a secret.
-const URL_POINTERS: [&str; 3] = ["/EndpointConfiguration/Url", "/HECEndpoint", "/ClusterEndpoint"];
-const MASKED_QUERY: &str = "?********";
-/// JSON pointers to each secret, and to the address that it is sent to.
-const RECIPIENTS: [(&str, &str); 3] = [
-    ("/EndpointConfiguration/AccessKey", "/EndpointConfiguration/Url"),
-    ("/HECToken", "/HECEndpoint"),
-    ("/Password", "/ClusterJDBCURL"),
-];
-/// An update changes only the given members of these. It replaces any other structure.
-const MERGED: [&str; 5] = [
-    "S3Configuration",
-    "S3BackupConfiguration",
-    "BufferingHints",
-    "EndpointConfiguration",
-    "DataFormatConversionConfiguration",
-];
-/// The default `SizeInMBs` with format conversion or dynamic partitioning.
-const LARGE_BUFFER_MIB: u64 = 128;
+pub const DEFAULT_BUFFER_MIB: usize = 5;
+pub const MASKED_QUERY: &str = "?********";
 
 /// The names are stored, and begin the names of the API's members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,198 +26,148 @@ pub enum Kind {
     HttpEndpoint,
 }
 
-/// `None` is a destination that is not supported.
-const KINDS: [(&str, Option<Kind>); 10] = [
-    ("S3", Some(Kind::ExtendedS3)),
-    ("ExtendedS3", Some(Kind::ExtendedS3)),
-    ("Redshift", Some(Kind::Redshift)),
-    ("Elasticsearch", Some(Kind::Elasticsearch)),
-    ("Amazonopensearchservice", Some(Kind::Amazonopensearchservice)),
-    ("Splunk", Some(Kind::Splunk)),
-    ("HttpEndpoint", Some(Kind::HttpEndpoint)),
-    ("AmazonOpenSearchServerless", None),
-    ("Snowflake", None),
-    ("Iceberg", None),
-];
-
-impl Kind {
-    fn shape(self) -> Shape {
-        match self {
-            Kind::ExtendedS3 => model::EXTENDED_S3,
-            Kind::Redshift => model::REDSHIFT,
-            Kind::Elasticsearch | Kind::Amazonopensearchservice => model::OPENSEARCH,
-            Kind::Splunk => model::SPLUNK,
-            Kind::HttpEndpoint => model::HTTP_ENDPOINT,
-        }
-    }
+/// It holds secrets, so it has no `Debug`.
+#[derive(Clone, PartialEq, Serialize)]
+#[serde(untagged)]
+pub enum Destination {
+    ExtendedS3(Box<ExtendedS3DestinationConfiguration>),
+    Redshift(Box<RedshiftDestinationConfiguration>),
+    Elasticsearch(Box<ElasticsearchDestinationConfiguration>),
+    Amazonopensearchservice(Box<ElasticsearchDestinationConfiguration>),
+    Splunk(Box<SplunkDestinationConfiguration>),
+    HttpEndpoint(Box<HttpEndpointDestinationConfiguration>),
 }
 
-/// It holds secrets, so it has no `Debug`.
-#[derive(Clone, PartialEq)]
-pub struct Destination {
-    pub kind: Kind,
-    /// The normalized `<kind>DestinationConfiguration`.
-    pub members: Value,
+/// A destination's secret, and the address that it is sent to.
+pub struct Credential<'a> {
+    /// The secret's name in the API.
+    pub name: &'static str,
+    pub secret: &'a mut Option<Secret>,
+    pub address: &'a str,
 }
 
 impl Destination {
-    /// Reads the destination of a CreateDeliveryStream request.
-    pub fn create(request: &Value) -> Result<Destination, Invalid> {
-        let (kind, path, given) = select(request, "DestinationConfiguration")?;
-        let mut members = kind.shape().normalize(given, &path)?;
-        let enabled = |name: &str| members[name]["Enabled"] == true;
-        if (enabled("DataFormatConversionConfiguration") || enabled("DynamicPartitioningConfiguration"))
-            && given["BufferingHints"]["SizeInMBs"].is_null()
-        {
-            members["BufferingHints"]["SizeInMBs"] = LARGE_BUFFER_MIB.into();
+    pub fn kind(&self) -> Kind {
+        match self {
+            Destination::ExtendedS3(_) => Kind::ExtendedS3,
+            Destination::Redshift(_) => Kind::Redshift,
+            Destination::Elasticsearch(_) => Kind::Elasticsearch,
+            Destination::Amazonopensearchservice(_) => Kind::Amazonopensearchservice,
+            Destination::Splunk(_) => Kind::Splunk,
+            Destination::HttpEndpoint(_) => Kind::HttpEndpoint,
         }
-        Ok(Destination { kind, members })
     }
 
-    /// Applies an UpdateDestination request. A destination of another kind inherits nothing.
-    pub fn update(&self, request: &Value) -> Result<Destination, Invalid> {
-        let (kind, path, given) = select(request, "DestinationUpdate")?;
-        let mut members = if kind == self.kind { self.members.clone() } else { json!({}) };
-        if let Some(members) = members.as_object_mut()
-            && !(given["DomainARN"].is_null() && given["ClusterEndpoint"].is_null())
-        {
-            members.retain(|name, _| name != "DomainARN" && name != "ClusterEndpoint");
-        }
-        merge(&mut members, given);
-        let members = kind.shape().normalize(&members, &path)?;
+    /// The `<kind>DestinationConfiguration`, with its secrets.
+    pub fn to_json(&self) -> Value {
+        // Only a map whose keys are not strings can fail.
+        serde_json::to_value(self).unwrap_or_default()
+    }
 
-        let mut urls = URL_POINTERS.iter().filter_map(|pointer| members.pointer(pointer)?.as_str());
-        if urls.any(|url| url.ends_with(MASKED_QUERY)) {
-            return Err("the query of the destination's URL is masked; give the whole URL".to_owned().into());
-        }
-
-        for (secret, address) in RECIPIENTS {
-            let is_inherited = members.pointer(secret).is_some() && given.pointer(secret).is_none_or(Value::is_null);
-            if is_inherited && server(&members, address) != server(&self.members, address) {
-                let name = secret.rsplit('/').next().unwrap_or_default();
-                return Err(format!("the stored {name} is not sent to another host or port; give {name} again").into());
+    pub(super) fn credential(&mut self) -> Option<Credential<'_>> {
+        match self {
+            Destination::Redshift(redshift) => Some(Credential {
+                name: "Password",
+                secret: &mut redshift.password,
+                address: &redshift.cluster_jdbcurl,
+            }),
+            Destination::Splunk(splunk) => {
+                Some(Credential { name: "HECToken", secret: &mut splunk.hec_token, address: &splunk.hec_endpoint })
+            }
+            Destination::HttpEndpoint(http) => {
+                let endpoint = &mut http.endpoint_configuration;
+                Some(Credential { name: "AccessKey", secret: &mut endpoint.access_key, address: &endpoint.url })
+            }
+            Destination::ExtendedS3(_) | Destination::Elasticsearch(_) | Destination::Amazonopensearchservice(_) => {
+                None
             }
         }
-        Ok(Destination { kind, members })
+    }
+
+    /// The HTTP URL, whose user, password and query may hold secrets.
+    pub(super) fn url_mut(&mut self) -> Option<&mut String> {
+        match self {
+            Destination::Elasticsearch(search) | Destination::Amazonopensearchservice(search) => {
+                search.cluster_endpoint.as_mut()
+            }
+            Destination::Splunk(splunk) => Some(&mut splunk.hec_endpoint),
+            Destination::HttpEndpoint(http) => Some(&mut http.endpoint_configuration.url),
+            Destination::ExtendedS3(_) | Destination::Redshift(_) => None,
+        }
     }
 
     /// Takes the address and the secret from `other`. `None` if that is of another kind.
-    pub fn with_recipient_of(mut self, other: &Destination) -> Option<Destination> {
-        let pointers = RECIPIENTS.iter().flat_map(|(secret, address)| [secret, address]);
-        for name in pointers.filter_map(|pointer| pointer.split('/').nth(1)) {
-            if let Some(member) = other.members.get(name) {
-                self.members[name] = member.clone();
-            }
+    pub fn with_recipient_of(mut self, other: Destination) -> Option<Destination> {
+        if self.kind() != other.kind() {
+            return None;
         }
-        (self.kind == other.kind).then_some(self)
+
+        match (&mut self, other) {
+            (Destination::Redshift(own), Destination::Redshift(other)) => {
+                own.cluster_jdbcurl = other.cluster_jdbcurl;
+                own.password = other.password;
+            }
+            (Destination::Splunk(own), Destination::Splunk(other)) => {
+                own.hec_endpoint = other.hec_endpoint;
+                own.hec_token = other.hec_token;
+            }
+            (Destination::HttpEndpoint(own), Destination::HttpEndpoint(other)) => {
+                own.endpoint_configuration = other.endpoint_configuration;
+            }
+            _ => {}
+        }
+        Some(self)
     }
 
-    /// The destination without its secrets, and without the credentials and queries in its URLs.
-    pub fn without_secrets(&self) -> Destination {
-        let mut members = remove_secrets(&self.members);
-        for pointer in URL_POINTERS {
-            if let Some(Value::String(url)) = members.pointer_mut(pointer)
-                && let Some(start) = url.find('?')
-            {
-                url.replace_range(start.., MASKED_QUERY);
-            }
+    /// The destination without its secret, and without the user and password in its URL.
+    pub fn without_credentials(&self) -> Destination {
+        let mut public = self.clone();
+        if let Some(credential) = public.credential() {
+            *credential.secret = None;
         }
-        Destination { kind: self.kind, members }
+
+        if let Some(url) = public.url_mut()
+            && let Ok(mut parsed) = Url::parse(url)
+            && (!parsed.username().is_empty() || parsed.password().is_some())
+        {
+            // Both succeed for a URL that has credentials.
+            let _ = parsed.set_password(None);
+            let _ = parsed.set_username("");
+            *url = parsed.into();
+        }
+        public
+    }
+
+    /// As [`Destination::without_credentials`], and with the URL's query masked.
+    pub fn without_secrets(&self) -> Destination {
+        let mut public = self.without_credentials();
+        if let Some(url) = public.url_mut()
+            && let Some(start) = url.find('?')
+        {
+            url.replace_range(start.., MASKED_QUERY);
+        }
+        public
     }
 
     /// The query of a URL does not count, because it need not hold a secret.
     pub fn has_credentials(&self) -> bool {
-        remove_secrets(&self.members) != self.members
-    }
-
-    /// The `DestinationDescription`, without secrets other than the queries of URLs.
-    pub fn describe(&self) -> Value {
-        let mut description = json!({ "DestinationId": DESTINATION_ID });
-        description[format!("{:?}DestinationDescription", self.kind)] = describe(&remove_secrets(&self.members));
-        if self.kind == Kind::ExtendedS3 {
-            description["S3DestinationDescription"] = model::S3.normalize(&self.members, "").unwrap_or_default();
-        }
-        description
+        self.without_credentials() != *self
     }
 }
 
-fn select<'a>(request: &'a Value, suffix: &str) -> Result<(Kind, String, &'a Value), Invalid> {
-    let named = KINDS.iter().map(|(name, kind)| (*kind, format!("{name}{suffix}")));
-    let mut given = named.filter(|(_, member)| !request[member].is_null());
-    match (given.next(), given.next()) {
-        (Some((Some(kind), member)), None) => {
-            let value = &request[&member];
-            Ok((kind, member, value))
-        }
-        (Some((None, member)), None) => {
-            Err(format!("{member} is not supported; use S3, OpenSearch, an HTTP endpoint, Splunk or Redshift").into())
-        }
-        _ => Err(format!("specify exactly one destination, such as ExtendedS3{suffix}").into()),
-    }
-}
-
-fn merge(current: &mut Value, update: &Value) {
-    let (Some(members), Some(changes)) = (current.as_object_mut(), update.as_object()) else {
-        *current = update.clone();
-        return;
-    };
-
-    for (name, change) in changes.iter().filter(|(_, change)| !change.is_null()) {
-        let name = match name.as_str() {
-            "S3Update" => "S3Configuration",
-            "S3BackupUpdate" => "S3BackupConfiguration",
-            other => other,
-        };
-        let member = members.entry(name).or_insert(Value::Null);
-        if MERGED.contains(&name) { merge(member, change) } else { *member = change.clone() }
-    }
-}
-
-/// The scheme, host and port of the URL at `pointer`, or all of its text if it is malformed.
-fn server(members: &Value, pointer: &str) -> String {
-    let text = members.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
-    match reqwest::Url::parse(text) {
-        Ok(url) if url.origin().is_tuple() => url.origin().ascii_serialization(),
-        // A JDBC URL, without its database. Its options can turn TLS off.
-        _ => {
-            let (address, options) = text.split_once('?').unwrap_or((text, ""));
-            format!("{}?{options}", address.rsplit_once('/').map_or(address, |(server, _)| server))
-        }
-    }
-}
-
-fn remove_secrets(value: &Value) -> Value {
-    let Some(members) = value.as_object() else { return value.clone() };
-    let public = members.iter().filter(|(name, _)| !SECRETS.contains(&name.as_str())).map(|(name, member)| {
-        let member = match name.as_str() {
-            "EndpointConfiguration" => remove_secrets(member),
-            url if URLS.contains(&url) => without_credentials(member),
-            _ => member.clone(),
-        };
-        (name.clone(), member)
-    });
-    public.collect::<Map<_, _>>().into()
-}
-
-fn describe(value: &Value) -> Value {
-    let described = value.as_object().into_iter().flatten().map(|(name, member)| {
-        let name = match name.as_str() {
-            "S3Configuration" => "S3DestinationDescription",
-            "S3BackupConfiguration" => "S3BackupDescription",
-            other => other,
-        };
-        (name.to_owned(), member.clone())
-    });
-    described.collect::<Map<_, _>>().into()
-}
-
-fn without_credentials(url: &Value) -> Value {
-    match url.as_str().and_then(|text| reqwest::Url::parse(text).ok()) {
-        Some(mut parsed) if !parsed.username().is_empty() || parsed.password().is_some() => {
-            // Both succeed for a URL that has credentials.
-            let _ = (parsed.set_password(None), parsed.set_username(""));
-            parsed.as_str().into()
-        }
-        _ => url.clone(),
+/// The members that a plain S3 destination also has.
+pub fn plain_s3(extended: &ExtendedS3DestinationConfiguration) -> S3DestinationConfiguration {
+    S3DestinationConfiguration {
+        role_arn: extended.role_arn.clone(),
+        bucket_arn: extended.bucket_arn.clone(),
+        prefix: extended.prefix.clone(),
+        error_output_prefix: extended.error_output_prefix.clone(),
+        buffering_hints: BufferingHints {
+            size_in_mbs: extended.buffering_hints.size_in_mbs.unwrap_or(DEFAULT_BUFFER_MIB),
+            interval_in_seconds: extended.buffering_hints.interval_in_seconds,
+        },
+        compression_format: extended.compression_format,
+        encryption_configuration: extended.encryption_configuration.clone(),
+        cloud_watch_logging_options: extended.cloud_watch_logging_options.clone(),
     }
 }

@@ -2,9 +2,13 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
+use millrace_aws_model::firehose::{
+    ElasticsearchS3BackupMode, HttpEndpointS3BackupMode, ProcessingConfiguration, S3BackupMode,
+    S3DestinationConfiguration, SecretsManagerConfiguration, SplunkS3BackupMode,
+};
 
-use super::destination::{Destination, Kind};
+use super::destination::{Destination, plain_s3};
+use crate::config_error::ConfigError;
 use crate::destination::Endpoint;
 use crate::destination::http::Http;
 use crate::destination::opensearch::OpenSearch;
@@ -16,7 +20,6 @@ use crate::format::parquet::Conversion;
 use crate::prefix::KeySource;
 use crate::process::Processors;
 use crate::settings::Settings;
-use crate::shape::Members;
 
 const MIB: usize = 1024 * 1024;
 
@@ -26,6 +29,103 @@ pub enum Target {
     /// Loads the objects that were written to S3.
     Redshift(Redshift),
     Endpoint(Endpoint),
+}
+
+impl Target {
+    fn new(destination: &Destination) -> Result<Target, ConfigError> {
+        Ok(match destination {
+            Destination::ExtendedS3(s3) => {
+                let conversion = s3.data_format_conversion_configuration.as_ref().filter(|it| it.enabled);
+                Target::S3(conversion.map(Conversion::new).transpose()?)
+            }
+            Destination::Redshift(redshift) => Target::Redshift(Redshift::new(redshift)?),
+            Destination::Elasticsearch(search) => {
+                Target::Endpoint(Endpoint::OpenSearch(OpenSearch::new(search, true)?))
+            }
+            Destination::Amazonopensearchservice(search) => {
+                Target::Endpoint(Endpoint::OpenSearch(OpenSearch::new(search, false)?))
+            }
+            Destination::Splunk(splunk) => Target::Endpoint(Endpoint::Splunk(Splunk::new(splunk)?)),
+            Destination::HttpEndpoint(http) => Target::Endpoint(Endpoint::Http(Http::new(http)?)),
+        })
+    }
+}
+
+/// What each kind of destination configures in its own members.
+struct Common<'a> {
+    s3: S3DestinationConfiguration,
+    backup: Option<&'a S3DestinationConfiguration>,
+    buffer_mib: usize,
+    buffer_seconds: u64,
+    retry_seconds: u64,
+    processing: Option<&'a ProcessingConfiguration>,
+    secrets_manager: Option<&'a SecretsManagerConfiguration>,
+}
+
+impl Common<'_> {
+    fn of(destination: &Destination) -> Result<Common<'_>, ConfigError> {
+        Ok(match destination {
+            Destination::ExtendedS3(extended) => {
+                let s3 = plain_s3(extended);
+                Common {
+                    backup: separate_backup(extended.s3_backup_mode, extended.s3_backup_configuration.as_ref())?,
+                    buffer_mib: s3.buffering_hints.size_in_mbs,
+                    buffer_seconds: s3.buffering_hints.interval_in_seconds,
+                    retry_seconds: 0,
+                    processing: extended.processing_configuration.as_ref(),
+                    secrets_manager: None,
+                    s3,
+                }
+            }
+            Destination::Redshift(redshift) => Common {
+                s3: redshift.s3_configuration.clone(),
+                backup: separate_backup(redshift.s3_backup_mode, redshift.s3_backup_configuration.as_ref())?,
+                buffer_mib: redshift.s3_configuration.buffering_hints.size_in_mbs,
+                buffer_seconds: redshift.s3_configuration.buffering_hints.interval_in_seconds,
+                retry_seconds: redshift.retry_options.duration_in_seconds,
+                processing: redshift.processing_configuration.as_ref(),
+                secrets_manager: redshift.secrets_manager_configuration.as_ref(),
+            },
+            Destination::Elasticsearch(search) | Destination::Amazonopensearchservice(search) => Common {
+                s3: search.s3_configuration.clone(),
+                backup: (search.s3_backup_mode == ElasticsearchS3BackupMode::AllDocuments)
+                    .then_some(&search.s3_configuration),
+                buffer_mib: search.buffering_hints.size_in_mbs,
+                buffer_seconds: search.buffering_hints.interval_in_seconds,
+                retry_seconds: search.retry_options.duration_in_seconds,
+                processing: search.processing_configuration.as_ref(),
+                secrets_manager: None,
+            },
+            Destination::Splunk(splunk) => Common {
+                s3: splunk.s3_configuration.clone(),
+                backup: (splunk.s3_backup_mode == SplunkS3BackupMode::AllEvents).then_some(&splunk.s3_configuration),
+                buffer_mib: splunk.buffering_hints.size_in_mbs,
+                buffer_seconds: splunk.buffering_hints.interval_in_seconds,
+                retry_seconds: splunk.retry_options.duration_in_seconds,
+                processing: splunk.processing_configuration.as_ref(),
+                secrets_manager: splunk.secrets_manager_configuration.as_ref(),
+            },
+            Destination::HttpEndpoint(http) => Common {
+                s3: http.s3_configuration.clone(),
+                backup: (http.s3_backup_mode == HttpEndpointS3BackupMode::AllData).then_some(&http.s3_configuration),
+                buffer_mib: http.buffering_hints.size_in_mbs,
+                buffer_seconds: http.buffering_hints.interval_in_seconds,
+                retry_seconds: http.retry_options.duration_in_seconds,
+                processing: http.processing_configuration.as_ref(),
+                secrets_manager: http.secrets_manager_configuration.as_ref(),
+            },
+        })
+    }
+}
+
+fn separate_backup(
+    mode: S3BackupMode,
+    backup: Option<&S3DestinationConfiguration>,
+) -> Result<Option<&S3DestinationConfiguration>, ConfigError> {
+    match mode {
+        S3BackupMode::Disabled => Ok(None),
+        S3BackupMode::Enabled => Ok(Some(backup.ok_or("S3BackupMode Enabled requires S3BackupConfiguration")?)),
+    }
 }
 
 pub struct Pipeline {
@@ -43,49 +143,30 @@ pub struct Pipeline {
 
 impl Pipeline {
     /// `name` and `version` are the delivery stream's.
-    pub fn new(destination: &Destination, name: &str, version: u64) -> Result<Pipeline, String> {
-        let Destination { kind, members } = destination;
-        if members["SecretsManagerConfiguration"]["Enabled"] == true {
-            return Err("SecretsManagerConfiguration is not supported: put the secret in the configuration".to_owned());
+    pub fn new(destination: &Destination, name: &str, version: u64) -> Result<Pipeline, ConfigError> {
+        let common = Common::of(destination)?;
+        if common.secrets_manager.is_some_and(|it| it.enabled) {
+            return Err("SecretsManagerConfiguration is not supported: put the secret in the configuration".into());
         }
 
-        let s3 = if *kind == Kind::ExtendedS3 { members } else { &members["S3Configuration"] };
-        let layout = |members: &Value| Layout::new(members, name, version);
-        let backup = match members.text("S3BackupMode") {
-            "Enabled" if members["S3BackupConfiguration"].is_null() => {
-                return Err("S3BackupMode Enabled requires S3BackupConfiguration".to_owned());
-            }
-            "Enabled" => Some(layout(&members["S3BackupConfiguration"])?),
-            "AllDocuments" | "AllEvents" | "AllData" => Some(layout(s3)?),
-            _ => None,
-        };
-
-        let target = match kind {
-            Kind::ExtendedS3 => Target::S3(Conversion::new(&members["DataFormatConversionConfiguration"])?),
-            Kind::Redshift => Target::Redshift(Redshift::new(members)?),
-            Kind::Elasticsearch => Target::Endpoint(Endpoint::OpenSearch(OpenSearch::new(members, true)?)),
-            Kind::Amazonopensearchservice => Target::Endpoint(Endpoint::OpenSearch(OpenSearch::new(members, false)?)),
-            Kind::Splunk => Target::Endpoint(Endpoint::Splunk(Splunk::new(members)?)),
-            Kind::HttpEndpoint => Target::Endpoint(Endpoint::Http(Http::new(members)?)),
-        };
-
-        let hints = members.get("BufferingHints").unwrap_or(&s3["BufferingHints"]);
+        let extended = if let Destination::ExtendedS3(s3) = destination { Some(&**s3) } else { None };
         let pipeline = Pipeline {
-            buffer_bytes: hints.number("SizeInMBs") as usize * MIB,
-            buffer_interval: Duration::from_secs(hints.number("IntervalInSeconds")),
-            processors: Processors::new(&members["ProcessingConfiguration"])?,
-            target,
-            retry_duration: Duration::from_secs(members["RetryOptions"].number("DurationInSeconds")),
-            s3: layout(s3)?,
-            backup,
+            backup: common.backup.map(|backup| Layout::new(backup, None, name, version)).transpose()?,
+            target: Target::new(destination)?,
+            buffer_bytes: common.buffer_mib * MIB,
+            buffer_interval: Duration::from_secs(common.buffer_seconds),
+            processors: Processors::new(common.processing)?,
+            retry_duration: Duration::from_secs(common.retry_seconds),
+            s3: Layout::new(&common.s3, extended, name, version)?,
         };
 
-        pipeline.check_partitioning(members["DynamicPartitioningConfiguration"]["Enabled"] == true)?;
+        let partitioning = extended.and_then(|s3| s3.dynamic_partitioning_configuration.as_ref());
+        pipeline.check_partitioning(partitioning.is_some_and(|it| it.enabled))?;
         pipeline.check_compression()?;
         Ok(pipeline)
     }
 
-    fn check_partitioning(&self, enabled: bool) -> Result<(), String> {
+    fn check_partitioning(&self, enabled: bool) -> Result<(), ConfigError> {
         let uses = |wanted| self.s3.prefix.keys().any(|(source, _)| source == wanted);
         let query = uses(KeySource::Query);
         let lambda = uses(KeySource::Lambda);
@@ -103,10 +184,10 @@ impl Pipeline {
             return Ok(());
         };
 
-        Err(problem.to_owned())
+        Err(problem.into())
     }
 
-    fn check_compression(&self) -> Result<(), String> {
+    fn check_compression(&self) -> Result<(), ConfigError> {
         match (&self.target, self.s3.compression) {
             (_, Compression::None) | (Target::Redshift(_), Compression::Gzip) => Ok(()),
             (Target::S3(None) | Target::Endpoint(_), _) => Ok(()),

@@ -6,19 +6,18 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use serde_json::json;
 
 use super::buffering::{COPIES, pool};
-use super::objects::{self, Output, volume};
+use super::objects::{self, Output, Volume};
 use super::source::{RangeReader, Topic, unpack};
 use super::staging;
 use crate::config::pipeline::{Pipeline, Target};
-use crate::destination::redshift::Redshift;
+use crate::destination::redshift::{Redshift, manifest};
 use crate::destination::{Endpoint, MAX_REQUEST_RECORDS};
 use crate::documents::{Buffer, DeliveryStream, Plan};
-use crate::failure::{Failure, blocking};
+use crate::failure::{Code, Failure, blocking};
 use crate::format::layout::{Layout, Naming, Object};
-use crate::memory::{EVICTED, Pool, Reservation};
+use crate::memory::{Pool, Reservation};
 use crate::process::Keys;
 use crate::record::{Processed, Record, runs};
 use crate::service::Firehose;
@@ -135,7 +134,7 @@ impl Attempt<'_> {
             (Target::Redshift(_), Target::Redshift(redshift)) | (Target::Redshift(redshift), _) => {
                 drop(memory);
                 for url in &urls[..data_objects] {
-                    self.copy(redshift, (url, delivered), &naming, task).await?;
+                    self.copy(redshift, url, delivered, &naming, task).await?;
                 }
             }
         }
@@ -183,9 +182,9 @@ impl Attempt<'_> {
         self.firehose.buckets.put(&current.bucket, object).await.map(|()| url)
     }
 
-    fn count(&self, (records, bytes): (usize, usize)) {
-        add(&self.stats.delivered_records, records);
-        add(&self.stats.delivered_bytes, bytes);
+    fn count(&self, volume: Volume) {
+        add(&self.stats.delivered_records, volume.records);
+        add(&self.stats.delivered_bytes, volume.bytes);
     }
 
     /// Call it after a failure.
@@ -207,7 +206,7 @@ impl Attempt<'_> {
         let failures = self.send_runs(endpoint, &records, memory).await;
         task.unsent = Some(failures.keys().map(|position| indexes[*position]).collect());
 
-        let was_evicted = failures.values().any(|failure| failure.code == EVICTED);
+        let was_evicted = failures.values().any(|failure| failure.code == Code::Evicted);
         task.attempts += u32::from(!was_evicted);
         let is_final = !failures.is_empty() && !was_evicted && self.is_out_of_time(task);
         let (retried, rejected): (Vec<_>, Vec<_>) = failures.into_iter().partition(|(_, it)| it.retriable && !is_final);
@@ -215,7 +214,7 @@ impl Attempt<'_> {
         if let Some((_, last)) = rejected.last() {
             let error = |(position, failure): &(usize, Arc<Failure>)| {
                 let record = &records[*position];
-                record.clone().into_error(failure, task.attempts, endpoint.error_details(&self.stream.id, record))
+                record.clone().into_error(failure, task.attempts, Some(endpoint.error_details(&self.stream.id, record)))
             };
             let errors = rejected.iter().map(error).collect();
             let layout = self.current.s3.clone();
@@ -243,11 +242,14 @@ impl Attempt<'_> {
         let mut failures = BTreeMap::new();
         let mut first = 0;
         for run in runs(records, MAX_REQUEST_RECORDS, self.current.buffer_bytes) {
-            let response = endpoint.send(&self.firehose.outbound, (&self.stream.arn, &self.stream.id), run);
+            let response = endpoint.send(&self.firehose.outbound, &self.stream.arn, &self.stream.id, run);
             match memory.wait_for(response, &self.stats.is_endpoint_slow).await.flatten() {
                 Ok(failed) => {
                     let failed_bytes: usize = failed.iter().map(|(index, _)| run[*index].data.len()).sum();
-                    self.count((run.len() - failed.len(), volume(run).1 - failed_bytes));
+                    self.count(Volume {
+                        records: run.len() - failed.len(),
+                        bytes: Volume::of(run).bytes - failed_bytes,
+                    });
                     failures.extend(failed.into_iter().map(|(index, failure)| (first + index, Arc::new(failure))));
                 }
                 Err(failure) => {
@@ -269,17 +271,18 @@ impl Attempt<'_> {
     async fn copy(
         &self,
         redshift: &Redshift,
-        (url, volume): (&str, (usize, usize)),
+        url: &str,
+        volume: Volume,
         naming: &Naming,
         task: &mut Task,
     ) -> Result<(), Failure> {
         match redshift.copy(&self.firehose.outbound, url).await {
             Ok(()) => self.count(volume),
             Err(failure) if self.is_out_of_time(task) => {
-                let body = json!({ "entries": [{ "url": url, "mandatory": true }] }).to_string().into();
+                let body = manifest(url).into();
                 let manifest = Object { key: self.planned.s3.error_manifest_key(naming), body, content_encoding: None };
                 self.firehose.buckets.put(&self.current.s3.bucket, manifest).await?;
-                add(&self.stats.failed_records, volume.0);
+                add(&self.stats.failed_records, volume.records);
                 task.gave_up = Some(failure);
             }
             Err(failure) => return Err(failure),

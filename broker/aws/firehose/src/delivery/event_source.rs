@@ -1,11 +1,11 @@
 //! The source's part of a Lambda event.
 
+use millrace_aws::Blob;
 use millrace_kinesis::Shards;
 use millrace_metadata::Image;
-use serde_json::{Value, json};
 
 use crate::documents::{DeliveryStream, SourceKind};
-use crate::process::lambda::EventSource;
+use crate::process::lambda_event::{Content, Envelope, EventSource, KafkaMetadata, StreamMetadata};
 use crate::record::Record;
 
 pub struct StreamEvents<'a> {
@@ -21,40 +21,48 @@ impl<'a> StreamEvents<'a> {
 }
 
 impl EventSource for StreamEvents<'_> {
-    fn envelope(&self) -> Value {
+    fn envelope(&self) -> Envelope<'_> {
         let DeliveryStream { arn, source, .. } = self.stream;
-        let mut envelope = json!({ "deliveryStreamArn": arn, "region": arn.split(':').nth(3) });
-        match source.kind {
-            SourceKind::DirectPut => {}
-            SourceKind::Stream => envelope["sourceKinesisStreamArn"] = source.members["KinesisStreamARN"].clone(),
-            SourceKind::Kafka => envelope["sourceMSKArn"] = source.members["MSKClusterARN"].clone(),
+        let mut envelope = Envelope {
+            delivery_stream_arn: arn,
+            region: arn.split(':').nth(3),
+            source_kinesis_stream_arn: None,
+            source_msk_arn: None,
+        };
+
+        match &source.kind {
+            SourceKind::DirectPut(_) => {}
+            SourceKind::Stream(source) => envelope.source_kinesis_stream_arn = Some(&source.kinesis_stream_arn),
+            SourceKind::Kafka(source) => envelope.source_msk_arn = Some(&source.msk_cluster_arn),
         }
         envelope
     }
 
-    fn describe(&self, record: &Record) -> (Value, &'static str) {
+    fn content(&self, record: &Record) -> Content {
         let origin = record.origin;
+        let data = Blob(record.data.clone());
+
         match self.stream.source.kind {
-            SourceKind::DirectPut => (json!({}), "data"),
-            SourceKind::Stream => {
+            SourceKind::DirectPut(_) => Content::DirectPut { data },
+            SourceKind::Stream(_) => {
                 let located = self.shards.as_ref().and_then(|shards| shards.locate(origin.partition, origin.offset));
-                let (shard, sequence_number) = located.unwrap_or_default();
-                let metadata = json!({
-                    "shardId": shard,
-                    "sequenceNumber": sequence_number,
-                    "partitionKey": String::from_utf8_lossy(&record.key),
-                    "subsequenceNumber": origin.subsequence,
-                    "approximateArrivalTimestamp": origin.arrival,
-                });
-                (json!({ "kinesisRecordMetadata": metadata }), "data")
+                let (shard_id, sequence_number) = located.unwrap_or_default();
+                let metadata = StreamMetadata {
+                    shard_id,
+                    sequence_number,
+                    partition_key: String::from_utf8_lossy(&record.key).into_owned(),
+                    subsequence_number: origin.subsequence,
+                    approximate_arrival_timestamp: origin.arrival,
+                };
+                Content::Stream { data, kinesis_record_metadata: metadata }
             }
-            SourceKind::Kafka => {
-                let metadata = json!({
-                    "offset": origin.offset.to_string(),
-                    "partitionId": origin.partition.to_string(),
-                    "approximateArrivalTimestamp": origin.arrival,
-                });
-                (json!({ "mskRecordMetadata": metadata }), "kafkaRecordValue")
+            SourceKind::Kafka(_) => {
+                let metadata = KafkaMetadata {
+                    offset: origin.offset.to_string(),
+                    partition_id: origin.partition.to_string(),
+                    approximate_arrival_timestamp: origin.arrival,
+                };
+                Content::Kafka { kafka_record_value: data, msk_record_metadata: metadata }
             }
         }
     }

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
-
 use crate::config::pipeline::{Pipeline, Target};
 use crate::failure::Failure;
 use crate::format::layout::{Naming, Object};
@@ -19,15 +17,22 @@ pub struct Output {
     pub errors: Vec<Object>,
     /// The records for an endpoint, which has no data objects.
     pub records: Vec<Record>,
-    /// The number and the bytes of the records in `data`.
-    pub delivered: (usize, usize),
+    /// The records in `data`.
+    pub delivered: Volume,
     /// The number of records in `errors`.
     pub failed: usize,
 }
 
-/// The number and the bytes of records.
-pub fn volume(records: &[Record]) -> (usize, usize) {
-    (records.len(), records.iter().map(|record| record.data.len()).sum())
+#[derive(Clone, Copy, Default)]
+pub struct Volume {
+    pub records: usize,
+    pub bytes: usize,
+}
+
+impl Volume {
+    pub fn of(records: &[Record]) -> Volume {
+        Volume { records: records.len(), bytes: records.iter().map(|record| record.data.len()).sum() }
+    }
 }
 
 pub fn build(
@@ -48,7 +53,7 @@ pub fn build(
                     "the buffer already has {MAX_PARTITIONS} partitions; use keys with fewer values, or a smaller buffer"
                 );
                 let failure = Failure::permanent("DynamicPartitioning.ActivePartitionsExceeded", why);
-                excess.push(record.into_error(&failure, 1, Value::Null));
+                excess.push(record.into_error(&failure, 1, None));
             }
             Processed::Ok(record, keys) => partitions.entry(keys).or_default().push(record),
             Processed::Failed(record) => unprocessed.push(record),
@@ -66,13 +71,16 @@ pub fn build(
             Target::S3(Some(conversion)) => {
                 let converted = conversion.convert(schema, &mut records)?;
                 unconverted.extend(converted.failed);
-                converted.file.map(|file| (volume(&records), layout.parquet(naming, &keys, file)))
+                converted.file.map(|file| (Volume::of(&records), layout.parquet(naming, &keys, file)))
             }
-            Target::S3(None) | Target::Redshift(_) => Some((volume(&records), layout.data(naming, &keys, records)?)),
+            Target::S3(None) | Target::Redshift(_) => {
+                Some((Volume::of(&records), layout.data(naming, &keys, records)?))
+            }
         };
 
-        if let Some(((count, bytes), object)) = object {
-            output.delivered = (output.delivered.0 + count, output.delivered.1 + bytes);
+        if let Some((volume, object)) = object {
+            output.delivered.records += volume.records;
+            output.delivered.bytes += volume.bytes;
             output.data.push(object);
         }
     }
@@ -102,7 +110,7 @@ mod tests {
     fn records_beyond_the_partition_limit_go_to_the_error_prefix() {
         let parameters = [("JsonParsingEngine", "JQ-1.6"), ("MetadataExtractionQuery", "{id: .id}")]
             .map(|(name, value)| json!({"ParameterName": name, "ParameterValue": value}));
-        let request = json!({"ExtendedS3DestinationConfiguration": {
+        let request = json!({"DeliveryStreamName": "stream", "ExtendedS3DestinationConfiguration": {
             "BucketARN": "arn:aws:s3:::bucket",
             "RoleARN": "arn:aws:iam::000000000000:role/firehose",
             "Prefix": "data/!{partitionKeyFromQuery:id}/",
@@ -110,11 +118,15 @@ mod tests {
             "DynamicPartitioningConfiguration": {"Enabled": true},
             "ProcessingConfiguration": {"Enabled": true, "Processors": [{"Type": "MetadataExtraction", "Parameters": parameters}]},
         }});
+        let request = millrace_aws_model::from_json(request.to_string().as_bytes()).unwrap();
         let pipeline = Pipeline::new(&Destination::create(&request).unwrap(), "stream", 1).unwrap();
         let record = |id: usize| Processed::Ok(Record { data: "x".into(), ..Record::default() }, vec![id.to_string()]);
         let input = (0..MAX_PARTITIONS + 3).chain([0]).map(record).collect();
         let output = build(&pipeline, &Naming { seed: String::new(), time: 0 }, None, input).unwrap();
-        assert_eq!((output.data.len(), output.delivered.0, output.failed), (MAX_PARTITIONS, MAX_PARTITIONS + 1, 3));
+        assert_eq!(
+            (output.data.len(), output.delivered.records, output.failed),
+            (MAX_PARTITIONS, MAX_PARTITIONS + 1, 3)
+        );
         assert!(output.errors[0].key.starts_with("errors/activePartitionExceeded/"), "{}", output.errors[0].key);
     }
 }

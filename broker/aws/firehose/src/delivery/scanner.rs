@@ -9,7 +9,7 @@ use super::buffering::{Cutter, Limits};
 use super::source::{Topic, expired, unpack};
 use crate::config::pipeline::Pipeline;
 use crate::documents::{Buffer, DeliveryStream, SourceKind};
-use crate::failure::Failure;
+use crate::failure::{Code, Failure};
 use crate::record::now_ms;
 use crate::service::Firehose;
 
@@ -23,8 +23,6 @@ const MIN_POLL: Duration = Duration::from_millis(100);
 const MAX_POLL: Duration = Duration::from_secs(1);
 /// Shorter read failures are leader elections, and are not reported.
 const GRACE: Duration = Duration::from_secs(15);
-/// The code of the failure to read a partition for longer than that.
-pub const UNAVAILABLE: &str = "Source.Unavailable";
 
 pub struct Scanner {
     /// The first offset of each partition that is in no buffer.
@@ -59,7 +57,7 @@ impl Scanner {
                 Ok(()) => _ = self.failing_since.remove(&partition),
                 Err(ClusterError::OutOfRange) => result = self.reset(&topic, partition).await,
                 Err(_) if self.failing_since.entry(partition).or_insert_with(Instant::now).elapsed() < GRACE => {}
-                Err(error) => result = Err(Failure::new(UNAVAILABLE, error)),
+                Err(error) => result = Err(Failure::new(Code::SourceUnavailable, error)),
             }
         }
 
@@ -118,7 +116,7 @@ impl Scanner {
     pub fn take(&mut self, stream: &DeliveryStream, pipeline: &Pipeline) -> Result<Vec<Buffer>, Duration> {
         let interval = pipeline.buffer_interval.max(MIN_INTERVAL);
         // Arrival times survive a failover, but Kafka producers choose their own.
-        let arrival = self.cutter.open.oldest.filter(|_| stream.source.kind != SourceKind::Kafka);
+        let arrival = self.cutter.open.oldest.filter(|_| !matches!(stream.source.kind, SourceKind::Kafka(_)));
         let since_arrival = arrival.and_then(|arrival| u64::try_from(now_ms().saturating_sub(arrival)).ok());
         let age = self.opened.map(|opened| opened.elapsed()).max(since_arrival.map(Duration::from_millis));
         if self.queue.is_empty() && age.is_some_and(|age| age >= interval) {

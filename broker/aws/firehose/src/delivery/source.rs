@@ -10,13 +10,11 @@ use millrace_client::leader::{Fetched, Read};
 use millrace_metadata::{TopicId, TopicImage};
 
 use crate::documents::{Buffer, DeliveryStream, Range, SourceKind};
-use crate::failure::Failure;
+use crate::failure::{Code, Failure};
 use crate::kpl;
 use crate::record::{Origin, Record};
 
 const READ_BYTES: usize = 2 * 1024 * 1024;
-/// The code of the failure to read records that were deleted.
-pub const EXPIRED: &str = "Source.RecordsExpired";
 
 #[derive(Clone)]
 pub struct Topic {
@@ -79,7 +77,7 @@ pub fn expired(partition: i32, offset: i64) -> Failure {
     let message = format!(
         "offset {offset} of partition {partition} was deleted before its delivery; raise the source's retention"
     );
-    Failure::new(EXPIRED, message)
+    Failure::new(Code::RecordsExpired, message)
 }
 
 /// Reads exactly the offsets of some ranges.
@@ -98,7 +96,8 @@ impl<'a> RangeReader<'a> {
     /// The next records, with their partition.
     ///
     /// # Errors
-    /// [`EXPIRED`] if an offset was deleted. Skipping it would let a former owner replace an object with a shorter one.
+    /// [`Code::RecordsExpired`] if an offset was deleted. Skipping it would let a former owner replace an object
+    /// with a shorter one.
     pub async fn next(&mut self) -> Result<Option<(i32, Vec<millrace_client::Record>)>, Failure> {
         let Some(range) = self.remaining.pop() else { return Ok(None) };
         let Range { partition, from, to } = range;
@@ -136,7 +135,8 @@ pub fn unpack(stream: &DeliveryStream, partition: i32, stored: millrace_client::
     let arrival = if stored.timestamp > 0 { stored.timestamp } else { stream.created };
     let origin = Origin { partition, offset: stored.offset, arrival, ..Origin::default() };
     let record = Record { origin, key: stored.key.unwrap_or_default(), data };
-    match (stream.source.kind == SourceKind::Stream).then(|| kpl::deaggregate(&record)).flatten() {
+    let is_stream = matches!(stream.source.kind, SourceKind::Stream(_));
+    match is_stream.then(|| kpl::deaggregate(&record)).flatten() {
         Some(records) => out.extend(records),
         None => out.push(record),
     }

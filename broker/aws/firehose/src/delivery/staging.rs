@@ -8,12 +8,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use futures::{StreamExt, stream};
+use millrace_aws::Empty;
 use millrace_aws::cluster::{ClusterError, Route, put};
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::ABSENT;
 use millrace_records::BatchBuilder;
 use prost::Message;
-use serde_json::{Value, json};
 
 use super::buffering::{Cutter, Limits};
 use super::event_source::StreamEvents;
@@ -119,7 +119,7 @@ async fn staging_topic(firehose: &Firehose, stream: &DeliveryStream) -> Result<T
     let key = stream.staging_key();
     if owned_topic(&cluster.image(), &key).is_none() {
         let create_topic = Some(cluster.new_topic(&stream.topic_name("staging"), 1, &TOPIC_CONFIGS));
-        cluster.alter(vec![DocumentChange { create_topic, ..put(&key, ABSENT, &json!({}))? }]).await?;
+        cluster.alter(vec![DocumentChange { create_topic, ..put(&key, ABSENT, &Empty {})? }]).await?;
     }
     Ok(Topic { cluster: cluster.clone(), id: owned_topic(&cluster.image(), &key).ok_or(ClusterError::Conflict)?.id })
 }
@@ -142,7 +142,7 @@ impl Stager<'_> {
                         }
                         Err(failure) => {
                             weight += record.weight();
-                            failed.push(Processed::Failed(record.into_error(&failure, 1, Value::Null)));
+                            failed.push(Processed::Failed(record.into_error(&failure, 1, None)));
                         }
                     }
                 }

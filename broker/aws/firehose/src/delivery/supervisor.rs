@@ -110,7 +110,7 @@ fn run_workers(
 async fn deliver(firehose: Arc<Firehose>, name: String, this: Option<Owner>) {
     let Ok(Some((progress, version))) = load::<Progress>(&firehose.cluster.image(), PROGRESS, &name) else { return };
     if progress.owner == this {
-        Worker::new(firehose, name, (progress, version)).run().await;
+        Worker::new(firehose, name, progress, version).run().await;
     }
 }
 

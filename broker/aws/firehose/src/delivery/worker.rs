@@ -10,14 +10,14 @@ use tokio::time::sleep;
 
 use super::attempt::{Attempt, Tasks};
 use super::buffering::Limits;
-use super::scanner::{Scanner, UNAVAILABLE};
-use super::source::{EXPIRED, Topic};
+use super::scanner::Scanner;
+use super::source::Topic;
 use super::staging::stage;
 use crate::config::pipeline::{Pipeline, Target};
 use crate::documents::{
     Buffer, DeliveryStream, LastError, PROGRESS, Plan, Progress, STREAMS, SourceKind, Staged, load,
 };
-use crate::failure::Failure;
+use crate::failure::{Code, Failure};
 use crate::record::now_ms;
 use crate::service::Firehose;
 use crate::stats::{Stats, add};
@@ -66,7 +66,7 @@ pub struct Worker {
 }
 
 impl Worker {
-    pub fn new(firehose: Arc<Firehose>, name: String, (progress, version): (Progress, u64)) -> Worker {
+    pub fn new(firehose: Arc<Firehose>, name: String, progress: Progress, version: u64) -> Worker {
         let mut positions = progress.offsets.clone();
         positions.extend(progress.plan.iter().flat_map(ends));
         Worker {
@@ -122,21 +122,20 @@ impl Worker {
         let loaded = load::<DeliveryStream>(&image, STREAMS, &self.name)?;
         let (stream, _) = loaded.filter(|(stream, _)| stream.id == self.progress.stream_id).ok_or(Stop::Deposed)?;
         let pipeline =
-            Pipeline::new(&self.firehose.decrypt(&stream.destination, &stream.id)?, &stream.name, stream.version)
-                .map_err(invalid)?;
+            Pipeline::new(&self.firehose.decrypt(&stream.destination, &stream.id)?, &stream.name, stream.version)?;
         Ok(self.configuration.insert(Arc::new(Configuration { version, stream, pipeline: Arc::new(pipeline) })).clone())
     }
 
     async fn scan(&mut self, Configuration { stream, pipeline, .. }: &Configuration) -> Result<(), Stop> {
         match self.scanner.scan(&self.firehose, stream, Limits::of(pipeline, &self.firehose.memory)).await {
-            Ok(()) if self.progress.error.as_ref().is_some_and(|error| error.code == UNAVAILABLE) => {
+            Ok(()) if self.progress.error.as_ref().is_some_and(|error| error.code == Code::SourceUnavailable) => {
                 self.progress.error = None;
                 self.save().await?;
             }
             Ok(()) => {}
             Err(failure) => {
                 self.report(&failure).await?;
-                if failure.code == EXPIRED {
+                if failure.code == Code::RecordsExpired {
                     self.setback = Some(failure);
                 }
             }
@@ -200,9 +199,9 @@ impl Worker {
     fn planned(&self, plan: &Plan, stream: &DeliveryStream) -> Result<Pipeline, Failure> {
         let destination = self.firehose.decrypt(&plan.destination, &stream.id).or_else(|failure| {
             let current = self.firehose.decrypt(&stream.destination, &stream.id)?;
-            plan.destination.without_secrets().with_recipient_of(&current).ok_or(failure)
+            plan.destination.without_secrets().with_recipient_of(current).ok_or(failure)
         })?;
-        Pipeline::new(&destination, &stream.name, plan.version).map_err(invalid)
+        Ok(Pipeline::new(&destination, &stream.name, plan.version)?)
     }
 
     async fn commit(&mut self, stream: &DeliveryStream) -> Result<(), Stop> {
@@ -216,7 +215,7 @@ impl Worker {
 
         self.save().await?;
         self.publish();
-        if stream.source.kind == SourceKind::DirectPut {
+        if matches!(stream.source.kind, SourceKind::DirectPut(_)) {
             release(Topic::source_of(&self.firehose.cluster, stream).ok(), &plan.source).await;
         }
         if let Some(staged) = &plan.staged {
@@ -237,7 +236,7 @@ impl Worker {
         let source = Topic::source_of(&self.firehose.cluster, &configuration.stream)?;
         self.scanner.ends.extend(source.ends().await);
         self.publish();
-        if failure.code != EXPIRED {
+        if failure.code != Code::RecordsExpired {
             return Ok(());
         }
 
@@ -305,10 +304,6 @@ impl Worker {
         self.stats.lag.store(self.progress.lag(&self.scanner.ends), Ordering::Relaxed);
         self.stats.is_failing.store(self.progress.error.is_some(), Ordering::Relaxed);
     }
-}
-
-fn invalid(why: String) -> Failure {
-    Failure::new("InvalidConfiguration", why)
 }
 
 /// The offsets that follow the plan's ranges, in the order of the scan.

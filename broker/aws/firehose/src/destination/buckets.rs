@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use millrace_aws_client::http::root_cause;
 use object_store::aws::AmazonS3Builder;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::{Attribute, Attributes, ObjectStore, ObjectStoreExt, RetryConfig};
 
-use crate::failure::{Failure, blocking, root_cause};
+use crate::failure::{Failure, blocking};
 use crate::format::layout::Object;
 use crate::outbound::Outbound;
 

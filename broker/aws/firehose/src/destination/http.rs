@@ -1,22 +1,37 @@
 //! The HTTP endpoint destination, protocol version 1.0.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use millrace_aws_model::firehose::{ContentEncoding, HttpEndpointDestinationConfiguration};
 use reqwest::header::HeaderMap;
 use reqwest::{StatusCode, Url};
-use serde_json::{Map, Value, json};
+use serde::{Deserialize, Serialize};
 
+use crate::config_error::ConfigError;
 use crate::failure::{Failure, blocking};
 use crate::format::compression::Compression;
 use crate::outbound::{Outbound, Post, Trust, headers};
+use crate::payload;
 use crate::record::{Record, derived_uuid, now_ms};
 use crate::settings::parse_url;
-use crate::shape::Members;
 
 const TIMEOUT: Duration = Duration::from_secs(180);
 const MAX_RESPONSE_BYTES: usize = 1024 * 1024;
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct AttributesHeader<'a> {
+    common_attributes: BTreeMap<&'a String, &'a String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Acknowledgment {
+    request_id: String,
+}
 
 pub struct Http {
     pub url: Url,
@@ -25,24 +40,27 @@ pub struct Http {
 }
 
 impl Http {
-    pub fn new(members: &Value) -> Result<Http, String> {
-        let endpoint = &members["EndpointConfiguration"];
-        let request = &members["RequestConfiguration"];
-        let compression = Compression::from_name(request.text("ContentEncoding"));
-        let attribute = |it: &Value| (it.text("AttributeName").to_owned(), it["AttributeValue"].clone());
-        let attributes: Map<_, _> = request.list("CommonAttributes").iter().map(attribute).collect();
-        let attributes = ascii(&json!({ "commonAttributes": attributes }).to_string());
+    pub fn new(members: &HttpEndpointDestinationConfiguration) -> Result<Http, ConfigError> {
+        let endpoint = &members.endpoint_configuration;
+        let request = &members.request_configuration;
+        let compression = match request.content_encoding {
+            ContentEncoding::None => Compression::None,
+            ContentEncoding::Gzip => Compression::Gzip,
+        };
+
+        let attributes = request.common_attributes.iter().map(|it| (&it.attribute_name, &it.attribute_value));
+        let attributes = ascii(&payload::encode(&AttributesHeader { common_attributes: attributes.collect() }));
         let mut pairs = vec![
             ("content-type", "application/json"),
             ("x-amz-firehose-protocol-version", "1.0"),
             ("x-amz-firehose-common-attributes", &attributes),
         ];
         pairs.extend(compression.content_encoding().map(|name| ("content-encoding", name)));
-        pairs.extend(endpoint["AccessKey"].as_str().map(|key| ("x-amz-firehose-access-key", key)));
-        Ok(Http { url: parse_url("Url", endpoint.text("Url"))?, headers: headers(&pairs)?, compression })
+        pairs.extend(endpoint.access_key.as_ref().map(|key| ("x-amz-firehose-access-key", key.expose())));
+        Ok(Http { url: parse_url("Url", &endpoint.url)?, headers: headers(&pairs)?, compression })
     }
 
-    pub async fn send(&self, outbound: &Outbound, (arn, id): (&str, &str), records: &[Record]) -> Result<(), Failure> {
+    pub async fn send(&self, outbound: &Outbound, arn: &str, id: &str, records: &[Record]) -> Result<(), Failure> {
         // The same on a retry, also by another broker, so that the endpoint can discard duplicates.
         let ends: Vec<_> = records.first().into_iter().chain(records.last()).map(|it| it.origin.id()).collect();
         let request_id = derived_uuid(&[id, &ends.join(" ")]).to_string();
@@ -68,7 +86,7 @@ impl Http {
         let response = outbound.post(post).await?;
         let returned = format!("the endpoint returned {}", response.summary());
         match response.status {
-            StatusCode::OK if response.json()["requestId"] == request_id => Ok(()),
+            StatusCode::OK if response.json::<Acknowledgment>().request_id == request_id => Ok(()),
             StatusCode::OK => Err(Failure::new(
                 "HttpEndpoint.InvalidResponseFromDestination",
                 format!("the response must be JSON with the request's requestId; {returned}"),

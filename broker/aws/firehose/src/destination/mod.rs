@@ -7,14 +7,12 @@ pub mod redshift;
 pub mod splunk;
 mod sql;
 
-use serde_json::{Value, json};
-
 use self::http::Http;
 use self::opensearch::OpenSearch;
 use self::splunk::Splunk;
 use crate::failure::Failure;
 use crate::outbound::Outbound;
-use crate::record::Record;
+use crate::record::{ErrorDetails, Record};
 use crate::settings::Settings;
 
 /// AWS's limit for an HTTP endpoint. It also bounds the size of OpenSearch's response.
@@ -33,11 +31,12 @@ impl Endpoint {
     pub async fn send(
         &self,
         outbound: &Outbound,
-        (arn, id): (&str, &str),
+        arn: &str,
+        id: &str,
         records: &[Record],
     ) -> Result<Vec<(usize, Failure)>, Failure> {
         match self {
-            Endpoint::Http(http) => http.send(outbound, (arn, id), records).await.map(|()| Vec::new()),
+            Endpoint::Http(http) => http.send(outbound, arn, id, records).await.map(|()| Vec::new()),
             Endpoint::OpenSearch(opensearch) => opensearch.send(outbound, id, records).await,
             Endpoint::Splunk(splunk) => splunk.send(outbound, id, records).await.map(|()| Vec::new()),
         }
@@ -62,12 +61,12 @@ impl Endpoint {
     }
 
     /// The members that this destination adds to an error record.
-    pub fn error_details(&self, stream_id: &str, record: &Record) -> Value {
+    pub fn error_details(&self, stream_id: &str, record: &Record) -> ErrorDetails<'_> {
         let id = record.origin.id();
         match self {
-            Endpoint::Http(_) => json!({ "subsequenceNumber": record.origin.subsequence, "dataId": id }),
+            Endpoint::Http(_) => ErrorDetails::Http { subsequence_number: record.origin.subsequence, data_id: id },
             Endpoint::OpenSearch(opensearch) => opensearch.error_details(stream_id, record),
-            Endpoint::Splunk(_) => json!({ "EventId": id }),
+            Endpoint::Splunk(_) => ErrorDetails::Splunk { event_id: id },
         }
     }
 }

@@ -4,22 +4,40 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use jiff::tz::TimeZone;
+use millrace_aws_model::firehose::{
+    DefaultDocumentIdFormat, ElasticsearchDestinationConfiguration, ElasticsearchIndexRotationPeriod as Rotation,
+};
 use reqwest::{StatusCode, Url};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
+use crate::config_error::ConfigError;
 use crate::failure::Failure;
 use crate::json;
 use crate::outbound::{Outbound, Post, Trust, headers};
-use crate::record::Record;
+use crate::payload;
+use crate::record::{ErrorDetails, Record};
 use crate::settings::{Settings, join, parse_url};
-use crate::shape::Members;
 use crate::time_pattern::{TimePattern, zoned};
 
 const TIMEOUT: Duration = Duration::from_secs(180);
 const MAX_RESPONSE_BYTES: usize = 16 * 1024 * 1024;
-/// `create` also works for data streams, and makes a repeated document a conflict instead of a new version.
-const ACTION: &str = "create";
+
+#[derive(Serialize)]
+struct Action<'a> {
+    /// `create` also works for data streams, and makes a repeated document a conflict instead of a new version.
+    create: Target<'a>,
+}
+
+#[derive(Serialize)]
+struct Target<'a> {
+    #[serde(rename = "_index")]
+    index: String,
+    #[serde(rename = "_id", skip_serializing_if = "Option::is_none")]
+    id: Option<String>,
+    #[serde(rename = "_type", skip_serializing_if = "str::is_empty")]
+    type_name: &'a str,
+}
 
 #[derive(Deserialize)]
 struct BulkResponse {
@@ -46,13 +64,16 @@ pub struct OpenSearch {
 }
 
 impl OpenSearch {
-    pub fn new(members: &Value, elasticsearch: bool) -> Result<OpenSearch, String> {
-        let cluster = members["ClusterEndpoint"].as_str().map(|url| parse_url("ClusterEndpoint", url)).transpose()?;
-        if cluster.is_some() != members["DomainARN"].is_null() {
-            return Err("specify either DomainARN or ClusterEndpoint".to_owned());
+    pub fn new(
+        members: &ElasticsearchDestinationConfiguration,
+        elasticsearch: bool,
+    ) -> Result<OpenSearch, ConfigError> {
+        let cluster = members.cluster_endpoint.as_ref().map(|url| parse_url("ClusterEndpoint", url)).transpose()?;
+        if cluster.is_some() == members.domain_arn.is_some() {
+            return Err("specify either DomainARN or ClusterEndpoint".into());
         }
 
-        let index = members.text("IndexName");
+        let index = members.index_name.as_str();
         let forbidden = |c: char| c.is_uppercase() || c.is_control() || " \\/*?\"<>|,#:".contains(c);
         if index.contains(forbidden) || index.starts_with(['_', '-', '+']) {
             return Err(
@@ -60,21 +81,22 @@ impl OpenSearch {
             );
         }
 
-        let rotation = TimePattern::parse(match members.text("IndexRotationPeriod") {
-            "OneHour" => "-yyyy-MM-dd-HH",
-            "OneDay" => "-yyyy-MM-dd",
-            "OneWeek" => "-YYYY-'w'ww",
-            "OneMonth" => "-yyyy-MM",
-            _ => "",
+        let rotation = TimePattern::parse(match members.index_rotation_period {
+            Rotation::OneHour => "-yyyy-MM-dd-HH",
+            Rotation::OneDay => "-yyyy-MM-dd",
+            Rotation::OneWeek => "-YYYY-'w'ww",
+            Rotation::OneMonth => "-yyyy-MM",
+            Rotation::NoRotation => "",
         })?;
 
+        let id_format = members.document_id_options.as_ref().map(|options| options.default_document_id_format);
         Ok(OpenSearch {
             elasticsearch,
             cluster,
             index: index.to_owned(),
             rotation,
-            type_name: members.text("TypeName").to_owned(),
-            document_ids: members["DocumentIdOptions"]["DefaultDocumentIdFormat"] != "NO_DOCUMENT_ID",
+            type_name: members.type_name.clone().unwrap_or_default(),
+            document_ids: id_format != Some(DefaultDocumentIdFormat::NoDocumentId),
         })
     }
 
@@ -96,22 +118,20 @@ impl OpenSearch {
     }
 
     /// The metadata of a record's bulk action.
-    fn target(&self, stream_id: &str, record: &Record) -> Value {
+    fn target(&self, stream_id: &str, record: &Record) -> Target<'_> {
         let mut index = self.index.clone();
         self.rotation.format(&zoned(record.origin.arrival, &TimeZone::UTC), &mut index);
-        let mut target = json!({ "_index": index });
-        if self.document_ids {
-            target["_id"] = format!("{stream_id}.{}", record.origin.id()).into();
-        }
-        if !self.type_name.is_empty() {
-            target["_type"] = self.type_name.as_str().into();
-        }
-        target
+        let id = self.document_ids.then(|| format!("{stream_id}.{}", record.origin.id()));
+        Target { index, id, type_name: &self.type_name }
     }
 
-    pub fn error_details(&self, stream_id: &str, record: &Record) -> Value {
+    pub fn error_details(&self, stream_id: &str, record: &Record) -> ErrorDetails<'_> {
         let target = self.target(stream_id, record);
-        json!({ "esDocumentId": target["_id"], "esIndexName": target["_index"], "esTypeName": self.type_name })
+        ErrorDetails::OpenSearch {
+            es_document_id: target.id,
+            es_index_name: target.index,
+            es_type_name: target.type_name,
+        }
     }
 
     pub async fn send(
@@ -126,7 +146,7 @@ impl OpenSearch {
         for (index, record) in records.iter().enumerate() {
             match document(&record.data) {
                 Ok(document) => {
-                    body.extend(json!({ ACTION: self.target(stream_id, record) }).to_string().bytes());
+                    body.extend(payload::encode(&Action { create: self.target(stream_id, record) }).bytes());
                     body.push(b'\n');
                     // In valid JSON a line break is whitespace. In a bulk request it would start another action.
                     body.extend(document.iter().map(|&byte| if matches!(byte, b'\n' | b'\r') { b' ' } else { byte }));

@@ -2,15 +2,18 @@
 
 use std::time::Duration;
 
+use millrace_aws_client::http::root_cause;
+use millrace_aws_model::firehose::RedshiftDestinationConfiguration;
 use reqwest::Url;
-use serde_json::Value;
+use serde::Serialize;
 use tokio_postgres::config::SslMode;
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::sql;
-use crate::failure::{Failure, root_cause};
+use crate::config_error::ConfigError;
+use crate::failure::Failure;
 use crate::outbound::Outbound;
-use crate::shape::Members;
+use crate::payload;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const COPY_TIMEOUT: Duration = Duration::from_secs(1800);
@@ -25,27 +28,27 @@ pub struct Redshift {
 }
 
 impl Redshift {
-    pub fn new(members: &Value) -> Result<Redshift, String> {
-        let jdbc = members.text("ClusterJDBCURL");
+    pub fn new(members: &RedshiftDestinationConfiguration) -> Result<Redshift, ConfigError> {
+        let jdbc = &members.cluster_jdbcurl;
         let rest = ["jdbc:redshift:", "jdbc:postgresql:"].iter().find_map(|scheme| jdbc.strip_prefix(scheme));
         let address = rest.and_then(|rest| Url::parse(&format!("http:{rest}")).ok()).ok_or(URL_FORM)?;
         let database = address.path().trim_start_matches('/');
         let ssl = match address.query() {
             None | Some("ssl=true") => SslMode::Require,
             Some("ssl=false") => SslMode::Disable,
-            Some(_) => return Err(URL_FORM.to_owned()),
+            Some(_) => return Err(URL_FORM.into()),
         };
         let port =
             address.port().filter(|_| !database.is_empty() && !address.authority().contains('@')).ok_or(URL_FORM)?;
-        let (Some(user), Some(password)) = (members["Username"].as_str(), members["Password"].as_str()) else {
-            return Err("Username and Password are required".to_owned());
+        let (Some(user), Some(password)) = (&members.username, &members.password) else {
+            return Err("Username and Password are required".into());
         };
 
         let mut config = tokio_postgres::Config::new();
         config.host(address.host_str().unwrap_or_default().trim_matches(['[', ']'])).port(port).dbname(database);
-        config.user(user).password(password).ssl_mode(ssl).connect_timeout(CONNECT_TIMEOUT);
-        if members["S3Configuration"].text("Prefix").contains("!{") {
-            return Err("the Prefix of a Redshift destination cannot contain expressions".to_owned());
+        config.user(user).password(password.expose()).ssl_mode(ssl).connect_timeout(CONNECT_TIMEOUT);
+        if members.s3_configuration.prefix.as_ref().is_some_and(|prefix| prefix.contains("!{")) {
+            return Err("the Prefix of a Redshift destination cannot contain expressions".into());
         }
         Ok(Redshift { statement: statement(members)?, config, address })
     }
@@ -72,14 +75,30 @@ impl Redshift {
     }
 }
 
-fn statement(members: &Value) -> Result<(String, String), String> {
-    let command = &members["CopyCommand"];
-    let table = sql::identifiers("DataTableName", command.text("DataTableName"), '.')?;
-    let columns = match command.text("DataTableColumns").trim() {
+fn statement(members: &RedshiftDestinationConfiguration) -> Result<(String, String), ConfigError> {
+    let command = &members.copy_command;
+    let table = sql::identifiers("DataTableName", &command.data_table_name, '.')?;
+    let columns = match command.data_table_columns.as_deref().unwrap_or_default().trim() {
         "" => String::new(),
         columns => format!(" ({})", sql::identifiers("DataTableColumns", columns, ',')?),
     };
-    let credentials = sql::literal(&format!("aws_iam_role={}", members.text("RoleARN")));
-    let options = sql::options(command.text("CopyOptions"))?;
+    let credentials = sql::literal(&format!("aws_iam_role={}", members.role_arn));
+    let options = sql::options(command.copy_options.as_deref().unwrap_or_default())?;
     Ok((format!("COPY {table}{columns} FROM"), format!("CREDENTIALS {credentials} {options}")))
+}
+
+#[derive(Serialize)]
+struct Manifest<'a> {
+    entries: [ManifestEntry<'a>; 1],
+}
+
+#[derive(Serialize)]
+struct ManifestEntry<'a> {
+    url: &'a str,
+    mandatory: bool,
+}
+
+/// The manifest with which a user can load the object at `url`.
+pub fn manifest(url: &str) -> String {
+    payload::encode(&Manifest { entries: [ManifestEntry { url, mandatory: true }] })
 }

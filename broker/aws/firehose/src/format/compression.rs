@@ -3,6 +3,7 @@
 use std::io::{self, Cursor, Write};
 
 use flate2::write::GzEncoder;
+use millrace_aws_model::firehose::CompressionFormat;
 use zip::write::SimpleFileOptions;
 
 /// Below the 256 KiB buffer of Hadoop's decompressor.
@@ -19,13 +20,13 @@ pub enum Compression {
 }
 
 impl Compression {
-    pub fn from_name(name: &str) -> Compression {
-        match name {
-            "GZIP" => Compression::Gzip,
-            "ZIP" => Compression::Zip,
-            "Snappy" => Compression::Snappy,
-            "HADOOP_SNAPPY" => Compression::HadoopSnappy,
-            _ => Compression::None,
+    pub fn of(format: CompressionFormat) -> Compression {
+        match format {
+            CompressionFormat::Gzip => Compression::Gzip,
+            CompressionFormat::Zip => Compression::Zip,
+            CompressionFormat::Snappy => Compression::Snappy,
+            CompressionFormat::HadoopSnappy => Compression::HadoopSnappy,
+            CompressionFormat::Uncompressed => Compression::None,
         }
     }
 

@@ -5,15 +5,18 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use millrace_aws_model::firehose::ProcessorParameterName as Name;
 use millrace_tasks::Backoff;
 use reqwest::{StatusCode, Url};
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use super::lambda_event::{EventSource, event};
 use super::parameters::Parameters;
 use crate::failure::Failure;
 use crate::outbound::{Outbound, Post, Trust, headers};
-use crate::record::Record;
+use crate::payload;
+use crate::record::{ErrorDetails, Record};
 use crate::settings::{Settings, join};
 
 /// Lambda's limit for a request and for a response.
@@ -23,14 +26,6 @@ pub const MAX_RECORDS: usize = 2000;
 const TIMEOUT: Duration = Duration::from_secs(300);
 const FIRST_BACKOFF: Duration = Duration::from_millis(200);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
-
-/// What a function learns about the source of its records.
-pub trait EventSource: Sync {
-    /// The event's members other than `invocationId` and `records`.
-    fn envelope(&self) -> Value;
-    /// The record's metadata, as an object, and the member that holds its data.
-    fn describe(&self, record: &Record) -> (Value, &'static str);
-}
 
 /// What the function made of a record.
 pub enum Transformed {
@@ -63,8 +58,14 @@ struct OutputRecord {
     result: Option<String>,
     data: Option<String>,
     kafka_record_value: Option<String>,
-    #[serde(default)]
-    metadata: Value,
+    #[serde(default, deserialize_with = "payload::lenient")]
+    metadata: OutputMetadata,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct OutputMetadata {
+    partition_keys: BTreeMap<String, Value>,
 }
 
 pub struct Lambda {
@@ -78,7 +79,7 @@ pub struct Lambda {
 
 impl Lambda {
     pub(super) fn new(parameters: &Parameters<'_>) -> Result<Lambda, String> {
-        let arn = parameters.required("LambdaArn")?;
+        let arn = parameters.required(Name::LambdaArn)?;
         let valid = |text: &str| {
             !text.starts_with('.')
                 && !text.is_empty()
@@ -97,8 +98,8 @@ impl Lambda {
             arn: arn.to_owned(),
             name: name.to_owned(),
             qualifier,
-            retries: parameters.number("NumberOfRetries", 0.0..=300.0, 3.0)? as u32,
-            buffer_bytes: (parameters.number("BufferSizeInMBs", 0.2..=3.0, 1.0)? * 1024.0 * 1024.0) as usize,
+            retries: parameters.number(Name::NumberOfRetries, 0.0..=300.0, 3.0)? as u32,
+            buffer_bytes: (parameters.number(Name::BufferSizeInMbs, 0.2..=3.0, 1.0)? * 1024.0 * 1024.0) as usize,
         })
     }
 
@@ -140,7 +141,8 @@ impl Lambda {
             let returned = by_id.get(record.origin.id().as_str()).map_or(&[][..], Vec::as_slice);
             output.as_ref().map_err(Failure::clone).and_then(|_| interpret(record, returned)).unwrap_or_else(
                 |failure| {
-                    Transformed::Failed(record.clone().into_error(&failure, attempts, json!({ "lambdaArn": self.arn })))
+                    let details = ErrorDetails::Lambda { lambda_arn: &self.arn };
+                    Transformed::Failed(record.clone().into_error(&failure, attempts, Some(details)))
                 },
             )
         };
@@ -154,7 +156,7 @@ impl Lambda {
         source: &dyn EventSource,
         records: &[Record],
     ) -> Result<Output, Failure> {
-        let body = event(source, records).to_string();
+        let body = event(source, records);
         if body.len() > MAX_PAYLOAD_BYTES {
             let message = format!("the request has {} bytes, and Lambda accepts {MAX_PAYLOAD_BYTES}", body.len());
             return Err(Failure::permanent("Lambda.InvokeLimitExceeded", message));
@@ -184,20 +186,6 @@ impl Lambda {
     }
 }
 
-fn event(source: &dyn EventSource, records: &[Record]) -> Value {
-    let entry = |record: &Record| {
-        let (mut entry, data_member) = source.describe(record);
-        entry["recordId"] = record.origin.id().into();
-        entry["approximateArrivalTimestamp"] = record.origin.arrival.into();
-        entry[data_member] = STANDARD.encode(&record.data).into();
-        entry
-    };
-    let mut event = source.envelope();
-    event["invocationId"] = uuid::Uuid::new_v4().to_string().into();
-    event["records"] = records.iter().map(entry).collect();
-    event
-}
-
 /// `returned` has the function's records with the id of `record`.
 fn interpret(record: &Record, returned: &[&OutputRecord]) -> Result<Transformed, Failure> {
     let fail = |code: &str, message: &str| Failure::permanent(format!("Lambda.{code}"), message);
@@ -216,7 +204,7 @@ fn interpret(record: &Record, returned: &[&OutputRecord]) -> Result<Transformed,
     let data = returned.data.as_ref().or(returned.kafka_record_value.as_ref());
     let data = data.and_then(|data| STANDARD.decode(data).ok());
     let data = data.ok_or_else(|| fail("InvalidReturnFormat", "the record's data is missing or not base64"))?;
-    let keys = returned.metadata["partitionKeys"].as_object().into_iter().flatten().filter_map(|(name, value)| {
+    let keys = returned.metadata.partition_keys.iter().filter_map(|(name, value)| {
         let text = match value {
             Value::String(text) => text.clone(),
             Value::Number(_) | Value::Bool(_) => value.to_string(),

@@ -3,6 +3,7 @@
 
 pub mod jq;
 pub mod lambda;
+pub mod lambda_event;
 mod parameters;
 pub mod query_pool;
 pub mod query_worker;
@@ -13,17 +14,17 @@ use std::collections::BTreeSet;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use serde_json::Value;
+use millrace_aws_model::firehose::{ProcessingConfiguration, ProcessorParameterName as Name, ProcessorType};
 
 pub use self::jq::Keys;
 use self::jq::Query;
 use self::lambda::Lambda;
 use self::parameters::Parameters;
 use self::split::{SubRecords, Unpacking};
+use crate::config_error::ConfigError;
 use crate::failure::Failure;
 use crate::prefix::{KeySource, Prefix};
 use crate::record::{Processed, Record};
-use crate::shape::Members;
 
 #[derive(Default)]
 pub struct Processors {
@@ -36,44 +37,48 @@ pub struct Processors {
 }
 
 impl Processors {
-    /// Reads a `ProcessingConfiguration`.
-    pub fn new(configuration: &Value) -> Result<Processors, String> {
+    pub fn new(configuration: Option<&ProcessingConfiguration>) -> Result<Processors, ConfigError> {
         let mut processors = Processors::default();
         let mut seen = BTreeSet::new();
-        for processor in configuration.list("Processors").iter().filter(|_| configuration["Enabled"] == true) {
-            let kind = processor.text("Type");
+        for processor in configuration.iter().filter(|it| it.enabled).flat_map(|it| &it.processors) {
+            let kind = processor.kind;
             let parameters = Parameters::of(processor);
             if !seen.insert(kind) {
-                return Err(format!("the processor {kind} is listed twice"));
+                return Err(format!("the processor {kind} is listed twice").into());
             }
             processors.add(kind, &parameters).map_err(|error| format!("processor {kind}: {error}"))?;
         }
         Ok(processors)
     }
 
-    fn add(&mut self, kind: &str, parameters: &Parameters<'_>) -> Result<(), String> {
+    fn add(&mut self, kind: ProcessorType, parameters: &Parameters<'_>) -> Result<(), String> {
         match kind {
-            "Decompression" => self.unpacking.gzip = parameters.choice("CompressionFormat", &["GZIP"])? == "GZIP",
-            "CloudWatchLogProcessing" => {
-                self.unpacking.log_messages = parameters.choice("DataMessageExtraction", &["false", "true"])? == "true";
+            ProcessorType::Decompression => {
+                self.unpacking.gzip = parameters.choice(Name::CompressionFormat, &["GZIP"])? == "GZIP"
             }
-            "RecordDeAggregation" if parameters.choice("SubRecordType", &["JSON", "DELIMITED"])? == "JSON" => {
+            ProcessorType::CloudWatchLogProcessing => {
+                self.unpacking.log_messages =
+                    parameters.choice(Name::DataMessageExtraction, &["false", "true"])? == "true";
+            }
+            ProcessorType::RecordDeAggregation
+                if parameters.choice(Name::SubRecordType, &["JSON", "DELIMITED"])? == "JSON" =>
+            {
                 self.unpacking.sub_records = Some(SubRecords::Json);
             }
-            "RecordDeAggregation" => {
-                let delimiter = STANDARD.decode(parameters.required("Delimiter")?);
+            ProcessorType::RecordDeAggregation => {
+                let delimiter = STANDARD.decode(parameters.required(Name::Delimiter)?);
                 let delimiter = delimiter.map_err(|_| "Delimiter must be base64, such as Cg== for a line feed")?;
                 self.unpacking.sub_records = Some(SubRecords::Delimited(delimiter));
             }
-            "Lambda" => self.lambda = Some(Lambda::new(parameters)?),
-            "MetadataExtraction" => {
-                parameters.choice("JsonParsingEngine", &["JQ-1.6"])?;
-                let code = parameters.required("MetadataExtractionQuery")?;
+            ProcessorType::Lambda => self.lambda = Some(Lambda::new(parameters)?),
+            ProcessorType::MetadataExtraction => {
+                parameters.choice(Name::JsonParsingEngine, &["JQ-1.6"])?;
+                let code = parameters.required(Name::MetadataExtractionQuery)?;
                 Query::compile(code)?;
                 self.query = Some(code.to_owned());
             }
-            _ => {
-                let delimiter = parameters.get("Delimiter").filter(|text| *text != "Cg==").unwrap_or("\n");
+            ProcessorType::AppendDelimiterToRecord => {
+                let delimiter = parameters.get(Name::Delimiter).filter(|text| *text != "Cg==").unwrap_or("\n");
                 self.delimiter = Some(delimiter.replace("\\n", "\n").replace("\\r", "\r").replace("\\t", "\t").into());
             }
         }
@@ -103,7 +108,7 @@ impl Processors {
             }
             Err(why) => {
                 let failure = Failure::permanent("DynamicPartitioning.MetadataExtractionFailed", why);
-                Processed::Failed(record.into_error(&failure, 1, Value::Null))
+                Processed::Failed(record.into_error(&failure, 1, None))
             }
         }
     }

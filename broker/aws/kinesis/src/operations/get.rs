@@ -4,74 +4,38 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use millrace_aws::paging::{self, TokenError};
-use millrace_aws::{Call, Error, Response, Timestamp, validate};
+use millrace_aws::{Call, Error, Response};
+use millrace_aws_model::kinesis::{
+    GetRecordsInput, GetRecordsOutput, GetShardIteratorInput, GetShardIteratorOutput, StartingPosition,
+};
 use millrace_security::Operation;
-use serde::{Deserialize, Serialize};
 
 use super::names::{self, StreamRef, stop_dry_run};
-use super::shapes::{self, ChildShard};
-use crate::reader::{Cursor, MAX_RECORDS, Page, Position, PositionType, RECORD_OVERHEAD, Record};
+use super::shapes;
+use crate::reader::{Cursor, MAX_RECORDS, Page, RECORD_OVERHEAD};
 use crate::service::Kinesis;
 use crate::stream::MAX_RECORD_BYTES;
 
 /// The first fetch of a call reserves no memory, and is small enough for a reader at the tip.
 const FIRST_FETCH_BYTES: usize = 256 << 10;
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct IteratorInput {
-    #[serde(flatten)]
-    stream: StreamRef,
-    shard_id: String,
-    shard_iterator_type: PositionType,
-    starting_sequence_number: Option<String>,
-    timestamp: Option<Timestamp>,
-    dry_run: Option<bool>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct IteratorOutput {
-    shard_iterator: String,
-}
-
 pub async fn get_shard_iterator(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
-    let input: IteratorInput = call.input()?;
-    let name = input.stream.authorize(&call, Operation::Read)?;
-    let shard = names::shard_id("shardId", &input.shard_id)?;
+    let input: GetShardIteratorInput = call.decode()?;
+    let name = StreamRef::new(&input.stream_name, &input.stream_arn).authorize(&call, Operation::Read)?;
+    let shard = names::shard_id(&input.shard_id)?;
     let view = kinesis.local(name, |view| view.retained(shard).map(drop)).await?;
-    let kind = input.shard_iterator_type;
-    let sequence_number = input.starting_sequence_number;
-    let cursor =
-        Cursor::at(&kinesis, &view, shard, &Position { kind, sequence_number, timestamp: input.timestamp }).await?;
+
+    let position = StartingPosition {
+        kind: input.shard_iterator_type,
+        sequence_number: input.starting_sequence_number,
+        timestamp: input.timestamp,
+    };
+    let cursor = Cursor::at(&kinesis, &view, shard, &position).await?;
     stop_dry_run(input.dry_run)?;
-    call.reply(&IteratorOutput { shard_iterator: paging::token(&cursor) })
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct RecordsInput {
-    shard_iterator: String,
-    limit: Option<i64>,
-    #[serde(rename = "StreamARN")]
-    stream_arn: Option<String>,
-    dry_run: Option<bool>,
-}
-
-/// Has either the next iterator or the child shards.
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct RecordsOutput {
-    records: Vec<Record>,
-    millis_behind_latest: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next_shard_iterator: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    child_shards: Option<Vec<ChildShard>>,
+    call.reply(&GetShardIteratorOutput { shard_iterator: Some(paging::token(&cursor)) })
 }
 
 fn parse_iterator(iterator: &str) -> Result<Cursor, Error> {
-    validate::length("shardIterator", iterator.len(), 1..=512)?;
     paging::parse_token(iterator).map_err(|error| match error {
         TokenError::Invalid => Error::invalid_argument("Invalid ShardIterator; get one from GetShardIterator."),
         TokenError::Expired => Error::new(
@@ -82,10 +46,11 @@ fn parse_iterator(iterator: &str) -> Result<Cursor, Error> {
 }
 
 pub async fn get_records(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
-    let input: RecordsInput = call.input()?;
-    let limit = validate::number("limit", input.limit.unwrap_or(MAX_RECORDS as i64), 1..=MAX_RECORDS as i64)? as usize;
+    let input: GetRecordsInput = call.decode()?;
+    let limit = input.limit.unwrap_or(MAX_RECORDS);
     let mut cursor = parse_iterator(&input.shard_iterator)?;
-    StreamRef { name: Some(cursor.stream.clone()), arn: input.stream_arn }.authorize(&call, Operation::Read)?;
+    let name = names::check(&cursor.stream)?.to_owned();
+    StreamRef::new(&Some(name), &input.stream_arn).authorize(&call, Operation::Read)?;
 
     let mut view = cursor.view(&kinesis).await?;
     let is_rate_limited = (kinesis.is_rate_limited)();
@@ -96,7 +61,7 @@ pub async fn get_records(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Respon
 
     let start = cursor.clone();
     let mut page = Page::default();
-    view = cursor.read(&kinesis, &mut page, limit, (FIRST_FETCH_BYTES.min(limit << 12), Duration::ZERO)).await?;
+    view = cursor.read(&kinesis, &mut page, limit, FIRST_FETCH_BYTES.min(limit << 12), Duration::ZERO).await?;
     if page.bytes > FIRST_FETCH_BYTES || (page.has_more && page.records.len() < limit) {
         // A large response: read again once there is memory for the size that these records suggest.
         let record_bytes = page.bytes / page.records.len().max(1) + RECORD_OVERHEAD;
@@ -104,7 +69,7 @@ pub async fn get_records(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Respon
         cursor = start;
         page = Page::default();
         call.reserve(max_bytes * 2).await?;
-        view = cursor.read(&kinesis, &mut page, limit, (max_bytes, Duration::ZERO)).await?;
+        view = cursor.read(&kinesis, &mut page, limit, max_bytes, Duration::ZERO).await?;
     }
 
     page.count(&view, cursor.shard);
@@ -112,8 +77,8 @@ pub async fn get_records(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Respon
         view.traffic(cursor.shard, |traffic| traffic.read_bytes.take(page.bytes, Instant::now()));
     }
 
-    call.reply(&RecordsOutput {
-        millis_behind_latest: page.millis_behind(),
+    call.reply(&GetRecordsOutput {
+        millis_behind_latest: Some(page.millis_behind()),
         next_shard_iterator: (!page.is_last).then(|| paging::token(&cursor)),
         child_shards: page.is_last.then(|| shapes::children(&view, cursor.shard)),
         records: page.records,

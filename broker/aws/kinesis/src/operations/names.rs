@@ -1,9 +1,8 @@
 //! How requests name streams, consumers and shards, and the authorization of those names.
 
 use millrace_aws::tags::Tags;
-use millrace_aws::{Call, Error, Location, validate};
+use millrace_aws::{Call, Error, Location, check_name};
 use millrace_security::{Operation, ResourceKind};
-use serde::Deserialize;
 
 use crate::service::View;
 use crate::stream::{Consumer, ShardId};
@@ -11,36 +10,38 @@ use crate::stream::{Consumer, ShardId};
 const MAX_NAME_LEN: usize = 128;
 
 /// The fields that name a stream in most inputs.
-#[derive(Default, Deserialize)]
-pub struct StreamRef {
-    #[serde(rename = "StreamName")]
-    pub name: Option<String>,
-    #[serde(rename = "StreamARN")]
-    pub arn: Option<String>,
+#[derive(Clone, Copy)]
+pub struct StreamRef<'a> {
+    name: Option<&'a str>,
+    arn: Option<&'a str>,
 }
 
-impl StreamRef {
-    pub fn name(&self) -> Result<&str, Error> {
-        let of_arn = self.arn.as_deref().map(parse_arn).transpose()?;
-        match (self.name.as_deref(), of_arn) {
+impl<'a> StreamRef<'a> {
+    pub fn new(name: &'a Option<String>, arn: &'a Option<String>) -> StreamRef<'a> {
+        StreamRef { name: name.as_deref(), arn: arn.as_deref() }
+    }
+
+    pub fn name(self) -> Result<&'a str, Error> {
+        let of_arn = self.arn.map(parse_arn).transpose()?;
+        match (self.name, of_arn) {
             (_, Some((_, Some(_)))) => Err(Error::invalid_argument("StreamARN is the ARN of a consumer.")),
             (Some(name), Some((other, _))) if name != other => {
                 Err(Error::invalid_argument("StreamName and StreamARN name different streams."))
             }
-            (Some(name), _) | (None, Some((name, _))) => check("streamName", name),
+            (Some(name), _) | (None, Some((name, _))) => Ok(name),
             (None, None) => Err(Error::invalid_argument("Either StreamName or StreamARN is required.")),
         }
     }
 
     /// Returns the name once the caller may perform the call on the stream.
-    pub fn authorize(&self, call: &Call, operation: Operation) -> Result<&str, Error> {
+    pub fn authorize(self, call: &Call, operation: Operation) -> Result<&'a str, Error> {
         let name = self.name()?;
         authorize(call, name, operation).map(|()| name)
     }
 }
 
-pub fn check<'a>(field: &str, name: &'a str) -> Result<&'a str, Error> {
-    validate::name(field, name, MAX_NAME_LEN).map(|()| name)
+pub fn check(name: &str) -> Result<&str, Error> {
+    check_name(name, MAX_NAME_LEN)
 }
 
 /// `operation` is the one that ACLs must allow on the stream's topic.
@@ -102,19 +103,18 @@ pub fn parse_arn(arn: &str) -> Result<(&str, Option<ConsumerRef>), Error> {
     let invalid = || Error::validation("The ARN is not of the form arn:aws:kinesis:REGION:ACCOUNT:stream/NAME.");
     let path =
         Location::resource("kinesis", arn).and_then(|resource| resource.strip_prefix("stream/")).ok_or_else(invalid)?;
-    let Some((stream, consumer)) = path.split_once("/consumer/") else { return Ok((check("streamARN", path)?, None)) };
+    let Some((stream, consumer)) = path.split_once("/consumer/") else { return Ok((check(path)?, None)) };
     let (name, created) = consumer.split_once(':').ok_or_else(invalid)?;
-    let name = check("consumerARN", name)?.to_owned();
+    let name = check(name)?.to_owned();
     let created = created.parse().map_err(|_| invalid())?;
-    Ok((stream, Some(ConsumerRef { stream: check("consumerARN", stream)?.to_owned(), name, created })))
+    Ok((stream, Some(ConsumerRef { stream: check(stream)?.to_owned(), name, created })))
 }
 
-pub fn shard_id(field: &str, text: &str) -> Result<ShardId, Error> {
-    ShardId::parse(check(field, text)?).ok_or_else(|| Error::not_found(format!("Shard {text} does not exist.")))
+pub fn shard_id(text: &str) -> Result<ShardId, Error> {
+    ShardId::parse(text).ok_or_else(|| Error::not_found(format!("Shard {text} does not exist.")))
 }
 
 pub fn hash_key(field: &str, text: &str) -> Result<u128, Error> {
-    validate::pattern(field, crate::reader::is_decimal(text, 39), "0|([1-9]\\d{0,38})")?;
     text.parse()
         .map_err(|_| Error::invalid_argument(format!("{field} must be in the range 0 to 2^128 - 1; it is {text}.")))
 }

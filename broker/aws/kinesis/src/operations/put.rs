@@ -6,148 +6,109 @@ use std::time::Instant;
 
 use futures::future::join_all;
 use millrace_aws::cluster::ClusterError;
-use millrace_aws::{Blob, Call, Error, List, Response, Timestamp, validate};
+use millrace_aws::{Call, Error, Response, Timestamp};
+use millrace_aws_model::SmallText;
+use millrace_aws_model::kinesis::PutRecordsRequestEntry as Entry;
+use millrace_aws_model::kinesis::{
+    EncryptionType, PutRecordInput, PutRecordOutput, PutRecordsInput, PutRecordsOutput, PutRecordsResultEntry,
+};
 use millrace_records::{BatchBuilder, HEADER_LEN};
 use millrace_security::Operation;
-use serde::{Deserialize, Serialize};
 
 use super::names::{self, StreamRef, stop_dry_run};
-use crate::reader::{MAX_KEY_CHARS, hash_key};
+use crate::reader::hash_key;
 use crate::sequence::SequenceNumber;
 use crate::service::{Kinesis, View};
 use crate::stream::{MAX_RECORD_BYTES, ShardId, State};
 
 /// 10 MiB in base64, with room for escapes and keys.
 pub const MAX_BODY_BYTES: usize = 16 << 20;
-const MAX_ENTRIES: usize = 500;
 /// The most that a record's lengths and deltas take in a batch.
 const RECORD_OVERHEAD: usize = 16;
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct RecordInput {
-    stream_name: Option<String>,
-    #[serde(rename = "StreamARN")]
-    stream_arn: Option<String>,
-    data: Blob,
-    partition_key: String,
-    explicit_hash_key: Option<String>,
-    dry_run: Option<bool>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct RecordsInput {
-    stream_name: Option<String>,
-    #[serde(rename = "StreamARN")]
-    stream_arn: Option<String>,
-    records: List<Entry, MAX_ENTRIES>,
-    dry_run: Option<bool>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Entry {
-    data: Blob,
-    partition_key: String,
-    explicit_hash_key: Option<String>,
-}
-
-#[derive(Serialize)]
-#[serde(untagged, rename_all_fields = "PascalCase")]
-enum EntryResult {
-    Stored { sequence_number: SequenceNumber, shard_id: ShardId },
-    Failed { error_code: &'static str, error_message: String },
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct RecordOutput {
-    sequence_number: SequenceNumber,
-    shard_id: ShardId,
-    encryption_type: &'static str,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct RecordsOutput {
-    failed_record_count: usize,
-    records: Vec<EntryResult>,
-    encryption_type: &'static str,
-}
-
 type Outcome = Result<(SequenceNumber, ShardId), Error>;
 
-impl Entry {
-    fn size(&self) -> usize {
-        self.partition_key.len() + self.data.0.len()
+fn size(entry: &Entry) -> usize {
+    entry.partition_key.len() + entry.data.0.len()
+}
+
+/// Returns the hash key.
+fn check_entry(entry: &Entry, view: &View) -> Result<u128, Error> {
+    let size = size(entry);
+    let limit = view.max_record_kib << 10;
+    if size > limit {
+        return Err(Error::validation(format!(
+            "A record has {size} bytes with its partition key, and stream {} allows {limit}; UpdateMaxRecordSize raises the limit to at most 10 MiB.",
+            view.name()
+        )));
     }
 
-    /// Returns the hash key.
-    fn validate(&self, view: &View) -> Result<u128, Error> {
-        validate::length("partitionKey", self.partition_key.chars().count(), 1..=MAX_KEY_CHARS)?;
-        let size = self.size();
-        let limit = view.max_record_kib << 10;
-        if size > limit {
-            return Err(Error::validation(format!(
-                "A record has {size} bytes with its partition key, and stream {} allows {limit}; UpdateMaxRecordSize raises the limit to at most 10 MiB.",
-                view.name()
-            )));
-        }
-
-        match &self.explicit_hash_key {
-            Some(text) => names::hash_key("explicitHashKey", text),
-            None => Ok(hash_key(self.partition_key.as_bytes())),
-        }
+    match &entry.explicit_hash_key {
+        Some(text) => names::hash_key("explicitHashKey", text),
+        None => Ok(hash_key(entry.partition_key.as_bytes())),
     }
 }
 
 pub async fn put_record(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
-    let RecordInput { stream_name, stream_arn, data, partition_key, explicit_hash_key, dry_run } = call.input()?;
-    let stream = StreamRef { name: stream_name, arn: stream_arn };
-    let name = stream.authorize(&call, Operation::Write)?;
-    let mut outcomes = put(&kinesis, name, &[Entry { data, partition_key, explicit_hash_key }], dry_run).await?;
+    let input: PutRecordInput = call.decode()?;
+    let name = StreamRef::new(&input.stream_name, &input.stream_arn).authorize(&call, Operation::Write)?;
+
+    let entry =
+        Entry { data: input.data, partition_key: input.partition_key, explicit_hash_key: input.explicit_hash_key };
+    let mut outcomes = put(&kinesis, name, &[entry], input.dry_run).await?;
     let (sequence_number, shard_id) = outcomes.remove(0)?;
-    call.reply(&RecordOutput { sequence_number, shard_id, encryption_type: "NONE" })
+    call.reply(&PutRecordOutput {
+        sequence_number: SmallText::new(sequence_number),
+        shard_id: shard_id.to_string(),
+        encryption_type: Some(EncryptionType::None),
+    })
 }
 
 pub async fn put_records(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
-    let RecordsInput { stream_name, stream_arn, records: List(entries), dry_run } = call.input()?;
-    let stream = StreamRef { name: stream_name, arn: stream_arn };
-    let name = stream.authorize(&call, Operation::Write)?;
-    validate::length("records", entries.len(), 1..=MAX_ENTRIES)?;
+    let input: PutRecordsInput = call.decode()?;
+    let name = StreamRef::new(&input.stream_name, &input.stream_arn).authorize(&call, Operation::Write)?;
 
-    let outcomes = put(&kinesis, name, &entries, dry_run).await?;
-    let failed_record_count = outcomes.iter().filter(|outcome| outcome.is_err()).count();
-    let result = |outcome: Outcome| match outcome {
-        Ok((sequence_number, shard_id)) => EntryResult::Stored { sequence_number, shard_id },
-        Err(Error { status: 500, message, .. }) => {
-            EntryResult::Failed { error_code: "InternalFailure", error_message: message }
-        }
-        Err(Error { code, message, .. }) => EntryResult::Failed { error_code: code, error_message: message },
-    };
+    let outcomes = put(&kinesis, name, &input.records, input.dry_run).await?;
+    call.reply(&PutRecordsOutput {
+        failed_record_count: Some(outcomes.iter().filter(|outcome| outcome.is_err()).count()),
+        records: outcomes.into_iter().map(result_entry).collect(),
+        encryption_type: Some(EncryptionType::None),
+    })
+}
 
-    let records = outcomes.into_iter().map(result).collect();
-    call.reply(&RecordsOutput { failed_record_count, records, encryption_type: "NONE" })
+fn result_entry(outcome: Outcome) -> PutRecordsResultEntry {
+    match outcome {
+        Ok((sequence_number, shard_id)) => PutRecordsResultEntry {
+            sequence_number: Some(SmallText::new(sequence_number)),
+            shard_id: Some(SmallText::new(shard_id)),
+            ..Default::default()
+        },
+        Err(error) => PutRecordsResultEntry {
+            error_code: Some(if error.status == 500 { "InternalFailure" } else { error.code }.to_owned()),
+            error_message: Some(error.message),
+            ..Default::default()
+        },
+    }
 }
 
 /// Invalid input refuses the whole call. A batch is retried only if it was certainly not appended, so no record is stored
 /// twice for one call.
 async fn put(kinesis: &Kinesis, name: &str, entries: &[Entry], dry_run: Option<bool>) -> Result<Vec<Outcome>, Error> {
-    let validate = |view: &View| entries.iter().map(|entry| entry.validate(view)).collect::<Result<Vec<u128>, Error>>();
+    let validate =
+        |view: &View| entries.iter().map(|entry| check_entry(entry, view)).collect::<Result<Vec<u128>, Error>>();
     let mut view = kinesis.local(name, |_| Ok(())).await?;
     let hashes = match validate(&view) {
         // Another broker may just have raised the size limit.
         Err(_) => validate(&kinesis.current(name).await?)?,
         Ok(hashes) => hashes,
     };
-    if entries.iter().map(Entry::size).sum::<usize>() > MAX_RECORD_BYTES {
+    if entries.iter().map(size).sum::<usize>() > MAX_RECORD_BYTES {
         return Err(Error::invalid_argument("The records of one call must not exceed 10 MiB; send fewer."));
     }
 
     stop_dry_run(dry_run)?;
     let mut outcomes: Vec<Option<Outcome>> = if (kinesis.is_rate_limited)() {
-        entries.iter().zip(&hashes).map(|(entry, hash)| throttle(&view, *hash, entry.size()).map(Err)).collect()
+        entries.iter().zip(&hashes).map(|(entry, hash)| throttle(&view, *hash, size(entry)).map(Err)).collect()
     } else {
         vec![None; entries.len()]
     };
@@ -193,7 +154,7 @@ async fn append_remaining(
 
     let now = Timestamp::now().0;
     let appends = batches.into_iter().map(|((shard, partition), indexes)| async move {
-        let bytes: usize = indexes.iter().map(|index| entries[*index].size()).sum();
+        let bytes: usize = indexes.iter().map(|index| size(&entries[*index])).sum();
         let mut batch = BatchBuilder::with_capacity(HEADER_LEN + bytes + indexes.len() * RECORD_OVERHEAD);
         for entry in indexes.iter().map(|index| &entries[*index]) {
             batch.append(now, Some(entry.partition_key.as_bytes()), Some(&entry.data.0));
@@ -214,7 +175,11 @@ async fn append_remaining(
                 }
             }
             Err(ClusterError::Retriable(why)) => cause = Some(why),
-            Err(error) => indexes.into_iter().for_each(|index| outcomes[index] = Some(Err(error.clone().into()))),
+            Err(error) => {
+                for index in indexes {
+                    outcomes[index] = Some(Err(error.clone().into()));
+                }
+            }
         }
     }
 

@@ -2,52 +2,15 @@
 
 use std::sync::Arc;
 
-use millrace_aws::{Call, Empty, Error, Response, validate};
+use millrace_aws::{Call, Empty, Error, Response};
+use millrace_aws_model::kinesis::{MergeShardsInput, SplitShardInput, UpdateShardCountInput, UpdateShardCountOutput};
 use millrace_security::Operation;
-use serde::{Deserialize, Serialize};
 
 use super::names::{StreamRef, hash_key, shard_id, stream_arn};
 use crate::plan;
 use crate::reshard::reshard;
 use crate::service::{Kinesis, View};
 use crate::stream::{Shard, ShardId, State};
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct SplitInput {
-    #[serde(flatten)]
-    stream: StreamRef,
-    shard_to_split: String,
-    new_starting_hash_key: String,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct MergeInput {
-    #[serde(flatten)]
-    stream: StreamRef,
-    shard_to_merge: String,
-    adjacent_shard_to_merge: String,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct UpdateInput {
-    #[serde(flatten)]
-    stream: StreamRef,
-    target_shard_count: i64,
-    scaling_type: String,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct UpdateOutput<'a> {
-    stream_name: &'a str,
-    #[serde(rename = "StreamARN")]
-    stream_arn: String,
-    current_shard_count: usize,
-    target_shard_count: usize,
-}
 
 fn check_provisioned(view: &View) -> Result<(), Error> {
     if view.on_demand {
@@ -65,9 +28,9 @@ fn open_shard(view: &View, id: ShardId) -> Result<&Shard, Error> {
 }
 
 pub async fn split(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
-    let input: SplitInput = call.input()?;
-    let name = input.stream.authorize(&call, Operation::Alter)?;
-    let id = shard_id("shardToSplit", &input.shard_to_split)?;
+    let input: SplitShardInput = call.decode()?;
+    let name = StreamRef::new(&input.stream_name, &input.stream_arn).authorize(&call, Operation::Alter)?;
+    let id = shard_id(&input.shard_to_split)?;
     let key = hash_key("newStartingHashKey", &input.new_starting_hash_key)?;
     call.charge_partitions(1)?;
 
@@ -84,10 +47,10 @@ pub async fn split(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Er
 }
 
 pub async fn merge(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
-    let input: MergeInput = call.input()?;
-    let name = input.stream.authorize(&call, Operation::Alter)?;
-    let first = shard_id("shardToMerge", &input.shard_to_merge)?;
-    let second = shard_id("adjacentShardToMerge", &input.adjacent_shard_to_merge)?;
+    let input: MergeShardsInput = call.decode()?;
+    let name = StreamRef::new(&input.stream_name, &input.stream_arn).authorize(&call, Operation::Alter)?;
+    let first = shard_id(&input.shard_to_merge)?;
+    let second = shard_id(&input.adjacent_shard_to_merge)?;
 
     let target = |view: &View| {
         let a = open_shard(view, first)?;
@@ -104,10 +67,9 @@ pub async fn merge(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Er
 }
 
 pub async fn update_count(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
-    let input: UpdateInput = call.input()?;
-    let stream_name = input.stream.authorize(&call, Operation::Alter)?;
-    let target_shard_count = validate::number("targetShardCount", input.target_shard_count, 1..=i64::MAX)? as usize;
-    validate::pattern("scalingType", input.scaling_type == "UNIFORM_SCALING", "UNIFORM_SCALING")?;
+    let input: UpdateShardCountInput = call.decode()?;
+    let stream_name = StreamRef::new(&input.stream_name, &input.stream_arn).authorize(&call, Operation::Alter)?;
+    let target_shard_count = input.target_shard_count;
 
     let current_shard_count = kinesis.current(stream_name).await?.open_shards().len();
     let target = |view: &View| {
@@ -127,5 +89,10 @@ pub async fn update_count(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Respo
     call.charge_partitions(target_shard_count.saturating_sub(current_shard_count).min(current_shard_count))?;
     reshard(&kinesis, stream_name, target).await?;
     let stream_arn = stream_arn(&call, stream_name);
-    call.reply(&UpdateOutput { stream_name, stream_arn, current_shard_count, target_shard_count })
+    call.reply(&UpdateShardCountOutput {
+        stream_name: Some(stream_name.to_owned()),
+        stream_arn: Some(stream_arn),
+        current_shard_count: Some(current_shard_count),
+        target_shard_count: Some(target_shard_count),
+    })
 }

@@ -5,39 +5,21 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use millrace_aws::cluster::ClusterError;
-use millrace_aws::{Call, Empty, Error, Response, validate};
+use millrace_aws::{Call, Empty, Error, Response};
+use millrace_aws_model::kinesis::{
+    EnableEnhancedMonitoringInput, EnhancedMonitoringOutput, IncreaseStreamRetentionPeriodInput, MetricsName,
+    StreamMode, UpdateMaxRecordSizeInput, UpdateStreamModeInput,
+};
 use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind};
 use millrace_metadata::{Command, ConfigResource, Reply};
 use millrace_security::Operation;
-use serde::{Deserialize, Serialize};
 
 use super::names::{StreamRef, stream_arn};
-use super::shapes::StreamModeDetails;
+use super::shapes;
 use crate::service::{HOUR_MS, Kinesis, MAX_RETENTION_HOURS, RETENTION_CONFIG};
-use crate::stream::{Stream, max_record_kib};
+use crate::stream::Stream;
 
 const MIN_RETENTION_HOURS: i64 = 24;
-const SHARD_METRICS: [&str; 7] = [
-    "IncomingBytes",
-    "IncomingRecords",
-    "OutgoingBytes",
-    "OutgoingRecords",
-    "WriteProvisionedThroughputExceeded",
-    "ReadProvisionedThroughputExceeded",
-    "IteratorAgeMilliseconds",
-];
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Input {
-    #[serde(flatten)]
-    stream: StreamRef,
-    retention_period_hours: Option<i64>,
-    stream_mode_details: Option<StreamModeDetails>,
-    warm_throughput_mi_bps: Option<i64>,
-    max_record_size_in_ki_b: Option<usize>,
-    shard_level_metrics: Option<Vec<String>>,
-}
 
 pub async fn increase_retention(kinesis: Arc<Kinesis>, call: Call) -> Result<Response, Error> {
     set_retention(&kinesis, call, Ordering::Less, "DecreaseStreamRetentionPeriod").await
@@ -49,9 +31,10 @@ pub async fn decrease_retention(kinesis: Arc<Kinesis>, call: Call) -> Result<Res
 
 /// A change in the direction `refused` needs the operation `instead`.
 async fn set_retention(kinesis: &Kinesis, mut call: Call, refused: Ordering, instead: &str) -> Result<Response, Error> {
-    let input: Input = call.input()?;
-    let name = input.stream.authorize(&call, Operation::AlterConfigs)?;
-    let hours = validate::required("retentionPeriodHours", input.retention_period_hours)?;
+    // Both operations have the same members.
+    let input: IncreaseStreamRetentionPeriodInput = call.decode()?;
+    let name = StreamRef::new(&input.stream_name, &input.stream_arn).authorize(&call, Operation::AlterConfigs)?;
+    let hours = input.retention_period_hours;
     if !(MIN_RETENTION_HOURS..=MAX_RETENTION_HOURS).contains(&hours) {
         let why =
             format!("The retention period must be between {MIN_RETENTION_HOURS} and {MAX_RETENTION_HOURS} hours.");
@@ -88,35 +71,25 @@ async fn set(kinesis: &Kinesis, name: &str, change: impl Fn(&mut Stream)) -> Res
 }
 
 pub async fn update_mode(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
-    let input: Input = call.input()?;
-    let name = input.stream.authorize(&call, Operation::AlterConfigs)?;
-    let mode = validate::required("streamModeDetails", input.stream_mode_details)?;
-    if input.warm_throughput_mi_bps.is_some() {
+    let input: UpdateStreamModeInput = call.decode()?;
+    let name = StreamRef::new(&input.stream_name, &input.stream_arn).authorize(&call, Operation::AlterConfigs)?;
+    let mode = input.stream_mode_details;
+    if input.warm_throughput_mibps.is_some() {
         return Err(Error::invalid_argument(
             "WarmThroughputMiBps is supported only in CreateStream; omit it, and add shards with UpdateShardCount \
              while the stream is PROVISIONED.",
         ));
     }
-    set(&kinesis, name, |stream| stream.on_demand = mode.is_on_demand()).await?;
+    set(&kinesis, name, |stream| stream.on_demand = mode.stream_mode == StreamMode::OnDemand).await?;
     call.reply(&Empty {})
 }
 
 pub async fn update_max_record_size(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
-    let input: Input = call.input()?;
-    let name = input.stream.authorize(&call, Operation::AlterConfigs)?;
-    let kib = max_record_kib(validate::required("maxRecordSizeInKiB", input.max_record_size_in_ki_b)?)?;
+    let input: UpdateMaxRecordSizeInput = call.decode()?;
+    let name = StreamRef::new(&input.stream_name, &input.stream_arn).authorize(&call, Operation::AlterConfigs)?;
+    let kib = input.max_record_size_in_kib;
     set(&kinesis, name, |stream| stream.max_record_kib = kib).await?;
     call.reply(&Empty {})
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct MonitoringOutput<'a> {
-    stream_name: &'a str,
-    #[serde(rename = "StreamARN")]
-    stream_arn: String,
-    current_shard_level_metrics: BTreeSet<String>,
-    desired_shard_level_metrics: BTreeSet<String>,
 }
 
 pub async fn enable_monitoring(kinesis: Arc<Kinesis>, call: Call) -> Result<Response, Error> {
@@ -132,27 +105,22 @@ async fn set_monitoring(
     mut call: Call,
     combine: fn(&BTreeSet<String>, &BTreeSet<String>) -> BTreeSet<String>,
 ) -> Result<Response, Error> {
-    let input: Input = call.input()?;
-    let stream_name = input.stream.authorize(&call, Operation::AlterConfigs)?;
-    let listed = input.shard_level_metrics.unwrap_or_default();
-    validate::length("shardLevelMetrics", listed.len(), 1..=SHARD_METRICS.len())?;
-    if listed.iter().any(|name| name != "ALL" && !SHARD_METRICS.contains(&name.as_str())) {
-        return Err(Error::validation(format!(
-            "ShardLevelMetrics must be ALL or some of {}.",
-            SHARD_METRICS.join(", ")
-        )));
-    }
+    // Both operations have the same members.
+    let input: EnableEnhancedMonitoringInput = call.decode()?;
+    let stream_name =
+        StreamRef::new(&input.stream_name, &input.stream_arn).authorize(&call, Operation::AlterConfigs)?;
 
-    let is_named = |metric: &&str| listed.iter().any(|name| name == "ALL" || name == metric);
-    let named = SHARD_METRICS.into_iter().filter(is_named).map(str::to_owned).collect();
+    let listed = &input.shard_level_metrics[..];
+    let listed = if listed.contains(&MetricsName::All) { MetricsName::VALUES } else { listed };
+    let named = listed.iter().filter(|metric| **metric != MetricsName::All).map(ToString::to_string).collect();
     let current = kinesis.current(stream_name).await?.shard_metrics.clone();
     set(kinesis, stream_name, |stream| stream.shard_metrics = combine(&stream.shard_metrics, &named)).await?;
 
-    let output = MonitoringOutput {
-        stream_name,
-        stream_arn: stream_arn(&call, stream_name),
-        desired_shard_level_metrics: combine(&current, &named),
-        current_shard_level_metrics: current,
+    let output = EnhancedMonitoringOutput {
+        stream_name: Some(stream_name.to_owned()),
+        stream_arn: Some(stream_arn(&call, stream_name)),
+        desired_shard_level_metrics: Some(shapes::metrics(&combine(&current, &named))),
+        current_shard_level_metrics: Some(shapes::metrics(&current)),
     };
     call.reply(&output)
 }

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use millrace_aws::{Call, Error, Response, Timestamp, paging, validate};
+use millrace_aws::{Call, Error, Response, Timestamp, paging};
+use millrace_aws_model::kinesis::{ListShardsInput, ListShardsOutput, ShardFilterType};
 use millrace_security::Operation;
 use serde::{Deserialize, Serialize};
 
@@ -11,39 +12,7 @@ use super::shapes;
 use crate::service::Kinesis;
 use crate::stream::{Shard, ShardId};
 
-const PAGE: i64 = 1000;
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Input {
-    #[serde(flatten)]
-    stream: StreamRef,
-    next_token: Option<String>,
-    exclusive_start_shard_id: Option<String>,
-    max_results: Option<i64>,
-    stream_creation_timestamp: Option<Timestamp>,
-    shard_filter: Option<ShardFilter>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct ShardFilter {
-    #[serde(rename = "Type")]
-    kind: FilterType,
-    shard_id: Option<String>,
-    timestamp: Option<Timestamp>,
-}
-
-#[derive(Clone, Copy, Deserialize)]
-#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
-enum FilterType {
-    AfterShardId,
-    AtTrimHorizon,
-    FromTrimHorizon,
-    AtLatest,
-    AtTimestamp,
-    FromTimestamp,
-}
+const PAGE: usize = 1000;
 
 /// The content of a `NextToken`.
 #[derive(Serialize, Deserialize)]
@@ -58,32 +27,24 @@ struct Listing {
     and_later: bool,
 }
 
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Output {
-    shards: Vec<shapes::Shard>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next_token: Option<String>,
-}
-
-impl Input {
-    fn listing(self) -> Result<Listing, Error> {
-        if let Some(token) = &self.next_token {
-            return match self.stream.name {
+impl Listing {
+    fn of(input: ListShardsInput) -> Result<Listing, Error> {
+        if let Some(token) = &input.next_token {
+            return match input.stream_name {
                 Some(_) => Err(Error::invalid_argument("NextToken and StreamName cannot be provided together.")),
                 None => Ok(paging::parse_token(token)?),
             };
         }
 
-        let mut after = self.exclusive_start_shard_id;
+        let mut after = input.exclusive_start_shard_id;
         let (time_ms, and_later) =
-            match self.shard_filter.map(|filter| (filter.kind, filter.shard_id, filter.timestamp)) {
-                None | Some((FilterType::FromTrimHorizon, ..)) => (0, true),
-                Some((FilterType::AtTrimHorizon, ..)) => (0, false),
-                Some((FilterType::AtLatest, ..)) => (i64::MAX - 1, false),
-                Some((FilterType::AtTimestamp, _, Some(at))) => (at.0.min(i64::MAX - 1), false),
-                Some((FilterType::FromTimestamp, _, Some(at))) => (at.0.min(i64::MAX - 1), true),
-                Some((FilterType::AfterShardId, Some(id), _)) => {
+            match input.shard_filter.map(|filter| (filter.kind, filter.shard_id, filter.timestamp)) {
+                None | Some((ShardFilterType::FromTrimHorizon, ..)) => (0, true),
+                Some((ShardFilterType::AtTrimHorizon, ..)) => (0, false),
+                Some((ShardFilterType::AtLatest, ..)) => (i64::MAX - 1, false),
+                Some((ShardFilterType::AtTimestamp, _, Some(at))) => (at.0.min(i64::MAX - 1), false),
+                Some((ShardFilterType::FromTimestamp, _, Some(at))) => (at.0.min(i64::MAX - 1), true),
+                Some((ShardFilterType::AfterShardId, Some(id), _)) => {
                     after = after.max(Some(id));
                     (0, true)
                 }
@@ -94,16 +55,16 @@ impl Input {
                 }
             };
 
-        let stream = self.stream.name()?.to_owned();
-        let created = self.stream_creation_timestamp.map(Timestamp::seconds);
+        let stream = StreamRef::new(&input.stream_name, &input.stream_arn).name()?.to_owned();
+        let created = input.stream_creation_timestamp.map(Timestamp::seconds);
         Ok(Listing { stream, created, after: after.unwrap_or_default(), time_ms, and_later })
     }
 }
 
 pub async fn list(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
-    let input: Input = call.input()?;
-    let limit = validate::number("maxResults", input.max_results.unwrap_or(PAGE), 1..=10_000)?.min(PAGE);
-    let mut listing = input.listing()?;
+    let input: ListShardsInput = call.decode()?;
+    let limit = input.max_results.unwrap_or(PAGE).min(PAGE);
+    let mut listing = Listing::of(input)?;
     names::authorize(&call, &listing.stream, Operation::Describe)?;
 
     let view = kinesis.current(&listing.stream).await?;
@@ -119,10 +80,10 @@ pub async fn list(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Err
             && ShardId(shard.id).to_string() > listing.after
     };
     let listed = view.shards.iter().filter(is_listed).map(|shard| shapes::shard(&view, shard));
-    let (shards, has_more) = paging::page(listed, limit as usize);
+    let (shards, has_more) = paging::page(listed, limit);
     listing.created = Some(created);
 
     let last = shards.last().filter(|_| has_more);
-    let next_token = last.map(|last| paging::token(&Listing { after: last.shard_id.to_string(), ..listing }));
-    call.reply(&Output { shards, next_token })
+    let next_token = last.map(|last| paging::token(&Listing { after: last.shard_id.clone(), ..listing }));
+    call.reply(&ListShardsOutput { shards: Some(shards), next_token })
 }

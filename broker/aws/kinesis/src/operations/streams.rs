@@ -1,81 +1,68 @@
 //! Creates, deletes, describes and lists streams.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use millrace_aws::cluster::{self, ClusterError};
-use millrace_aws::tags::{self, Tags};
-use millrace_aws::{Call, Empty, Error, Response, Timestamp, paging, validate};
+use millrace_aws::tags;
+use millrace_aws::{Call, Empty, Error, Response, Timestamp, paging};
+use millrace_aws_model::kinesis::{
+    CreateStreamInput, DeleteStreamInput, DescribeLimitsOutput, DescribeStreamInput, DescribeStreamOutput,
+    DescribeStreamSummaryInput, DescribeStreamSummaryOutput, EncryptionType, EnhancedMetrics, ListStreamsInput,
+    ListStreamsOutput, StreamDescription, StreamDescriptionSummary, StreamMode, StreamSummary,
+};
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::ABSENT;
 use millrace_metadata::names::is_internal;
 use millrace_security::{Operation, is_protected_topic};
-use serde::{Deserialize, Serialize};
 
 use super::names::{self, StreamRef, stream_arn};
-use super::shapes::{self, Shard, StreamModeDetails};
+use super::shapes;
 use crate::plan;
 use crate::service::{HOUR_MS, Kinesis, RETENTION_CONFIG, View};
-use crate::stream::{
-    DEFAULT_MAX_RECORD_KIB, MAX_RECORD_BYTES, MAX_SHARDS, ShardId, Stream, document_key, max_record_kib,
-};
+use crate::stream::{DEFAULT_MAX_RECORD_KIB, MAX_RECORD_BYTES, MAX_SHARDS, ShardId, Stream, document_key};
 
 const ON_DEMAND_SHARDS: usize = 4;
-/// The model's limit on a page. Pages have at most [`PAGE`] items.
-const MAX_LIMIT: i64 = 10_000;
-const PAGE: i64 = 100;
+/// The most items in a page, whatever its `Limit`.
+const PAGE: usize = 100;
 /// DescribeLimits must report a number. It is the largest that the model allows.
 const UNLIMITED: usize = 1_000_000;
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct CreateInput {
-    stream_name: String,
-    shard_count: Option<i64>,
-    stream_mode_details: Option<StreamModeDetails>,
-    tags: Option<Tags>,
-    warm_throughput_mi_bps: Option<usize>,
-    max_record_size_in_ki_b: Option<usize>,
-    record_distribution_strategy: Option<String>,
-}
-
-impl CreateInput {
-    fn stream(self) -> Result<Stream, Error> {
-        if self.record_distribution_strategy.is_some_and(|strategy| strategy != "USER_PARTITION_KEY") {
-            return Err(Error::invalid_argument("RecordDistributionStrategy must be USER_PARTITION_KEY."));
-        }
-
-        let on_demand = self.stream_mode_details.map_or(self.shard_count.is_none(), StreamModeDetails::is_on_demand);
-        let count = match (on_demand, self.shard_count) {
-            (true, None) => self.warm_throughput_mi_bps.unwrap_or(0).max(ON_DEMAND_SHARDS),
-            (false, Some(count)) => validate::number("shardCount", count, 1..=i64::MAX)? as usize,
-            (true, Some(_)) => {
-                return Err(Error::invalid_argument("ShardCount cannot be set for an ON_DEMAND stream."));
-            }
-            (false, None) => return Err(Error::invalid_argument("ShardCount is required for a PROVISIONED stream.")),
-        };
-        if count > MAX_SHARDS {
-            return Err(Error::limit_exceeded(format!("A stream cannot have more than {MAX_SHARDS} open shards.")));
-        }
-
-        let max_record_kib = max_record_kib(self.max_record_size_in_ki_b.unwrap_or(DEFAULT_MAX_RECORD_KIB))?;
-        let mut stream = Stream { created_ms: Timestamp::now().0, on_demand, max_record_kib, ..Stream::default() };
-        tags::add(&mut stream.tags, self.tags.unwrap_or_default())?;
-        plan::create(&mut stream, count);
-        Ok(stream)
+fn new_stream(input: CreateStreamInput) -> Result<Stream, Error> {
+    if input.record_distribution_strategy.is_some_and(|strategy| strategy != "USER_PARTITION_KEY") {
+        return Err(Error::invalid_argument("RecordDistributionStrategy must be USER_PARTITION_KEY."));
     }
+
+    let on_demand =
+        input.stream_mode_details.map_or(input.shard_count.is_none(), |mode| mode.stream_mode == StreamMode::OnDemand);
+    let count = match (on_demand, input.shard_count) {
+        (true, None) => input.warm_throughput_mibps.unwrap_or(0).max(ON_DEMAND_SHARDS),
+        (false, Some(count)) => count,
+        (true, Some(_)) => {
+            return Err(Error::invalid_argument("ShardCount cannot be set for an ON_DEMAND stream."));
+        }
+        (false, None) => return Err(Error::invalid_argument("ShardCount is required for a PROVISIONED stream.")),
+    };
+    if count > MAX_SHARDS {
+        return Err(Error::limit_exceeded(format!("A stream cannot have more than {MAX_SHARDS} open shards.")));
+    }
+
+    let max_record_kib = input.max_record_size_in_kib.unwrap_or(DEFAULT_MAX_RECORD_KIB);
+    let mut stream = Stream { created_ms: Timestamp::now().0, on_demand, max_record_kib, ..Stream::default() };
+    tags::add(&mut stream.tags, input.tags.unwrap_or_default())?;
+    plan::create(&mut stream, count);
+    Ok(stream)
 }
 
 pub async fn create(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
-    let input: CreateInput = call.input()?;
-    let name = names::check("streamName", &input.stream_name)?.to_owned();
+    let input: CreateStreamInput = call.decode()?;
+    let name = input.stream_name.clone();
     names::authorize(&call, &name, Operation::Create)?;
     names::authorize_tags(&call, "kinesis:AddTagsToStream", &name, Operation::Create, input.tags.as_ref())?;
     if is_internal(&name) || is_protected_topic(&name) {
         return Err(Error::invalid_argument(format!("{name} is the name of an internal topic; choose another.")));
     }
 
-    let stream = input.stream()?;
+    let stream = new_stream(input)?;
     let layout = stream.layout();
     call.charge_partitions(layout.shards.len())?;
 
@@ -99,17 +86,9 @@ pub async fn create(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, E
     }
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct DeleteInput {
-    #[serde(flatten)]
-    stream: StreamRef,
-    enforce_consumer_deletion: Option<bool>,
-}
-
 pub async fn delete(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
-    let input: DeleteInput = call.input()?;
-    let name = input.stream.authorize(&call, Operation::Delete)?;
+    let input: DeleteStreamInput = call.decode()?;
+    let name = StreamRef::new(&input.stream_name, &input.stream_arn).authorize(&call, Operation::Delete)?;
     let view = kinesis.current(name).await?;
     if !view.consumers.is_empty() && input.enforce_consumer_deletion != Some(true) {
         return Err(Error::in_use(format!(
@@ -120,154 +99,92 @@ pub async fn delete(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, E
     call.reply(&Empty {})
 }
 
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Summary {
-    stream_name: String,
-    #[serde(rename = "StreamARN")]
-    stream_arn: String,
-    stream_status: &'static str,
-    stream_mode_details: StreamModeDetails,
-    stream_creation_timestamp: Timestamp,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Description<'a, T> {
-    #[serde(flatten)]
-    summary: Summary,
-    retention_period_hours: i64,
-    enhanced_monitoring: [EnhancedMetrics<'a>; 1],
-    encryption_type: &'static str,
-    #[serde(flatten)]
-    more: T,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct EnhancedMetrics<'a> {
-    shard_level_metrics: &'a BTreeSet<String>,
-}
-
-/// An output with one field.
-#[derive(Serialize)]
-enum Described<T> {
-    StreamDescription(T),
-    StreamDescriptionSummary(T),
-}
-
-fn summary(call: &Call, view: &View) -> Summary {
-    Summary {
+fn summary(call: &Call, view: &View) -> StreamSummary {
+    StreamSummary {
         stream_name: view.name().to_owned(),
         stream_arn: stream_arn(call, view.name()),
         stream_status: view.status(),
-        stream_mode_details: StreamModeDetails::of(view),
-        stream_creation_timestamp: Timestamp(view.created_ms),
+        stream_mode_details: Some(shapes::mode(view)),
+        stream_creation_timestamp: Some(Timestamp(view.created_ms)),
     }
 }
 
-fn description<'a, T>(call: &Call, view: &'a View, more: T) -> Description<'a, T> {
-    Description {
-        summary: summary(call, view),
-        retention_period_hours: view.retention_hours(),
-        enhanced_monitoring: [EnhancedMetrics { shard_level_metrics: &view.shard_metrics }],
-        encryption_type: "NONE",
-        more,
-    }
+fn monitoring(view: &View) -> Vec<EnhancedMetrics> {
+    vec![EnhancedMetrics { shard_level_metrics: Some(shapes::metrics(&view.shard_metrics)) }]
 }
 
-fn page_size(limit: Option<i64>) -> Result<usize, Error> {
-    Ok(validate::number("limit", limit.unwrap_or(PAGE), 1..=MAX_LIMIT)?.min(PAGE) as usize)
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct DescribeInput {
-    #[serde(flatten)]
-    stream: StreamRef,
-    limit: Option<i64>,
-    exclusive_start_shard_id: Option<String>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct ShardPage {
-    shards: Vec<Shard>,
-    has_more_shards: bool,
+fn page_size(limit: Option<usize>) -> usize {
+    limit.unwrap_or(PAGE).min(PAGE)
 }
 
 pub async fn describe(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
-    let input: DescribeInput = call.input()?;
-    let view = kinesis.current(input.stream.authorize(&call, Operation::Describe)?).await?;
+    let input: DescribeStreamInput = call.decode()?;
+    let name = StreamRef::new(&input.stream_name, &input.stream_arn).authorize(&call, Operation::Describe)?;
+    let view = kinesis.current(name).await?;
+
     let after = input.exclusive_start_shard_id.unwrap_or_default();
     let horizon = view.horizon_ms();
     let listed =
         view.shards.iter().filter(|shard| shard.closed_ms() > horizon && ShardId(shard.id).to_string() > after);
     let (shards, has_more_shards) =
-        paging::page(listed.map(|shard| shapes::shard(&view, shard)), page_size(input.limit)?);
-    let output = Described::StreamDescription(description(&call, &view, ShardPage { shards, has_more_shards }));
-    call.reply(&output)
-}
+        paging::page(listed.map(|shard| shapes::shard(&view, shard)), page_size(input.limit));
 
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Counts {
-    open_shard_count: usize,
-    consumer_count: usize,
-    max_record_size_in_ki_b: usize,
+    let stream_description = StreamDescription {
+        stream_name: name.to_owned(),
+        stream_arn: stream_arn(&call, name),
+        stream_status: view.status(),
+        stream_mode_details: Some(shapes::mode(&view)),
+        stream_creation_timestamp: Timestamp(view.created_ms),
+        retention_period_hours: view.retention_hours(),
+        enhanced_monitoring: monitoring(&view),
+        encryption_type: Some(EncryptionType::None),
+        key_id: None,
+        shards,
+        has_more_shards,
+    };
+    call.reply(&DescribeStreamOutput { stream_description })
 }
 
 pub async fn describe_summary(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
-    let view = kinesis.current(call.input::<StreamRef>()?.authorize(&call, Operation::Describe)?).await?;
-    let counts = Counts {
+    let input: DescribeStreamSummaryInput = call.decode()?;
+    let name = StreamRef::new(&input.stream_name, &input.stream_arn).authorize(&call, Operation::Describe)?;
+    let view = kinesis.current(name).await?;
+
+    let stream_description_summary = StreamDescriptionSummary {
+        stream_name: name.to_owned(),
+        stream_arn: stream_arn(&call, name),
+        stream_status: view.status(),
+        stream_mode_details: Some(shapes::mode(&view)),
+        stream_creation_timestamp: Timestamp(view.created_ms),
+        retention_period_hours: view.retention_hours(),
+        enhanced_monitoring: monitoring(&view),
+        encryption_type: Some(EncryptionType::None),
         open_shard_count: view.open_shards().len(),
-        consumer_count: view.consumers.len(),
-        max_record_size_in_ki_b: view.max_record_kib,
+        consumer_count: Some(view.consumers.len()),
+        max_record_size_in_kib: Some(view.max_record_kib),
+        ..Default::default()
     };
-    let output = Described::StreamDescriptionSummary(description(&call, &view, counts));
-    call.reply(&output)
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct ListInput {
-    limit: Option<i64>,
-    exclusive_start_stream_name: Option<String>,
-    next_token: Option<String>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct ListOutput {
-    stream_names: Vec<String>,
-    has_more_streams: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next_token: Option<String>,
-    stream_summaries: Vec<Summary>,
+    call.reply(&DescribeStreamSummaryOutput { stream_description_summary })
 }
 
 pub async fn list(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
-    let input: ListInput = call.input()?;
+    let input: ListStreamsInput = call.decode()?;
     let after = input.next_token.as_deref().map(paging::parse_token::<String>).transpose()?;
     let after = after.or(input.exclusive_start_stream_name).unwrap_or_default();
     let image = kinesis.cluster.current_image().await;
     let (stream_summaries, has_more_streams) = {
         let is_visible = call.authorize_listing()?;
         let listed = kinesis.all(&image).filter(|view| view.name() > after.as_str() && is_visible(view.name()));
-        paging::page(listed.map(|view| summary(&call, &view)), page_size(input.limit)?)
+        paging::page(listed.map(|view| summary(&call, &view)), page_size(input.limit))
     };
     let stream_names: Vec<_> = stream_summaries.iter().map(|summary| summary.stream_name.clone()).collect();
     let next_token = stream_names.last().filter(|_| has_more_streams).map(paging::token);
-    call.reply(&ListOutput { stream_names, has_more_streams, next_token, stream_summaries })
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Limits {
-    shard_limit: usize,
-    open_shard_count: usize,
-    on_demand_stream_count: usize,
-    on_demand_stream_count_limit: usize,
+    call.reply(&ListStreamsOutput {
+        stream_names,
+        has_more_streams,
+        next_token,
+        stream_summaries: Some(stream_summaries),
+    })
 }
 
 pub async fn describe_limits(kinesis: Arc<Kinesis>, call: Call) -> Result<Response, Error> {
@@ -276,10 +193,11 @@ pub async fn describe_limits(kinesis: Arc<Kinesis>, call: Call) -> Result<Respon
         let is_visible = call.authorize_listing()?;
         kinesis.all(&image).filter(|view| is_visible(view.name())).partition(|view| view.on_demand)
     };
-    call.reply(&Limits {
+    call.reply(&DescribeLimitsOutput {
         shard_limit: UNLIMITED,
         open_shard_count: provisioned.iter().map(|view| view.open_shards().len()).sum(),
         on_demand_stream_count: on_demand.len(),
         on_demand_stream_count_limit: UNLIMITED,
+        ..Default::default()
     })
 }

@@ -5,14 +5,15 @@ use std::time::{Duration, Instant};
 
 use futures::stream;
 use millrace_aws::{Call, Error, Response};
+use millrace_aws_model::SmallText;
+use millrace_aws_model::kinesis::{SubscribeToShardEvent, SubscribeToShardInput};
 use millrace_http::{Holder, Reservation};
 use millrace_security::Operation;
-use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 
 use super::names::{self, ConsumerRef, stop_dry_run};
-use super::shapes::{self, ChildShard};
-use crate::reader::{Cursor, MAX_RECORDS, Page, Position, Record};
+use super::shapes;
+use crate::reader::{Cursor, MAX_RECORDS, Page, encoded_bytes};
 use crate::sequence::SequenceNumber;
 use crate::service::{Kinesis, View};
 use crate::stream::document_key;
@@ -27,28 +28,6 @@ const EVENT_BYTES: usize = 512 << 10;
 const SMALL_EVENT_BYTES: usize = 64 << 10;
 /// The connection may still be sending one event while it holds the next.
 const EVENT_COPIES: usize = 2;
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Input {
-    #[serde(rename = "ConsumerARN")]
-    consumer_arn: String,
-    shard_id: String,
-    starting_position: Position,
-    dry_run: Option<bool>,
-}
-
-/// Has either the continuation or the child shards.
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Event {
-    records: Vec<Record>,
-    millis_behind_latest: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    continuation_sequence_number: Option<SequenceNumber>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    child_shards: Option<Vec<ChildShard>>,
-}
 
 struct Subscription {
     kinesis: Arc<Kinesis>,
@@ -66,11 +45,11 @@ struct Subscription {
 }
 
 pub async fn subscribe(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
-    let input: Input = call.input()?;
+    let input: SubscribeToShardInput = call.decode()?;
     let consumer = ConsumerRef::parse(&input.consumer_arn)?;
     consumer.authorize(&call, Operation::Read)?;
 
-    let shard = names::shard_id("shardId", &input.shard_id)?;
+    let shard = names::shard_id(&input.shard_id)?;
     let view = kinesis.local(&consumer.stream, |view| consumer.find(view).and(view.retained(shard)).map(drop)).await?;
     let cursor = Cursor::at(&kinesis, &view, shard, &input.starting_position).await?;
     stop_dry_run(input.dry_run)?;
@@ -104,7 +83,7 @@ pub async fn subscribe(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response
 
 impl Subscription {
     /// `None` ends the subscription without an error, after which clients subscribe again.
-    async fn next(&mut self) -> Option<Result<Event, Error>> {
+    async fn next(&mut self) -> Option<Result<SubscribeToShardEvent, Error>> {
         self.reserved = None;
         let left = self.ends.checked_duration_since(Instant::now())?;
         let stop = self.kinesis.stop.clone();
@@ -117,7 +96,7 @@ impl Subscription {
         }
     }
 
-    async fn event(&mut self, left: Duration) -> Result<Event, Error> {
+    async fn event(&mut self, left: Duration) -> Result<SubscribeToShardEvent, Error> {
         let is_rate_limited = (self.kinesis.is_rate_limited)();
         if is_rate_limited {
             sleep(self.rate.take(0, Instant::now())).await;
@@ -138,9 +117,10 @@ impl Subscription {
         let Cursor { created_ms, shard, offset, .. } = self.cursor;
         page.count(&view, shard);
         self.rate.take(if is_rate_limited { page.bytes } else { 0 }, Instant::now());
-        Ok(Event {
+        Ok(SubscribeToShardEvent {
             millis_behind_latest: page.millis_behind(),
-            continuation_sequence_number: (!page.is_last).then(|| SequenceNumber::before(created_ms, shard, offset)),
+            continuation_sequence_number: (!page.is_last)
+                .then(|| SmallText::new(SequenceNumber::before(created_ms, shard, offset))),
             child_shards: page.is_last.then(|| shapes::children(&view, shard)),
             records: page.records,
         })
@@ -152,7 +132,7 @@ impl Subscription {
         let mut bytes = 0;
         let mut ends = Vec::new();
         for record in &page.records {
-            bytes += record.encoded_bytes();
+            bytes += encoded_bytes(record);
             ends.push(bytes);
         }
         if bytes <= SMALL_EVENT_BYTES {
@@ -191,7 +171,7 @@ impl Subscription {
             };
 
             tokio::select! {
-                read = self.cursor.read(&self.kinesis, page, limit, (EVENT_BYTES, wait)) => return read,
+                read = self.cursor.read(&self.kinesis, page, limit, EVENT_BYTES, wait) => return read,
                 true = changed => {}
             }
         }

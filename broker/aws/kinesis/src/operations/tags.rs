@@ -2,59 +2,49 @@
 
 use std::sync::Arc;
 
-use millrace_aws::tags::{self, Tag, Tags};
-use millrace_aws::{Call, Empty, Error, Response, paging, validate};
+use millrace_aws::tags::{self, Tags};
+use millrace_aws::{Call, Empty, Error, Response, paging};
+use millrace_aws_model::kinesis::{
+    AddTagsToStreamInput, ListTagsForStreamInput, ListTagsForStreamOutput, RemoveTagsFromStreamInput, Tag,
+};
 use millrace_security::Operation;
-use serde::{Deserialize, Serialize};
 
 use super::names::{self, ConsumerRef, StreamRef};
 use crate::service::{Kinesis, View};
 use crate::stream::Stream;
 
-const MAX_PER_CALL: usize = 50;
+const PAGE: usize = 50;
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Input {
-    #[serde(flatten)]
-    stream: StreamRef,
-    #[serde(rename = "ResourceARN")]
-    resource_arn: Option<String>,
-    tags: Option<Tags>,
-    tag_keys: Option<Vec<String>>,
-    exclusive_start_tag_key: Option<String>,
-    limit: Option<i64>,
+struct Tagged<'a> {
+    stream: &'a str,
+    /// Set if the tags are a consumer's.
+    consumer: Option<ConsumerRef>,
 }
 
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct ListOutput {
-    tags: Vec<Tag>,
-    has_more_tags: bool,
-}
-
-impl Input {
-    /// Returns the stream, and the consumer if the tags are a consumer's.
-    fn authorize(&self, call: &Call, operation: Operation) -> Result<(&str, Option<ConsumerRef>), Error> {
-        let (stream, consumer) = match self.resource_arn.as_deref().filter(|_| call.operation.ends_with("Resource")) {
-            Some(arn) => names::parse_arn(arn)?,
-            None => (self.stream.name()?, None),
-        };
-        match &consumer {
-            Some(consumer) => consumer.authorize(call, operation)?,
-            None => names::authorize(call, stream, operation)?,
-        }
-        Ok((stream, consumer))
+fn authorize<'a>(
+    call: &Call,
+    stream: StreamRef<'a>,
+    resource_arn: Option<&'a str>,
+    operation: Operation,
+) -> Result<Tagged<'a>, Error> {
+    let (stream, consumer) = match resource_arn.filter(|_| call.operation.ends_with("Resource")) {
+        Some(arn) => names::parse_arn(arn)?,
+        None => (stream.name()?, None),
+    };
+    match &consumer {
+        Some(consumer) => consumer.authorize(call, operation)?,
+        None => names::authorize(call, stream, operation)?,
     }
+    Ok(Tagged { stream, consumer })
 }
 
 async fn change(
     kinesis: &Kinesis,
     call: Call,
-    input: &Input,
+    tagged: Tagged<'_>,
     edit: impl Fn(&mut Tags) -> Result<(), Error>,
 ) -> Result<Response, Error> {
-    let (name, consumer) = input.authorize(&call, Operation::AlterConfigs)?;
+    let Tagged { stream: name, consumer } = tagged;
     let edit = |view: &View, stream: &mut Stream| {
         consumer.as_ref().map(|consumer| consumer.find(view)).transpose()?;
         let of_consumer = consumer.as_ref().and_then(|consumer| stream.consumers.get_mut(&consumer.name));
@@ -65,30 +55,34 @@ async fn change(
 }
 
 pub async fn add(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
-    let mut input: Input = call.input()?;
-    let new = input.tags.take().unwrap_or_default();
-    validate::length("tags", new.len(), 1..=200)?;
-    change(&kinesis, call, &input, |tags| tags::add(tags, new.clone())).await
+    let input: AddTagsToStreamInput = call.decode()?;
+    let stream = StreamRef::new(&input.stream_name, &input.stream_arn);
+    let tagged = authorize(&call, stream, input.resource_arn.as_deref(), Operation::AlterConfigs)?;
+
+    change(&kinesis, call, tagged, |tags| tags::add(tags, input.tags.clone())).await
 }
 
 pub async fn remove(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
-    let mut input: Input = call.input()?;
-    let keys = input.tag_keys.take().unwrap_or_default();
-    validate::length("tagKeys", keys.len(), 1..=MAX_PER_CALL)?;
+    let input: RemoveTagsFromStreamInput = call.decode()?;
+    let stream = StreamRef::new(&input.stream_name, &input.stream_arn);
+    let tagged = authorize(&call, stream, input.resource_arn.as_deref(), Operation::AlterConfigs)?;
+
     let remove = |tags: &mut Tags| {
-        tags.retain(|key, _| !keys.contains(key));
+        tags.retain(|key, _| !input.tag_keys.contains(key));
         Ok(())
     };
-    change(&kinesis, call, &input, remove).await
+    change(&kinesis, call, tagged, remove).await
 }
 
 pub async fn list(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
-    let input: Input = call.input()?;
-    let (name, consumer) = input.authorize(&call, Operation::Describe)?;
-    let limit = validate::number("limit", input.limit.unwrap_or(MAX_PER_CALL as i64), 1..=MAX_PER_CALL as i64)?;
-    let view = kinesis.current(name).await?;
-    let all = if let Some(consumer) = consumer { &consumer.find(&view)?.tags } else { &view.tags };
-    let (tags, has_more_tags) =
-        paging::page(tags::after(all, input.exclusive_start_tag_key.as_deref()), limit as usize);
-    call.reply(&ListOutput { tags, has_more_tags })
+    let input: ListTagsForStreamInput = call.decode()?;
+    let stream = StreamRef::new(&input.stream_name, &input.stream_arn);
+    let tagged = authorize(&call, stream, input.resource_arn.as_deref(), Operation::Describe)?;
+
+    let view = kinesis.current(tagged.stream).await?;
+    let all = if let Some(consumer) = tagged.consumer { &consumer.find(&view)?.tags } else { &view.tags };
+    let listed = tags::after(all, input.exclusive_start_tag_key.as_deref());
+    let listed = listed.map(|(key, value)| Tag { key: key.clone(), value: Some(value.clone()) });
+    let (tags, has_more_tags) = paging::page(listed, input.limit.unwrap_or(PAGE));
+    call.reply(&ListTagsForStreamOutput { tags, has_more_tags })
 }

@@ -9,6 +9,9 @@ use std::collections::BTreeMap;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use millrace_aws::{Encoding, Error, Timestamp};
+pub use millrace_aws_model::video_archive::{
+    HlsDiscontinuityMode as DiscontinuityMode, HlsPlaybackMode as PlaybackMode,
+};
 use millrace_http::Holder;
 use serde::{Deserialize, Serialize};
 
@@ -21,24 +24,6 @@ use crate::stream::View;
 const CONTEXT: &str = "hls session";
 /// A replay's first playlist has this much media, because players start a few segments before the end.
 const REPLAY_LEAD_MS: i64 = 3000;
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
-pub enum PlaybackMode {
-    #[default]
-    Live,
-    LiveReplay,
-    OnDemand,
-}
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
-pub enum DiscontinuityMode {
-    Always,
-    Never,
-    #[default]
-    OnDiscontinuity,
-}
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Session {

@@ -4,9 +4,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::{StreamExt, TryStreamExt, future, stream};
-use millrace_aws::{Call, Error, List, Response, Timestamp, streaming_response, validate};
+use millrace_aws::{Call, Error, Response, Timestamp, streaming_response};
+use millrace_aws_model::required;
+use millrace_aws_model::video_archive::GetMediaForFragmentListInput;
+use millrace_aws_model::video_media::{GetMediaInput, StartSelector, StartSelectorType};
 use millrace_security::Operation;
-use serde::Deserialize;
 
 use super::lookup::{StreamRef, authorize};
 use crate::index::{Clock, Entry, NUMBERS_PER_MS};
@@ -19,7 +21,6 @@ const CONTENT_TYPE: &str = "video/webm";
 /// A response ends after this long without a new fragment. It exceeds the longest fragment.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_TIMEOUT: Duration = Duration::from_secs(3);
-const MAX_LISTED_FRAGMENTS: usize = 1000;
 
 /// Holds one chunk at a time.
 fn fragment(stream: OpenStream, entry: Entry) -> Media {
@@ -49,58 +50,28 @@ fn fragment(stream: OpenStream, entry: Entry) -> Media {
     pieces.try_flatten().chain(stream::iter([Ok(after.into())])).boxed()
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
-enum StartType {
-    FragmentNumber,
-    ServerTimestamp,
-    ProducerTimestamp,
-    Now,
-    Earliest,
-    ContinuationToken,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct StartSelector {
-    start_selector_type: StartType,
-    after_fragment_number: Option<String>,
-    start_timestamp: Option<Timestamp>,
-    continuation_token: Option<String>,
-}
-
-impl StartSelector {
-    /// The index offset of the first fragment.
-    async fn offset(self, storage: &Storage) -> Result<i64, Error> {
-        let time_ms = validate::required("startTimestamp", self.start_timestamp).map(|at| at.0);
-        let after = match self.start_selector_type {
-            StartType::Earliest => return storage.offset_at(0).await,
-            StartType::ServerTimestamp => return storage.seek(Clock::ServerTimestamp, time_ms?).await,
-            StartType::ProducerTimestamp => return storage.seek(Clock::ProducerTimestamp, time_ms?).await,
-            StartType::Now => {
-                let end = storage.end().await?;
-                let is_live = |latest: Entry| latest.is_recent(IDLE_TIMEOUT.as_millis() as i64);
-                return Ok(end - i64::from(storage.entry(end - 1).await?.is_some_and(is_live)));
-            }
-            StartType::FragmentNumber => validate::required("afterFragmentNumber", self.after_fragment_number)?,
-            StartType::ContinuationToken => validate::required("continuationToken", self.continuation_token)?,
-        };
-
-        let number = parse_number(&after)?;
-        match storage.by_number(number).await? {
-            Some(entry) => Ok(entry.offset + 1),
-            None if number / NUMBERS_PER_MS < storage.view.horizon_ms() => storage.offset_at(0).await,
-            None => Err(Error::invalid_argument(format!("The stream has no fragment {number}."))),
+/// The index offset of the first fragment.
+async fn start_offset(selector: StartSelector, storage: &Storage) -> Result<i64, Error> {
+    let time_ms = required("startTimestamp", selector.start_timestamp).map(|at| at.0);
+    let after = match selector.start_selector_type {
+        StartSelectorType::Earliest => return storage.offset_at(0).await,
+        StartSelectorType::ServerTimestamp => return storage.seek(Clock::ServerTimestamp, time_ms?).await,
+        StartSelectorType::ProducerTimestamp => return storage.seek(Clock::ProducerTimestamp, time_ms?).await,
+        StartSelectorType::Now => {
+            let end = storage.end().await?;
+            let is_live = |latest: Entry| latest.is_recent(IDLE_TIMEOUT.as_millis() as i64);
+            return Ok(end - i64::from(storage.entry(end - 1).await?.is_some_and(is_live)));
         }
-    }
-}
+        StartSelectorType::FragmentNumber => required("afterFragmentNumber", selector.after_fragment_number)?,
+        StartSelectorType::ContinuationToken => required("continuationToken", selector.continuation_token)?,
+    };
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct GetMediaInput {
-    #[serde(flatten)]
-    stream: StreamRef,
-    start_selector: StartSelector,
+    let number = parse_number(&after)?;
+    match storage.by_number(number).await? {
+        Some(entry) => Ok(entry.offset + 1),
+        None if number / NUMBERS_PER_MS < storage.view.horizon_ms() => storage.offset_at(0).await,
+        None => Err(Error::invalid_argument(format!("The stream has no fragment {number}."))),
+    }
 }
 
 /// Waits for the entries from `offset` on. `None` ends the response.
@@ -117,10 +88,11 @@ async fn next_entries(storage: &Storage, offset: &mut i64) -> Result<Option<Vec<
 }
 
 pub async fn get_media(video: Arc<Video>, mut call: Call) -> Result<Response, Error> {
-    let input: GetMediaInput = call.input()?;
-    let stream = video.open(input.stream.authorize(&video, &call, Operation::Read).await?, call.holder())?;
+    let input: GetMediaInput = call.decode()?;
+    let target = StreamRef::new(&input.stream_name, &input.stream_arn);
+    let stream = video.open(target.authorize(&video, &call, Operation::Read).await?, call.holder())?;
     let permit = video.connect(&stream)?;
-    let offset = input.start_selector.offset(&stream.storage).await?;
+    let offset = start_offset(input.start_selector, &stream.storage).await?;
     let pages = stream::try_unfold((stream.storage.clone(), offset), |(storage, mut offset)| async move {
         let entries = next_entries(&storage, &mut offset).await?;
         Ok::<_, Error>(entries.map(|entries| (stream::iter(entries).map(Ok::<_, Error>), (storage, offset))))
@@ -134,22 +106,14 @@ pub async fn get_media(video: Arc<Video>, mut call: Call) -> Result<Response, Er
     Ok(streaming_response(CONTENT_TYPE, fragments.try_flatten()))
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct ListInput {
-    #[serde(flatten)]
-    stream: StreamRef,
-    fragments: List<String, MAX_LISTED_FRAGMENTS>,
-}
-
 pub async fn for_fragment_list(video: Arc<Video>, mut call: Call) -> Result<Response, Error> {
-    let input: ListInput = call.input()?;
-    let stream = video.open(input.stream.authorize(&video, &call, Operation::Read).await?, call.holder())?;
-    validate::length("fragments", input.fragments.0.len(), 1..=MAX_LISTED_FRAGMENTS)?;
+    let input: GetMediaForFragmentListInput = call.decode()?;
+    let target = StreamRef::new(&input.stream_name, &input.stream_arn);
+    let stream = video.open(target.authorize(&video, &call, Operation::Read).await?, call.holder())?;
 
     let permit = video.connect(&stream)?;
     let mut entries = Vec::new();
-    for number in &input.fragments.0 {
+    for number in &input.fragments {
         let missing = || Error::not_found(format!("The stream has no fragment {number}.")).with_status(404);
         entries.push(stream.storage.by_number(parse_number(number)?).await?.ok_or_else(missing)?);
     }

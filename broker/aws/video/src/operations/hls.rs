@@ -6,13 +6,14 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use http::HeaderValue;
 use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, CACHE_CONTROL};
-use millrace_aws::{Call, Error, Response, Timestamp, streaming_response, validate};
+use millrace_aws::{Call, Error, Response, Timestamp, streaming_response};
+use millrace_aws_model::video_archive::{
+    FragmentSelector, GetHlsStreamingSessionUrlInput, GetHlsStreamingSessionUrlOutput, HlsDisplayFragmentTimestamp,
+};
 use millrace_security::{Operation, Principal};
-use serde::Deserialize;
-use serde_json::json;
 
 use super::lookup::StreamRef;
-use super::shapes::{FragmentSelector, data_endpoint};
+use super::shapes::{self, data_endpoint};
 use crate::hls::{DiscontinuityMode, PlaybackMode, Session, master_playlist, media_playlist};
 use crate::index::Entry;
 use crate::mp4;
@@ -20,64 +21,36 @@ use crate::search::{Selector, no_fragments};
 use crate::service::{Media, OpenStream, Video};
 
 const PLAYLIST_TYPE: &str = "application/vnd.apple.mpegurl";
-const MIN_EXPIRES_SECONDS: i64 = 300;
-const MAX_EXPIRES_SECONDS: i64 = 43_200;
-const MAX_PLAYLIST_FRAGMENTS: usize = 5000;
+const DEFAULT_EXPIRES_SECONDS: i64 = 300;
 /// A live session needs a fragment that is no older.
 const MAX_LIVE_AGE_MS: i64 = 30_000;
 
-#[derive(Deserialize, PartialEq)]
-#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
-enum Display {
-    Always,
-    Never,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Input {
-    #[serde(flatten)]
-    stream: StreamRef,
-    playback_mode: Option<PlaybackMode>,
-    #[serde(rename = "HLSFragmentSelector")]
-    selector: Option<FragmentSelector>,
-    container_format: Option<String>,
-    discontinuity_mode: Option<DiscontinuityMode>,
-    display_fragment_timestamp: Option<Display>,
-    expires: Option<i64>,
-    max_media_playlist_fragment_results: Option<usize>,
-}
-
 fn selector(mode: PlaybackMode, input: FragmentSelector) -> Result<Selector, Error> {
     match mode {
-        PlaybackMode::OnDemand => input.selector(None),
-        PlaybackMode::LiveReplay => input.selector(Some(Timestamp(i64::MAX))),
+        PlaybackMode::OnDemand => shapes::selector(input, None),
+        PlaybackMode::LiveReplay => shapes::selector(input, Some(Timestamp(i64::MAX))),
         PlaybackMode::Live if input.timestamp_range.is_some() => {
             Err(Error::invalid_argument("A LIVE session has no TimestampRange; use LIVE_REPLAY or ON_DEMAND."))
         }
-        PlaybackMode::Live => Ok(Selector { clock: input.fragment_selector_type.unwrap_or_default(), ..Selector::ALL }),
+        PlaybackMode::Live => Ok(Selector { clock: shapes::clock(input.fragment_selector_type), ..Selector::ALL }),
     }
 }
 
 pub async fn create_session(video: Arc<Video>, mut call: Call) -> Result<Response, Error> {
-    let input: Input = call.input()?;
-    let stream = video.open(input.stream.authorize(&video, &call, Operation::Read).await?, call.holder())?;
+    let input: GetHlsStreamingSessionUrlInput = call.decode()?;
+    let target = StreamRef::new(&input.stream_name, &input.stream_arn);
+    let stream = video.open(target.authorize(&video, &call, Operation::Read).await?, call.holder())?;
     stream.storage.view.require_retention()?;
     if input.container_format.is_some_and(|format| format != "FRAGMENTED_MP4") {
         return Err(Error::invalid_argument("ContainerFormat must be FRAGMENTED_MP4."));
     }
 
-    let mode = input.playback_mode.unwrap_or_default();
+    let mode = input.playback_mode.unwrap_or(PlaybackMode::Live);
     let created_ms = Timestamp::now().0;
-    let selector = selector(mode, input.selector.unwrap_or_default())?;
-    let seconds = validate::number(
-        "expires",
-        input.expires.unwrap_or(MIN_EXPIRES_SECONDS),
-        MIN_EXPIRES_SECONDS..=MAX_EXPIRES_SECONDS,
-    )?;
+    let selector = selector(mode, input.hls_fragment_selector.unwrap_or_default())?;
+    let seconds = input.expires.unwrap_or(DEFAULT_EXPIRES_SECONDS);
     let max_fragments =
         input.max_media_playlist_fragment_results.unwrap_or(if mode == PlaybackMode::OnDemand { 1000 } else { 5 });
-    validate::number("maxMediaPlaylistFragmentResults", max_fragments, 1..=MAX_PLAYLIST_FRAGMENTS)?;
 
     let from = match mode {
         PlaybackMode::Live => Some((stream.storage.end().await? - max_fragments as i64).max(0)),
@@ -98,15 +71,14 @@ pub async fn create_session(video: Arc<Video>, mut call: Call) -> Result<Respons
         created_ms,
         expires_ms: created_ms + seconds * 1000,
         max_fragments,
-        discontinuities: input.discontinuity_mode.unwrap_or_default(),
-        shows_timestamps: input.display_fragment_timestamp == Some(Display::Always),
+        discontinuities: input.discontinuity_mode.unwrap_or(DiscontinuityMode::OnDiscontinuity),
+        shows_timestamps: input.display_fragment_timestamp == Some(HlsDisplayFragmentTimestamp::Always),
     };
 
     let endpoint = data_endpoint(&video, &call)?;
     let token = session.token(&stream)?;
-    call.reply(
-        &json!({"HLSStreamingSessionURL": format!("{endpoint}/hls/v1/getHLSMasterPlaylist.m3u8?SessionToken={token}")}),
-    )
+    let url = format!("{endpoint}/hls/v1/getHLSMasterPlaylist.m3u8?SessionToken={token}");
+    call.reply(&GetHlsStreamingSessionUrlOutput { hls_streaming_session_url: Some(url) })
 }
 
 fn token(call: &Call) -> String {

@@ -1,14 +1,15 @@
 //! GetImages.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::{StreamExt, stream};
-use millrace_aws::{Blob, Call, Error, Response, Timestamp, paging, validate};
+use millrace_aws::{Blob, Call, Error, Response, Timestamp, paging};
+use millrace_aws_model::required;
+use millrace_aws_model::video_archive::{Format, GetImagesInput, GetImagesOutput, Image, ImageError};
 use millrace_security::Operation;
-use serde::{Deserialize, Serialize};
 
 use super::lookup::StreamRef;
+use super::shapes;
 use crate::decoder::{ImageFormat, Slot};
 use crate::index::{Clock, Entry, NS_PER_MS};
 use crate::matroska::Cluster;
@@ -16,7 +17,6 @@ use crate::search::Selector;
 use crate::service::{Media, OpenStream, Video};
 
 const MAX_RANGE_MS: i64 = 300_000;
-const MIN_INTERVAL_MS: i64 = 200;
 const DEFAULT_INTERVAL_MS: i64 = 3000;
 const DEFAULT_JPEG_QUALITY: u32 = 80;
 const MAX_PAGE_IMAGES: usize = 25;
@@ -28,79 +28,34 @@ const LOOKBACK_MS: i64 = 40_000;
 const LOOKAHEAD_MS: i64 = 5000;
 const MAX_PAGE_FRAGMENTS: usize = 20_000;
 
-#[derive(Deserialize, PartialEq)]
-#[serde(rename_all = "UPPERCASE")]
-enum Format {
-    Jpeg,
-    Png,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Input {
-    #[serde(flatten)]
-    stream: StreamRef,
-    image_selector_type: Clock,
-    start_timestamp: Timestamp,
-    end_timestamp: Timestamp,
-    sampling_interval: Option<i64>,
-    format: Format,
-    format_config: Option<BTreeMap<String, String>>,
-    width_pixels: Option<u32>,
-    height_pixels: Option<u32>,
-    max_results: Option<usize>,
-    next_token: Option<String>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Image {
-    time_stamp: Timestamp,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    error: Option<&'static str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    image_content: Option<Blob>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Output {
-    images: Vec<Image>,
-    next_token: Option<String>,
-}
-
-impl Input {
-    fn image_format(&self) -> Result<ImageFormat, Error> {
-        let quality = self.format_config.as_ref().and_then(|config| config.get("JPEGQuality"));
-        let quality = validate::number(
-            "JPEGQuality",
-            quality.map_or(DEFAULT_JPEG_QUALITY, |it| it.parse().unwrap_or(0)),
-            1..=100,
-        )?;
-        let width = self.width_pixels.map(|pixels| validate::number("widthPixels", pixels, 1..=3840)).transpose()?;
-        let height = self.height_pixels.map(|pixels| validate::number("heightPixels", pixels, 1..=2160)).transpose()?;
-        if width.is_some() {
-            validate::required("heightPixels", height)?;
-        }
-        Ok(ImageFormat { jpeg_quality: (self.format == Format::Jpeg).then_some(quality), width, height })
+fn image_format(input: &GetImagesInput) -> Result<ImageFormat, Error> {
+    let quality = input.format_config.as_ref().and_then(|config| config.get("JPEGQuality"));
+    let quality = quality.map_or(DEFAULT_JPEG_QUALITY, |text| text.parse().unwrap_or(0));
+    if !(1..=100).contains(&quality) {
+        return Err(Error::validation("JPEGQuality must be an integer from 1 to 100."));
     }
 
-    /// The timestamps of this page, and that of the next page.
-    fn timestamps(&self) -> Result<(Vec<i64>, Option<i64>), Error> {
-        let Selector { start_ms, end_ms, .. } =
-            Selector::new(self.image_selector_type, self.start_timestamp, self.end_timestamp)?;
-        if end_ms.saturating_sub(start_ms) > MAX_RANGE_MS {
-            return Err(Error::invalid_argument("EndTimestamp must be at most 300 seconds after StartTimestamp."));
-        }
-
-        let interval = self.sampling_interval.unwrap_or(DEFAULT_INTERVAL_MS);
-        let interval = validate::number("samplingInterval", interval, MIN_INTERVAL_MS..=i64::MAX)?;
-        let limit =
-            validate::number("maxResults", self.max_results.unwrap_or(MAX_PAGE_IMAGES), 1..=100)?.min(MAX_PAGE_IMAGES);
-        let from: i64 = self.next_token.as_deref().map(paging::parse_token).transpose()?.unwrap_or(start_ms);
-        let mut all = (from.max(start_ms)..=end_ms).step_by(interval as usize);
-        Ok((all.by_ref().take(limit).collect(), all.next()))
+    let width = input.width_pixels;
+    let height = input.height_pixels;
+    if width.is_some() {
+        required("heightPixels", height)?;
     }
+    Ok(ImageFormat { jpeg_quality: (input.format == Format::Jpeg).then_some(quality), width, height })
+}
+
+/// The timestamps of this page, and that of the next page.
+fn timestamps(input: &GetImagesInput) -> Result<(Vec<i64>, Option<i64>), Error> {
+    let Selector { start_ms, end_ms, .. } =
+        Selector::new(shapes::clock(Some(input.image_selector_type)), input.start_timestamp, input.end_timestamp)?;
+    if end_ms.saturating_sub(start_ms) > MAX_RANGE_MS {
+        return Err(Error::invalid_argument("EndTimestamp must be at most 300 seconds after StartTimestamp."));
+    }
+
+    let interval = input.sampling_interval.unwrap_or(DEFAULT_INTERVAL_MS);
+    let limit = input.max_results.unwrap_or(MAX_PAGE_IMAGES).min(MAX_PAGE_IMAGES);
+    let from: i64 = input.next_token.as_deref().map(paging::parse_token).transpose()?.unwrap_or(start_ms);
+    let mut all = (from.max(start_ms)..=end_ms).step_by(interval as usize);
+    Ok((all.by_ref().take(limit).collect(), all.next()))
 }
 
 /// The images of one response.
@@ -115,9 +70,9 @@ struct Page<'a> {
 }
 
 impl Page<'_> {
-    fn fail(&mut self, times_ms: &[i64], error: &'static str) {
+    fn fail(&mut self, times_ms: &[i64], error: ImageError) {
         self.images.extend(times_ms.iter().map(|at| Image {
-            time_stamp: Timestamp(*at),
+            time_stamp: Some(Timestamp(*at)),
             error: Some(error),
             image_content: None,
         }));
@@ -144,11 +99,11 @@ impl Page<'_> {
     /// Adds the images at `times_ms`, which lie in the last of `entries`. False if the page is full.
     async fn add(&mut self, entries: &[Entry], times_ms: &[i64]) -> Result<bool, Error> {
         let Some(entry) = entries.last() else {
-            self.fail(times_ms, "NO_MEDIA");
+            self.fail(times_ms, ImageError::NoMedia);
             return Ok(true);
         };
         let Some((frames, is_leading)) = self.frames_at(entry, times_ms).await? else {
-            self.fail(times_ms, "MEDIA_ERROR");
+            self.fail(times_ms, ImageError::MediaError);
             return Ok(true);
         };
 
@@ -163,7 +118,7 @@ impl Page<'_> {
         let decoded = self.slot.decode(input, &distinct, self.format, self.free_bytes).await?;
         let is_alone = self.images.is_empty() && decoded.images.is_empty();
         if decoded.images.len() < distinct.len() && (!decoded.is_truncated || is_alone) {
-            self.fail(times_ms, "MEDIA_ERROR");
+            self.fail(times_ms, ImageError::MediaError);
             return Ok(true);
         }
 
@@ -172,7 +127,7 @@ impl Page<'_> {
             let Some(image) = image.filter(|image| image.len() < self.free_bytes) else { return Ok(false) };
             self.free_bytes -= image.len();
             self.images.push(Image {
-                time_stamp: Timestamp(*at),
+                time_stamp: Some(Timestamp(*at)),
                 error: None,
                 image_content: Some(Blob(image.clone())),
             });
@@ -198,13 +153,14 @@ fn matroska(stream: OpenStream, entries: Vec<Entry>) -> Media {
 }
 
 pub async fn get_images(video: Arc<Video>, mut call: Call) -> Result<Response, Error> {
-    let input: Input = call.input()?;
-    let stream = video.open(input.stream.authorize(&video, &call, Operation::Read).await?, call.holder())?;
+    let input: GetImagesInput = call.decode()?;
+    let target = StreamRef::new(&input.stream_name, &input.stream_arn);
+    let stream = video.open(target.authorize(&video, &call, Operation::Read).await?, call.holder())?;
     stream.storage.view.require_retention()?;
 
-    let clock = input.image_selector_type;
-    let format = input.image_format()?;
-    let (times_ms, next_ms) = input.timestamps()?;
+    let clock = shapes::clock(Some(input.image_selector_type));
+    let format = image_format(&input)?;
+    let (times_ms, next_ms) = timestamps(&input)?;
     let start_ms = times_ms.first().map_or(0, |at| at - LOOKBACK_MS);
     let end_ms = times_ms.last().map_or(0, |at| at.saturating_add(LOOKAHEAD_MS));
     let slot = video.decoder.slot(&stream.holder).await?;
@@ -227,5 +183,5 @@ pub async fn get_images(video: Arc<Video>, mut call: Call) -> Result<Response, E
     // Base64 takes a third more.
     call.reserve((MAX_PAGE_BYTES - page.free_bytes) / 3 * 4 + (4 << 10)).await?;
     let next_token = times_ms.get(page.images.len()).copied().or(next_ms).map(|at| paging::token(&at));
-    call.reply(&Output { images: page.images, next_token })
+    call.reply(&GetImagesOutput { images: Some(page.images), next_token })
 }

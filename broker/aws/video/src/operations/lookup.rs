@@ -1,31 +1,29 @@
 //! Finds the stream that a request names, and authorizes the request.
 
 use millrace_aws::cluster::ClusterError;
-use millrace_aws::{Call, Error, Location, validate};
+use millrace_aws::{Call, Error, Location, check_name};
 use millrace_metadata::Image;
 use millrace_metadata::command::DocumentChange;
 use millrace_security::{Operation, ResourceKind};
-use serde::Deserialize;
 
 use crate::service::Video;
 use crate::stream::{View, acl_topic, not_found, resource};
 
 pub const SERVICE: &str = "kinesisvideo";
-pub const MAX_NAME_LEN: usize = 256;
+const MAX_NAME_LEN: usize = 256;
 
-#[derive(Deserialize)]
-pub struct StreamRef {
-    #[serde(rename = "StreamName")]
-    pub name: Option<String>,
-    #[serde(rename = "StreamARN", alias = "ResourceARN")]
-    pub arn: Option<String>,
+#[derive(Clone, Copy)]
+pub struct StreamRef<'a> {
+    pub name: Option<&'a str>,
+    pub arn: Option<&'a str>,
 }
 
 /// Authorizes the IAM action `action`, or else `operation` by ACLs.
 pub fn authorize_action(
     call: &Call,
     action: &str,
-    (name, created_ms): (&str, i64),
+    name: &str,
+    created_ms: i64,
     operation: Operation,
 ) -> Result<(), Error> {
     let arn = call.location.arn(SERVICE, resource(name, created_ms));
@@ -34,14 +32,18 @@ pub fn authorize_action(
 }
 
 pub fn authorize(call: &Call, view: &View, operation: Operation) -> Result<(), Error> {
-    authorize_action(call, call.operation, (&view.name, view.stream.created_ms), operation)
+    authorize_action(call, call.operation, &view.name, view.stream.created_ms, operation)
 }
 
-impl StreamRef {
+impl<'a> StreamRef<'a> {
+    pub fn new(name: &'a Option<String>, arn: &'a Option<String>) -> StreamRef<'a> {
+        StreamRef { name: name.as_deref(), arn: arn.as_deref() }
+    }
+
     /// The name, and the creation time if it is from an ARN.
     fn parse(&self) -> Result<(&str, Option<i64>), Error> {
-        let (name, created_ms) = match (&self.name, &self.arn) {
-            (Some(name), None) => (name.as_str(), None),
+        let (name, created_ms) = match (self.name, self.arn) {
+            (Some(name), None) => (name, None),
             (None, Some(arn)) => {
                 let parts = Location::resource(SERVICE, arn).and_then(|it| it.strip_prefix("stream/")?.split_once('/'));
                 let parts = parts.and_then(|(name, created)| Some((name, Some(created.parse().ok()?))));
@@ -49,7 +51,7 @@ impl StreamRef {
             }
             _ => return Err(Error::invalid_argument("Specify either the stream's name or its ARN.")),
         };
-        validate::name("streamName", name, MAX_NAME_LEN).map(|()| (name, created_ms))
+        Ok((check_name(name, MAX_NAME_LEN)?, created_ms))
     }
 
     /// Only an authorized caller learns whether the stream exists.
@@ -57,7 +59,7 @@ impl StreamRef {
         let (name, created_ms) = self.parse()?;
         let view = View::find(image, name);
         let found_ms = view.as_ref().ok().map(|view| view.stream.created_ms);
-        if authorize_action(call, call.operation, (name, created_ms.or(found_ms).unwrap_or(0)), operation).is_err() {
+        if authorize_action(call, call.operation, name, created_ms.or(found_ms).unwrap_or(0), operation).is_err() {
             let user = &call.principal;
             let action = call.operation;
             let why = format!("User: {user} is not authorized to perform: {SERVICE}:{action} on stream {name}.");
@@ -80,7 +82,8 @@ impl StreamRef {
     pub async fn change(
         &self,
         video: &Video,
-        (call, operation): (&Call, Operation),
+        call: &Call,
+        operation: Operation,
         edit: impl Fn(&View) -> Result<DocumentChange, Error>,
     ) -> Result<View, Error> {
         let mut retries = video.cluster.retries();

@@ -38,8 +38,7 @@ fn origin_ms(call: &Call) -> Result<i64, Error> {
 }
 
 pub async fn put_media(video: Arc<Video>, mut call: Call) -> Result<Response, Error> {
-    let header = |name| call.header(name).map(str::to_owned);
-    let target = StreamRef { name: header("x-amzn-stream-name"), arn: header("x-amzn-stream-arn") };
+    let target = StreamRef { name: call.header("x-amzn-stream-name"), arn: call.header("x-amzn-stream-arn") };
     let stream = video.open(target.authorize(&video, &call, Operation::Write).await?, call.holder())?;
     let ingest = Ingest::new(origin_ms(&call)?, call.header(SPARSE_TRACKS_HEADER) == Some("true"));
     let view = stream.storage.view.clone();

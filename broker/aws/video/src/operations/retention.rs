@@ -3,39 +3,24 @@
 use std::sync::Arc;
 
 use millrace_aws::cluster::ClusterError;
-use millrace_aws::{Call, Empty, Error, Response, validate};
+use millrace_aws::{Call, Empty, Error, Response};
+use millrace_aws_model::video::{UpdateDataRetentionInput, UpdateDataRetentionOperation};
 use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind};
 use millrace_metadata::{Command, ConfigResource, Reply};
 use millrace_security::Operation;
-use serde::Deserialize;
 
 use super::lookup::StreamRef;
 use super::shapes::next_version;
 use crate::service::Video;
 use crate::stream::{MAX_RETENTION_HOURS, RETENTION_CONFIG, View, retention_ms};
 
-#[derive(Deserialize, Clone, Copy)]
-#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
-enum Direction {
-    IncreaseDataRetention = 1,
-    DecreaseDataRetention = -1,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct Input {
-    #[serde(flatten)]
-    stream: StreamRef,
-    current_version: String,
-    operation: Direction,
-    data_retention_change_in_hours: i64,
-}
-
 pub async fn update(video: Arc<Video>, mut call: Call) -> Result<Response, Error> {
-    let input: Input = call.input()?;
-    let change =
-        validate::number("dataRetentionChangeInHours", input.data_retention_change_in_hours, 1..=MAX_RETENTION_HOURS)?;
-    let hours = |view: &View| view.retention_hours() + input.operation as i64 * change;
+    let input: UpdateDataRetentionInput = call.decode()?;
+    let change = match input.operation {
+        UpdateDataRetentionOperation::IncreaseDataRetention => input.data_retention_change_in_hours,
+        UpdateDataRetentionOperation::DecreaseDataRetention => -input.data_retention_change_in_hours,
+    };
+    let hours = |view: &View| view.retention_hours() + change;
 
     // The version changes first, so that only one of two concurrent calls proceeds.
     let edit = |view: &View| match (next_version(view, &input.current_version)?, hours(view)) {
@@ -45,7 +30,8 @@ pub async fn update(video: Arc<Video>, mut call: Call) -> Result<Response, Error
         ))),
     };
 
-    let view = input.stream.change(&video, (&call, Operation::AlterConfigs), edit).await?;
+    let target = StreamRef::new(&input.stream_name, &input.stream_arn);
+    let view = target.change(&video, &call, Operation::AlterConfigs, edit).await?;
     let value = Some(retention_ms(hours(&view)).to_string());
     let ops = vec![ConfigOp { key: RETENTION_CONFIG.to_owned(), op: ConfigOpKind::Set, value }];
     let changes = vec![ConfigChange { resource: ConfigResource::topic(&*view.topic.name), ops, replace: false }];

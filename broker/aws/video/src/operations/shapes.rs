@@ -1,7 +1,8 @@
 //! Parts of the input that several operations share.
 
-use millrace_aws::{Call, Error, Timestamp, validate};
-use serde::Deserialize;
+use millrace_aws::{Call, Error, Timestamp};
+use millrace_aws_model::required;
+use millrace_aws_model::video_archive::{FragmentSelector, FragmentSelectorType};
 
 use crate::index::Clock;
 use crate::search::Selector;
@@ -10,27 +11,19 @@ use crate::stream::{Stream, View};
 
 const VERSION_LEN: usize = 20;
 
-#[derive(Deserialize, Default)]
-#[serde(rename_all = "PascalCase")]
-pub struct FragmentSelector {
-    pub fragment_selector_type: Option<Clock>,
-    pub timestamp_range: Option<TimestampRange>,
+/// Without `default_end`, the input must have an end.
+pub fn selector(input: FragmentSelector, default_end: Option<Timestamp>) -> Result<Selector, Error> {
+    let range = required("timestampRange", input.timestamp_range)?;
+    let start = required("timestampRange.startTimestamp", range.start_timestamp)?;
+    let end = required("timestampRange.endTimestamp", range.end_timestamp.or(default_end))?;
+    Selector::new(clock(input.fragment_selector_type), start, end)
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct TimestampRange {
-    pub start_timestamp: Option<Timestamp>,
-    pub end_timestamp: Option<Timestamp>,
-}
-
-impl FragmentSelector {
-    /// Without `default_end`, the input must have an end.
-    pub fn selector(self, default_end: Option<Timestamp>) -> Result<Selector, Error> {
-        let range = validate::required("timestampRange", self.timestamp_range)?;
-        let start = validate::required("timestampRange.startTimestamp", range.start_timestamp)?;
-        let end = validate::required("timestampRange.endTimestamp", range.end_timestamp.or(default_end))?;
-        Selector::new(self.fragment_selector_type.unwrap_or_default(), start, end)
+pub fn clock(kind: Option<FragmentSelectorType>) -> Clock {
+    match kind {
+        Some(FragmentSelectorType::ProducerTimestamp) => Clock::ProducerTimestamp,
+        Some(FragmentSelectorType::ServerTimestamp) => Clock::ServerTimestamp,
+        None => Clock::default(),
     }
 }
 

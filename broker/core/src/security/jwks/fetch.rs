@@ -4,7 +4,7 @@ use std::error::Error;
 use std::sync::Arc;
 
 use millrace_config::JwksServer;
-use millrace_security::tls::client_config;
+use millrace_security::tls::{anonymous_client_config, client_config};
 use reqwest::header::ACCEPT;
 use reqwest::redirect::{Action, Attempt, Policy};
 use reqwest::{Client, StatusCode};
@@ -46,7 +46,8 @@ async fn client(server: &JwksServer) -> Result<Client, String> {
         let loaded = spawn_blocking(move || client_config(&settings)).await.map_err(|error| error.to_string())?;
         Arc::unwrap_or_clone(loaded.map_err(|error| format!("{error} {TLS_HINT}"))?)
     } else {
-        trust_nothing()?
+        // `reqwest` needs a TLS configuration even for HTTP, and the host may have no CA certificates.
+        anonymous_client_config(rustls::RootCertStore::empty())
     };
 
     Client::builder()
@@ -59,14 +60,6 @@ async fn client(server: &JwksServer) -> Result<Client, String> {
         .timeout(server.connect_timeout + server.read_timeout)
         .build()
         .map_err(|error| describe(server, &error))
-}
-
-/// `reqwest` needs a TLS configuration even for HTTP, and the host may have no CA certificates.
-fn trust_nothing() -> Result<rustls::ClientConfig, String> {
-    #[expect(deprecated, reason = "no connection uses this provider")]
-    let builder = rustls::ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
-    let builder = builder.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
-    Ok(builder.with_root_certificates(rustls::RootCertStore::empty()).with_no_client_auth())
 }
 
 fn is_https(server: &JwksServer) -> bool {

@@ -35,8 +35,7 @@ pub fn rebuild(dir: &Path, claimed: &Stopped) -> Result<Option<PathBuf>, Failure
 
     claimed.replace_id()?;
     let kept = layout::set_store_aside(dir)?;
-    fs::rename(&complete, &store)?;
-    fs::File::open(dir)?.sync_all()?;
+    millrace_files::rename(&complete, &store)?;
     Ok(kept)
 }
 

@@ -9,11 +9,11 @@ use jiff::Timestamp;
 use jiff::civil::{Date, DateTime};
 use jiff::fmt::strtime::BrokenDownTime;
 use jiff::tz::Offset;
-use serde_json::Value;
+use millrace_aws_model::firehose;
 
 use super::schema::{Fields, Type};
+use crate::config_error::ConfigError;
 use crate::json;
-use crate::shape::Members;
 use crate::time_pattern::TimePattern;
 
 /// Values in one record, nulls included. A list of empty objects could otherwise expand by the number of columns.
@@ -47,25 +47,25 @@ pub struct Deserializer {
 }
 
 impl Deserializer {
-    pub fn new(members: &Value) -> Result<Deserializer, String> {
-        let openx = &members["OpenXJsonSerDe"];
-        let format = |pattern: &Value| match pattern.as_str().unwrap_or_default() {
+    pub fn new(members: firehose::Deserializer) -> Result<Deserializer, ConfigError> {
+        let openx = members.open_x_json_serde.unwrap_or_default();
+        let format = |pattern: &String| match pattern.as_str() {
             "millis" => Ok("millis".to_owned()),
             pattern => TimePattern::parse(pattern)?
                 .to_strptime()
                 .ok_or_else(|| format!("the timestamp format {pattern:?} has a field that cannot be parsed")),
         };
 
-        let formats = members["HiveJsonSerDe"].list("TimestampFormats");
+        let formats = members.hive_json_serde.and_then(|hive| hive.timestamp_formats).unwrap_or_default();
         let mut deserializer = Deserializer {
-            case_sensitive: openx["CaseInsensitive"] == false,
-            dots_to_underscores: openx["ConvertDotsInJsonKeysToUnderscores"] == true,
+            case_sensitive: openx.case_insensitive == Some(false),
+            dots_to_underscores: openx.convert_dots_in_json_keys_to_underscores == Some(true),
             columns: HashMap::new(),
             timestamp_formats: formats.iter().map(format).collect::<Result<_, _>>()?,
         };
 
-        for (column, key) in openx["ColumnToJsonKeyMappings"].as_object().into_iter().flatten() {
-            let key = deserializer.fold_case(key.as_str().unwrap_or_default());
+        for (column, key) in openx.column_to_json_key_mappings.iter().flatten() {
+            let key = deserializer.fold_case(key);
             deserializer.columns.insert(key, deserializer.fold_case(column));
         }
         Ok(deserializer)
@@ -228,7 +228,7 @@ mod tests {
     #[test]
     fn timestamps_parse_in_the_formats_of_both_deserializers() {
         let formats = json!({"HiveJsonSerDe": {"TimestampFormats": ["dd/MMM/yyyy:HH:mm:ss.SSS Z"]}});
-        let deserializer = Deserializer::new(&formats).unwrap();
+        let deserializer = Deserializer::new(serde_json::from_value(formats).unwrap()).unwrap();
         for text in [
             "2018-02-07T19:58:48.123Z",
             "2018-02-07T20:58:48.123+01:00",

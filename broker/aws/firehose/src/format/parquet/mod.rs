@@ -8,25 +8,26 @@ mod writer;
 
 use std::sync::Arc;
 
+use millrace_aws_model::firehose::{
+    DataFormatConversionConfiguration, ParquetCompression, ParquetWriterVersion, SchemaConfiguration,
+};
 use parquet::basic::Compression;
 use parquet::file::properties::{WriterProperties, WriterPropertiesPtr, WriterVersion};
-use serde_json::{Value, json};
 
 use self::deserializer::Deserializer;
 use self::infer::Inference;
 use self::schema::{MAX_COLUMNS, Type};
 use self::writer::Writer;
+use crate::config_error::ConfigError;
 use crate::failure::Failure;
 use crate::outbound::Outbound;
-use crate::record::Record;
+use crate::record::{ErrorDetails, Record};
 use crate::settings::Settings;
-use crate::shape::Members;
 
-const DEFAULT_PAGE_BYTES: u64 = 1024 * 1024;
+const DEFAULT_PAGE_BYTES: i32 = 1024 * 1024;
 
 pub struct Conversion {
-    /// The `SchemaConfiguration`.
-    table: Value,
+    table: SchemaConfiguration,
     deserializer: Deserializer,
     properties: WriterPropertiesPtr,
 }
@@ -40,36 +41,32 @@ pub struct Converted {
 }
 
 impl Conversion {
-    /// Reads a `DataFormatConversionConfiguration`. `None` if it is absent or disabled.
-    pub fn new(members: &Value) -> Result<Option<Conversion>, String> {
-        if members["Enabled"] != true {
-            return Ok(None);
-        }
-
-        let options = &members["OutputFormatConfiguration"]["Serializer"]["ParquetSerDe"];
+    pub fn new(members: &DataFormatConversionConfiguration) -> Result<Conversion, ConfigError> {
+        let output = members.output_format_configuration.clone();
+        let options = output.and_then(|output| output.serializer?.parquet_serde).unwrap_or_default();
         let properties = WriterProperties::builder()
-            .set_compression(match options.text("Compression") {
-                "UNCOMPRESSED" => Compression::UNCOMPRESSED,
-                "GZIP" => Compression::GZIP(Default::default()),
-                _ => Compression::SNAPPY,
+            .set_compression(match options.compression {
+                Some(ParquetCompression::Uncompressed) => Compression::UNCOMPRESSED,
+                Some(ParquetCompression::Gzip) => Compression::GZIP(Default::default()),
+                Some(ParquetCompression::Snappy) | None => Compression::SNAPPY,
             })
-            .set_writer_version(match options.text("WriterVersion") {
-                "V2" => WriterVersion::PARQUET_2_0,
-                _ => WriterVersion::PARQUET_1_0,
+            .set_writer_version(match options.writer_version {
+                Some(ParquetWriterVersion::V2) => WriterVersion::PARQUET_2_0,
+                Some(ParquetWriterVersion::V1) | None => WriterVersion::PARQUET_1_0,
             })
-            .set_dictionary_enabled(options["EnableDictionaryCompression"] == true)
-            .set_data_page_size_limit(options["PageSizeBytes"].as_u64().unwrap_or(DEFAULT_PAGE_BYTES) as usize);
+            .set_dictionary_enabled(options.enable_dictionary_compression == Some(true))
+            .set_data_page_size_limit(options.page_size_bytes.unwrap_or(DEFAULT_PAGE_BYTES) as usize);
 
-        Ok(Some(Conversion {
-            table: members["SchemaConfiguration"].clone(),
-            deserializer: Deserializer::new(&members["InputFormatConfiguration"]["Deserializer"])?,
+        let input = members.input_format_configuration.clone();
+        Ok(Conversion {
+            table: members.schema_configuration.clone().unwrap_or_default(),
+            deserializer: Deserializer::new(input.and_then(|input| input.deserializer).unwrap_or_default())?,
             properties: Arc::new(properties.build()),
-        }))
+        })
     }
 
     pub fn check_settings(&self, settings: &Settings) -> Result<(), String> {
-        if settings.glue_endpoint.is_some() && self.table["TableName"].is_null() != self.table["DatabaseName"].is_null()
-        {
+        if settings.glue_endpoint.is_some() && self.table.table_name.is_some() != self.table.database_name.is_some() {
             return Err("SchemaConfiguration requires both DatabaseName and TableName, or neither".to_owned());
         }
         Ok(())
@@ -77,7 +74,7 @@ impl Conversion {
 
     /// The table's current schema as a Hive type. `None` if the schema is to be inferred.
     pub async fn fetch_schema(&self, outbound: &Outbound) -> Result<Option<String>, Failure> {
-        let endpoint = outbound.settings.glue_endpoint.as_ref().filter(|_| !self.table["TableName"].is_null());
+        let endpoint = outbound.settings.glue_endpoint.as_ref().filter(|_| self.table.table_name.is_some());
         let Some(endpoint) = endpoint else { return Ok(None) };
         let schema = glue::schema(outbound, endpoint, &self.table).await?;
         self.parse_schema(&schema)?;
@@ -99,8 +96,9 @@ impl Conversion {
         let mut fail = |record: &Record, why: String| {
             let failure = Failure::permanent("DataFormatConversion.MalformedData", why);
             // AWS names these two members differently in this kind of error record.
-            let details = json!({ "lastErrorCode": failure.code, "lastErrorMessage": failure.message });
-            failed.push(record.clone().into_error(&failure, 1, details));
+            let details =
+                ErrorDetails::Conversion { last_error_code: &failure.code, last_error_message: &failure.message };
+            failed.push(record.clone().into_error(&failure, 1, Some(details)));
         };
 
         let schema = match schema {

@@ -1,17 +1,18 @@
-//! Field types whose form depends on the encoding.
+//! The field types that are not generated.
 //!
 //! Do not put a [`Timestamp`] or a [`Blob`] inside `#[serde(flatten)]` or an untagged enum: serde then hides the encoding.
 
-use std::fmt;
-use std::marker::PhantomData;
+use std::fmt::{self, Write};
+use std::ops::Deref;
 use std::time::UNIX_EPOCH;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use ciborium::Value;
-use serde::de::{Error, IgnoredAny, SeqAccess, Visitor};
+use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use smallvec::SmallVec;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
@@ -123,64 +124,56 @@ impl Serialize for IsoTimestamp {
     }
 }
 
-/// A list that keeps at most `MAX` + 1 items, so that a request with millions of them takes no more memory than a valid
-/// one. The caller still validates the length.
-#[derive(Debug)]
-pub struct List<T, const MAX: usize>(pub Vec<T>);
+/// An output without members.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Empty {}
 
-impl<'de, T: Deserialize<'de>, const MAX: usize> Deserialize<'de> for List<T, MAX> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_seq(ListVisitor(PhantomData))
+/// A password or a token. It can be serialized, but not printed.
+#[derive(Clone, Default, PartialEq, Eq, Serialize)]
+#[serde(transparent)]
+pub struct Secret(String);
+
+impl Secret {
+    pub fn new(text: String) -> Secret {
+        Secret(text)
+    }
+
+    pub fn expose(&self) -> &str {
+        &self.0
     }
 }
 
-struct ListVisitor<T, const MAX: usize>(PhantomData<T>);
+/// A string that allocates only above 64 bytes, for the members that each record has.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct SmallText(SmallVec<[u8; 64]>);
 
-impl<'de, T: Deserialize<'de>, const MAX: usize> Visitor<'de> for ListVisitor<T, MAX> {
-    type Value = List<T, MAX>;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a list")
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut sequence: A) -> Result<Self::Value, A::Error> {
-        let mut items = Vec::new();
-        while items.len() <= MAX {
-            let Some(item) = sequence.next_element()? else { return Ok(List(items)) };
-            items.push(item);
-        }
-        while sequence.next_element::<IgnoredAny>()?.is_some() {}
-        Ok(List(items))
+impl SmallText {
+    pub fn new(value: impl fmt::Display) -> SmallText {
+        let mut text = SmallText::default();
+        // Writing to memory cannot fail.
+        let _ = write!(text, "{value}");
+        text
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::Encoding;
-
-    #[test]
-    fn timestamps_have_each_encodings_unit() {
-        let at = Timestamp(1_800_000_000_123);
-        assert_eq!(Encoding::Json.encode(&at).unwrap(), b"1800000000.123");
-        assert_eq!(Encoding::Json.decode(b"1800000000.123"), Ok(at));
-        assert_eq!(Encoding::Json.decode(b"\"2027-01-15T08:00:00.123Z\""), Ok(at));
-        let milliseconds = [&[0x1b][..], &at.0.to_be_bytes()].concat();
-        assert_eq!(Encoding::Cbor.encode(&at).unwrap(), milliseconds);
-        assert_eq!(Encoding::Cbor.decode(&[&[0xc1], &milliseconds[..]].concat()), Ok(at));
-        assert_eq!(Encoding::Json.encode(&IsoTimestamp(at)).unwrap(), b"\"2027-01-15T08:00:00.123Z\"");
+impl Write for SmallText {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        self.0.extend_from_slice(text.as_bytes());
+        Ok(())
     }
+}
 
-    #[test]
-    fn large_blobs_round_trip() {
-        let blob = Blob(vec![0xfe; 100_000].into());
-        for encoding in [Encoding::Json, Encoding::Cbor] {
-            assert_eq!(encoding.decode(&encoding.encode(&blob).unwrap()), Ok(blob.clone()));
-        }
+impl Deref for SmallText {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        // It holds only whole strings.
+        str::from_utf8(&self.0).unwrap_or_default()
     }
+}
 
-    #[test]
-    fn a_list_keeps_one_item_beyond_its_limit() {
-        assert_eq!(Encoding::Json.decode::<List<u8, 2>>(b"[1,2,3,4,5]").unwrap().0, [1, 2, 3]);
+impl Serialize for SmallText {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self)
     }
 }

@@ -1,0 +1,77 @@
+//! A table row decodes and authorizes the call, so no handler can forget to.
+
+use millrace_aws::{Call, Error};
+use millrace_aws_model::{Decode, analytics as model};
+use millrace_security::{Operation, ResourceKind};
+
+use super::request::{arn, name_in};
+
+/// A row for a handler `fn(&Applications, &Call, Input) -> Result<Output, Error>`.
+macro_rules! row {
+    ($name:literal, $handler:path $(, $await:ident)?) => {
+        millrace_aws::Operation::new(
+            $name,
+            Some(|state, mut call| {
+                Box::pin(async move {
+                    let input = $crate::analytics::api::row::authorized_input(&mut call)?;
+                    let output = $handler(&state, &call, input)$(.$await)?;
+                    call.reply(&output?)
+                })
+            }),
+        )
+    };
+}
+
+pub(super) use row;
+
+pub fn authorized_input<T: Input>(call: &mut Call) -> Result<T, Error> {
+    let input: T = call.decode()?;
+    call.authorize(&input.resource(call)?, (Operation::Alter, ResourceKind::Cluster, "kafka-cluster"))?;
+    Ok(input)
+}
+
+pub trait Input: Decode {
+    /// The ARN that policies are evaluated against.
+    fn resource(&self, call: &Call) -> Result<String, Error>;
+}
+
+impl Input for model::ListApplicationsRequest {
+    fn resource(&self, _: &Call) -> Result<String, Error> {
+        Ok("*".into())
+    }
+}
+
+/// Implements [`Input`] for requests on one application, given how to find its name.
+macro_rules! on_application {
+    (|$input:ident| $name:expr; $($request:ident,)*) => {$(
+        impl Input for model::$request {
+            fn resource(&self, call: &Call) -> Result<String, Error> {
+                let $input = self;
+                Ok(arn(call, $name))
+            }
+        }
+    )*};
+}
+
+on_application! {
+    |input| &input.application_name;
+    CreateApplicationRequest,
+    CreateApplicationSnapshotRequest,
+    DeleteApplicationRequest,
+    DeleteApplicationSnapshotRequest,
+    DescribeApplicationRequest,
+    DescribeApplicationOperationRequest,
+    DescribeApplicationSnapshotRequest,
+    ListApplicationOperationsRequest,
+    ListApplicationSnapshotsRequest,
+    StartApplicationRequest,
+    StopApplicationRequest,
+    UpdateApplicationRequest,
+}
+
+on_application! {
+    |input| name_in(&input.resource_arn)?;
+    ListTagsForResourceRequest,
+    TagResourceRequest,
+    UntagResourceRequest,
+}

@@ -1,0 +1,48 @@
+//! The settings that outgoing HTTP clients start from.
+
+use std::error::Error;
+use std::sync::Arc;
+
+use millrace_security::tls::{TlsError, TlsSettings, anonymous_client_config, client_config};
+use reqwest::redirect::Policy;
+use reqwest::{ClientBuilder, Url};
+use rustls::{ClientConfig, RootCertStore};
+
+/// A client for downloads: it uses the environment's proxy, and follows redirects.
+pub fn proxied(tls: ClientConfig) -> ClientBuilder {
+    reqwest::Client::builder()
+        .tls_backend_preconfigured(tls)
+        .user_agent(concat!("millrace/", env!("CARGO_PKG_VERSION")))
+}
+
+/// A client that connects only to the URL of each request: it uses no proxy, and follows no redirect.
+pub fn direct(tls: ClientConfig) -> ClientBuilder {
+    proxied(tls).no_proxy().redirect(Policy::none())
+}
+
+/// Verifies servers and their names. `truststore` replaces the system's CAs.
+pub fn verifying_tls(truststore: Option<&str>) -> Result<ClientConfig, TlsError> {
+    let settings = TlsSettings::read(&|key| match key {
+        "ssl.truststore.location" => truststore.map(str::to_owned),
+        "ssl.endpoint.identification.algorithm" => Some("https".to_owned()),
+        _ => None,
+    });
+    client_config(&settings).map(Arc::unwrap_or_clone)
+}
+
+/// Trusts no server. `reqwest` needs a TLS configuration even for HTTP, and the host may have no CA certificates.
+pub fn no_tls() -> ClientConfig {
+    anonymous_client_config(RootCertStore::empty())
+}
+
+pub fn tls_for(url: &Url, truststore: Option<&str>) -> Result<ClientConfig, TlsError> {
+    if url.scheme() == "https" { verifying_tls(truststore) } else { Ok(no_tls()) }
+}
+
+/// The innermost error. The outer ones of an HTTP client say little, and repeat the URL.
+pub fn root_cause(mut error: &dyn Error) -> String {
+    while let Some(source) = error.source() {
+        error = source;
+    }
+    error.to_string()
+}
