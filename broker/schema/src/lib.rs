@@ -6,10 +6,11 @@ pub mod layout;
 mod record;
 pub mod records;
 mod structure;
+pub mod tagged;
 pub mod value;
 
 pub use codec::{DecodeError, Reader};
 pub use record::{RecordKey, RecordValue};
 #[doc(hidden)]
-pub use structure::{StructWriter, read_struct};
+pub use structure::{StructWriter, read_struct, read_untagged};
 pub use value::{Format, Output, Records, Uuid, Value};

@@ -2,10 +2,10 @@
 
 /// Declares structs and implements [`Value`](crate::Value) for them. A field is
 /// `name: Type [first version, last version] as tag = default`, where all parts after the type are optional. Tagged
-/// fields must be in ascending order.
+/// fields must be in ascending order. `Name via read_untagged { … }` stops decoding before the tagged fields.
 #[macro_export]
 macro_rules! structure {
-    ($($(#[$doc:meta])* $name:ident {
+    ($($(#[$doc:meta])* $name:ident $(via $read:ident)? {
         $($(#[$about:meta])* $field:ident: $type:ty $([$first:literal $(, $last:literal)?])? $(as $tag:literal)?
             $(= $default:expr)?,)*
     })*) => {$(
@@ -44,7 +44,8 @@ macro_rules! structure {
 
             fn get(reader: &mut $crate::Reader, format: $crate::Format) -> $crate::value::Result<Self> {
                 let mut value = Self::default();
-                $crate::read_struct(Self::FIELDS, &mut [$(&mut value.$field),*], reader, format)?;
+                let read = $crate::first!($($crate::$read,)? $crate::read_struct);
+                read(Self::FIELDS, &mut [$(&mut value.$field),*], reader, format)?;
                 Ok(value)
             }
         }
@@ -117,14 +118,30 @@ impl<T: Value> Slot for T {
 /// Decodes the fields of a struct. `slots` are in the order of `layout`.
 #[doc(hidden)]
 pub fn read_struct(layout: &[Field], slots: &mut [&mut dyn Slot], reader: &mut Reader, format: Format) -> Result<()> {
-    let mut read = |tag, reader: &mut Reader| {
-        let fields = layout.iter().zip(slots.iter_mut());
-        let mut present = fields.filter(|(field, _)| field.tag == tag && field.in_version(format.version));
-        present.try_for_each(|(_, slot)| slot.read(reader, format))
-    };
-    read(None, reader)?;
+    read_untagged(layout, slots, reader, format)?;
     if format.flexible {
-        reader.tagged(|tag, bytes| read(Some(tag), &mut Reader::new(bytes)))?;
+        reader.tagged(|tag, bytes| read_fields(layout, slots, Some(tag), &mut Reader::new(bytes), format))?;
+    }
+    Ok(())
+}
+
+/// Like [`read_struct`], but leaves the tagged fields unread.
+#[doc(hidden)]
+pub fn read_untagged(layout: &[Field], slots: &mut [&mut dyn Slot], reader: &mut Reader, format: Format) -> Result<()> {
+    read_fields(layout, slots, None, reader, format)
+}
+
+fn read_fields(
+    layout: &[Field],
+    slots: &mut [&mut dyn Slot],
+    tag: Option<u32>,
+    reader: &mut Reader,
+    format: Format,
+) -> Result<()> {
+    for (field, slot) in layout.iter().zip(slots) {
+        if field.tag == tag && field.in_version(format.version) {
+            slot.read(reader, format)?;
+        }
     }
     Ok(())
 }

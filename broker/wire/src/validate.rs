@@ -36,7 +36,7 @@ pub fn knows(api_key: i16) -> bool {
 
 static INDEX: LazyLock<[Option<&'static Schema>; extensions::SLOTS]> = LazyLock::new(|| {
     let mut index = [None; extensions::SLOTS];
-    for schema in schema::KAFKA.into_iter().flatten().chain(declared_apis().map(|api| &api.schema)) {
+    for schema in schema::KAFKA.iter().chain(declared_apis().map(|api| &api.schema)) {
         if let Some(slot) = extensions::slot(schema.api_key) {
             index[slot] = Some(schema);
         }

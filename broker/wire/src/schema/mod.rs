@@ -1,20 +1,13 @@
 //! Request schemas: the fields that `kafka-protocol` reads, in order and by version, in enough detail to validate
-//! lengths.
+//! lengths. `tools/messages.py` generates them for the requests in `request_list.in`.
 //!
 //! A test generates random requests from these schemas and decodes them with `kafka-protocol`, so the two cannot
 //! diverge.
 
-mod admin;
-mod data;
-mod groups;
-mod security;
-mod transactions;
+mod requests;
 
 pub(crate) use millrace_schema::layout::{Field, Kind, LAST};
-
-/// The schemas of Kafka's APIs.
-pub(crate) static KAFKA: [&[Schema]; 5] =
-    [data::SCHEMAS, groups::SCHEMAS, admin::SCHEMAS, security::SCHEMAS, transactions::SCHEMAS];
+pub(crate) use requests::KAFKA;
 
 /// First flexible version of an API that has none.
 pub(crate) const NEVER: i16 = i16::MAX;
