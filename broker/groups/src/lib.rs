@@ -2,6 +2,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod assignment_repeat;
+mod by_topic;
 mod classic;
 mod config;
 mod consumer;

@@ -1,112 +1,99 @@
-//! The records of `__transaction_state` in Kafka's binary format (`TransactionLog{Key,Value}.json`).
-//!
-//! ```text
-//! key    version i16 = 0 │ transactional id string
-//! value  version i16 = 0, 1 │ producer id i64 │ epoch i16 │ timeout i32 │ state i8 │ (topic, i32[])[] │
-//!        update time i64 │ start time i64 │ tagged fields, in version 1
-//! ```
+//! The records of `__transaction_state`. `millrace_schema::records` has their layouts.
 
-use bytes::{BufMut, Bytes};
-use millrace_coordinator::codec::{DecodeError, Reader, put_compact_string, put_string, put_uvarint};
+use bytes::Bytes;
+use millrace_schema::records::transaction_log_value::PartitionsSchema;
+use millrace_schema::records::{TransactionLogKey, TransactionLogValue};
+use millrace_schema::{DecodeError, Reader, RecordKey, RecordValue};
 
-use crate::transaction::{State, Transaction};
+use crate::transaction::{ProducerEpoch, State, Transaction};
 
-const PREVIOUS_ID: u32 = 0;
-const NEXT_ID: u32 = 1;
-const CLIENT_VERSION: u32 = 2;
-/// Millrace's own tag, which Kafka's readers skip. It lets a producer retry across a change of coordinator.
-const LAST_EPOCH: u32 = 10_000;
+const WRITTEN_VERSION: i16 = 1;
+/// The first transaction version that bumps the epoch at the end of each transaction (KIP-890).
+const EPOCH_PER_TXN_VERSION: i16 = 2;
 
 pub fn put_key(out: &mut Vec<u8>, id: &str) {
-    out.put_i16(0);
-    put_string(out, id);
+    TransactionLogKey { transactional_id: id.to_owned() }.encode(out);
 }
 
 pub fn decode_key(bytes: Bytes) -> Result<String, DecodeError> {
     let mut reader = Reader::new(bytes);
     match reader.i16()? {
-        0 => reader.string(false),
+        TransactionLogKey::TYPE => Ok(TransactionLogKey::read(&mut reader)?.transactional_id),
         version => Err(DecodeError::UnknownVersion { what: "transaction key", version }),
     }
 }
 
 pub fn put_value(out: &mut Vec<u8>, txn: &Transaction) {
-    out.put_i16(1);
-    out.put_i64(txn.producer.id);
-    out.put_i16(txn.producer.epoch);
-    out.put_i32(txn.timeout_ms);
-    out.put_i8(txn.state as i8);
-    put_uvarint(out, if txn.state == State::Empty { 0 } else { txn.partitions.len() as u32 + 1 });
+    let topics = txn.partitions.iter().map(|(topic, indexes)| PartitionsSchema {
+        topic: topic.clone(),
+        partition_ids: indexes.iter().copied().collect(),
+    });
 
-    for (topic, indexes) in &txn.partitions {
-        put_compact_string(out, topic);
-        put_uvarint(out, indexes.len() as u32 + 1);
-        for index in indexes.iter() {
-            out.put_i32(*index);
-        }
-        out.put_u8(0);
-    }
-
-    out.put_i64(txn.update_ms);
-    out.put_i64(txn.start_ms);
-    // Tag, size in bytes and value.
-    let tags = [
-        (PREVIOUS_ID, 8, txn.previous_id),
-        (NEXT_ID, 8, txn.next_id),
-        (CLIENT_VERSION, 2, txn.epoch_per_txn.then_some(2)),
-        (LAST_EPOCH, 2, (txn.last_epoch >= 0).then_some(txn.last_epoch.into())),
-    ];
-
-    let present = || tags.iter().filter_map(|(tag, size, value)| Some((*tag, *size, (*value)?)));
-    put_uvarint(out, present().count() as u32);
-    for (tag, size, value) in present() {
-        put_uvarint(out, tag);
-        out.put_u8(size);
-        out.put_int(value, size.into());
-    }
+    let value = TransactionLogValue {
+        producer_id: txn.producer.id,
+        previous_producer_id: txn.previous_id.unwrap_or(-1),
+        next_producer_id: txn.next_id.unwrap_or(-1),
+        producer_epoch: txn.producer.epoch,
+        transaction_timeout_ms: txn.timeout_ms,
+        transaction_status: txn.state as i8,
+        transaction_partitions: (txn.state != State::Empty).then(|| topics.collect()),
+        transaction_last_update_timestamp_ms: txn.update_ms,
+        transaction_start_timestamp_ms: txn.start_ms,
+        client_transaction_version: if txn.epoch_per_txn { EPOCH_PER_TXN_VERSION } else { 0 },
+        last_producer_epoch: txn.last_epoch.max(-1),
+    };
+    value.encode_version(out, WRITTEN_VERSION);
 }
 
 pub fn decode_value(bytes: Bytes) -> Result<Transaction, DecodeError> {
-    let mut reader = Reader::new(bytes);
-    let flexible = match reader.i16()? {
-        version @ (0 | 1) => version == 1,
-        version => return Err(DecodeError::UnknownVersion { what: "transaction value", version }),
-    };
-    let mut txn = Transaction::new(reader.i64()?, 0, 0);
-    (txn.producer.epoch, txn.timeout_ms) = (reader.i16()?, reader.i32()?);
-
-    let state = reader.i8()?;
-    let unknown = DecodeError::UnknownVersion { what: "transaction state", version: state.into() };
-    txn.state = *State::ALL.get(state as usize).ok_or(unknown)?;
-
-    let topics = match reader.array(flexible) {
-        Err(DecodeError::UnexpectedNull) => 0,
-        count => count?,
+    let value = TransactionLogValue::decode_named(bytes, "transaction value")?;
+    let Some(&state) = State::ALL.get(value.transaction_status as usize) else {
+        return Err(DecodeError::UnknownVersion {
+            what: "transaction state",
+            version: value.transaction_status.into(),
+        });
     };
 
-    for _ in 0..topics {
-        let topic = reader.string(flexible)?;
-        let indexes = (0..reader.array(flexible)?).map(|_| reader.i32()).collect::<Result<_, _>>()?;
-        txn.partitions.insert(topic, indexes);
-        if flexible {
-            reader.tagged(|_, _| Ok(()))?;
-        }
-    }
+    let topics = value.transaction_partitions.into_iter().flatten();
+    Ok(Transaction {
+        producer: ProducerEpoch { id: value.producer_id, epoch: value.producer_epoch },
+        last_epoch: value.last_producer_epoch,
+        previous_id: Some(value.previous_producer_id).filter(|id| *id >= 0),
+        next_id: Some(value.next_producer_id).filter(|id| *id >= 0),
+        timeout_ms: value.transaction_timeout_ms,
+        state,
+        partitions: topics.map(|topic| (topic.topic, topic.partition_ids.into_iter().collect())).collect(),
+        start_ms: value.transaction_start_timestamp_ms,
+        update_ms: value.transaction_last_update_timestamp_ms,
+        epoch_per_txn: value.client_transaction_version >= EPOCH_PER_TXN_VERSION,
+    })
+}
 
-    (txn.update_ms, txn.start_ms) = (reader.i64()?, reader.i64()?);
-    if flexible {
-        reader.tagged(|tag, bytes| {
-            let mut field = Reader::new(bytes);
-            match tag {
-                PREVIOUS_ID => txn.previous_id = Some(field.i64()?).filter(|id| *id >= 0),
-                NEXT_ID => txn.next_id = Some(field.i64()?).filter(|id| *id >= 0),
-                CLIENT_VERSION => txn.epoch_per_txn = field.i16()? >= 2,
-                LAST_EPOCH => txn.last_epoch = field.i16()?,
-                _ => {}
-            }
-            Ok(())
-        })?;
-    }
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-    Ok(txn)
+    #[test]
+    fn tagged_fields_keep_their_stored_bytes() {
+        let txn = Transaction {
+            last_epoch: 4,
+            previous_id: Some(5),
+            next_id: Some(6),
+            epoch_per_txn: true,
+            ..Transaction::new(7, 8, 9)
+        };
+        let tags: [&[u8]; 5] = [
+            &[4],
+            &[0, 8, 0, 0, 0, 0, 0, 0, 0, 5],
+            &[1, 8, 0, 0, 0, 0, 0, 0, 0, 6],
+            &[2, 2, 0, 2],
+            &[0x90, 0x4e, 2, 0, 4],
+        ];
+
+        let mut out = Vec::new();
+        put_value(&mut out, &txn);
+
+        assert!(out.ends_with(&tags.concat()), "{out:?}");
+        assert_eq!(decode_value(out.into()), Ok(txn));
+    }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use millrace_metadata::{ErrorCode, Image};
 
 use super::member::Member;
-use crate::records::consumer_group::{Current, Epoch, Matches, Subscription};
+use crate::records::consumer_group::{AssignmentEpoch, Current, Epoch, Matches, Subscription};
 use crate::types::{Assignment, OffsetCommit, Rebalance};
 
 #[derive(Debug)]
@@ -15,7 +15,7 @@ pub struct ConsumerGroup {
     /// Increases when members, subscriptions or subscribed topics change. Has the hash of `topics`.
     pub epoch: Epoch,
     /// The group epoch for which the targets were computed, and when.
-    pub assignment: Epoch,
+    pub assignment: AssignmentEpoch,
     pub members: BTreeMap<Arc<str>, Member>,
     pub regexes: BTreeMap<String, Matches>,
     /// Member ids by instance id.
@@ -33,7 +33,7 @@ impl ConsumerGroup {
     pub fn new(epoch: i32) -> ConsumerGroup {
         ConsumerGroup {
             epoch: Epoch(epoch, 0),
-            assignment: Epoch(epoch, 0),
+            assignment: AssignmentEpoch(epoch, 0),
             members: BTreeMap::new(),
             regexes: BTreeMap::new(),
             static_members: BTreeMap::new(),

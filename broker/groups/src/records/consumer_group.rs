@@ -1,22 +1,17 @@
-//! The records of a consumer group (KIP-848). All values have version 0 and use compact encodings and tags.
-//!
-//! ```text
-//! 3  group            epoch i32 │ tag 0: metadata hash i64
-//! 5  group, member    instance? │ rack? │ client id │ host │ topics [string] │ regex? │ rebalance timeout i32
-//!                     │ assignor? │ tag 0: present i8, session timeout i32, protocols [name │ metadata bytes]
-//! 6  group            assignment epoch i32 │ tag 0: time i64
-//! 7  group, member    target [topic id │ partitions [i32]]
-//! 8  group, member    epoch i32 │ previous epoch i32 │ state i8 │ assigned, revoking: [topic id │ partitions [i32]
-//!                     │ tag 0: assignment epochs [i32]]
-//! 16 group, regex     topics [string] │ metadata index i64 │ time i64
-//! ```
+//! The records of a consumer group (KIP-848). `millrace_schema::records` has their layouts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::{BufMut, Bytes};
-use millrace_coordinator::codec::{DecodeError, Reader, put_compact_string, put_string, put_uvarint};
+use bytes::Bytes;
 use millrace_metadata::TopicId;
+use millrace_schema::records::consumer_group_current_member_assignment_value::TopicPartitions;
+use millrace_schema::records::consumer_group_member_metadata_value::{ClassicMemberMetadata, ClassicProtocol};
+use millrace_schema::records::consumer_group_target_assignment_member_value::TopicPartition;
+use millrace_schema::records::*;
+use millrace_schema::tagged::{Explicit, Nullable};
+use millrace_schema::{DecodeError, Reader, RecordKey, RecordValue};
 
+use crate::by_topic::by_topic;
 use crate::types::{Assignment, Partition, Protocol};
 
 type Result<T> = std::result::Result<T, DecodeError>;
@@ -33,16 +28,23 @@ pub enum ConsumerKey<S> {
 }
 
 impl ConsumerKey<String> {
-    pub(super) const VERSIONS: [i16; 6] = [3, 5, 6, 7, 8, 16];
+    pub(super) const TYPES: [i16; 6] = [
+        ConsumerGroupMetadataKey::TYPE,
+        ConsumerGroupMemberMetadataKey::TYPE,
+        ConsumerGroupTargetAssignmentMetadataKey::TYPE,
+        ConsumerGroupTargetAssignmentMemberKey::TYPE,
+        ConsumerGroupCurrentMemberAssignmentKey::TYPE,
+        ConsumerGroupRegularExpressionKey::TYPE,
+    ];
 
     /// Reads what follows the group id.
-    pub(super) fn decode(version: i16, reader: &mut Reader) -> Result<Self> {
-        Ok(match version {
-            3 => ConsumerKey::Epoch,
-            5 => ConsumerKey::Member(reader.string(false)?),
-            6 => ConsumerKey::AssignmentEpoch,
-            7 => ConsumerKey::Target(reader.string(false)?),
-            8 => ConsumerKey::Current(reader.string(false)?),
+    pub(super) fn decode(record_type: i16, reader: &mut Reader) -> Result<Self> {
+        Ok(match record_type {
+            ConsumerGroupMetadataKey::TYPE => ConsumerKey::Epoch,
+            ConsumerGroupMemberMetadataKey::TYPE => ConsumerKey::Member(reader.string(false)?),
+            ConsumerGroupTargetAssignmentMetadataKey::TYPE => ConsumerKey::AssignmentEpoch,
+            ConsumerGroupTargetAssignmentMemberKey::TYPE => ConsumerKey::Target(reader.string(false)?),
+            ConsumerGroupCurrentMemberAssignmentKey::TYPE => ConsumerKey::Current(reader.string(false)?),
             _ => ConsumerKey::Regex(reader.string(false)?),
         })
     }
@@ -50,53 +52,72 @@ impl ConsumerKey<String> {
 
 impl ConsumerKey<&str> {
     pub fn encode(self, out: &mut Vec<u8>, group: &str) {
-        let (version, name) = match self {
-            ConsumerKey::Epoch => (3, None),
-            ConsumerKey::Member(id) => (5, Some(id)),
-            ConsumerKey::AssignmentEpoch => (6, None),
-            ConsumerKey::Target(id) => (7, Some(id)),
-            ConsumerKey::Current(id) => (8, Some(id)),
-            ConsumerKey::Regex(regex) => (16, Some(regex)),
-        };
-
-        out.put_i16(version);
-        for text in [group].into_iter().chain(name) {
-            put_string(out, text);
+        let group_id = group.to_owned();
+        match self {
+            ConsumerKey::Epoch => ConsumerGroupMetadataKey { group_id }.encode(out),
+            ConsumerKey::Member(id) => ConsumerGroupMemberMetadataKey { group_id, member_id: id.into() }.encode(out),
+            ConsumerKey::AssignmentEpoch => ConsumerGroupTargetAssignmentMetadataKey { group_id }.encode(out),
+            ConsumerKey::Target(id) => {
+                ConsumerGroupTargetAssignmentMemberKey { group_id, member_id: id.into() }.encode(out)
+            }
+            ConsumerKey::Current(id) => {
+                ConsumerGroupCurrentMemberAssignmentKey { group_id, member_id: id.into() }.encode(out)
+            }
+            ConsumerKey::Regex(regex) => {
+                ConsumerGroupRegularExpressionKey { group_id, regular_expression: regex.into() }.encode(out)
+            }
         }
     }
 }
 
-/// A value without its version.
+/// A part of a group's state that one record stores.
 pub trait Value: Sized {
-    fn put(&self, out: &mut Vec<u8>);
-    fn read(reader: &mut Reader) -> Result<Self>;
+    type Record: RecordValue;
+
+    fn to_record(&self) -> Self::Record;
+    fn from_record(record: Self::Record) -> Self;
 
     fn encode(&self, out: &mut Vec<u8>) {
-        out.put_i16(0);
-        self.put(out);
+        self.to_record().encode(out);
     }
 
     fn decode(bytes: Bytes) -> Result<Self> {
-        let mut reader = Reader::new(bytes);
-        match reader.i16()? {
-            0 => Self::read(&mut reader),
-            version => Err(DecodeError::UnknownVersion { what: "consumer group record", version }),
-        }
+        Self::Record::decode_named(bytes, "consumer group record").map(Self::from_record)
     }
 }
 
-/// The group epoch with the hash of the subscribed topics, or the assignment epoch with its time in ms since 1970.
+/// The group epoch with the hash of the subscribed topics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Epoch(pub i32, pub i64);
 
 impl Value for Epoch {
-    fn put(&self, out: &mut Vec<u8>) {
-        out.put_i32(self.0);
-        put_tag(out, Some(&self.1.to_be_bytes()));
+    type Record = ConsumerGroupMetadataValue;
+
+    fn to_record(&self) -> Self::Record {
+        ConsumerGroupMetadataValue { epoch: self.0, metadata_hash: Explicit(Some(self.1)) }
     }
 
-    fn read(reader: &mut Reader) -> Result<Self> {
-        Ok(Epoch(reader.i32()?, read_tag(reader, Reader::i64)?.unwrap_or(0)))
+    fn from_record(record: Self::Record) -> Self {
+        Epoch(record.epoch, record.metadata_hash.0.unwrap_or(0))
+    }
+}
+
+/// The assignment epoch with its time in ms since 1970.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct AssignmentEpoch(pub i32, pub i64);
+
+impl Value for AssignmentEpoch {
+    type Record = ConsumerGroupTargetAssignmentMetadataValue;
+
+    fn to_record(&self) -> Self::Record {
+        ConsumerGroupTargetAssignmentMetadataValue {
+            assignment_epoch: self.0,
+            assignment_timestamp: Explicit(Some(self.1)),
+        }
+    }
+
+    fn from_record(record: Self::Record) -> Self {
+        AssignmentEpoch(record.assignment_epoch, record.assignment_timestamp.0.unwrap_or(0))
     }
 }
 
@@ -122,65 +143,71 @@ pub struct ClassicMember {
     pub protocols: Vec<Protocol>,
 }
 
-impl Value for Subscription {
-    fn put(&self, out: &mut Vec<u8>) {
-        put_optional(out, self.instance_id.as_deref());
-        put_optional(out, self.rack_id.as_deref());
-        put_compact_string(out, &self.client_id);
-        put_compact_string(out, &self.client_host);
-        put_array(out, &self.topics, |out, topic| put_compact_string(out, topic));
-        put_compact_string(out, &self.regex);
-        out.put_i32(self.rebalance_timeout_ms);
-        put_optional(out, self.assignor.as_deref());
-
-        let classic = self.classic.as_ref().map(|classic| {
-            let mut out = vec![1];
-            out.put_i32(classic.session_timeout_ms);
-            put_array(&mut out, &classic.protocols, |out, protocol| {
-                put_compact_string(out, &protocol.name);
-                put_uvarint(out, protocol.metadata.len() as u32 + 1);
-                out.put_slice(&protocol.metadata);
-                put_tag(out, None);
-            });
-            put_tag(&mut out, None);
-            out
-        });
-
-        put_tag(out, classic.as_deref());
+impl ClassicMember {
+    fn to_record(&self) -> ClassicMemberMetadata {
+        let protocols = self
+            .protocols
+            .iter()
+            .map(|protocol| ClassicProtocol { name: protocol.name.clone(), metadata: protocol.metadata.clone() });
+        ClassicMemberMetadata { session_timeout_ms: self.session_timeout_ms, supported_protocols: protocols.collect() }
     }
 
-    fn read(reader: &mut Reader) -> Result<Self> {
-        let protocol = |reader: &mut Reader| {
-            let protocol = Protocol { name: reader.string(true)?, metadata: reader.bytes(true)? };
-            read_tag(reader, |_| Ok(())).map(|_| protocol)
-        };
-        let classic = |reader: &mut Reader| match reader.i8()? {
-            1 => Ok(Some(ClassicMember { session_timeout_ms: reader.i32()?, protocols: array(reader, protocol)? })),
-            _ => Ok(None),
-        };
+    /// Copies the metadata so that it does not keep the batch alive.
+    fn from_record(record: ClassicMemberMetadata) -> Self {
+        let protocols = record
+            .supported_protocols
+            .into_iter()
+            .map(|protocol| Protocol { name: protocol.name, metadata: Bytes::copy_from_slice(&protocol.metadata) });
+        ClassicMember { session_timeout_ms: record.session_timeout_ms, protocols: protocols.collect() }
+    }
+}
 
-        Ok(Subscription {
-            instance_id: reader.nullable_string(true)?,
-            rack_id: reader.nullable_string(true)?,
-            client_id: reader.string(true)?,
-            client_host: reader.string(true)?,
-            topics: array(reader, |reader| reader.string(true))?,
-            regex: reader.nullable_string(true)?.unwrap_or_default(),
-            rebalance_timeout_ms: reader.i32()?,
-            assignor: reader.nullable_string(true)?,
-            classic: read_tag(reader, classic)?.flatten(),
-        })
+impl Value for Subscription {
+    type Record = ConsumerGroupMemberMetadataValue;
+
+    fn to_record(&self) -> Self::Record {
+        ConsumerGroupMemberMetadataValue {
+            instance_id: self.instance_id.clone(),
+            rack_id: self.rack_id.clone(),
+            client_id: self.client_id.clone(),
+            client_host: self.client_host.clone(),
+            subscribed_topic_names: self.topics.iter().cloned().collect(),
+            subscribed_topic_regex: Some(self.regex.clone()),
+            rebalance_timeout_ms: self.rebalance_timeout_ms,
+            server_assignor: self.assignor.clone(),
+            classic_member_metadata: Nullable(self.classic.as_ref().map(ClassicMember::to_record)),
+        }
+    }
+
+    fn from_record(record: Self::Record) -> Self {
+        Subscription {
+            instance_id: record.instance_id,
+            rack_id: record.rack_id,
+            client_id: record.client_id,
+            client_host: record.client_host,
+            topics: record.subscribed_topic_names.into_iter().collect(),
+            regex: record.subscribed_topic_regex.unwrap_or_default(),
+            rebalance_timeout_ms: record.rebalance_timeout_ms,
+            assignor: record.server_assignor,
+            classic: record.classic_member_metadata.0.map(ClassicMember::from_record),
+        }
     }
 }
 
 impl Value for Assignment {
-    fn put(&self, out: &mut Vec<u8>) {
-        put_partitions(out, self.iter().map(|partition| (*partition, None)).collect());
-        put_tag(out, None);
+    type Record = ConsumerGroupTargetAssignmentMemberValue;
+
+    fn to_record(&self) -> Self::Record {
+        let topic_partitions = by_topic(self, |topic_id, partitions| TopicPartition { topic_id, partitions });
+        ConsumerGroupTargetAssignmentMemberValue { topic_partitions }
     }
 
-    fn read(reader: &mut Reader) -> Result<Self> {
-        Ok(read_partitions(reader, 0)?.into_keys().collect())
+    fn from_record(record: Self::Record) -> Self {
+        let mut target = Assignment::new();
+        for TopicPartition { topic_id, partitions } in record.topic_partitions {
+            target.extend(partitions.into_iter().map(|index| (TopicId(topic_id), index)));
+        }
+        target
     }
 }
 
@@ -209,28 +236,51 @@ pub struct Current {
 }
 
 impl Value for Current {
-    fn put(&self, out: &mut Vec<u8>) {
-        out.put_i32(self.epoch);
-        out.put_i32(self.previous_epoch);
-        out.put_i8(self.state as i8);
-        for owned in [&self.assigned, &self.revoking] {
-            put_partitions(out, owned.iter().map(|(partition, epoch)| (*partition, Some(*epoch))).collect());
+    type Record = ConsumerGroupCurrentMemberAssignmentValue;
+
+    fn to_record(&self) -> Self::Record {
+        ConsumerGroupCurrentMemberAssignmentValue {
+            member_epoch: self.epoch,
+            previous_member_epoch: self.previous_epoch,
+            state: self.state as i8,
+            assigned_partitions: store_owned(&self.assigned),
+            partitions_pending_revocation: store_owned(&self.revoking),
         }
-        put_tag(out, None);
     }
 
-    fn read(reader: &mut Reader) -> Result<Self> {
-        let epoch = reader.i32()?;
-        let previous_epoch = reader.i32()?;
-        let state = match reader.i8()? {
+    fn from_record(record: Self::Record) -> Self {
+        let state = match record.state {
             0 => MemberState::Stable,
             2 => MemberState::Waiting,
             _ => MemberState::Revoking,
         };
-        let assigned = read_partitions(reader, epoch)?;
-        let revoking = read_partitions(reader, epoch)?;
-        Ok(Current { epoch, previous_epoch, state, assigned, revoking })
+
+        Current {
+            epoch: record.member_epoch,
+            previous_epoch: record.previous_member_epoch,
+            state,
+            assigned: restore_owned(record.assigned_partitions, record.member_epoch),
+            revoking: restore_owned(record.partitions_pending_revocation, record.member_epoch),
+        }
     }
+}
+
+fn store_owned(owned: &Owned) -> Vec<TopicPartitions> {
+    let mut epochs = owned.values().copied();
+    by_topic(owned.keys(), |topic_id, partitions| {
+        let assignment_epochs = Some(epochs.by_ref().take(partitions.len()).collect());
+        TopicPartitions { topic_id, partitions, assignment_epochs }
+    })
+}
+
+/// A partition without an assignment epoch gets the member's.
+fn restore_owned(topics: Vec<TopicPartitions>, member_epoch: i32) -> Owned {
+    let mut owned = Owned::new();
+    for TopicPartitions { topic_id, partitions, assignment_epochs } in topics {
+        let epochs = assignment_epochs.into_iter().flatten().chain(std::iter::repeat(member_epoch.max(0)));
+        owned.extend(partitions.into_iter().map(|index| (TopicId(topic_id), index)).zip(epochs));
+    }
+    owned
 }
 
 /// The topics that a regular expression matched at a metadata index and a time in ms since 1970.
@@ -242,84 +292,17 @@ pub struct Matches {
 }
 
 impl Value for Matches {
-    fn put(&self, out: &mut Vec<u8>) {
-        put_array(out, &self.topics, |out, topic| put_compact_string(out, topic));
-        out.put_i64(self.index);
-        out.put_i64(self.at_ms);
-        put_tag(out, None);
-    }
+    type Record = ConsumerGroupRegularExpressionValue;
 
-    fn read(reader: &mut Reader) -> Result<Self> {
-        Ok(Matches { topics: array(reader, |reader| reader.string(true))?, index: reader.i64()?, at_ms: reader.i64()? })
-    }
-}
-
-fn put_partitions(out: &mut Vec<u8>, partitions: Vec<(Partition, Option<i32>)>) {
-    let topics = Vec::from_iter(partitions.chunk_by(|(a, _), (b, _)| a.0 == b.0));
-    put_array(out, topics, |out, topic| {
-        let ((id, _), first_epoch) = topic[0];
-        out.put_slice(&id.0);
-        put_array(out, topic, |out, ((_, index), _)| out.put_i32(*index));
-        let mut epochs = Vec::new();
-        put_array(&mut epochs, topic, |out, (_, epoch)| out.put_i32(epoch.unwrap_or(0)));
-        put_tag(out, first_epoch.map(|_| &epochs[..]));
-    });
-}
-
-fn read_partitions(reader: &mut Reader, default_epoch: i32) -> Result<Owned> {
-    let mut owned = Owned::new();
-    for _ in 0..reader.array(true)? {
-        let high = reader.i64()? as u64;
-        let low = reader.i64()? as u64;
-        let id = TopicId((u128::from(high) << 64 | u128::from(low)).to_be_bytes());
-        let indexes: Vec<i32> = array(reader, Reader::i32)?;
-        let epochs: Vec<i32> = read_tag(reader, |reader| array(reader, Reader::i32))?.unwrap_or_default();
-        let epochs = epochs.into_iter().chain(std::iter::repeat(default_epoch.max(0)));
-        owned.extend(indexes.into_iter().map(|index| (id, index)).zip(epochs));
-    }
-    Ok(owned)
-}
-
-fn put_array<I: IntoIterator<IntoIter: ExactSizeIterator>>(
-    out: &mut Vec<u8>,
-    items: I,
-    put: impl Fn(&mut Vec<u8>, I::Item),
-) {
-    let items = items.into_iter();
-    put_uvarint(out, items.len() as u32 + 1);
-    for item in items {
-        put(out, item);
-    }
-}
-
-fn array<T, C: FromIterator<T>>(reader: &mut Reader, item: impl Fn(&mut Reader) -> Result<T>) -> Result<C> {
-    (0..reader.array(true)?).map(|_| item(reader)).collect()
-}
-
-fn put_optional(out: &mut Vec<u8>, text: Option<&str>) {
-    match text {
-        Some(text) => put_compact_string(out, text),
-        None => out.put_u8(0),
-    }
-}
-
-/// Ends a structure with no tagged field, or with field 0.
-fn put_tag(out: &mut Vec<u8>, field: Option<&[u8]>) {
-    out.put_u8(field.is_some().into());
-    if let Some(field) = field {
-        out.put_u8(0);
-        put_uvarint(out, field.len() as u32);
-        out.put_slice(field);
-    }
-}
-
-fn read_tag<T>(reader: &mut Reader, read: impl Fn(&mut Reader) -> Result<T>) -> Result<Option<T>> {
-    let mut field = None;
-    reader.tagged(|tag, bytes| {
-        if tag == 0 {
-            field = Some(read(&mut Reader::new(bytes))?);
+    fn to_record(&self) -> Self::Record {
+        ConsumerGroupRegularExpressionValue {
+            topics: self.topics.iter().cloned().collect(),
+            version: self.index,
+            timestamp: self.at_ms,
         }
-        Ok(())
-    })?;
-    Ok(field)
+    }
+
+    fn from_record(record: Self::Record) -> Self {
+        Matches { topics: record.topics.into_iter().collect(), index: record.version, at_ms: record.timestamp }
+    }
 }

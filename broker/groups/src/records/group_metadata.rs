@@ -1,21 +1,13 @@
 //! `GroupMetadataValue`: a generation of a classic group.
 
-use bytes::{BufMut, Bytes};
+use bytes::Bytes;
+use millrace_schema::records::GroupMetadataValue;
+use millrace_schema::records::group_metadata_value::MemberMetadata as StoredMember;
+use millrace_schema::{DecodeError, RecordValue};
 
-use millrace_coordinator::codec::{DecodeError, Reader, put_bytes, put_nullable_string, put_string};
-
-const CURRENT_VERSION: i16 = 3;
-const NEWEST_READABLE_VERSION: i16 = 4;
+const WRITTEN_VERSION: i16 = 3;
 
 /// A stable or empty generation.
-///
-/// ```text
-/// 0+  protocol type string │ generation i32 │ protocol string? │ leader string?
-/// 2+  state timestamp i64
-/// 0+  members [ member id string │ 3+ instance id string? │ client id string │ client host string
-///               │ 1+ rebalance timeout i32 │ session timeout i32 │ subscription bytes │ assignment bytes ]
-/// 4   compact strings, bytes and arrays, tags
-/// ```
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GroupMetadata {
     pub protocol_type: String,
@@ -42,72 +34,54 @@ pub struct MemberMetadata {
 }
 
 impl GroupMetadata {
-    pub fn encode(&self, out: &mut impl BufMut) {
-        out.put_i16(CURRENT_VERSION);
-        put_string(out, &self.protocol_type);
-        out.put_i32(self.generation);
-        put_nullable_string(out, self.protocol.as_deref());
-        put_nullable_string(out, self.leader.as_deref());
-        out.put_i64(self.state_time_ms.unwrap_or(-1));
-        out.put_i32(self.members.len() as i32);
-
-        for member in &self.members {
-            put_string(out, &member.member_id);
-            put_nullable_string(out, member.instance_id.as_deref());
-            put_string(out, &member.client_id);
-            put_string(out, &member.client_host);
-            out.put_i32(member.rebalance_timeout_ms.unwrap_or(-1));
-            out.put_i32(member.session_timeout_ms);
-            put_bytes(out, &member.subscription);
-            put_bytes(out, &member.assignment);
-        }
+    pub fn encode(self, out: &mut Vec<u8>) {
+        let value = GroupMetadataValue {
+            protocol_type: self.protocol_type,
+            generation: self.generation,
+            protocol: self.protocol,
+            leader: self.leader,
+            current_state_timestamp: self.state_time_ms.unwrap_or(-1),
+            members: self.members.into_iter().map(store_member).collect(),
+        };
+        value.encode_version(out, WRITTEN_VERSION);
     }
 
     pub fn decode(bytes: Bytes) -> Result<GroupMetadata, DecodeError> {
-        let mut reader = Reader::new(bytes);
-        let version = reader.i16()?;
-        if !(0..=NEWEST_READABLE_VERSION).contains(&version) {
-            return Err(DecodeError::UnknownVersion { what: "GroupMetadataValue", version });
-        }
-
-        let flexible = version >= 4;
-        let mut group = GroupMetadata {
-            protocol_type: reader.string(flexible)?,
-            generation: reader.i32()?,
-            protocol: reader.nullable_string(flexible)?,
-            leader: reader.nullable_string(flexible)?,
-            state_time_ms: None,
-            members: Vec::new(),
-        };
-
-        if version >= 2 {
-            group.state_time_ms = Some(reader.i64()?).filter(|at| *at >= 0);
-        }
-        for _ in 0..reader.array(flexible)? {
-            group.members.push(decode_member(&mut reader, version)?);
-        }
-        if flexible {
-            reader.tagged(|_, _| Ok(()))?;
-        }
-        Ok(group)
+        let value = GroupMetadataValue::decode_named(bytes, "GroupMetadataValue")?;
+        Ok(GroupMetadata {
+            protocol_type: value.protocol_type,
+            generation: value.generation,
+            protocol: value.protocol,
+            leader: value.leader,
+            state_time_ms: Some(value.current_state_timestamp).filter(|at| *at >= 0),
+            members: value.members.into_iter().map(restore_member).collect(),
+        })
     }
 }
 
-fn decode_member(reader: &mut Reader, version: i16) -> Result<MemberMetadata, DecodeError> {
-    let flexible = version >= 4;
-    let member = MemberMetadata {
-        member_id: reader.string(flexible)?,
-        instance_id: if version >= 3 { reader.nullable_string(flexible)? } else { None },
-        client_id: reader.string(flexible)?,
-        client_host: reader.string(flexible)?,
-        rebalance_timeout_ms: if version >= 1 { Some(reader.i32()?).filter(|timeout| *timeout >= 0) } else { None },
-        session_timeout_ms: reader.i32()?,
-        subscription: reader.bytes(flexible)?,
-        assignment: reader.bytes(flexible)?,
-    };
-
-    if flexible {
-        reader.tagged(|_, _| Ok(()))?;
+fn store_member(member: MemberMetadata) -> StoredMember {
+    StoredMember {
+        member_id: member.member_id,
+        group_instance_id: member.instance_id,
+        client_id: member.client_id,
+        client_host: member.client_host,
+        rebalance_timeout: member.rebalance_timeout_ms.unwrap_or(-1),
+        session_timeout: member.session_timeout_ms,
+        subscription: member.subscription,
+        assignment: member.assignment,
     }
-    Ok(member)
+}
+
+/// Copies the bytes so that they do not keep the batch alive.
+fn restore_member(member: StoredMember) -> MemberMetadata {
+    MemberMetadata {
+        member_id: member.member_id,
+        instance_id: member.group_instance_id,
+        client_id: member.client_id,
+        client_host: member.client_host,
+        rebalance_timeout_ms: Some(member.rebalance_timeout).filter(|timeout| *timeout >= 0),
+        session_timeout_ms: member.session_timeout,
+        subscription: Bytes::copy_from_slice(&member.subscription),
+        assignment: Bytes::copy_from_slice(&member.assignment),
+    }
 }

@@ -21,13 +21,15 @@ pub use offset_commit::OffsetValue;
 
 use bytes::{BufMut, Bytes};
 use millrace_coordinator::codec::put_string;
+use millrace_schema::RecordKey;
+use millrace_schema::records::{GroupMetadataKey, OffsetCommitKey};
 
 use crate::share::records::ShareKey;
 use consumer_group::ConsumerKey;
 use streams_group::StreamsKey;
 
-const OFFSET_KEY_VERSION: i16 = 1;
-const GROUP_KEY_VERSION: i16 = 2;
+/// Has the same fields as `OffsetCommitKey`.
+const LEGACY_OFFSET_KEY_TYPE: i16 = 0;
 
 /// A decoded record key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,16 +64,15 @@ impl Key {
     pub fn decode(bytes: Bytes) -> Result<Key, DecodeError> {
         let mut reader = Reader::new(bytes);
         match reader.i16()? {
-            0..=OFFSET_KEY_VERSION => {
-                let group = reader.string(false)?;
-                let topic = reader.string(false)?;
-                Ok(Key::Offset { group, topic, partition: reader.i32()? })
+            LEGACY_OFFSET_KEY_TYPE | OffsetCommitKey::TYPE => {
+                let OffsetCommitKey { group, topic, partition } = OffsetCommitKey::read(&mut reader)?;
+                Ok(Key::Offset { group, topic, partition })
             }
-            GROUP_KEY_VERSION => Ok(Key::Group { group: reader.string(false)? }),
+            GroupMetadataKey::TYPE => Ok(Key::Group { group: GroupMetadataKey::read(&mut reader)?.group }),
             version if ShareKey::VERSIONS.contains(&version) => {
                 Ok(Key::Share { group: reader.string(false)?, key: ShareKey::decode(version, &mut reader)? })
             }
-            version if ConsumerKey::VERSIONS.contains(&version) => {
+            version if ConsumerKey::TYPES.contains(&version) => {
                 Ok(Key::Consumer { group: reader.string(false)?, key: ConsumerKey::decode(version, &mut reader)? })
             }
             version if StreamsKey::TYPES.contains(&version) => {
@@ -82,16 +83,16 @@ impl Key {
     }
 }
 
+/// Runs for each partition of each commit, so it avoids the allocations of an `OffsetCommitKey`.
 pub fn put_offset_key(out: &mut impl BufMut, group: &str, topic: &str, partition: i32) {
-    out.put_i16(OFFSET_KEY_VERSION);
+    out.put_i16(OffsetCommitKey::TYPE);
     put_string(out, group);
     put_string(out, topic);
     out.put_i32(partition);
 }
 
-pub fn put_group_key(out: &mut impl BufMut, group: &str) {
-    out.put_i16(GROUP_KEY_VERSION);
-    put_string(out, group);
+pub fn put_group_key(out: &mut Vec<u8>, group: &str) {
+    GroupMetadataKey { group: group.to_owned() }.encode(out);
 }
 
 #[cfg(test)]

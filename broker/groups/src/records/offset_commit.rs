@@ -1,9 +1,10 @@
 //! `OffsetCommitValue`: a group's committed offset for one partition.
 
-use bytes::{Buf, BufMut, Bytes};
+use bytes::{BufMut, Bytes};
+use millrace_coordinator::codec::{DecodeError, put_compact_string, put_string, put_uvarint};
 use millrace_metadata::TopicId;
-
-use millrace_coordinator::codec::{DecodeError, Reader, put_compact_string, put_string, put_uvarint};
+use millrace_schema::RecordValue;
+use millrace_schema::records::OffsetCommitValue;
 
 const TOPIC_ID_TAG: u32 = 0;
 const CURRENT_VERSION: i16 = 4;
@@ -33,6 +34,7 @@ pub struct OffsetValue {
 }
 
 impl OffsetValue {
+    /// Runs for each partition of each commit, so it avoids the allocations of an `OffsetCommitValue`.
     pub fn encode(&self, out: &mut impl BufMut) {
         if let Some(expire) = self.expire_time_ms {
             out.put_i16(EXPIRING_VERSION);
@@ -60,35 +62,14 @@ impl OffsetValue {
     }
 
     pub fn decode(bytes: Bytes) -> Result<OffsetValue, DecodeError> {
-        let mut reader = Reader::new(bytes);
-        let version = reader.i16()?;
-        if !(0..=CURRENT_VERSION).contains(&version) {
-            return Err(DecodeError::UnknownVersion { what: "OffsetCommitValue", version });
-        }
-
-        let flexible = version >= 4;
-        let mut value = OffsetValue {
-            offset: reader.i64()?,
-            leader_epoch: if version >= 3 { reader.i32()? } else { -1 },
-            metadata: reader.string(flexible)?,
-            commit_time_ms: reader.i64()?,
-            expire_time_ms: None,
-            topic_id: TopicId::ZERO,
-        };
-
-        if version == EXPIRING_VERSION {
-            value.expire_time_ms = Some(reader.i64()?).filter(|at| *at >= 0);
-        }
-
-        if flexible {
-            reader.tagged(|tag, mut field| {
-                if tag == TOPIC_ID_TAG && field.len() == 16 {
-                    field.copy_to_slice(&mut value.topic_id.0);
-                }
-                Ok(())
-            })?;
-        }
-
-        Ok(value)
+        let value = OffsetCommitValue::decode_named(bytes, "OffsetCommitValue")?;
+        Ok(OffsetValue {
+            offset: value.offset,
+            leader_epoch: value.leader_epoch,
+            metadata: value.metadata,
+            commit_time_ms: value.commit_timestamp,
+            expire_time_ms: Some(value.expire_timestamp).filter(|at| *at >= 0),
+            topic_id: TopicId(value.topic_id.0),
+        })
     }
 }

@@ -1,10 +1,12 @@
-//! Tests against bytes written by the generated classes of Apache Kafka 4.3.1.
+//! The offsets and classic groups in these tests were written by the generated classes of Apache Kafka 4.3.1.
 
 use bytes::{Bytes, BytesMut};
 use millrace_metadata::TopicId;
 use proptest::prelude::*;
 
+use super::consumer_group::{AssignmentEpoch, ClassicMember, Current, Epoch, Matches, Subscription, Value};
 use super::*;
+use crate::types::{Assignment, Protocol};
 
 fn hex(text: &str) -> Bytes {
     let digits: Vec<u8> = text.bytes().map(|d| (d as char).to_digit(16).unwrap() as u8).collect();
@@ -16,9 +18,9 @@ fn keys_match_kafka() {
     let mut out = BytesMut::new();
     put_offset_key(&mut out, "g1", "orders", 7);
     assert_eq!(out.freeze(), hex("00010002673100066f726465727300000007"));
-    let mut out = BytesMut::new();
+    let mut out = Vec::new();
     put_group_key(&mut out, "g1");
-    assert_eq!(out.freeze(), hex("000200026731"));
+    assert_eq!(out, hex("000200026731"));
     let offset = Key::Offset { group: "g1".into(), topic: "orders".into(), partition: 7 };
     assert_eq!(Key::decode(hex("00010002673100066f726465727300000007")).unwrap(), offset);
     assert_eq!(Key::decode(hex("00000002673100066f726465727300000007")).unwrap(), offset);
@@ -107,9 +109,9 @@ fn groups_of_all_versions_are_read_and_the_current_one_is_written() {
     for (version, text) in GROUPS.iter().enumerate() {
         assert_eq!(GroupMetadata::decode(hex(text)).unwrap(), group(version), "version {version}");
     }
-    let mut out = BytesMut::new();
+    let mut out = Vec::new();
     group(3).encode(&mut out);
-    assert_eq!(out.freeze(), hex(GROUPS[3]));
+    assert_eq!(out, hex(GROUPS[3]));
     let empty = GroupMetadata {
         protocol_type: String::new(),
         generation: 0,
@@ -118,9 +120,9 @@ fn groups_of_all_versions_are_read_and_the_current_one_is_written() {
         state_time_ms: Some(17),
         members: Vec::new(),
     };
-    let mut out = BytesMut::new();
+    let mut out = Vec::new();
     empty.encode(&mut out);
-    assert_eq!(out.freeze(), hex("0003000000000000ffffffff000000000000001100000000"));
+    assert_eq!(out, hex("0003000000000000ffffffff000000000000001100000000"));
 }
 
 #[test]
@@ -142,6 +144,45 @@ fn every_truncation_is_an_error() {
 fn unknown_versions_are_rejected() {
     assert!(matches!(OffsetValue::decode(hex("0005")), Err(DecodeError::UnknownVersion { version: 5, .. })));
     assert!(matches!(GroupMetadata::decode(hex("ffff")), Err(DecodeError::UnknownVersion { version: -1, .. })));
+}
+
+fn assert_stored<V: Value + PartialEq + std::fmt::Debug>(value: V, text: &str) {
+    let mut out = Vec::new();
+    value.encode(&mut out);
+    assert_eq!(out, hex(text));
+    assert_eq!(V::decode(hex(text)), Ok(value));
+}
+
+#[test]
+fn consumer_records_keep_their_stored_bytes() {
+    assert_stored(Epoch(3, 0), "0000000000030100080000000000000000");
+    assert_stored(AssignmentEpoch(3, 0), "0000000000030100080000000000000000");
+
+    let id = "07".repeat(16);
+    let partition = (TopicId([7; 16]), 5);
+    assert_stored(Assignment::from([partition]), &format!("000002{id}02000000050000"));
+
+    let current = Current { epoch: 3, assigned: [(partition, 2)].into(), ..Current::default() };
+    assert_stored(current, &format!("000000000003000000000002{id}020000000501000502000000020100"));
+
+    let protocols = vec![Protocol { name: "a".into(), metadata: hex("09") }];
+    let classic = Some(ClassicMember { session_timeout_ms: 8, protocols });
+    let subscription = Subscription { classic, ..Subscription::default() };
+    assert_stored(subscription, "0000000001010101000000000001000c010000000802026102090000");
+}
+
+#[test]
+fn irregular_tagged_fields_do_not_lose_a_record() {
+    let short_topic_id = "0004000000000000109200000005046dc3a90000018bcfe5687b01000107";
+    assert_eq!(OffsetValue::decode(hex(short_topic_id)), Ok(offset(4)));
+
+    let zero_marker = "0000000001010101000000000001000100";
+    assert_eq!(Subscription::decode(hex(zero_marker)), Ok(Subscription::default()));
+
+    // These end before their count of tagged fields.
+    assert_eq!(Assignment::decode(hex("000001")), Ok(Assignment::new()));
+    assert_eq!(Current::decode(hex("00000000000000000000000101")), Ok(Current::default()));
+    assert!(Matches::decode(hex(&format!("000001{}", "00".repeat(16)))).is_ok());
 }
 
 proptest! {

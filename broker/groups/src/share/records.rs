@@ -17,7 +17,7 @@ use millrace_schema::{DecodeError, Reader, RecordKey, RecordValue, Uuid};
 
 use super::types::ShareSubscription;
 use super::{Member, ShareGroup};
-use crate::types::Assignment;
+use crate::by_topic::by_topic;
 
 /// What follows the group id in a key. `S` is a member id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -121,14 +121,6 @@ impl ShareKey<&str> {
             }
         }
     }
-}
-
-fn by_topic<T>(partitions: &Assignment, topic: impl Fn(Uuid, Vec<i32>) -> T) -> Vec<T> {
-    let partitions = Vec::from_iter(partitions);
-    partitions
-        .chunk_by(|a, b| a.0 == b.0)
-        .map(|chunk| topic(chunk[0].0.0, chunk.iter().map(|p| p.1).collect()))
-        .collect()
 }
 
 macro_rules! flatten {

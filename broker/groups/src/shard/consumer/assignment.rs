@@ -9,7 +9,7 @@ use super::Change;
 use crate::config::GroupSettings;
 use crate::consumer::assignors::{self, Assignor, Topic};
 use crate::consumer::{ConsumerGroup, Member};
-use crate::records::consumer_group::{ConsumerKey, Current, Epoch, MemberState};
+use crate::records::consumer_group::{AssignmentEpoch, ConsumerKey, Current, MemberState};
 use crate::types::Assignment;
 
 /// Upper bounds on the bytes that a partition and a topic take in a member's record.
@@ -61,7 +61,7 @@ impl Change<'_> {
         }
 
         // Last, so that a coordinator that loads only some of the targets computes them again.
-        self.group.assignment = Epoch(self.group.epoch.0, self.now.wall_ms);
+        self.group.assignment = AssignmentEpoch(self.group.epoch.0, self.now.wall_ms);
         self.put(ConsumerKey::AssignmentEpoch, &{ self.group.assignment });
         Ok(())
     }

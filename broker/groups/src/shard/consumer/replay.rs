@@ -8,7 +8,9 @@ use super::Change;
 use crate::consumer::ConsumerGroup;
 use crate::effects::Waiters;
 use crate::records::DecodeError;
-use crate::records::consumer_group::{ConsumerKey, Current, Epoch, Matches, MemberState, Subscription, Value};
+use crate::records::consumer_group::{
+    AssignmentEpoch, ConsumerKey, Current, Epoch, Matches, MemberState, Subscription, Value,
+};
 use crate::shard::{Entry, Group, Shard};
 use crate::types::Assignment;
 
@@ -30,7 +32,7 @@ impl<W: Waiters> Shard<W> {
 
         let apply = match key {
             ConsumerKey::Epoch => decode(value, |group, epoch: Epoch| group.epoch = epoch),
-            ConsumerKey::AssignmentEpoch => decode(value, |group, epoch: Epoch| group.assignment = epoch),
+            ConsumerKey::AssignmentEpoch => decode(value, |group, epoch: AssignmentEpoch| group.assignment = epoch),
             ConsumerKey::Regex(regex) => {
                 decode(value, |group, matches: Matches| drop(group.regexes.insert(regex, matches)))
             }
@@ -60,7 +62,7 @@ impl<W: Waiters> Shard<W> {
         let Some(Entry { group: Group::Consumer(group), .. }) = self.groups.get_mut(id) else { return };
         match key {
             ConsumerKey::Epoch => self.replay_group_tombstone(id, wall_ms),
-            ConsumerKey::AssignmentEpoch => group.assignment = Epoch(0, 0),
+            ConsumerKey::AssignmentEpoch => group.assignment = AssignmentEpoch(0, 0),
             ConsumerKey::Regex(regex) => drop(group.regexes.remove(&regex)),
             ConsumerKey::Member(id) => drop(group.members.remove(&*id)),
             ConsumerKey::Target(id) => group.members.get_mut(&*id).into_iter().for_each(|m| m.target.clear()),
