@@ -10,6 +10,7 @@ mod coordinator;
 mod effects;
 #[cfg(fuzzing)]
 pub mod fuzz;
+mod member_timers;
 mod records;
 mod shard;
 mod share;

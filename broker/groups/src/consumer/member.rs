@@ -1,9 +1,9 @@
 //! A member of a consumer group and its way to the target assignment (`CurrentAssignmentBuilder.java`).
 
-use millrace_coordinator::{SlidingDeadline, TimerId};
 use millrace_metadata::{ErrorCode, TopicId};
 
 use crate::assignment_repeat::AssignmentRepeat;
+use crate::member_timers::MemberTimers;
 use crate::records::consumer_group::{Current, MemberState, Owned, Subscription};
 use crate::types::{Assignment, OffsetCommit, sanitize};
 
@@ -15,9 +15,7 @@ pub struct Member {
     pub subscription: Subscription,
     pub target: Assignment,
     pub current: Current,
-    pub session: SlidingDeadline,
-    /// By when the member must revoke its partitions or, in the classic protocol, join or sync.
-    pub deadline: Option<TimerId>,
+    pub timers: MemberTimers,
     pub repeat: AssignmentRepeat,
 }
 

@@ -8,8 +8,10 @@ use millrace_metadata::ErrorCode;
 use super::{Entry, Group, Shard, TimerKey};
 use crate::classic::subscription::CONSUMER;
 use crate::classic::{ClassicGroup, Member, State};
+use crate::consumer::ConsumerGroup;
 use crate::effects::{Effects, Waiters};
 use crate::records::put_group_key;
+use crate::streams::group::StreamsGroup;
 use crate::types::{GroupDescription, GroupListing, GroupReport, ListFilter, MemberDescription};
 
 impl<W: Waiters> Shard<W> {
@@ -94,10 +96,10 @@ impl<W: Waiters> Shard<W> {
 
     /// Leaves only the group's offsets, as in a classic group that no member ever joined.
     pub(super) fn reset_group(&mut self, group_id: &str, now: Now, records: &mut Records) {
-        if let Some(mut change) = self.change(group_id, now, records) {
+        if let Some(mut change) = self.change::<ConsumerGroup>(group_id, now, records) {
             change.clear();
         }
-        if let Some(mut change) = self.streams_change(group_id, now, records) {
+        if let Some(mut change) = self.change::<StreamsGroup>(group_id, now, records) {
             change.clear();
         }
 

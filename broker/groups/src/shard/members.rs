@@ -8,6 +8,7 @@ use millrace_metadata::ErrorCode;
 use super::Shard;
 use super::rebalance::Transition;
 use crate::classic::State;
+use crate::consumer::ConsumerGroup;
 use crate::effects::{Effects, Waiters};
 use crate::types::{Heartbeat, LeavingMember, LeftMember, reason_suffix};
 
@@ -17,7 +18,7 @@ impl<W: Waiters> Shard<W> {
         if request.group_id.is_empty() {
             return Err(ErrorCode::InvalidGroupId);
         }
-        if let Some(mut change) = self.change(&request.group_id, now, &mut out.records) {
+        if let Some(mut change) = self.change::<ConsumerGroup>(&request.group_id, now, &mut out.records) {
             return change.classic_heartbeat(request);
         }
 

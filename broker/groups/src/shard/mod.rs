@@ -2,6 +2,7 @@
 //! I/O: a transition takes the time as an argument and returns [`Effects`].
 
 mod admin;
+mod change;
 mod consumer;
 mod join;
 mod members;

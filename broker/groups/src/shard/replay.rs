@@ -7,8 +7,11 @@ use millrace_coordinator::Now;
 
 use super::{Entry, Group, Shard};
 use crate::classic::{ClassicGroup, State};
+use crate::consumer::ConsumerGroup;
 use crate::effects::{Effects, Waiters};
 use crate::records::{DecodeError, GroupMetadata, Key, OffsetValue};
+use crate::share::ShareGroup;
+use crate::streams::group::StreamsGroup;
 
 /// A record that cannot be applied.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -71,15 +74,13 @@ impl<W: Waiters> Shard<W> {
 
         let ids: Vec<Arc<str>> = self.groups.keys().cloned().collect();
         for id in ids {
-            if self.is_share_group(&id) {
-                for change in self.share_change(&id, now, &mut out.records).iter_mut() {
-                    change.loaded();
-                }
-            }
-            if let Some(mut change) = self.change(&id, now, &mut out.records) {
+            if let Some(mut change) = self.change::<ShareGroup>(&id, now, &mut out.records) {
                 change.loaded();
             }
-            if let Some(mut change) = self.streams_change(&id, now, &mut out.records) {
+            if let Some(mut change) = self.change::<ConsumerGroup>(&id, now, &mut out.records) {
+                change.loaded();
+            }
+            if let Some(mut change) = self.change::<StreamsGroup>(&id, now, &mut out.records) {
                 change.loaded();
             }
             let Some(mut transition) = self.transition(&id, now, out) else {

@@ -10,13 +10,15 @@ use millrace_metadata::ErrorCode;
 use super::Shard;
 use super::rebalance::Transition;
 use crate::classic::State;
+use crate::consumer::ConsumerGroup;
 use crate::effects::{Effects, Response, Waiters};
 use crate::types::{SyncRequest, SyncResponse};
 
 impl<W: Waiters> Shard<W> {
     /// Handles SyncGroup. A follower's response waits for the leader's request, which carries all assignments.
     pub fn sync(&mut self, sync: SyncRequest, waiter: W::Sync, now: Now, out: &mut Effects<W>) {
-        if let Some(response) = self.change(&sync.group_id, now, &mut out.records).map(|mut change| change.sync(&sync))
+        if let Some(response) =
+            self.change::<ConsumerGroup>(&sync.group_id, now, &mut out.records).map(|mut change| change.sync(&sync))
         {
             return out
                 .responses

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 
-use millrace_coordinator::SlidingDeadline;
 use millrace_metadata::image::TopicImage;
 use millrace_metadata::{Image, TopicId};
 
 use super::types::ShareSubscription;
+use crate::member_timers::MemberTimers;
 use crate::types::{Assignment, Partition};
 
 #[derive(Debug, Default)]
@@ -19,7 +19,7 @@ pub struct Member {
     /// Still valid, because the response with the next one may have been lost.
     pub previous_epoch: i32,
     pub assigned: Assignment,
-    pub session: SlidingDeadline,
+    pub timers: MemberTimers,
 }
 
 #[derive(Debug, Default)]

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use millrace_coordinator::{SlidingDeadline, TimerId};
 use millrace_schema::records::StreamsGroupMemberMetadataValue as MemberMetadata;
 
 use super::tasks::{Role, Task, Tasks};
 use crate::assignment_repeat::AssignmentRepeat;
+use crate::member_timers::MemberTimers;
 use crate::types::sanitize;
 
 /// The discriminants are Kafka's, and are stored.
@@ -44,9 +44,7 @@ pub struct Member {
     pub metadata: MemberMetadata,
     pub target: Tasks,
     pub current: Current,
-    pub session: SlidingDeadline,
-    /// By when the member must revoke its tasks.
-    pub deadline: Option<TimerId>,
+    pub timers: MemberTimers,
     repeat: AssignmentRepeat,
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use millrace_metadata::{ApiError, ErrorCode};
 
-use super::Change;
+use super::ConsumerChange;
 use crate::config::GroupSettings;
 use crate::consumer::assignors::{self, Assignor, Topic};
 use crate::consumer::{ConsumerGroup, Member};
@@ -24,7 +24,7 @@ pub fn assignor_of(group: &ConsumerGroup, settings: &GroupSettings) -> Option<(&
     group.preferred_assignor().into_iter().chain(configured).chain(["uniform"]).find_map(assignors::find)
 }
 
-impl Change<'_> {
+impl ConsumerChange<'_> {
     /// Computes new targets if the group or its topics have changed, at most once per assignment interval. If
     /// a target is too large, all keep their old ones, and its member gets the error when it is the `sender`.
     pub(super) fn maybe_assign(&mut self, sender: &str) -> Result<(), ApiError> {

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use millrace_coordinator::Now;
 use millrace_metadata::ErrorCode;
 
-use super::Change;
+use super::ConsumerChange;
 use crate::classic::subscription::{CONSUMER, encode_assignment, read_subscription};
-use crate::consumer::Member;
+use crate::consumer::{ConsumerGroup, Member};
 use crate::effects::{Effects, Waiters};
 use crate::records::consumer_group::{ClassicMember, MemberState, Subscription};
 use crate::shard::Shard;
@@ -25,7 +25,8 @@ impl<W: Waiters> Shard<W> {
     ) -> Result<JoinResponse> {
         let id: Arc<str> =
             if join.member_id.is_empty() { self.new_consumer_id().into() } else { join.member_id.as_str().into() };
-        let mut change = self.change(&join.group_id, now, &mut out.records).ok_or(ErrorCode::UnknownMemberId)?;
+        let mut change =
+            self.change::<ConsumerGroup>(&join.group_id, now, &mut out.records).ok_or(ErrorCode::UnknownMemberId)?;
         let response = change.join(&id, join)?;
         // A static member may have replaced the last one of the consumer protocol.
         if response.error == ErrorCode::None && change.should_downgrade() {
@@ -62,7 +63,7 @@ impl<W: Waiters> Shard<W> {
     }
 }
 
-impl Change<'_> {
+impl ConsumerChange<'_> {
     fn join(&mut self, id: &Arc<str>, join: &JoinRequest) -> Result<JoinResponse> {
         let instance_id = join.instance_id.as_deref();
         let policy = &self.settings.consumer;

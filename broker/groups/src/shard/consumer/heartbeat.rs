@@ -7,8 +7,8 @@ use std::sync::Arc;
 use millrace_coordinator::Now;
 use millrace_metadata::{ApiError, ErrorCode, Image, TopicId};
 
-use super::Change;
-use crate::consumer::{LEFT_STATIC, assignors};
+use super::ConsumerChange;
+use crate::consumer::{ConsumerGroup, LEFT_STATIC, assignors};
 use crate::effects::{Effects, Waiters};
 use crate::records::consumer_group::{ConsumerKey, Current, Matches, Owned, Subscription};
 use crate::shard::{Shard, storable};
@@ -38,7 +38,7 @@ impl<W: Waiters> Shard<W> {
         }
 
         let id: Arc<str> = request.member_id.as_str().into();
-        let Some(mut change) = self.change(&request.group_id, now, &mut out.records) else {
+        let Some(mut change) = self.change::<ConsumerGroup>(&request.group_id, now, &mut out.records) else {
             return Err(self.not_found(&request.group_id, "consumer"));
         };
 
@@ -126,7 +126,7 @@ impl<W: Waiters> Shard<W> {
     }
 }
 
-impl Change<'_> {
+impl ConsumerChange<'_> {
     fn heartbeat(
         &mut self,
         id: Arc<str>,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use millrace_coordinator::Now;
 use millrace_metadata::{ApiError, ErrorCode, Image};
 
-use super::Change;
+use super::ConsumerChange;
 use crate::classic::subscription::{CONSUMER, encode_assignment, read_assignment, read_subscription};
 use crate::classic::{self, ClassicGroup, Timeouts};
 use crate::config::GroupSettings;
@@ -42,7 +42,7 @@ impl<W: Waiters> Shard<W> {
         entry.group = Group::Consumer(ConsumerGroup::new(epoch));
         entry.stored = true;
 
-        if let Some(mut change) = self.change(id, now, &mut out.records) {
+        if let Some(mut change) = self.change::<ConsumerGroup>(id, now, &mut out.records) {
             change.put(ConsumerKey::Epoch, &{ change.group.epoch });
             change.put(ConsumerKey::AssignmentEpoch, &{ change.group.assignment });
             for (id, member) in members {
@@ -54,7 +54,10 @@ impl<W: Waiters> Shard<W> {
 
     /// Makes a consumer group of classic members a classic group. With a reason, it then rebalances.
     pub(super) fn downgrade(&mut self, id: &str, reason: Option<String>, now: Now, out: &mut Effects<W>) {
-        let Some(group) = self.change(id, now, &mut out.records).map(|change| change.to_classic()) else { return };
+        let Some(group) = self.change::<ConsumerGroup>(id, now, &mut out.records).map(|change| change.to_classic())
+        else {
+            return;
+        };
         let members: Vec<_> = group.members.keys().cloned().collect();
         self.reset_group(id, now, &mut out.records);
         self.groups.entry(id.into()).and_modify(|entry| entry.group = Group::Classic(group));
@@ -121,7 +124,7 @@ fn convert<W: Waiters>(
     group.members.values().map(convert).collect()
 }
 
-impl Change<'_> {
+impl ConsumerChange<'_> {
     pub(super) fn should_downgrade(&self) -> bool {
         let members = &self.group.members;
         let fits = (1..=self.settings.max_size).contains(&members.len());

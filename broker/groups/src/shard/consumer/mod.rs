@@ -9,41 +9,46 @@ mod replay;
 
 use std::sync::Arc;
 
-use millrace_coordinator::{Now, Records, TimerId, Timers};
-use millrace_metadata::{ApiError, ErrorCode, Image};
+use millrace_coordinator::{Now, TimerId};
+use millrace_metadata::{ApiError, ErrorCode};
 
 pub use heartbeat::Matcher;
 
+use super::change::{Change, HeartbeatGroup, Timeout};
 use super::{Group, Shard, TimerKey};
-use crate::config::{GroupSettings, group_config};
 use crate::consumer::{ConsumerGroup, Member};
 use crate::effects::{Effects, Waiters};
+use crate::member_timers::MemberTimers;
 use crate::records::consumer_group::{ConsumerKey, Subscription, Value};
-use crate::types::Rebalance;
 
-/// The context of one transition of one consumer group.
-pub(super) struct Change<'a> {
-    id: Arc<str>,
-    group: &'a mut ConsumerGroup,
-    settings: &'a GroupSettings,
-    image: Arc<Image>,
-    timers: &'a mut Timers<TimerKey>,
-    now: Now,
-    records: &'a mut Records,
+type ConsumerChange<'a> = Change<'a, ConsumerGroup>;
+
+impl HeartbeatGroup for ConsumerGroup {
+    fn from_group<W: Waiters>(group: &mut Group<W>) -> Option<&mut Self> {
+        let Group::Consumer(group) = group else { return None };
+        Some(group)
+    }
+
+    fn timer_key(group: Arc<str>, member: Arc<str>) -> TimerKey {
+        TimerKey::Consumer { group, member }
+    }
+
+    fn member_timers(&mut self, id: &str) -> Option<&mut MemberTimers> {
+        Some(&mut self.members.get_mut(id)?.timers)
+    }
+
+    fn session_timeout_ms(change: &ConsumerChange<'_>, id: &str) -> i32 {
+        match change.group.members.get(id).and_then(|member| member.subscription.classic.as_ref()) {
+            Some(classic) => classic.session_timeout_ms,
+            None => change.setting("consumer.session.timeout.ms", change.settings.consumer.session_timeout_ms),
+        }
+    }
 }
 
 impl<W: Waiters> Shard<W> {
     pub(super) fn consumer_group(&self, id: &str) -> Option<&ConsumerGroup> {
         let Group::Consumer(group) = &self.groups.get(id)?.group else { return None };
         Some(group)
-    }
-
-    /// Starts a transition; `None` unless the group exists and is a consumer group.
-    pub(super) fn change<'a>(&'a mut self, id: &str, now: Now, records: &'a mut Records) -> Option<Change<'a>> {
-        let id = self.groups.get_key_value(id)?.0.clone();
-        let Group::Consumer(group) = &mut self.groups.get_mut(&id)?.group else { return None };
-        let image = self.images.borrow().clone();
-        Some(Change { id, group, settings: &self.settings, image, timers: &mut self.timers, now, records })
     }
 
     /// Removes the member if `timer` is its session or its deadline.
@@ -55,22 +60,18 @@ impl<W: Waiters> Shard<W> {
         now: Now,
         out: &mut Effects<W>,
     ) {
-        let Some(change) = self.change(group, now, &mut out.records) else { return };
-        let Some(member) = change.group.members.get_mut(id) else { return };
-        let again = || TimerKey::Consumer { group: change.id.clone(), member: id.clone() };
-        let cause = if member.deadline == Some(timer) {
-            "did not complete a rebalance within max.poll.interval.ms"
-        } else if member.session.fire(change.timers, timer, now.monotonic_ms, again) {
-            "sent no heartbeat within the session timeout"
-        } else {
-            return;
+        let Some(mut change) = self.change::<ConsumerGroup>(group, now, &mut out.records) else { return };
+        let cause = match change.fire(id, timer) {
+            Some(Timeout::Rebalance) => "did not complete a rebalance within max.poll.interval.ms",
+            Some(Timeout::Session) => "sent no heartbeat within the session timeout",
+            None => return,
         };
         self.fence(group, std::slice::from_ref(id), cause, now, out);
     }
 
     /// Removes members. If only classic ones remain, the group becomes classic.
     fn fence(&mut self, group: &str, ids: &[Arc<str>], cause: &str, now: Now, out: &mut Effects<W>) {
-        let Some(mut change) = self.change(group, now, &mut out.records) else { return };
+        let Some(mut change) = self.change::<ConsumerGroup>(group, now, &mut out.records) else { return };
         let Some(member) = ids.iter().filter_map(|id| change.remove(id)).reduce(|_, last| last) else { return };
         change.drop_unused_regexes();
         let reason = format!("{} {cause}", member.label());
@@ -82,12 +83,7 @@ impl<W: Waiters> Shard<W> {
     }
 }
 
-impl Change<'_> {
-    /// A group config, or else the broker's setting.
-    fn setting(&self, name: &str, default: i32) -> i32 {
-        group_config(&self.image, &self.id, name).unwrap_or(default)
-    }
-
+impl ConsumerChange<'_> {
     fn put(&mut self, key: ConsumerKey<&str>, value: &impl Value) {
         self.records.put(|out| key.encode(out, &self.id), |out| value.encode(out));
     }
@@ -99,8 +95,7 @@ impl Change<'_> {
     /// Starts a new group epoch. A later heartbeat computes its assignment.
     fn bump(&mut self, reason: String) {
         self.group.epoch.0 += 1;
-        tracing::info!(group = &*self.id, epoch = self.group.epoch.0, reason, "starting a new group epoch");
-        self.group.last_rebalance = Some(Rebalance { at_ms: self.now.wall_ms, reason });
+        self.group.last_rebalance = Some(self.report_epoch(self.group.epoch.0, reason));
         self.put(ConsumerKey::Epoch, &{ self.group.epoch });
     }
 
@@ -129,10 +124,7 @@ impl Change<'_> {
 
     fn remove(&mut self, id: &str) -> Option<Member> {
         let mut member = self.group.remove(id)?;
-        member.session.cancel(self.timers);
-        if let Some(timer) = member.deadline.take() {
-            self.timers.cancel(timer);
-        }
+        member.timers.cancel(self.timers);
         for key in [ConsumerKey::Current(id), ConsumerKey::Target(id), ConsumerKey::Member(id)] {
             self.delete(key);
         }
@@ -182,23 +174,12 @@ impl Change<'_> {
         }
     }
 
-    fn restart_session(&mut self, id: &Arc<str>) {
-        let timeout_ms = self.setting("consumer.session.timeout.ms", self.settings.consumer.session_timeout_ms);
-        let Some(member) = self.group.members.get_mut(id) else { return };
-        let timeout_ms = member.subscription.classic.as_ref().map_or(timeout_ms, |classic| classic.session_timeout_ms);
-        let key = || TimerKey::Consumer { group: self.id.clone(), member: id.clone() };
-        member.session.reset(self.timers, self.now.monotonic_ms + i64::from(timeout_ms), key);
-    }
-
     /// Starts the member's rebalance timeout unless it is running, or stops it.
     fn set_deadline(&mut self, id: &Arc<str>, is_needed: bool) {
-        let Some(member) = self.group.members.get_mut(id) else { return };
-        if is_needed {
-            let at_ms = self.now.monotonic_ms + i64::from(member.subscription.rebalance_timeout_ms);
-            let key = || TimerKey::Consumer { group: self.id.clone(), member: id.clone() };
-            member.deadline.get_or_insert_with(|| self.timers.set(at_ms, key()));
-        } else if let Some(timer) = member.deadline.take() {
-            self.timers.cancel(timer);
+        if !is_needed {
+            self.cancel_deadline(id);
+        } else if let Some(member) = self.group.members.get(id) {
+            self.start_deadline(id, member.subscription.rebalance_timeout_ms);
         }
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::Change;
+use super::ConsumerChange;
 use crate::consumer::ConsumerGroup;
 use crate::effects::Waiters;
 use crate::records::DecodeError;
@@ -73,7 +73,7 @@ impl<W: Waiters> Shard<W> {
     }
 }
 
-impl Change<'_> {
+impl ConsumerChange<'_> {
     /// Starts the timers after the last record was replayed.
     pub(in crate::shard) fn loaded(&mut self) {
         self.group.reindex();

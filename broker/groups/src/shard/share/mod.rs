@@ -6,26 +6,37 @@ mod state_changes;
 
 use std::sync::Arc;
 
-use millrace_coordinator::{Now, Records, TimerId, Timers};
-use millrace_metadata::{ApiError, ErrorCode, Image};
+use millrace_coordinator::{Now, Records, TimerId};
+use millrace_metadata::{ApiError, ErrorCode};
 
+use super::change::{Change, HeartbeatGroup};
 use super::{Entry, Group, Shard, TimerKey};
-use crate::config::{GroupSettings, group_config};
 use crate::effects::Waiters;
+use crate::member_timers::MemberTimers;
 use crate::share::records::ShareKey;
 use crate::share::types::{ShareGroupDescription, ShareMemberDescription};
 use crate::share::{Member, ShareGroup};
 use crate::types::Assignment;
 
-/// The context of one transition of one share group.
-pub(super) struct ShareChange<'a> {
-    id: Arc<str>,
-    group: &'a mut ShareGroup,
-    settings: &'a GroupSettings,
-    image: Arc<Image>,
-    timers: &'a mut Timers<TimerKey>,
-    now: Now,
-    records: &'a mut Records,
+type ShareChange<'a> = Change<'a, ShareGroup>;
+
+impl HeartbeatGroup for ShareGroup {
+    fn from_group<W: Waiters>(group: &mut Group<W>) -> Option<&mut Self> {
+        let Group::Share(group) = group else { return None };
+        Some(group)
+    }
+
+    fn timer_key(group: Arc<str>, member: Arc<str>) -> TimerKey {
+        TimerKey::Share { group, member }
+    }
+
+    fn member_timers(&mut self, id: &str) -> Option<&mut MemberTimers> {
+        Some(&mut self.members.get_mut(id)?.timers)
+    }
+
+    fn session_timeout_ms(change: &ShareChange<'_>, _: &str) -> i32 {
+        change.setting("share.session.timeout.ms", change.settings.share.session_timeout_ms)
+    }
 }
 
 fn not_found() -> ApiError {
@@ -48,18 +59,18 @@ impl<W: Waiters> Shard<W> {
     }
 
     /// Starts a transition of a share group.
-    pub(super) fn share_change<'a>(
+    fn share_change<'a>(
         &'a mut self,
         id: &str,
         now: Now,
         records: &'a mut Records,
     ) -> Result<ShareChange<'a>, ApiError> {
-        let id = self.groups.get_key_value(id).ok_or_else(not_found)?.0.clone();
-        let Some(Entry { group: Group::Share(group), .. }) = self.groups.get_mut(&id) else {
-            return Err(ApiError::new(ErrorCode::GroupIdNotFound, format!("Group {id} is not a share group.")));
-        };
-        let image = self.images.borrow().clone();
-        Ok(ShareChange { id, group, settings: &self.settings, image, timers: &mut self.timers, now, records })
+        if !self.groups.contains_key(id) {
+            return Err(not_found());
+        }
+
+        self.change(id, now, records)
+            .ok_or_else(|| ApiError::new(ErrorCode::GroupIdNotFound, format!("Group {id} is not a share group.")))
     }
 
     /// Creates a share group unless the id is in use. The caller stores it by starting a new epoch.
@@ -101,20 +112,13 @@ impl<W: Waiters> Shard<W> {
         records: &mut Records,
     ) {
         let Ok(mut change) = self.share_change(group, now, records) else { return };
-        let again = || TimerKey::Share { group: change.id.clone(), member: id.clone() };
-        let member = change.group.members.get_mut(id);
-        if member.is_some_and(|member| member.session.fire(change.timers, timer, now.monotonic_ms, again)) {
+        if change.fire(id, timer).is_some() {
             change.remove(id, "a member sent no heartbeat within the session timeout");
         }
     }
 }
 
 impl ShareChange<'_> {
-    /// A group config, or else the broker's setting.
-    fn setting(&self, name: &str, default: i32) -> i32 {
-        group_config(&self.image, &self.id, name).unwrap_or(default)
-    }
-
     fn put(&mut self, key: ShareKey<&str>) {
         key.put(self.records, (&self.id, self.group), &self.image);
     }
@@ -130,17 +134,10 @@ impl ShareChange<'_> {
 
     fn remove(&mut self, id: &str, reason: &str) {
         let Some(mut member) = self.group.members.remove(id) else { return };
-        member.session.cancel(self.timers);
+        member.timers.cancel(self.timers);
         for key in [ShareKey::Current(id), ShareKey::Target(id), ShareKey::Member(id)] {
             key.delete(self.records, &self.id);
         }
         self.bump(reason);
-    }
-
-    fn restart_session(&mut self, id: &Arc<str>) {
-        let timeout_ms = self.setting("share.session.timeout.ms", self.settings.share.session_timeout_ms);
-        let Some(member) = self.group.members.get_mut(id) else { return };
-        let key = || TimerKey::Share { group: self.id.clone(), member: id.clone() };
-        member.session.reset(self.timers, self.now.monotonic_ms + i64::from(timeout_ms), key);
     }
 }

@@ -7,7 +7,7 @@ use millrace_metadata::{ApiError, ErrorCode, Image};
 use millrace_schema::records::streams_group_metadata_value::LastAssignmentConfig;
 use millrace_schema::records::{StreamsGroupCurrentMemberAssignmentValue, StreamsGroupMetadataValue};
 
-use super::Change;
+use super::StreamsChange;
 use crate::config::GroupSettings;
 use crate::records::streams_group::{StreamsKey, target_value};
 use crate::streams::group::hash_topics;
@@ -41,7 +41,7 @@ pub(super) fn check_tasks(owned: &Tasks, topology: &Topology, plan: &Plan) -> Re
     Err(ApiError::new(ErrorCode::InvalidRequest, "The member reports a task that the topology does not have."))
 }
 
-impl Change<'_> {
+impl StreamsChange<'_> {
     /// The plan for the current topics, and their hash.
     pub(super) fn plan(&self, topology: &Topology) -> Result<(Arc<Plan>, i64), ApiError> {
         let known = self.group.metadata.metadata_hash;

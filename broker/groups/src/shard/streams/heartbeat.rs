@@ -6,7 +6,7 @@ use millrace_coordinator::Now;
 use millrace_metadata::{ApiError, ErrorCode};
 use millrace_schema::RecordValue;
 
-use super::Change;
+use super::StreamsChange;
 use super::assignment::{check_tasks, checked_plan};
 use crate::effects::{Effects, Waiters};
 use crate::records::streams_group::StreamsKey;
@@ -39,7 +39,7 @@ impl<W: Waiters> Shard<W> {
             entry.stored = true;
         }
 
-        let Some(mut change) = self.streams_change(&request.group_id, now, &mut out.records) else {
+        let Some(mut change) = self.change::<StreamsGroup>(&request.group_id, now, &mut out.records) else {
             return Err(self.not_found(&request.group_id, "streams"));
         };
 
@@ -111,7 +111,7 @@ fn merge(old: MemberMetadata, request: &StreamsHeartbeat) -> MemberMetadata {
     }
 }
 
-impl Change<'_> {
+impl StreamsChange<'_> {
     fn heartbeat(
         &mut self,
         id: Arc<str>,

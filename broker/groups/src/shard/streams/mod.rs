@@ -7,41 +7,42 @@ mod replay;
 
 use std::sync::Arc;
 
-use millrace_coordinator::{Now, Records, TimerId, Timers};
-use millrace_metadata::Image;
+use millrace_coordinator::{Now, TimerId};
 use millrace_schema::RecordValue;
 
+use super::change::{Change, HeartbeatGroup, Timeout};
 use super::{Group, Shard, TimerKey};
-use crate::config::{GroupSettings, group_config};
 use crate::effects::{Effects, Waiters};
+use crate::member_timers::MemberTimers;
 use crate::records::streams_group::StreamsKey;
 use crate::streams::group::StreamsGroup;
 use crate::streams::member::Member;
-use crate::types::Rebalance;
 
-/// The context of one transition of one streams group.
-pub(super) struct Change<'a> {
-    id: Arc<str>,
-    group: &'a mut StreamsGroup,
-    settings: &'a GroupSettings,
-    image: Arc<Image>,
-    timers: &'a mut Timers<TimerKey>,
-    now: Now,
-    records: &'a mut Records,
+type StreamsChange<'a> = Change<'a, StreamsGroup>;
+
+impl HeartbeatGroup for StreamsGroup {
+    fn from_group<W: Waiters>(group: &mut Group<W>) -> Option<&mut Self> {
+        let Group::Streams(group) = group else { return None };
+        Some(group)
+    }
+
+    fn timer_key(group: Arc<str>, member: Arc<str>) -> TimerKey {
+        TimerKey::Streams { group, member }
+    }
+
+    fn member_timers(&mut self, id: &str) -> Option<&mut MemberTimers> {
+        Some(&mut self.members.get_mut(id)?.timers)
+    }
+
+    fn session_timeout_ms(change: &StreamsChange<'_>, _: &str) -> i32 {
+        change.setting("streams.session.timeout.ms", change.settings.streams.session_timeout_ms)
+    }
 }
 
 impl<W: Waiters> Shard<W> {
     pub(super) fn streams_group(&self, id: &str) -> Option<&StreamsGroup> {
         let Group::Streams(group) = &self.groups.get(id)?.group else { return None };
         Some(group)
-    }
-
-    /// Starts a transition; `None` unless the group exists and is a streams group.
-    pub(super) fn streams_change<'a>(&'a mut self, id: &str, now: Now, records: &'a mut Records) -> Option<Change<'a>> {
-        let id = self.groups.get_key_value(id)?.0.clone();
-        let Group::Streams(group) = &mut self.groups.get_mut(&id)?.group else { return None };
-        let image = self.images.borrow().clone();
-        Some(Change { id, group, settings: &self.settings, image, timers: &mut self.timers, now, records })
     }
 
     /// Removes the member if `timer` is its session or its deadline.
@@ -53,22 +54,17 @@ impl<W: Waiters> Shard<W> {
         now: Now,
         out: &mut Effects<W>,
     ) {
-        let Some(mut change) = self.streams_change(group, now, &mut out.records) else { return };
-        let Some(member) = change.group.members.get_mut(id) else { return };
-        let again = || TimerKey::Streams { group: change.id.clone(), member: id.clone() };
-        if member.deadline == Some(timer) {
-            change.fence(id, "did not revoke its tasks within max.poll.interval.ms");
-        } else if member.session.fire(change.timers, timer, now.monotonic_ms, again) {
-            change.fence(id, "sent no heartbeat within the session timeout");
-        }
+        let Some(mut change) = self.change::<StreamsGroup>(group, now, &mut out.records) else { return };
+        let cause = match change.fire(id, timer) {
+            Some(Timeout::Rebalance) => "did not revoke its tasks within max.poll.interval.ms",
+            Some(Timeout::Session) => "sent no heartbeat within the session timeout",
+            None => return,
+        };
+        change.fence(id, cause);
     }
 }
 
-impl Change<'_> {
-    fn setting(&self, name: &str, default: i32) -> i32 {
-        group_config(&self.image, &self.id, name).unwrap_or(default)
-    }
-
+impl StreamsChange<'_> {
     fn put(&mut self, key: StreamsKey<&str>, value: &impl RecordValue) {
         self.records.put(|out| key.encode(out, &self.id), |out| value.encode(out));
     }
@@ -82,8 +78,7 @@ impl Change<'_> {
     /// Starts a new group epoch. A later heartbeat computes its assignment.
     fn bump(&mut self, reason: String) {
         self.group.metadata.epoch += 1;
-        tracing::info!(group = &*self.id, epoch = self.group.metadata.epoch, reason, "starting a new group epoch");
-        self.group.last_rebalance = Some(Rebalance { at_ms: self.now.wall_ms, reason });
+        self.group.last_rebalance = Some(self.report_epoch(self.group.metadata.epoch, reason));
         self.put(StreamsKey::Metadata, &self.group.metadata.clone());
     }
 
@@ -95,10 +90,7 @@ impl Change<'_> {
 
     fn remove(&mut self, id: &Arc<str>) -> Option<Member> {
         let mut member = self.group.remove(id)?;
-        member.session.cancel(self.timers);
-        if let Some(timer) = member.deadline.take() {
-            self.timers.cancel(timer);
-        }
+        member.timers.cancel(self.timers);
         self.delete([StreamsKey::Current(id), StreamsKey::Target(id), StreamsKey::Member(id)]);
         if member.metadata.user_endpoint.is_some() {
             self.group.endpoints_epoch = self.group.endpoints_epoch.wrapping_add(1);
@@ -107,23 +99,13 @@ impl Change<'_> {
         Some(member)
     }
 
-    fn restart_session(&mut self, id: &Arc<str>) {
-        let timeout_ms = self.setting("streams.session.timeout.ms", self.settings.streams.session_timeout_ms);
-        let Some(member) = self.group.members.get_mut(id) else { return };
-        let key = || TimerKey::Streams { group: self.id.clone(), member: id.clone() };
-        member.session.reset(self.timers, self.now.monotonic_ms + i64::from(timeout_ms), key);
-    }
-
     /// Restarts the member's rebalance timeout if it has tasks to revoke, and stops it otherwise.
     fn reset_deadline(&mut self, id: &Arc<str>) {
-        let Some(member) = self.group.members.get_mut(id) else { return };
-        if let Some(timer) = member.deadline.take() {
-            self.timers.cancel(timer);
-        }
+        self.cancel_deadline(id);
+
+        let Some(member) = self.group.members.get(id) else { return };
         if !member.current.revoking.is_empty() {
-            let at_ms = self.now.monotonic_ms + i64::from(member.metadata.rebalance_timeout_ms);
-            member.deadline =
-                Some(self.timers.set(at_ms, TimerKey::Streams { group: self.id.clone(), member: id.clone() }));
+            self.start_deadline(id, member.metadata.rebalance_timeout_ms);
         }
     }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use millrace_schema::records::StreamsGroupCurrentMemberAssignmentValue;
 use millrace_schema::{DecodeError, RecordValue};
 
-use super::Change;
+use super::StreamsChange;
 use crate::effects::Waiters;
 use crate::records::streams_group::{StreamsKey, read_target};
 use crate::shard::{Entry, Group, Shard};
@@ -71,7 +71,7 @@ fn apply(group: &mut StreamsGroup, key: StreamsKey<String>, value: Bytes) -> Res
     Ok(())
 }
 
-impl Change<'_> {
+impl StreamsChange<'_> {
     /// Starts the timers after the last record was replayed.
     pub(in crate::shard) fn loaded(&mut self) {
         for id in Vec::from_iter(self.group.members.keys().cloned()) {
