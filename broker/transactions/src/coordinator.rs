@@ -12,7 +12,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::{Instant, sleep};
 
 use crate::markers::{Attempt, MarkerFence, MarkerPlan};
-use crate::shard::{Effects, MarkerTask, Shard, TransactionSettings};
+use crate::shard::{AddRequest, Effects, InitRequest, MarkerTask, Shard, TransactionSettings};
 use crate::transaction::{Partitions, ProducerEpoch, Refusal, Transaction};
 
 /// How long a request waits for the markers of the previous transaction before it gets CONCURRENT_TRANSACTIONS.
@@ -109,8 +109,10 @@ impl TransactionCoordinator {
         timeout_ms: i32,
         new_id: impl Fn() -> F,
     ) -> Result<ProducerEpoch> {
-        self.write(id, new_id, |shard, spare_id, now, out| shard.init(id, (expected, timeout_ms), spare_id, now, out))
-            .await
+        self.write(id, new_id, |shard, spare_id, now, out| {
+            shard.init(id, InitRequest { expected, timeout_ms }, spare_id, now, out)
+        })
+        .await
     }
 
     /// AddPartitionsToTxn and AddOffsetsToTxn.
@@ -124,7 +126,7 @@ impl TransactionCoordinator {
         let accepted = self.accepted.filter(|_| !epoch_per_txn);
         self.write(id, no_id, |shard, _, now, out| {
             shard.on_connection(id, producer, accepted, out, |shard, out| {
-                shard.add(id, producer, (partitions, epoch_per_txn), now, out)
+                shard.add(id, AddRequest { producer, partitions, epoch_per_txn }, now, out)
             })
         })
         .await

@@ -60,7 +60,8 @@ impl Member {
     /// not `taken`. `owned` is what it reports; `None` means unchanged.
     pub fn next(
         &self,
-        (assignment_epoch, taken): (i32, &Assignment),
+        assignment_epoch: i32,
+        taken: &Assignment,
         is_subscribed: impl Fn(&TopicId) -> bool,
         owned: Option<&Assignment>,
     ) -> Current {

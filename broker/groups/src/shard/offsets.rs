@@ -125,7 +125,7 @@ impl<W: Waiters> Shard<W> {
                 out.records.put(|buf| put_offset_key(buf, group, &topic.name, index), |buf| value.encode(buf));
                 match out.transaction {
                     None => self.put_offset(group, &topic.name, index, value),
-                    Some(producer) => self.put_pending(producer, group, (topic.name.clone(), index), value),
+                    Some((id, epoch)) => self.put_pending(id, epoch, group, (topic.name.clone(), index), value),
                 }
             }
 

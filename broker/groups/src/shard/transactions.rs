@@ -140,7 +140,7 @@ impl<W: Waiters> Shard<W> {
         if commit.generation == group.generation { Ok(()) } else { Err(ErrorCode::IllegalGeneration) }
     }
 
-    pub(super) fn put_pending(&mut self, (id, epoch): (i64, i16), group: &str, key: (String, i32), value: OffsetValue) {
+    pub(super) fn put_pending(&mut self, id: i64, epoch: i16, group: &str, key: (String, i32), value: OffsetValue) {
         let Some(entry) = self.groups.get_mut(group) else { return };
         let pending = entry.pending.0.entry(key).or_default();
         pending.retain(|(other, _)| *other != id);
@@ -214,7 +214,8 @@ impl<W: Waiters> Shard<W> {
         {
             let value = OffsetValue::decode(value)?;
             self.groups.entry(Arc::from(&*group)).or_insert_with(|| Entry::new(wall_ms));
-            self.put_pending(producer, &group, (topic, partition), value);
+            let (id, epoch) = producer;
+            self.put_pending(id, epoch, &group, (topic, partition), value);
         }
         Ok(())
     }

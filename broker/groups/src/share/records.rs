@@ -67,7 +67,7 @@ impl ShareKey<&str> {
     }
 
     /// Writes the part of `group` that this key names.
-    pub fn put(self, records: &mut Records, (group_id, group): (&str, &ShareGroup), image: &Image) {
+    pub fn put(self, records: &mut Records, group_id: &str, group: &ShareGroup, image: &Image) {
         records.put(|out| self.encode(out, group_id), |out| self.put_value(out, group, image));
     }
 

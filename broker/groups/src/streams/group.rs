@@ -84,7 +84,7 @@ impl StreamsGroup {
     }
 
     /// Whether a member may get a task: it is active nowhere else, and no other member of its process has a copy.
-    pub fn is_free(&self, task: &Task, (id, process): (&str, &str)) -> bool {
+    pub fn is_free(&self, task: &Task, id: &str, process: &str) -> bool {
         [Role::Active, Role::Standby].into_iter().all(|role| {
             let mut others =
                 self.holders.get(&task.with_role(role)).into_iter().flatten().filter(|other| ***other != *id);

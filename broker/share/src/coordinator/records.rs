@@ -55,7 +55,7 @@ fn put_key(out: &mut Vec<u8>, kind: Kind, key: &ShareKey) {
     }
 }
 
-pub fn put(records: &mut Records, (kind, key): (Kind, &ShareKey), (snapshot_epoch, state): Value, wall_ms: i64) {
+pub fn put(records: &mut Records, kind: Kind, key: &ShareKey, snapshot_epoch: i32, state: ShareState, wall_ms: i64) {
     let ShareState { state_epoch, leader_epoch, start_offset, delivery_complete_count, batches } = state;
     let put_value = |out: &mut Vec<u8>| match kind {
         Kind::Snapshot => ShareSnapshotValue {

@@ -121,7 +121,7 @@ impl Shard {
         };
 
         let snapshot_epoch = old.map_or(0, |old| old.snapshot_epoch.wrapping_add(1));
-        records::put(out, (Kind::Snapshot, key), (snapshot_epoch, state.clone()), wall_ms);
+        records::put(out, Kind::Snapshot, key, snapshot_epoch, state.clone(), wall_ms);
         self.entries.insert(key.clone(), Entry::new(snapshot_epoch, state));
         Ok(())
     }
@@ -148,10 +148,10 @@ impl Shard {
 
         if entry.updates > self.settings.updates_per_snapshot || changed > MAX_REPEATED_BATCHES.min(all / 2 + 1) {
             entry = Entry::new(entry.snapshot_epoch.wrapping_add(1), entry.state());
-            records::put(out, (Kind::Snapshot, key), (entry.snapshot_epoch, entry.state()), wall_ms);
+            records::put(out, Kind::Snapshot, key, entry.snapshot_epoch, entry.state(), wall_ms);
         } else {
             let update = ShareState { batches: entry.changes.spans().to_vec(), ..entry.summary };
-            records::put(out, (Kind::Update, key), (entry.snapshot_epoch, update), wall_ms);
+            records::put(out, Kind::Update, key, entry.snapshot_epoch, update, wall_ms);
         }
 
         self.entries.insert(key.clone(), entry);

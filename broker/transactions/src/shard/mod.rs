@@ -67,6 +67,20 @@ impl DeferredResponse for SendMarkers {
 
 pub type Effects = millrace_coordinator::Effects<SendMarkers>;
 
+/// The arguments of InitProducerId.
+pub struct InitRequest {
+    /// The producer's current identity, if it has one (KIP-360).
+    pub expected: Option<ProducerEpoch>,
+    pub timeout_ms: i32,
+}
+
+/// The arguments of AddPartitionsToTxn.
+pub struct AddRequest<'a> {
+    pub producer: ProducerEpoch,
+    pub partitions: &'a Partitions,
+    pub epoch_per_txn: bool,
+}
+
 pub struct Shard {
     settings: Arc<TransactionSettings>,
     /// The leader epoch of the partition. Markers carry it, so that partitions can refuse an earlier coordinator's.
@@ -105,11 +119,12 @@ impl Shard {
     pub fn init(
         &mut self,
         id: &str,
-        (expected, timeout_ms): (Option<ProducerEpoch>, i32),
+        request: InitRequest,
         spare_id: Option<i64>,
         now: Now,
         out: &mut Effects,
     ) -> Result<ProducerEpoch, Refusal> {
+        let InitRequest { expected, timeout_ms } = request;
         if id.len() > (i16::MAX as usize).min(self.settings.max_batch_bytes.saturating_sub(RECORD_OVERHEAD)) {
             return Err(ErrorCode::InvalidRequest.into());
         }
@@ -126,14 +141,8 @@ impl Shard {
     }
 
     /// AddPartitionsToTxn.
-    pub fn add(
-        &mut self,
-        id: &str,
-        producer: ProducerEpoch,
-        (partitions, epoch_per_txn): (&Partitions, bool),
-        now: Now,
-        out: &mut Effects,
-    ) -> Result<(), Refusal> {
+    pub fn add(&mut self, id: &str, request: AddRequest<'_>, now: Now, out: &mut Effects) -> Result<(), Refusal> {
+        let AddRequest { producer, partitions, epoch_per_txn } = request;
         if self.missing(id, producer, partitions)?.is_empty() {
             return Ok(());
         }

@@ -49,12 +49,16 @@ impl Harness {
     }
 
     fn init(&mut self, expected: Option<ProducerEpoch>) -> Result<ProducerEpoch, Refusal> {
-        self.run(|shard, spare, now, out| shard.init(ID, (expected, TIMEOUT_MS), spare, now, out))
+        self.run(|shard, spare, now, out| {
+            shard.init(ID, InitRequest { expected, timeout_ms: TIMEOUT_MS }, spare, now, out)
+        })
     }
 
     fn add(&mut self, producer: ProducerEpoch, index: i32, bumps: bool) -> Result<(), Refusal> {
         let partitions = Partitions::from([("a".to_owned(), BTreeSet::from([index]))]);
-        self.run(|shard, _, now, out| shard.add(ID, producer, (&partitions, bumps), now, out))
+        self.run(|shard, _, now, out| {
+            shard.add(ID, AddRequest { producer, partitions: &partitions, epoch_per_txn: bumps }, now, out)
+        })
     }
 
     fn end(&mut self, producer: ProducerEpoch, commit: bool, bumps: bool) -> Result<ProducerEpoch, Refusal> {

@@ -120,7 +120,7 @@ impl ConsumerChange<'_> {
 
         let is_subscribed =
             |id: &_| self.image.topic_name(id).is_some_and(|name| group.subscribes(&member.subscription, name));
-        let next = member.next((group.assignment.0, &group.taken), is_subscribed, owned);
+        let next = member.next(group.assignment.0, &group.taken, is_subscribed, owned);
         let is_changed = !next.assigned.keys().eq(member.current.assigned.keys());
         let is_classic = member.is_classic();
 

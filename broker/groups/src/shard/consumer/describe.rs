@@ -1,7 +1,5 @@
 //! ConsumerGroupDescribe.
 
-use std::sync::Arc;
-
 use super::assignment::assignor_of;
 use crate::consumer::Member;
 use crate::effects::Waiters;
@@ -17,13 +15,13 @@ impl<W: Waiters> Shard<W> {
             epoch: group.epoch.0,
             assignment_epoch: group.assignment.0,
             assignor: assignor_of(group, &self.settings).map_or("", |(name, _)| name),
-            members: group.members.iter().map(describe).collect(),
+            members: group.members.iter().map(|(id, member)| describe(id, member)).collect(),
             last_rebalance: group.last_rebalance.clone(),
         })
     }
 }
 
-fn describe((id, member): (&Arc<str>, &Member)) -> ConsumerDescription {
+fn describe(id: &str, member: &Member) -> ConsumerDescription {
     let subscription = member.subscription.clone();
     let current = &member.current;
     ConsumerDescription {

@@ -120,7 +120,7 @@ impl<W: Waiters> Shard<W> {
 
 impl ShareChange<'_> {
     fn put(&mut self, key: ShareKey<&str>) {
-        key.put(self.records, (&self.id, self.group), &self.image);
+        key.put(self.records, &self.id, self.group, &self.image);
     }
 
     /// Starts a new group epoch. A later heartbeat computes its assignment.

@@ -114,7 +114,7 @@ impl StreamsChange<'_> {
         let group = &*self.group;
         let epoch = self.group.assignment.assignment_epoch;
         let Some(member) = group.members.get(id).filter(|member| !member.is_reconciled(epoch)) else { return false };
-        let next = member.next(epoch, |task| group.is_free(task, (id, &member.metadata.process_id)), owned);
+        let next = member.next(epoch, |task| group.is_free(task, id, &member.metadata.process_id), owned);
         let is_changed = !next.assigned.keys().eq(member.current.assigned.keys());
         if next != member.current {
             self.put(StreamsKey::Current(id), &StreamsGroupCurrentMemberAssignmentValue::from(&next));

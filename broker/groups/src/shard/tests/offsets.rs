@@ -225,7 +225,7 @@ fn a_recreated_topic_gets_neither_pending_offsets_nor_late_commits_of_its_predec
     old.topics[0].id = TOPIC;
     assert_eq!(h.commit(old.clone()), ErrorCode::None);
     let value = h.shard.groups["g"].offsets.get("t", 0).unwrap().clone();
-    h.shard.put_pending((7, 0), "g", ("t".into(), 1), value);
+    h.shard.put_pending(7, 0, "g", ("t".into(), 1), value);
 
     h.images.send_modify(|image| {
         let image = Arc::make_mut(image);
