@@ -69,7 +69,7 @@ struct Started {
 /// A TLS setting or the checkpoint file is unusable.
 pub fn dry_run(config: &Config, options: &Options) -> Result<Vec<Summary>, Error> {
     let path = checkpoint_path(options)?;
-    let flows = start(config, options, (&path, &mut checkpoint::load(&path)?.1), &Registry::new(), &Arc::default())?;
+    let flows = start(config, options, &path, &mut checkpoint::load(&path)?.1, &Registry::new(), &Arc::default())?;
     Ok(flows.iter().map(|flow| summary(&flow.reader.flow, &flow.reader.metrics)).collect())
 }
 
@@ -88,7 +88,7 @@ pub async fn run(config: &Config, options: &Options, stop: impl Future<Output = 
         tokio::spawn(critical("agent-metrics", metrics::serve(listener, registry.clone())));
     }
 
-    let flows = start(config, options, (&path, &mut checkpoints), &registry, &stopping)?;
+    let flows = start(config, options, &path, &mut checkpoints, &registry, &stopping)?;
     // Without this, a crash would apply `initialPosition` again and skip the lines written since.
     file.write(&checkpoints.encode())?;
     if !options.once {
@@ -128,7 +128,8 @@ fn checkpoint_path(options: &Options) -> Result<PathBuf, Error> {
 fn start(
     config: &Config,
     options: &Options,
-    (path, checkpoints): (&Path, &mut Checkpoints),
+    path: &Path,
+    checkpoints: &mut Checkpoints,
     registry: &Registry,
     stop: &Arc<AtomicBool>,
 ) -> Result<Vec<Started>, Error> {

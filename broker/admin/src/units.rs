@@ -38,7 +38,7 @@ pub fn plain_value(key: &str, value: &str) -> Result<String, String> {
         return Ok(value.to_owned());
     };
 
-    let units = Vec::from_iter(units.iter().map(|(unit, _)| *unit)).join(", ");
+    let units = units.iter().map(|(unit, _)| *unit).collect::<Vec<_>>().join(", ");
     let expected = || format!("{key} takes a 64-bit integer, alone or with one of the units {units}");
     number.map(|number| number.to_string()).ok_or_else(expected)
 }

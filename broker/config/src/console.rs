@@ -51,7 +51,7 @@ fn is_name(text: &str) -> bool {
 
 fn path(text: &str) -> Result<String, String> {
     let path = text.strip_suffix('/').unwrap_or(text);
-    let segments = Vec::from_iter(path.split('/'));
+    let segments: Vec<_> = path.split('/').collect();
     match segments[..] {
         ["", first, ..] if RESERVED_SEGMENTS.contains(&first) => {
             Err(format!("console.path={text}: /{first} is another endpoint of http.listeners; choose another path"))

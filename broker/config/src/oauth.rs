@@ -94,7 +94,7 @@ pub(super) fn tokens(read: &Reader<'_>, listener: &str, iam_enabled: bool) -> Re
         Some((key, _)) if unsecured => {
             return Err(format!("{key}: unsecured tokens have no keys; remove one of the two settings"));
         }
-        Some((key, url)) => Some(source(read, listener, (&key, &url))?),
+        Some((key, url)) => Some(source(read, listener, &key, &url)?),
         None if unsecured => None,
         None if iam_enabled => return Ok(None),
         None => {
@@ -114,7 +114,7 @@ pub(super) fn tokens(read: &Reader<'_>, listener: &str, iam_enabled: bool) -> Re
     }))
 }
 
-fn source(read: &Reader<'_>, listener: &str, (key, url): (&str, &str)) -> Result<JwksSource, String> {
+fn source(read: &Reader<'_>, listener: &str, key: &str, url: &str) -> Result<JwksSource, String> {
     let ms = |setting| {
         let set = first_set(read, names(listener, Some(Mechanism::OauthBearer), setting));
         Duration::from_millis(set.and_then(|(_, ms)| ms.parse().ok()).unwrap_or(DEFAULT_TIMEOUT_MS))

@@ -226,7 +226,7 @@ impl<S: Service> Server<S> {
         let inner = self.inner.clone();
         let id = inner.next_id.fetch_add(1, Ordering::Relaxed);
         let address = SocketAddr::from(([127, 0, 0, 1], 0));
-        let conn = inner.conn(id, IN_PROCESS_LISTENER.into(), (address, address), Principal::in_process());
+        let conn = inner.conn(id, IN_PROCESS_LISTENER.into(), address, address, Principal::in_process());
         self.tasks.spawn(async move { inner.run(&mut inner.connection(server, conn)).await });
         client
     }
@@ -256,7 +256,7 @@ impl<S: Service> Server<S> {
         };
 
         let id = inner.next_id.fetch_add(1, Ordering::Relaxed);
-        let conn = inner.conn(id, listener, (local_addr, peer_addr), principal).with_certificate(certificate);
+        let conn = inner.conn(id, listener, local_addr, peer_addr, principal).with_certificate(certificate);
         let mut connection = inner.connection(io, conn);
         let state = connection.conn().clone();
         self.tasks.spawn(async move {
@@ -373,7 +373,7 @@ async fn serve<S: Service>(inner: &Arc<Inner<S>>, id: u64, listener: Arc<str>, s
         // The peer disconnected after the accept.
         return;
     };
-    inner.run(&mut inner.connection(stream, inner.conn(id, listener, (local, peer), Principal::anonymous()))).await;
+    inner.run(&mut inner.connection(stream, inner.conn(id, listener, local, peer, Principal::anonymous()))).await;
 }
 
 async fn serve_tls<S: Service>(
@@ -396,7 +396,7 @@ async fn serve_tls<S: Service>(
         Ok((stream, principal)) => {
             inner.shared.stats.handshakes.fetch_add(1, Ordering::Relaxed);
             let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
-            let conn = inner.conn(id, listener, (local, peer), principal).with_certificate(certificate);
+            let conn = inner.conn(id, listener, local, peer, principal).with_certificate(certificate);
             if let Some(name) = stream.get_ref().1.server_name() {
                 conn.set_server_name(name);
             }
@@ -420,7 +420,7 @@ fn configure_socket(stream: &TcpStream, options: &NetOptions) -> io::Result<Sock
 
 impl<S: Service> Inner<S> {
     /// On a SASL listener, the connection starts unauthenticated even if it has a client certificate.
-    fn conn(&self, id: u64, listener: Arc<str>, (local, peer): (SocketAddr, SocketAddr), principal: Principal) -> Conn {
+    fn conn(&self, id: u64, listener: Arc<str>, local: SocketAddr, peer: SocketAddr, principal: Principal) -> Conn {
         let sasl = self.options.sasl_listeners.get(&*listener).cloned();
         let conn = Conn::unauthenticated(id, listener, local, peer);
         match sasl {

@@ -23,6 +23,15 @@ const SIGNALS: usize = 64;
 
 type Result<T> = std::result::Result<T, ErrorCode>;
 
+/// The arguments of EndTxn.
+#[derive(Debug, Clone, Copy)]
+pub struct EndRequest {
+    pub producer: ProducerEpoch,
+    pub commit: bool,
+    /// Whether the client uses transaction version 2 (KIP-890).
+    pub epoch_per_txn: bool,
+}
+
 /// The transaction coordinator of this broker. Cheap to clone.
 #[derive(Clone)]
 pub struct TransactionCoordinator {
@@ -143,13 +152,13 @@ impl TransactionCoordinator {
     }
 
     /// EndTxn. Returns once the outcome is committed, before the markers are written.
-    pub async fn end<F: Future<Output = Result<i64>>>(
+    pub async fn end_transaction<F: Future<Output = Result<i64>>>(
         &self,
         id: &str,
-        producer: ProducerEpoch,
-        (commit, epoch_per_txn): (bool, bool),
+        request: EndRequest,
         new_id: impl Fn() -> F,
     ) -> Result<ProducerEpoch> {
+        let EndRequest { producer, commit, epoch_per_txn } = request;
         let end = |txn: &mut Transaction, spare_id| {
             if epoch_per_txn { txn.end_and_bump(producer, commit, spare_id) } else { txn.end(producer, commit) }
         };
@@ -160,6 +169,18 @@ impl TransactionCoordinator {
             })
         })
         .await
+    }
+
+    /// The name and signature of the 0.2 API.
+    #[doc(hidden)]
+    pub async fn end<F: Future<Output = Result<i64>>>(
+        &self,
+        id: &str,
+        producer: ProducerEpoch,
+        (commit, epoch_per_txn): (bool, bool),
+        new_id: impl Fn() -> F,
+    ) -> Result<ProducerEpoch> {
+        self.end_transaction(id, EndRequest { producer, commit, epoch_per_txn }, new_id).await
     }
 
     /// Plans the next attempt for the partitions that still lack the task's marker; `None` if the task is obsolete.

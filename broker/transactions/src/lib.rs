@@ -8,7 +8,7 @@ mod records;
 mod shard;
 mod transaction;
 
-pub use coordinator::TransactionCoordinator;
+pub use coordinator::{EndRequest, TransactionCoordinator};
 pub use markers::{Attempt, Leadership, MarkerPlan, MarkerRequest};
 pub use producer_ids::{BlockSource, ProducerIds};
 pub use shard::{MarkerTask, STALE_CONNECTION, TransactionSettings};

@@ -63,7 +63,7 @@ impl TopicOwner {
     pub fn open_shards(&self) -> String {
         let entry =
             |(partition, shard): (usize, &OpenShard)| Some(format!("{partition}:{}:{}", shard.id?, shard.first_offset));
-        Vec::from_iter(self.shards.iter().enumerate().filter_map(entry)).join(",")
+        self.shards.iter().enumerate().filter_map(entry).collect::<Vec<_>>().join(",")
     }
 }
 

@@ -17,7 +17,7 @@ pub fn decode(bytes: &[u8]) -> String {
             .collect(),
     };
 
-    Vec::from_iter(text.split("\r\n").map(|part| part.replace('\r', "\n"))).join("\r\n")
+    text.split("\r\n").map(|part| part.replace('\r', "\n")).collect::<Vec<_>>().join("\r\n")
 }
 
 #[cfg(test)]

@@ -37,7 +37,7 @@ fn alter_one(draft: &mut Draft, broker: NodeId, change: &IsrChange, defaults: &D
         return Err(ErrorCode::IneligibleReplica.into());
     }
 
-    let built = ChangeBuilder::new(draft, (&topic, change.partition), defaults)
+    let built = ChangeBuilder::new(draft, &topic, change.partition, defaults)
         .and_then(|c| c.isr(isr).recovering(change.recovering).build());
     draft.push(built.unwrap_or_else(|| bump_partition_epoch(change, partition)));
 

@@ -74,7 +74,7 @@ fn expand_topic(
         Some(assignments) => manual(draft, assignments, factor)?,
         None => {
             let factor = i16::try_from(factor).unwrap_or(i16::MAX);
-            place((draft.image(), &topic.partitions), loads, (added, factor), cx.rng)?
+            place(draft.image(), &topic.partitions, loads, added, factor, cx.rng)?
         }
     };
 

@@ -196,14 +196,16 @@ fn automatic(
     }
     let count = if topic.partitions == -1 { cx.defaults.num_partitions } else { topic.partitions };
     let factor = if topic.replication_factor == -1 { cx.defaults.replication_factor } else { topic.replication_factor };
-    place((image, &[]), loads, (count, factor), cx.rng)
+    place(image, &[], loads, count, factor, cx.rng)
 }
 
 /// Places `count` new partitions with `factor` replicas each, taking the topic's existing partitions into account.
 pub(crate) fn place(
-    (image, existing): (&Image, &[PartitionImage]),
+    image: &Image,
+    existing: &[PartitionImage],
     loads: &mut Loads,
-    (count, factor): (i32, i16),
+    count: i32,
+    factor: i16,
     rng: &mut dyn rand::RngCore,
 ) -> Result<Vec<PartitionImage>, ApiError> {
     let unable = |why: String| {

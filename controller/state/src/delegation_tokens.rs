@@ -19,8 +19,7 @@ pub(crate) fn decide(draft: &mut Draft, command: &TokenCommand, cx: &mut Cx<'_>)
     let now_ms = cx.wall_ms;
     match action {
         TokenAction::Create { owner, renewers, max_lifetime_ms } => {
-            let principals = (requester.clone(), owner.clone(), renewers.clone());
-            create(draft, principals, *max_lifetime_ms, cx)
+            create(draft, requester.clone(), owner.clone(), renewers.clone(), *max_lifetime_ms, cx)
         }
         TokenAction::Renew { id, period_ms } => {
             let token = find(draft, *id)?;
@@ -52,7 +51,9 @@ fn capped(allowed_ms: i64, requested_ms: i64) -> i64 {
 
 fn create(
     draft: &mut Draft,
-    (requester, owner, renewers): (String, String, Vec<String>),
+    requester: String,
+    owner: String,
+    renewers: Vec<String>,
     max_lifetime_ms: i64,
     cx: &mut Cx<'_>,
 ) -> Result<DelegationToken, ApiError> {

@@ -49,7 +49,7 @@ fn elect_one(
     }
 
     let election = if unclean { Election::Forced } else { Election::Preferred };
-    let change = ChangeBuilder::new(draft, (topic, *index), defaults).map(|c| c.election(election));
+    let change = ChangeBuilder::new(draft, topic, *index, defaults).map(|c| c.election(election));
     let unavailable =
         if unclean { ErrorCode::EligibleLeadersNotAvailable } else { ErrorCode::PreferredLeaderNotAvailable };
     draft.push(change.and_then(ChangeBuilder::build).ok_or(unavailable)?);
@@ -64,7 +64,7 @@ pub(crate) fn sweep(
     change: impl for<'a> Fn(ChangeBuilder<'a>) -> ChangeBuilder<'a>,
 ) {
     change_partitions(draft, usize::MAX, |draft, topic, index, partition| {
-        let builder = selects(partition).then(|| ChangeBuilder::new(draft, (topic, index), defaults)).flatten();
+        let builder = selects(partition).then(|| ChangeBuilder::new(draft, topic, index, defaults)).flatten();
         builder.and_then(|c| change(c).build())
     });
 }
@@ -79,7 +79,7 @@ pub(crate) fn sweep_topics(
     let image = draft.image();
     let topics = only.map_or_else(|| Vec::from_iter(image.topics_by_id()), |name| Vec::from_iter(image.topic(name)));
     let selected = indexed(topics.into_iter()).filter(|(_, _, partition)| selects(partition));
-    let changes = selected.filter_map(|(topic, index, _)| ChangeBuilder::new(draft, (topic, index), defaults)?.build());
+    let changes = selected.filter_map(|(topic, index, _)| ChangeBuilder::new(draft, topic, index, defaults)?.build());
     for record in Vec::from_iter(changes) {
         draft.push(record);
     }
@@ -106,7 +106,7 @@ pub fn balance_leaders(draft: &mut Draft, defaults: &Defaults) {
         if partition.replicas.first() == Some(&partition.leader) {
             return None;
         }
-        ChangeBuilder::new(draft, (topic, index), defaults)?.election(Election::Preferred).build()
+        ChangeBuilder::new(draft, topic, index, defaults)?.election(Election::Preferred).build()
     });
 }
 
@@ -116,6 +116,6 @@ pub fn elect_unclean(draft: &mut Draft, defaults: &Defaults) {
         if partition.has_leader() || !unclean_allowed(draft.image(), topic, defaults) {
             return None;
         }
-        ChangeBuilder::new(draft, (topic, index), defaults)?.build()
+        ChangeBuilder::new(draft, topic, index, defaults)?.build()
     });
 }

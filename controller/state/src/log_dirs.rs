@@ -31,7 +31,7 @@ fn assign_one(
     }
 
     let offline = draft.image().broker(broker).is_some_and(|b| !b.dirs.contains(&dir));
-    let change = ChangeBuilder::new(draft, (&topic, index), defaults).map(|c| c.dir(broker, dir));
+    let change = ChangeBuilder::new(draft, &topic, index, defaults).map(|c| c.dir(broker, dir));
     let change = change.map(|c| if offline { c.without(broker) } else { c });
     if let Some(record) = change.and_then(ChangeBuilder::build) {
         draft.push(record);

@@ -112,5 +112,5 @@ fn elect(draft: &Draft, report: &LogReport, defaults: &Defaults) -> Option<Recor
     draft.image().replica_logs((report.topic, report.partition)).comparison.as_ref()?;
 
     let topic = draft.image().topic_by_id(&report.topic)?;
-    ChangeBuilder::new(draft, (topic, report.partition), defaults)?.build()
+    ChangeBuilder::new(draft, topic, report.partition, defaults)?.build()
 }

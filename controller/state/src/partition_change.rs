@@ -47,11 +47,7 @@ pub(crate) struct ChangeBuilder<'a> {
 }
 
 impl<'a> ChangeBuilder<'a> {
-    pub fn new(
-        draft: &'a Draft,
-        (topic, index): (&'a TopicImage, i32),
-        defaults: &Defaults,
-    ) -> Option<ChangeBuilder<'a>> {
+    pub fn new(draft: &'a Draft, topic: &'a TopicImage, index: i32, defaults: &Defaults) -> Option<ChangeBuilder<'a>> {
         let image = draft.image();
         let partition = topic.partition(index)?;
         let election = if unclean_allowed(image, topic, defaults) { Election::Unclean } else { Election::Online };

@@ -67,7 +67,7 @@ fn change(
         replicas.iter().copied().filter(|r| !partition.replicas.contains(r) || !original(r)).collect();
     adding.sort_unstable();
 
-    let change = ChangeBuilder::new(draft, (&topic, request.partition), defaults);
+    let change = ChangeBuilder::new(draft, &topic, request.partition, defaults);
     if let Some(record) = change.and_then(|c| c.assignment(replicas, adding, removing).build()) {
         draft.push(record);
     }
@@ -84,7 +84,7 @@ fn cancel(draft: &mut Draft, request: &Reassignment, defaults: &Defaults) -> Res
     let stays = |r: &NodeId| !partition.adding.contains(r);
     let replicas: Nodes = partition.replicas.iter().copied().filter(stays).collect();
     let mut isr: Nodes = partition.isr.iter().copied().filter(stays).collect();
-    let change = ChangeBuilder::new(draft, (&topic, request.partition), defaults);
+    let change = ChangeBuilder::new(draft, &topic, request.partition, defaults);
     let eligible = |c: &ChangeBuilder<'_>| partition.elr.iter().any(|r| stays(r) && c.acceptable(*r));
 
     if isr.is_empty() && !change.as_ref().is_some_and(eligible) {

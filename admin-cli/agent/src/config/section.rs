@@ -60,7 +60,7 @@ impl Section {
     pub fn choice<T: Copy>(&mut self, key: &str, choices: &[(&str, T)]) -> Result<Option<T>, String> {
         let Some(text) = self.text(key)? else { return Ok(None) };
         let found = choices.iter().find(|(name, _)| name.eq_ignore_ascii_case(text.trim()));
-        let names = Vec::from_iter(choices.iter().map(|(name, _)| *name)).join(", ");
+        let names = choices.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
         found.map(|(_, value)| Some(*value)).ok_or_else(|| self.error(key, format!("is {text}; use one of {names}")))
     }
 

@@ -29,17 +29,17 @@ pub async fn list(client: &Client) -> BTreeMap<String, Vec<Shard>> {
     let topics = client.metadata(None).await.map(|metadata| metadata.topics).unwrap_or_default();
     let topics: Vec<_> =
         topics.iter().filter(|topic| topic.partitions.len() > 1).map(|topic| name_of(topic).to_owned()).collect();
-    let parse = |entry: &str| match Vec::from_iter(entry.split(':').flat_map(str::parse::<i64>))[..] {
+    let parse = |entry: &str| match entry.split(':').flat_map(str::parse::<i64>).collect::<Vec<_>>()[..] {
         [partition, id, first_offset] => Some(Shard { partition: partition.try_into().ok()?, id, first_offset }),
         _ => None,
     };
     let streams = client.topic_config(&topics, OPEN_SHARDS_CONFIG).await.unwrap_or_default().into_iter();
-    let streams = streams.map(|(name, shards)| (name, Vec::from_iter(shards.split(',').filter_map(parse))));
+    let streams = streams.map(|(name, shards)| (name, shards.split(',').filter_map(parse).collect::<Vec<_>>()));
     streams.filter(|(_, shards)| shards.len() > 1).collect()
 }
 
 pub async fn check(client: &Client, streams: &BTreeMap<String, Vec<Shard>>) -> Result<Vec<Finding>, Error> {
-    let metadata = client.metadata(Some(&Vec::from_iter(streams.keys().cloned()))).await?;
+    let metadata = client.metadata(Some(&streams.keys().cloned().collect::<Vec<_>>())).await?;
     let recent = recent(client, &metadata, WINDOW_MINUTES * 60_000).await?;
     let mut findings = Vec::new();
     for (stream, shards) in streams {

@@ -50,7 +50,7 @@ impl TopicSelection {
             topic: same_topic[0].0.clone(),
             partitions: Some(same_topic.iter().map(|(_, partition)| *partition).collect()),
         };
-        Vec::from_iter(offsets.keys()).chunk_by(|a, b| a.0 == b.0).map(select).collect()
+        offsets.keys().collect::<Vec<_>>().chunk_by(|a, b| a.0 == b.0).map(select).collect()
     }
 
     fn has(&self, topic: &str, partition: i32) -> bool {

@@ -18,7 +18,8 @@ pub async fn handle(cx: Cx, request: EndTxnRequest) -> Response<EndTxnResponse> 
         let coordinator = cx.authorize_transactional_id(Operation::Write, id).map_err(|error| error.code)?;
         let coordinator = coordinator.for_connection(cx.conn.accepted);
         let producer = producer(request.producer_id, request.producer_epoch);
-        coordinator.end(id, producer, (request.committed, bumps), || cx.broker.next_producer_id()).await
+        let end = EndRequest { producer, commit: request.committed, epoch_per_txn: bumps };
+        coordinator.end_transaction(id, end, || cx.broker.next_producer_id()).await
     };
 
     Response::Send(match ended.await {

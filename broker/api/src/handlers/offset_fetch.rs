@@ -78,11 +78,14 @@ struct RequestedGroup {
 fn requested(request: &OffsetFetchRequest, version: i16) -> Vec<RequestedGroup> {
     if version < GROUPS {
         let topics = request.topics.clone().map(|topics| {
-            Vec::from_iter(topics.into_iter().map(|topic| OffsetFetchRequestTopics {
-                name: topic.name,
-                partition_indexes: topic.partition_indexes,
-                ..Default::default()
-            }))
+            topics
+                .into_iter()
+                .map(|topic| OffsetFetchRequestTopics {
+                    name: topic.name,
+                    partition_indexes: topic.partition_indexes,
+                    ..Default::default()
+                })
+                .collect::<Vec<_>>()
         });
         return vec![RequestedGroup { group_id: request.group_id.clone(), member: None, topics }];
     }

@@ -50,7 +50,7 @@ async fn serve(cx: &Cx, mut request: ShareFetchRequest) -> Result<ShareFetchResp
     let forgotten = request.forgotten_topics_data.iter();
     let forgotten: Vec<_> =
         forgotten.flat_map(|t| t.partitions.iter().map(|index| (t.topic_id.into(), *index))).collect();
-    let [before, session] = sender.advance(epoch, &Vec::from_iter(named.keys().copied()), &forgotten)?;
+    let [before, session] = sender.advance(epoch, &named.keys().copied().collect::<Vec<_>>(), &forgotten)?;
 
     // The response has the partitions that are new to the session, and those with something to report.
     let is_reported =

@@ -51,5 +51,5 @@ fn without_directory_ids(controllers: &str) -> String {
         Some((voter, directory)) if directory.parse::<u16>().is_err() => voter,
         _ => item,
     };
-    Vec::from_iter(controllers.split(',').map(voter)).join(",")
+    controllers.split(',').map(voter).collect::<Vec<_>>().join(",")
 }

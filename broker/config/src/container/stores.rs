@@ -29,7 +29,7 @@ pub(super) fn translate(root: &Path, file: Option<&Path>, variables: &mut Variab
     secrets(root, variables)?;
     // Loading the settings reports a file that is unreadable or malformed.
     let entries = file.and_then(|file| properties::parse(&read(file).ok()?).ok()).unwrap_or_default();
-    bitnami(root, &Vec::from_iter(entries.into_iter().map(|entry| entry.key)), variables)
+    bitnami(root, &entries.into_iter().map(|entry| entry.key).collect::<Vec<_>>(), variables)
 }
 
 /// The Apache and Confluent images name each store, and a file with its password, in the secrets directory.

@@ -65,7 +65,7 @@ async fn write(
 ) -> Result<Vec<DeadLetters>, String> {
     let Some(name) = &rules.dead_letter_topic else { return Ok(pending) };
     let topic = usable_topic(broker, name).await?;
-    let data = fetch::read(&hosted.replica, pending[0].first, (READ_BYTES, true), false).await;
+    let data = fetch::read(&hosted.replica, pending[0].first, READ_BYTES, true, false).await;
     let batches: Vec<Bytes> = data.map_err(|error| error.to_string())?.batches;
     let source = Source {
         group: hosted.key.group.clone(),

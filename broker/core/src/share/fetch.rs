@@ -79,7 +79,7 @@ impl Fetch<'_> {
         for hosted in partitions {
             let Ok(next) = hosted.next_offset(self.rules, self.waiter) else { return usize::MAX };
             let Some(next) = next else { continue };
-            let Ok(data) = read(&hosted.replica, i64::MAX, (0, false), false).await else { return usize::MAX };
+            let Ok(data) = read(&hosted.replica, i64::MAX, 0, false, false).await else { return usize::MAX };
             hosted.replica.watch(self.waiter, data.seen);
             bytes += hosted.replica.readable_bytes_from(next) as usize;
         }
@@ -95,7 +95,7 @@ impl Fetch<'_> {
             let result = if is_full {
                 Ok(Delivered::default())
             } else {
-                self.acquire(hosted, demand, (limits.max_bytes - bytes, bytes == 0)).await
+                self.acquire(hosted, demand, limits.max_bytes - bytes, bytes == 0).await
             };
             if let Ok(found) = &result {
                 demand.max_records -= found.acquired.iter().map(Acquired::count).sum::<i64>();
@@ -111,7 +111,8 @@ impl Fetch<'_> {
         &self,
         hosted: &Hosted,
         demand: Demand,
-        (max_bytes, at_least_one): (usize, bool),
+        max_bytes: usize,
+        at_least_one: bool,
     ) -> Result<Delivered, ErrorCode> {
         let Fetch { broker, rules, waiter } = *self;
         let mut record_bytes = hosted.reader.lock().await;
@@ -120,7 +121,7 @@ impl Fetch<'_> {
         let records = demand.max_records.min(rules.max_in_flight.into()) as usize;
         let wanted = record_bytes.map_or(FIRST_READ_BYTES, |bytes| bytes.saturating_mul(records + records / 8));
         let memory = broker.response_memory.hold(wanted.saturating_add(READ_MARGIN_BYTES).min(max_bytes));
-        let data = match read(&hosted.replica, from, (memory.bytes(), at_least_one), rules.read_committed).await {
+        let data = match read(&hosted.replica, from, memory.bytes(), at_least_one, rules.read_committed).await {
             Ok(data) => data,
             // Retention overtook the read. The next attempt follows the log start offset.
             Err(ReadError::OutOfRange { offset, log_start, .. }) if offset < log_start => {
@@ -165,7 +166,8 @@ impl Fetch<'_> {
 pub(super) async fn read(
     replica: &Partition,
     offset: i64,
-    (max_bytes, at_least_one): (usize, bool),
+    max_bytes: usize,
+    at_least_one: bool,
     read_committed: bool,
 ) -> Result<FetchData, ReadError> {
     let spec = FetchSpec {

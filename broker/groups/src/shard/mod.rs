@@ -168,7 +168,7 @@ impl<W: Waiters> Shard<W> {
 
     /// Rejects every parked request before the shard is unloaded.
     pub fn reject_all(&mut self, error: ErrorCode, out: &mut Effects<W>) {
-        for id in Vec::from_iter(self.groups.keys().cloned()).iter() {
+        for id in self.groups.keys().cloned().collect::<Vec<_>>().iter() {
             self.reject_parked(id, error, out);
         }
     }

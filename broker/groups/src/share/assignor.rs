@@ -22,7 +22,8 @@ fn assign_pool(members: &[usize], partitions: &[Partition], current: &[&Assignme
     let sharing = members.len().div_ceil(partitions.len());
     let places = sharing * partitions.len();
     let mut free: BTreeMap<_, _> = partitions.iter().map(|partition| (*partition, sharing)).collect();
-    let held = |member: usize| Vec::from_iter(current[member].iter().filter(|partition| free.contains_key(partition)));
+    let held =
+        |member: usize| current[member].iter().filter(|partition| free.contains_key(partition)).collect::<Vec<_>>();
     let mut members: Vec<_> = members.iter().map(|member| (*member, held(*member))).collect();
 
     // The larger quotas go to the members that can keep the most.

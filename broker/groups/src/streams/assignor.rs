@@ -21,11 +21,11 @@ pub fn assign(members: &[(&str, &Tasks)], tasks: &[(Task, usize)]) -> Vec<Tasks>
 
     let holders = |task: &Task, role| previous.get(&task.with_role(role)).into_iter().flatten().copied();
     let mut targets = Targets::new(members);
-    let max_standbys = BTreeSet::from_iter(members.iter().map(|(process, _)| process)).len() - 1;
+    let max_standbys = members.iter().map(|(process, _)| process).collect::<BTreeSet<_>>().len() - 1;
     let standbys = tasks.iter().flat_map(|(task, count)| vec![task.with_role(Role::Standby); max_standbys.min(*count)]);
     let mut total = 0;
 
-    for mut left in [Vec::from_iter(tasks.iter().map(|(task, _)| task.clone())), standbys.collect()] {
+    for mut left in [tasks.iter().map(|(task, _)| task.clone()).collect::<Vec<_>>(), standbys.collect()] {
         total += left.len();
         let share = total / members.len();
         let mut extra = total % members.len();

@@ -29,7 +29,7 @@ pub type Tasks = BTreeSet<Task>;
 pub fn tasks_of(role: Role, subtopology: &str, partitions: &[i32]) -> impl Iterator<Item = Task> + use<> {
     let subtopology = Arc::from(subtopology);
     let task = |partition: &i32| Task { subtopology: Arc::clone(&subtopology), partition: *partition, role };
-    Vec::from_iter(partitions.iter().map(task)).into_iter()
+    partitions.iter().map(task).collect::<Vec<_>>().into_iter()
 }
 
 /// The partitions of each subtopology in one role.

@@ -188,7 +188,7 @@ impl<'a> Planner<'a> {
             let widest = repartitions.clone().filter_map(|topic| self.count(&topic.name)).max();
             let Some(count) = fixed.values().next().copied().or(widest) else { continue };
             if fixed.values().any(|other| *other != count) {
-                let counts = Vec::from_iter(fixed.iter().map(|(name, count)| format!("{name}={count}"))).join(", ");
+                let counts = fixed.iter().map(|(name, count)| format!("{name}={count}")).collect::<Vec<_>>().join(", ");
                 let why = format!("Following topics do not have the same number of partitions: [{{{counts}}}]");
                 return Err(Stop::Wait(Status::IncorrectlyPartitionedTopics, why));
             }

@@ -39,7 +39,7 @@ struct State {
 
 impl BucketRegistry {
     /// Returns the owner's bucket, creating it at level `start` if necessary.
-    pub fn bucket(&self, owner: Owner<'_>, (limit, start): (Limit, f64), now_ms: i64) -> SharedBucket {
+    pub fn bucket(&self, owner: Owner<'_>, limit: Limit, start: f64, now_ms: i64) -> SharedBucket {
         let id = self.hasher.hash_one(owner);
         let mut state = self.state.lock();
         if let Some(bucket) = state.buckets.get(&id) {

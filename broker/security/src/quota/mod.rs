@@ -98,7 +98,7 @@ impl Quotas {
             let meter = |key| {
                 let found = resolver::find(&config.clients, key, user, client)?;
                 let (limit, start) = self.limit(key, found.rate);
-                let bucket = self.buckets.bucket((key, found.user, found.client), (limit, start), now_ms);
+                let bucket = self.buckets.bucket((key, found.user, found.client), limit, start, now_ms);
                 Some(Meter::new(bucket, limit, self.max_wait_ms(key)))
             };
             Meters::new(config.version, client, meter)
@@ -116,7 +116,7 @@ impl Quotas {
         let key = QuotaKey::ConnectionCreationRate;
         let now_ms = now_ms();
         let (limit, start) = self.limit(key, rate);
-        let bucket = self.buckets.bucket((key, Some(&ip.to_string()), None), (limit, start), now_ms);
+        let bucket = self.buckets.bucket((key, Some(&ip.to_string()), None), limit, start, now_ms);
         Meter::new(bucket, limit, self.max_wait_ms(key)).take_if_available(1.0, now_ms)
     }
 

@@ -35,14 +35,15 @@ pub fn client_config(settings: &TlsSettings) -> Result<Arc<ClientConfig>, TlsErr
         })?,
         trusted => Trust::new(trusted, algorithms).map_err(|error| TlsError::unreadable(TRUSTSTORE, &error))?,
     };
-    build(provider, &versions, (trust, settings.check_host), identity).map(Arc::new)
+    build(provider, &versions, trust, settings.check_host, identity).map(Arc::new)
 }
 
 /// Verifies the server against `trust`, and its host name if `check_host` is set. Presents `identity` if there is one.
 pub(super) fn build(
     provider: Arc<CryptoProvider>,
     versions: &[&'static SupportedProtocolVersion],
-    (trust, check_host): (Trust, bool),
+    trust: Trust,
+    check_host: bool,
     identity: Option<Arc<SingleCertAndKey>>,
 ) -> Result<ClientConfig, TlsError> {
     let builder = ClientConfig::builder_with_provider(provider);

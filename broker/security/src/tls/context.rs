@@ -228,6 +228,6 @@ impl Shared {
 
     fn client(&self, check_host: bool) -> Result<Option<ClientConfig>, TlsError> {
         let Some(trust) = self.trust.clone() else { return Ok(None) };
-        client::build(self.provider.clone(), &self.versions, (trust, check_host), Some(self.identity.clone())).map(Some)
+        client::build(self.provider.clone(), &self.versions, trust, check_host, Some(self.identity.clone())).map(Some)
     }
 }

@@ -60,7 +60,7 @@ pub async fn start(
     let controller = controller.map_err(|error| part(&error))?;
     let link = Arc::new(ControllerLink::local(controller));
     let data = claimed.format(link.cluster_id())?;
-    let clients = clients.serve((live.clone(), options::net_options(config)), link.clone(), loggers);
+    let clients = clients.serve(live.clone(), options::net_options(config), link.clone(), loggers);
     tasks.spawn(restarting("ballast", data.paths(), ballast::keep));
 
     let images = link.images();

@@ -48,7 +48,8 @@ impl ClientQueue {
     /// `net` holds the node's network settings.
     pub fn serve(
         mut self,
-        (live, net): (Arc<LiveConfig>, NetOptions),
+        live: Arc<LiveConfig>,
+        net: NetOptions,
         controller: Arc<ControllerLink>,
         loggers: Arc<Loggers>,
     ) -> ControllerClients {

@@ -36,8 +36,10 @@ pub struct BrokerReadiness {
 
 impl BrokerReadiness {
     pub fn of(
-        (node, membership): (NodeId, &LifecycleHandle),
-        (images, served): (watch::Receiver<Arc<Image>>, watch::Receiver<u64>),
+        node: NodeId,
+        membership: &LifecycleHandle,
+        images: watch::Receiver<Arc<Image>>,
+        served: watch::Receiver<u64>,
         groups: GroupCoordinator,
     ) -> BrokerReadiness {
         let state = membership.state.clone();

@@ -15,7 +15,7 @@ pub enum Older {
 }
 
 /// `image` must have everything that the active controller has committed.
-pub fn compare(stored: Registration, (node, dir): (NodeId, DirId), image: &Image) -> Option<Older> {
+pub fn compare(stored: Registration, node: NodeId, dir: DirId, image: &Image) -> Option<Older> {
     if stored.index > image.index {
         return Some(Older::Metadata);
     }
@@ -96,8 +96,8 @@ mod tests {
             (15, other, true, Some(Older::Metadata)),
         ] {
             let stored = Registration { index, incarnation, confirmed };
-            assert_eq!(compare(stored, (1, dir), &image), expected, "{stored:?}");
+            assert_eq!(compare(stored, 1, dir, &image), expected, "{stored:?}");
         }
-        assert_eq!(compare(Registration::RESTORED, (1, DirId([8; 16])), &image), None);
+        assert_eq!(compare(Registration::RESTORED, 1, DirId([8; 16]), &image), None);
     }
 }

@@ -185,7 +185,7 @@ pub async fn start(
     base.tls = tls;
     base.keys = keys;
 
-    let clients = clients.serve((base.live.clone(), net.clone()), base.controller.clone(), loggers.clone());
+    let clients = clients.serve(base.live.clone(), net.clone(), base.controller.clone(), loggers.clone());
     let mut running = serve(base, data, recorder, Ports { bound, http, aws }, net, loggers).await?;
     running.controller_clients = Some(clients);
     running.tasks.0.append(&mut certificates.0);
@@ -367,9 +367,8 @@ async fn serve(
     };
 
     tasks.restarting("telemetry-export", export, Export::run);
-    let metadata = (base.controller.images(), applied_rx);
-    http.readiness()
-        .begin(BrokerReadiness::of((config.node_id, &handle), metadata, groups.clone()).check(broker.storage.clone()));
+    let readiness = BrokerReadiness::of(config.node_id, &handle, base.controller.images(), applied_rx, groups.clone());
+    http.readiness().begin(readiness.check(broker.storage.clone()));
 
     let (restart, restarting) = watch::channel(false);
     tasks.critical("configuration-revisions", revisions::RevisionFollower::new(&broker, restart)?.run());

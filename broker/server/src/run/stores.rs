@@ -144,7 +144,7 @@ fn reject_stale(
     for (dir, attempt) in dirs.iter().zip(attempts) {
         let Some(stored) = attempt.as_ref().ok().and_then(|store| store.registration().previous()) else { continue };
         let path = &dir.config_dir.path;
-        match stale_store::compare(stored, (config.node_id, dir.id), image) {
+        match stale_store::compare(stored, config.node_id, dir.id, image) {
             None => {}
             Some(Older::Store) => {
                 let what = "the store is an older copy: this broker has run since it was last written".to_owned();

@@ -36,7 +36,9 @@ impl SharePartition {
     /// Continues from the stored state, which must have a start offset. Records that were locked are available again.
     pub fn load(state: &ShareState, rules: &Rules) -> SharePartition {
         let mut records = RangeMap::default();
-        records.overlay(&Vec::from_iter(state.batches.iter().map(|batch| batch.with(Delivery::restore(batch, rules)))));
+        records.overlay(
+            &state.batches.iter().map(|batch| batch.with(Delivery::restore(batch, rules))).collect::<Vec<_>>(),
+        );
         let mut partition = SharePartition {
             state_epoch: state.state_epoch,
             leader_epoch: state.leader_epoch,

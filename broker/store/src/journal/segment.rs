@@ -89,7 +89,7 @@ impl Segment {
     }
 
     /// Records a batch of `log` that ends before offset `end`, and the position of its SST block.
-    pub(crate) fn append(&mut self, log: &Arc<Log>, (seq, len): (u64, usize), end: i64, block: Option<u64>) {
+    pub(crate) fn append(&mut self, log: &Arc<Log>, seq: u64, len: usize, end: i64, block: Option<u64>) {
         self.memory += len as u64 + TAIL_ENTRY_COST;
         self.batch_bytes += len as u64;
         if len >= LARGE_BATCH {

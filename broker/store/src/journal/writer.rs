@@ -142,7 +142,7 @@ impl GroupWriter {
             if entry.in_block {
                 self.blocks.push(position + small.len() as u64 + large_bytes);
                 let key = internal_key(data_key(header.segment, entry.log, entry.last));
-                let suffix = block::frame(&key, (entry.body_len, frame::body_crc(body, &entry)), small);
+                let suffix = block::frame(&key, entry.body_len, frame::body_crc(body, &entry), small);
                 large.push((small.len(), body));
                 large_bytes += body.len() as u64;
                 small.extend_from_slice(&suffix);

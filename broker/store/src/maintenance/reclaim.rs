@@ -72,7 +72,7 @@ pub(crate) fn step(core: &Core, merge_after: Option<Duration>) -> Result<Option<
         return Ok(Some(merge_after - waited));
     }
 
-    match merge(core, &engine, catalogue, (&sources, step)) {
+    match merge(core, &engine, catalogue, &sources, step) {
         Ok(()) => {}
         Err(error @ StoreError::Corrupt { .. }) => {
             // Readers hit the same error. Retrying would block all other work.
@@ -172,7 +172,8 @@ fn merge(
     core: &Core,
     engine: &Engine,
     catalogue: &mut Catalogue,
-    (sources, step): (&[FileId], Duration),
+    sources: &[FileId],
+    step: Duration,
 ) -> Result<(), StoreError> {
     let mut extents = Vec::new();
     for source in sources {

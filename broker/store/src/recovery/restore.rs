@@ -156,7 +156,7 @@ fn apply(core: &Arc<Core>, segment: &mut Segment, entry: Entry, body: Bytes) {
                 bytes: body,
             };
             let seq = state.push(batch, false);
-            segment.append(&log, (seq, len), entry.end, None);
+            segment.append(&log, seq, len, entry.end, None);
         }
         Kind::Truncate => {
             let before = state.tail_bytes;

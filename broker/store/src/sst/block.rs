@@ -36,7 +36,7 @@ pub(crate) const fn prefix_len(len: u32) -> usize {
 }
 
 /// Appends the bytes that precede a value in a block of its own to `out`, and returns those that follow it.
-pub(crate) fn frame(key: &InternalKey, (value_len, value_crc): (u32, u32), out: &mut Vec<u8>) -> [u8; SUFFIX] {
+pub(crate) fn frame(key: &InternalKey, value_len: u32, value_crc: u32, out: &mut Vec<u8>) -> [u8; SUFFIX] {
     let start = out.len();
     put_row_prefix(out, key, value_len as usize);
     let mut suffix = [0; SUFFIX];
@@ -103,7 +103,7 @@ mod tests {
         for len in [0, 127, 128, 16_383, 16_384, 2_097_151, 2_097_152] {
             let (key, value) = (internal_key([7; 24]), vec![9; len]);
             let (mut framed, mut built, mut block) = (Vec::new(), Vec::new(), Block::default());
-            let suffix = frame(&key, (len as u32, crc32_iscsi(&value)), &mut framed);
+            let suffix = frame(&key, len as u32, crc32_iscsi(&value), &mut framed);
             assert_eq!(framed.len(), prefix_len(len as u32));
             block.put(&key, &value);
             block.finish(&mut built);

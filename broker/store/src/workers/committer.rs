@@ -168,7 +168,7 @@ impl Committer {
             match op {
                 Op::Append { log, seq, batch } => {
                     let block = if batch.bytes.len() >= LARGE_BATCH { blocks.next().copied() } else { None };
-                    active.append(&log, (seq, batch.bytes.len()), batch.last_offset + 1, block);
+                    active.append(&log, seq, batch.bytes.len(), batch.last_offset + 1, block);
                     ends.insert(log.id, (log, batch.last_offset + 1));
                 }
                 Op::Truncate { log, to, end } => {

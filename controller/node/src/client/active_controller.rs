@@ -77,7 +77,8 @@ fn not_reachable(cause: &str) -> ApiError {
 
 impl ActiveController {
     pub fn new(
-        (cluster, dialer): (Arc<str>, Dialer),
+        cluster: Arc<str>,
+        dialer: Dialer,
         leader_info: watch::Receiver<LeaderInfo>,
         images: watch::Receiver<Arc<Image>>,
         local: Option<DecisionHandle>,
@@ -242,7 +243,7 @@ impl ActiveController {
         }
         let (id, client) = self.client().ok_or_else(not_controller)?;
         let leader_index = Arc::clone(&self.leader_index);
-        HeartbeatSession::open(client, (&self.cluster, id), self.leader_info.clone(), leader_index).await
+        HeartbeatSession::open(client, &self.cluster, id, self.leader_info.clone(), leader_index).await
     }
 }
 

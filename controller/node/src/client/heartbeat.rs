@@ -68,7 +68,8 @@ impl HeartbeatSession {
     /// Opens a stream to a remote controller.
     pub async fn open(
         mut client: ControllerClient<Channel>,
-        (cluster, leader_id): (&str, RaftId),
+        cluster: &str,
+        leader_id: RaftId,
         leader_info: watch::Receiver<LeaderInfo>,
         leader_index: Arc<AtomicU64>,
     ) -> Result<HeartbeatSession, ApiError> {

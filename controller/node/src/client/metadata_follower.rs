@@ -118,7 +118,8 @@ impl Remote {
 
         let cluster_id = image_receiver.borrow().cluster_id.to_string();
         let active = ActiveController::new(
-            (Arc::from(cluster_id.as_str()), dialer),
+            Arc::from(cluster_id.as_str()),
+            dialer,
             leader_info,
             image_receiver,
             None,

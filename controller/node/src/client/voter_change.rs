@@ -48,7 +48,7 @@ async fn forward(
     let leader = active.leader_info.borrow().active().map(|(id, peer)| (id, peer.clone()));
     let me = local_manager.map(|manager| *manager.raft.node_id());
     match leader.filter(|(id, _)| Some(*id) != me) {
-        Some((id, peer)) => send(&active.dialer, (&active.cluster, id), (&peer.host, peer.port), change).await,
+        Some((id, peer)) => send(&active.dialer, &active.cluster, id, (&peer.host, peer.port), change).await,
         None => Err(ErrorCode::NotController.into()),
     }
 }

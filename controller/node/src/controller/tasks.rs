@@ -74,8 +74,14 @@ impl Controller {
         let (leader_sender, leader_info) = watch::channel(LeaderInfo::default());
         let dialer = || address_book.dialer.clone();
         let new_client = || {
-            let target = (Arc::clone(&cluster), dialer());
-            ActiveController::new(target, leader_info.clone(), images.clone(), Some(decisions.clone()), Arc::default())
+            ActiveController::new(
+                Arc::clone(&cluster),
+                dialer(),
+                leader_info.clone(),
+                images.clone(),
+                Some(decisions.clone()),
+                Arc::default(),
+            )
         };
         let clock = MonotonicClock::new();
         let features = options.defaults.features;

@@ -204,7 +204,7 @@ impl QuorumJoiner {
 
     async fn send_change(&self, leader: RaftId, peer: &Peer, kind: Kind) -> Result<(), ApiError> {
         let address = self.address_book.address_of(peer);
-        send(&self.address_book.dialer, (&self.members.cluster, leader), address, &Change::new(kind)).await
+        send(&self.address_book.dialer, &self.members.cluster, leader, address, &Change::new(kind)).await
     }
 
     /// With no known leader, looks for a quorum that runs without this controller.

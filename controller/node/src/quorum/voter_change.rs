@@ -86,7 +86,8 @@ impl Change {
 /// Sends a change to the leader at `address`.
 pub async fn send(
     dialer: &Dialer,
-    (cluster, leader): (&str, RaftId),
+    cluster: &str,
+    leader: RaftId,
     address: (&str, u16),
     change: &Change,
 ) -> Result<(), ApiError> {

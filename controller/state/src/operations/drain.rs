@@ -79,7 +79,8 @@ fn mark(draft: &mut Draft, holder: ReplicaLocation, drained: bool) {
 pub(super) fn advance(
     draft: &mut Draft,
     operation: &mut Operation,
-    (holder, bytes_per_second): (ReplicaLocation, i64),
+    holder: ReplicaLocation,
+    bytes_per_second: i64,
     cx: &mut Cx<'_>,
 ) {
     if draft.image().broker(holder.broker).is_none() {

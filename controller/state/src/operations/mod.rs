@@ -31,7 +31,7 @@ pub fn advance_operation(draft: &mut Draft, cx: &mut Cx<'_>) {
     match before.kind.clone() {
         OperationKind::Apply { to } => apply::advance(draft, &mut operation, to.as_ref(), cx),
         OperationKind::Drain { location: holder, bytes_per_second, .. } => {
-            drain::advance(draft, &mut operation, (holder, bytes_per_second), cx);
+            drain::advance(draft, &mut operation, holder, bytes_per_second, cx);
         }
         OperationKind::Rebalance { left, pace, .. } => rebalance::advance(draft, &mut operation, &left, pace, cx),
     }

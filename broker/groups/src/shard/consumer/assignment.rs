@@ -91,7 +91,7 @@ impl ConsumerChange<'_> {
         });
 
         let topics = Vec::from_iter(topics);
-        let targets = assignor(&topics, &Vec::from_iter(members.iter().map(|(_, member)| &member.target)));
+        let targets = assignor(&topics, &members.iter().map(|(_, member)| &member.target).collect::<Vec<_>>());
         // The record of a member that is revoking partitions never has more than its previous target.
         let bytes =
             |target: &Assignment| target.len() * PARTITION_BYTES + 2 * target.len().min(topics.len()) * TOPIC_BYTES;

@@ -168,7 +168,7 @@ impl ConsumerChange<'_> {
     fn drop_unused_regexes(&mut self) {
         let is_unused =
             |regex: &&String| self.group.members.values().all(|member| member.subscription.regex != **regex);
-        for regex in Vec::from_iter(self.group.regexes.keys().filter(is_unused).cloned()) {
+        for regex in self.group.regexes.keys().filter(is_unused).cloned().collect::<Vec<_>>() {
             self.group.regexes.remove(&regex);
             self.delete(ConsumerKey::Regex(&regex));
         }
@@ -185,7 +185,7 @@ impl ConsumerChange<'_> {
 
     /// Writes tombstones for all records of the group, and stops its timers.
     pub(super) fn clear(&mut self) {
-        for id in Vec::from_iter(self.group.members.keys().cloned()).iter() {
+        for id in self.group.members.keys().cloned().collect::<Vec<_>>().iter() {
             drop(self.remove(id));
         }
         self.drop_unused_regexes();

@@ -188,7 +188,7 @@ impl ShareChange<'_> {
             pools.entry(members).or_default().extend(self.group.initialized.range((topic, 0)..=(topic, i32::MAX)));
         }
 
-        let targets = assignor::assign(&pools, &Vec::from_iter(members.values().map(|member| &member.target)));
+        let targets = assignor::assign(&pools, &members.values().map(|member| &member.target).collect::<Vec<_>>());
         let changed = members.iter().zip(targets).filter(|((_, member), target)| member.target != *target);
         changed.map(|((id, _), target)| (id.clone(), target)).collect()
     }

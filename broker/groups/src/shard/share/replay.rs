@@ -41,7 +41,7 @@ impl<W: Waiters> Shard<W> {
 impl ShareChange<'_> {
     /// Starts the timers after the last record was replayed.
     pub(in crate::shard) fn loaded(&mut self) {
-        for id in Vec::from_iter(self.group.members.keys().cloned()).iter() {
+        for id in self.group.members.keys().cloned().collect::<Vec<_>>().iter() {
             self.restart_session(id);
         }
     }

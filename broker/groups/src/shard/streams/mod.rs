@@ -111,7 +111,7 @@ impl StreamsChange<'_> {
 
     /// Writes tombstones for all records of the group, and stops its timers.
     pub(super) fn clear(&mut self) {
-        for id in Vec::from_iter(self.group.members.keys().cloned()).iter() {
+        for id in self.group.members.keys().cloned().collect::<Vec<_>>().iter() {
             drop(self.remove(id));
         }
         self.delete([StreamsKey::Topology, StreamsKey::AssignmentEpoch, StreamsKey::Metadata]);

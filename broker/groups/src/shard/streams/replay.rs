@@ -74,7 +74,7 @@ fn apply(group: &mut StreamsGroup, key: StreamsKey<String>, value: Bytes) -> Res
 impl StreamsChange<'_> {
     /// Starts the timers after the last record was replayed.
     pub(in crate::shard) fn loaded(&mut self) {
-        for id in Vec::from_iter(self.group.members.keys().cloned()) {
+        for id in self.group.members.keys().cloned().collect::<Vec<_>>() {
             self.restart_session(&id);
             self.reset_deadline(&id);
         }

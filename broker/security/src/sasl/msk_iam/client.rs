@@ -18,7 +18,7 @@ impl AwsCredentials {
         // Amazon's signer libraries use this name, whichever broker they connect to.
         let host = if is_bearer { &format!("kafka.{}.amazonaws.com", self.region) } else { host };
         let session = self.session_token.as_ref().map(Secret::expose);
-        let mut request = Request::unsigned(host, (&self.key_id, &self.region), session, now)?;
+        let mut request = Request::unsigned(host, &self.key_id, &self.region, session, now)?;
         let key = Signer::new(self.secret.expose());
         request.signature = signature(&key, &request.scope(), &request.string_to_sign());
         Ok(Secret::new(if is_bearer { request.to_url() } else { request.to_json() }))

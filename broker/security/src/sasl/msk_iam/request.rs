@@ -132,7 +132,8 @@ impl Request {
     /// A request that is valid from `now`, with an empty signature.
     pub fn unsigned(
         host: &str,
-        (key_id, region): (&str, &str),
+        key_id: &str,
+        region: &str,
         session: Option<&str>,
         now: Duration,
     ) -> Result<Self, &'static str> {
