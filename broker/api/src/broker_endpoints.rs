@@ -29,6 +29,16 @@ pub fn live(cx: &Cx, image: &Image) -> Vec<Node> {
     image.live_brokers().filter_map(|broker| node(cx, image, broker)).collect()
 }
 
+/// As [`live`], but this broker if there is none. After a Metadata response without brokers, librdkafka closes all its
+/// connections and may never open another.
+pub fn live_or_own(cx: &Cx, image: &Image) -> Vec<Node> {
+    let mut nodes = live(cx, image);
+    if nodes.is_empty() {
+        nodes.extend(image.broker(cx.broker.node_id).and_then(|broker| node(cx, image, broker)));
+    }
+    nodes
+}
+
 /// All brokers that have the client's listener, including fenced ones, by ascending id.
 pub fn registered(cx: &Cx, image: &Image) -> Vec<Node> {
     image.brokers().filter_map(|broker| node(cx, image, broker)).collect()

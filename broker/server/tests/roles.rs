@@ -6,6 +6,8 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use millrace_client::{ClientConfig, Connection};
+use millrace_wire::kp::messages::{DescribeClusterRequest, MetadataRequest};
 use socket2::{Domain, Socket, Type};
 
 /// Generous, for a busy machine.
@@ -185,6 +187,32 @@ fn a_killed_broker_is_fenced_and_rejoins_without_a_session_timeout() {
     first.stop();
     second.stop();
     assert!(first.logged("controlled shutdown finished"), "{}", first.log());
+}
+
+/// librdkafka may never connect again after a Metadata response without brokers.
+#[tokio::test]
+async fn a_broker_lists_itself_while_all_brokers_are_fenced() {
+    let dir = tempfile::tempdir().unwrap();
+    let ports = Ports::reserve();
+    let [port, control] = ports.numbers;
+    let short_session = [controller(9, control), lines(&["broker.session.timeout.ms=3000"])].concat();
+    let rare_heartbeats =
+        [broker(1, port, control), lines(&[LONG_SESSION, "broker.heartbeat.interval.ms=600000"])].concat();
+    let mut controller = Node::spawn(dir.path(), "c", &short_session);
+    let mut fenced = Node::spawn(dir.path(), "b1", &rare_heartbeats);
+    fenced.wait_for("ready: 127.0.0.1");
+    controller.wait_for("the broker is fenced broker=1");
+
+    let address = format!("127.0.0.1:{port}");
+    let connection = Connection::open(&address, &ClientConfig::new(&address).into()).await.unwrap();
+    let deadline = Instant::now() + TIMEOUT;
+    while !connection.send(&DescribeClusterRequest::default()).await.unwrap().brokers.is_empty() {
+        assert!(Instant::now() < deadline, "the broker did not learn that it is fenced");
+    }
+
+    let metadata = connection.send(&MetadataRequest::default()).await.unwrap();
+    let listed: Vec<_> = metadata.brokers.iter().map(|broker| (broker.node_id.0, broker.port)).collect();
+    assert_eq!(listed, [(1, i32::from(port))]);
 }
 
 #[test]

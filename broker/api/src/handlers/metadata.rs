@@ -253,7 +253,7 @@ fn failed(name: Option<&str>, error: ErrorCode) -> MetadataResponseTopic {
 
 fn response(cx: &Cx, request: &MetadataRequest, topics: Vec<MetadataResponseTopic>) -> MetadataResponse {
     let image = cx.broker.image();
-    let nodes = broker_endpoints::live(cx, &image);
+    let nodes = broker_endpoints::live_or_own(cx, &image);
     let mut response = MetadataResponse::default();
     // Every live broker forwards requests to the controller, so any of them can be reported as the controller.
     response.controller_id = BrokerId(nodes.first().map_or(-1, |node| node.id));
