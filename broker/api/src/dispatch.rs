@@ -9,7 +9,9 @@ use bytes::BytesMut;
 use millrace_core::quotas::Charge;
 use millrace_core::{Broker, Node};
 use millrace_metadata::error::{ApiError, ErrorCode};
-use millrace_net::{Conn, Dispatched, FrameRule, Outcome, RequestTiming, ResponseMemory, Service};
+use millrace_net::{
+    BoundListener, Conn, Dispatched, FrameRule, NetOptions, Outcome, RequestTiming, ResponseMemory, Server, Service,
+};
 use millrace_security::audit::{self, Entry, Event};
 use millrace_security::sasl::Admission;
 use millrace_wire::kp::messages::ApiKey;
@@ -22,6 +24,13 @@ use crate::{Cx, NodeCx, authentication, controller_access};
 /// Exposes the API table to the network layer.
 #[derive(Debug)]
 pub struct Dispatcher(pub Arc<Broker>);
+
+impl Dispatcher {
+    /// Starts accepting on all listeners. The generic server is thus compiled in this crate, which is always optimized.
+    pub fn serve(self, listeners: Vec<BoundListener>, options: NetOptions) -> Server<Dispatcher> {
+        Server::start(listeners, options, Arc::new(self))
+    }
+}
 
 impl Service for Dispatcher {
     #[inline]

@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use millrace_config::{BrokerConfig, LiveConfig};
 use millrace_controller::ControllerLink;
 use millrace_metadata::{Image, NodeId};
@@ -86,7 +87,11 @@ impl Replication {
     }
 
     /// Runs the fetchers and maintains the ISRs until the future is dropped.
-    pub async fn run(self) {
+    pub fn run(self) -> BoxFuture<'static, ()> {
+        Box::pin(self.supervise())
+    }
+
+    async fn supervise(self) {
         let mut tasks = JoinSet::new();
         tasks.spawn(critical("isr-updates", isr::run(self.clone())));
         tasks.spawn(critical("election-reports", log_reports::report_log_ends(self.clone())));

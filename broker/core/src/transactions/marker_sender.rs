@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use futures::future::join_all;
 use millrace_client::inter_broker::{PartitionCodes, send_markers};
 use millrace_metadata::{ErrorCode, NodeId};
@@ -27,7 +28,11 @@ const WARN_EVERY: u64 = 30;
 type Partitions = Vec<(String, i32)>;
 
 /// Runs until it is dropped.
-pub async fn run(broker: Arc<Broker>, mut tasks: UnboundedReceiver<MarkerTask>) {
+pub fn run(broker: Arc<Broker>, tasks: UnboundedReceiver<MarkerTask>) -> BoxFuture<'static, ()> {
+    Box::pin(receive_tasks(broker, tasks))
+}
+
+async fn receive_tasks(broker: Arc<Broker>, mut tasks: UnboundedReceiver<MarkerTask>) {
     let mut running = JoinSet::new();
     while let Some(task) = tasks.recv().await {
         while running.try_join_next().is_some() {}

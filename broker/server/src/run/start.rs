@@ -336,7 +336,7 @@ async fn serve(
     let broker = Arc::new(assemble(&base, metadata, handle.epoch.clone(), coordinators, loggers));
     net.limits = options::conn_limits(&base.live.current());
 
-    let server = Arc::new(Server::start(bound, net, Arc::new(Dispatcher(broker.clone()))));
+    let server = Arc::new(Dispatcher(broker.clone()).serve(bound, net));
     tasks.critical("replication", Replication::of(&broker).run());
     tasks.critical("registration-recorder", recorder.follow(base.controller.images()));
     tasks.critical("marker-sender", marker_sender::run(broker.clone(), marker_tasks));

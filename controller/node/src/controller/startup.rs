@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use millrace_kv::{Kv, StoreError};
 use millrace_metadata::Record;
 use millrace_metadata::features::unknown_level;
@@ -28,7 +29,11 @@ impl Controller {
     ///
     /// # Errors
     /// See [`StartError`]; nothing has been changed.
-    pub async fn start(options: ControllerOptions) -> Result<Controller, StartError> {
+    pub fn start(options: ControllerOptions) -> BoxFuture<'static, Result<Controller, StartError>> {
+        Box::pin(Controller::open_and_join(options))
+    }
+
+    async fn open_and_join(options: ControllerOptions) -> Result<Controller, StartError> {
         if options.requires_metadata() && !options.dir.exists() {
             // Do not create the directory: the operator may want to move the metadata there.
             return Err(options.missing());
