@@ -76,58 +76,6 @@ fn run_on(plan: Plan, name: &str, kinds: &[Kind], seconds: u64, seed: u64) {
 }
 
 #[test]
-fn kills() {
-    run("kills", &[Kind::Kill, Kind::KillMany, Kind::Pause], 30, seed());
-}
-
-#[test]
-fn network_partitions() {
-    run("cuts", &[Kind::Isolate, Kind::Cut, Kind::Lose], 30, seed());
-}
-
-/// Three controllers and three brokers. A fault in one role must leave the other working.
-#[test]
-fn separate_controllers() {
-    let plan = Plan::split(Peer::from_env(), 3, 3);
-    run_on(plan, "apart", &[Kind::Kill, Kind::Pause, Kind::Isolate, Kind::Cut], 30, seed());
-}
-
-#[test]
-fn transactions() {
-    run(TRANSACTIONS, &[Kind::Kill, Kind::KillMany, Kind::Pause, Kind::Isolate, Kind::Cut], 45, seed());
-}
-
-#[test]
-fn restarts_and_reassignments() {
-    run("moves", &[Kind::Restart, Kind::Reassign], 25, seed());
-}
-
-#[test]
-fn clocks_and_delays() {
-    run("clocks", &[Kind::Clock, Kind::Delay, Kind::Kill], 25, seed());
-}
-
-#[test]
-fn full_disks() {
-    run("disks", &[Kind::DiskFull], 20, seed());
-}
-
-#[test]
-fn damaged_files() {
-    run("damage", &[Kind::Damage, Kind::Kill, Kind::KillMany], 60, seed());
-}
-
-#[test]
-fn older_copies_of_compacted_logs() {
-    run("copies", &[Kind::Snapshot, Kind::ReplaceDisk, Kind::ReassignOffline], 30, seed());
-}
-
-#[test]
-fn unclean_elections_and_recreated_topics() {
-    run("lossy", &[Kind::ElectUnclean, Kind::Recreate], 30, seed());
-}
-
-#[test]
 fn everything_mixed() {
     let kinds: Vec<Kind> = Kind::ALL.iter().map(|(_, kind)| *kind).filter(|k| *k != Kind::DiskSlow).collect();
     let limit = Duration::from_secs(60 * number("MILLRACE_SOAK_MINUTES").unwrap_or(0));
@@ -138,5 +86,61 @@ fn everything_mixed() {
         run(TRANSACTIONS, &kinds, 120, seed());
         // Throttling needs a block device, not a tmpfs.
         run("slow", &[Kind::DiskSlow, Kind::Kill, Kind::Restart], 60, seed());
+    }
+}
+
+mod full {
+    use super::*;
+
+    #[test]
+    fn kills() {
+        run("kills", &[Kind::Kill, Kind::KillMany, Kind::Pause], 30, seed());
+    }
+
+    #[test]
+    fn network_partitions() {
+        run("cuts", &[Kind::Isolate, Kind::Cut, Kind::Lose], 30, seed());
+    }
+
+    /// Three controllers and three brokers. A fault in one role must leave the other working.
+    #[test]
+    fn separate_controllers() {
+        let plan = Plan::split(Peer::from_env(), 3, 3);
+        run_on(plan, "apart", &[Kind::Kill, Kind::Pause, Kind::Isolate, Kind::Cut], 30, seed());
+    }
+
+    #[test]
+    fn transactions() {
+        run(TRANSACTIONS, &[Kind::Kill, Kind::KillMany, Kind::Pause, Kind::Isolate, Kind::Cut], 45, seed());
+    }
+
+    #[test]
+    fn restarts_and_reassignments() {
+        run("moves", &[Kind::Restart, Kind::Reassign], 25, seed());
+    }
+
+    #[test]
+    fn clocks_and_delays() {
+        run("clocks", &[Kind::Clock, Kind::Delay, Kind::Kill], 25, seed());
+    }
+
+    #[test]
+    fn full_disks() {
+        run("disks", &[Kind::DiskFull], 20, seed());
+    }
+
+    #[test]
+    fn damaged_files() {
+        run("damage", &[Kind::Damage, Kind::Kill, Kind::KillMany], 60, seed());
+    }
+
+    #[test]
+    fn older_copies_of_compacted_logs() {
+        run("copies", &[Kind::Snapshot, Kind::ReplaceDisk, Kind::ReassignOffline], 30, seed());
+    }
+
+    #[test]
+    fn unclean_elections_and_recreated_topics() {
+        run("lossy", &[Kind::ElectUnclean, Kind::Recreate], 30, seed());
     }
 }

@@ -28,8 +28,7 @@ fn a_quiet_broker_compacts_committed_offsets_by_default() -> Result<()> {
     proc::wait_for("the offset", TIMEOUT, || Ok((conn.committed("g", TOPIC.0, 499)? == (0, ROUNDS)).then_some(())))
 }
 
-/// In the full tier.
-mod scale {
+mod full {
     use super::*;
 
     const TOPIC: (&str, i32) = ("t", 100);

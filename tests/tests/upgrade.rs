@@ -55,101 +55,105 @@ fn write_large_batches(cluster: &mut Cluster, id: i32, topic: &str) -> anyhow::R
     store_format(&cluster.spec(id).data_dir())
 }
 
-#[test]
-fn a_rolling_upgrade_under_load_loses_nothing() -> anyhow::Result<()> {
-    let previous = previous()?;
-    let plan = Plan::combined(Peer::Millrace, 3).set("offsets.topic.num.partitions", "3").binary(&previous);
-    let mut cluster = Cluster::start(&plan)?;
-    cluster.create_topic(TOPIC, PARTITIONS, 3, &[("retention.ms", "-1")])?;
-    let addrs = cluster.brokers().into_iter().map(|id| (id, cluster.addr(id))).collect();
-    let cx = Cx::new(&Load::new(TOPIC, PARTITIONS), addrs);
-    let running = Running::start(&cx);
-    running.wait_progress(TIMEOUT)?;
-    let ids = cluster.ids();
-    let before = cluster.connect(ids[0])?.levels()?;
-    cluster.create_topic("t", 2, 3, &[])?;
-    let mut committed = Vec::new();
-    // The first node is upgraded, rolled back and upgraded again.
-    let steps = [(ids[0], None), (ids[0], Some(&previous)), (ids[0], None), (ids[1], None), (ids[2], None)];
-    for (id, binary) in steps {
-        if binary.is_some() && before.now(FEATURE) < WRITE_ONCE {
-            assert_eq!(write_large_batches(&mut cluster, id, "before")?, "millrace-store 1");
-        }
-        eprintln!("node {id} to {}", binary.map_or("this version", |_| "the previous version"));
-        cluster.spec_mut(id)?.binary = binary.cloned();
-        cluster.restart(id)?;
-        cluster.wait_in_sync(TOPIC, TIMEOUT)?;
-        running.wait_progress(TIMEOUT)?;
-        if before.now(FEATURE) >= TRANSACTIONS {
-            transactions::commit(&transactions::producer(&cluster, "id", "60000")?, "during the upgrade")?;
-            committed.push("during the upgrade");
-        }
-        let levels = cluster.connect(id)?.levels()?;
-        assert_eq!(levels.finalized, before.finalized, "a restart changed the finalized levels");
-        if levels.highest(FEATURE) > before.highest(FEATURE) && id != ids[2] {
-            let why = raise(&cluster, id)?.expect("finalized a level that the previous version does not support");
-            eprintln!("refused: {why}");
-        }
-    }
-    let known = cluster.connect(ids[0])?.levels()?.highest(FEATURE);
-    if before.now(FEATURE) < TRANSACTIONS {
-        let request = FindCoordinatorRequest::default().with_key_type(1).with_key("id".into());
-        let why = cluster.connect(ids[0])?.request(3, &request)?.error_message.unwrap_or_default();
-        assert!(
-            why.contains("kafka-features.sh --bootstrap-server HOST:PORT upgrade --feature millrace.version=6"),
-            "{why:?}"
-        );
-    }
-    assert_eq!(raise(&cluster, ids[0])?, None);
-    for id in &ids {
-        cluster.wait("the finalized level on every node", TIMEOUT, |cluster| {
-            Ok((cluster.connect(*id)?.levels()?.now(FEATURE) == known).then_some(()))
-        })?;
-    }
-    assert_eq!(write_large_batches(&mut cluster, ids[0], "after")?, "millrace-store 2");
-    transactions::commit(&transactions::producer(&cluster, "id", "60000")?, "after the upgrade")?;
-    committed.push("after the upgrade");
-    transactions::expect(&mut cluster, &committed)?;
-    if known > before.highest(FEATURE) {
-        cluster.stop(ids[0])?;
-        cluster.spec_mut(ids[0])?.binary = Some(previous);
-        let printed = cluster.start_failing(ids[0], TIMEOUT)?;
-        eprintln!("{}", printed.lines().last().unwrap_or_default());
-        cluster.spec_mut(ids[0])?.binary = None;
-        cluster.start_node(ids[0])?;
-        cluster.wait_in_sync(TOPIC, TIMEOUT)?;
-    }
-    running.wait_progress(TIMEOUT)?;
-    let mut history = running.finish(|| ends(|id| connect(&cluster, id), TOPIC))?;
-    history.log = read_log(|id| connect(&cluster, id), TOPIC)?;
-    let violations = check(&history);
-    assert!(violations.is_empty(), "{} violations\n{}", violations.len(), report(&violations));
-    assert_eq!(cx.client_errors.lock().unwrap().clone(), Vec::<String>::new());
-    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
-    let (acknowledged, reads, commits) = (history.acknowledged(), history.reads.len(), history.commits.len());
-    eprintln!(
-        "{FEATURE} {} to {known}; {acknowledged} acknowledged, {reads} reads, {commits} commits",
-        before.now(FEATURE)
-    );
-    Ok(())
-}
+mod full {
+    use super::*;
 
-/// Release 0.1.0 did not authorize requests on a plaintext controller listener.
-#[test]
-fn nodes_without_cluster_action_on_the_controller_listener_keep_working() -> anyhow::Result<()> {
-    let plan = Plan::split(Peer::Millrace, 2, 3).binary(&previous()?);
-    let mut cluster = Cluster::start(&plan)?;
-    for id in cluster.controllers() {
-        let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
-        *cluster.spec_mut(id)? = cluster.spec(id).clone().set("authorizer.class.name", authorizer);
-        cluster.restart(id)?;
+    #[test]
+    fn a_rolling_upgrade_under_load_loses_nothing() -> anyhow::Result<()> {
+        let previous = previous()?;
+        let plan = Plan::combined(Peer::Millrace, 3).set("offsets.topic.num.partitions", "3").binary(&previous);
+        let mut cluster = Cluster::start(&plan)?;
+        cluster.create_topic(TOPIC, PARTITIONS, 3, &[("retention.ms", "-1")])?;
+        let addrs = cluster.brokers().into_iter().map(|id| (id, cluster.addr(id))).collect();
+        let cx = Cx::new(&Load::new(TOPIC, PARTITIONS), addrs);
+        let running = Running::start(&cx);
+        running.wait_progress(TIMEOUT)?;
+        let ids = cluster.ids();
+        let before = cluster.connect(ids[0])?.levels()?;
+        cluster.create_topic("t", 2, 3, &[])?;
+        let mut committed = Vec::new();
+        // The first node is upgraded, rolled back and upgraded again.
+        let steps = [(ids[0], None), (ids[0], Some(&previous)), (ids[0], None), (ids[1], None), (ids[2], None)];
+        for (id, binary) in steps {
+            if binary.is_some() && before.now(FEATURE) < WRITE_ONCE {
+                assert_eq!(write_large_batches(&mut cluster, id, "before")?, "millrace-store 1");
+            }
+            eprintln!("node {id} to {}", binary.map_or("this version", |_| "the previous version"));
+            cluster.spec_mut(id)?.binary = binary.cloned();
+            cluster.restart(id)?;
+            cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+            running.wait_progress(TIMEOUT)?;
+            if before.now(FEATURE) >= TRANSACTIONS {
+                transactions::commit(&transactions::producer(&cluster, "id", "60000")?, "during the upgrade")?;
+                committed.push("during the upgrade");
+            }
+            let levels = cluster.connect(id)?.levels()?;
+            assert_eq!(levels.finalized, before.finalized, "a restart changed the finalized levels");
+            if levels.highest(FEATURE) > before.highest(FEATURE) && id != ids[2] {
+                let why = raise(&cluster, id)?.expect("finalized a level that the previous version does not support");
+                eprintln!("refused: {why}");
+            }
+        }
+        let known = cluster.connect(ids[0])?.levels()?.highest(FEATURE);
+        if before.now(FEATURE) < TRANSACTIONS {
+            let request = FindCoordinatorRequest::default().with_key_type(1).with_key("id".into());
+            let why = cluster.connect(ids[0])?.request(3, &request)?.error_message.unwrap_or_default();
+            assert!(
+                why.contains("kafka-features.sh --bootstrap-server HOST:PORT upgrade --feature millrace.version=6"),
+                "{why:?}"
+            );
+        }
+        assert_eq!(raise(&cluster, ids[0])?, None);
+        for id in &ids {
+            cluster.wait("the finalized level on every node", TIMEOUT, |cluster| {
+                Ok((cluster.connect(*id)?.levels()?.now(FEATURE) == known).then_some(()))
+            })?;
+        }
+        assert_eq!(write_large_batches(&mut cluster, ids[0], "after")?, "millrace-store 2");
+        transactions::commit(&transactions::producer(&cluster, "id", "60000")?, "after the upgrade")?;
+        committed.push("after the upgrade");
+        transactions::expect(&mut cluster, &committed)?;
+        if known > before.highest(FEATURE) {
+            cluster.stop(ids[0])?;
+            cluster.spec_mut(ids[0])?.binary = Some(previous);
+            let printed = cluster.start_failing(ids[0], TIMEOUT)?;
+            eprintln!("{}", printed.lines().last().unwrap_or_default());
+            cluster.spec_mut(ids[0])?.binary = None;
+            cluster.start_node(ids[0])?;
+            cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+        }
+        running.wait_progress(TIMEOUT)?;
+        let mut history = running.finish(|| ends(|id| connect(&cluster, id), TOPIC))?;
+        history.log = read_log(|id| connect(&cluster, id), TOPIC)?;
+        let violations = check(&history);
+        assert!(violations.is_empty(), "{} violations\n{}", violations.len(), report(&violations));
+        assert_eq!(cx.client_errors.lock().unwrap().clone(), Vec::<String>::new());
+        assert_eq!(cluster.logged_errors(), Vec::<String>::new());
+        let (acknowledged, reads, commits) = (history.acknowledged(), history.reads.len(), history.commits.len());
+        eprintln!(
+            "{FEATURE} {} to {known}; {acknowledged} acknowledged, {reads} reads, {commits} commits",
+            before.now(FEATURE)
+        );
+        Ok(())
     }
-    for id in cluster.ids() {
-        cluster.spec_mut(id)?.binary = None;
-        cluster.restart(id)?;
-        cluster.wait_formed(TIMEOUT)?;
-        cluster.create_topic(&format!("after-{id}"), 1, 2, &[])?;
+
+    /// Release 0.1.0 did not authorize requests on a plaintext controller listener.
+    #[test]
+    fn nodes_without_cluster_action_on_the_controller_listener_keep_working() -> anyhow::Result<()> {
+        let plan = Plan::split(Peer::Millrace, 2, 3).binary(&previous()?);
+        let mut cluster = Cluster::start(&plan)?;
+        for id in cluster.controllers() {
+            let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+            *cluster.spec_mut(id)? = cluster.spec(id).clone().set("authorizer.class.name", authorizer);
+            cluster.restart(id)?;
+        }
+        for id in cluster.ids() {
+            cluster.spec_mut(id)?.binary = None;
+            cluster.restart(id)?;
+            cluster.wait_formed(TIMEOUT)?;
+            cluster.create_topic(&format!("after-{id}"), 1, 2, &[])?;
+        }
+        assert!(cluster.log_texts().contains("accepted only because a known node has this address"));
+        Ok(())
     }
-    assert!(cluster.log_texts().contains("accepted only because a known node has this address"));
-    Ok(())
 }

@@ -30,96 +30,100 @@ fn machine() -> Result<Machine> {
 }
 
 #[test]
-fn all_topics_are_tables() -> Result<()> {
-    machine()?.python("sql", "tables")
-}
-
-#[test]
-fn all_errors_have_a_position_or_a_remedy() -> Result<()> {
-    machine()?.python("sql", "errors")
-}
-
-#[test]
-fn all_endless_queries_end_with_their_command() -> Result<()> {
-    machine()?.python("sql", "endless")
-}
-
-#[test]
-fn all_credentials_reach_flink_and_stay_hidden() -> Result<()> {
-    require::program("openssl");
-    machine()?.python("sql", "secured")
-}
-
-#[test]
-fn all_sql_can_use_iam() -> Result<()> {
-    fetch_flink()?;
-    Machine::with_connect()?.with("PYTHONPATH", cases()).python("listeners", "iam")
-}
-
-#[test]
-fn all_applications_can_use_scram() -> Result<()> {
-    machine()?.python("listeners", "scram")
-}
-
-#[test]
-fn all_taxi_results_match_the_manual() -> Result<()> {
-    machine()?.python("forest", "taxi")
-}
-
-#[test]
-fn all_output_is_exact_across_kills_and_updates() -> Result<()> {
-    machine()?.python("applications", "exactly_once")
-}
-
-#[test]
-fn all_application_failures_state_their_cause() -> Result<()> {
-    machine()?.python("applications", "failures")
-}
-
-#[test]
-fn all_jars_run_with_their_properties() -> Result<()> {
-    require::program("javac");
-    machine()?.python("applications", "user_jar")
-}
-
-#[test]
-fn all_jobs_run_on_an_existing_cluster() -> Result<()> {
-    machine()?.python("flink_cluster", "existing")
-}
-
-#[test]
-fn all_output_reaches_streams() -> Result<()> {
-    machine()?.python("destinations", "streams")
-}
-
-#[test]
-fn all_output_reaches_firehose() -> Result<()> {
-    machine()?.python("destinations", "firehose")
-}
-
-/// A line that starts with `# ` is output that the commands must print.
-#[test]
-fn all_steps_of_the_tutorial_work() -> Result<()> {
-    require::program("jq");
-    let python = virtual_environment("py-aws-cli", &repo_root().join("tests/tests/analytics/requirements.txt"))?;
-    fetch_flink()?;
-    let machine = Machine::with_connect()?;
-    let page = std::fs::read_to_string(repo_root().join("docs/tutorial.md"))?;
-    let script: String = page.split("```sh\n").skip(1).filter_map(|block| block.split("```").next()).collect();
-    let mut shell = machine.command("bash")?;
-    shell.env("AWS_CLI", python.with_file_name(""));
-    // A pipe would stay open in the manager if a step failed.
-    let log = tempfile::NamedTempFile::new()?;
-    shell.args(["-eo", "pipefail", "-c", &format!("PATH=$AWS_CLI:$PATH\n{script}")]).stdout(log.reopen()?);
-    let (status, output) = (shell.status()?, std::fs::read_to_string(log.path())?);
-    ensure!(status.success(), "{status}\n{output}");
-    for expected in script.lines().filter_map(|line| line.strip_prefix("# ")) {
-        ensure!(output.contains(expected), "{expected:?} is missing from:\n{output}");
-    }
-    machine.wait_until_no_process_is_left()
-}
-
-#[test]
 fn invalid_requests_change_nothing() -> Result<()> {
     Machine::isolated()?.with("PYTHONPATH", cases()).python("applications", "requests")
+}
+
+mod full {
+    use super::*;
+
+    #[test]
+    fn topics_are_tables() -> Result<()> {
+        machine()?.python("sql", "tables")
+    }
+
+    #[test]
+    fn errors_have_a_position_or_a_remedy() -> Result<()> {
+        machine()?.python("sql", "errors")
+    }
+
+    #[test]
+    fn endless_queries_end_with_their_command() -> Result<()> {
+        machine()?.python("sql", "endless")
+    }
+
+    #[test]
+    fn credentials_reach_flink_and_stay_hidden() -> Result<()> {
+        require::program("openssl");
+        machine()?.python("sql", "secured")
+    }
+
+    #[test]
+    fn sql_can_use_iam() -> Result<()> {
+        fetch_flink()?;
+        Machine::with_connect()?.with("PYTHONPATH", cases()).python("listeners", "iam")
+    }
+
+    #[test]
+    fn applications_can_use_scram() -> Result<()> {
+        machine()?.python("listeners", "scram")
+    }
+
+    #[test]
+    fn taxi_results_match_the_manual() -> Result<()> {
+        machine()?.python("forest", "taxi")
+    }
+
+    #[test]
+    fn output_is_exact_across_kills_and_updates() -> Result<()> {
+        machine()?.python("applications", "exactly_once")
+    }
+
+    #[test]
+    fn application_failures_state_their_cause() -> Result<()> {
+        machine()?.python("applications", "failures")
+    }
+
+    #[test]
+    fn jars_run_with_their_properties() -> Result<()> {
+        require::program("javac");
+        machine()?.python("applications", "user_jar")
+    }
+
+    #[test]
+    fn jobs_run_on_an_existing_cluster() -> Result<()> {
+        machine()?.python("flink_cluster", "existing")
+    }
+
+    #[test]
+    fn output_reaches_streams() -> Result<()> {
+        machine()?.python("destinations", "streams")
+    }
+
+    #[test]
+    fn output_reaches_firehose() -> Result<()> {
+        machine()?.python("destinations", "firehose")
+    }
+
+    /// A line that starts with `# ` is output that the commands must print.
+    #[test]
+    fn steps_of_the_tutorial_work() -> Result<()> {
+        require::program("jq");
+        let python = virtual_environment("py-aws-cli", &repo_root().join("tests/tests/analytics/requirements.txt"))?;
+        fetch_flink()?;
+        let machine = Machine::with_connect()?;
+        let page = std::fs::read_to_string(repo_root().join("docs/tutorial.md"))?;
+        let script: String = page.split("```sh\n").skip(1).filter_map(|block| block.split("```").next()).collect();
+        let mut shell = machine.command("bash")?;
+        shell.env("AWS_CLI", python.with_file_name(""));
+        // A pipe would stay open in the manager if a step failed.
+        let log = tempfile::NamedTempFile::new()?;
+        shell.args(["-eo", "pipefail", "-c", &format!("PATH=$AWS_CLI:$PATH\n{script}")]).stdout(log.reopen()?);
+        let (status, output) = (shell.status()?, std::fs::read_to_string(log.path())?);
+        ensure!(status.success(), "{status}\n{output}");
+        for expected in script.lines().filter_map(|line| line.strip_prefix("# ")) {
+            ensure!(output.contains(expected), "{expected:?} is missing from:\n{output}");
+        }
+        machine.wait_until_no_process_is_left()
+    }
 }

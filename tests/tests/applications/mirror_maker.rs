@@ -61,12 +61,16 @@ fn consumer_resumes_after_migration(nodes: i32) -> Result<()> {
     Ok(())
 }
 
-#[test]
-fn all_records_and_offsets_migrate_to_one_node() -> Result<()> {
-    consumer_resumes_after_migration(1)
-}
+mod full {
+    use super::*;
 
-#[test]
-fn all_records_and_offsets_migrate_to_three_nodes() -> Result<()> {
-    consumer_resumes_after_migration(3)
+    #[test]
+    fn records_and_offsets_migrate_to_one_node() -> Result<()> {
+        consumer_resumes_after_migration(1)
+    }
+
+    #[test]
+    fn records_and_offsets_migrate_to_three_nodes() -> Result<()> {
+        consumer_resumes_after_migration(3)
+    }
 }

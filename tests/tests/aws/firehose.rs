@@ -89,7 +89,7 @@ fn s3_gets_each_record_once_across_failovers() -> Result<()> {
     start(3, with_s3_stand_in)?.python("test_firehose_crash", "cluster_")
 }
 
-mod servers {
+mod full {
     use super::*;
 
     fn run(aws: &mut Aws, test: &str, (name, value): (&str, &str)) -> Result<()> {

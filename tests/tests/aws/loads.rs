@@ -34,8 +34,7 @@ fn idle_connections_on_the_metrics_port() -> Result<()> {
     load("idle_connections_on_the_metrics_port")
 }
 
-/// In the full tier.
-mod scale {
+mod full {
     use super::*;
 
     const SMALL_FIREHOSE: &str = "aws.firehose.memory.bytes=16777216\naws.lambda.endpoint=http://127.0.0.1:4000";

@@ -105,8 +105,7 @@ fn the_audit_log_has_the_deletions_of_a_node() -> Result<()> {
     run(1, "audit.log.location=$DIR/audit.log\ninter.broker.listener.name=SASL", "test_audit", "front_ends_")
 }
 
-/// In the full tier.
-mod scale {
+mod full {
     use super::*;
 
     #[test]

@@ -129,60 +129,64 @@ fn every_example_works() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// JVMs start slowly, so all cluster examples share one cluster. Those that stop a broker run last.
-#[test]
-fn the_examples_for_a_cluster_work_on_apache_kafka() -> anyhow::Result<()> {
-    let all = examples()?;
-    let (quorum, mut rest): (Vec<_>, Vec<_>) = all
-        .into_iter()
-        .filter(|example| example.on != "node")
-        .filter(|example| !NOT_IN_KAFKA.iter().any(|(prefix, _)| example.line.starts_with(prefix)))
-        .partition(|example| example.line.contains("-controller"));
-    rest.sort_by_key(|example| example.given.iter().any(|line| line.starts_with("stop ")));
-    let mut cluster = stage(Peer::Kafka, "cluster")?;
-    let mut failed = Vec::new();
-    for example in &rest {
-        failed.extend(run_example(&mut cluster, example).err().map(|error| format!("{error:#}")));
-        if !example.given.iter().any(|line| line.starts_with("stop ")) {
-            run(&mut cluster, Path::new("/"), CLEAN[0])?;
-        }
-    }
-    drop(cluster);
-    // The observer is added as a voter, then removed.
-    let mut cluster = begin(&Plan::combined(Peer::Kafka, 1).dynamic().controller(4), "observer")?;
-    for example in quorum {
-        let example = Example { line: example.line.replace("-controller 3", "-controller 4"), ..example };
-        // Kafka's new controller fetches before it accepts connections. Until then, the command asks for a retry.
-        let mut outcome = run_example(&mut cluster, &example);
-        let begin = std::time::Instant::now();
-        while begin.elapsed() < TIMEOUT
-            && outcome.as_ref().is_err_and(|e| format!("{e:#}").contains("Repeat the command"))
-        {
-            outcome = run_example(&mut cluster, &example);
-        }
-        failed.extend(outcome.err().map(|error| format!("{error:#}")));
-    }
-    assert!(failed.is_empty(), "{}", failed.join("\n\n"));
-    Ok(())
-}
+mod full {
+    use super::*;
 
-/// All single-node examples share one node.
-#[test]
-fn the_examples_for_one_node_work_on_apache_kafka() -> anyhow::Result<()> {
-    require::free_disk_space()?;
-    let mut cluster = stage(Peer::Kafka, "node")?;
-    let mut failed = Vec::new();
-    for example in examples()?.iter().filter(|example| example.on == "node") {
-        let outcome = run_example(&mut cluster, example);
-        match NOT_IN_KAFKA.iter().find(|(line, _)| example.line.starts_with(line)) {
-            None => failed.extend(outcome.err().map(|error| format!("{error:#}"))),
-            Some((line, why)) if outcome.is_ok() => {
-                failed.push(format!("{line} works on Kafka, but is listed as unsupported: {why}"))
+    /// JVMs start slowly, so all cluster examples share one cluster. Those that stop a broker run last.
+    #[test]
+    fn the_examples_for_a_cluster_work_on_apache_kafka() -> anyhow::Result<()> {
+        let all = examples()?;
+        let (quorum, mut rest): (Vec<_>, Vec<_>) = all
+            .into_iter()
+            .filter(|example| example.on != "node")
+            .filter(|example| !NOT_IN_KAFKA.iter().any(|(prefix, _)| example.line.starts_with(prefix)))
+            .partition(|example| example.line.contains("-controller"));
+        rest.sort_by_key(|example| example.given.iter().any(|line| line.starts_with("stop ")));
+        let mut cluster = stage(Peer::Kafka, "cluster")?;
+        let mut failed = Vec::new();
+        for example in &rest {
+            failed.extend(run_example(&mut cluster, example).err().map(|error| format!("{error:#}")));
+            if !example.given.iter().any(|line| line.starts_with("stop ")) {
+                run(&mut cluster, Path::new("/"), CLEAN[0])?;
             }
-            Some(_) => {}
         }
-        CLEAN.iter().try_for_each(|line| run(&mut cluster, Path::new("/"), line))?;
+        drop(cluster);
+        // The observer is added as a voter, then removed.
+        let mut cluster = begin(&Plan::combined(Peer::Kafka, 1).dynamic().controller(4), "observer")?;
+        for example in quorum {
+            let example = Example { line: example.line.replace("-controller 3", "-controller 4"), ..example };
+            // Kafka's new controller fetches before it accepts connections. Until then, the command asks for a retry.
+            let mut outcome = run_example(&mut cluster, &example);
+            let begin = std::time::Instant::now();
+            while begin.elapsed() < TIMEOUT
+                && outcome.as_ref().is_err_and(|e| format!("{e:#}").contains("Repeat the command"))
+            {
+                outcome = run_example(&mut cluster, &example);
+            }
+            failed.extend(outcome.err().map(|error| format!("{error:#}")));
+        }
+        assert!(failed.is_empty(), "{}", failed.join("\n\n"));
+        Ok(())
     }
-    assert!(failed.is_empty(), "{}", failed.join("\n\n"));
-    Ok(())
+
+    /// All single-node examples share one node.
+    #[test]
+    fn the_examples_for_one_node_work_on_apache_kafka() -> anyhow::Result<()> {
+        require::free_disk_space()?;
+        let mut cluster = stage(Peer::Kafka, "node")?;
+        let mut failed = Vec::new();
+        for example in examples()?.iter().filter(|example| example.on == "node") {
+            let outcome = run_example(&mut cluster, example);
+            match NOT_IN_KAFKA.iter().find(|(line, _)| example.line.starts_with(line)) {
+                None => failed.extend(outcome.err().map(|error| format!("{error:#}"))),
+                Some((line, why)) if outcome.is_ok() => {
+                    failed.push(format!("{line} works on Kafka, but is listed as unsupported: {why}"))
+                }
+                Some(_) => {}
+            }
+            CLEAN.iter().try_for_each(|line| run(&mut cluster, Path::new("/"), line))?;
+        }
+        assert!(failed.is_empty(), "{}", failed.join("\n\n"));
+        Ok(())
+    }
 }

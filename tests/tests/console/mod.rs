@@ -1,5 +1,4 @@
-//! The web console in Chromium. The steps are in the JavaScript files beside this one. The tests that start
-//! with `all_` are in the full tier.
+//! The web console in Chromium. The steps are in the JavaScript files beside this one.
 
 mod access;
 mod search;
@@ -46,77 +45,6 @@ fn topics_and_records_on_an_open_node() -> Result<()> {
 #[test]
 fn refreshes_and_copied_input_on_an_open_node() -> Result<()> {
     on_an_open_cluster(1, "test_refresh.js")
-}
-
-#[test]
-fn all_groups_streams_and_plots_on_an_open_node() -> Result<()> {
-    on_an_open_cluster(1, "test_activity.js")
-}
-
-/// Creates a consumer group and a streams group with one member each, and a share group that its member has left.
-#[test]
-fn all_group_types() -> Result<()> {
-    let modules = playwright()?;
-    let mut aws = Aws::start(1, |plan, _| Ok(plan))?;
-    aws.cluster.create_topic("jobs", 1, 1, &[])?;
-    let mut conn = ShareConsumer::join(aws.cluster.connect(1)?, ("workers", "m"), "jobs")?.conn;
-    let (group, topics) = (|name: &'static str| GroupId(name.into()), vec![TopicName("jobs".into())]);
-    let leave = ShareGroupHeartbeatRequest::default().with_group_id(group("workers")).with_member_id("m".into());
-    assert_eq!(conn.request(1, &leave.with_member_epoch(-1))?.error_code, 0);
-    let consumer = ConsumerGroupHeartbeatRequest::default()
-        .with_group_id(group("readers"))
-        .with_member_id("m".into())
-        .with_rebalance_timeout_ms(60_000)
-        .with_subscribed_topic_names(Some(topics))
-        .with_topic_partitions(Some(Vec::new()));
-    let subtopologies = vec![Subtopology { source_topics: vec!["jobs".into()], ..Default::default() }];
-    let streams = StreamsGroupHeartbeatRequest {
-        group_id: "application".into(),
-        member_id: "m".into(),
-        rebalance_timeout_ms: 60_000,
-        topology: Some(Topology { epoch: 0, subtopologies }),
-        active_tasks: Some(Vec::new()),
-        standby_tasks: Some(Vec::new()),
-        warmup_tasks: Some(Vec::new()),
-        ..Default::default()
-    };
-    proc::wait_for("the members to join", Duration::from_secs(60), || {
-        Ok((conn.request(1, &consumer)?.error_code == 0 && conn.request(0, &streams)?.error_code == 0).then_some(()))
-    })?;
-    browse(&mut aws, &modules, "test_group_types.js")
-}
-
-#[test]
-fn all_video_and_rights_to_streams() -> Result<()> {
-    require::program("ffmpeg");
-    let modules = playwright()?;
-    let mut aws = Aws::start(1, |plan, _| Ok(plan))?;
-    browse(&mut aws, &modules, "test_video.js")?;
-    let spec = aws.cluster.spec_mut(1)?;
-    *spec = spec.clone().set("authorizer.class.name", AUTHORIZER).set("allow.everyone.if.no.acl.found", "true");
-    aws.cluster.restart(1)?;
-    proc::wait_for("the console", Duration::from_secs(60), || {
-        Ok((console_get(aws.ports[0].1, "")?.0 == 200).then_some(()))
-    })?;
-    browse(&mut aws, &modules, "test_stream_rights.js")
-}
-
-#[test]
-fn all_dead_brokers() -> Result<()> {
-    on_an_open_cluster(3, "test_dead_broker.js")
-}
-
-#[test]
-fn all_pages_with_an_offline_partition() -> Result<()> {
-    require::program("kcat");
-    let modules = playwright()?;
-    let mut aws = Aws::start(3, |plan, _| {
-        Ok(plan
-            .set("default.replication.factor", "1")
-            .set("aws.replication.factor", "1")
-            .set("min.insync.replicas", "1"))
-    })?;
-    browse(&mut aws, &modules, "test_offline_partition.js")
 }
 
 /// Node 1 has a certificate for the console, node 2 is read-only under another path, and node 3 has no console. The
@@ -180,4 +108,80 @@ fn a_cluster_with_client_certificates_has_no_open_console() -> Result<()> {
         broker.kill9()?;
     }
     Ok(())
+}
+
+mod full {
+    use super::*;
+
+    #[test]
+    fn groups_streams_and_plots_on_an_open_node() -> Result<()> {
+        on_an_open_cluster(1, "test_activity.js")
+    }
+
+    /// Creates a consumer group and a streams group with one member each, and a share group that its member has left.
+    #[test]
+    fn group_types() -> Result<()> {
+        let modules = playwright()?;
+        let mut aws = Aws::start(1, |plan, _| Ok(plan))?;
+        aws.cluster.create_topic("jobs", 1, 1, &[])?;
+        let mut conn = ShareConsumer::join(aws.cluster.connect(1)?, ("workers", "m"), "jobs")?.conn;
+        let (group, topics) = (|name: &'static str| GroupId(name.into()), vec![TopicName("jobs".into())]);
+        let leave = ShareGroupHeartbeatRequest::default().with_group_id(group("workers")).with_member_id("m".into());
+        assert_eq!(conn.request(1, &leave.with_member_epoch(-1))?.error_code, 0);
+        let consumer = ConsumerGroupHeartbeatRequest::default()
+            .with_group_id(group("readers"))
+            .with_member_id("m".into())
+            .with_rebalance_timeout_ms(60_000)
+            .with_subscribed_topic_names(Some(topics))
+            .with_topic_partitions(Some(Vec::new()));
+        let subtopologies = vec![Subtopology { source_topics: vec!["jobs".into()], ..Default::default() }];
+        let streams = StreamsGroupHeartbeatRequest {
+            group_id: "application".into(),
+            member_id: "m".into(),
+            rebalance_timeout_ms: 60_000,
+            topology: Some(Topology { epoch: 0, subtopologies }),
+            active_tasks: Some(Vec::new()),
+            standby_tasks: Some(Vec::new()),
+            warmup_tasks: Some(Vec::new()),
+            ..Default::default()
+        };
+        proc::wait_for("the members to join", Duration::from_secs(60), || {
+            Ok((conn.request(1, &consumer)?.error_code == 0 && conn.request(0, &streams)?.error_code == 0)
+                .then_some(()))
+        })?;
+        browse(&mut aws, &modules, "test_group_types.js")
+    }
+
+    #[test]
+    fn video_and_rights_to_streams() -> Result<()> {
+        require::program("ffmpeg");
+        let modules = playwright()?;
+        let mut aws = Aws::start(1, |plan, _| Ok(plan))?;
+        browse(&mut aws, &modules, "test_video.js")?;
+        let spec = aws.cluster.spec_mut(1)?;
+        *spec = spec.clone().set("authorizer.class.name", AUTHORIZER).set("allow.everyone.if.no.acl.found", "true");
+        aws.cluster.restart(1)?;
+        proc::wait_for("the console", Duration::from_secs(60), || {
+            Ok((console_get(aws.ports[0].1, "")?.0 == 200).then_some(()))
+        })?;
+        browse(&mut aws, &modules, "test_stream_rights.js")
+    }
+
+    #[test]
+    fn dead_brokers() -> Result<()> {
+        on_an_open_cluster(3, "test_dead_broker.js")
+    }
+
+    #[test]
+    fn pages_with_an_offline_partition() -> Result<()> {
+        require::program("kcat");
+        let modules = playwright()?;
+        let mut aws = Aws::start(3, |plan, _| {
+            Ok(plan
+                .set("default.replication.factor", "1")
+                .set("aws.replication.factor", "1")
+                .set("min.insync.replicas", "1"))
+        })?;
+        browse(&mut aws, &modules, "test_offline_partition.js")
+    }
 }

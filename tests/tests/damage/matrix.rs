@@ -180,22 +180,26 @@ fn a_sample_on_three_nodes() -> Result<()> {
     three_nodes(CRASH, SAMPLE)
 }
 
-#[test]
-fn all_on_one_node_after_a_crash() -> Result<()> {
-    one_node(CRASH, usize::MAX)
-}
+mod full {
+    use super::*;
 
-#[test]
-fn all_on_one_node_after_a_clean_stop() -> Result<()> {
-    one_node(STOP, usize::MAX)
-}
+    #[test]
+    fn every_case_on_one_node_after_a_crash() -> Result<()> {
+        one_node(CRASH, usize::MAX)
+    }
 
-#[test]
-fn all_on_three_nodes_after_a_crash() -> Result<()> {
-    three_nodes(CRASH, usize::MAX)
-}
+    #[test]
+    fn every_case_on_one_node_after_a_clean_stop() -> Result<()> {
+        one_node(STOP, usize::MAX)
+    }
 
-#[test]
-fn all_on_three_nodes_after_a_clean_stop() -> Result<()> {
-    three_nodes(STOP, usize::MAX)
+    #[test]
+    fn every_case_on_three_nodes_after_a_crash() -> Result<()> {
+        three_nodes(CRASH, usize::MAX)
+    }
+
+    #[test]
+    fn every_case_on_three_nodes_after_a_clean_stop() -> Result<()> {
+        three_nodes(STOP, usize::MAX)
+    }
 }

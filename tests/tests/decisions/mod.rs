@@ -99,7 +99,11 @@ fn authorization_matches_kafka() -> anyhow::Result<()> {
     agree(false)
 }
 
-#[test]
-fn authorization_matches_kafka_with_allow_everyone_if_no_acl_found() -> anyhow::Result<()> {
-    agree(true)
+mod full {
+    use super::*;
+
+    #[test]
+    fn authorization_matches_kafka_with_allow_everyone_if_no_acl_found() -> anyhow::Result<()> {
+        agree(true)
+    }
 }

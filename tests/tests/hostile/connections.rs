@@ -11,24 +11,6 @@ use crate::hostile::secured::{Secure, api_versions, assert_serving, secure, secu
 use crate::hostile::{NO_RETENTION, limited, limited_broker, survives, survives_with};
 
 #[test]
-fn five_thousand_connections() {
-    const CONNECTIONS: usize = 5_000;
-    const BYTES_EACH: u64 = 20 << 10;
-    survives(limited_broker(), |broker| {
-        let before = proc::rss_bytes(broker.pid()).unwrap();
-        let mut conns: Vec<Conn> = (0..CONNECTIONS).map(|_| Conn::open(broker.port()).unwrap()).collect();
-        for conn in &mut conns {
-            conn.call(key::API_VERSIONS, 0, &[]).unwrap();
-        }
-        let each = proc::rss_bytes(broker.pid()).unwrap().saturating_sub(before) / CONNECTIONS as u64;
-        assert!(each <= BYTES_EACH, "{each} bytes of resident memory per idle connection");
-        for conn in conns.iter_mut().step_by(97) {
-            assert_eq!(conn.broker_count().unwrap(), 1);
-        }
-    });
-}
-
-#[test]
 fn slow_senders() {
     const CONNECTIONS: usize = 200;
     const LASTS: Duration = Duration::from_secs(8);
@@ -99,57 +81,6 @@ fn stalled_consumers_do_not_block_others() {
     });
 }
 
-/// Some clients send nothing, some stop just before the end of their first request, and some complete a TLS handshake
-/// first.
-#[test]
-fn ten_thousand_unauthenticated_connections() {
-    const EACH_KIND: [usize; 3] = [8_000, 1_000, 1_000];
-    /// Resident memory allowed per connection. Unfinished requests cost the most, up to 16 KiB.
-    const BYTES_EACH: u64 = 20 << 10;
-    /// Resident memory that may remain after all are closed.
-    const RETAINED: u64 = 16 << 20;
-    /// The broker's authentication timeout, plus a margin.
-    const TIMEOUT: Duration = Duration::from_secs(60);
-    let (spec, listeners) = secured_spec();
-    survives_with(limited(spec), listeners.authenticated(), |broker| {
-        let files = proc::open_files(broker.pid()).unwrap();
-        let before = proc::settled_rss_bytes(broker.pid()).unwrap();
-        let [silent, slow, tls] = EACH_KIND;
-        // Open the slowest kind first. The others must connect before these time out.
-        let config = listeners.client(None);
-        let handshaken = |_| {
-            let mut stream = secure(listeners.sasl_ssl, &config);
-            api_versions(&mut stream).unwrap();
-            stream
-        };
-        let handshaken: Vec<Secure> = (0..tls).map(handshaken).collect();
-        let open = |_| Conn::open(listeners.sasl).unwrap();
-        let silent: Vec<Conn> = (0..silent).map(open).collect();
-        let mut slow: Vec<Conn> = (0..slow).map(open).collect();
-        let request = frame(key::API_VERSIONS, 0, 1, &vec![0; 16_000]);
-        for conn in slow.iter_mut() {
-            conn.send_bytes(&request[..request.len() - 1]).unwrap();
-        }
-        let all = silent.len() + slow.len() + handshaken.len();
-        // The last ones may still be in the listen backlog.
-        let there = || Ok((proc::open_files(broker.pid())? >= files + all).then_some(()));
-        proc::wait_for("all connections to be open", Duration::from_secs(20), there).unwrap();
-        let each = proc::rss_bytes(broker.pid()).unwrap().saturating_sub(before) / all as u64;
-        eprintln!("{each} bytes of resident memory for each of {all} connections");
-        assert!(each <= BYTES_EACH, "{each} bytes of resident memory for each of {all} connections");
-        assert_serving(broker, &listeners);
-        let gone = || {
-            // Counting open files is expensive, so poll slowly.
-            std::thread::sleep(Duration::from_millis(500));
-            Ok((proc::open_files(broker.pid())? <= files + 5).then_some(()))
-        };
-        proc::wait_for("the broker to close all unauthenticated connections", TIMEOUT, gone).unwrap();
-        let after = proc::settled_rss_bytes(broker.pid()).unwrap();
-        assert!(after < before + RETAINED, "{before} bytes before them, {after} after them");
-        assert_serving(broker, &listeners);
-    });
-}
-
 /// The journal rejects writes if it cannot open a file, so connections must not use up all file descriptors.
 #[test]
 fn connections_leave_file_descriptors_for_storage() {
@@ -191,4 +122,77 @@ fn a_cluster_wide_connection_limit_applies_after_a_restart() {
     let mut conns: Vec<Conn> = (0..MAX_CONNECTIONS + 3).filter_map(|_| Conn::open(broker.port()).ok()).collect();
     let served = conns.iter_mut().map(responds).filter(|served| *served).count();
     assert!((1..=MAX_CONNECTIONS).contains(&served), "{served} connections at the same time, of {MAX_CONNECTIONS}");
+}
+
+mod full {
+    use super::*;
+
+    #[test]
+    fn five_thousand_connections() {
+        const CONNECTIONS: usize = 5_000;
+        const BYTES_EACH: u64 = 20 << 10;
+        survives(limited_broker(), |broker| {
+            let before = proc::rss_bytes(broker.pid()).unwrap();
+            let mut conns: Vec<Conn> = (0..CONNECTIONS).map(|_| Conn::open(broker.port()).unwrap()).collect();
+            for conn in &mut conns {
+                conn.call(key::API_VERSIONS, 0, &[]).unwrap();
+            }
+            let each = proc::rss_bytes(broker.pid()).unwrap().saturating_sub(before) / CONNECTIONS as u64;
+            assert!(each <= BYTES_EACH, "{each} bytes of resident memory per idle connection");
+            for conn in conns.iter_mut().step_by(97) {
+                assert_eq!(conn.broker_count().unwrap(), 1);
+            }
+        });
+    }
+
+    /// Some clients send nothing, some stop just before the end of their first request, and some complete a TLS
+    /// handshake first.
+    #[test]
+    fn ten_thousand_unauthenticated_connections() {
+        const EACH_KIND: [usize; 3] = [8_000, 1_000, 1_000];
+        /// Resident memory allowed per connection. Unfinished requests cost the most, up to 16 KiB.
+        const BYTES_EACH: u64 = 20 << 10;
+        /// Resident memory that may remain after all are closed.
+        const RETAINED: u64 = 16 << 20;
+        /// The broker's authentication timeout, plus a margin.
+        const TIMEOUT: Duration = Duration::from_secs(60);
+        let (spec, listeners) = secured_spec();
+        survives_with(limited(spec), listeners.authenticated(), |broker| {
+            let files = proc::open_files(broker.pid()).unwrap();
+            let before = proc::settled_rss_bytes(broker.pid()).unwrap();
+            let [silent, slow, tls] = EACH_KIND;
+            // Open the slowest kind first. The others must connect before these time out.
+            let config = listeners.client(None);
+            let handshaken = |_| {
+                let mut stream = secure(listeners.sasl_ssl, &config);
+                api_versions(&mut stream).unwrap();
+                stream
+            };
+            let handshaken: Vec<Secure> = (0..tls).map(handshaken).collect();
+            let open = |_| Conn::open(listeners.sasl).unwrap();
+            let silent: Vec<Conn> = (0..silent).map(open).collect();
+            let mut slow: Vec<Conn> = (0..slow).map(open).collect();
+            let request = frame(key::API_VERSIONS, 0, 1, &vec![0; 16_000]);
+            for conn in slow.iter_mut() {
+                conn.send_bytes(&request[..request.len() - 1]).unwrap();
+            }
+            let all = silent.len() + slow.len() + handshaken.len();
+            // The last ones may still be in the listen backlog.
+            let there = || Ok((proc::open_files(broker.pid())? >= files + all).then_some(()));
+            proc::wait_for("all connections to be open", Duration::from_secs(20), there).unwrap();
+            let each = proc::rss_bytes(broker.pid()).unwrap().saturating_sub(before) / all as u64;
+            eprintln!("{each} bytes of resident memory for each of {all} connections");
+            assert!(each <= BYTES_EACH, "{each} bytes of resident memory for each of {all} connections");
+            assert_serving(broker, &listeners);
+            let gone = || {
+                // Counting open files is expensive, so poll slowly.
+                std::thread::sleep(Duration::from_millis(500));
+                Ok((proc::open_files(broker.pid())? <= files + 5).then_some(()))
+            };
+            proc::wait_for("the broker to close all unauthenticated connections", TIMEOUT, gone).unwrap();
+            let after = proc::settled_rss_bytes(broker.pid()).unwrap();
+            assert!(after < before + RETAINED, "{before} bytes before them, {after} after them");
+            assert_serving(broker, &listeners);
+        });
+    }
 }

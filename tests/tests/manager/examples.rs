@@ -42,21 +42,26 @@ fn the_cluster_examples_work() -> Result<()> {
     help_examples_work(&Machine::isolated()?, &["manager", "cluster"])
 }
 
-#[test]
-fn all_connector_examples_work() -> Result<()> {
-    help_examples_work(&Machine::with_connect()?, &["connector"])
-}
+mod full {
+    use super::*;
 
-/// A line that starts with `# ` is output that the commands must print.
-#[test]
-fn all_commands_of_the_quick_start_work() -> Result<()> {
-    let machine = Machine::with_connect()?;
-    let page = std::fs::read_to_string(repo_root().join("docs/manager.md"))?;
-    let section = page.split("\n## ").find(|section| section.starts_with("Quick start")).context("no quick start")?;
-    let script: String = section.split("```sh\n").skip(1).filter_map(|block| block.split("```").next()).collect();
-    let output = run(&machine, &script)?;
-    for expected in script.lines().filter_map(|line| line.strip_prefix("# ")) {
-        ensure!(output.contains(expected), "{expected:?} is missing from:\n{output}");
+    #[test]
+    fn connector_examples_work() -> Result<()> {
+        help_examples_work(&Machine::with_connect()?, &["connector"])
     }
-    machine.wait_until_no_process_is_left()
+
+    /// A line that starts with `# ` is output that the commands must print.
+    #[test]
+    fn commands_of_the_quick_start_work() -> Result<()> {
+        let machine = Machine::with_connect()?;
+        let page = std::fs::read_to_string(repo_root().join("docs/manager.md"))?;
+        let section =
+            page.split("\n## ").find(|section| section.starts_with("Quick start")).context("no quick start")?;
+        let script: String = section.split("```sh\n").skip(1).filter_map(|block| block.split("```").next()).collect();
+        let output = run(&machine, &script)?;
+        for expected in script.lines().filter_map(|line| line.strip_prefix("# ")) {
+            ensure!(output.contains(expected), "{expected:?} is missing from:\n{output}");
+        }
+        machine.wait_until_no_process_is_left()
+    }
 }

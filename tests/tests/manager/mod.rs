@@ -19,13 +19,6 @@ fn the_process_driver_keeps_the_contract() -> Result<()> {
 }
 
 #[test]
-fn all_of_the_contract_holds_for_the_docker_driver() -> Result<()> {
-    require::program("dockerd");
-    require::root();
-    Machine::isolated()?.python("docker", "contract")
-}
-
-#[test]
 fn invalid_and_unauthorized_requests_change_nothing() -> Result<()> {
     require::program("openssl");
     Machine::isolated()?.python("refusals", "test_")
@@ -52,55 +45,6 @@ fn a_failed_creation_states_its_cause() -> Result<()> {
 }
 
 #[test]
-fn all_exported_values_reach_the_charts_objects() -> Result<()> {
-    let (helm, chart) = (conda_package("kubernetes-helm")?.join("bin/helm"), repo_root().join("docker/helm/millrace"));
-    Machine::isolated()?.with("HELM", helm).with("CHART", chart).python("clusters", "helm_values")
-}
-
-#[test]
-fn all_updates_under_load_lose_nothing() -> Result<()> {
-    Machine::isolated()?.python("updates", "under_load")
-}
-
-#[test]
-fn all_failed_updates_are_rolled_back() -> Result<()> {
-    Machine::isolated()?.python("updates", "rollback")
-}
-
-#[test]
-fn all_writes_stop_at_the_volume_size_until_it_grows() -> Result<()> {
-    Machine::isolated()?.python("updates", "volume")
-}
-
-#[test]
-fn all_connector_operations_take_effect() -> Result<()> {
-    Machine::with_connect()?.python("connectors", "lifecycle")
-}
-
-#[test]
-fn all_connector_failures_state_their_cause_without_secrets() -> Result<()> {
-    Machine::with_connect()?.python("connectors", "failures")
-}
-
-#[test]
-fn all_connectors_can_use_iam() -> Result<()> {
-    Machine::with_connect()?.python("connectors", "secured_by_iam")
-}
-
-#[test]
-fn all_connectors_can_use_scram() -> Result<()> {
-    Machine::with_connect()?.python("connectors", "secured_by_scram")
-}
-
-#[test]
-fn all_database_changes_reach_the_sink_across_kills() -> Result<()> {
-    require::program("pg_createcluster");
-    require::root();
-    let jars = debezium_jars()?;
-    Machine::with_connect()?.with("DEBEZIUM_JARS", jars).python("debezium", "pipeline")
-}
-
-#[test]
 fn a_client_id_lifts_no_acl() -> Result<()> {
     require::program("kcat");
     Machine::isolated()?.python("access", "client_id")
@@ -114,16 +58,6 @@ fn no_acl_opens_connect_topics_to_clients() -> Result<()> {
 #[test]
 fn iam_rights_come_from_a_policy_for_that_cluster() -> Result<()> {
     Machine::isolated()?.python("access", "iam_")
-}
-
-#[test]
-fn all_workers_are_protected_and_tasks_keep_their_identity() -> Result<()> {
-    Machine::with_connect()?.python("access", "running_connector")
-}
-
-#[test]
-fn all_exactly_once_sources_can_be_granted_their_offsets() -> Result<()> {
-    Machine::with_connect()?.python("access", "exactly_once")
 }
 
 #[test]
@@ -151,13 +85,84 @@ fn the_audit_log_has_authentications_denials_and_changes() -> Result<()> {
     Machine::isolated()?.python("audit", "test_")
 }
 
-#[test]
-fn all_workloads_of_the_previous_release_survive_an_upgrade() -> Result<()> {
-    let mut build = Command::new("bash");
-    build.arg(repo_root().join("tests/previous.sh")).env("PREVIOUS", PREVIOUS_RELEASE);
-    let built = build.stderr(Stdio::inherit()).output()?;
-    ensure!(built.status.success(), "failed to build release {PREVIOUS_RELEASE}");
+mod full {
+    use super::*;
 
-    let broker = String::from_utf8(built.stdout)?;
-    Machine::with_connect()?.with("MILLRACE_PREVIOUS_BROKER", broker.trim()).python("upgrade", "rolling")
+    #[test]
+    fn the_contract_holds_for_the_docker_driver() -> Result<()> {
+        require::program("dockerd");
+        require::root();
+        Machine::isolated()?.python("docker", "contract")
+    }
+
+    #[test]
+    fn exported_values_reach_the_charts_objects() -> Result<()> {
+        let (helm, chart) =
+            (conda_package("kubernetes-helm")?.join("bin/helm"), repo_root().join("docker/helm/millrace"));
+        Machine::isolated()?.with("HELM", helm).with("CHART", chart).python("clusters", "helm_values")
+    }
+
+    #[test]
+    fn updates_under_load_lose_nothing() -> Result<()> {
+        Machine::isolated()?.python("updates", "under_load")
+    }
+
+    #[test]
+    fn failed_updates_are_rolled_back() -> Result<()> {
+        Machine::isolated()?.python("updates", "rollback")
+    }
+
+    #[test]
+    fn writes_stop_at_the_volume_size_until_it_grows() -> Result<()> {
+        Machine::isolated()?.python("updates", "volume")
+    }
+
+    #[test]
+    fn connector_operations_take_effect() -> Result<()> {
+        Machine::with_connect()?.python("connectors", "lifecycle")
+    }
+
+    #[test]
+    fn connector_failures_state_their_cause_without_secrets() -> Result<()> {
+        Machine::with_connect()?.python("connectors", "failures")
+    }
+
+    #[test]
+    fn connectors_can_use_iam() -> Result<()> {
+        Machine::with_connect()?.python("connectors", "secured_by_iam")
+    }
+
+    #[test]
+    fn connectors_can_use_scram() -> Result<()> {
+        Machine::with_connect()?.python("connectors", "secured_by_scram")
+    }
+
+    #[test]
+    fn database_changes_reach_the_sink_across_kills() -> Result<()> {
+        require::program("pg_createcluster");
+        require::root();
+        let jars = debezium_jars()?;
+        Machine::with_connect()?.with("DEBEZIUM_JARS", jars).python("debezium", "pipeline")
+    }
+
+    #[test]
+    fn workers_are_protected_and_tasks_keep_their_identity() -> Result<()> {
+        Machine::with_connect()?.python("access", "running_connector")
+    }
+
+    #[test]
+    fn exactly_once_sources_can_be_granted_their_offsets() -> Result<()> {
+        Machine::with_connect()?.python("access", "exactly_once")
+    }
+
+    #[test]
+    fn workloads_of_the_previous_release_survive_an_upgrade() -> Result<()> {
+        let mut build = Command::new("bash");
+        build.arg(repo_root().join("tests/previous.sh")).env("PREVIOUS", PREVIOUS_RELEASE);
+        let built = build.stderr(Stdio::inherit()).output()?;
+        ensure!(built.status.success(), "failed to build release {PREVIOUS_RELEASE}");
+
+        let broker = String::from_utf8(built.stdout)?;
+        Machine::with_connect()?.with("MILLRACE_PREVIOUS_BROKER", broker.trim()).python("upgrade", "rolling")
+    }
 }

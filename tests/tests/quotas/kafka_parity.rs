@@ -53,7 +53,11 @@ fn millrace_throttles_by_the_excess_over_the_rate() -> anyhow::Result<()> {
     exceed_quotas(Peer::Millrace)
 }
 
-#[test]
-fn kafka_throttles_by_the_excess_over_the_rate() -> anyhow::Result<()> {
-    exceed_quotas(Peer::Kafka)
+mod full {
+    use super::*;
+
+    #[test]
+    fn kafka_throttles_by_the_excess_over_the_rate() -> anyhow::Result<()> {
+        exceed_quotas(Peer::Kafka)
+    }
 }

@@ -225,34 +225,42 @@ fn list(spec: &Spec, port: u16, mechanism: &str, (id, proof): (&str, &str)) -> a
     kafka_tool(&[], "org.apache.kafka.tools.TopicCommand", &args)
 }
 
-#[test]
-fn kafkas_tools_create_tokens_and_java_clients_use_them() -> anyhow::Result<()> {
-    let (spec, port) = with_tokens()?;
-    let broker = Broker::start(&spec)?;
-    Conn::open(spec.port)?.create_and_wait("orders", 1, &[])?;
-    let (alice, yarn) = (("alice", "wonder"), ("yarn", "spin"));
-    for (name, password) in [alice, yarn] {
-        let config = format!("SCRAM-SHA-512=[password={password}]");
-        users(&broker, &["--alter", "--entity-name", name, "--add-config", &config])?;
-    }
-    let made =
-        tokens(&spec, port, alice, &["--create", "--max-life-time-period", "-1", "--renewer-principal", "User:yarn"])?;
-    let line = made.lines().find(|line| line.contains("User:alice")).unwrap_or_else(|| panic!("{made}"));
-    let mut words = line.split_whitespace();
-    let token @ (id, proof) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
+mod full {
+    use super::*;
 
-    for mechanism in ["SCRAM-SHA-256", "SCRAM-SHA-512"] {
-        assert!(list(&spec, port, mechanism, token)?.contains("orders"), "{mechanism}");
+    #[test]
+    fn kafkas_tools_create_tokens_and_java_clients_use_them() -> anyhow::Result<()> {
+        let (spec, port) = with_tokens()?;
+        let broker = Broker::start(&spec)?;
+        Conn::open(spec.port)?.create_and_wait("orders", 1, &[])?;
+        let (alice, yarn) = (("alice", "wonder"), ("yarn", "spin"));
+        for (name, password) in [alice, yarn] {
+            let config = format!("SCRAM-SHA-512=[password={password}]");
+            users(&broker, &["--alter", "--entity-name", name, "--add-config", &config])?;
+        }
+        let made = tokens(
+            &spec,
+            port,
+            alice,
+            &["--create", "--max-life-time-period", "-1", "--renewer-principal", "User:yarn"],
+        )?;
+        let line = made.lines().find(|line| line.contains("User:alice")).unwrap_or_else(|| panic!("{made}"));
+        let mut words = line.split_whitespace();
+        let token @ (id, proof) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
+
+        for mechanism in ["SCRAM-SHA-256", "SCRAM-SHA-512"] {
+            assert!(list(&spec, port, mechanism, token)?.contains("orders"), "{mechanism}");
+        }
+        let seen = tokens(&spec, port, yarn, &["--describe", "--owner-principal", "User:alice"])?;
+        assert!(seen.contains(id) && seen.contains(proof) && seen.contains("[User:yarn]"), "{seen}");
+        let renewed = tokens(&spec, port, yarn, &["--renew", "--renew-time-period", "-1", "--hmac", proof])?;
+        assert!(renewed.contains("Completed renew operation"), "{renewed}");
+        let ended = tokens(&spec, port, alice, &["--expire", "--expiry-time-period", "-1", "--hmac", proof])?;
+        assert!(ended.contains("Completed expire operation"), "{ended}");
+        assert!(list(&spec, port, "SCRAM-SHA-512", token).is_err());
+        if spec.peer == Peer::Millrace {
+            broker.wait_for_log("no such delegation token")?;
+        }
+        broker.stop().map(|_| ())
     }
-    let seen = tokens(&spec, port, yarn, &["--describe", "--owner-principal", "User:alice"])?;
-    assert!(seen.contains(id) && seen.contains(proof) && seen.contains("[User:yarn]"), "{seen}");
-    let renewed = tokens(&spec, port, yarn, &["--renew", "--renew-time-period", "-1", "--hmac", proof])?;
-    assert!(renewed.contains("Completed renew operation"), "{renewed}");
-    let ended = tokens(&spec, port, alice, &["--expire", "--expiry-time-period", "-1", "--hmac", proof])?;
-    assert!(ended.contains("Completed expire operation"), "{ended}");
-    assert!(list(&spec, port, "SCRAM-SHA-512", token).is_err());
-    if spec.peer == Peer::Millrace {
-        broker.wait_for_log("no such delegation token")?;
-    }
-    broker.stop().map(|_| ())
 }

@@ -96,12 +96,16 @@ fn source_is_exactly_once_and_sink_resumes(nodes: i32) -> Result<()> {
     Ok(())
 }
 
-#[test]
-fn all_source_and_sink_records_survive_kills_on_one_node() -> Result<()> {
-    source_is_exactly_once_and_sink_resumes(1)
-}
+mod full {
+    use super::*;
 
-#[test]
-fn all_source_and_sink_records_survive_kills_on_three_nodes() -> Result<()> {
-    source_is_exactly_once_and_sink_resumes(3)
+    #[test]
+    fn source_and_sink_records_survive_kills_on_one_node() -> Result<()> {
+        source_is_exactly_once_and_sink_resumes(1)
+    }
+
+    #[test]
+    fn source_and_sink_records_survive_kills_on_three_nodes() -> Result<()> {
+        source_is_exactly_once_and_sink_resumes(3)
+    }
 }

@@ -31,17 +31,21 @@ fn sink_is_exactly_once(nodes: i32, naming: &str) -> Result<()> {
     pipeline.catch_up(&mut start("run")?)
 }
 
-#[test]
-fn all_restores_are_exact_on_one_node() -> Result<()> {
-    sink_is_exactly_once(1, "INCREMENTING")
-}
+mod full {
+    use super::*;
 
-#[test]
-fn all_restores_are_exact_on_three_nodes() -> Result<()> {
-    sink_is_exactly_once(3, "INCREMENTING")
-}
+    #[test]
+    fn restores_are_exact_on_one_node() -> Result<()> {
+        sink_is_exactly_once(1, "INCREMENTING")
+    }
 
-#[test]
-fn all_restores_with_pooled_ids_are_exact_on_three_nodes() -> Result<()> {
-    sink_is_exactly_once(3, "POOLING")
+    #[test]
+    fn restores_are_exact_on_three_nodes() -> Result<()> {
+        sink_is_exactly_once(3, "INCREMENTING")
+    }
+
+    #[test]
+    fn restores_with_pooled_ids_are_exact_on_three_nodes() -> Result<()> {
+        sink_is_exactly_once(3, "POOLING")
+    }
 }

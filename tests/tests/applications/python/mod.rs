@@ -49,22 +49,26 @@ fn faust_counts_are_exact(nodes: i32) -> Result<()> {
     Ok(())
 }
 
-#[test]
-fn all_quix_counts_are_exact_on_one_node() -> Result<()> {
-    quix_counts_are_exact(1)
-}
+mod full {
+    use super::*;
 
-#[test]
-fn all_quix_counts_are_exact_on_three_nodes() -> Result<()> {
-    quix_counts_are_exact(3)
-}
+    #[test]
+    fn quix_counts_are_exact_on_one_node() -> Result<()> {
+        quix_counts_are_exact(1)
+    }
 
-#[test]
-fn all_faust_counts_are_exact_on_one_node() -> Result<()> {
-    faust_counts_are_exact(1)
-}
+    #[test]
+    fn quix_counts_are_exact_on_three_nodes() -> Result<()> {
+        quix_counts_are_exact(3)
+    }
 
-#[test]
-fn all_faust_counts_are_exact_on_three_nodes() -> Result<()> {
-    faust_counts_are_exact(3)
+    #[test]
+    fn faust_counts_are_exact_on_one_node() -> Result<()> {
+        faust_counts_are_exact(1)
+    }
+
+    #[test]
+    fn faust_counts_are_exact_on_three_nodes() -> Result<()> {
+        faust_counts_are_exact(3)
+    }
 }

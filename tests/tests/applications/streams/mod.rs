@@ -49,11 +49,6 @@ fn streams_is_exactly_once_on_three_nodes() -> Result<()> {
     streams_counts_each_word_once(3, 2)
 }
 
-#[test]
-fn all_streams_restarts_are_exactly_once_on_one_node() -> Result<()> {
-    streams_counts_each_word_once(1, 3)
-}
-
 /// The output of `JoinAndWindow.java` for input `n`.
 fn joined_and_counted(n: usize) -> Vec<Record> {
     let Some(earlier) = n.checked_sub(1_000) else { return Vec::new() };
@@ -71,21 +66,6 @@ fn joins_and_windows_are_exact(nodes: i32, protocol: &str) -> Result<()> {
     pipeline.feed(2_000)?;
     pipeline.run_with_kills(|round| java.start("JoinAndWindow", &[&bootstrap, &format!("state-{round}"), protocol]))?;
     Ok(())
-}
-
-#[test]
-fn all_joins_and_windows_are_exact_on_one_node() -> Result<()> {
-    joins_and_windows_are_exact(1, "classic")
-}
-
-#[test]
-fn all_joins_and_windows_are_exact_on_three_nodes() -> Result<()> {
-    joins_and_windows_are_exact(3, "classic")
-}
-
-#[test]
-fn all_joins_and_windows_are_exact_in_a_streams_group_with_default_settings() -> Result<()> {
-    joins_and_windows_are_exact(1, "streams")
 }
 
 /// Two instances share the tasks and keep standbys. One is killed together with the coordinator.
@@ -131,4 +111,28 @@ fn a_streams_group_moves_tasks_across_a_coordinator_crash() -> Result<()> {
     drop(second);
     pipeline.cluster.kill9(coordinator)?;
     pipeline.catch_up(&mut first)
+}
+
+mod full {
+    use super::*;
+
+    #[test]
+    fn streams_restarts_are_exactly_once_on_one_node() -> Result<()> {
+        streams_counts_each_word_once(1, 3)
+    }
+
+    #[test]
+    fn joins_and_windows_are_exact_on_one_node() -> Result<()> {
+        joins_and_windows_are_exact(1, "classic")
+    }
+
+    #[test]
+    fn joins_and_windows_are_exact_on_three_nodes() -> Result<()> {
+        joins_and_windows_are_exact(3, "classic")
+    }
+
+    #[test]
+    fn joins_and_windows_are_exact_in_a_streams_group_with_default_settings() -> Result<()> {
+        joins_and_windows_are_exact(1, "streams")
+    }
 }

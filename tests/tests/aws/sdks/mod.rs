@@ -1,4 +1,4 @@
-//! AWS's SDKs, CLI, KPL and KCL, with their default transports. The tests that start with `all_` are in the full tier.
+//! AWS's SDKs, CLI, KPL and KCL, with their default transports.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -76,14 +76,21 @@ macro_rules! tests {
 }
 
 tests! {
-    all_cli_commands_on_one_node: cli(1);
     cli_on_three_nodes: cli(3);
     javascript_on_one_node: javascript(1);
     javascript_on_three_nodes: javascript(3);
-    all_java_clients_on_one_node: java(1);
-    all_java_clients_on_three_nodes: java(3);
-    all_kcl_polling_on_one_node: kpl_and_kcl(1, "test_polling");
-    all_kcl_polling_on_three_nodes: kpl_and_kcl(3, "test_polling");
-    all_kcl_fan_out_on_one_node: kpl_and_kcl(1, "test_fan_out");
-    all_kcl_fan_out_on_three_nodes: kpl_and_kcl(3, "test_fan_out");
+}
+
+mod full {
+    use super::*;
+
+    tests! {
+        cli_commands_on_one_node: cli(1);
+        java_clients_on_one_node: java(1);
+        java_clients_on_three_nodes: java(3);
+        kcl_polling_on_one_node: kpl_and_kcl(1, "test_polling");
+        kcl_polling_on_three_nodes: kpl_and_kcl(3, "test_polling");
+        kcl_fan_out_on_one_node: kpl_and_kcl(1, "test_fan_out");
+        kcl_fan_out_on_three_nodes: kpl_and_kcl(3, "test_fan_out");
+    }
 }

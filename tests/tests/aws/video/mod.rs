@@ -93,19 +93,22 @@ fn frames_survive_kills() -> Result<()> {
     start(3, |plan, _| Ok(plan))?.python("test_video_cluster", "test_")
 }
 
-/// In the full tier.
-#[test]
-fn all_frames_of_the_java_client_survive_a_kill() -> Result<()> {
-    let class_path = format!("{}/*:.", video_jars()?.display());
-    let mut aws = start(3, with_policies)?;
-    let mut javac = aws.command("javac");
-    javac.args(["-J-XX:TieredStopAtLevel=1", "-proc:none", "-d", ".", "-cp", &class_path]);
-    aws.run(javac.arg(source("video/java/Video.java")))?;
-    let mut command = aws.command(&aws.python);
-    command.envs([
-        ("CLASSPATH", class_path.as_str()),
-        ("AWS_ACCESS_KEY_ID", "admin"),
-        ("AWS_SECRET_ACCESS_KEY", "admin"),
-    ]);
-    aws.run(command.arg(source("python/test_support.py")).args(["test_video_cluster", "java_"]))
+mod full {
+    use super::*;
+
+    #[test]
+    fn frames_of_the_java_client_survive_a_kill() -> Result<()> {
+        let class_path = format!("{}/*:.", video_jars()?.display());
+        let mut aws = start(3, with_policies)?;
+        let mut javac = aws.command("javac");
+        javac.args(["-J-XX:TieredStopAtLevel=1", "-proc:none", "-d", ".", "-cp", &class_path]);
+        aws.run(javac.arg(source("video/java/Video.java")))?;
+        let mut command = aws.command(&aws.python);
+        command.envs([
+            ("CLASSPATH", class_path.as_str()),
+            ("AWS_ACCESS_KEY_ID", "admin"),
+            ("AWS_SECRET_ACCESS_KEY", "admin"),
+        ]);
+        aws.run(command.arg(source("python/test_support.py")).args(["test_video_cluster", "java_"]))
+    }
 }
