@@ -34,6 +34,11 @@ fn invalid_requests_change_nothing() -> Result<()> {
     Machine::isolated()?.with("PYTHONPATH", cases()).python("applications", "requests")
 }
 
+#[test]
+fn a_query_aggregates_a_topic() -> Result<()> {
+    machine()?.python("sql", "aggregation")
+}
+
 mod full {
     use super::*;
 

@@ -24,6 +24,13 @@ FROM TUMBLE(TABLE timed, DESCRIPTOR(`at`), INTERVAL '1' MINUTE) GROUP BY window_
 """
 
 
+def aggregation():
+    with Broker():
+        produce("orders", ORDERS)
+        rows = query("SELECT item, COUNT(*) AS sales, SUM(price) AS total FROM orders WHERE id < 3 GROUP BY item")
+        assert rows == [{"item": "tea", "sales": 2, "total": 5.5}], rows
+
+
 def tables():
     with Broker():
         produce("orders", ORDERS, partitions=3)

@@ -79,6 +79,8 @@ tests! {
     cli_on_three_nodes: cli(3);
     javascript_on_one_node: javascript(1);
     javascript_on_three_nodes: javascript(3);
+    java_clients_on_one_node: java(1);
+    kcl_processes_and_checkpoints_on_one_node: kpl_and_kcl(1, "test_one_worker");
 }
 
 mod full {
@@ -86,7 +88,6 @@ mod full {
 
     tests! {
         cli_commands_on_one_node: cli(1);
-        java_clients_on_one_node: java(1);
         java_clients_on_three_nodes: java(3);
         kcl_polling_on_one_node: kpl_and_kcl(1, "test_polling");
         kcl_polling_on_three_nodes: kpl_and_kcl(3, "test_polling");

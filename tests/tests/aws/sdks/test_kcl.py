@@ -139,7 +139,18 @@ def check_order(rounds):
     assert next_round == {f"key-{key}": rounds for key in range(KEYS)}
 
 
-def run(scene):
+def one_worker(scene):
+    reshard("create_stream", ShardCount=1)
+    records = [{"PartitionKey": f"key-{key}", "Data": b"0"} for key in range(KEYS)]
+    last = client("kinesis").put_records(StreamName=STREAM, Records=records)["Records"][-1]
+
+    scene.start_worker("only", ENDPOINTS[0])
+    scene.wait("the first record", processed)
+    scene.wait("the checkpoint", lambda: scene.checkpoints() == {shard(0): last["SequenceNumber"]})
+    assert processed() == [["only", shard(0), f"key-{key}", "0", "false"] for key in range(KEYS)]
+
+
+def reshards_and_kills(scene):
     reshard("create_stream", ShardCount=2)
     scene.start_producer()
     workers = [scene.start_worker("first", ENDPOINTS[0])]
@@ -180,7 +191,7 @@ def run(scene):
     assert len(consumers) == (scene.mode == "fan-out")
 
 
-def with_logs(mode):
+def with_logs(mode, run):
     try:
         with Scene(mode) as scene:
             run(scene)
@@ -191,9 +202,13 @@ def with_logs(mode):
         raise
 
 
+def test_one_worker():
+    with_logs("fan-out", one_worker)
+
+
 def test_polling():
-    with_logs("polling")
+    with_logs("polling", reshards_and_kills)
 
 
 def test_fan_out():
-    with_logs("fan-out")
+    with_logs("fan-out", reshards_and_kills)

@@ -54,6 +54,8 @@ public final class Worker implements ShardRecordProcessor {
 
         LeaseManagementConfig leases = configs.leaseManagementConfig()
             .failoverTimeMillis(10_000)
+            // The first worker idles this long after it creates the leases; by default a minute.
+            .shardSyncIntervalMillis(1_000)
             .leaseAssignmentIntervalMillis(1_000L)
             .leaseAssignmentStrategy(LeaseAssignmentStrategy.LEASE_COUNT_BASED)
             .cleanupLeasesUponShardCompletion(false)
