@@ -4,6 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . docker/client.sh
+. tools/packaging.sh
 name=${1:-millrace}
 base=${BASE:-}
 for there in debian:bookworm-slim millrace-base; do
@@ -15,9 +16,7 @@ if [ -z "$base" ]; then
 fi
 rm -rf target/docker
 mkdir -p target/docker
-# The names of its functions stay: /debug/pprof shows them.
-strip -g -w -N 'GCC_except_table*' -N 'anon.*' -o target/docker/millrace-broker "${MILLRACE_BIN:-target/release}"/millrace-broker
-strip -o target/docker/millrace "${MILLRACE_BIN:-target/release}"/millrace
+strip_programs "${MILLRACE_BIN:-target/release}" target/docker millrace-broker millrace
 log=$(mktemp); trap 'rm -f "$log"' EXIT
 DOCKER_BUILDKIT=1 docker build -f docker/Dockerfile --build-arg PROGRAMS=prebuilt --build-arg "BASE=$base" -t "$name" . \
   > "$log" 2>&1 || { tail -n 30 "$log" >&2; exit 1; }

@@ -53,7 +53,7 @@ prepare() {
   pack "$project-tools" kcat prometheus
 }
 
-# Without the package, whose tool may have to be compiled first for minutes.
+# Without the package, which needs a container that runs systemd.
 parts=${*:-image others testcontainers cluster walk chart}
 [ "$parts" = newcomer ] || check docker.build prepare
 for part in $parts; do "${part}_tests"; done
