@@ -16,7 +16,7 @@ E2E := $(ON_RELEASE) $(NEXTEST) --test e2e --profile soak --no-capture
 
 .NOTPARALLEL:
 .PHONY: build-deps deps binaries test-binaries build run cluster cluster-failover cluster-stop docker docker-test deb \
-  t test test-full unit suites verify fix bench models soak chaos upgrade fuzz
+  dist t test test-full unit suites verify fix bench models soak chaos upgrade fuzz
 
 .DEFAULT_GOAL := deps
 
@@ -62,6 +62,12 @@ docker: binaries
 # The Debian package, in target/debian.
 deb: binaries
 	@bash docker/debian/build.sh
+
+# The files of a release, fully optimized, in target/artifacts.
+dist: build-deps
+	$(CARGO) build --locked --profile dist -p millrace-broker -p millrace-cli
+	@rm -rf target/artifacts
+	@bash tools/dist.sh target/dist target/artifacts
 
 # Rust tests of both tiers whose names contain a word of FILTER, in all crates or in CRATE.
 t: test-binaries
