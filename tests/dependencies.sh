@@ -15,7 +15,8 @@ cargo=${CARGO:-cargo}
 $cargo deny check bans licenses sources
 printf 'licenses\tpass\t\n'
 # The database is not a package, so a machine that reaches only package registries cannot install it.
-if $cargo deny fetch 2> /dev/null; then
+# With --require-advisories, as for a release, that is a failure.
+if [ "${1:-}" = --require-advisories ] || $cargo deny fetch 2> /dev/null; then
   $cargo deny check advisories
   printf 'advisories\tpass\t\n'
 else

@@ -9,7 +9,7 @@ missing=()
 for pair in curl:curl fio:fio git:git ip:iproute2 javac:default-jdk-headless kcat:kcat mkfs.ext4:e2fsprogs mvn:maven \
   chromium:chromium ffmpeg:ffmpeg logrotate:logrotate pg_createcluster:postgresql strace:strace \
   nft:nftables node:nodejs npm:npm openssl:openssl pgrep:procps pkg-config:pkg-config promtool:prometheus \
-  shellcheck:shellcheck cmake:cmake xz:xz-utils; do
+  shellcheck:shellcheck cmake:cmake jq:jq xz:xz-utils; do
   has "${pair%:*}" || missing+=("${pair#*:}")
 done
 [ -e /usr/include/zlib.h ] || missing+=(zlib1g-dev)
@@ -29,6 +29,9 @@ if nextest=$(conda_package cargo-nextest); then
   ln -sf "$nextest/bin/cargo-nextest" "$bin"
 elif ! has cargo-nextest; then
   cargo install --locked --root "$cache/tools" "$(awk '$1 == "cargo-nextest" { print $1 "@" $2 }' tools/conda.lock)"
+fi
+if actionlint=$(conda_package actionlint); then
+  ln -sf "$actionlint/bin/actionlint" "$bin"
 fi
 # Debian 12's Go is too old for franz-go.
 if ! printf '%s\n' go1.26 "$(go env GOVERSION 2> /dev/null)" | sort -V -C; then
