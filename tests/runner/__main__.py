@@ -16,9 +16,14 @@ TIERS = {"quick": (stages.QUICK, "target/debug"), "full": (stages.FULL, "target/
 
 
 def select(tier: dict[str, stages.Stage], names: list[str]) -> list[str]:
-    wanted = set(names or tier)
-    if unknown := wanted - set(tier):
-        sys.exit(f"error: unknown part {', '.join(sorted(unknown))}; PARTS takes: {' '.join(tier)}")
+    """A name also selects the parts whose names continue it with a hyphen: `rust` includes `rust-aws`."""
+    wanted: set[str] = set()
+    for name in names or list(tier):
+        parts = {part for part in tier if part == name or part.startswith(f"{name}-")}
+        if not parts:
+            sys.exit(f"error: unknown part {name}; PARTS takes: {' '.join(tier)}")
+        wanted |= parts
+
     if wanted - stages.STANDALONE:
         wanted.add("build")
     return [name for name in tier if name in wanted]
@@ -41,7 +46,7 @@ def run_stages(tier: dict[str, stages.Stage], names: list[str], history: History
             break
     print()
     for name, duration in [*seconds.items(), ("total", sum(seconds.values()))]:
-        print(f"{name:<14}{int(duration // 60):>3} min {int(duration % 60):>2} s")
+        print(f"{name:<18}{int(duration // 60):>3} min {int(duration % 60):>2} s")
     return results
 
 

@@ -9,7 +9,19 @@ from pathlib import Path
 from results import Result, failed
 
 # Variables with these prefixes change what a part runs.
-SELECTORS = ("FUZZ_", "KGO_", "MILLRACE_BROKER", "MILLRACE_CHAOS_", "PEER", "PREVIOUS", "PROPTEST_", "SIM_", "SUITES")
+SELECTORS = (
+    "FUZZ_",
+    "KGO_",
+    "MILLRACE_BROKER",
+    "MILLRACE_CHAOS_",
+    "MILLRACE_ARTIFACTS",
+    "PEER",
+    "PREVIOUS",
+    "PROPTEST_",
+    "ROCKSDB",
+    "SIM_",
+    "SUITES",
+)
 
 
 def clean_commit(checkout: Path) -> str | None:

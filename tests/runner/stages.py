@@ -3,7 +3,9 @@
 import os
 import shutil
 import subprocess
+import tomllib
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 import suites
@@ -17,6 +19,13 @@ CONNECT_WORKER = Path("admin-cli/manager/connect")
 FLINK_RUNNER = Path("admin-cli/manager/flink")
 FAST_START = "-XX:TieredStopAtLevel=1"
 UPGRADE = "test(/^upgrade::/)"
+# The full tier's end-to-end tests by module. The part `rust-other` runs the rest.
+RUST_PARTS = {
+    "applications": "test(/^applications::/)",
+    "aws": "test(/^aws::/)",
+    "faults": "test(/^(chaos|damage)::/)",
+    "manager": "test(/^(analytics|manager)::/)",
+}
 
 
 def scripts(suffix: str) -> list[str]:
@@ -72,6 +81,7 @@ def lint() -> list[Result]:
     results = [
         *check("rustfmt", [*CARGO, "fmt", "--all", "--check"]),
         *check("shellcheck", ["shellcheck", "-x", ".ci/run", *image_scripts(), *scripts(".sh")]),
+        *check("actionlint", ["actionlint", *map(str, Path(".github/workflows").iterdir())]),
         *check("ruff", ["ruff", "check", "-q", *python]),
         *check("ruff format", ["ruff", "format", "-q", "--diff", *python]),
         *check("mypy", ["mypy", "--strict", "--cache-dir", "target/mypy", *sources]),
@@ -102,8 +112,8 @@ def build() -> list[Result]:
     return results if failed(results) else check("build", ["bash", "tools/target-cache.sh", "save", "debug"])
 
 
-def upgrade() -> list[Result]:
-    return [result for release in os.environ["PREVIOUS"].split() for result in upgrade_from(release)]
+def end_to_end(tests: str) -> Stage:
+    return lambda: nextest("--workspace", "--ignore-default-filter", "-E", f"(binary(e2e) - default()) & ({tests})")
 
 
 def upgrade_from(release: str) -> list[Result]:
@@ -127,6 +137,18 @@ def docker(*parts: str) -> Stage:
     return lambda: rows("docker", ["bash", "tests/docker/run.sh", *parts])
 
 
+def install(source: str, *variables: str) -> list[Result]:
+    return rows(f"install {source}", ["env", *variables, "bash", "tests/install.sh", source])
+
+
+def cargo_install() -> list[Result]:
+    """Links the cached RocksDB unless ROCKSDB=source, because compiling it takes longer than a part may."""
+    if os.environ.get("ROCKSDB") or os.environ.get("ROCKSDB_LIB_DIR"):
+        return install("cargo")
+    cached = tomllib.loads(Path(".cargo/rocksdb.toml").read_text())["env"]
+    return install("cargo", *(f"{name}={value}" for name, value in cached.items()))
+
+
 QUICK: dict[str, Stage] = {
     "lint": lint,
     "tooling": lambda: rows("tooling", ["python3", "tests/runner/test_tooling.py"]),
@@ -138,18 +160,22 @@ QUICK: dict[str, Stage] = {
 
 FULL: dict[str, Stage] = {
     "build": lambda: check("build", [*MAKE, "binaries", "test-binaries"]),
-    "rust": lambda: nextest("--workspace", "--ignore-default-filter", "-E", f"binary(e2e) - default() - {UPGRADE}"),
+    # Before `rust-manager`, which would otherwise have to build a previous release.
+    **{f"upgrade-{release}": partial(upgrade_from, release) for release in os.environ.get("PREVIOUS", "").split()},
+    **{f"rust-{name}": end_to_end(tests) for name, tests in RUST_PARTS.items()},
+    "rust-other": end_to_end(f"not ({' | '.join([UPGRADE, *RUST_PARTS.values()])})"),
     "simulation": simulation,
     "suites": lambda: suites.run_suites(suites.FULL),
-    "upgrade": upgrade,
     "docker": docker("image", "others", "testcontainers", "cluster", "walk"),
     "package": docker("package"),
-    "install": lambda: rows("install", ["bash", "tests/install.sh"]),
+    "install-archive": lambda: install("archive"),
+    "install-deb": lambda: install("deb"),
+    "install-cargo": cargo_install,
     "newcomer": docker("newcomer"),
     "fuzz": lambda: check("fuzz", [*MAKE, "fuzz"]),
 }
 
 # These use nothing that the stage `build` compiles.
-STANDALONE = {"lint", "tooling", "simulation", "install", "newcomer", "fuzz"}
+STANDALONE = {"lint", "tooling", "simulation", "install-cargo", "newcomer", "fuzz"}
 # A failure in one of these ends the run.
 GATES = {"lint", "build"}

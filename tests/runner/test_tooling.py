@@ -2,6 +2,7 @@
 
 import os
 import re
+import runpy
 import shutil
 import subprocess
 import tempfile
@@ -9,6 +10,7 @@ import traceback
 from pathlib import Path
 from unittest import mock
 
+import stages
 import suites
 from commands import missing, rows
 from history import History
@@ -50,6 +52,13 @@ def test_every_suite_run_belongs_to_one_tier():
     runs = [path.stem + (" --cluster" if path.parent.name == "cluster" else "") for path in lists]
     assert sorted(suites.QUICK + suites.FULL) == sorted([*runs, "conformance", "kgo --cluster --chaos"])
     assert sorted(run.split()[0] for run in suites.QUICK) == sorted(suites.PREREQUISITES)
+
+
+def test_a_prefix_selects_its_parts() -> None:
+    select = runpy.run_path("tests/runner/__main__.py")["select"]
+    assert select(stages.FULL, ["install"]) == ["build", "install-archive", "install-deb", "install-cargo"]
+    assert select(stages.FULL, ["install-cargo"]) == ["install-cargo"]
+    assert select(stages.FULL, []) == list(stages.FULL)
 
 
 def test_an_empty_selection_of_suites_fails():
