@@ -15,12 +15,12 @@ ON_RELEASE := MILLRACE_BIN="$(CURDIR)/target/release"
 E2E := $(ON_RELEASE) $(NEXTEST) --test e2e --profile soak --no-capture
 
 .NOTPARALLEL:
-.PHONY: build-deps deps binaries test-binaries build run cluster cluster-failover cluster-stop docker docker-test deb \
-  dist t test test-full unit suites verify fix bench models soak chaos upgrade fuzz
+.PHONY: build-deps deps binaries quick-binaries test-binaries build run cluster cluster-failover cluster-stop docker \
+  docker-test deb dist t test test-full unit suites verify fix bench models soak chaos upgrade fuzz
 
 .DEFAULT_GOAL := deps
 
-run: binaries
+run: quick-binaries
 	$(BROKER) $(ARGS)
 
 build-deps:
@@ -32,9 +32,15 @@ deps: build-deps
 	@bash tools/test-deps.sh
 	@bash tools/target-cache.sh restore debug
 
-binaries: build-deps
+# The same files, in which only Kafka's data path is fully optimized.
+quick-binaries: CARGO_OPTIONS := --config .cargo/quick.toml
+quick-binaries: MINUTES := 12
+binaries: MINUTES := 20
+
+binaries quick-binaries: build-deps
+	@[ -e $(BROKER) ] || echo "A first build takes about $(MINUTES) minutes on 2 cores, and less on more; this machine has $$(nproc)."
 	@bash tools/target-cache.sh restore release
-	$(CARGO) build --release -p millrace-broker -p millrace-cli
+	$(CARGO) build --release $(CARGO_OPTIONS) -p millrace-broker -p millrace-cli
 	@bash tools/target-cache.sh save release
 
 test-binaries: deps
@@ -45,7 +51,7 @@ build: binaries
 	$(CARGO) build --release -p millrace-tests
 	@target/release/millrace reference --man target/man --completions target/completions > /dev/null
 
-cluster: binaries
+cluster: quick-binaries
 	@bash tests/three-nodes.sh start
 
 cluster-failover:

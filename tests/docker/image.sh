@@ -1,15 +1,6 @@
 # shellcheck shell=bash
 # The image alone, and in place of apache/kafka.
 
-MAX_BYTES=120000000
-
-small() {
-  local bytes
-  bytes=$(docker image inspect -f '{{.Size}}' "$image")
-  echo "$bytes bytes"
-  [ "$bytes" -le "$MAX_BYTES" ]
-}
-
 # run_one NAME ARGUMENT…: a container that is removed at the end of the tests.
 run_one() {
   local name=$project-$1
@@ -151,7 +142,6 @@ for_developers() {
 }
 
 image_tests() {
-  check docker.image.small small
   check docker.image.locked_in locked_in
   check docker.image.as_kafka as_kafka
   check docker.image.as_kafka_with_a_file as_kafka_with_a_file

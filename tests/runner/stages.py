@@ -69,6 +69,20 @@ def javac(directory: Path, pom: str, lints: str = "all") -> list[Result]:
     return check(f"javac {directory}", ["javac", f"-J{FAST_START}", *flags, *sources])
 
 
+def kafka_messages() -> list[Result]:
+    """Compares the generated code with the definitions in Kafka's jars."""
+    if not shutil.which("mvn"):
+        return missing("check", "Kafka messages", "mvn")
+
+    libs = Path("target/kafka-libs").absolute()
+    shutil.rmtree(libs, ignore_errors=True)
+    goal = ["dependency:copy-dependencies", "-DincludeGroupIds=org.apache.kafka", f"-DoutputDirectory={libs}"]
+    jars = ["mvn", "-q", "-f", "tests/conformance/pom.xml", *goal]
+    if status := run(["env", f"JDK_JAVA_OPTIONS={FAST_START}", "bash", "tests/retry.sh", *jars]):
+        return [failure("Kafka's jars", status)]
+    return check("Kafka messages", ["python3", "tools/messages.py", "--check", str(libs)])
+
+
 def eslint() -> list[Result]:
     if not shutil.which("npm"):
         return missing("check", "eslint", "npm")
@@ -86,6 +100,8 @@ def lint() -> list[Result]:
         *check("ruff format", ["ruff", "format", "-q", "--diff", *python]),
         *check("mypy", ["mypy", "--strict", "--cache-dir", "target/mypy", *sources]),
         *eslint(),
+        *kafka_messages(),
+        *check("AWS models", ["python3", "tools/aws_models.py", "--check"]),
         *go_vet("tests/suites/secured/franz"),
         # `Mutations.java` predates the linters and calls a deprecated method.
         *javac(Path("tests/conformance/src/conformance"), "tests/conformance/pom.xml", "all,-deprecation"),
