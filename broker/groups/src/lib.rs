@@ -2,6 +2,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod assignment_repeat;
+mod by_topic;
 mod classic;
 mod config;
 mod consumer;
@@ -9,6 +10,7 @@ mod coordinator;
 mod effects;
 #[cfg(fuzzing)]
 pub mod fuzz;
+mod member_timers;
 mod records;
 mod shard;
 mod share;

@@ -12,7 +12,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::{Instant, sleep};
 
 use crate::markers::{Attempt, MarkerFence, MarkerPlan};
-use crate::shard::{Effects, MarkerTask, Shard, TransactionSettings};
+use crate::shard::{AddRequest, Effects, InitRequest, MarkerTask, Shard, TransactionSettings};
 use crate::transaction::{Partitions, ProducerEpoch, Refusal, Transaction};
 
 /// How long a request waits for the markers of the previous transaction before it gets CONCURRENT_TRANSACTIONS.
@@ -22,6 +22,15 @@ const COMPLETION_WAIT: Duration = Duration::from_millis(500);
 const SIGNALS: usize = 64;
 
 type Result<T> = std::result::Result<T, ErrorCode>;
+
+/// The arguments of EndTxn.
+#[derive(Debug, Clone, Copy)]
+pub struct EndRequest {
+    pub producer: ProducerEpoch,
+    pub commit: bool,
+    /// Whether the client uses transaction version 2 (KIP-890).
+    pub epoch_per_txn: bool,
+}
 
 /// The transaction coordinator of this broker. Cheap to clone.
 #[derive(Clone)]
@@ -109,8 +118,10 @@ impl TransactionCoordinator {
         timeout_ms: i32,
         new_id: impl Fn() -> F,
     ) -> Result<ProducerEpoch> {
-        self.write(id, new_id, |shard, spare_id, now, out| shard.init(id, (expected, timeout_ms), spare_id, now, out))
-            .await
+        self.write(id, new_id, |shard, spare_id, now, out| {
+            shard.init(id, InitRequest { expected, timeout_ms }, spare_id, now, out)
+        })
+        .await
     }
 
     /// AddPartitionsToTxn and AddOffsetsToTxn.
@@ -124,7 +135,7 @@ impl TransactionCoordinator {
         let accepted = self.accepted.filter(|_| !epoch_per_txn);
         self.write(id, no_id, |shard, _, now, out| {
             shard.on_connection(id, producer, accepted, out, |shard, out| {
-                shard.add(id, producer, (partitions, epoch_per_txn), now, out)
+                shard.add(id, AddRequest { producer, partitions, epoch_per_txn }, now, out)
             })
         })
         .await
@@ -141,13 +152,13 @@ impl TransactionCoordinator {
     }
 
     /// EndTxn. Returns once the outcome is committed, before the markers are written.
-    pub async fn end<F: Future<Output = Result<i64>>>(
+    pub async fn end_transaction<F: Future<Output = Result<i64>>>(
         &self,
         id: &str,
-        producer: ProducerEpoch,
-        (commit, epoch_per_txn): (bool, bool),
+        request: EndRequest,
         new_id: impl Fn() -> F,
     ) -> Result<ProducerEpoch> {
+        let EndRequest { producer, commit, epoch_per_txn } = request;
         let end = |txn: &mut Transaction, spare_id| {
             if epoch_per_txn { txn.end_and_bump(producer, commit, spare_id) } else { txn.end(producer, commit) }
         };
@@ -158,6 +169,18 @@ impl TransactionCoordinator {
             })
         })
         .await
+    }
+
+    /// The name and signature of the 0.2 API.
+    #[doc(hidden)]
+    pub async fn end<F: Future<Output = Result<i64>>>(
+        &self,
+        id: &str,
+        producer: ProducerEpoch,
+        (commit, epoch_per_txn): (bool, bool),
+        new_id: impl Fn() -> F,
+    ) -> Result<ProducerEpoch> {
+        self.end_transaction(id, EndRequest { producer, commit, epoch_per_txn }, new_id).await
     }
 
     /// Plans the next attempt for the partitions that still lack the task's marker; `None` if the task is obsolete.

@@ -2,6 +2,7 @@
 
 use millrace_metadata::ErrorCode;
 use millrace_security::Operation;
+use millrace_transactions::EndRequest;
 use millrace_wire::kp::messages::{EndTxnRequest, EndTxnResponse, ProducerId};
 
 use crate::transactions::{for_version, producer, reconnect_if_stale};
@@ -18,7 +19,8 @@ pub async fn handle(cx: Cx, request: EndTxnRequest) -> Response<EndTxnResponse> 
         let coordinator = cx.authorize_transactional_id(Operation::Write, id).map_err(|error| error.code)?;
         let coordinator = coordinator.for_connection(cx.conn.accepted);
         let producer = producer(request.producer_id, request.producer_epoch);
-        coordinator.end(id, producer, (request.committed, bumps), || cx.broker.next_producer_id()).await
+        let end = EndRequest { producer, commit: request.committed, epoch_per_txn: bumps };
+        coordinator.end_transaction(id, end, || cx.broker.next_producer_id()).await
     };
 
     Response::Send(match ended.await {

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use millrace_metadata::{ApiError, ErrorCode};
 
-use super::Change;
+use super::ConsumerChange;
 use crate::config::GroupSettings;
 use crate::consumer::assignors::{self, Assignor, Topic};
 use crate::consumer::{ConsumerGroup, Member};
-use crate::records::consumer_group::{ConsumerKey, Current, Epoch, MemberState};
+use crate::records::consumer_group::{AssignmentEpoch, ConsumerKey, Current, MemberState};
 use crate::types::Assignment;
 
 /// Upper bounds on the bytes that a partition and a topic take in a member's record.
@@ -24,7 +24,7 @@ pub fn assignor_of(group: &ConsumerGroup, settings: &GroupSettings) -> Option<(&
     group.preferred_assignor().into_iter().chain(configured).chain(["uniform"]).find_map(assignors::find)
 }
 
-impl Change<'_> {
+impl ConsumerChange<'_> {
     /// Computes new targets if the group or its topics have changed, at most once per assignment interval. If
     /// a target is too large, all keep their old ones, and its member gets the error when it is the `sender`.
     pub(super) fn maybe_assign(&mut self, sender: &str) -> Result<(), ApiError> {
@@ -61,7 +61,7 @@ impl Change<'_> {
         }
 
         // Last, so that a coordinator that loads only some of the targets computes them again.
-        self.group.assignment = Epoch(self.group.epoch.0, self.now.wall_ms);
+        self.group.assignment = AssignmentEpoch(self.group.epoch.0, self.now.wall_ms);
         self.put(ConsumerKey::AssignmentEpoch, &{ self.group.assignment });
         Ok(())
     }
@@ -91,7 +91,7 @@ impl Change<'_> {
         });
 
         let topics = Vec::from_iter(topics);
-        let targets = assignor(&topics, &Vec::from_iter(members.iter().map(|(_, member)| &member.target)));
+        let targets = assignor(&topics, &members.iter().map(|(_, member)| &member.target).collect::<Vec<_>>());
         // The record of a member that is revoking partitions never has more than its previous target.
         let bytes =
             |target: &Assignment| target.len() * PARTITION_BYTES + 2 * target.len().min(topics.len()) * TOPIC_BYTES;
@@ -120,7 +120,7 @@ impl Change<'_> {
 
         let is_subscribed =
             |id: &_| self.image.topic_name(id).is_some_and(|name| group.subscribes(&member.subscription, name));
-        let next = member.next((group.assignment.0, &group.taken), is_subscribed, owned);
+        let next = member.next(group.assignment.0, &group.taken, is_subscribed, owned);
         let is_changed = !next.assigned.keys().eq(member.current.assigned.keys());
         let is_classic = member.is_classic();
 
