@@ -20,7 +20,7 @@ E2E := $(ON_RELEASE) $(NEXTEST) --test e2e --profile soak --no-capture
 
 .DEFAULT_GOAL := deps
 
-run: quick-binaries
+run: binaries
 	$(BROKER) $(ARGS)
 
 build-deps:
@@ -34,11 +34,9 @@ deps: build-deps
 
 # The same files, in which only Kafka's data path is fully optimized.
 quick-binaries: CARGO_OPTIONS := --config .cargo/quick.toml
-quick-binaries: MINUTES := 12
-binaries: MINUTES := 20
 
 binaries quick-binaries: build-deps
-	@[ -e $(BROKER) ] || echo "A first build takes about $(MINUTES) minutes on 2 cores, and less on more; this machine has $$(nproc)."
+	@[ -e $(BROKER) ] || echo "A first full build takes about 20 minutes on 2 cores, and less on more; this machine has $$(nproc)."
 	@bash tools/target-cache.sh restore release
 	$(CARGO) build --release $(CARGO_OPTIONS) -p millrace-broker -p millrace-cli
 	@bash tools/target-cache.sh save release
@@ -51,7 +49,7 @@ build: binaries
 	$(CARGO) build --release -p millrace-tests
 	@target/release/millrace reference --man target/man --completions target/completions > /dev/null
 
-cluster: quick-binaries
+cluster: binaries
 	@bash tests/three-nodes.sh start
 
 cluster-failover:
