@@ -670,7 +670,7 @@ structure! { UntagDeliveryStreamInput {
 
 structure! { UpdateDestinationInput [unsupported: &[("AmazonOpenSearchServerlessDestinationUpdate", "use S3, OpenSearch, an HTTP endpoint, Splunk or Redshift"), ("SnowflakeDestinationUpdate", "use S3, OpenSearch, an HTTP endpoint, Splunk or Redshift"), ("IcebergDestinationUpdate", "use S3, OpenSearch, an HTTP endpoint, Splunk or Redshift")]] {
     delivery_stream_name: String = "DeliveryStreamName" [bounds: ANY.min(1).max(64).pattern(&DELIVERY_STREAM_NAME)],
-    current_delivery_stream_version_id: String = "CurrentDeliveryStreamVersionId",
+    current_delivery_stream_version_id: Option<String> = "CurrentDeliveryStreamVersionId",
     destination_id: Option<String> = "DestinationId",
     s3_destination_update: Option<serde_json::Value> = "S3DestinationUpdate",
     extended_s3_destination_update: Option<serde_json::Value> = "ExtendedS3DestinationUpdate",

@@ -148,13 +148,13 @@ structure! { DescribeStreamSummaryOutput {
 
 structure! { DisableEnhancedMonitoringInput {
     stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
-    shard_level_metrics: Vec<MetricsName> = "ShardLevelMetrics" [bounds: ANY.min(1).max(7)],
+    shard_level_metrics: Option<Vec<MetricsName>> = "ShardLevelMetrics" [bounds: ANY.min(1).max(7)],
     stream_arn: Option<String> = "StreamARN",
 }}
 
 structure! { EnableEnhancedMonitoringInput {
     stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
-    shard_level_metrics: Vec<MetricsName> = "ShardLevelMetrics" [bounds: ANY.min(1).max(7)],
+    shard_level_metrics: Option<Vec<MetricsName>> = "ShardLevelMetrics" [bounds: ANY.min(1).max(7)],
     stream_arn: Option<String> = "StreamARN",
 }}
 
@@ -503,7 +503,7 @@ structure! { UntagResourceInput {
 
 structure! { UpdateMaxRecordSizeInput {
     stream_arn: Option<String> = "StreamARN",
-    max_record_size_in_kib: usize = "MaxRecordSizeInKiB" [bounds: ANY.min(1_024).max(10_240)],
+    max_record_size_in_kib: Option<usize> = "MaxRecordSizeInKiB" [bounds: ANY.min(1_024).max(10_240)],
     stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
 }}
 
@@ -523,7 +523,7 @@ structure! { UpdateShardCountOutput {
 
 structure! { UpdateStreamModeInput {
     stream_arn: Option<String> = "StreamARN",
-    stream_mode_details: StreamModeDetails = "StreamModeDetails",
+    stream_mode_details: Option<StreamModeDetails> = "StreamModeDetails",
     warm_throughput_mibps: Option<usize> = "WarmThroughputMiBps" [bounds: ANY.min(0)],
     stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
 }}

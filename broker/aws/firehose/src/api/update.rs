@@ -6,6 +6,7 @@ use millrace_aws::{Call, Empty, Error, Response, cluster};
 use millrace_aws_model::firehose::{
     DeleteDeliveryStreamInput, StopDeliveryStreamEncryptionInput, UpdateDestinationInput,
 };
+use millrace_aws_model::required;
 use millrace_security::Operation;
 
 use super::lookup::{alter, authorize, authorize_source, check, find, modify};
@@ -19,11 +20,12 @@ pub async fn destination(firehose: Arc<Firehose>, mut call: Call) -> Result<Resp
     let request: UpdateDestinationInput = call.decode().map_err(ConfigError::Model)?;
     let name = request.delivery_stream_name.as_str();
     authorize(&call, name, Operation::Alter)?;
+    let expected = required("currentDeliveryStreamVersionId", request.current_delivery_stream_version_id.as_deref())?;
 
     let update = |stream: &mut DeliveryStream| {
         // The caller could otherwise send the source's records to a destination of their own.
         authorize_source(&call, &stream.source.kind)?;
-        if request.current_delivery_stream_version_id != stream.version.to_string() {
+        if expected != stream.version.to_string() {
             let message = format!("The current version of {name} is {}; describe it and try again.", stream.version);
             return Err(Error::new("ConcurrentModificationException", message));
         }

@@ -10,6 +10,7 @@ use millrace_aws_model::kinesis::{
     EnableEnhancedMonitoringInput, EnhancedMonitoringOutput, IncreaseStreamRetentionPeriodInput, MetricsName,
     StreamMode, UpdateMaxRecordSizeInput, UpdateStreamModeInput,
 };
+use millrace_aws_model::required;
 use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind};
 use millrace_metadata::{Command, ConfigResource, Reply};
 use millrace_security::Operation;
@@ -73,7 +74,7 @@ async fn set(kinesis: &Kinesis, name: &str, change: impl Fn(&mut Stream)) -> Res
 pub async fn update_mode(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
     let input: UpdateStreamModeInput = call.decode()?;
     let name = StreamRef::new(&input.stream_name, &input.stream_arn).authorize(&call, Operation::AlterConfigs)?;
-    let mode = input.stream_mode_details;
+    let mode = required("streamModeDetails", input.stream_mode_details)?;
     if input.warm_throughput_mibps.is_some() {
         return Err(Error::invalid_argument(
             "WarmThroughputMiBps is supported only in CreateStream; omit it, and add shards with UpdateShardCount \
@@ -87,7 +88,7 @@ pub async fn update_mode(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Respon
 pub async fn update_max_record_size(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
     let input: UpdateMaxRecordSizeInput = call.decode()?;
     let name = StreamRef::new(&input.stream_name, &input.stream_arn).authorize(&call, Operation::AlterConfigs)?;
-    let kib = input.max_record_size_in_kib;
+    let kib = required("maxRecordSizeInKiB", input.max_record_size_in_kib)?;
     set(&kinesis, name, |stream| stream.max_record_kib = kib).await?;
     call.reply(&Empty {})
 }
@@ -110,7 +111,7 @@ async fn set_monitoring(
     let stream_name =
         StreamRef::new(&input.stream_name, &input.stream_arn).authorize(&call, Operation::AlterConfigs)?;
 
-    let listed = &input.shard_level_metrics[..];
+    let listed = required("shardLevelMetrics", input.shard_level_metrics.as_deref())?;
     let listed = if listed.contains(&MetricsName::All) { MetricsName::VALUES } else { listed };
     let named = listed.iter().filter(|metric| **metric != MetricsName::All).map(ToString::to_string).collect();
     let current = kinesis.current(stream_name).await?.shard_metrics.clone();
