@@ -50,7 +50,7 @@ structure! { ApplicationConfiguration [strict: true, unsupported: &[("SqlApplica
     vpc_configurations: Option<Vec<UnreadItem>> = "VpcConfigurations" [alias: Some("VpcConfigurationUpdates")],
 }}
 
-structure! { ApplicationConfigurationDescription {
+structure! { ApplicationConfigurationDescription [nulls: &["ApplicationCodeConfigurationDescription"]] {
     application_code_configuration_description: Option<ApplicationCodeConfigurationDescription> = "ApplicationCodeConfigurationDescription",
     run_configuration_description: Option<RunConfigurationDescription> = "RunConfigurationDescription",
     flink_application_configuration_description: Option<FlinkApplicationConfigurationDescription> = "FlinkApplicationConfigurationDescription",
@@ -59,7 +59,7 @@ structure! { ApplicationConfigurationDescription {
     application_system_rollback_configuration_description: Option<ApplicationSystemRollbackConfiguration> = "ApplicationSystemRollbackConfigurationDescription",
 }}
 
-structure! { ApplicationDetail {
+structure! { ApplicationDetail [nulls: &["ApplicationDescription"]] {
     application_arn: String = "ApplicationARN",
     application_description: Option<String> = "ApplicationDescription",
     application_name: String = "ApplicationName",
@@ -88,7 +88,7 @@ structure! { ApplicationOperationInfoDetails {
     operation_id: String = "OperationId",
 }}
 
-structure! { ApplicationRestoreConfiguration [unsupported: &[("SnapshotArn", "give a SnapshotName of this application")]] {
+structure! { ApplicationRestoreConfiguration [unsupported: &[("SnapshotArn", "give a SnapshotName of this application")], nulls: &["SnapshotName"]] {
     application_restore_type: ApplicationRestoreType = "ApplicationRestoreType",
     snapshot_name: Option<String> = "SnapshotName",
 }}
@@ -250,7 +250,7 @@ structure! { ListApplicationOperationsRequest {
     operation_status: Option<OperationStatus> = "OperationStatus",
 }}
 
-structure! { ListApplicationOperationsResponse {
+structure! { ListApplicationOperationsResponse [nulls: &["NextToken"]] {
     application_operation_info_list: Option<Vec<ApplicationOperationInfoDetails>> = "ApplicationOperationInfoList",
     next_token: Option<String> = "NextToken",
 }}
@@ -261,7 +261,7 @@ structure! { ListApplicationSnapshotsRequest {
     next_token: Option<String> = "NextToken",
 }}
 
-structure! { ListApplicationSnapshotsResponse {
+structure! { ListApplicationSnapshotsResponse [nulls: &["NextToken"]] {
     snapshot_summaries: Option<Vec<SnapshotDetails>> = "SnapshotSummaries",
     next_token: Option<String> = "NextToken",
 }}
@@ -271,7 +271,7 @@ structure! { ListApplicationsRequest {
     next_token: Option<String> = "NextToken",
 }}
 
-structure! { ListApplicationsResponse {
+structure! { ListApplicationsResponse [nulls: &["NextToken"]] {
     application_summaries: Vec<ApplicationDetail> = "ApplicationSummaries",
     next_token: Option<String> = "NextToken",
 }}

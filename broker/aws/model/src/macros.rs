@@ -6,12 +6,9 @@ macro_rules! structure {
     ($type:ident $([$($option:ident: $setting:expr),*])? {
         $($field:ident: $field_type:ty = $name:literal $([$($rule:ident: $value:expr),*])?,)*
     }) => {
-        #[derive(Clone, Default, PartialEq, serde::Serialize)]
+        #[derive(Clone, Default, PartialEq)]
         pub struct $type {
-            $(
-                #[serde(rename = $name, skip_serializing_if = "crate::structure::Field::is_absent")]
-                pub $field: $field_type,
-            )*
+            $(pub $field: $field_type,)*
         }
 
         const _: () = {
@@ -33,6 +30,25 @@ macro_rules! structure {
 
                 fn decode<'de, D: serde::Deserializer<'de>>(deserializer: D, place: Place<'_>) -> Result<Self, D::Error> {
                     deserializer.deserialize_map(place.seed::<Self>())
+                }
+            }
+
+            impl serde::Serialize for $type {
+                #[allow(unused_mut, reason = "some structures have no members")]
+                fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+                    use serde::ser::SerializeStruct;
+
+                    let mut count = 0;
+                    $(
+                        let $field = STRUCTURE.writes($name, &self.$field);
+                        count += usize::from($field);
+                    )*
+
+                    let mut members = serializer.serialize_struct(stringify!($type), count)?;
+                    $(if $field {
+                        members.serialize_field($name, &self.$field)?;
+                    })*
+                    members.end()
                 }
             }
 

@@ -30,10 +30,16 @@ pub struct Structure {
     pub ignored: &'static [&'static str],
     /// Members that are refused, each with a remedy.
     pub unsupported: &'static [(&'static str, &'static str)],
+    /// The members that are written as null when they are absent.
+    pub nulls: &'static [&'static str],
 }
 
 impl Structure {
-    pub const PLAIN: Structure = Structure { members: &[], strict: false, ignored: &[], unsupported: &[] };
+    pub const PLAIN: Structure = Structure { members: &[], strict: false, ignored: &[], unsupported: &[], nulls: &[] };
+
+    pub fn writes(&self, name: &str, field: &impl Field) -> bool {
+        !field.is_absent() || self.nulls.contains(&name)
+    }
 
     fn member(&self, name: &str) -> Option<&'static Member> {
         self.members.iter().find(|member| member.name == name || member.alias == Some(name))

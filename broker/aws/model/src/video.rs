@@ -87,7 +87,7 @@ structure! { ListStreamsInput {
     stream_name_condition: Option<StreamNameCondition> = "StreamNameCondition",
 }}
 
-structure! { ListStreamsOutput {
+structure! { ListStreamsOutput [nulls: &["NextToken"]] {
     stream_info_list: Option<Vec<StreamInfo>> = "StreamInfoList",
     next_token: Option<String> = "NextToken",
 }}
@@ -120,7 +120,7 @@ enumeration! { Status {
     Deleting = "DELETING",
 }}
 
-structure! { StreamInfo {
+structure! { StreamInfo [nulls: &["DeviceName", "MediaType", "KmsKeyId"]] {
     device_name: Option<String> = "DeviceName",
     stream_name: Option<String> = "StreamName",
     stream_arn: Option<String> = "StreamARN" [alias: Some("ResourceARN")],

@@ -82,7 +82,7 @@ structure! { GetImagesInput {
     next_token: Option<String> = "NextToken",
 }}
 
-structure! { GetImagesOutput {
+structure! { GetImagesOutput [nulls: &["NextToken"]] {
     images: Option<Vec<Image>> = "Images",
     next_token: Option<String> = "NextToken",
 }}
@@ -132,7 +132,7 @@ structure! { ListFragmentsInput {
     fragment_selector: Option<FragmentSelector> = "FragmentSelector",
 }}
 
-structure! { ListFragmentsOutput {
+structure! { ListFragmentsOutput [nulls: &["NextToken"]] {
     fragments: Vec<Fragment> = "Fragments",
     next_token: Option<String> = "NextToken",
 }}
