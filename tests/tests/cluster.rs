@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use millrace_tests::chaos::{Cx, Load, Running, ends, read_log};
 use millrace_tests::checker::{check, report};
 use millrace_tests::cluster::{Cluster, Plan, Plane};
-use millrace_tests::harness::Peer;
+use millrace_tests::harness::{Peer, require};
 use millrace_tests::raw::{ProducePart, sample_batch};
 
 const TOPIC: &str = "cluster";
@@ -116,6 +116,26 @@ fn separate_brokers_and_controllers_fail_over() -> anyhow::Result<()> {
     cluster.start_node(active)?;
     cluster.start_node(leader)?;
     cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+    assert_eq!(cluster.logged_errors(), Vec::<String>::new());
+    Ok(())
+}
+
+#[test]
+fn a_node_that_starts_without_a_path_to_the_active_controller_names_it_and_joins_later() -> anyhow::Result<()> {
+    require::millrace(Peer::from_env());
+    let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3).namespaces())?;
+    let active = cluster.active_controller()?;
+    let node = cluster.ids().into_iter().find(|id| *id != active).unwrap();
+
+    cluster.stop(node)?;
+    cluster.cut(node, active, Plane::Controllers)?;
+    cluster.spawn(node)?;
+    assert!(!cluster.wait_up_or_cut_off(node)?, "the node joined through the cut");
+    let log = cluster.log_text(node);
+    assert!(log.contains(&format!("no contact with the active controller {active} at ")), "{log}");
+
+    cluster.heal()?;
+    cluster.wait_up(node)?;
     assert_eq!(cluster.logged_errors(), Vec::<String>::new());
     Ok(())
 }

@@ -208,7 +208,14 @@ fn rolling_restart(cluster: &mut Cluster, topic: &str, before: &[Injected]) -> a
         return Ok(Vec::new());
     }
     for id in &ids {
-        cluster.restart(*id)?;
+        cluster.stop(*id)?;
+        cluster.spawn(*id)?;
+        if before.iter().any(|injected| matches!(injected.fault, Fault::Cut { .. }) && injected.nodes.contains(id)) {
+            cluster.wait_up_or_cut_off(*id)?;
+        } else {
+            cluster.wait_up(*id)?;
+        }
+
         if !held_back && cluster.ids().iter().all(|id| cluster.is_healthy(*id)) {
             cluster.wait_in_sync(topic, RECOVERY_TIMEOUT)?;
         }
@@ -264,7 +271,11 @@ pub fn heal(cluster: &mut Cluster, topic: &str, injected: &[Injected]) -> anyhow
     // Spawn all before waiting, because they may need each other for a quorum.
     let down: Vec<i32> = cluster.ids().into_iter().filter(|id| cluster.pid(*id).is_none()).collect();
     down.iter().try_for_each(|id| cluster.spawn(*id))?;
-    down.iter().try_for_each(|id| cluster.wait_up(*id))?;
+    let restarted = injected.iter().filter(|injected| injected.fault == Fault::RollingRestart);
+    for id in down.iter().chain(restarted.flat_map(|injected| &injected.nodes)) {
+        cluster.wait_up(*id)?;
+    }
+
     if injected.iter().any(|s| matches!(s.fault, Fault::Reassign(_))) {
         restore(cluster, topic)?;
     }

@@ -302,10 +302,22 @@ impl Cluster {
         if !self.nodes[&id].roles.broker() {
             return self.wait_voter(id);
         }
-        self.wait("a started broker", FORM_TIMEOUT, |cluster| {
-            let response = cluster.connect(id).and_then(|mut conn| conn.brokers());
-            Ok(matches!(response, Ok(named) if named.contains(&id)).then_some(()))
+        self.wait("a started broker", FORM_TIMEOUT, |cluster| Ok(cluster.lists_itself(id).then_some(())))
+    }
+
+    /// As [`Cluster::wait_up`], for a combined node that cannot join while it is cut from the active controller.
+    /// Returns whether it has joined.
+    pub fn wait_up_or_cut_off(&mut self, id: i32) -> anyhow::Result<bool> {
+        self.wait("a started broker, or its report of the cut", FORM_TIMEOUT, |cluster| {
+            if cluster.log_text(id).contains("no contact with the active controller") {
+                return Ok(Some(false));
+            }
+            Ok(cluster.lists_itself(id).then_some(true))
         })
+    }
+
+    fn lists_itself(&self, id: i32) -> bool {
+        self.connect(id).and_then(|mut conn| conn.brokers()).is_ok_and(|named| named.contains(&id))
     }
 
     /// A controller-only node serves no clients, so wait until the quorum's leader reports it as caught up.

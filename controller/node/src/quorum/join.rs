@@ -248,6 +248,13 @@ impl QuorumJoiner {
                     tracing::info!(error = %error.message, "failed to join the quorum as an observer");
                 }
             }
+            Some((leader, peer, true)) if should_log && leader != me => {
+                let (host, port) = self.address_book.address_of(peer);
+                tracing::warn!(
+                    "no contact with the active controller {} at {host}:{port}; check the network between its controller listener and this node's, in both directions",
+                    peer.controller
+                );
+            }
             Some((_, _, true)) => {}
             None if should_log => {
                 let absent = missing(&round);
