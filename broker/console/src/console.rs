@@ -1,5 +1,6 @@
 //! Serves one HTTP request: access checks, the session, the page handler and the response headers.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,14 +13,14 @@ use millrace_admin::error::{Error, Exit};
 use millrace_http::{Budget, Holder, Peer, Workers};
 use millrace_security::audit::{self, Entry, Event, Outcome};
 use millrace_security::sasl::{Mechanism, random_text};
-use serde_json::json;
+use serde::Serialize;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use crate::context::Cx;
 use crate::host::{Authentication, Host, Options};
 use crate::params::{Params, url};
-use crate::reply::{Reply, problem};
+use crate::reply::{Problem, Reply};
 use crate::sessions::{Session, Sessions};
 use crate::{access, files, form, routes, templates};
 
@@ -59,6 +60,31 @@ pub struct Console {
     scans: Workers,
     sign_ins: Workers,
     forms: Budget,
+}
+
+/// What every template can read.
+#[derive(Serialize)]
+struct Layout<'a> {
+    console: ConsoleInfo<'a>,
+    here: String,
+    query: BTreeMap<&'a str, &'a str>,
+    #[serde(flatten)]
+    page: serde_json::Value,
+}
+
+#[derive(Serialize)]
+struct ConsoleInfo<'a> {
+    node: i32,
+    read_only: bool,
+    user: Option<&'a str>,
+    version: &'static str,
+}
+
+#[derive(Serialize)]
+struct SignInPage {
+    has_password: bool,
+    has_token: bool,
+    error: Option<Problem>,
 }
 
 impl Console {
@@ -162,10 +188,10 @@ impl Console {
 
     async fn sign_in(&self, request: &Parts, body: Body, peer: &Peer, mechanisms: &[Mechanism]) -> Response {
         let page = |status, error: Option<Error>| {
-            let values = json!({
-                "has_password": mechanisms.iter().any(|one| matches!(one, Mechanism::Plain | Mechanism::Scram(_))),
-                "has_token": mechanisms.contains(&Mechanism::OauthBearer),
-                "error": error.as_ref().map(problem),
+            let values = templates::to_values(&SignInPage {
+                has_password: mechanisms.iter().any(|one| matches!(one, Mechanism::Plain | Mechanism::Scram(_))),
+                has_token: mechanisms.contains(&Mechanism::OauthBearer),
+                error: error.as_ref().map(Problem::of),
             });
             self.respond(request, None, Reply::Page { status, template: "sign_in.html", values })
         };
@@ -258,17 +284,17 @@ impl Console {
 
     fn respond(&self, request: &Parts, session: Option<&Session>, reply: Reply) -> Response {
         match reply {
-            Reply::Page { status, template, mut values } => {
-                values["console"] = json!({
-                    "node": self.options.node_id,
-                    "read_only": self.options.read_only,
-                    "user": session.and_then(|session| session.user.as_ref()),
-                    "version": env!("CARGO_PKG_VERSION"),
-                });
+            Reply::Page { status, template, values } => {
+                let console = ConsoleInfo {
+                    node: self.options.node_id,
+                    read_only: self.options.read_only,
+                    user: session.and_then(|session| session.user.as_deref()),
+                    version: env!("CARGO_PKG_VERSION"),
+                };
+                let query = query_of(request);
+                let layout = Layout { console, here: self.here(request), query: query.by_name(), page: values };
 
-                values["here"] = self.here(request).into();
-                values["query"] = query_of(request).to_json();
-                match templates::render(template, &values) {
+                match templates::render(template, &templates::to_values(&layout)) {
                     Ok(html) => (status, [(CONTENT_TYPE, "text/html; charset=utf-8")], html).into_response(),
                     Err(error) => {
                         tracing::error!(target: "millrace_broker::http", %error, "failed to render a console page");

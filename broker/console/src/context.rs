@@ -12,9 +12,9 @@ use crate::sessions::Session;
 pub struct Cx<'a> {
     /// Authenticated as the user.
     pub client: Client,
-    /// The query of a GET, or the form of a POST.
     /// Whom memory is charged to.
     pub holder: Holder,
+    /// The query of a GET, or the form of a POST.
     pub params: &'a Params,
     pub session: Arc<Session>,
     pub host: &'a dyn Host,

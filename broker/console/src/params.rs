@@ -1,10 +1,10 @@
 //! The fields of a query string or a form.
 
+use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use millrace_admin::error::Error;
 use millrace_admin::timestamp::moment;
-use serde_json::{Map, Value};
 
 /// Kafka's limit for a string in a request.
 const MAX_NAME_BYTES: usize = i16::MAX as usize;
@@ -59,8 +59,9 @@ impl Params {
         self.get(name).unwrap_or_default().lines().map(str::trim).filter(|line| !line.is_empty())
     }
 
-    pub fn to_json(&self) -> Value {
-        Map::from_iter(self.0.iter().rev().map(|(key, value)| (key.clone(), value.as_str().into()))).into()
+    /// The first value of each field.
+    pub fn by_name(&self) -> BTreeMap<&str, &str> {
+        self.0.iter().rev().map(|(key, value)| (key.as_str(), value.as_str())).collect()
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use plotters::prelude::*;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use crate::samples::{Point, WINDOW};
 
@@ -25,19 +25,34 @@ pub struct Plot {
     pub series: &'static [Series],
 }
 
+#[derive(Serialize)]
+pub struct Figure {
+    title: &'static str,
+    scope: &'static str,
+    latest: Vec<LatestValue>,
+    /// Contains only numbers and constants, so the template does not escape it.
+    svg: Option<String>,
+}
+
+#[derive(Serialize)]
+struct LatestValue {
+    name: &'static str,
+    value: Option<String>,
+}
+
 impl Plot {
-    /// The SVG contains only numbers and constants, so the template does not escape it.
-    pub fn render(&self, points: &VecDeque<Point>) -> Value {
+    pub fn render(&self, points: &VecDeque<Point>) -> Figure {
         let latest =
-            |(name, value): &Series| json!({ "name": name, "value": points.back().and_then(value).map(self.format) });
+            |(name, value): &Series| LatestValue { name, value: points.back().and_then(value).map(self.format) };
         let mut svg = String::new();
         let has_data = self.draw(points, &mut svg).is_some();
-        json!({
-            "title": self.title,
-            "scope": self.scope,
-            "latest": self.series.iter().map(latest).collect::<Vec<_>>(),
-            "svg": has_data.then_some(svg),
-        })
+
+        Figure {
+            title: self.title,
+            scope: self.scope,
+            latest: self.series.iter().map(latest).collect(),
+            svg: has_data.then_some(svg),
+        }
     }
 
     fn draw(&self, points: &VecDeque<Point>, svg: &mut String) -> Option<()> {

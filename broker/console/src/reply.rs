@@ -4,10 +4,12 @@ use axum::http::StatusCode;
 use bytes::Bytes;
 use millrace_admin::error::{Error, Exit};
 use millrace_metadata::ErrorCode;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 
 use crate::host::Clip;
 use crate::params::url;
+use crate::templates::to_values;
 
 pub enum Reply {
     Page {
@@ -25,9 +27,28 @@ pub enum Reply {
     },
 }
 
+/// An error in one part of a page.
+#[derive(Serialize)]
+pub struct Problem {
+    what: String,
+    remedy: String,
+}
+
+#[derive(Serialize)]
+struct ErrorPage {
+    status: u16,
+    error: Problem,
+}
+
+impl Problem {
+    pub fn of(error: &Error) -> Problem {
+        Problem { what: error.what(), remedy: remedy(error).to_owned() }
+    }
+}
+
 impl Reply {
-    pub fn page(template: &'static str, values: Value) -> Result<Reply, Error> {
-        Ok(Reply::Page { status: StatusCode::OK, template, values })
+    pub fn page(template: &'static str, page: impl Serialize) -> Result<Reply, Error> {
+        Ok(Reply::Page { status: StatusCode::OK, template, values: to_values(&page) })
     }
 
     /// Follows a change. `done` selects a message in `layout.html`.
@@ -36,7 +57,8 @@ impl Reply {
     }
 
     pub fn refusal(status: StatusCode, what: &str, remedy: &str) -> Reply {
-        let values = json!({ "status": status.as_u16(), "error": { "what": what, "remedy": remedy } });
+        let error = Problem { what: what.to_owned(), remedy: remedy.to_owned() };
+        let values = to_values(&ErrorPage { status: status.as_u16(), error });
         Reply::Page { status, template: "error.html", values }
     }
 
@@ -64,11 +86,6 @@ impl From<Error> for Reply {
         };
         Reply::refusal(status, &error.what(), remedy(&error))
     }
-}
-
-/// An error in one part of a page.
-pub fn problem(error: &Error) -> Value {
-    json!({ "what": error.what(), "remedy": remedy(error) })
 }
 
 /// Replaces the remedies that name the options of the `millrace` command.

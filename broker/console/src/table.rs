@@ -7,12 +7,20 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::params::Params;
+use crate::templates::to_values;
 
 const ROWS_PER_PAGE: usize = 100;
 
 #[derive(Serialize)]
-pub struct Table {
-    pub rows: Vec<Value>,
+pub struct Table<Row> {
+    pub rows: Vec<Row>,
+    #[serde(flatten)]
+    view: View,
+}
+
+/// Which part of a list a page shows.
+#[derive(Serialize)]
+struct View {
     /// Rows before and after filtering.
     all: usize,
     matching: usize,
@@ -21,27 +29,48 @@ pub struct Table {
     pages: usize,
     /// A column, preceded by `-` if descending.
     sort: String,
+    /// The positions of the shown rows in the whole list.
+    #[serde(skip)]
+    shown: Vec<usize>,
 }
 
-impl Table {
-    /// Applies the query fields `q`, which matches any text column, `sort` and `page`.
-    pub fn new(mut rows: Vec<Value>, params: &Params, default_sort: &str) -> Result<Table, Error> {
-        let all = rows.len();
+/// A page that consists of one table.
+#[derive(Serialize)]
+pub struct TablePage<Row> {
+    pub table: Table<Row>,
+}
+
+impl<Row: Serialize> Table<Row> {
+    /// Applies the query fields `q`, which matches any text column, `sort` and `page`. The columns are the fields of
+    /// `Row`.
+    pub fn new(rows: Vec<Row>, params: &Params, default_sort: &str) -> Result<Table<Row>, Error> {
+        let columns: Vec<Value> = rows.iter().map(to_values).collect();
+        let view = View::new(&columns, params, default_sort)?;
+
+        let mut rows: Vec<Option<Row>> = rows.into_iter().map(Some).collect();
+        let rows = view.shown.iter().filter_map(|position| rows[*position].take()).collect();
+        Ok(Table { rows, view })
+    }
+}
+
+impl View {
+    fn new(rows: &[Value], params: &Params, default_sort: &str) -> Result<View, Error> {
+        let mut positions: Vec<usize> = (0..rows.len()).collect();
         if let Some(wanted) = params.get("q").map(str::to_lowercase) {
-            rows.retain(|row| row.as_object().is_some_and(|row| row.values().any(|cell| contains(cell, &wanted))));
+            positions.retain(|position| contains(&rows[*position], &wanted));
         }
 
         let sort = params.get("sort").unwrap_or(default_sort);
         match sort.strip_prefix('-') {
-            Some(column) => rows.sort_by(|a, b| compare(&b[column], &a[column])),
-            None => rows.sort_by(|a, b| compare(&a[sort], &b[sort])),
+            Some(column) => positions.sort_by(|a, b| compare(&rows[*b][column], &rows[*a][column])),
+            None => positions.sort_by(|a, b| compare(&rows[*a][sort], &rows[*b][sort])),
         }
 
-        let matching = rows.len();
-        let pages = rows.len().div_ceil(ROWS_PER_PAGE).max(1);
+        let matching = positions.len();
+        let pages = matching.div_ceil(ROWS_PER_PAGE).max(1);
         let page = params.number("page")?.unwrap_or(1_usize).clamp(1, pages);
-        let rows = rows.into_iter().skip((page - 1) * ROWS_PER_PAGE).take(ROWS_PER_PAGE).collect();
-        Ok(Table { rows, all, matching, page, pages, sort: sort.to_owned() })
+        let shown = positions.into_iter().skip((page - 1) * ROWS_PER_PAGE).take(ROWS_PER_PAGE).collect();
+        Ok(View { all: rows.len(), matching, page, pages, sort: sort.to_owned(), shown })
     }
 }
 
@@ -50,6 +79,7 @@ fn contains(cell: &Value, wanted: &str) -> bool {
     match cell {
         Value::String(text) => text.to_lowercase().contains(wanted),
         Value::Array(items) => items.iter().any(|item| contains(item, wanted)),
+        Value::Object(columns) => columns.values().any(|column| contains(column, wanted)),
         _ => false,
     }
 }

@@ -5,11 +5,18 @@ use std::sync::LazyLock;
 use millrace_admin::timestamp;
 use minijinja::value::{Kwargs, Serde};
 use minijinja::{Environment, Error, Value};
+use serde::Serialize;
 
 use crate::files;
 
 /// Shown for a value that is unknown.
 const UNKNOWN: &str = "–";
+
+/// Converts a page or a row to the form in which templates read its fields.
+pub fn to_values(typed: &impl Serialize) -> serde_json::Value {
+    // Only a map whose keys are not strings can fail.
+    serde_json::to_value(typed).unwrap_or_default()
+}
 
 pub fn render(template: &str, values: &serde_json::Value) -> Result<String, Error> {
     static EMBEDDED: LazyLock<Environment<'static>> = LazyLock::new(environment);

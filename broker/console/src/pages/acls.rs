@@ -4,33 +4,56 @@ use millrace_admin::error::Error;
 use millrace_client::admin::acls::ALL_ACLS;
 use millrace_metadata::ErrorCode;
 use millrace_metadata::acl::{Acl, CLUSTER_NAME, Operation, Pattern, Permission, ResourceKind, WILDCARD};
-use serde_json::json;
+use serde::Serialize;
 
 use crate::context::Cx;
 use crate::params::{Params, invalid};
 use crate::reply::Reply;
 use crate::table::Table;
 
+#[derive(Default, Serialize)]
+struct AclsPage<'a> {
+    /// `None` without an authorizer.
+    table: Option<Table<AclRow<'a>>>,
+    kinds: Vec<&'static str>,
+    operations: Vec<&'static str>,
+}
+
+/// Its fields are also those of the form that deletes the ACL.
+#[derive(Serialize)]
+struct AclRow<'a> {
+    principal: &'a str,
+    permission: &'static str,
+    operation: &'static str,
+    kind: &'static str,
+    pattern: &'static str,
+    name: &'a str,
+    host: &'a str,
+}
+
 pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     let acls = match cx.client.describe_acls(&ALL_ACLS).await {
-        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => return Reply::page("acls.html", json!({})),
+        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => {
+            return Reply::page("acls.html", AclsPage::default());
+        }
         acls => acls?,
     };
-    let rows = acls.iter().map(|acl| {
-        json!({
-            "principal": acl.principal, "permission": acl.permission.name(), "operation": acl.operation.name(),
-            "kind": acl.kind.name(), "pattern": acl.pattern.name(), "name": acl.name, "host": acl.host,
-        })
+    let rows = acls.iter().map(|acl| AclRow {
+        principal: &acl.principal,
+        permission: acl.permission.name(),
+        operation: acl.operation.name(),
+        kind: acl.kind.name(),
+        pattern: acl.pattern.name(),
+        name: &acl.name,
+        host: &acl.host,
     });
 
-    Reply::page(
-        "acls.html",
-        json!({
-            "table": Table::new(rows.collect(), cx.params, "principal")?,
-            "kinds": ResourceKind::ALL.iter().map(|kind| kind.name()).collect::<Vec<_>>(),
-            "operations": Operation::ALL.iter().map(|operation| operation.name()).collect::<Vec<_>>(),
-        }),
-    )
+    let page = AclsPage {
+        table: Some(Table::new(rows.collect(), cx.params, "principal")?),
+        kinds: ResourceKind::ALL.iter().map(|kind| kind.name()).collect(),
+        operations: Operation::ALL.iter().map(|operation| operation.name()).collect(),
+    };
+    Reply::page("acls.html", page)
 }
 
 fn choice<T: Copy>(form: &Params, field: &str, all: &[T], name: fn(T) -> &'static str) -> Result<T, Error> {

@@ -6,40 +6,53 @@ use millrace_admin::error::Error;
 use millrace_client::Client;
 use millrace_client::admin::offsets::{EARLIEST, LATEST};
 use millrace_metadata::document::FIREHOSE_TOPIC_PREFIX;
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use crate::context::Cx;
+use crate::host::DeliveryError;
 use crate::reply::Reply;
 use crate::rights::describable;
-use crate::table::Table;
+use crate::table::{Table, TablePage};
+
+#[derive(Default, Serialize)]
+struct DeliveryRow<'a> {
+    name: &'a str,
+    source: &'static str,
+    destination: String,
+    broker: Option<i32>,
+    error: Option<DeliveryError>,
+    lag: Option<i64>,
+}
 
 pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     let names = cx.host.delivery_stream_names();
     let acl_names: Vec<_> = names.iter().map(|name| format!("{FIREHOSE_TOPIC_PREFIX}{name}")).collect();
     let allowed = describable(&cx.client, &acl_names).await?;
-    let rows = allowed.iter().map(|name| json!({ "name": name.strip_prefix(FIREHOSE_TOPIC_PREFIX) }));
+
+    let names = allowed.iter().filter_map(|name| name.strip_prefix(FIREHOSE_TOPIC_PREFIX));
+    let rows = names.map(|name| DeliveryRow { name, ..DeliveryRow::default() });
     let mut table = Table::new(rows.collect(), cx.params, "name")?;
     for row in &mut table.rows {
-        *row = describe(cx, row["name"].as_str().unwrap_or_default()).await;
+        *row = describe(cx, row.name).await;
     }
-    Reply::page("delivery_streams.html", json!({ "table": table }))
+    Reply::page("delivery_streams.html", TablePage { table })
 }
 
-async fn describe(cx: &Cx<'_>, name: &str) -> Value {
+async fn describe<'a>(cx: &Cx<'_>, name: &'a str) -> DeliveryRow<'a> {
     let stream = cx.host.delivery_stream(name).unwrap_or_default();
     let lag = match stream.topic {
         Some(topic) => lag(&cx.client, topic, &stream.offsets).await,
         None => None,
     };
 
-    json!({
-        "name": name,
-        "source": stream.source,
-        "destination": stream.destination,
-        "broker": stream.broker,
-        "error": stream.error,
-        "lag": lag,
-    })
+    DeliveryRow {
+        name,
+        source: stream.source,
+        destination: stream.destination,
+        broker: stream.broker,
+        error: stream.error,
+        lag,
+    }
 }
 
 /// The undelivered records. `None` if the user may not describe the source.

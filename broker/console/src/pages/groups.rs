@@ -1,17 +1,66 @@
 //! Groups of every type: their lag and members, offset resets, and deletion.
 
 use millrace_admin::error::{Error, check};
-use millrace_admin::groups::reset::{Plan, Target, TopicSelection};
-use millrace_admin::groups::{self, Listing, OFFSETS_TOPIC, leaderless_partitions, positions};
+use millrace_admin::groups::reset::{Moved, Plan, Target, TopicSelection};
+use millrace_admin::groups::{self, Listing, OFFSETS_TOPIC, PartitionOffsets, leaderless_partitions, positions};
 use millrace_client::{Broker, Client};
 use millrace_metadata::ErrorCode;
-use serde_json::json;
+use serde::Serialize;
 
 use crate::context::Cx;
 use crate::lag;
 use crate::params::{Params, invalid};
-use crate::reply::{Reply, problem};
+use crate::reply::{Problem, Reply};
 use crate::table::Table;
+
+#[derive(Serialize)]
+struct GroupsPage<'a> {
+    table: Table<GroupRow<'a>>,
+    problems: Vec<Problem>,
+}
+
+#[derive(Serialize)]
+struct GroupRow<'a> {
+    #[serde(flatten)]
+    listing: &'a Listing,
+    lag: Option<i64>,
+    topics: Vec<&'a String>,
+}
+
+#[derive(Serialize)]
+struct GroupPage<'a> {
+    group: Listing,
+    coordinator: i32,
+    assignor: &'a str,
+    last_rebalance: Option<Rebalance<'a>>,
+    lag: Option<i64>,
+    lag_ms: Option<i64>,
+    topics: Vec<&'a String>,
+    /// Names the partitions without a committed offset.
+    uncommitted: Option<String>,
+    members: Vec<MemberRow<'a>>,
+    table: Table<&'a PartitionOffsets>,
+}
+
+#[derive(Serialize)]
+struct Rebalance<'a> {
+    at_ms: i64,
+    reason: &'a str,
+}
+
+#[derive(Serialize)]
+struct MemberRow<'a> {
+    id: &'a str,
+    client_id: &'a str,
+    host: &'a str,
+    partitions: usize,
+}
+
+#[derive(Serialize)]
+struct ResetPage {
+    moved: Vec<Moved>,
+    skipped: Option<String>,
+}
 
 pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     let mut lags = lag::fetch(&cx.client).await?;
@@ -20,15 +69,14 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
         lags.errors.push(Error::failed(what, "The overview shows the cause."));
     }
 
-    let rows = lags.groups.iter().map(|group| {
-        let mut row = json!(group.listing);
-        row["lag"] = group.total().into();
-        row["topics"] = json!(group.topics.keys().collect::<Vec<_>>());
-        row
+    let rows = lags.groups.iter().map(|group| GroupRow {
+        listing: &group.listing,
+        lag: group.total(),
+        topics: group.topics.keys().collect(),
     });
 
-    let problems: Vec<_> = lags.errors.iter().map(problem).collect();
-    Reply::page("groups.html", json!({ "table": Table::new(rows.collect(), cx.params, "name")?, "problems": problems }))
+    let table = Table::new(rows.collect(), cx.params, "name")?;
+    Reply::page("groups.html", GroupsPage { table, problems: lags.errors.iter().map(Problem::of).collect() })
 }
 
 /// Asks the brokers for their groups, because FindCoordinator would create the offsets topic.
@@ -56,27 +104,27 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
 
     let mut topics: Vec<_> = partitions.iter().map(|one| &one.topic).collect();
     topics.dedup();
-    let members = group.members.iter().map(|member| {
-        let partitions = member.partitions.values().map(Vec::len).sum::<usize>();
-        json!({ "id": member.id, "client_id": member.client_id, "host": member.host, "partitions": partitions })
+    let members = group.members.iter().map(|member| MemberRow {
+        id: &member.id,
+        client_id: &member.client_id,
+        host: &member.host,
+        partitions: member.partitions.values().map(Vec::len).sum(),
     });
     let with_offset = || partitions.iter().filter(|one| one.committed.is_some());
 
-    Reply::page(
-        "group.html",
-        json!({
-            "group": listing,
-            "coordinator": coordinator.id,
-            "assignor": group.assignor,
-            "last_rebalance": group.last_rebalance.as_ref().map(|last| (last.at_ms, &last.reason)),
-            "lag": with_offset().map(|one| one.lag).reduce(lag::add).flatten(),
-            "lag_ms": with_offset().filter_map(|one| one.lag_ms).max(),
-            "topics": topics,
-            "uncommitted": uncommitted.names(),
-            "members": members.collect::<Vec<_>>(),
-            "table": Table::new(partitions.iter().map(|one| json!(one)).collect(), cx.params, "topic")?,
-        }),
-    )
+    let page = GroupPage {
+        group: listing,
+        coordinator: coordinator.id,
+        assignor: &group.assignor,
+        last_rebalance: group.last_rebalance.as_ref().map(|last| Rebalance { at_ms: last.at_ms, reason: &last.reason }),
+        lag: with_offset().map(|one| one.lag).reduce(lag::add).flatten(),
+        lag_ms: with_offset().filter_map(|one| one.lag_ms).max(),
+        topics,
+        uncommitted: uncommitted.names(),
+        members: members.collect(),
+        table: Table::new(partitions.iter().collect(), cx.params, "topic")?,
+    };
+    Reply::page("group.html", page)
 }
 
 fn target(params: &Params) -> Result<Target, Error> {
@@ -96,7 +144,7 @@ pub async fn preview_reset(cx: &Cx<'_>) -> Result<Reply, Error> {
     let (coordinator, _) = find(&cx.client, name).await?;
     let chosen = cx.params.get("topic").map(TopicSelection::read).transpose().map_err(|why| invalid("topic", why))?;
     let plan = Plan::new(&cx.client, &coordinator, name, chosen.as_slice(), &target(cx.params)?).await?;
-    Reply::page("reset_offsets.html", json!({ "moved": plan.moved, "skipped": plan.skipped.names() }))
+    Reply::page("reset_offsets.html", ResetPage { moved: plan.moved, skipped: plan.skipped.names() })
 }
 
 /// Applies the offsets that the preview showed, even if the partitions have grown since.

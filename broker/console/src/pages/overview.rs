@@ -1,16 +1,16 @@
 //! The overview. Its slow parts are separate requests, so that it appears even if a broker hangs.
 
-use millrace_admin::brokers::cluster;
-use millrace_admin::doctor::diagnose;
+use millrace_admin::brokers::{Registered, cluster};
+use millrace_admin::doctor::{Report, diagnose};
 use millrace_admin::error::{Error, Exit};
-use millrace_admin::operations::operations;
-use millrace_admin::quorum::controllers;
+use millrace_admin::operations::{Operation, operations};
+use millrace_admin::quorum::{Controller, controllers};
 use millrace_client::name_of;
-use serde_json::json;
+use serde::Serialize;
 
 use super::topics::is_internal;
 use crate::context::Cx;
-use crate::plot::Plot;
+use crate::plot::{Figure, Plot};
 use crate::reply::Reply;
 use crate::samples::Reading;
 use crate::templates::{bytes, short};
@@ -60,35 +60,65 @@ const PLOTS: [Plot; 6] = [
     },
 ];
 
+#[derive(Serialize)]
+struct OverviewPage<'a> {
+    id: &'a str,
+    brokers: &'a [Registered],
+    topics: usize,
+    partitions: usize,
+    offline: usize,
+    under_replicated: usize,
+    quorum_failure: Option<String>,
+    operations_failure: Option<String>,
+    /// `None` after a failure, or if the user may not describe the cluster. The same holds for `operations`.
+    quorum: Option<Vec<Controller>>,
+    operations: Option<Vec<OperationRow<'a>>>,
+}
+
+#[derive(Serialize)]
+struct OperationRow<'a> {
+    what: String,
+    status: &'a Operation,
+}
+
+#[derive(Serialize)]
+struct HealthPage {
+    report: Report,
+}
+
+#[derive(Serialize)]
+struct PlotsPage {
+    plots: Vec<Figure>,
+}
+
 pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
     let cluster = cluster(&cx.client).await?;
     let (quorum, operations) = futures::join!(controllers(&cx.client), operations(&cx.client, None));
     let running = operations.iter().flatten().filter(|operation| !operation.is_over());
-    let running = running.map(|operation| json!({ "what": operation.what(), "status": operation }));
+    let running = running.map(|operation| OperationRow { what: operation.what(), status: operation });
     let failure = |error: Option<&Error>| error.filter(|error| error.exit() != Exit::NotPermitted).map(Error::what);
     let topics = &cluster.metadata.topics;
     let own = || topics.iter().filter(|topic| !is_internal(name_of(topic)));
     let partitions = || topics.iter().flat_map(|topic| &topic.partitions);
+    let online = partitions().filter(|one| one.leader_id.0 >= 0);
 
-    Reply::page(
-        "overview.html",
-        json!({
-            "id": cluster.id,
-            "brokers": cluster.brokers,
-            "topics": own().count(),
-            "partitions": own().map(|topic| topic.partitions.len()).sum::<usize>(),
-            "offline": partitions().filter(|one| one.leader_id.0 < 0).count(),
-            "under_replicated": partitions().filter(|one| one.leader_id.0 >= 0 && one.isr_nodes.len() < one.replica_nodes.len()).count(),
-            "quorum_failure": failure(quorum.as_ref().err()),
-            "operations_failure": failure(operations.as_ref().err()),
-            "quorum": quorum.ok().flatten(),
-            "operations": operations.is_ok().then(|| running.collect::<Vec<_>>()),
-        }),
-    )
+    let page = OverviewPage {
+        id: &cluster.id,
+        brokers: &cluster.brokers,
+        topics: own().count(),
+        partitions: own().map(|topic| topic.partitions.len()).sum(),
+        offline: partitions().filter(|one| one.leader_id.0 < 0).count(),
+        under_replicated: online.filter(|one| one.isr_nodes.len() < one.replica_nodes.len()).count(),
+        quorum_failure: failure(quorum.as_ref().err()),
+        operations_failure: failure(operations.as_ref().err()),
+        quorum: quorum.ok().flatten(),
+        operations: operations.is_ok().then(|| running.collect()),
+    };
+    Reply::page("overview.html", page)
 }
 
 pub async fn health(cx: &Cx<'_>) -> Result<Reply, Error> {
-    Reply::page("health.html", json!({ "report": diagnose(&cx.client).await? }))
+    Reply::page("health.html", HealthPage { report: diagnose(&cx.client).await? })
 }
 
 pub async fn plots(cx: &Cx<'_>) -> Result<Reply, Error> {
@@ -98,5 +128,5 @@ pub async fn plots(cx: &Cx<'_>) -> Result<Reply, Error> {
         cx.session.samples.lock().add(reading);
     }
     let points = cx.session.samples.lock().points.clone();
-    Reply::page("plots.html", json!({ "plots": PLOTS.map(|plot| plot.render(&points)) }))
+    Reply::page("plots.html", PlotsPage { plots: PLOTS.iter().map(|plot| plot.render(&points)).collect() })
 }

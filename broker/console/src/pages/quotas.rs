@@ -3,7 +3,7 @@
 use millrace_admin::error::Error;
 use millrace_admin::units::plain_value;
 use millrace_metadata::quota::{CLIENT_ID, IP, QuotaEntity, QuotaKey, USER};
-use serde_json::json;
+use serde::Serialize;
 
 use crate::context::Cx;
 use crate::params::invalid;
@@ -13,20 +13,42 @@ use crate::table::Table;
 /// Stands for the default entity, as in Kafka's tools.
 const DEFAULT: &str = "<default>";
 
+#[derive(Serialize)]
+struct QuotasPage<'a> {
+    table: Table<QuotaRow<'a>>,
+    keys: Vec<&'static str>,
+}
+
+/// Its fields are also those of the forms that change the quota.
+#[derive(Serialize)]
+#[serde(rename_all = "kebab-case")]
+struct QuotaRow<'a> {
+    user: Option<&'a str>,
+    client_id: Option<&'a str>,
+    ip: Option<&'a str>,
+    key: &'a str,
+    value: f64,
+}
+
 pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
+    let quotas = cx.client.describe_quotas(None).await?;
     let mut rows = Vec::new();
-    for quota in cx.client.describe_quotas(None).await? {
+    for quota in &quotas {
+        let user = entity_name(&quota.entity, USER);
+        let client_id = entity_name(&quota.entity, CLIENT_ID);
+        let ip = entity_name(&quota.entity, IP);
         for (key, value) in &quota.limits {
-            let mut row = json!({ "key": key, "value": value });
-            for (kind, name) in quota.entity.parts() {
-                row[kind] = name.as_deref().unwrap_or(DEFAULT).into();
-            }
-            rows.push(row);
+            rows.push(QuotaRow { user, client_id, ip, key, value: *value });
         }
     }
 
-    let keys = QuotaKey::ALL.map(QuotaKey::name);
-    Reply::page("quotas.html", json!({ "table": Table::new(rows, cx.params, USER)?, "keys": keys }))
+    let table = Table::new(rows, cx.params, USER)?;
+    Reply::page("quotas.html", QuotasPage { table, keys: QuotaKey::ALL.map(QuotaKey::name).into() })
+}
+
+fn entity_name<'a>(entity: &'a QuotaEntity, kind: &str) -> Option<&'a str> {
+    let (_, name) = entity.parts().into_iter().find(|(own, _)| *own == kind)?;
+    Some(name.as_deref().unwrap_or(DEFAULT))
 }
 
 /// Sets a quota, or with the field `unset` removes it.

@@ -5,7 +5,7 @@ use millrace_admin::error::Error;
 use millrace_admin::timestamp::now_ms;
 use millrace_client::admin::offsets::{EARLIEST, LATEST};
 use millrace_client::{Offsets, Record};
-use serde_json::json;
+use serde::Serialize;
 
 use crate::context::Cx;
 use crate::params::invalid;
@@ -17,6 +17,30 @@ use crate::reply::Reply;
 /// Keeps the cursor within the length of a URL.
 const MAX_PARTITIONS: usize = 1500;
 const IN_FULL: Limits = Limits { value_bytes: 1 << 20, field_bytes: 4096, headers: 256 };
+
+#[derive(Serialize)]
+struct RecordsPage {
+    rows: Vec<Row>,
+    page_records: usize,
+    partitions: i32,
+    unavailable: Vec<i32>,
+    /// Offsets that an open transaction hides.
+    unstable: i64,
+    /// Offsets that a live listing has omitted, and the time at which it began.
+    skipped: i64,
+    since: Option<i64>,
+    /// Offsets of the whole listing, and those that it has yet to read.
+    total: i64,
+    remaining: i64,
+    scanned_bytes: usize,
+    /// The cursor of the next step.
+    next: Option<String>,
+}
+
+#[derive(Serialize)]
+struct RecordPage {
+    row: Row,
+}
 
 /// The `start` field.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -169,22 +193,20 @@ async fn list_step(cx: &Cx<'_>, topic: &str) -> Result<Reply, Error> {
         _ => (can_continue.then(|| step.rest.clone()), 0),
     };
 
-    Reply::page(
-        "records.html",
-        json!({
-            "rows": step.rows,
-            "page_records": PAGE_RECORDS,
-            "partitions": partitions,
-            "unavailable": unavailable,
-            "unstable": unstable,
-            "skipped": skipped,
-            "since": since,
-            "total": total,
-            "remaining": step.rest.remaining(),
-            "scanned_bytes": step.scanned_bytes,
-            "next": next.map(|cursor| cursor.to_string()),
-        }),
-    )
+    let page = RecordsPage {
+        rows: step.rows,
+        page_records: PAGE_RECORDS,
+        partitions,
+        unavailable,
+        unstable,
+        skipped,
+        since,
+        total,
+        remaining: step.rest.remaining(),
+        scanned_bytes: step.scanned_bytes,
+        next: next.map(|cursor| cursor.to_string()),
+    };
+    Reply::page("records.html", page)
 }
 
 pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
@@ -204,7 +226,7 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
     };
     let Some(part) = cx.params.get("download") else {
         let row = Row::new(partition, &record, Format::named(cx.params.get("format")), IN_FULL);
-        return Reply::page("record.html", json!({ "row": row }));
+        return Reply::page("record.html", RecordPage { row });
     };
 
     let Record { key, value, .. } = record;

@@ -6,12 +6,45 @@ use millrace_admin::doctor::{SHARD_WINDOW_MINUTES, is_hot_shard};
 use millrace_admin::error::Error;
 use millrace_admin::topics::recent;
 use millrace_client::name_of;
-use serde_json::json;
+use serde::Serialize;
 
 use crate::context::Cx;
 use crate::host::Shard;
 use crate::reply::Reply;
-use crate::table::Table;
+use crate::table::{Table, TablePage};
+
+#[derive(Serialize)]
+struct StreamRow<'a> {
+    name: &'a str,
+    shards: usize,
+    on_demand: bool,
+    created_ms: i64,
+}
+
+#[derive(Serialize)]
+struct StreamPage<'a> {
+    /// Records of the last `minutes`. `None` if those of a shard are unknown.
+    total: Option<i64>,
+    minutes: i64,
+    closed: usize,
+    table: Table<&'a ShardRow<'a>>,
+    shards: &'a [ShardRow<'a>],
+}
+
+#[derive(Serialize)]
+struct ShardRow<'a> {
+    name: &'a str,
+    id: u32,
+    parents: &'a [u32],
+    partition: Option<i32>,
+    /// The lowest and the highest hash key.
+    keys: [String; 2],
+    /// In percent of all hash keys.
+    start: f64,
+    width: f64,
+    records: Option<i64>,
+    is_hot: bool,
+}
 
 pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     let metadata = cx.client.metadata(None).await?;
@@ -19,9 +52,9 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     let rows = visible.into_iter().filter_map(|name| {
         let stream = cx.host.data_stream(name)?;
         let shards = stream.open_shards.len();
-        Some(json!({ "name": name, "shards": shards, "on_demand": stream.on_demand, "created_ms": stream.created_ms }))
+        Some(StreamRow { name, shards, on_demand: stream.on_demand, created_ms: stream.created_ms })
     });
-    Reply::page("streams.html", json!({ "table": Table::new(rows.collect(), cx.params, "name")? }))
+    Reply::page("streams.html", TablePage { table: Table::new(rows.collect(), cx.params, "name")? })
 }
 
 pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
@@ -39,31 +72,25 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
     let total = known.iter().sum();
     let percent = |key: u128| key as f64 / u128::MAX as f64 * 100.0;
 
-    let shards: Vec<_> = open
-        .iter()
-        .map(|shard| {
-            json!({
-                "name": shard.name,
-                "id": shard.id,
-                "parents": shard.parents,
-                "partition": shard.partition,
-                "keys": [shard.low.to_string(), shard.high.to_string()],
-                "start": percent(shard.low),
-                "width": percent(shard.high.saturating_sub(shard.low)),
-                "records": received(shard),
-                "is_hot": received(shard).is_some_and(|records| is_hot_shard(records, total, known.len())),
-            })
-        })
-        .collect();
+    let shards = open.iter().map(|shard| ShardRow {
+        name: &shard.name,
+        id: shard.id,
+        parents: &shard.parents,
+        partition: shard.partition,
+        keys: [shard.low.to_string(), shard.high.to_string()],
+        start: percent(shard.low),
+        width: percent(shard.high.saturating_sub(shard.low)),
+        records: received(shard),
+        is_hot: received(shard).is_some_and(|records| is_hot_shard(records, total, known.len())),
+    });
+    let shards: Vec<_> = shards.collect();
 
-    Reply::page(
-        "stream.html",
-        json!({
-            "total": (known.len() == open.len()).then_some(total),
-            "minutes": SHARD_WINDOW_MINUTES,
-            "closed": stream.closed_shards,
-            "table": Table::new(shards.clone(), cx.params, "start")?,
-            "shards": shards,
-        }),
-    )
+    let page = StreamPage {
+        total: (known.len() == open.len()).then_some(total),
+        minutes: SHARD_WINDOW_MINUTES,
+        closed: stream.closed_shards,
+        table: Table::new(shards.iter().collect(), cx.params, "start")?,
+        shards: &shards,
+    };
+    Reply::page("stream.html", page)
 }

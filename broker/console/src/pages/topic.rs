@@ -3,16 +3,68 @@
 use millrace_admin::config_sources::{self, Source};
 use millrace_admin::configs::{Changes, setting_with_unit};
 use millrace_admin::error::Error;
-use millrace_admin::topics::{Alteration, Extents, Listed, recent};
+use millrace_admin::groups::Listing;
+use millrace_admin::topics::{Alteration, Extent, Extents, Listed, recent};
 use millrace_metadata::{ConfigResource, ResourceKind};
-use serde_json::json;
+use serde::Serialize;
 
 use super::topics::RATE_SECONDS;
 use crate::context::Cx;
 use crate::lag;
 use crate::params::invalid;
-use crate::reply::{Reply, problem};
+use crate::reply::{Problem, Reply};
 use crate::table::Table;
+
+#[derive(Serialize)]
+struct PartitionsPage {
+    topic: Listed,
+    /// Records per second.
+    rate: Option<f64>,
+    table: Table<PartitionRow>,
+}
+
+#[derive(Serialize)]
+struct PartitionRow {
+    partition: i32,
+    leader: i32,
+    replicas: Vec<Replica>,
+    #[serde(flatten)]
+    extent: Extent,
+    rate: Option<f64>,
+}
+
+#[derive(Serialize)]
+struct Replica {
+    id: i32,
+    in_sync: bool,
+}
+
+#[derive(Serialize)]
+struct ConsumersPage<'a> {
+    table: Table<ConsumerRow<'a>>,
+    problems: Vec<Problem>,
+}
+
+#[derive(Serialize)]
+struct ConsumerRow<'a> {
+    #[serde(flatten)]
+    listing: &'a Listing,
+    lag: Option<i64>,
+}
+
+#[derive(Serialize)]
+struct SettingsPage<'a> {
+    settings: Vec<SettingRow<'a>>,
+}
+
+#[derive(Serialize)]
+struct SettingRow<'a> {
+    key: &'a str,
+    value: Option<&'a str>,
+    source: &'static str,
+    is_own: bool,
+    about: Option<&'static str>,
+}
 
 pub async fn partitions(cx: &Cx<'_>) -> Result<Reply, Error> {
     let name = cx.params.required("name")?;
@@ -26,37 +78,39 @@ pub async fn partitions(cx: &Cx<'_>) -> Result<Reply, Error> {
     };
 
     let rows = topic.partitions.iter().map(|partition| {
-        let mut row = json!(extents.of(name, partition));
-        let replicas = partition.replica_nodes.iter().map(|id| (id.0, partition.isr_nodes.contains(id)));
-        row["partition"] = partition.partition_index.into();
-        row["leader"] = partition.leader_id.0.into();
-        row["replicas"] = json!(replicas.collect::<Vec<_>>());
-        row["rate"] = rate(partition.partition_index).into();
-        row
+        let replicas = partition.replica_nodes.iter();
+        PartitionRow {
+            partition: partition.partition_index,
+            leader: partition.leader_id.0,
+            replicas: replicas.map(|id| Replica { id: id.0, in_sync: partition.isr_nodes.contains(id) }).collect(),
+            extent: extents.of(name, partition),
+            rate: rate(partition.partition_index),
+        }
     });
 
-    Reply::page(
-        "topic.html",
-        json!({
-            "topic": Listed::new(topic, &extents),
-            "rate": topic.partitions.iter().map(|partition| rate(partition.partition_index)).sum::<Option<f64>>(),
-            "table": Table::new(rows.collect(), cx.params, "partition")?,
-        }),
-    )
+    let page = PartitionsPage {
+        topic: Listed::new(topic, &extents),
+        rate: topic.partitions.iter().map(|partition| rate(partition.partition_index)).sum(),
+        table: Table::new(rows.collect(), cx.params, "partition")?,
+    };
+    Reply::page("topic.html", page)
 }
 
 pub async fn consumers(cx: &Cx<'_>) -> Result<Reply, Error> {
     let name = cx.params.required("name")?;
     cx.client.topics(&[name.to_owned()]).await?;
     let lags = lag::fetch(&cx.client).await?;
-    let rows = lags.groups.iter().filter_map(|group| {
-        let mut row = json!(group.listing);
-        row["lag"] = json!(group.topics.get(name)?);
-        Some(row)
-    });
-    let problems: Vec<_> = lags.errors.iter().map(problem).collect();
-    let table = Table::new(rows.collect(), cx.params, "-lag")?;
-    Reply::page("topic_consumers.html", json!({ "table": table, "problems": problems }))
+
+    let mut rows = Vec::new();
+    for group in &lags.groups {
+        if let Some(lag) = group.topics.get(name) {
+            rows.push(ConsumerRow { listing: &group.listing, lag: *lag });
+        }
+    }
+
+    let table = Table::new(rows, cx.params, "-lag")?;
+    let problems = lags.errors.iter().map(Problem::of).collect();
+    Reply::page("topic_consumers.html", ConsumersPage { table, problems })
 }
 
 pub async fn settings(cx: &Cx<'_>) -> Result<Reply, Error> {
@@ -67,17 +121,14 @@ pub async fn settings(cx: &Cx<'_>) -> Result<Reply, Error> {
     };
     settings.sort_by_key(|setting| setting.source != Source::DynamicTopicConfig);
 
-    let rows = settings.iter().map(|setting| {
-        json!({
-            "key": setting.key,
-            "value": setting.value,
-            "source": setting.source.words(),
-            "is_own": setting.source == Source::DynamicTopicConfig,
-            "about": config_sources::definition(ResourceKind::Topic, &setting.key).map(|definition| definition.doc),
-        })
+    let rows = settings.iter().map(|setting| SettingRow {
+        key: &setting.key,
+        value: setting.value.as_deref(),
+        source: setting.source.words(),
+        is_own: setting.source == Source::DynamicTopicConfig,
+        about: config_sources::definition(ResourceKind::Topic, &setting.key).map(|definition| definition.doc),
     });
-
-    Reply::page("topic_settings.html", json!({ "settings": rows.collect::<Vec<_>>() }))
+    Reply::page("topic_settings.html", SettingsPage { settings: rows.collect() })
 }
 
 /// Adds partitions, sets `key` to `value`, or with `unset` resets it.

@@ -9,16 +9,31 @@ use millrace_admin::topics::{Extents, Listed, recent};
 use millrace_client::admin::topics::NewTopic;
 use millrace_client::{Client, name_of};
 use millrace_metadata::{ResourceKind, names};
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use crate::context::Cx;
 use crate::lag;
 use crate::params::invalid;
 use crate::reply::Reply;
-use crate::table::Table;
+use crate::table::{Table, TablePage};
 
 /// Rates are averages over this period, by record timestamp.
 pub const RATE_SECONDS: i64 = 60;
+
+#[derive(Serialize)]
+struct TopicRow {
+    name: String,
+    partitions: usize,
+    replicas: usize,
+    offline: usize,
+    under_replicated: usize,
+    records: Option<i64>,
+    bytes: Option<u64>,
+    /// Records per second.
+    rate: Option<f64>,
+    groups: usize,
+    lag: Option<i64>,
+}
 
 /// Includes the topics of delivery streams and video streams.
 pub fn is_internal(topic: &str) -> bool {
@@ -48,21 +63,28 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
         let Listed { name, partitions, replication_factor, offline, under_replicated, records, bytes, .. } =
             Listed::new(topic, &extents);
         let (groups, lag) = readers.get(name.as_str()).copied().unwrap_or_default();
-        json!({
-            "name": name, "partitions": partitions, "replicas": replication_factor, "offline": offline,
-            "under_replicated": under_replicated, "records": records, "bytes": bytes, "groups": groups, "lag": lag,
-        })
+        TopicRow {
+            name,
+            partitions,
+            replicas: replication_factor,
+            offline,
+            under_replicated,
+            records,
+            bytes,
+            rate: None,
+            groups,
+            lag,
+        }
     });
 
     let mut table = Table::new(rows.collect(), cx.params, "name")?;
     complete(&cx.client, &mut table.rows, sorts_by_extent.then_some(extents)).await?;
-    Reply::page("topics.html", json!({ "table": table }))
+    Reply::page("topics.html", TablePage { table })
 }
 
 /// Adds the columns that are too costly to query for every topic to the visible rows.
-async fn complete(client: &Client, rows: &mut [Value], extents: Option<Extents>) -> Result<(), Error> {
-    let mut rows: HashMap<_, _> =
-        rows.iter_mut().filter_map(|row| Some((row["name"].as_str()?.to_owned(), row))).collect();
+async fn complete(client: &Client, rows: &mut [TopicRow], extents: Option<Extents>) -> Result<(), Error> {
+    let mut rows: HashMap<_, _> = rows.iter_mut().map(|row| (row.name.clone(), row)).collect();
     let metadata = client.metadata(Some(&rows.keys().cloned().collect::<Vec<_>>())).await?;
     let extents = match extents {
         Some(extents) => extents,
@@ -75,9 +97,9 @@ async fn complete(client: &Client, rows: &mut [Value], extents: Option<Extents>)
         let Some(row) = rows.remove(&name) else { continue };
         let own = topic.partitions.iter().map(|partition| recent.get(&(name.clone(), partition.partition_index)));
         let written = own.map(|range| range.map(|range| range.end - range.start)).sum::<Option<i64>>();
-        row["rate"] = written.map(|count| count as f64 / RATE_SECONDS as f64).into();
-        row["records"] = records.into();
-        row["bytes"] = bytes.into();
+        row.rate = written.map(|count| count as f64 / RATE_SECONDS as f64);
+        row.records = records;
+        row.bytes = bytes;
     }
 
     Ok(())

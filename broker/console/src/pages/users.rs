@@ -4,17 +4,24 @@ use millrace_admin::error::Error;
 use millrace_admin::users::credentials;
 use millrace_client::admin::scram::ScramCredentials;
 use millrace_security::sasl::Secret;
-use serde_json::json;
+use serde::Serialize;
 
 use crate::context::Cx;
 use crate::reply::Reply;
-use crate::table::Table;
+use crate::table::{Table, TablePage};
+
+#[derive(Serialize)]
+struct UserRow {
+    name: String,
+    mechanisms: Vec<&'static str>,
+}
 
 pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
-    let rows = cx.client.describe_scram_users(None).await?.into_iter().map(|(name, credentials)| {
-        json!({ "name": name, "mechanisms": credentials.keys().map(|mechanism| mechanism.name()).collect::<Vec<_>>() })
+    let rows = cx.client.describe_scram_users(None).await?.into_iter().map(|(name, credentials)| UserRow {
+        name,
+        mechanisms: credentials.keys().map(|mechanism| mechanism.name()).collect(),
     });
-    Reply::page("users.html", json!({ "table": Table::new(rows.collect(), cx.params, "name")? }))
+    Reply::page("users.html", TablePage { table: Table::new(rows.collect(), cx.params, "name")? })
 }
 
 async fn existing(cx: &Cx<'_>, name: &str) -> Result<ScramCredentials, Error> {

@@ -2,16 +2,21 @@
 
 use millrace_admin::error::Error;
 use millrace_metadata::document::VIDEO_TOPIC_PREFIX;
-use serde_json::json;
+use serde::Serialize;
 
 use crate::context::Cx;
 use crate::params::invalid;
 use crate::reply::Reply;
 use crate::rights::{describable, require_read};
-use crate::table::Table;
+use crate::table::{Table, TablePage};
 
 const DEFAULT_CLIP_SECONDS: u32 = 30;
 const MAX_CLIP_SECONDS: u32 = 600;
+
+#[derive(Serialize)]
+struct PlayerPage {
+    seconds: u32,
+}
 
 fn acl_name(stream: &str) -> String {
     format!("{VIDEO_TOPIC_PREFIX}{stream}")
@@ -21,8 +26,8 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     let streams = cx.host.video_streams();
     let acl_names: Vec<_> = streams.iter().map(|stream| acl_name(&stream.name)).collect();
     let allowed = describable(&cx.client, &acl_names).await?;
-    let rows = streams.iter().filter(|stream| allowed.contains(&acl_name(&stream.name))).map(|stream| json!(stream));
-    Reply::page("video_streams.html", json!({ "table": Table::new(rows.collect(), cx.params, "name")? }))
+    let rows = streams.iter().filter(|stream| allowed.contains(&acl_name(&stream.name)));
+    Reply::page("video_streams.html", TablePage { table: Table::new(rows.collect(), cx.params, "name")? })
 }
 
 /// The stream's name and the length of the clip, if the user may play it.
@@ -38,7 +43,7 @@ async fn authorize<'a>(cx: &Cx<'a>) -> Result<(&'a str, u32), Error> {
 
 pub async fn player(cx: &Cx<'_>) -> Result<Reply, Error> {
     let (_, seconds) = authorize(cx).await?;
-    Reply::page("video.html", json!({ "seconds": seconds }))
+    Reply::page("video.html", PlayerPage { seconds })
 }
 
 pub async fn clip(cx: &Cx<'_>) -> Result<Reply, Error> {
