@@ -5,10 +5,9 @@ use std::path::PathBuf;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
+use millrace_admin::storage_tool::{Action, BatchSummary, DumpLine, DumpSelection};
 use millrace_client::consumer::PartitionRecords;
 use millrace_client::decode_records;
-use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use super::{GIVEN, tool};
 use crate::command::{Cx, Example, Subcommand, example};
@@ -36,42 +35,18 @@ pub struct Dump {
     show: PrintOptions,
 }
 
-/// A batch, or only an error that concerns the whole store.
-#[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-struct Line {
-    topic: String,
-    partition: i32,
-    base_offset: i64,
-    last_offset: i64,
-    leader_epoch: i32,
-    max_timestamp: i64,
-    bytes: u64,
-    #[serde(skip_serializing)]
-    log_start: i64,
-    #[serde(skip_serializing)]
-    error: Option<String>,
-    /// Base64.
-    #[serde(skip_serializing)]
-    data: Option<String>,
+fn records_of(line: DumpLine) -> Result<PartitionRecords, Error> {
+    let data = STANDARD.decode(line.data.unwrap_or_default()).map_err(|error| Error::failed(error.to_string(), ""))?;
+    Ok(PartitionRecords {
+        partition: (line.batch.topic, line.batch.partition),
+        records: decode_records(data.into(), line.log_start)?,
+        next_offset: line.batch.last_offset + 1,
+        has_gaps: false,
+    })
 }
 
-impl Line {
-    fn portion(self) -> Result<PartitionRecords, Error> {
-        let data =
-            STANDARD.decode(self.data.unwrap_or_default()).map_err(|error| Error::failed(error.to_string(), ""))?;
-        let records = decode_records(data.into(), self.log_start)?;
-        Ok(PartitionRecords {
-            partition: (self.topic, self.partition),
-            records,
-            next_offset: self.last_offset + 1,
-            has_gaps: false,
-        })
-    }
-
-    fn place(&self) -> String {
-        format!("{}-{} offsets {}-{}", self.topic, self.partition, self.base_offset, self.last_offset)
-    }
+fn place(batch: &BatchSummary) -> String {
+    format!("{}-{} offsets {}-{}", batch.topic, batch.partition, batch.base_offset, batch.last_offset)
 }
 
 impl Subcommand for Dump {
@@ -85,25 +60,24 @@ impl Subcommand for Dump {
     async fn run(self, cx: &mut Cx) -> Result<Silent, Error> {
         let format = cx.format();
         let mut printer = self.show.printer(cx.format(), None)?;
-        let request =
-            json!({"action": "dump", "topic": self.topic, "partition": self.partition, "with_data": self.records});
+        let selection = DumpSelection { topic: self.topic, partition: self.partition, with_data: self.records };
 
-        tool::stream(&self.directory, request, &mut |line: Line| {
+        tool::stream(&self.directory, Action::Dump(selection), &mut |line: DumpLine| {
+            let batch = &line.batch;
             if let Some(error) = &line.error {
-                let place = if line.topic.is_empty() { String::new() } else { line.place() + ": " };
+                let place = if batch.topic.is_empty() { String::new() } else { place(batch) + ": " };
                 report_error(&Error::failed(place + error, ""));
                 cx.mark_unhealthy();
                 Ok(true)
             } else if self.records {
-                Ok(printer.print(&line.portion()?)?.is_none())
+                Ok(printer.print(&records_of(line)?)?.is_none())
             } else if format == Format::Json {
-                emit(format!("{}\n", json!(line)).as_bytes())
+                let json = serde_json::to_string(batch).map_err(|error| Error::failed(error.to_string(), ""))?;
+                emit(format!("{json}\n").as_bytes())
             } else {
-                let Line { leader_epoch, max_timestamp, bytes, .. } = line;
-                emit(
-                    format!("{} epoch {leader_epoch} timestamp {max_timestamp} bytes {bytes}\n", line.place())
-                        .as_bytes(),
-                )
+                let BatchSummary { leader_epoch, max_timestamp, bytes, .. } = batch;
+                let text = format!("{} epoch {leader_epoch} timestamp {max_timestamp} bytes {bytes}\n", place(batch));
+                emit(text.as_bytes())
             }
         })?;
 

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use serde::{Deserialize, Serialize};
-use serde_json::json;
+use millrace_admin::storage_tool::{Action, QuorumReport};
+use serde::Serialize;
 
 use super::tool;
 use crate::command::{Cx, Example, Stage, Subcommand, example};
@@ -25,27 +25,20 @@ pub struct RecoverQuorum {
     guard: Destructive,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 pub struct Recovery {
-    #[serde(default)]
     dry_run: bool,
-    survivor: i32,
-    /// The last entry of the survivor's log before the recovery.
-    term: u64,
-    index: u64,
-    /// Empty if there was nothing to do.
-    lost_voters: Vec<i32>,
-    /// No surviving replica of these is known to be complete.
-    partitions_at_risk: Vec<String>,
+    #[serde(flatten)]
+    report: QuorumReport,
 }
 
 impl Recovery {
     fn losses(&self) -> Vec<String> {
         let mut losses = vec![
-            format!("any metadata change after term {}, index {}", self.term, self.index),
+            format!("any metadata change after term {}, index {}", self.report.term, self.report.index),
             format!("any record that is only on these nodes: {}", self.names().join(", ")),
         ];
-        for partition in &self.partitions_at_risk {
+        for partition in &self.report.partitions_at_risk {
             losses.push(format!("records of {partition}, which has no surviving in-sync replica"));
         }
         losses
@@ -54,8 +47,8 @@ impl Recovery {
 
 impl Render for Recovery {
     fn page(&self, page: &mut Page) {
-        let survivor = self.survivor;
-        if self.lost_voters.is_empty() {
+        let survivor = self.report.survivor;
+        if self.report.lost_voters.is_empty() {
             return page.line(format!("nothing to recover: controller {survivor} is already the only voter"));
         }
 
@@ -72,13 +65,14 @@ impl Render for Recovery {
     }
 
     fn names(&self) -> Vec<String> {
-        self.lost_voters.iter().map(ToString::to_string).collect()
+        self.report.lost_voters.iter().map(ToString::to_string).collect()
     }
 }
 
 impl RecoverQuorum {
     fn call(&self, commit: bool) -> Result<Recovery, Error> {
-        tool::call(&self.directory, json!({"action": "recover_quorum", "commit": commit}))
+        let report = tool::call(&self.directory, Action::RecoverQuorum { commit })?;
+        Ok(Recovery { dry_run: self.guard.dry_run(), report })
     }
 }
 
@@ -89,15 +83,15 @@ impl Subcommand for RecoverQuorum {
         &[example("millrace storage recover-quorum node1 --dry-run").given(&["stop 1"]).on(Stage::Cluster)];
 
     async fn run(self, _: &mut Cx) -> Result<Recovery, Error> {
-        let plan = Recovery { dry_run: self.guard.dry_run(), ..self.call(false)? };
-        if plan.dry_run || plan.lost_voters.is_empty() {
+        let plan = self.call(false)?;
+        if plan.dry_run || plan.report.lost_voters.is_empty() {
             return Ok(plan);
         }
 
         self.guard.confirm(&format!(
             "Controller {} will replace the quorum, even if that still works. Stop the other controllers first. The \
              cluster will continue without these:{}",
-            plan.survivor,
+            plan.report.survivor,
             listed(plan.losses())
         ))?;
         self.call(true)

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use indicatif::BinaryBytes;
-use serde::{Deserialize, Serialize};
-use serde_json::json;
+use millrace_admin::storage_tool::{Action, RepairOutcome, RepairSteps};
+use serde::Serialize;
 
 use super::verify::Report;
 use super::{GIVEN, tool};
@@ -32,8 +32,7 @@ pub struct Repair {
     guard: Destructive,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
+#[derive(Debug, Serialize)]
 pub struct Repaired {
     dry_run: bool,
     /// What is lost.
@@ -78,13 +77,13 @@ impl Subcommand for Repair {
     async fn run(self, cx: &mut Cx) -> Result<Repaired, Error> {
         let report = Report::of(&self.directory)?;
         let Repair { accept_stale, delete_unknown, .. } = &self;
-        for problem in &report.other_problems {
+        for problem in &report.0.other_problems {
             cx.report_error(&Error::failed(problem, "This command cannot repair that; see docs/recovery.md."));
         }
         let mut losses = report.losses();
         let recovered = report.recoverable();
         let rebuild = !report.damage().is_empty();
-        if !report.store_problems.is_empty() {
+        if !report.0.store_problems.is_empty() {
             losses.push(
                 "records after the last readable one of each partition, whose offsets will be assigned again"
                     .to_owned(),
@@ -93,7 +92,7 @@ impl Subcommand for Repair {
         if *accept_stale {
             losses.push("everything that was written after the older copy was made".to_owned());
         }
-        let unknown = report.partitions.iter().filter(|partition| partition.unknown && *delete_unknown);
+        let unknown = report.0.partitions.iter().filter(|partition| partition.unknown && *delete_unknown);
         losses
             .extend(unknown.map(|one| format!("{}: {}, unknown to the metadata", one.name(), BinaryBytes(one.bytes))));
         if self.guard.dry_run() || (losses.is_empty() && !rebuild) {
@@ -106,7 +105,8 @@ impl Subcommand for Repair {
         let question: Vec<_> = sections.map(|(title, lines)| format!("{title}{}", listed(lines))).collect();
         self.guard.confirm(&question.join("\n"))?;
 
-        let request = json!({"action": "repair", "rebuild": rebuild, "accept_stale": accept_stale, "delete_unknown": delete_unknown});
-        Ok(Repaired { losses, recovered, ..tool::call(&self.directory, request)? })
+        let steps = RepairSteps { rebuild, accept_stale: *accept_stale, delete_unknown: *delete_unknown };
+        let RepairOutcome { kept } = tool::call(&self.directory, Action::Repair(steps))?;
+        Ok(Repaired { dry_run: false, losses, recovered, kept })
     }
 }

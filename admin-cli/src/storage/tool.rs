@@ -4,8 +4,8 @@ use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use millrace_admin::storage_tool::{Action, Request};
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 
 use crate::error::Error;
 
@@ -20,16 +20,17 @@ fn program() -> PathBuf {
 /// Passes each line of the output to `visit` until it returns false.
 pub fn stream<T: DeserializeOwned>(
     dir: &Path,
-    mut request: Value,
+    action: Action,
     visit: &mut dyn FnMut(T) -> Result<bool, Error>,
 ) -> Result<(), Error> {
     let failed = |error: &dyn std::fmt::Display| {
         Error::failed(format!("failed to run {PROGRAM}: {error}"), "Install the same version of it beside millrace.")
     };
-    request["dir"] = dir.to_str().ok_or_else(|| Error::usage("the path is not UTF-8", "Use a symbolic link."))?.into();
+    let request = serde_json::to_string(&Request { dir: dir.to_owned(), action });
+    let request = request.map_err(|_| Error::usage("the path is not UTF-8", "Use a symbolic link."))?;
 
     let mut command = Command::new(program());
-    command.arg("--storage-tool").arg(request.to_string()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.arg("--storage-tool").arg(request).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().map_err(|error| failed(&error))?;
     for line in child.stdout.take().into_iter().flat_map(|out| BufReader::new(out).lines()) {
         let line = line.map_err(|error| failed(&error))?;
@@ -54,9 +55,9 @@ pub fn stream<T: DeserializeOwned>(
 }
 
 /// For requests with one line of output.
-pub fn call<T: DeserializeOwned>(dir: &Path, request: Value) -> Result<T, Error> {
+pub fn call<T: DeserializeOwned>(dir: &Path, action: Action) -> Result<T, Error> {
     let mut result = None;
-    stream(dir, request, &mut |line| {
+    stream(dir, action, &mut |line| {
         result = Some(line);
         Ok(true)
     })?;

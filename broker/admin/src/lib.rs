@@ -16,6 +16,7 @@ pub mod placement;
 pub mod quorum;
 pub mod reassign;
 pub mod replica_sizes;
+pub mod storage_tool;
 pub mod text;
 pub mod timestamp;
 pub mod topics;

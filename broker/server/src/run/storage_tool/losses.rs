@@ -2,21 +2,14 @@
 
 use std::ops::RangeInclusive;
 
+use millrace_admin::storage_tool::DamagedRange;
 use millrace_log::salvage::{Outcomes, TxnRepairs, TxnSalvage};
 use millrace_store::{OfflineStore, PlogId, RetentionClass, Salvaged, StoreError, StoredLog};
-use serde::Serialize;
 
 const MISSING: &str = "no file has a readable copy";
 const UNKNOWN_OUTCOME: &str = "their transaction may have been aborted by a lost marker";
 const STALE_KEYS: &str =
     "; the topic is compacted, so keys that these records changed or deleted may have older values";
-
-#[derive(Serialize)]
-pub struct DamagedRange {
-    first_offset: i64,
-    last_offset: i64,
-    cause: String,
-}
 
 #[derive(Default)]
 pub struct Losses {

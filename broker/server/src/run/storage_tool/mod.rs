@@ -6,40 +6,25 @@ mod recover_quorum;
 mod survey;
 
 use std::io::{BufWriter, Write};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use millrace_admin::storage_tool::{
+    Action, BatchSummary, DumpLine, DumpSelection, RepairOutcome, RepairSteps, Request,
+};
 use millrace_core::storage::layout::{IDENTITY, STORE};
 use millrace_core::storage::partition_list;
 use millrace_log::{DirSetup, LogDerive, LogManager};
 use millrace_metadata::DirId;
 use millrace_store::{Expect, Salvaged, StoreOptions, forget_registration, open_log_store};
-use serde::Deserialize;
-use serde_json::json;
 
 use super::StartError;
 use super::identity::Stopped;
 use survey::Survey;
 
 type Failure = Box<dyn std::error::Error>;
-
-#[derive(Deserialize)]
-struct Request {
-    dir: PathBuf,
-    #[serde(flatten)]
-    action: Action,
-}
-
-#[derive(Deserialize)]
-#[serde(tag = "action", rename_all = "snake_case")]
-enum Action {
-    RecoverQuorum { commit: bool },
-    Verify,
-    Dump { topic: Option<String>, partition: Option<i32>, with_data: bool },
-    Repair { rebuild: bool, accept_stale: bool, delete_unknown: bool },
-}
 
 pub fn run(request: &str) -> Result<(), StartError> {
     let Request { dir, action } = serde_json::from_str(request).map_err(|error| StartError::part("storage", error))?;
@@ -48,10 +33,8 @@ pub fn run(request: &str) -> Result<(), StartError> {
     let done = match action {
         Action::RecoverQuorum { commit } => recover_quorum::run(&dir, commit, &mut out),
         Action::Verify => verify(&dir, &claimed, &mut out),
-        Action::Dump { topic, partition, with_data } => dump(&dir, topic, partition, with_data, &mut out),
-        Action::Repair { rebuild, accept_stale, delete_unknown } => {
-            repair(&dir, &claimed, [rebuild, accept_stale, delete_unknown], &mut out)
-        }
+        Action::Dump(selection) => dump(&dir, &selection, &mut out),
+        Action::Repair(steps) => repair(&dir, &claimed, steps, &mut out),
     };
 
     done.and_then(|()| Ok(out.flush()?)).map_err(|error| StartError::part("storage", error))
@@ -63,16 +46,12 @@ fn verify(dir: &Path, claimed: &Stopped, out: &mut impl Write) -> Result<(), Fai
     Ok(writeln!(out, "{}", serde_json::to_string(&report)?)?)
 }
 
-fn dump(
-    dir: &Path,
-    topic: Option<String>,
-    partition: Option<i32>,
-    with_data: bool,
-    out: &mut impl Write,
-) -> Result<(), Failure> {
+fn dump(dir: &Path, selection: &DumpSelection, out: &mut impl Write) -> Result<(), Failure> {
+    let DumpSelection { topic, partition, with_data } = selection;
     let survey = Survey::open(dir)?;
     for problem in &survey.store.problems {
-        writeln!(out, "{}", json!({"error": problem.to_string()}))?;
+        let line = DumpLine { error: Some(problem.to_string()), ..DumpLine::default() };
+        writeln!(out, "{}", serde_json::to_string(&line)?)?;
     }
 
     let mut matched = false;
@@ -90,13 +69,22 @@ fn dump(
                 // A dump has only verified records.
                 Salvaged::Corrected { damage, .. } | Salvaged::Lost { damage, .. } => Err(damage),
             };
-            let line = json!({
-                "topic": name, "partition": index, "log_start": log.start, "base_offset": meta.base_offset,
-                "last_offset": meta.last_offset, "leader_epoch": meta.leader_epoch, "max_timestamp": meta.max_timestamp,
-                "bytes": meta.size, "error": read.as_ref().err().map(ToString::to_string),
-                "data": read.ok().filter(|_| with_data).map(|bytes| STANDARD.encode(bytes)),
-            });
-            writeln!(out, "{line}")?;
+
+            let line = DumpLine {
+                batch: BatchSummary {
+                    base_offset: meta.base_offset,
+                    bytes: meta.size.into(),
+                    last_offset: meta.last_offset,
+                    leader_epoch: meta.leader_epoch,
+                    max_timestamp: meta.max_timestamp,
+                    partition: index,
+                    topic: name.clone(),
+                },
+                log_start: log.start,
+                error: read.as_ref().err().map(ToString::to_string),
+                data: read.ok().filter(|_| *with_data).map(|bytes| STANDARD.encode(bytes)),
+            };
+            writeln!(out, "{}", serde_json::to_string(&line)?)?;
         }
     }
 
@@ -107,8 +95,8 @@ fn dump(
     }
 }
 
-fn repair(dir: &Path, claimed: &Stopped, steps: [bool; 3], out: &mut impl Write) -> Result<(), Failure> {
-    let [rebuild, accept_stale, delete_unknown] = steps;
+fn repair(dir: &Path, claimed: &Stopped, steps: RepairSteps, out: &mut impl Write) -> Result<(), Failure> {
+    let RepairSteps { rebuild, accept_stale, delete_unknown } = steps;
     let listed = partition_list::read(dir);
     let kept = if rebuild { rebuild::rebuild(dir, claimed)? } else { None };
     if accept_stale {
@@ -127,10 +115,11 @@ fn repair(dir: &Path, claimed: &Stopped, steps: [bool; 3], out: &mut impl Write)
     }
 
     partition_list::write(dir, listed.into_iter().filter(|entry| !(entry.unknown && delete_unknown)))?;
-    [STORE, IDENTITY]
-        .map(|name| dir.join(name))
-        .iter()
-        .filter(|p| p.exists())
-        .try_for_each(|p| rebuild::keep_owner(dir, p))?;
-    Ok(writeln!(out, "{}", json!({"kept": kept}))?)
+    for path in [dir.join(STORE), dir.join(IDENTITY)] {
+        if path.exists() {
+            rebuild::keep_owner(dir, &path)?;
+        }
+    }
+
+    Ok(writeln!(out, "{}", serde_json::to_string(&RepairOutcome { kept })?)?)
 }

@@ -112,7 +112,9 @@ pub fn keep_owner(dir: &Path, path: &Path) -> std::io::Result<()> {
         lchown(path, Some(owner.uid()), Some(owner.gid()))?;
     }
     if found.is_dir() {
-        fs::read_dir(path)?.try_for_each(|entry| keep_owner(dir, &entry?.path()))?;
+        for entry in fs::read_dir(path)? {
+            keep_owner(dir, &entry?.path())?;
+        }
     }
     Ok(())
 }

@@ -4,21 +4,11 @@ use std::error::Error;
 use std::io::Write;
 use std::path::Path;
 
+use millrace_admin::storage_tool::QuorumReport;
 use millrace_controller::{QuorumRecovery, RecoveryError};
 use millrace_core::storage::layout::METADATA;
-use millrace_metadata::NodeId;
-use serde::Serialize;
 
 use super::rebuild::keep_owner;
-
-#[derive(Serialize)]
-struct Report {
-    survivor: NodeId,
-    term: u64,
-    index: u64,
-    lost_voters: Vec<NodeId>,
-    partitions_at_risk: Vec<String>,
-}
 
 /// Reports what a recovery would do, and does it if `commit` is set.
 pub fn run(dir: &Path, commit: bool, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
@@ -32,9 +22,9 @@ pub fn run(dir: &Path, commit: bool, out: &mut impl Write) -> Result<(), Box<dyn
     Ok(writeln!(out, "{}", serde_json::to_string(&report?)?)?)
 }
 
-fn recover(log: &Path, commit: bool) -> Result<Report, RecoveryError> {
+fn recover(log: &Path, commit: bool) -> Result<QuorumReport, RecoveryError> {
     let recovery = QuorumRecovery::open(log)?;
-    let report = Report {
+    let report = QuorumReport {
         survivor: recovery.survivor(),
         term: recovery.image().term,
         index: recovery.image().index,

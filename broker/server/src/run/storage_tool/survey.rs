@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use millrace_admin::storage_tool::{PartitionReport, StoreReport};
 use millrace_core::storage::layout::{self, METADATA, STORE};
 use millrace_core::storage::partition_list::{self, Entry};
 use millrace_kv::KvStore;
 use millrace_log::rows::{self, Assignment, Role};
 use millrace_store::{OfflineStore, PlogId, StoreError, StoredLog};
-use serde::Serialize;
 
-use super::losses::{DamagedRange, Losses};
+use super::losses::Losses;
 
 pub struct Survey {
     pub store: OfflineStore,
@@ -18,33 +18,9 @@ pub struct Survey {
     listed: BTreeMap<PlogId, Entry>,
 }
 
-#[derive(Default, Serialize)]
-pub struct Report {
-    /// Damage that a rebuild of the store removes.
-    store_problems: Vec<String>,
-    /// Damage to the metadata log or the identity file.
-    pub other_problems: Vec<String>,
-    partitions: Vec<Partition>,
-}
-
-#[derive(Serialize)]
-struct Partition {
-    /// The name, or else the topic id, or else `log-N`.
-    topic: String,
-    /// −1 if nothing says which partition the log belongs to. A rebuild drops such a log.
-    partition: i32,
-    unknown: bool,
-    start_offset: i64,
-    end_offset: i64,
-    bytes: u64,
-    lost: Vec<DamagedRange>,
-    recoverable: Vec<DamagedRange>,
-    corrected: Vec<DamagedRange>,
-}
-
 /// Reads every batch.
-pub fn report(dir: &Path) -> Result<Report, StoreError> {
-    let mut report = Report::default();
+pub fn report(dir: &Path) -> Result<StoreReport, StoreError> {
+    let mut report = StoreReport::default();
     let has_metadata = dir.join(METADATA).exists();
     if has_metadata {
         report.other_problems.extend(KvStore::verify(dir.join(METADATA)).err().map(|error| error.to_string()));
@@ -92,11 +68,11 @@ impl Survey {
         (name.unwrap_or_else(|| assignment.topic.to_string()), assignment.partition)
     }
 
-    fn describe(&self, id: PlogId, log: &StoredLog) -> Result<Partition, StoreError> {
+    fn describe(&self, id: PlogId, log: &StoredLog) -> Result<PartitionReport, StoreError> {
         let Losses { readable_bytes: bytes, lost, recoverable, corrected, .. } = Losses::of(&self.store, id, log)?;
         let (topic, partition) = self.partition(id);
         let unknown = self.listed.get(&id).is_some_and(|entry| entry.unknown);
-        Ok(Partition {
+        Ok(PartitionReport {
             topic,
             partition,
             unknown,
