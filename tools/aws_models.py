@@ -155,9 +155,10 @@ class Service:
 
     def pattern_name(self, shape: Shape) -> str:
         name = "_".join(words(shape["shape"])).upper()
-        if name in self.patterns.values():
+        if self.patterns.get(name, shape["pattern"]) != shape["pattern"]:
             name += f"_{len(self.patterns)}"
-        return self.patterns.setdefault(shape["pattern"], name)
+        self.patterns[name] = shape["pattern"]
+        return name
 
     def bounds(self, reference: Shape) -> str:
         """The calls that follow `ANY`."""
@@ -233,7 +234,7 @@ class Service:
     def source(self) -> str:
         parts = [self.operation_table(), *filter(None, map(self.declaration, sorted(self.declared)))]
         if self.patterns:
-            parts.insert(1, table("patterns", [f"{name} = {literal(text)}" for text, name in self.patterns.items()]))
+            parts.insert(1, table("patterns", [f"{name} = {literal(text)}" for name, text in self.patterns.items()]))
         body = "\n".join(parts)
         return "\n".join([NOTICE.format(self.path.name), imports(body), body])
 

@@ -29,6 +29,8 @@ operations! {
 patterns! {
     APPLICATION_NAME = "[a-zA-Z0-9_.-]+";
     ROLE_ARN = "arn:(?s).*";
+    SNAPSHOT_NAME = "[a-zA-Z0-9_.-]+";
+    ID = "[a-zA-Z0-9_.-]+";
 }
 
 structure! { ApplicationCodeConfiguration {
@@ -118,6 +120,15 @@ enumeration! { ApplicationStatus {
     RolledBack = "ROLLED_BACK",
 }}
 
+structure! { ApplicationSummary {
+    application_name: String = "ApplicationName",
+    application_arn: String = "ApplicationARN",
+    application_status: ApplicationStatus = "ApplicationStatus",
+    application_version_id: u64 = "ApplicationVersionId",
+    runtime_environment: String = "RuntimeEnvironment",
+    application_mode: Option<String> = "ApplicationMode",
+}}
+
 structure! { ApplicationSystemRollbackConfiguration {
     rollback_enabled: bool = "RollbackEnabled" [alias: Some("RollbackEnabledUpdate")],
 }}
@@ -174,7 +185,7 @@ structure! { CreateApplicationResponse {
 
 structure! { CreateApplicationSnapshotRequest {
     application_name: String = "ApplicationName" [bounds: ANY.min(1).max(128).pattern(&APPLICATION_NAME)],
-    snapshot_name: String = "SnapshotName" [bounds: ANY.min(1).max(256).pattern(&APPLICATION_NAME)],
+    snapshot_name: String = "SnapshotName" [bounds: ANY.min(1).max(256).pattern(&SNAPSHOT_NAME)],
 }}
 
 structure! { DeleteApplicationRequest {
@@ -184,7 +195,7 @@ structure! { DeleteApplicationRequest {
 
 structure! { DeleteApplicationSnapshotRequest {
     application_name: String = "ApplicationName" [bounds: ANY.min(1).max(128).pattern(&APPLICATION_NAME)],
-    snapshot_name: String = "SnapshotName" [bounds: ANY.min(1).max(256).pattern(&APPLICATION_NAME)],
+    snapshot_name: String = "SnapshotName" [bounds: ANY.min(1).max(256).pattern(&SNAPSHOT_NAME)],
     snapshot_creation_timestamp: Timestamp = "SnapshotCreationTimestamp",
 }}
 
@@ -207,7 +218,7 @@ structure! { DescribeApplicationResponse {
 
 structure! { DescribeApplicationSnapshotRequest {
     application_name: String = "ApplicationName" [bounds: ANY.min(1).max(128).pattern(&APPLICATION_NAME)],
-    snapshot_name: String = "SnapshotName" [bounds: ANY.min(1).max(256).pattern(&APPLICATION_NAME)],
+    snapshot_name: String = "SnapshotName" [bounds: ANY.min(1).max(256).pattern(&SNAPSHOT_NAME)],
 }}
 
 structure! { DescribeApplicationSnapshotResponse {
@@ -272,7 +283,7 @@ structure! { ListApplicationsRequest {
 }}
 
 structure! { ListApplicationsResponse [nulls: &["NextToken"]] {
-    application_summaries: Vec<ApplicationDetail> = "ApplicationSummaries",
+    application_summaries: Vec<ApplicationSummary> = "ApplicationSummaries",
     next_token: Option<String> = "NextToken",
 }}
 
@@ -317,7 +328,7 @@ structure! { ParallelismConfigurationDescription {
 }}
 
 structure! { PropertyGroup {
-    property_group_id: String = "PropertyGroupId" [bounds: ANY.min(1).max(50).pattern(&APPLICATION_NAME)],
+    property_group_id: String = "PropertyGroupId" [bounds: ANY.min(1).max(50).pattern(&ID)],
     property_map: BTreeMap<String, String> = "PropertyMap" [bounds: ANY.min(1).max(50).keys(&ANY.min(1).max(16_384)).items(&ANY.min(0).max(16_384))],
 }}
 

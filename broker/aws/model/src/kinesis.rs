@@ -42,21 +42,23 @@ operations! {
 }
 
 patterns! {
+    SHARD_ID = "[a-zA-Z0-9_.-]+";
     STREAM_NAME = "[a-zA-Z0-9_.-]+";
+    CONSUMER_NAME = "[a-zA-Z0-9_.-]+";
     SEQUENCE_NUMBER = "^(0|([1-9]\\d{0,128}))$";
     HASH_KEY = "^(0|([1-9]\\d{0,38}))$";
 }
 
 structure! { AddTagsToStreamInput {
-    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
+    stream_name: Option<String> = "StreamName",
     tags: BTreeMap<String, String> = "Tags" [bounds: ANY.min(1).max(200).keys(&ANY.min(1).max(128)).items(&ANY.min(0).max(256))],
     stream_arn: Option<String> = "StreamARN",
     resource_arn: Option<String> = "ResourceARN",
 }}
 
 structure! { ChildShard {
-    shard_id: String = "ShardId" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
-    parent_shards: Vec<String> = "ParentShards" [bounds: ANY.items(&ANY.min(1).max(128).pattern(&STREAM_NAME))],
+    shard_id: String = "ShardId" [bounds: ANY.min(1).max(128).pattern(&SHARD_ID)],
+    parent_shards: Vec<String> = "ParentShards" [bounds: ANY.items(&ANY.min(1).max(128).pattern(&SHARD_ID))],
     hash_key_range: HashKeyRange = "HashKeyRange",
 }}
 
@@ -98,7 +100,7 @@ structure! { DeleteStreamInput {
 
 structure! { DeregisterStreamConsumerInput {
     stream_arn: Option<String> = "StreamARN",
-    consumer_name: Option<String> = "ConsumerName" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
+    consumer_name: Option<String> = "ConsumerName" [bounds: ANY.min(1).max(128).pattern(&CONSUMER_NAME)],
     consumer_arn: Option<String> = "ConsumerARN",
     stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
 }}
@@ -117,9 +119,9 @@ structure! { DescribeLimitsOutput {
 
 structure! { DescribeStreamConsumerInput {
     stream_arn: Option<String> = "StreamARN",
-    consumer_name: Option<String> = "ConsumerName" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
+    consumer_name: Option<String> = "ConsumerName",
     consumer_arn: Option<String> = "ConsumerARN",
-    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
+    stream_name: Option<String> = "StreamName",
 }}
 
 structure! { DescribeStreamConsumerOutput {
@@ -190,7 +192,7 @@ structure! { GetRecordsOutput {
 
 structure! { GetShardIteratorInput {
     stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
-    shard_id: String = "ShardId" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
+    shard_id: String = "ShardId" [bounds: ANY.min(1).max(128).pattern(&SHARD_ID)],
     shard_iterator_type: ShardIteratorType = "ShardIteratorType",
     starting_sequence_number: Option<SmallText> = "StartingSequenceNumber" [bounds: ANY.pattern(&SEQUENCE_NUMBER)],
     timestamp: Option<Timestamp> = "Timestamp",
@@ -263,7 +265,7 @@ structure! { ListTagsForResourceOutput {
 }}
 
 structure! { ListTagsForStreamInput {
-    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
+    stream_name: Option<String> = "StreamName",
     exclusive_start_tag_key: Option<String> = "ExclusiveStartTagKey",
     limit: Option<usize> = "Limit" [bounds: ANY.min(1).max(50)],
     stream_arn: Option<String> = "StreamARN",
@@ -277,8 +279,8 @@ structure! { ListTagsForStreamOutput {
 
 structure! { MergeShardsInput {
     stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
-    shard_to_merge: String = "ShardToMerge" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
-    adjacent_shard_to_merge: String = "AdjacentShardToMerge" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
+    shard_to_merge: String = "ShardToMerge" [bounds: ANY.min(1).max(128).pattern(&SHARD_ID)],
+    adjacent_shard_to_merge: String = "AdjacentShardToMerge" [bounds: ANY.min(1).max(128).pattern(&SHARD_ID)],
     stream_arn: Option<String> = "StreamARN",
 }}
 
@@ -344,7 +346,7 @@ structure! { Record {
 
 structure! { RegisterStreamConsumerInput {
     stream_arn: Option<String> = "StreamARN",
-    consumer_name: String = "ConsumerName" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
+    consumer_name: String = "ConsumerName" [bounds: ANY.min(1).max(128).pattern(&CONSUMER_NAME)],
     tags: Option<BTreeMap<String, String>> = "Tags",
     stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
 }}
@@ -354,7 +356,7 @@ structure! { RegisterStreamConsumerOutput {
 }}
 
 structure! { RemoveTagsFromStreamInput {
-    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
+    stream_name: Option<String> = "StreamName",
     tag_keys: Vec<String> = "TagKeys" [bounds: ANY.min(1).max(50)],
     stream_arn: Option<String> = "StreamARN",
     resource_arn: Option<String> = "ResourceARN",
@@ -402,7 +404,7 @@ enumeration! { ShardIteratorType {
 
 structure! { SplitShardInput {
     stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
-    shard_to_split: String = "ShardToSplit" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
+    shard_to_split: String = "ShardToSplit" [bounds: ANY.min(1).max(128).pattern(&SHARD_ID)],
     new_starting_hash_key: String = "NewStartingHashKey" [bounds: ANY.pattern(&HASH_KEY)],
     stream_arn: Option<String> = "StreamARN",
 }}
@@ -478,7 +480,7 @@ structure! { SubscribeToShardEvent {
 
 structure! { SubscribeToShardInput {
     consumer_arn: String = "ConsumerARN",
-    shard_id: String = "ShardId" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
+    shard_id: String = "ShardId" [bounds: ANY.min(1).max(128).pattern(&SHARD_ID)],
     starting_position: StartingPosition = "StartingPosition",
     dry_run: Option<bool> = "DryRun",
 }}

@@ -25,6 +25,7 @@ operations! {
 
 patterns! {
     DEVICE_NAME = "[a-zA-Z0-9_.-]+";
+    STREAM_NAME = "[a-zA-Z0-9_.-]+";
     MEDIA_TYPE = "[\\w\\-\\.\\+]+/[\\w\\-\\.\\+]+(,[\\w\\-\\.\\+]+/[\\w\\-\\.\\+]+)*";
 }
 
@@ -41,7 +42,7 @@ enumeration! { ApiName {
 
 structure! { CreateStreamInput {
     device_name: Option<String> = "DeviceName" [bounds: ANY.min(1).max(128).pattern(&DEVICE_NAME)],
-    stream_name: String = "StreamName" [bounds: ANY.min(1).max(256).pattern(&DEVICE_NAME)],
+    stream_name: String = "StreamName" [bounds: ANY.min(1).max(256).pattern(&STREAM_NAME)],
     media_type: Option<String> = "MediaType" [bounds: ANY.min(1).max(128).pattern(&MEDIA_TYPE)],
     kms_key_id: Option<String> = "KmsKeyId",
     data_retention_in_hours: Option<i64> = "DataRetentionInHours" [bounds: ANY.min(0).max(87_600)],
@@ -56,14 +57,14 @@ structure! { CreateStreamOutput {
 structure! { DeleteStreamInput {
     stream_arn: Option<String> = "StreamARN" [alias: Some("ResourceARN")],
     current_version: Option<String> = "CurrentVersion",
-    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(256).pattern(&DEVICE_NAME)],
+    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(256).pattern(&STREAM_NAME)],
 }}
 
 structure! { DeleteStreamOutput {
 }}
 
 structure! { DescribeStreamInput {
-    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(256).pattern(&DEVICE_NAME)],
+    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(256).pattern(&STREAM_NAME)],
     stream_arn: Option<String> = "StreamARN" [alias: Some("ResourceARN")],
 }}
 
@@ -72,7 +73,7 @@ structure! { DescribeStreamOutput {
 }}
 
 structure! { GetDataEndpointInput {
-    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(256).pattern(&DEVICE_NAME)],
+    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(256).pattern(&STREAM_NAME)],
     stream_arn: Option<String> = "StreamARN" [alias: Some("ResourceARN")],
     api_name: String = "APIName",
 }}
@@ -105,7 +106,7 @@ structure! { ListTagsForResourceOutput {
 structure! { ListTagsForStreamInput {
     next_token: Option<String> = "NextToken",
     stream_arn: Option<String> = "StreamARN" [alias: Some("ResourceARN")],
-    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(256).pattern(&DEVICE_NAME)],
+    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(256).pattern(&STREAM_NAME)],
 }}
 
 structure! { ListTagsForStreamOutput {
@@ -148,8 +149,8 @@ structure! { Tag {
 
 structure! { TagResourceInput {
     resource_arn: Option<String> = "ResourceARN" [alias: Some("StreamARN")],
-    tags: Vec<Tag> = "Tags",
-    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(256).pattern(&DEVICE_NAME)],
+    tags: Vec<Tag> = "Tags" [alias: Some("TagKeyList")],
+    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(256).pattern(&STREAM_NAME)],
 }}
 
 structure! { TagResourceOutput {
@@ -157,8 +158,8 @@ structure! { TagResourceOutput {
 
 structure! { TagStreamInput {
     stream_arn: Option<String> = "StreamARN" [alias: Some("ResourceARN")],
-    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(256).pattern(&DEVICE_NAME)],
-    tags: BTreeMap<String, String> = "Tags",
+    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(256).pattern(&STREAM_NAME)],
+    tags: BTreeMap<String, String> = "Tags" [alias: Some("TagKeyList")],
 }}
 
 structure! { TagStreamOutput {
@@ -174,15 +175,15 @@ structure! { UntagResourceOutput {
 
 structure! { UntagStreamInput {
     stream_arn: Option<String> = "StreamARN" [alias: Some("ResourceARN")],
-    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(256).pattern(&DEVICE_NAME)],
-    tag_key_list: Vec<String> = "TagKeyList",
+    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(256).pattern(&STREAM_NAME)],
+    tag_key_list: Vec<String> = "TagKeyList" [alias: Some("Tags")],
 }}
 
 structure! { UntagStreamOutput {
 }}
 
 structure! { UpdateDataRetentionInput {
-    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(256).pattern(&DEVICE_NAME)],
+    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(256).pattern(&STREAM_NAME)],
     stream_arn: Option<String> = "StreamARN" [alias: Some("ResourceARN")],
     current_version: String = "CurrentVersion",
     operation: UpdateDataRetentionOperation = "Operation",
@@ -198,7 +199,7 @@ structure! { UpdateDataRetentionOutput {
 }}
 
 structure! { UpdateStreamInput {
-    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(256).pattern(&DEVICE_NAME)],
+    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(256).pattern(&STREAM_NAME)],
     stream_arn: Option<String> = "StreamARN" [alias: Some("ResourceARN")],
     current_version: String = "CurrentVersion",
     device_name: Option<String> = "DeviceName" [bounds: ANY.min(1).max(128).pattern(&DEVICE_NAME)],

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+#[doc(hidden)]
+pub use millrace_aws_model::kinesis::Tag;
 use millrace_aws_model::{Problem, Violation};
 
 use crate::error::Error;

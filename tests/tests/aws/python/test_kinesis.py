@@ -97,6 +97,21 @@ def test_lifecycle_and_listing():
         data(old)
 
 
+def test_a_name_beside_the_arn_of_a_consumer_or_resource_is_ignored():
+    arn = create("beside")
+    consumer = kinesis.register_stream_consumer(StreamARN=arn, ConsumerName="c")["Consumer"]["ConsumerARN"]
+
+    described = kinesis.describe_stream_consumer(ConsumerARN=consumer, ConsumerName="not a name")
+    assert described["ConsumerDescription"]["ConsumerName"] == "c"
+    with fails("ValidationException"):
+        kinesis.describe_stream_consumer(StreamARN=arn, ConsumerName="not a name")
+    with fails("ValidationException"):
+        kinesis.list_tags_for_stream(StreamName="not a name")
+
+    kinesis.deregister_stream_consumer(ConsumerARN=consumer, ConsumerName="not a name")
+    assert kinesis.list_stream_consumers(StreamARN=arn)["Consumers"] == []
+
+
 def test_tags_and_retention():
     arn = create("tags")
     kinesis.add_tags_to_stream(StreamName="tags", Tags={"b": "2", "a": "1", "c": ""})

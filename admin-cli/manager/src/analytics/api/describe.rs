@@ -13,15 +13,14 @@ pub fn conditional_token(application: &Application) -> String {
     format!("{}-{}", application.id, application.version)
 }
 
-pub fn summary(call: &Call, application: &Application) -> model::ApplicationDetail {
-    model::ApplicationDetail {
+pub fn summary(call: &Call, application: &Application) -> model::ApplicationSummary {
+    model::ApplicationSummary {
         application_name: application.name.clone(),
         application_arn: arn(call, &application.name),
         application_status: application.status.into(),
         application_version_id: application.version,
         runtime_environment: application.spec.runtime.clone(),
         application_mode: Some("STREAMING".into()),
-        ..Default::default()
     }
 }
 
@@ -41,14 +40,21 @@ pub fn detail(call: &Call, application: &Application) -> model::ApplicationDetai
         run_configuration_description: Some(run(application)),
     };
 
+    let summary = summary(call, application);
     model::ApplicationDetail {
+        application_name: summary.application_name,
+        application_arn: summary.application_arn,
+        application_status: summary.application_status,
+        application_version_id: summary.application_version_id,
+        runtime_environment: summary.runtime_environment,
+        application_mode: summary.application_mode,
         application_description: application.description.clone(),
         service_execution_role: Some(spec.role.clone()),
         create_timestamp: Some(timestamp(application.created_ms)),
         last_update_timestamp: Some(timestamp(application.updated_ms)),
         conditional_token: Some(conditional_token(application)),
         application_configuration_description: Some(configuration),
-        ..summary(call, application)
+        ..Default::default()
     }
 }
 

@@ -35,6 +35,7 @@ async fn authorize(kinesis: &Kinesis, call: &mut Call, operation: Operation) -> 
         (Some(arn), _) => ConsumerRef::parse(arn)?,
         (None, Some(name)) => {
             let stream = StreamRef::new(&input.stream_name, &input.stream_arn).name()?;
+            let name = names::check(name)?;
             let view = kinesis.current(stream).await.ok();
             ConsumerRef::of(stream, name, view.and_then(|view| Some(view.consumers.get(name)?.created_ms)).unwrap_or(0))
         }

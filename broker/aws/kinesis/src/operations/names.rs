@@ -28,7 +28,7 @@ impl<'a> StreamRef<'a> {
             (Some(name), Some((other, _))) if name != other => {
                 Err(Error::invalid_argument("StreamName and StreamARN name different streams."))
             }
-            (Some(name), _) | (None, Some((name, _))) => Ok(name),
+            (Some(name), _) | (None, Some((name, _))) => check(name),
             (None, None) => Err(Error::invalid_argument("Either StreamName or StreamARN is required.")),
         }
     }
