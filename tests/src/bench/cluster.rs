@@ -43,16 +43,16 @@ pub const ROWS: [Row; 14] = [
 const KAFKA_ROUNDS: usize = 3;
 
 impl Bench {
-    pub(super) fn plan(&self, variant: Variant) -> Plan {
-        let plan = Plan::combined(variant.peer(), NODES);
-        match variant {
+    pub(super) fn plan(&self, variant: Variant) -> anyhow::Result<Plan> {
+        let plan = variant.plan(NODES)?;
+        Ok(match variant {
             Variant::MillraceOs => plan.set("flush.policy", "os"),
-            Variant::Millrace | Variant::Kafka | Variant::KafkaFsync => plan,
-        }
+            Variant::Millrace | Variant::Previous | Variant::Kafka | Variant::KafkaFsync => plan,
+        })
     }
 
     fn start_cluster(&self, variant: Variant) -> anyhow::Result<Cluster> {
-        let mut cluster = Cluster::start(&self.plan(variant))?;
+        let mut cluster = Cluster::start(&self.plan(variant)?)?;
         cluster.create_topic(TOPIC, PARTITIONS, FACTOR, variant.topic_configs())?;
         Ok(cluster)
     }
@@ -61,7 +61,7 @@ impl Bench {
     fn cluster_idle(&mut self, variant: Variant) -> anyhow::Result<()> {
         const IDLE: Duration = Duration::from_secs(10);
         let begin = Instant::now();
-        let cluster = Cluster::start(&self.plan(variant))?;
+        let cluster = Cluster::start(&self.plan(variant)?)?;
         self.add("3 nodes, exec until every broker names all, s", variant, begin.elapsed().as_secs_f64());
         std::thread::sleep(IDLE / 2);
         let meter = Meter::of(cluster.pids())?;
@@ -122,7 +122,7 @@ impl Bench {
     /// Creates 3,000 partitions with one leader, then kills that leader.
     fn cluster_3000(&mut self, variant: Variant) -> anyhow::Result<()> {
         const COUNT: i32 = 3_000;
-        let mut cluster = Cluster::start(&self.plan(variant))?;
+        let mut cluster = Cluster::start(&self.plan(variant)?)?;
         let active = cluster.active_controller()?;
         let victim = cluster.brokers().into_iter().find(|id| *id != active).context("no second broker")?;
         let replicas = led_by(&cluster, victim);
@@ -153,7 +153,7 @@ impl Bench {
         // A separate topic for the baseline with a full ISR, so that the follower need not copy that data.
         const BASELINE: &str = "whole";
         let gigabytes = 5.0 * self.options.scale;
-        let mut cluster = Cluster::start(&self.plan(variant))?;
+        let mut cluster = Cluster::start(&self.plan(variant)?)?;
         let active = cluster.active_controller()?;
         let fresh = cluster.brokers().into_iter().find(|id| *id != active).context("no second broker")?;
         let leaders: Vec<i32> = cluster.brokers().into_iter().filter(|id| *id != fresh).collect();
@@ -213,7 +213,7 @@ impl Bench {
     fn gaps(&mut self, variant: Variant, disruption: Disruption, rounds: usize) -> anyhow::Result<()> {
         let rounds = if variant.peer() == Peer::Kafka { rounds.min(KAFKA_ROUNDS) } else { rounds };
         let rounds = ((rounds as f64 * self.options.scale).round() as usize).max(1);
-        let plan = self.plan(variant);
+        let plan = self.plan(variant)?;
         let mut cluster = Cluster::start(&if disruption.needs_namespaces() { plan.namespaces() } else { plan })?;
         cluster.create_topic(TOPIC, 1, FACTOR, variant.topic_configs())?;
         let row = format!("longest gap between acks, {}, s", disruption.name());
@@ -231,7 +231,7 @@ impl Bench {
     }
 
     fn java_gaps(&mut self, variant: Variant) -> anyhow::Result<()> {
-        let mut cluster = Cluster::start(&self.plan(variant))?;
+        let mut cluster = Cluster::start(&self.plan(variant)?)?;
         cluster.create_topic(TOPIC, 1, FACTOR, variant.topic_configs())?;
         for gap in java_producer::kill_leaders(&mut cluster, TOPIC, 3)? {
             self.add("longest gap between acks, leader killed, Java producer, s", variant, gap.as_secs_f64());

@@ -34,7 +34,7 @@ impl Bench {
     pub(super) fn cluster_drain(&mut self, variant: Variant) -> anyhow::Result<()> {
         let gigabytes = 2.0 * self.options.scale;
         let baseline = Duration::from_secs_f64((20.0 * self.options.scale).max(3.0));
-        let mut cluster = Cluster::start(&self.plan(variant))?;
+        let mut cluster = Cluster::start(&self.plan(variant)?)?;
         cluster.create_topic(TOPIC, PARTITIONS, FACTOR, variant.topic_configs())?;
         let routes = routes(&cluster)?;
         let total = (gigabytes * GB) as u64;

@@ -28,13 +28,14 @@ pub mod video;
 
 use std::fs;
 use std::os::unix::fs::{FileExt, MetadataExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 use std::time::Instant;
 
 use anyhow::Context;
 
+use crate::cluster::Plan;
 use crate::harness::{Broker, Peer, Spec, proc};
 
 /// Bytes of a record's value in the throughput rows.
@@ -51,6 +52,8 @@ pub enum Variant {
     Millrace,
     /// `flush.policy=os`: acknowledged from the page cache.
     MillraceOs,
+    /// Another build of Millrace, which `MILLRACE_PREVIOUS_BROKER` names, with default settings.
+    Previous,
     /// Kafka's default: acknowledged from the page cache.
     Kafka,
     /// Topics with `flush.messages=1`.
@@ -58,12 +61,14 @@ pub enum Variant {
 }
 
 impl Variant {
-    pub const ALL: [Variant; 4] = [Variant::Millrace, Variant::Kafka, Variant::KafkaFsync, Variant::MillraceOs];
+    pub const ALL: [Variant; 5] =
+        [Variant::Millrace, Variant::Kafka, Variant::KafkaFsync, Variant::MillraceOs, Variant::Previous];
 
     pub fn name(self) -> &'static str {
         match self {
             Variant::Millrace => "millrace",
             Variant::MillraceOs => "millrace-os",
+            Variant::Previous => "previous",
             Variant::Kafka => "kafka",
             Variant::KafkaFsync => "kafka-fsync",
         }
@@ -75,9 +80,27 @@ impl Variant {
 
     pub fn peer(self) -> Peer {
         match self {
-            Variant::Millrace | Variant::MillraceOs => Peer::Millrace,
+            Variant::Millrace | Variant::MillraceOs | Variant::Previous => Peer::Millrace,
             Variant::Kafka | Variant::KafkaFsync => Peer::Kafka,
         }
+    }
+
+    /// The broker program, unless it is the current build or Kafka.
+    fn binary(self) -> anyhow::Result<Option<PathBuf>> {
+        if self != Variant::Previous {
+            return Ok(None);
+        }
+        let path = std::env::var_os("MILLRACE_PREVIOUS_BROKER");
+        Ok(Some(path.context("the broker `previous` needs MILLRACE_PREVIOUS_BROKER")?.into()))
+    }
+
+    /// A cluster of nodes with both roles.
+    pub fn plan(self, nodes: i32) -> anyhow::Result<Plan> {
+        let plan = Plan::combined(self.peer(), nodes);
+        Ok(match self.binary()? {
+            Some(binary) => plan.binary(&binary),
+            None => plan,
+        })
     }
 
     pub fn topic_configs(self) -> &'static [(&'static str, &'static str)] {
@@ -106,6 +129,7 @@ impl Options {
 
     pub fn spec(&self, variant: Variant) -> anyhow::Result<Spec> {
         let mut spec = Spec::new(variant.peer())?;
+        spec.binary = variant.binary()?;
         if variant == Variant::MillraceOs {
             spec = spec.set("flush.policy", "os");
         }

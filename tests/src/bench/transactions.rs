@@ -13,7 +13,7 @@ use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use super::load::PARTITIONS;
 use super::scenarios::{Bench, Row, TOPIC, WARM_UP_GB};
 use super::{Meter, Variant, tools};
-use crate::cluster::{Cluster, Plan, java_producer};
+use crate::cluster::{Cluster, java_producer};
 use crate::harness::{kafka_tool, proc, repo_root};
 use crate::raw::{Batch, Conn, producer_fields};
 
@@ -33,7 +33,7 @@ impl Bench {
     /// One node. Kafka cannot create its internal topics there with the default replication factors.
     pub(super) fn single_node(&self, variant: Variant, settings: &[(&str, &str)]) -> Result<Cluster> {
         let factors = ["offsets.topic.replication.factor", "transaction.state.log.replication.factor"];
-        let plan = Plan::combined(variant.peer(), 1).heap_mib(1024).set("transaction.state.log.min.isr", "1");
+        let plan = variant.plan(1)?.heap_mib(1024).set("transaction.state.log.min.isr", "1");
         let plan = factors.iter().fold(plan, |plan, key| plan.set(key, "1"));
         Cluster::start(&settings.iter().fold(plan, |plan, (key, value)| plan.set(key, value)))
     }
@@ -82,7 +82,7 @@ impl Bench {
 
     /// The time from `kill -9` of the coordinator until librdkafka has committed its next transaction.
     fn txn_failover(&mut self, variant: Variant) -> Result<()> {
-        let mut cluster = Cluster::start(&self.plan(variant))?;
+        let mut cluster = Cluster::start(&self.plan(variant)?)?;
         cluster.create_topic(TOPIC, 1, 3, variant.topic_configs())?;
         let mut config = ClientConfig::new();
         let producer: BaseProducer =

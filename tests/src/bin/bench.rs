@@ -18,7 +18,7 @@ struct Args {
     /// Rows to measure; a trailing * matches a prefix. Default: all but `memory`, which takes ten minutes.
     #[arg(long, value_delimiter = ',')]
     rows: Vec<String>,
-    /// Brokers to measure: millrace, millrace-os (no fsync), kafka, kafka-fsync.
+    /// Brokers to measure: millrace, millrace-os (no fsync), previous (MILLRACE_PREVIOUS_BROKER), kafka, kafka-fsync.
     #[arg(long, value_delimiter = ',', default_value = "millrace,kafka,kafka-fsync", value_parser = Variant::parse)]
     brokers: Vec<Variant>,
     /// Rounds; the brokers alternate in each.
