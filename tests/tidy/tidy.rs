@@ -39,19 +39,19 @@ const CRATES: &[(&str, &str)] = &[
     ("broker/http", "security client"),
     ("broker/console", "metadata security client http admin"),
     ("broker/connect", "client"),
-    ("broker/config", "metadata controller security"),
+    ("broker/config", "metadata security"),
     ("broker/net", "tasks wire security client config"),
+    ("broker/aws/model", ""),
+    ("broker/aws/client", "security aws-model"),
     (
         "broker/core",
         "tasks metadata controller records wire store log replica coordinator groups transactions share security client \
-         config net",
+         config net aws-client",
     ),
     (
         "broker/api",
         "metadata state controller records wire log replica groups transactions share security config net core",
     ),
-    ("broker/aws/model", ""),
-    ("broker/aws/client", "security aws-model"),
     ("broker/aws/protocol", "metadata records wire security client http aws-model"),
     ("broker/aws/kinesis", "metadata records wire security client http aws-model aws"),
     ("broker/aws/firehose", "tasks metadata records wire security client aws-model aws-client aws kinesis"),
@@ -349,6 +349,33 @@ fn only_tuple_literals_are_packed_bindings() {
     assert!(binds_tuple_literal("let (a, b) =\n (f(1), 2);"));
     assert!(!binds_tuple_literal("let (a, b) = channel();"));
     assert!(!binds_tuple_literal("let (Some(a), Some(b)) = (c, d) else { return };"));
+}
+
+/// A pattern may take a named tuple type apart, such as a partition's key. A hidden function keeps a released signature.
+#[test]
+fn no_parameter_packs_several_values() {
+    let mut findings = Vec::new();
+    for (name, _, code) in sources().into_iter().filter(|(name, ..)| !name.starts_with("tests/")) {
+        for (at, _) in code.match_indices("fn ").filter(|(at, _)| has_tuple_parameter(&code[*at..])) {
+            let is_hidden = code[..at].lines().nth_back(1).is_some_and(|line| line.contains("#[doc(hidden)]"));
+            if !is_hidden {
+                findings.push(format!("{name} {}: use a parameter for each value", code[..at].lines().count()));
+            }
+        }
+    }
+    assert_only_exceptions("parameters", findings);
+}
+
+/// Whether the signature at the start of `code` has a tuple pattern with a tuple type.
+fn has_tuple_parameter(code: &str) -> bool {
+    let signature = code.split(['{', ';']).next().unwrap_or(code);
+    signature.contains("): (") || signature.contains("): &(")
+}
+
+#[test]
+fn only_unnamed_tuples_are_packed_parameters() {
+    assert!(has_tuple_parameter("fn a(&self, (b, c): (bool, bool)) {"));
+    assert!(!has_tuple_parameter("fn a((topic, index): PartitionKey) { b(|(c, d): (C, D)| c) }"));
 }
 
 /// Functions with their length in lines and their number of parameters; relies on rustfmt's indentation.

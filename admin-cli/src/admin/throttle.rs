@@ -45,11 +45,11 @@ async fn change(
     let mut outcome = Ok(());
     let brokers = if on_brokers.is_empty() { Vec::new() } else { client.brokers().await? };
     for broker in brokers {
-        outcome = outcome
-            .and(configs::alter(client, (ResourceKind::Broker, &broker.id.to_string()), on_brokers, false).await);
+        outcome =
+            outcome.and(configs::alter(client, ResourceKind::Broker, &broker.id.to_string(), on_brokers, false).await);
     }
     for topic in topics {
-        outcome = outcome.and(configs::alter(client, (ResourceKind::Topic, topic), on_topics, false).await);
+        outcome = outcome.and(configs::alter(client, ResourceKind::Topic, topic, on_topics, false).await);
     }
     outcome
 }

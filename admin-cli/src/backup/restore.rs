@@ -127,7 +127,9 @@ impl Subcommand for Restore {
         let node = self.node(&manifest)?;
         let files = self.place(&manifest, node)?;
         let targets = || self.directories.iter().chain(&self.metadata_dir);
-        targets().try_for_each(|dir| manifest::check_empty(dir))?;
+        for dir in targets() {
+            manifest::check_empty(dir)?;
+        }
 
         let bytes = files.iter().map(|(entry, ..)| entry.bytes).sum();
         let mut progress = Progress::bytes(2 * bytes);
@@ -147,7 +149,9 @@ impl Subcommand for Restore {
         }
 
         // A broker that was down gets no files in its other directories, and creates them when it starts.
-        targets().filter(|dir| !self.only.dry_run && dir.exists()).try_for_each(|dir| manifest::sync(dir))?;
+        for dir in targets().filter(|dir| !self.only.dry_run && dir.exists()) {
+            manifest::sync(dir)?;
+        }
         for warning in &manifest.warnings {
             report_error(&Error::failed(warning, "Check the restored data, or use another backup."));
         }

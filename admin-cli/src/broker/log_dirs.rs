@@ -84,7 +84,9 @@ impl Subcommand for LogDirs {
 
     async fn run(self, cx: &mut Cx) -> Result<Vec<LogDir>, Error> {
         let mut brokers = cx.cluster().await?.brokers().await?;
-        self.brokers.iter().try_for_each(|id| running(&brokers, (*id).into()).map(drop))?;
+        for id in &self.brokers {
+            running(&brokers, (*id).into())?;
+        }
         brokers.retain(|broker| self.brokers.is_empty() || self.brokers.contains(&broker.id));
 
         let client = cx.cluster().await?;

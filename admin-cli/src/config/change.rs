@@ -152,14 +152,16 @@ async fn change(cx: &mut Cx, of: &ConfigResource, changes: Changes, guard: Destr
     };
 
     let reported: Vec<Change> = keys.iter().map(reported).collect();
-    let resource = (of.kind, of.name.as_str());
+
     // Validate first, to avoid confirming a change that would be rejected.
-    alter(client, resource, &changes, true).await?;
+    alter(client, of.kind, &of.name, &changes, true).await?;
 
     let losses = if guard.shows_losses() { losses(client, of, &changes).await? } else { Vec::new() };
     if !guard.dry_run() {
-        losses.iter().try_for_each(|loss| guard.confirm(loss))?;
-        alter(client, resource, &changes, false).await?;
+        for loss in losses.iter() {
+            guard.confirm(loss)?;
+        }
+        alter(client, of.kind, &of.name, &changes, false).await?;
     }
     Ok(Changed { resource: subject(of), dry_run: guard.dry_run(), settings: reported, losses })
 }

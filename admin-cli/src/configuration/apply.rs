@@ -101,7 +101,9 @@ impl Applied {
         }
 
         if !guard.dry_run() {
-            self.losses.iter().try_for_each(|loss| confirmation.ask(loss))?;
+            for loss in &self.losses {
+                confirmation.ask(loss)?;
+            }
         }
         Ok(Applied { operation: ask(cx, request, submit).await.map_err(unknown)?, ..self })
     }

@@ -53,8 +53,8 @@ impl Subcommand for DeleteOffsets {
 
         let committed = client.committed_offsets(&coordinator, &name).await?;
         let indexes = committed.keys().filter(|key| key.0 == topic).map(|key| key.1);
-        let entries =
-            Vec::from_iter(indexes.map(|at| OffsetDeleteRequestPartition::default().with_partition_index(at)));
+        let entries: Vec<_> =
+            indexes.map(|at| OffsetDeleteRequestPartition::default().with_partition_index(at)).collect();
         let partitions = entries.len();
         let subject = format!("offsets of group {name} in topic {topic}");
         if partitions == 0 {
@@ -67,8 +67,10 @@ impl Subcommand for DeleteOffsets {
             let request = OffsetDeleteRequest::default().with_group_id(group_id(&name)).with_topics(vec![entry]);
             let response = client.mutate_at(&coordinator, &request).await?;
             check(&subject, response.error_code, None)?;
-            let mut results = response.topics.iter().flat_map(|topic| &topic.partitions);
-            results.try_for_each(|partition| check(&subject, partition.error_code, None))?;
+            let results = response.topics.iter().flat_map(|topic| &topic.partitions);
+            for partition in results {
+                check(&subject, partition.error_code, None)?;
+            }
         }
 
         let line = format!("{subject} {}: {partitions} partition(s)", guard.deleted());

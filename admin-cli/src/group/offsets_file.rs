@@ -14,7 +14,7 @@ pub fn parse(text: &str) -> Result<BTreeMap<(String, i32), i64>, String> {
     let mut header = None;
     for (number, line) in (1..).zip(text.lines()) {
         // Topic names contain no separators, quotes or spaces. Spreadsheets also separate with semicolons and tabs.
-        let mut fields = Vec::from_iter(line.split([',', ';', '\t']).map(|field| field.trim().trim_matches('"')));
+        let mut fields: Vec<_> = line.split([',', ';', '\t']).map(|field| field.trim().trim_matches('"')).collect();
         while fields.pop_if(|field| field.is_empty()).is_some() {}
         if fields.is_empty() || (number == 1 && line.starts_with("sep=")) {
             continue;

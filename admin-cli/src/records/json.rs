@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use millrace_client::Record;
+use millrace_client::{Record, TopicPartition};
 use serde::{Deserialize, Serialize};
 
 /// A record. The output of `consume` is valid input for `produce`.
@@ -57,7 +57,7 @@ impl Data {
 
 impl Line {
     /// Converts a consumed record.
-    pub fn of((topic, partition): &(String, i32), record: &Record) -> Line {
+    pub fn of((topic, partition): &TopicPartition, record: &Record) -> Line {
         let header = |(name, value): &(Bytes, Option<Bytes>)| Header {
             name: String::from_utf8_lossy(name).into_owned(),
             value: value.as_ref().map(Data::of),

@@ -31,7 +31,7 @@ fn excerpt(line: &str, column: usize) -> [String; 2] {
     });
     let (before, after) = chars.split_at(at.unwrap_or(chars.len()));
     let before = String::from_iter(&before[before.len().saturating_sub(CONTEXT_CHARS)..]);
-    let after = String::from_iter(after.iter().take(CONTEXT_CHARS));
+    let after: String = after.iter().take(CONTEXT_CHARS).collect();
     [format!("{before}{after}"), format!("{}^", " ".repeat(measure_text_width(&before)))]
 }
 

@@ -2,6 +2,7 @@
 
 use console::measure_text_width;
 use millrace_manager::analytics::Columns;
+use serde::Serialize;
 
 use crate::error::Error;
 use crate::output::emit;
@@ -11,6 +12,11 @@ use crate::text::visible;
 const MAX_PENDING_BYTES: usize = 256 * 1024;
 /// A wider value shifts the rest of its row, but does not widen the column.
 const MAX_COLUMN_WIDTH: usize = 60;
+
+#[derive(Serialize)]
+struct PlanLine<'a> {
+    plan: &'a str,
+}
 
 pub struct Printer {
     json: bool,
@@ -75,7 +81,9 @@ impl Printer {
 
     pub fn plan(&mut self, plan: &str) -> Result<(), Error> {
         if self.json {
-            self.text.extend([serde_json::json!({ "plan": plan }).to_string(), "\n".to_owned()]);
+            let line =
+                serde_json::to_string(&PlanLine { plan }).map_err(|error| Error::failed(error.to_string(), ""))?;
+            self.text.extend([line, "\n".to_owned()]);
         } else {
             self.text.extend(plan.lines().map(|line| visible(line.to_owned()) + "\n"));
         }

@@ -91,7 +91,9 @@ impl Subcommand for Alter {
         alteration.apply(client, true).await?;
         let losses = if self.guard.shows_losses() { alteration.losses(client).await? } else { Vec::new() };
         if !self.guard.dry_run() {
-            losses.iter().try_for_each(|loss| self.guard.confirm(loss))?;
+            for loss in losses.iter() {
+                self.guard.confirm(loss)?;
+            }
             alteration.apply(client, false).await?;
         }
 

@@ -43,11 +43,11 @@ impl CopySettings {
 
     /// Reapplies the temporary settings to a copy that may have been completed.
     pub async fn resume(&self, client: &Client, copy: &str) -> Result<(), Error> {
-        let Some(setting) = self.temporary.first() else { return Ok(()) };
+        let Some((name, value)) = self.temporary.first() else { return Ok(()) };
         let changes = Changes { set: self.temporary.clone(), unset: Vec::new() };
-        configs::alter(client, (ResourceKind::Topic, copy), &changes, false).await?;
+        configs::alter(client, ResourceKind::Topic, copy, &changes, false).await?;
         // The settings change atomically.
-        configs::wait_until_applied(client, copy, setting).await
+        configs::wait_until_applied(client, copy, name, value).await
     }
 
     /// Restores the source's timestamp settings on the completed copy.
@@ -63,7 +63,7 @@ impl CopySettings {
         if changes.is_empty() {
             Ok(())
         } else {
-            configs::alter(client, (ResourceKind::Topic, copy), &changes, false).await
+            configs::alter(client, ResourceKind::Topic, copy, &changes, false).await
         }
     }
 }

@@ -56,7 +56,8 @@ impl Muxer {
 
         let frame_ns = |track: usize| cluster.header.tracks[track].fixed_frame_ns().unwrap_or(cluster.header.scale_ns);
         let ends = cluster.frames.iter().map(|frame| frame.timestamp_ns + frame_ns(frame.track) + self.shift_ns);
-        (self.previous_ns, self.end_ns) = (cluster.timestamp_ns, ends.fold(self.end_ns, i64::max));
+        self.end_ns = ends.fold(self.end_ns, i64::max);
+        self.previous_ns = cluster.timestamp_ns;
         write_cluster(cluster.header.scale_ns, cluster.timestamp_ns, &cluster.blocks, self.shift_ns, &mut bytes);
         bytes
     }

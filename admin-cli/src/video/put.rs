@@ -205,7 +205,7 @@ async fn follow_acks(mut response: Response, input: &Input, total: u64, sent: &m
         text.extend_from_slice(&bytes);
         while let Some(end) = text.iter().position(|byte| *byte == b'\n') {
             let ack: Ack =
-                serde_json::from_slice(&Vec::from_iter(text.drain(..=end))).map_err(|error| error.to_string())?;
+                serde_json::from_slice(&text.drain(..=end).collect::<Vec<_>>()).map_err(|error| error.to_string())?;
             if let Some(id) = ack.error_id {
                 return Err(format!("error {id}: {}", ack.error_message.unwrap_or_default()));
             }

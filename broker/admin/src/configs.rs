@@ -67,10 +67,10 @@ pub async fn of_topics<'a>(
 ///
 /// # Errors
 /// If a broker does not within the client's timeout.
-pub async fn wait_until_applied(client: &Client, topic: &str, (name, value): &(String, String)) -> Result<(), Error> {
+pub async fn wait_until_applied(client: &Client, topic: &str, name: &str, value: &str) -> Result<(), Error> {
     let begun = Instant::now();
     for broker in client.brokers().await? {
-        while client.topic_config_at(&broker, topic, name).await?.as_ref() != Some(value) {
+        while client.topic_config_at(&broker, topic, name).await?.as_deref() != Some(value) {
             if begun.elapsed() > client.config().request_timeout {
                 let what = format!("broker {} has not applied the change to topic {topic}: {name}={value}", broker.id);
                 return Err(Error::failed(what, "Run `millrace doctor` to find the cause."));
@@ -84,7 +84,8 @@ pub async fn wait_until_applied(client: &Client, topic: &str, (name, value): &(S
 /// Alters one resource's settings atomically. `dry_run` only validates them.
 pub async fn alter(
     client: &Client,
-    (kind, name): (ResourceKind, &str),
+    kind: ResourceKind,
+    name: &str,
     changes: &Changes,
     dry_run: bool,
 ) -> Result<(), Error> {

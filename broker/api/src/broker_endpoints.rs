@@ -7,7 +7,8 @@
 
 use std::net::IpAddr;
 
-use millrace_controller::{Controller, VoterAddress};
+use millrace_controller::Controller;
+use millrace_metadata::VoterAddress;
 use millrace_metadata::ids::NodeId;
 use millrace_metadata::image::{BrokerImage, Image};
 

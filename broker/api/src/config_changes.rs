@@ -156,7 +156,8 @@ macro_rules! alter_response {
         let mut response = <$response>::default();
         response.responses.resize_with($request.resources.len(), Default::default);
         for ((out, resource), error) in response.responses.iter_mut().zip(&$request.resources).zip($errors) {
-            (out.resource_type, out.resource_name) = (resource.resource_type, resource.resource_name.clone());
+            out.resource_type = resource.resource_type;
+            out.resource_name = resource.resource_name.clone();
             (out.error_code, out.error_message) = error;
         }
         response

@@ -75,7 +75,7 @@ impl<'a> Sender<'a> {
         added: &[TopicPartition],
         forgotten: &[TopicPartition],
     ) -> Result<[SessionView; 2], ErrorCode> {
-        self.cx.broker.share_partitions.advance((self.key, epoch), (added, forgotten), self.image.partition_count())
+        self.cx.broker.share_partitions.advance(self.key, epoch, added, forgotten, self.image.partition_count())
     }
 
     pub fn close_session(&self) {

@@ -15,11 +15,9 @@ pub type Outcome = Result<ShareState, ApiError>;
 /// Converts the topics of a request. `$convert` makes the value of one partition.
 macro_rules! topics {
     ($request:expr, $convert:expr) => {
-        Vec::from_iter(
-            $request.topics.iter().map(|topic| {
-                (topic.topic_id, Vec::from_iter(topic.partitions.iter().map(|p| (p.partition, $convert(p)))))
-            }),
-        )
+        Vec::from_iter($request.topics.iter().map(|topic| {
+            (topic.topic_id, topic.partitions.iter().map(|p| (p.partition, $convert(p))).collect::<Vec<_>>())
+        }))
     };
 }
 pub(crate) use topics;

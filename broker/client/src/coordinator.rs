@@ -12,11 +12,16 @@ use crate::protocol::str_bytes;
 
 /// First version of FindCoordinator that takes several keys (KIP-699).
 const FIRST_BATCHED_VERSION: i16 = 4;
-/// Key types of FindCoordinator, with their names.
-const GROUP: (i8, &str) = (0, "group");
-const TRANSACTION: (i8, &str) = (1, "transaction");
+const GROUP: KeyType = KeyType { code: 0, name: "group" };
+const TRANSACTION: KeyType = KeyType { code: 1, name: "transaction" };
 const MAX_ATTEMPTS: usize = 20;
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
+
+/// A key type of FindCoordinator.
+struct KeyType {
+    code: i8,
+    name: &'static str,
+}
 
 impl Client {
     /// Finds a group's coordinator. The first lookup in a cluster waits while `__consumer_offsets` is created.
@@ -28,19 +33,19 @@ impl Client {
         retry_while_loading(|| self.find_coordinator(TRANSACTION, id)).await
     }
 
-    async fn find_coordinator(&self, (key_type, kind): (i8, &str), key: &str) -> Result<Broker, Error> {
+    async fn find_coordinator(&self, key_type: KeyType, key: &str) -> Result<Broker, Error> {
         let connection = self.any_broker().await?;
         let request = if connection.version::<FindCoordinatorRequest>()? >= FIRST_BATCHED_VERSION {
             FindCoordinatorRequest::default().with_coordinator_keys(vec![str_bytes(key)])
         } else {
             FindCoordinatorRequest::default().with_key(str_bytes(key))
         };
-        let response = connection.send(&request.with_key_type(key_type)).await?;
+        let response = connection.send(&request.with_key_type(key_type.code)).await?;
         let (code, message, id, host, port) = match response.coordinators.into_iter().next() {
             Some(one) => (one.error_code, one.error_message, one.node_id, one.host, one.port),
             None => (response.error_code, response.error_message, response.node_id, response.host, response.port),
         };
-        check(&format!("coordinator of {kind} {key}"), code, message.as_deref())?;
+        check(&format!("coordinator of {} {key}", key_type.name), code, message.as_deref())?;
         Ok(Broker { id: id.0, host: host.to_string(), port })
     }
 }

@@ -100,6 +100,19 @@ pub enum UnreachableCause {
     Transport(Arc<ClientError>),
 }
 
+impl UnreachableCause {
+    /// The kind of the failed lookup or socket operation, if that is the cause.
+    pub fn io_kind(&self) -> Option<io::ErrorKind> {
+        match self {
+            UnreachableCause::Transport(error) => match &**error {
+                ClientError::Io(error) => Some(error.kind()),
+                _ => None,
+            },
+            UnreachableCause::NoAddress | UnreachableCause::NotKafka => None,
+        }
+    }
+}
+
 /// How the listener's security protocol differs from the client's. A broker reports most mismatches only by closing
 /// the connection, so those variants are inferred from the step at which it did.
 #[derive(Debug, Clone, thiserror::Error)]

@@ -24,6 +24,14 @@ use crate::protocol::{
 /// The result for each partition of a response.
 pub type PartitionCodes = BTreeMap<TopicPartition, ErrorCode>;
 
+/// The producer whose transaction a request names.
+#[derive(Debug, Clone, Copy)]
+pub struct TxnWriter<'a> {
+    pub transactional_id: &'a str,
+    pub producer_id: i64,
+    pub producer_epoch: i16,
+}
+
 // Former name and signature.
 #[doc(hidden)]
 pub async fn write_markers(
@@ -69,10 +77,11 @@ pub async fn send_markers(
 #[doc(hidden)]
 pub async fn add_partitions(
     connection: &Connection,
-    writer: (&str, i64, i16),
+    (transactional_id, producer_id, producer_epoch): (&str, i64, i16),
     partitions: &BTreeMap<String, BTreeSet<i32>>,
     verify_only: bool,
 ) -> Result<PartitionCodes, Error> {
+    let writer = TxnWriter { transactional_id, producer_id, producer_epoch };
     add_partitions_to_txn(connection, writer, partitions, &Image::default(), verify_only).await
 }
 
@@ -82,7 +91,7 @@ pub async fn add_partitions(
 /// There was no response, or the whole request was refused.
 pub async fn add_partitions_to_txn(
     connection: &Connection,
-    (id, producer_id, producer_epoch): (&str, i64, i16),
+    writer: TxnWriter<'_>,
     partitions: &BTreeMap<String, BTreeSet<i32>>,
     image: &Image,
     verify_only: bool,
@@ -97,14 +106,14 @@ pub async fn add_partitions_to_txn(
     });
 
     let transaction = AddPartitionsToTxnTransaction::default()
-        .with_transactional_id(TransactionalId(str_bytes(id)))
-        .with_producer_id(ProducerId(producer_id))
-        .with_producer_epoch(producer_epoch)
+        .with_transactional_id(TransactionalId(str_bytes(writer.transactional_id)))
+        .with_producer_id(ProducerId(writer.producer_id))
+        .with_producer_epoch(writer.producer_epoch)
         .with_verify_only(verify_only)
         .with_topics(topics.collect());
 
     let response = connection.send(&AddPartitionsToTxnRequest::default().with_transactions(vec![transaction])).await?;
-    check(id, response.error_code, None)?;
+    check(writer.transactional_id, response.error_code, None)?;
     let topics = response.results_by_transaction.iter().flat_map(|result| &result.topic_results);
     let codes = topics.flat_map(|t| {
         t.results_by_partition.iter().map(|p| entry_of(&t.name, p.partition_index, p.partition_error_code))
@@ -139,7 +148,7 @@ pub async fn latest_offsets(connection: &Connection, partitions: &[TopicPartitio
 ///
 /// # Errors
 /// The batch may have been written.
-pub async fn produce(connection: &Connection, (topic, index): (&str, i32), batch: Bytes) -> Result<(), Error> {
+pub async fn produce(connection: &Connection, topic: &str, index: i32, batch: Bytes) -> Result<(), Error> {
     let partition = PartitionProduceData::default().with_index(index).with_records(Some(batch));
     let data = TopicProduceData::default().with_name(topic_name(topic)).with_partition_data(vec![partition]);
     let request =

@@ -20,11 +20,12 @@ const REAUTHENTICATE_PERCENT: u32 = 85;
 pub async fn authenticate<S>(
     stream: &mut S,
     client_id: &str,
-    (mechanism, credentials): &(Mechanism, Credentials),
+    sasl: &(Mechanism, Credentials),
 ) -> Result<Option<Duration>, ConnectError>
 where
     S: AsyncRead + AsyncWrite + Unpin + ?Sized,
 {
+    let (mechanism, credentials) = sasl;
     let mut id = 0;
     stream.write_all(&codec::handshake(mechanism.name(), id, client_id)?).await?;
     stream.flush().await?;

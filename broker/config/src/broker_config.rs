@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use millrace_controller::VoterAddress;
+use millrace_metadata::VoterAddress;
 use millrace_metadata::config::{BrokerDefaults, list_items};
 use millrace_metadata::scram::ScramUser;
 use millrace_security::AuthorizerConfig;

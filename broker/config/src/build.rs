@@ -74,7 +74,8 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
         sasl: sasl(
             read,
             &listeners,
-            (&inter_broker_listener, single_node),
+            &inter_broker_listener,
+            single_node,
             controller_sasl.as_deref().map(|name| (name, roles.controller)),
         )?,
         unenforced: unenforced::find(settings, read, &protocols),

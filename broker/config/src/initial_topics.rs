@@ -16,7 +16,7 @@ pub fn parse(text: &str, separators: Option<&str>) -> Result<Vec<NewTopic>, Stri
 
 fn parse_one(item: &str) -> Result<NewTopic, String> {
     let expected = || "write it as name:partitions:replicas, optionally followed by :compact".to_owned();
-    let fields = Vec::from_iter(item.splitn(4, ':'));
+    let fields: Vec<_> = item.splitn(4, ':').collect();
     let [name, partitions, replicas, ref rest @ ..] = fields[..] else { return Err(expected()) };
 
     validate_topic_name(name).map_err(|error| error.message)?;

@@ -1,6 +1,6 @@
 //! Node roles and controller quorum addresses (`KafkaConfig.scala`, `QuorumConfig.java`).
 
-use millrace_controller::VoterAddress;
+use millrace_metadata::VoterAddress;
 
 use crate::listeners::{Listener, host_port};
 use crate::reader::Reader;

@@ -70,7 +70,8 @@ pub struct SaslListener {
 pub(super) fn sasl(
     read: &Reader<'_>,
     listeners: &[Listener],
-    (inter_broker, single_node): (&str, bool),
+    inter_broker: &str,
+    single_node: bool,
     controller: Option<(&str, bool)>,
 ) -> Result<SaslConfig, String> {
     let with_sasl = || listeners.iter().filter(|listener| listener.protocol.has_sasl());

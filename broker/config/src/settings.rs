@@ -203,7 +203,9 @@ impl Settings {
         for (key, value) in values {
             self.set(key, value, Source::Revision(revision.to_owned()));
         }
-        self.iter().try_for_each(|(key, setting)| check(key, setting))?;
+        for (key, setting) in self.iter() {
+            check(key, setting)?;
+        }
         Ok(self)
     }
 

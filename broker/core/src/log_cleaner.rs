@@ -147,11 +147,9 @@ impl Worker {
             due += Duration::from_secs_f64(seconds);
             self.sleep_until(due) && plan.expiry_offset <= self.broker.replicas.cleaning_bounds(partition).expiry_offset
         };
-        partition.log().clean(
-            plan,
-            (self.broker.config.current().cleaner.key_map_bytes as usize, self.broker.clock.now_ms()),
-            &mut throttle,
-        )
+
+        let map_bytes = self.broker.config.current().cleaner.key_map_bytes as usize;
+        partition.log().clean_pass(plan, map_bytes, self.broker.clock.now_ms(), &mut throttle)
     }
 
     /// The next round tries again. Only the first failure in a row is logged.

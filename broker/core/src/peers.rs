@@ -43,8 +43,11 @@ impl Peers {
     /// The cause, for the log. The request may have been executed.
     pub async fn call<T, F: Future<Output = Result<T, Error>>>(
         &self,
-        (config, tls, mut images): (&BrokerConfig, &TlsListeners, watch::Receiver<Arc<Image>>),
-        (node, lane): (NodeId, Lane),
+        config: &BrokerConfig,
+        tls: &TlsListeners,
+        mut images: watch::Receiver<Arc<Image>>,
+        node: NodeId,
+        lane: Lane,
         request: impl FnOnce(Arc<Connection>) -> F,
     ) -> Result<T, String> {
         let image = images.borrow().clone();

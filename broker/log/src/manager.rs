@@ -134,7 +134,11 @@ impl LogManager {
                         out[at] = Ok(slot);
                     }
                 }
-                Err(error) => positions.into_iter().for_each(|at| out[at] = Err(error.clone())),
+                Err(error) => {
+                    for at in positions {
+                        out[at] = Err(error.clone());
+                    }
+                }
             }
         }
 

@@ -103,7 +103,7 @@ impl PartitionLog {
 
         while let Some(from) = next.take() {
             let mut expired = Vec::new();
-            rows::visit_producers(&*location.dir.rows()?, (location.plog.id(), from), &mut |id, producer| {
+            rows::visit_producers(&*location.dir.rows()?, location.plog.id(), from, &mut |id, producer| {
                 next = (expired.len() == EXPIRED_ROWS_PER_WRITE).then_some(id);
                 expired.extend((next.is_none() && producer.is_expired(now_ms, expiration_ms)).then_some(id));
                 next.is_none()
@@ -132,7 +132,7 @@ pub(crate) fn for_each_cold(
     if !producers.has_cold() {
         return Ok(());
     }
-    rows::visit_producers(&*location.dir.rows()?, (location.plog.id(), 0), &mut |id, producer| {
+    rows::visit_producers(&*location.dir.rows()?, location.plog.id(), 0, &mut |id, producer| {
         if producers.is_cold(id) {
             visit(id, &producer);
         }

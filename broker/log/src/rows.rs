@@ -113,7 +113,8 @@ pub fn delete_producer(out: &mut KvBatch, plog: PlogId, producer: i64) {
 /// Visits a log's producers in id order, starting at id `from`, until `visit` returns false.
 pub fn visit_producers(
     rows: &dyn Kv,
-    (plog, from): (PlogId, i64),
+    plog: PlogId,
+    from: i64,
     visit: &mut dyn FnMut(i64, Producer) -> bool,
 ) -> Result<(), StoreError> {
     let mut damaged = false;
@@ -128,7 +129,7 @@ pub fn visit_producers(
 /// The producers of a log. Those without an open transaction stay cold, unless `all` is set.
 pub fn scan_producers(rows: &dyn Kv, plog: PlogId, all: bool) -> Result<Producers, StoreError> {
     let mut producers = Producers::default();
-    visit_producers(rows, (plog, 0), &mut |id, producer| {
+    visit_producers(rows, plog, 0, &mut |id, producer| {
         if all || producer.txn_first_offset >= 0 {
             producers.insert(id, producer)
         } else {

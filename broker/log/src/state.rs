@@ -83,9 +83,11 @@ impl LogState {
         // The tail still has batches below the log start offset. Without them, a row could be older than a cold
         // producer's last batch, and a transaction could be missed.
         let deleted = tail.iter().filter_map(|bytes| BatchView::new(bytes));
-        deleted
-            .filter(|batch| batch.has_producer_id() && (from..bounds.log_start).contains(&batch.last_offset()))
-            .try_for_each(&mut apply)?;
+        for batch in
+            deleted.filter(|batch| batch.has_producer_id() && (from..bounds.log_start).contains(&batch.last_offset()))
+        {
+            apply(batch)?;
+        }
         for_each_batch(plog, from.max(bounds.log_start), bounds.end, &mut apply)
     }
 
@@ -232,10 +234,9 @@ impl Derive for LogDerive {
                 spans.add(*txn, index == 0);
             }
             rows::put_marker_spans(out, plog, &spans);
-            completed
-                .into_iter()
-                .filter(|txn| txn.has_aborted_records())
-                .for_each(|txn| rows::put_aborted(out, plog, txn));
+            for txn in completed.into_iter().filter(|txn| txn.has_aborted_records()) {
+                rows::put_aborted(out, plog, txn);
+            }
         }
 
         for (id, producer) in touched.iter() {

@@ -324,9 +324,9 @@ fn recompress(
 
     let max_payload = limit.saturating_sub(HEADER_LEN);
     let encoded = if summary.has_consecutive_deltas {
-        compression::recompress((codec, payload), summary.bytes, to, &mut out, max_payload)
+        compression::recompress(codec, payload, summary.bytes, to, &mut out, max_payload)
     } else {
-        compression::recompress_renumbered((codec, payload), to, &mut out, max_payload)
+        compression::recompress_renumbered(codec, payload, to, &mut out, max_payload)
     };
     encoded.map_err(|error| match error.kind() {
         // Compression stopped at the limit, so the final size, which Kafka reports, is unknown.

@@ -69,7 +69,7 @@ impl Replica {
             return false;
         };
         let mut throttle = |_| steps.checked_sub(1).map(|left| steps = left).is_some();
-        match self.log.clean(plan, (map_bytes, now_ms), &mut throttle) {
+        match self.log.clean_pass(plan, map_bytes, now_ms, &mut throttle) {
             Ok(_) | Err(CleanError::Interrupted) => true,
             Err(error) => panic!("{error}"),
         }
@@ -378,7 +378,7 @@ fn a_log_is_cleaned_as_far_as_another_replica_waits_for() {
 
     let bounds = CleaningBounds { high_watermark: 4, expiry_offset: 0, awaited_clean_end: 3 };
     let plan = replica.log.plan_cleaning(bounds, u64::MAX, 0).unwrap().unwrap();
-    replica.log.clean(plan, (1 << 20, 0), &mut |_| true).unwrap();
+    replica.log.clean_pass(plan, 1 << 20, 0, &mut |_| true).unwrap();
     assert_eq!(replica.offsets_after_cleaning(0), [2, 3]);
     assert!(replica.log.plan_cleaning(bounds, u64::MAX, 0).unwrap().is_none());
 }

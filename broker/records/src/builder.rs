@@ -105,7 +105,7 @@ impl BatchBuilder {
         }
         let records = &self.buf[HEADER_LEN..];
         let mut out = BytesMut::zeroed(HEADER_LEN);
-        recompress((0, records), records.len() as u64, compression, &mut out, usize::MAX)?;
+        recompress(0, records, records.len() as u64, compression, &mut out, usize::MAX)?;
         self.header.attributes |= i16::from(compression.id());
         self.header.write(&mut out);
         Ok(out)

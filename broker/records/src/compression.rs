@@ -186,7 +186,8 @@ pub fn compress(codec: Compression, payload: &[u8]) -> io::Result<Vec<u8>> {
 /// Re-encodes a payload of `len` uncompressed bytes with another codec, in constant memory. Fails with
 /// [`io::ErrorKind::FileTooLarge`] as soon as `out` would grow by more than `limit` bytes.
 pub fn recompress(
-    (from, payload): (u8, &[u8]),
+    from: u8,
+    payload: &[u8],
     len: u64,
     to: Compression,
     out: &mut BytesMut,
@@ -197,7 +198,8 @@ pub fn recompress(
 
 /// Like [`recompress`], and sets the offset deltas of the records, which must be well formed, to 0, 1, 2 …
 pub fn recompress_renumbered(
-    (from, payload): (u8, &[u8]),
+    from: u8,
+    payload: &[u8],
     to: Compression,
     out: &mut BytesMut,
     limit: usize,

@@ -69,7 +69,7 @@ impl<'a> Unpacked<'a> {
             let codec = *Compression::ALL.get(usize::from(self.batch.codec())).ok_or(DecodeError::Compression)?;
             let plain = std::mem::replace(&mut out, BytesMut::zeroed(HEADER_LEN));
             let records = &plain[HEADER_LEN..];
-            recompress((0, records), records.len() as u64, codec, &mut out, usize::MAX)
+            recompress(0, records, records.len() as u64, codec, &mut out, usize::MAX)
                 .map_err(|_| DecodeError::Compression)?;
         }
 

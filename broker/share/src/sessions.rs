@@ -99,8 +99,10 @@ impl<C> Sessions<C> {
     /// The session does not exist, expects another epoch, or would exceed `max_partitions`. It is unchanged.
     pub fn advance(
         &mut self,
-        ((group, member), epoch): (SessionKey<'_>, i32),
-        (added, forgotten): (&[TopicPartition], &[TopicPartition]),
+        (group, member): SessionKey<'_>,
+        epoch: i32,
+        added: &[TopicPartition],
+        forgotten: &[TopicPartition],
         max_partitions: usize,
     ) -> Result<[SessionView; 2], ErrorCode> {
         let session = self.groups.get_mut(group).and_then(|members| members.get_mut(member));
@@ -111,7 +113,7 @@ impl<C> Sessions<C> {
 
         let before = session.view.clone();
         if !forgotten.is_empty() || added.iter().any(|partition| before.partitions.binary_search(partition).is_err()) {
-            let mut partitions = std::collections::BTreeSet::from_iter(before.partitions.iter().chain(added));
+            let mut partitions: std::collections::BTreeSet<_> = before.partitions.iter().chain(added).collect();
             for partition in forgotten {
                 partitions.remove(partition);
             }
@@ -158,12 +160,12 @@ mod tests {
     #[test]
     fn epochs_count_requests_and_a_refused_request_changes_nothing() {
         let mut sessions = Sessions::default();
-        assert_eq!(sessions.advance((A, 1), (&[], &[]), 2), Err(ErrorCode::ShareSessionNotFound));
+        assert_eq!(sessions.advance(A, 1, &[], &[], 2), Err(ErrorCode::ShareSessionNotFound));
         sessions.open(A, (), 1).unwrap();
-        sessions.advance((A, 0), (&P[..2], &[]), 2).unwrap();
-        assert_eq!(sessions.advance((A, 2), (&[], &P), 2), Err(ErrorCode::InvalidShareSessionEpoch));
-        assert_eq!(sessions.advance((A, 1), (&P, &[]), 2), Err(ErrorCode::InvalidRequest));
-        let [before, after] = sessions.advance((A, 1), (&P[2..], &P[..1]), 2).unwrap();
+        sessions.advance(A, 0, &P[..2], &[], 2).unwrap();
+        assert_eq!(sessions.advance(A, 2, &[], &P, 2), Err(ErrorCode::InvalidShareSessionEpoch));
+        assert_eq!(sessions.advance(A, 1, &P, &[], 2), Err(ErrorCode::InvalidRequest));
+        let [before, after] = sessions.advance(A, 1, &P[2..], &P[..1], 2).unwrap();
         assert_eq!((&*before.partitions, &*after.partitions), (&P[..2], &P[1..]));
     }
 
@@ -171,7 +173,7 @@ mod tests {
     fn a_replaced_session_keeps_its_owner_and_its_slot() {
         let mut sessions = Sessions::default();
         sessions.open(A, 1, 1).unwrap();
-        let [_, first] = sessions.advance((A, 0), (&P, &[]), 9).unwrap();
+        let [_, first] = sessions.advance(A, 0, &P, &[], 9).unwrap();
         assert_eq!(sessions.open(("g", "b"), 2, 1), Err(ErrorCode::ShareSessionLimitReached));
         sessions.open(A, 3, 1).unwrap();
         assert_eq!(sessions.close_disconnected(|connection| *connection == 1), []);

@@ -96,10 +96,10 @@ impl Handle {
                 state.stored_end
             };
 
-            let range = (from, stored_end.min(spec.until));
-            let mut stored = || read::read(&engine, self.log.id, range, &mut budget, &mut chunk);
+            let until = stored_end.min(spec.until);
+            let mut stored = || read::read(&engine, self.log.id, from, until, &mut budget, &mut chunk);
             match if spec.copy { page_cache::uncached(stored) } else { stored() }? {
-                Stored::Exhausted if range.1 == stored_end => from = stored_end,
+                Stored::Exhausted if until == stored_end => from = stored_end,
                 Stored::Full | Stored::Exhausted => return Ok(Some(chunk)),
                 Stored::Moved => return Ok(None),
                 Stored::Failed(offset, error) => {

@@ -183,7 +183,8 @@ impl Image {
         self.topic(topic)?.partition(index)
     }
 
-    pub fn partition_by_id(&self, (topic, index): (TopicId, i32)) -> Option<&PartitionImage> {
+    pub fn partition_by_id(&self, key: (TopicId, i32)) -> Option<&PartitionImage> {
+        let (topic, index) = key;
         self.topic_by_id(&topic)?.partition(index)
     }
 
@@ -308,8 +309,12 @@ impl Image {
         match record {
             Record::ClusterId { id } => self.cluster_id = Arc::from(id.as_str()),
             Record::RegisterBroker { registration, epoch, fenced, in_controlled_shutdown, index, shutdown_at } => {
-                let at = if *index == 0 { self.index } else { *index };
-                let broker = register(registration, *epoch, (*fenced, *in_controlled_shutdown), (at, *shutdown_at));
+                let broker = BrokerImage {
+                    fenced: *fenced,
+                    in_controlled_shutdown: *in_controlled_shutdown,
+                    shutdown_at: *shutdown_at,
+                    ..register(registration, *epoch, if *index == 0 { self.index } else { *index })
+                };
                 self.last_broker_epoch = self.last_broker_epoch.max(*epoch);
                 self.brokers.insert(broker.id, Arc::new(broker));
             }
@@ -509,18 +514,18 @@ fn count_replicas(all: &mut BTreeMap<NodeId, ReplicaCounts>, replicas: &[NodeId]
     }
 }
 
-fn register(r: &BrokerRegistration, epoch: i64, state: (bool, bool), at: (u64, u64)) -> BrokerImage {
+fn register(r: &BrokerRegistration, epoch: i64, registered_at: u64) -> BrokerImage {
     BrokerImage {
         id: r.id,
         epoch,
         incarnation: r.incarnation,
         endpoints: r.endpoints.clone(),
         rack: r.rack.clone(),
-        fenced: state.0,
-        in_controlled_shutdown: state.1,
+        fenced: true,
+        in_controlled_shutdown: false,
         dirs: r.dirs.clone(),
         features: r.features.clone(),
-        registered_at: at.0,
-        shutdown_at: at.1,
+        registered_at,
+        shutdown_at: 0,
     }
 }

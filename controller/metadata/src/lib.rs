@@ -28,6 +28,7 @@ pub mod replica_logs;
 pub mod scram;
 pub mod text;
 mod tracked_map;
+mod voter_address;
 
 pub use acl_set::AclSet;
 pub use command::{Command, Reply};
@@ -36,6 +37,7 @@ pub use ids::{DirId, IncarnationId, NO_NODE, NodeId, TokenId, TopicId};
 pub use image::{BrokerImage, Image, PartitionImage, TopicImage};
 pub use nodes::Nodes;
 pub use record::{ConfigResource, Endpoint, Record, ResourceKind};
+pub use voter_address::VoterAddress;
 
 // Former paths.
 #[doc(hidden)]

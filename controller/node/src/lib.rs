@@ -23,7 +23,9 @@ pub use clock::Clock;
 pub use controller::Controller;
 pub use error::StartError;
 pub use link::ControllerLink;
-pub use options::{ControllerOptions, PeriodicTaskOptions, VoterAddress};
+#[doc(hidden)]
+pub use millrace_metadata::VoterAddress;
+pub use options::{ControllerOptions, PeriodicTaskOptions};
 pub use quorum::describe::{QuorumInfo, Voter};
 pub use quorum::recovery::{QuorumRecovery, RecoveryError};
 pub use quorum::voter_change::{NewVoter, VoterId};

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use millrace_metadata::scram::ScramUser;
-use millrace_metadata::{Image, NodeId};
+use millrace_metadata::{Image, NodeId, VoterAddress};
 use millrace_state::Defaults;
 use tokio::sync::{mpsc, watch};
 
@@ -18,14 +18,6 @@ use crate::transport::endpoints::NodeEndpoints;
 use crate::transport::peer_auth::{PeerAuthenticator, Security};
 use crate::transport::protocol::ClientConnection;
 use crate::transport::security::{NodeAuthorizer, NodeSasl, NodeTls};
-
-/// An entry of `controller.quorum.voters`.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct VoterAddress {
-    pub node_id: NodeId,
-    pub host: String,
-    pub port: u16,
-}
 
 /// The longest interval between two session checks.
 pub const CHECK_INTERVAL_MS: i64 = 500;

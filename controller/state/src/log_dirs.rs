@@ -15,13 +15,17 @@ pub(crate) fn assign(
 ) -> Result<PerPartition<()>, ApiError> {
     draft.broker_at(broker, broker_epoch)?;
     let replicas = dirs.iter().flat_map(|assigned| assigned.partitions.iter().map(|key| (*key, assigned.dir)));
-    Ok(replicas.map(|replica| (replica.0, assign_one(draft, broker, replica, defaults))).collect())
+    Ok(replicas
+        .map(|((topic, index), dir)| ((topic, index), assign_one(draft, broker, topic, index, dir, defaults)))
+        .collect())
 }
 
 fn assign_one(
     draft: &mut Draft,
     broker: NodeId,
-    ((topic, index), dir): ((TopicId, i32), DirId),
+    topic: TopicId,
+    index: i32,
+    dir: DirId,
     defaults: &Defaults,
 ) -> Result<(), ApiError> {
     let topic = draft.image().topic_by_id(&topic).ok_or(ErrorCode::UnknownTopicId)?.clone();

@@ -350,7 +350,9 @@ impl Application {
     /// Makes the spec from before an update the newest version. False outside an update.
     fn revert(&mut self, now_ms: u64) -> bool {
         let Some(previous) = self.previous.take() else { return false };
-        (self.spec, self.version, self.updated_ms) = (previous, self.version + 1, now_ms);
+        self.spec = previous;
+        self.version += 1;
+        self.updated_ms = now_ms;
         true
     }
 

@@ -88,6 +88,18 @@ impl Admin {
         Ok(check("operation", response.error_code, response.error_message.as_deref())?)
     }
 
+    /// As [`Admin::submit`], but succeeds if the cluster has accepted the same operation before.
+    pub async fn submit_once(&self, request: &AlterOperationsRequest) -> Result<()> {
+        let response = self.0.mutate(request).await?;
+        match check("operation", response.error_code, response.error_message.as_deref()) {
+            // The protocol has no error code for a duplicate.
+            Err(ClientError::Api { code: ErrorCode::InvalidRequest, message, .. }) if message.contains("already") => {
+                Ok(())
+            }
+            result => Ok(result?),
+        }
+    }
+
     /// The number of a revision of the cluster's configuration `name` that has these properties. Creates it if necessary.
     pub async fn revision(&self, name: &str, properties: &str) -> Result<i32> {
         let known = self.0.send(&DescribeConfigurationsRequest { name: Some(name.to_owned()) }).await?;

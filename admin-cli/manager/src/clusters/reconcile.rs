@@ -70,7 +70,8 @@ fn record(cluster: &mut Cluster, progress: Progress) {
     let mark = |status, baseline: Option<u64>| {
         move |operation: &mut Operation| {
             if let Some(step) = operation.step_mut() {
-                (step.status, step.baseline) = (status, baseline.or(step.baseline));
+                step.status = status;
+                step.baseline = baseline.or(step.baseline);
             }
         }
     };

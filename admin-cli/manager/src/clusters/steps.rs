@@ -155,10 +155,8 @@ async fn follow(admin: &Admin, step: &Step, target: &str, request: &AlterOperati
     let Some(own) = newer.find(|operation| operation.kind == kind && operation.target.as_deref() == Some(target))
     else {
         // A broker whose metadata lags may not show the operation yet, and the controller then refuses a second one.
-        return match admin.submit(request).await {
-            Err(error) if !error.to_string().contains("already") => Err(error),
-            _ => Ok(Progress::Waiting(format!("{kind} {target}: 0% done"))),
-        };
+        admin.submit_once(request).await?;
+        return Ok(Progress::Waiting(format!("{kind} {target}: 0% done")));
     };
 
     let reason = own.reason.as_ref().or(own.waits_for.as_ref()).map(|why| format!(": {why}")).unwrap_or_default();

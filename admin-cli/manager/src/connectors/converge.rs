@@ -130,7 +130,11 @@ async fn request_change(
         // A failed task stays failed unless its own configuration has changed.
         Kind::Update { .. } => client.restart(true).await?,
     }
-    connectors.store.set(name, |connector| connector.operation_mut().into_iter().for_each(|o| o.requested = true))?;
+    connectors.store.set(name, |connector| {
+        if let Some(operation) = connector.operation_mut() {
+            operation.requested = true;
+        }
+    })?;
     Ok(Some("the tasks are changing their state"))
 }
 

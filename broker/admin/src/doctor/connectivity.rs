@@ -1,6 +1,7 @@
 //! Checks each broker's advertised address, certificate and other listeners.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use millrace_client::tls::secure;
@@ -238,18 +239,18 @@ fn unreachable(id: i32, address: &str, error: &Error) -> Finding {
         let remedy = "The process is hung or overloaded. Check its machine and its log, or restart it.";
         return Finding::new(Severity::Problem, what, remedy);
     }
-    let Error::Unreachable { reason, .. } = error else {
+    let Error::Unreachable { reason, io_kind, .. } = error else {
         return Finding::new(Severity::Problem, format!("broker {id}: {}", error.what()), error.remedy());
     };
 
     let what =
         format!("clients cannot connect to broker {id}: it advertises {address}, which fails from here: {reason}");
-    let remedy = if reason.contains("lookup") {
-        "Make the host name resolvable on this machine, or set advertised.listeners"
-    } else if reason.contains("refused") {
-        "Start the broker if it is not running. Otherwise, set advertised.listeners"
-    } else {
-        "Check that the machine is up. If so, open the port in the firewall, or set advertised.listeners"
+    let remedy = match io_kind {
+        Some(ErrorKind::NotFound) => "Make the host name resolvable on this machine, or set advertised.listeners",
+        Some(ErrorKind::ConnectionRefused) => {
+            "Start the broker if it is not running. Otherwise, set advertised.listeners"
+        }
+        _ => "Check that the machine is up. If so, open the port in the firewall, or set advertised.listeners",
     };
 
     let remedy = format!("{remedy} of broker {id} to an address that clients can reach, and restart it.");

@@ -22,11 +22,13 @@ pub async fn check(client: &Client, cluster: &Cluster, working: &[Broker]) -> Re
     let quorum = quorum.ok_or_else(|| {
         Error::failed("this user is not authorized to describe the quorum, or the cluster does not report it", "")
     })?;
-    let mut findings = evaluate(&quorum, (asked, now_ms()), cluster.brokers.len());
+    let mut findings = evaluate(&quorum, RoundTrip::since(asked), cluster.brokers.len());
     for broker in working {
         let asked = now_ms();
         let reported = client.broker_clock(broker).await.ok().flatten();
-        findings.extend(reported.and_then(|now| wrong_clock(&format!("broker {}", broker.id), now, (asked, now_ms()))));
+        findings.extend(
+            reported.and_then(|now| wrong_clock(&format!("broker {}", broker.id), now, RoundTrip::since(asked))),
+        );
     }
 
     let latest =
@@ -51,17 +53,33 @@ const RECOVERY: &str = "If half of them or more have lost their disks, stop one 
 pub fn prioritize_lost_quorum(findings: &mut Vec<Finding>, probes: &[BrokerProbe]) {
     let Some(index) = findings.iter().position(|finding| finding.what == NO_LEADER) else { return };
     findings.remove(index);
-    findings.iter_mut().for_each(Finding::defer_command);
+    for finding in findings.iter_mut() {
+        finding.defer_command();
+    }
+
     let down = probes.iter().filter(|probe| probe.outcome.is_err());
-    let down = Vec::from_iter(down.map(|probe| format!("{} ({})", probe.broker.id, probe.broker.address())));
+    let down: Vec<_> = down.map(|probe| format!("{} ({})", probe.broker.id, probe.broker.address())).collect();
     let nodes = if down.is_empty() { String::new() } else { format!(" Unreachable brokers: {}.", down.join(", ")) };
     let remedy = format!("{MAJORITY}{nodes} The log of a running broker lists the controllers. {RECOVERY}");
     findings.insert(0, Finding::new(Severity::Problem, NO_LEADER, remedy));
 }
 
-/// Compares a node's time with the local times before and after the request.
-fn wrong_clock(node: &str, now: i64, between: (i64, i64)) -> Option<Finding> {
-    let off = if now < between.0 { now - between.0 } else { (now - between.1).max(0) };
+/// The local times before and after a request.
+#[derive(Clone, Copy)]
+struct RoundTrip {
+    sent_ms: i64,
+    received_ms: i64,
+}
+
+impl RoundTrip {
+    fn since(sent_ms: i64) -> RoundTrip {
+        RoundTrip { sent_ms, received_ms: now_ms() }
+    }
+}
+
+/// Compares the time that a node reported with the local clock.
+fn wrong_clock(node: &str, now: i64, request: RoundTrip) -> Option<Finding> {
+    let off = if now < request.sent_ms { now - request.sent_ms } else { (now - request.received_ms).max(0) };
     (off.abs() > CLOCK_MS).then(|| {
         let seconds = (off.abs() + 500) / 1000;
         let direction = if off > 0 { "ahead of" } else { "behind" };
@@ -73,8 +91,7 @@ fn wrong_clock(node: &str, now: i64, between: (i64, i64)) -> Option<Finding> {
     })
 }
 
-/// `between` holds the local times before and after the request.
-fn evaluate(quorum: &[Controller], between: (i64, i64), brokers: usize) -> Vec<Finding> {
+fn evaluate(quorum: &[Controller], request: RoundTrip, brokers: usize) -> Vec<Finding> {
     let mut findings = Vec::new();
     let voters: Vec<&Controller> = quorum.iter().filter(|controller| controller.role != Role::Observer).collect();
     let Some(leader) = voters.iter().find(|controller| controller.role == Role::Leader) else {
@@ -82,8 +99,8 @@ fn evaluate(quorum: &[Controller], between: (i64, i64), brokers: usize) -> Vec<F
     };
 
     // The leader reports its current time as its last caught-up time.
-    let now = leader.last_caught_up_ms.unwrap_or(between.1);
-    findings.extend(wrong_clock(&format!("controller {}", leader.id), now, between));
+    let now = leader.last_caught_up_ms.unwrap_or(request.received_ms);
+    findings.extend(wrong_clock(&format!("controller {}", leader.id), now, request));
     for voter in voters.iter().filter(|voter| voter.role == Role::Voter) {
         let late = voter.last_caught_up_ms.map(|at| now - at);
         if late.is_none_or(|late| late > BEHIND_MS) {
@@ -135,7 +152,10 @@ mod tests {
         let reported = |leader: i64, voter| {
             let third = controller(3, Role::Voter, Some(leader));
             let quorum = [controller(1, Role::Leader, Some(leader)), controller(2, Role::Voter, voter), third];
-            evaluate(&quorum, (now, now + 10), 3).into_iter().map(|finding| finding.what).collect::<Vec<_>>()
+            evaluate(&quorum, RoundTrip { sent_ms: now, received_ms: now + 10 }, 3)
+                .into_iter()
+                .map(|finding| finding.what)
+                .collect::<Vec<_>>()
         };
         assert!(reported(now + 5, Some(now)).is_empty());
         assert!(reported(now + 60_000, Some(now + 60_000))[0].contains("60 s ahead of"));
@@ -143,7 +163,11 @@ mod tests {
         assert!(reported(now, Some(now - 20_000))[0].contains("controller 2 is 20 s behind"));
         assert!(reported(now, None)[0].contains("controller 2 is not responding"));
         let two = [controller(1, Role::Leader, Some(now)), controller(2, Role::Voter, Some(now))];
-        assert!(evaluate(&two, (now, now), 3)[0].what.contains("needs both"));
-        assert!(evaluate(&[controller(2, Role::Voter, None)], (now, now), 3)[0].what.contains("no active controller"));
+        assert!(evaluate(&two, RoundTrip { sent_ms: now, received_ms: now }, 3)[0].what.contains("needs both"));
+        assert!(
+            evaluate(&[controller(2, Role::Voter, None)], RoundTrip { sent_ms: now, received_ms: now }, 3)[0]
+                .what
+                .contains("no active controller")
+        );
     }
 }

@@ -58,7 +58,7 @@ async fn progress(client: &Client, coordinator: &Broker, name: &str) -> Result<V
     let begins = client.list_offsets(&client.metadata(Some(&topics)).await?, |_, _| true, EARLIEST).await?;
     let overtaken =
         positions.offsets.iter().filter(|(key, start)| begins.get(*key).is_some_and(|begin| begin > *start));
-    let overtaken = Vec::from_iter(overtaken.map(|((topic, index), _)| format!("{topic}-{index}")));
+    let overtaken: Vec<_> = overtaken.map(|((topic, index), _)| format!("{topic}-{index}")).collect();
     let shown = visible(name.to_owned());
     if !overtaken.is_empty() {
         let what =

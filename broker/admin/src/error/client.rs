@@ -16,6 +16,7 @@ impl From<ClientError> for Error {
         match error {
             ClientError::Unreachable { servers, broker_id, cause } => Error::Unreachable {
                 servers: broker_id.map(|id| format!("{servers} (broker {id})")).unwrap_or(servers),
+                io_kind: cause.io_kind(),
                 reason: match cause {
                     UnreachableCause::NoAddress => "no address given".to_owned(),
                     UnreachableCause::NotKafka => "the server does not speak the Kafka protocol".to_owned(),

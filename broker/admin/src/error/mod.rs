@@ -19,6 +19,7 @@ pub enum Error {
     Unreachable {
         servers: String,
         reason: String,
+        io_kind: Option<std::io::ErrorKind>,
     },
     /// The client settings do not match the broker's listener.
     Handshake {
@@ -86,7 +87,7 @@ impl Error {
     /// The message without the remedy.
     pub fn what(&self) -> String {
         match self {
-            Error::Unreachable { servers, reason } => format!("cannot reach a broker at {servers}: {reason}"),
+            Error::Unreachable { servers, reason, .. } => format!("cannot reach a broker at {servers}: {reason}"),
             Error::Handshake { server, why, .. } => format!("{server}: {why}"),
             Error::Call(error) | Error::Unknown(error) => error.to_string(),
             Error::Refused { subject, code, message } => visible(format!("{subject}: {message} ({})", code.name())),

@@ -21,7 +21,7 @@ impl Uncommitted {
         let partitions = metadata.topics.iter().flat_map(|topic| {
             topic.partitions.iter().map(|partition| (name_of(topic).to_owned(), partition.partition_index))
         });
-        let mut missing = Vec::from_iter(partitions.filter(|key| !committed.contains_key(key)));
+        let mut missing: Vec<_> = partitions.filter(|key| !committed.contains_key(key)).collect();
         missing.sort();
         Uncommitted(missing.into_iter().map(|(topic, partition)| Partition { topic, partition }).collect())
     }

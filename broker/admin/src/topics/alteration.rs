@@ -26,7 +26,7 @@ impl Alteration<'_> {
         if changes.is_empty() {
             Ok(())
         } else {
-            configs::alter(client, (ResourceKind::Topic, self.topic), changes, dry_run).await
+            configs::alter(client, ResourceKind::Topic, self.topic, changes, dry_run).await
         }
     }
 

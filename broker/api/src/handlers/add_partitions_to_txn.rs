@@ -53,9 +53,9 @@ async fn for_client(cx: &Cx, request: &AddPartitionsToTxnRequest) -> Result<Refu
 async fn for_broker(cx: &Cx, txn: &AddPartitionsToTxnTransaction) -> Result<Refused, ErrorCode> {
     features::require_transactions(&cx.broker.image()).map_err(|error| error.code)?;
     let mode = if txn.verify_only { Mode::Verify } else { Mode::Add };
-    let writer = (&**txn.transactional_id, producer(txn.producer_id, txn.producer_epoch));
+    let writer = producer(txn.producer_id, txn.producer_epoch);
     match check(cx, &txn.topics, |_| true) {
-        Ok(partitions) => ask_local(&cx.broker, writer, &partitions, mode).await,
+        Ok(partitions) => ask_local(&cx.broker, &txn.transactional_id, writer, &partitions, mode).await,
         Err(refused) => Ok(refused),
     }
 }

@@ -59,7 +59,7 @@ async fn describe(cx: &Cx, asked: &Asked) -> Result<Vec<Topic>, ApiError> {
     let topics: Vec<_> = topics.into_iter().map(|(name, indexes)| (name, lookup(name), indexes)).collect();
     let named =
         topics.iter().flat_map(|(_, topic, indexes)| indexes.iter().filter_map(|index| Some((topic.ok()?, *index))));
-    let existing = BTreeSet::from_iter(named.filter(|partition| image.partition_by_id(*partition).is_some()));
+    let existing: BTreeSet<_> = named.filter(|partition| image.partition_by_id(*partition).is_some()).collect();
     let positions = group_state::positions(&cx.broker, id, &Vec::from_iter(existing)).await;
     let described = topics.into_iter().map(|(name, topic, indexes)| {
         let position = |index| positions.get(&(topic?, index)).cloned().transpose();

@@ -310,7 +310,9 @@ async fn confirm_leadership(
     if cx.broker.confirm_metadata_current().await {
         return delayed_fetch::read_once(items, params.limits, &cx.broker.response_memory).await;
     }
-    found.iter_mut().filter(|found| found.needs_leader_check).for_each(ReadResult::redirect_to_leader);
+    for result in found.iter_mut().filter(|result| result.needs_leader_check) {
+        result.redirect_to_leader();
+    }
     found
 }
 

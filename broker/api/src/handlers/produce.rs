@@ -327,7 +327,7 @@ impl PendingProduce {
 
         let (Some(id), Some(producer)) = (&self.transactional_id, producer) else { return };
         let mode = if cx.version() >= EPOCH_PER_TXN { Mode::Add } else { Mode::Verify };
-        let asked = ask(&cx.broker, (id, producer), &partitions, mode).await;
+        let asked = ask(&cx.broker, id, producer, &partitions, mode).await;
         for slot in self.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
             let Some((partition, writer)) = slot.unverified() else { continue };
             let error = match &asked {
@@ -474,7 +474,7 @@ impl PartitionAppend {
         out.error_code = error.code.code();
         if version >= RECORD_ERRORS {
             out.error_message = error.message.as_deref().map(text);
-            out.record_errors = error.records.iter().map(record_error).collect();
+            out.record_errors = error.records.iter().map(|(index, message)| record_error(*index, message)).collect();
         }
         out
     }
@@ -485,10 +485,10 @@ fn is_drained_of_leaders(image: &Image, broker: i32) -> bool {
     drained && image.topics_by_id().all(|topic| topic.partitions.iter().all(|p| p.leader != broker))
 }
 
-fn record_error((index, message): &(i32, &'static str)) -> BatchIndexAndErrorMessage {
+fn record_error(index: i32, message: &'static str) -> BatchIndexAndErrorMessage {
     let mut out = BatchIndexAndErrorMessage::default();
-    out.batch_index = *index;
-    out.batch_index_error_message = Some((*message).into());
+    out.batch_index = index;
+    out.batch_index_error_message = Some(message.into());
     out
 }
 

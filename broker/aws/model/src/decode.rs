@@ -10,7 +10,7 @@ use crate::bounds::{ANY, Bounds};
 use crate::error::{InputError, Problem, Violation};
 
 /// No input of a service model nests this deep.
-const MAX_CBOR_DEPTH: usize = 32;
+pub const MAX_CBOR_DEPTH: usize = 32;
 /// The name of an unknown member is the sender's text.
 const MAX_NAME_CHARS: usize = 100;
 

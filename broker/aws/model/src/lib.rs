@@ -22,7 +22,7 @@ pub mod video;
 pub mod video_archive;
 pub mod video_media;
 
-pub use decode::{Decode, from_cbor, from_json};
+pub use decode::{Decode, MAX_CBOR_DEPTH, from_cbor, from_json};
 pub use error::{InputError, Problem, Violation, required};
 pub use operation::{Operation, Route};
 pub use values::{Blob, Empty, IsoTimestamp, Secret, SmallText, Timestamp};

@@ -47,7 +47,7 @@ impl Location {
 
     /// The resource part of an ARN of `service`. All regions and accounts name this cluster.
     pub fn resource<'a>(service: &str, arn: &'a str) -> Option<&'a str> {
-        match Vec::from_iter(arn.splitn(6, ':'))[..] {
+        match arn.splitn(6, ':').collect::<Vec<_>>()[..] {
             ["arn", _, found, _, _, resource] if found == service => Some(resource),
             _ => None,
         }

@@ -134,7 +134,7 @@ impl<S: Send + Sync + 'static> Api<S> {
         };
         format!(
             "| Operations | Implemented | Notes |\n|---|---|---|\n{}",
-            String::from_iter(rows.into_iter().map(line))
+            rows.into_iter().map(line).collect::<String>()
         )
     }
 }

@@ -113,11 +113,11 @@ impl Call {
     /// As [`Call::authorize`], for another action that the operation implies, such as `kinesis:GetRecords`.
     pub fn authorize_action(&self, action: &str, arn: &str, acl: (Operation, ResourceKind, &str)) -> Result<(), Error> {
         self.name_resource(arn);
-        if self.authorizer.allows_action(self.subject(), (action, arn), acl) {
+        let (operation, kind, name) = acl;
+        if self.authorizer.allows_action(self.subject(), action, arn, operation, kind, name) {
             return Ok(());
         }
 
-        let (operation, kind, name) = acl;
         let missing = if self.authorizer.uses_acls(self.subject()) {
             format!("no ACL allows {operation:?} on {kind:?} {name}")
         } else {

@@ -2,6 +2,7 @@
 
 use http::HeaderMap;
 use http::header::CONTENT_TYPE;
+use millrace_aws_model::MAX_CBOR_DEPTH;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -10,8 +11,6 @@ use crate::parsed_size::ParsedSize;
 
 /// A parser's message can quote the input.
 const MAX_MESSAGE_CHARS: usize = 300;
-/// No input of a service model nests this deep.
-const MAX_CBOR_DEPTH: usize = 32;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Encoding {

@@ -182,7 +182,7 @@ impl Endpoint {
             let status = if target.is_some() { 400 } else { 404 };
             let target = target.unwrap_or_else(|| format!("{} {}", request.method, request.uri.path()).into());
             let signed = signing_name.map(|name| format!(", signed for {name:.40},")).unwrap_or_default();
-            let served = Vec::from_iter(self.services.iter().map(|service| service.signing_name)).join(", ");
+            let served = self.services.iter().map(|service| service.signing_name).collect::<Vec<_>>().join(", ");
             let message = format!("{target:.200}{signed} is not implemented here. This endpoint serves: {served}.");
             Error::new("UnknownOperationException", message).with_status(status)
         })

@@ -119,7 +119,8 @@ impl Slot<'_> {
         format: ImageFormat,
     ) -> std::io::Result<(Process, pipe::Sender, pipe::Receiver)> {
         let is_at = |ns: &i64| format!("lt(abs(t-({:.6})),0.0004)", *ns as f64 / 1e9);
-        let mut filter = format!("select='{}',setpts=N/TB", Vec::from_iter(timestamps_ns.iter().map(is_at)).join("+"));
+        let mut filter =
+            format!("select='{}',setpts=N/TB", timestamps_ns.iter().map(is_at).collect::<Vec<_>>().join("+"));
         if let Some(height) = format.height {
             filter += &format!(",scale={}:{height}", format.width.map_or(-1, i64::from));
         }

@@ -57,7 +57,7 @@ pub fn check(input: &[u8]) {
         parser.push(&rewritten);
 
         let again = std::iter::from_fn(|| parser.next_event().ok()?).find_map(|event| collector.add(event).ok()?);
-        let data = |cluster: Cluster| Vec::from_iter(cluster.frames.into_iter().map(|frame| frame.data));
+        let data = |cluster: Cluster| cluster.frames.into_iter().map(|frame| frame.data).collect::<Vec<_>>();
         assert_eq!(again.map(data), Some(data(cluster)));
     }
 }

@@ -77,9 +77,9 @@ impl Storage {
     }
 
     /// Makes a fragment visible. The leader drops a retry by its producer id and sequence number (KIP-98).
-    pub async fn commit(&self, entry: &Entry, producer: (i64, i32)) -> Result<(), Error> {
+    pub async fn commit(&self, entry: &Entry, producer_id: i64, sequence: i32) -> Result<(), Error> {
         let value = serde_json::to_vec(entry).map_err(|error| Error::internal(error.to_string()))?;
-        self.append(INDEX_PARTITION, entry.server_ms(), &value, Some(producer)).await.map(drop)
+        self.append(INDEX_PARTITION, entry.server_ms(), &value, Some((producer_id, sequence))).await.map(drop)
     }
 
     async fn append(

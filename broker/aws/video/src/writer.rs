@@ -46,8 +46,8 @@ pub struct Writer {
     stream: OpenStream,
     ingest: Ingest,
     acks: mpsc::Sender<Bytes>,
-    /// The producer id and the next sequence number.
-    producer: (i64, i32),
+    producer_id: i64,
+    next_sequence: i32,
     /// The stream's last fragment, and whether this upload wrote it.
     previous: Option<(Entry, bool)>,
     /// The fragment that is arriving. Its number is 0 between fragments.
@@ -64,9 +64,18 @@ fn storage_failure(error: Error) -> MediaError {
 
 impl Writer {
     pub async fn new(stream: OpenStream, ingest: Ingest, acks: mpsc::Sender<Bytes>) -> Result<Writer, Error> {
-        let producer = (i64::from_be_bytes(random()?) & i64::MAX | MIN_PRODUCER_ID, 0);
+        let producer_id = i64::from_be_bytes(random()?) & i64::MAX | MIN_PRODUCER_ID;
         let previous = stream.storage.last_entry().await?.map(|entry| (entry, false));
-        Ok(Writer { stream, ingest, acks, producer, previous, entry: Entry::default(), chunk: Vec::new() })
+        Ok(Writer {
+            stream,
+            ingest,
+            acks,
+            producer_id,
+            next_sequence: 0,
+            previous,
+            entry: Entry::default(),
+            chunk: Vec::new(),
+        })
     }
 
     /// Runs to the end of the upload, or to its first error. `admit` is asked before each fragment.
@@ -124,7 +133,7 @@ impl Writer {
     /// Server timestamps ascend even if this broker's clock is behind that of the previous one.
     fn start(&mut self, cluster_start: usize) {
         let server_ms = Timestamp::now().0.max(self.previous.as_ref().map_or(0, |(entry, _)| entry.server_ms() + 1));
-        let number = server_ms * NUMBERS_PER_MS + self.producer.0 % NUMBERS_PER_MS;
+        let number = server_ms * NUMBERS_PER_MS + self.producer_id % NUMBERS_PER_MS;
         self.entry = Entry { number, cluster_start, ..Entry::default() };
     }
 
@@ -156,8 +165,10 @@ impl Writer {
         if let Some((previous, is_same_upload)) = &self.previous {
             entry.follow(previous, *is_same_upload);
         }
-        self.stream.storage.commit(&entry, self.producer).await.map_err(storage_failure)?;
-        (self.previous, self.producer.1) = (Some((entry, true)), self.producer.1.checked_add(1).unwrap_or(0));
+        self.stream.storage.commit(&entry, self.producer_id, self.next_sequence).await.map_err(storage_failure)?;
+        self.previous = Some((entry, true));
+        self.next_sequence = self.next_sequence.checked_add(1).unwrap_or(0);
+
         self.acknowledge("PERSISTED", None).await?;
         self.entry = Entry::default();
         Ok(())

@@ -136,9 +136,12 @@ impl<S: StateMachine> Runtime<S> {
                 self.unload(index);
             }
         }
-        (0..count)
-            .filter_map(|index| Some((index, led_since(index)?)))
-            .for_each(|(index, epoch)| self.load(index, epoch));
+
+        for index in 0..count {
+            if let Some(epoch) = led_since(index) {
+                self.load(index, epoch);
+            }
+        }
     }
 
     /// The index and leader epoch of each partition that is loaded or loading.

@@ -123,7 +123,7 @@ impl<S: StateMachine> Partition<S> {
             let max_batch_bytes = shared.runtime_config().max_batch_bytes;
             match transaction {
                 None => queue.push(records, now.wall_ms, max_batch_bytes),
-                Some(producer) => queue.push_transactional(records, producer, now.wall_ms, max_batch_bytes),
+                Some((id, epoch)) => queue.push_transactional(records, id, epoch, now.wall_ms, max_batch_bytes),
             }
             if let Some(marker) = marker.take() {
                 queue.push_marker(marker, now.wall_ms);

@@ -49,10 +49,17 @@ impl Queue {
         }
     }
 
-    /// As [`Queue::push`], in batches of their own that belong to the transaction of `(id, epoch)`.
-    pub fn push_transactional(&mut self, records: &Records, (id, epoch): (i64, i16), now_ms: i64, max_batch: usize) {
+    /// As [`Queue::push`], in batches of their own that belong to the transaction of this producer.
+    pub fn push_transactional(
+        &mut self,
+        records: &Records,
+        producer_id: i64,
+        epoch: i16,
+        now_ms: i64,
+        max_batch: usize,
+    ) {
         self.seal();
-        self.transaction = Some((id, epoch));
+        self.transaction = Some((producer_id, epoch));
         self.push(records, now_ms, max_batch);
         self.seal();
         self.transaction = None;

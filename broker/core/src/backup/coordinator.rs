@@ -122,7 +122,7 @@ impl Coordinator {
             return run_step(&self.broker, request).await.map_err(|error| failed(error.code, error.message));
         }
 
-        let sent = self.broker.call_peer((node, Lane::Backup), |peer| async move { peer.send(request).await }).await;
+        let sent = self.broker.call_peer(node, Lane::Backup, |peer| async move { peer.send(request).await }).await;
         let response = sent.map_err(|why| failed(ErrorCode::BrokerNotAvailable, why))?;
         match ErrorCode::from_code(response.error_code).unwrap_or(ErrorCode::UnknownServerError) {
             ErrorCode::None => Ok(()),

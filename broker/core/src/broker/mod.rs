@@ -138,10 +138,11 @@ impl Broker {
     /// See [`Peers::call`].
     pub async fn call_peer<T, F: Future<Output = Result<T, millrace_client::Error>>>(
         &self,
-        peer: (i32, Lane),
+        node: i32,
+        lane: Lane,
         request: impl FnOnce(Arc<Connection>) -> F,
     ) -> Result<T, String> {
-        self.peers.call((&self.config.current(), &self.tls, self.images.clone()), peer, request).await
+        self.peers.call(&self.config.current(), &self.tls, self.images.clone(), node, lane, request).await
     }
 
     /// The delivery settings of a share group.

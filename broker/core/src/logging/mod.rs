@@ -43,13 +43,21 @@ const LEVELS: &[(&str, LevelFilter)] = &[
     ("FATAL", LevelFilter::ERROR),
 ];
 
+#[derive(serde::Serialize)]
+struct JsonLine<'a> {
+    level: &'a str,
+    message: &'a str,
+    target: &'a str,
+    timestamp: String,
+}
+
 /// Formats a message for standard output in the log's format.
 pub fn format_line(message: String, json: bool) -> String {
     if !json {
         return message;
     }
     let timestamp = OffsetDateTime::now_utc().format(&Rfc3339).unwrap_or_default();
-    serde_json::json!({"timestamp": timestamp, "level": "INFO", "message": message, "target": BROKER}).to_string()
+    serde_json::to_string(&JsonLine { level: "INFO", message: &message, target: BROKER, timestamp }).unwrap_or(message)
 }
 
 /// Writes a field with its control characters escaped, so that text from a client cannot forge a log line.

@@ -111,8 +111,8 @@ async fn usable_topic(broker: &Broker, name: &str) -> Result<std::sync::Arc<Topi
 async fn append(broker: &Broker, topic: &TopicImage, index: i32, batch: BytesMut) -> Result<(), String> {
     let leader = topic.partition(index).map_or(-1, |partition| partition.leader);
     if leader != broker.node_id {
-        let send = |peer: std::sync::Arc<_>| async move { produce(&peer, (&topic.name, index), batch.freeze()).await };
-        return broker.call_peer((leader, Lane::DeadLetters), send).await;
+        let send = |peer: std::sync::Arc<_>| async move { produce(&peer, &topic.name, index, batch.freeze()).await };
+        return broker.call_peer(leader, Lane::DeadLetters, send).await;
     }
 
     let partition = broker.replicas.partition_by_id(&topic.id, index).map_err(|error| error.to_string())?;

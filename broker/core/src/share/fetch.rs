@@ -150,7 +150,7 @@ impl Fetch<'_> {
 
         let now_ms = broker.clock.monotonic_ms();
         let acquired =
-            hosted.change(rules, |state| state.acquire((from, &ranges), demand, rules, now_ms)).unwrap_or_default();
+            hosted.change(rules, |state| state.acquire(from, &ranges, demand, rules, now_ms)).unwrap_or_default();
         if acquired.is_empty() {
             // The read had only aborted or finished records, and the next one starts after them.
             waiter.fire();

@@ -40,7 +40,7 @@ pub fn apply(
         });
 
         let results = call_all(&broker, &change.group_id, requests.collect()).await;
-        let failures = Failures::from_iter(results.into_iter().filter_map(|(p, result)| Some((p, result.err()?))));
+        let failures: Failures = results.into_iter().filter_map(|(p, result)| Some((p, result.err()?))).collect();
         if let Some(error) = failures.values().find(|error| error.code != ErrorCode::UnknownTopicId) {
             tracing::warn!(group = change.group_id, partitions = failures.len(), %error, "failed to change share state");
         }
@@ -120,7 +120,7 @@ async fn end_offsets(broker: &Broker, partitions: Vec<TopicPartition>) -> BTreeM
     }
 
     let asked = remote.iter().map(|(leader, partitions)| {
-        broker.call_peer((*leader, Lane::Share), move |peer| async move { latest_offsets(&peer, partitions).await })
+        broker.call_peer(*leader, Lane::Share, move |peer| async move { latest_offsets(&peer, partitions).await })
     });
     let found = futures::future::join_all(Vec::from_iter(asked)).await.into_iter().flatten().flatten();
     ends.extend(found.filter_map(|((name, index), end)| Some(((image.topic_id(&name)?, index), end))));

@@ -62,8 +62,8 @@ async fn attempt(broker: &Broker, key: &ShareKey, request: &StateRequest) -> Res
         return broker.share_coordinator.execute(key, request).await;
     }
 
-    let sent = broker
-        .call_peer((coordinator, Lane::Share), |peer| async move { share_state::send(&peer, key, request).await });
+    let sent =
+        broker.call_peer(coordinator, Lane::Share, |peer| async move { share_state::send(&peer, key, request).await });
     match sent.await.map_err(|why| ApiError::new(ErrorCode::CoordinatorNotAvailable, why))? {
         Err(error) if error.code == ErrorCode::ClusterAuthorizationFailed => {
             Err(ApiError::new(ErrorCode::UnknownServerError, "This broker's principal needs ClusterAction."))

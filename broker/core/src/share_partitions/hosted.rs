@@ -167,7 +167,9 @@ impl Hosted {
         let inner = &mut *self.inner.lock();
         if !std::mem::replace(&mut inner.is_retiring, true) {
             // Stores a start offset that came from `share.auto.offset.reset`.
-            inner.state.iter_mut().for_each(SharePartition::touch);
+            if let Some(state) = &mut inner.state {
+                state.touch();
+            }
         }
         self.wake_writer.notify_one();
     }

@@ -91,15 +91,17 @@ impl Registry {
     /// Counts a request of a session. `cluster_partitions` bounds its size. See [`Sessions::advance`].
     pub fn advance(
         &self,
-        request: (SessionKey<'_>, i32),
-        changes: (&[TopicPartition], &[TopicPartition]),
+        key: SessionKey<'_>,
+        epoch: i32,
+        added: &[TopicPartition],
+        forgotten: &[TopicPartition],
         cluster_partitions: usize,
     ) -> Result<[SessionView; 2], ErrorCode> {
         let sessions = &mut self.0.lock().sessions;
-        if sessions.connection(request.0).is_some_and(has_ended) {
+        if sessions.connection(key).is_some_and(has_ended) {
             return Err(ErrorCode::ShareSessionNotFound);
         }
-        sessions.advance(request, changes, cluster_partitions + MAX_UNKNOWN_PARTITIONS)
+        sessions.advance(key, epoch, added, forgotten, cluster_partitions + MAX_UNKNOWN_PARTITIONS)
     }
 
     /// Whether the session whose locks have this owner is still open.

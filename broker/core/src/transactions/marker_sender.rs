@@ -78,7 +78,7 @@ async fn send(broker: &Broker, task: &MarkerTask, leader: NodeId, request: &Mark
     } else {
         let partitions = &partitions;
         broker
-            .call_peer((leader, Lane::Markers), |peer| async move {
+            .call_peer(leader, Lane::Markers, |peer| async move {
                 send_markers(&peer, task.marker, task.epoch_per_txn, partitions, encode_attempt(request)).await
             })
             .await

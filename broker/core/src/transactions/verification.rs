@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use millrace_client::Error;
-use millrace_client::inter_broker::add_partitions_to_txn;
+use millrace_client::inter_broker::{TxnWriter, add_partitions_to_txn};
 use millrace_metadata::ErrorCode;
 use millrace_transactions::{Partitions, ProducerEpoch};
 
@@ -28,7 +28,8 @@ pub type Refused = BTreeMap<(String, i32), ErrorCode>;
 /// The whole request was refused.
 pub async fn ask_local(
     broker: &Broker,
-    (id, producer): (&str, ProducerEpoch),
+    id: &str,
+    producer: ProducerEpoch,
     partitions: &Partitions,
     mode: Mode,
 ) -> Result<Refused, ErrorCode> {
@@ -47,7 +48,8 @@ pub async fn ask_local(
 /// The whole request was refused. `COORDINATOR_NOT_AVAILABLE` if there was no response.
 pub async fn ask(
     broker: &Broker,
-    (id, producer): (&str, ProducerEpoch),
+    id: &str,
+    producer: ProducerEpoch,
     partitions: &Partitions,
     mode: Mode,
 ) -> Result<Refused, ErrorCode> {
@@ -58,11 +60,11 @@ pub async fn ask(
     let coordinator =
         broker.transactions.verifier(id, producer.id, &broker.image()).ok_or(ErrorCode::CoordinatorNotAvailable)?;
     if coordinator == broker.node_id {
-        return ask_local(broker, (id, producer), partitions, mode).await;
+        return ask_local(broker, id, producer, partitions, mode).await;
     }
 
-    let sent = broker.call_peer((coordinator, Lane::Verification), |peer| async move {
-        let writer = (id, producer.id, producer.epoch);
+    let sent = broker.call_peer(coordinator, Lane::Verification, |peer| async move {
+        let writer = TxnWriter { transactional_id: id, producer_id: producer.id, producer_epoch: producer.epoch };
         match add_partitions_to_txn(&peer, writer, partitions, &broker.image(), mode == Mode::Verify).await {
             Err(Error::Api { code: ErrorCode::ClusterAuthorizationFailed, .. }) => Ok(None),
             other => other.map(Some),

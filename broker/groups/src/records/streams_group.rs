@@ -72,11 +72,13 @@ impl From<&Current> for StreamsGroupCurrentMemberAssignmentValue {
     fn from(current: &Current) -> Self {
         let ids = |role, owned: &Owned| {
             let mut epochs = owned.iter().filter(|(task, _)| task.role == role).map(|(_, epoch)| *epoch);
-            Vec::from_iter(by_subtopology(role, owned.keys()).map(|(subtopology_id, partitions)| {
-                let assignment_epochs =
-                    (role == Role::Active).then(|| epochs.by_ref().take(partitions.len()).collect());
-                OwnedIds { subtopology_id, partitions, assignment_epochs }
-            }))
+            by_subtopology(role, owned.keys())
+                .map(|(subtopology_id, partitions)| {
+                    let assignment_epochs =
+                        (role == Role::Active).then(|| epochs.by_ref().take(partitions.len()).collect());
+                    OwnedIds { subtopology_id, partitions, assignment_epochs }
+                })
+                .collect::<Vec<_>>()
         };
 
         Self {

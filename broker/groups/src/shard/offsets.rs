@@ -269,7 +269,7 @@ impl<W: Waiters> Shard<W> {
         }
 
         let pending = self.groups.iter().flat_map(|(id, entry)| entry.pending.keys().map(move |key| (id.clone(), key)));
-        for (id, (topic, index)) in Vec::from_iter(pending.filter(|(_, (topic, _))| deleted(topic))) {
+        for (id, (topic, index)) in pending.filter(|(_, (topic, _))| deleted(topic)).collect::<Vec<_>>() {
             self.delete_offset(&id, &topic, index, &mut out.records);
         }
     }

@@ -74,7 +74,7 @@ impl ShareGroup {
 
     /// Whether the targets are exactly the subscribed partitions that have state.
     pub fn is_fully_assigned(&self, image: &Image) -> bool {
-        let targets = Assignment::from_iter(self.members.values().flat_map(|member| &member.target).copied());
+        let targets: Assignment = self.members.values().flat_map(|member| &member.target).copied().collect();
         targets == self.subscribed_partitions(image).filter(|partition| self.initialized.contains(partition)).collect()
     }
 

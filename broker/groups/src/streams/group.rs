@@ -75,7 +75,9 @@ impl StreamsGroup {
                 self.holders.remove(task);
             }
         }
-        member.current.held().for_each(|task| _ = self.holders.entry(task.clone()).or_default().insert(id.clone()));
+        for task in member.current.held() {
+            self.holders.entry(task.clone()).or_default().insert(id.clone());
+        }
     }
 
     pub fn remove(&mut self, id: &Arc<str>) -> Option<Member> {
@@ -108,7 +110,7 @@ impl StreamsGroup {
     /// What each member with an endpoint has been assigned.
     pub fn endpoints(&self, image: &Image) -> Vec<EndpointPartitions> {
         let subtopologies = self.topology.iter().flat_map(|topology| &topology.subtopologies);
-        let by_id = BTreeMap::from_iter(subtopologies.map(|sub| (&sub.subtopology_id, sub)));
+        let by_id: BTreeMap<_, _> = subtopologies.map(|sub| (&sub.subtopology_id, sub)).collect();
         let partitions = |member: &Member, role| {
             let mut found = Vec::new();
             for (id, indexes) in by_subtopology(role, member.current.assigned.keys()) {

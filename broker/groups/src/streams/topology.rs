@@ -100,14 +100,16 @@ impl<'a> Planner<'a> {
     fn plan(mut self) -> Result<Plan, Stop> {
         let subtopologies = &self.topology.subtopologies;
         let sources = subtopologies.iter().flat_map(|sub| &sub.source_topics);
-        let missing = BTreeSet::from_iter(sources.filter(|name| self.existing(name).is_none()));
+        let missing: BTreeSet<_> = sources.filter(|name| self.existing(name).is_none()).collect();
         if !missing.is_empty() {
             let why = format!("Source topics {} are missing.", summarize(missing.into_iter()));
             return Err(Stop::Wait(Status::MissingSourceTopics, why));
         }
 
         self.decide_repartition_topics()?;
-        subtopologies.iter().try_for_each(|sub| self.copartition(sub))?;
+        for sub in subtopologies.iter() {
+            self.copartition(sub)?;
+        }
         let task_counts: Vec<_> = subtopologies.iter().map(|sub| self.widest_input(sub).unwrap_or(0)).collect();
         let mut missing = BTreeMap::new();
 
@@ -160,7 +162,9 @@ impl<'a> Planner<'a> {
             let before = pending.len();
             pending.retain(|sub| {
                 let Some(count) = self.widest_input(sub) else { return true };
-                sub.repartition_sink_topics.iter().for_each(|sink| _ = self.decided.entry(sink).or_insert(count));
+                for sink in &sub.repartition_sink_topics {
+                    self.decided.entry(sink).or_insert(count);
+                }
                 false
             });
             if pending.len() == before {
@@ -207,6 +211,6 @@ fn new_topic(topic: &TopicInfo, partitions: i32) -> NewTopic {
 
 fn summarize<'a>(topics: impl ExactSizeIterator<Item = &'a String>) -> String {
     let more = topics.len().saturating_sub(MAX_NAMED_TOPICS);
-    let named = Vec::from_iter(topics.take(MAX_NAMED_TOPICS).map(String::as_str)).join(", ");
+    let named = topics.take(MAX_NAMED_TOPICS).map(String::as_str).collect::<Vec<_>>().join(", ");
     if more == 0 { named } else { format!("{named} and {more} additional topics") }
 }

@@ -44,7 +44,7 @@ impl Producers {
         let is_expired = |producer: &Producer| producer.is_expired(now_ms, expiration_ms);
         self.evict(stored_end, |producer| is_expired(producer) && producer.newest_offset() < stored_end);
         let unstored = self.map.extract_if(.., |_, producer| is_expired(producer));
-        let unstored = Vec::from_iter(unstored.map(|(id, producer)| (id, producer.newest_offset())));
+        let unstored: Vec<_> = unstored.map(|(id, producer)| (id, producer.newest_offset())).collect();
         self.expired.extend(unstored.iter().copied());
         unstored.len()
     }

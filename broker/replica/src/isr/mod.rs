@@ -295,10 +295,9 @@ impl IsrTracker {
 
     /// Wakes the fetches of followers that are behind offset `end`.
     pub(crate) fn notify_behind(&self, end: i64) {
-        self.followers
-            .iter()
-            .filter(|follower| follower.end < end)
-            .for_each(|follower| follower.notify(Change::Urgent));
+        for follower in self.followers.iter().filter(|follower| follower.end < end) {
+            follower.notify(Change::Urgent);
+        }
     }
 
     pub(crate) fn notify_all(&self, change: Change) {

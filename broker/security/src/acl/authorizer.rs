@@ -202,8 +202,11 @@ impl Authorizer {
     pub fn allows_action(
         &self,
         subject: Subject<'_>,
-        (action, arn): (&str, &str),
-        (operation, kind, name): (Operation, ResourceKind, &str),
+        action: &str,
+        arn: &str,
+        operation: Operation,
+        kind: ResourceKind,
+        name: &str,
     ) -> bool {
         match self.iam_decision(subject, |keys, user| keys.decide_action(user, action, arn)) {
             Some(decision) if decision.allow() => true,

@@ -66,7 +66,7 @@ impl Request<'_> {
             return self.uri.authority().map(ToString::to_string).unwrap_or_default();
         }
         let values = self.headers.get_all(name).iter().map(|value| String::from_utf8_lossy(value.as_bytes()));
-        let values = values.map(|value| Vec::from_iter(value.split_ascii_whitespace()).join(" "));
+        let values = values.map(|value| value.split_ascii_whitespace().collect::<Vec<_>>().join(" "));
         Vec::from_iter(values).join(",")
     }
 }

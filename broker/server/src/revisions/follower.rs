@@ -97,7 +97,8 @@ impl RevisionFollower {
         }
 
         let at_start = |stored: Option<&StoredRevision>| stored.map(|s| revision::parts(&s.properties).at_start);
-        let [old, new] = [self.copy.running(), target.as_ref()].map(|stored| at_start(stored).unwrap_or_default());
+        let old = at_start(self.copy.running()).unwrap_or_default();
+        let new = at_start(target.as_ref()).unwrap_or_default();
         let mut changed = old.keys().chain(new.keys()).filter(|key| old.get(*key) != new.get(*key));
         if changed.all(|key| self.live.settings().agrees_with_revision(key, new.get(key).map(String::as_str))) {
             tracing::info!("this broker runs {}", display_revision(id));

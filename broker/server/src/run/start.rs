@@ -108,7 +108,9 @@ impl Tasks {
 
 impl Drop for Tasks {
     fn drop(&mut self) {
-        self.0.iter().for_each(JoinHandle::abort);
+        for task in &self.0 {
+            task.abort();
+        }
     }
 }
 

@@ -66,7 +66,8 @@ impl Export {
 
         tracing::info!(%endpoint, "exporting metrics and traces");
         self.tracer.set_sample_ratio(config.trace_ratio);
-        let [mut traces, mut metrics] = [TRACE_INTERVAL, self.identity.metrics_interval].map(interval);
+        let mut traces = interval(TRACE_INTERVAL);
+        let mut metrics = interval(self.identity.metrics_interval);
         // Do not catch up on missed ticks.
         traces.set_missed_tick_behavior(MissedTickBehavior::Delay);
         metrics.set_missed_tick_behavior(MissedTickBehavior::Delay);

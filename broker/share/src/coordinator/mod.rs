@@ -104,7 +104,9 @@ impl ShareCoordinator {
 
     /// See [`Runtime::shutdown`].
     pub fn shutdown(&self) {
-        self.0.runtime.get().into_iter().for_each(Runtime::shutdown);
+        if let Some(runtime) = self.0.runtime.get() {
+            runtime.shutdown();
+        }
     }
 }
 

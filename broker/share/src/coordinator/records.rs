@@ -30,18 +30,26 @@ pub type Value = (i32, ShareState);
 
 macro_rules! batches {
     (to $module:ident, $batches:expr) => {
-        Vec::from_iter($batches.iter().map(|batch| $module::StateBatch {
-            first_offset: batch.first,
-            last_offset: batch.last,
-            delivery_state: batch.value.state as i8,
-            delivery_count: batch.value.delivery_count,
-        }))
+        $batches
+            .iter()
+            .map(|batch| $module::StateBatch {
+                first_offset: batch.first,
+                last_offset: batch.last,
+                delivery_state: batch.value.state as i8,
+                delivery_count: batch.value.delivery_count,
+            })
+            .collect::<Vec<_>>()
     };
     (from $value:expr) => {
         // Only states of a later version are left out; their records are delivered again.
-        Vec::from_iter($value.state_batches.iter().filter_map(|batch| {
-            StateBatch::parse(batch.first_offset, batch.last_offset, batch.delivery_state, batch.delivery_count).ok()
-        }))
+        $value
+            .state_batches
+            .iter()
+            .filter_map(|batch| {
+                StateBatch::parse(batch.first_offset, batch.last_offset, batch.delivery_state, batch.delivery_count)
+                    .ok()
+            })
+            .collect::<Vec<_>>()
     };
 }
 

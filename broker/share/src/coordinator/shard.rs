@@ -74,7 +74,11 @@ impl Shard {
                 return Ok(state);
             }
             StateRequest::Write(ref change) => self.write(key, change, wall_ms, out)?,
-            StateRequest::Delete => self.entries.remove(key).iter().for_each(|_| records::delete(out, key)),
+            StateRequest::Delete => {
+                if self.entries.remove(key).is_some() {
+                    records::delete(out, key);
+                }
+            }
             StateRequest::Summary => {
                 return Ok(self.entries.get(key).map(|entry| entry.summary.clone()).unwrap_or_default());
             }

@@ -28,7 +28,8 @@ impl SharePartition {
     /// Locks available records of `batches`, which a read from offset `from` returned.
     pub fn acquire(
         &mut self,
-        (from, batches): (i64, &[LogBatch]),
+        from: i64,
+        batches: &[LogBatch],
         demand: Demand,
         rules: &Rules,
         now_ms: i64,

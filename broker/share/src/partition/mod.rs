@@ -148,7 +148,7 @@ impl SharePartition {
     fn release_where(&mut self, rules: &Rules, condition: impl Fn(Owner, i64) -> bool) {
         let is_chosen = |span: &&Span<Delivery>| span.value.lock().is_some_and(|(owner, at)| condition(owner, at));
         let spans = self.records.spans().iter().filter(is_chosen);
-        self.apply(&Vec::from_iter(spans.map(|span| span.with(span.value.released(rules)))));
+        self.apply(&spans.map(|span| span.with(span.value.released(rules))).collect::<Vec<_>>());
     }
 
     /// `edits` must be sorted and disjoint.

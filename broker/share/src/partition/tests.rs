@@ -34,7 +34,7 @@ impl Fixture {
     fn fetch(&mut self, owner: Owner) -> Vec<(i64, i64, i16)> {
         let Some(from) = self.partition.next_offset(&self.rules) else { return Vec::new() };
         let read = &self.log[self.log.partition_point(|batch| batch.last < from)..];
-        let acquired = self.partition.acquire((from, read), Demand { owner, ..self.demand }, &self.rules, self.now_ms);
+        let acquired = self.partition.acquire(from, read, Demand { owner, ..self.demand }, &self.rules, self.now_ms);
         acquired.iter().map(|span| (span.first, span.last, span.value)).collect()
     }
 

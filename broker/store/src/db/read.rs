@@ -35,7 +35,8 @@ pub(crate) enum Stored {
 pub(crate) fn read(
     engine: &Arc<Engine>,
     log: PlogId,
-    (from, until): (i64, i64),
+    from: i64,
+    until: i64,
     budget: &mut ReadBudget,
     chunk: &mut ReadChunk,
 ) -> Result<Stored, StoreError> {

@@ -46,7 +46,9 @@ pub(crate) fn claim(path: &Path) -> Result<Directory, StoreError> {
 /// Locks an existing directory against brokers without changing it.
 pub(crate) fn claim_read_only(path: &Path) -> Result<Option<File>, StoreError> {
     let lock = File::open(path.join("LOCK")).ok();
-    lock.iter().try_for_each(|lock| lock_directory(path, lock))?;
+    if let Some(lock) = &lock {
+        lock_directory(path, lock)?;
+    }
     Ok(lock)
 }
 
@@ -65,11 +67,11 @@ pub(crate) fn prepare(path: &Path) -> Result<(), StoreError> {
             write_format(path, FIRST_FORMAT)?;
         }
 
-        ["CLEAN", VERIFY_MARK]
-            .map(|mark| path.join(mark))
-            .iter()
-            .filter(|p| p.exists())
-            .try_for_each(std::fs::remove_file)?;
+        for mark in [path.join("CLEAN"), path.join(VERIFY_MARK)] {
+            if mark.exists() {
+                std::fs::remove_file(mark)?;
+            }
+        }
         if path.join(SNAPSHOT_DIR).exists() {
             std::fs::remove_dir_all(path.join(SNAPSHOT_DIR))?;
         }

@@ -34,7 +34,9 @@ impl Database {
         engine.family(ROWS)?;
 
         let files = engine.db.live_files().map_err(|e| read_failed(engine.path(), &e))?;
-        files.iter().try_for_each(|sst| inspect::check_size(&engine, sst))?;
+        for sst in files.iter() {
+            inspect::check_size(&engine, sst)?;
+        }
         // If a block of `meta` is damaged, a rebuild would drop its whole file.
         if let Ok(catalogue) = Catalogue::load(&engine) {
             inspect::check_manifest(&engine, &catalogue, &files)?;

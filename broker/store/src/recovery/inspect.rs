@@ -41,7 +41,9 @@ pub(crate) fn inspect(path: &Path, options: &StoreOptions) -> Result<Inspection,
         Some(engine) => {
             let catalogue = Catalogue::load(&engine)?;
             let files = engine.db.live_files().map_err(|e| read_failed(engine.path(), &e))?;
-            files.iter().try_for_each(|sst| check_size(&engine, sst))?;
+            for sst in files.iter() {
+                check_size(&engine, sst)?;
+            }
             check_manifest(&engine, &catalogue, &files)?;
             let index = files.iter().filter(|sst| !sst.column_family_name.starts_with("d."));
             let index_bytes: usize = index.map(|sst| sst.size).sum();

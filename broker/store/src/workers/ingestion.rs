@@ -116,7 +116,9 @@ pub(super) fn ingest(core: &Arc<Core>, segment: &Segment) -> Result<(), StoreErr
     changes.commit(&engine, catalogue, true)?;
 
     // Includes the files that had no live batches left to ingest.
-    files.iter().try_for_each(|path| remove_leftover(path))?;
+    for path in files.iter() {
+        remove_leftover(path)?;
+    }
     let mut freed = 0;
     for part in parts {
         part.finish(&mut freed);

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use millrace_metadata::features::Feature;
-use millrace_metadata::{ApiError, Command, DirId, Image, Reply};
+use millrace_metadata::{ApiError, Command, DirId, Image, Reply, VoterAddress};
 use millrace_tasks::blocking;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -19,7 +19,6 @@ use crate::client::active_controller::ActiveController;
 use crate::client::voter_change::change_voters;
 use crate::leader::broker_liveness::BrokerLiveness;
 use crate::leader::observers::describe_quorum;
-use crate::options::VoterAddress;
 use crate::quorum::describe::QuorumInfo;
 use crate::quorum::identity::Identity;
 use crate::quorum::membership::MembershipManager;

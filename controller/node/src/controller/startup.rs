@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use millrace_kv::{Kv, StoreError};
-use millrace_metadata::Record;
 use millrace_metadata::features::unknown_level;
+use millrace_metadata::{Record, VoterAddress};
 use millrace_state::{bootstrap, bootstrap_users};
 use tokio::sync::oneshot;
 
@@ -14,7 +14,7 @@ use crate::controller::Controller;
 use crate::controller::storage::{Opened, open};
 use crate::controller::tasks::{listen, registration};
 use crate::error::StartError;
-use crate::options::{ControllerOptions, VoterAddress};
+use crate::options::ControllerOptions;
 use crate::quorum::bootstrap::bootstrap_quorum;
 use crate::quorum::damaged_log::{can_refetch, open_checked, rename_log, set_aside};
 use crate::quorum::first_leader::{StartMode, propose_initial_records, single_voter, start_quorum, wait_until_ready};

@@ -116,7 +116,7 @@ impl Controller {
             let (stop, stopping) = watch::channel(());
             let services = controller.services(&options, decisions, recent_entries, log.clone(), stopping.clone());
             let acceptor = Acceptor::new(Arc::clone(&services.authenticator), options.clients.clone());
-            controller.spawn("controller-listener", serve(services, (listener, acceptor), stopping));
+            controller.spawn("controller-listener", serve(services, listener, acceptor, stopping));
             controller.stop_serving = Some(stop);
         }
         let (error_sender, fatal_error) = oneshot::channel();

@@ -85,7 +85,7 @@ pub async fn bootstrap_quorum(
         // On `stop` the server releases the port at once, and finishes the requests in flight.
         let stop = async move { drop(stopped.changed().await) };
         let acceptor = Acceptor::new(options.authenticator(None), options.clients.clone());
-        let serve = serve_at(router, (listener, acceptor), stop);
+        let serve = serve_at(router, listener, acceptor, stop);
         tokio::spawn(critical("bootstrap-listener", async move { drop(serve.await) }));
     }
 
@@ -331,8 +331,9 @@ impl QuorumService for BootstrapService {
 
 #[cfg(test)]
 mod tests {
+    use millrace_metadata::VoterAddress;
+
     use super::*;
-    use crate::VoterAddress;
 
     fn options(node: i32) -> ControllerOptions {
         let voter = |id: i32| VoterAddress { node_id: id, host: "h".into(), port: id as u16 };

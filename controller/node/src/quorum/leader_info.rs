@@ -39,7 +39,7 @@ impl LeaderInfo {
 
     /// Includes the image's index and feature levels.
     pub fn to_pb(&self, image: &Image) -> pb::LeaderInfo {
-        let nodes = self.nodes.iter().map(node_to_pb).collect();
+        let nodes = self.nodes.iter().map(|(id, peer)| node_to_pb(*id, peer)).collect();
         pb::LeaderInfo {
             term: self.term,
             leader: self.leader.unwrap_or_default(),

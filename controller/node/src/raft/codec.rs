@@ -35,12 +35,12 @@ pub fn vote_from_pb(vote: &pb::Vote) -> Vote {
 }
 
 pub fn peer_to_pb(peer: &Peer) -> pb::Voter {
-    node_to_pb((&raft_id(peer.controller, peer.dir), peer))
+    node_to_pb(raft_id(peer.controller, peer.dir), peer)
 }
 
-pub fn node_to_pb((id, peer): (&RaftId, &Peer)) -> pb::Voter {
+pub fn node_to_pb(id: RaftId, peer: &Peer) -> pb::Voter {
     pb::Voter {
-        node: *id,
+        node: id,
         controller_id: peer.controller,
         dir: peer.dir.0.to_vec(),
         host: peer.host.clone(),
@@ -61,7 +61,7 @@ pub fn membership_to_pb(membership: &Membership) -> pb::Membership {
     let set = |set: &std::collections::BTreeSet<u64>| pb::NodeSet { nodes: set.iter().copied().collect() };
     pb::Membership {
         configs: membership.get_joint_config().iter().map(set).collect(),
-        nodes: membership.nodes().map(node_to_pb).collect(),
+        nodes: membership.nodes().map(|(id, peer)| node_to_pb(*id, peer)).collect(),
     }
 }
 

@@ -63,7 +63,7 @@ pub struct Services {
 }
 
 /// Serves until the sender of `stop` is dropped.
-pub async fn serve(services: Services, listener: (TcpListener, Acceptor), mut stop: watch::Receiver<()>) {
+pub async fn serve(services: Services, listener: TcpListener, acceptor: Acceptor, mut stop: watch::Receiver<()>) {
     let raft = RaftServer::new(services.clone()).max_decoding_message_size(MESSAGE_MAX);
     let controller = ControllerServer::new(services.clone()).max_decoding_message_size(MESSAGE_MAX);
     let quorum = QuorumServer::new(services);
@@ -77,7 +77,7 @@ pub async fn serve(services: Services, listener: (TcpListener, Acceptor), mut st
         // Nothing is ever sent.
         stop.changed().await.ok();
     };
-    if let Err(error) = serve_at(router, listener, stopped).await {
+    if let Err(error) = serve_at(router, listener, acceptor, stopped).await {
         tracing::error!(%error, "the controller's listener stopped");
     }
 }

@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 
 use millrace_kv::{Kv, KvBatch, MemoryKv, StoreError};
 use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind};
-use millrace_metadata::{Command, ConfigResource, Reply, ResourceKind};
+use millrace_metadata::{Command, ConfigResource, Reply, ResourceKind, VoterAddress};
 use parking_lot::RwLock;
 use socket2::{Domain, Socket, Type};
 use tokio::runtime::{Builder, Runtime};
 
-use crate::{Controller, ControllerOptions, StartError, VoterAddress};
+use crate::{Controller, ControllerOptions, StartError};
 
 /// Much longer than an election takes.
 pub const TIMEOUT: Duration = Duration::from_secs(30);

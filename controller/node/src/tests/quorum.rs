@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use millrace_kv::MemoryKv;
+use millrace_metadata::VoterAddress;
 
 use super::{NEVER_MS, join};
-use crate::{Controller, ControllerOptions, StartError, VoterAddress};
+use crate::{Controller, ControllerOptions, StartError};
 
 /// Much longer than an election takes.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(20);

@@ -34,7 +34,8 @@ const TLS_HANDSHAKE_RECORD: u8 = 22;
 /// Serves until `stop` completes.
 pub async fn serve_at(
     router: Router,
-    (listener, acceptor): (TcpListener, Acceptor),
+    listener: TcpListener,
+    acceptor: Acceptor,
     stop: impl Future<Output = ()>,
 ) -> Result<(), tonic::transport::Error> {
     router.serve_with_incoming_shutdown(Arc::new(acceptor).incoming(listener), stop).await

@@ -166,8 +166,14 @@ impl PeerAuthenticator {
     fn admit(&self, identity: &PeerIdentity, node: NodeId, hosts: &[String]) -> Result<(), String> {
         let caller = identity.caller(node, hosts);
         let image = self.endpoints.image();
-        self.security.tls.iter().try_for_each(|tls| tls.admit(&caller, &image))?;
-        self.security.authorizer.iter().try_for_each(|authorizer| authorizer.authorize(&caller, &image))
+
+        if let Some(tls) = &self.security.tls {
+            tls.admit(&caller, &image)?;
+        }
+        if let Some(authorizer) = &self.security.authorizer {
+            authorizer.authorize(&caller, &image)?;
+        }
+        Ok(())
     }
 
     /// Rejects a registration whose endpoints do not match the broker's certificate: the broker could not reconnect.

@@ -125,7 +125,9 @@ fn mark_applied(draft: &mut Draft, to: Option<&RevisionId>, cx: &Cx<'_>) -> Resu
     if !ops.is_empty() {
         let resource = ConfigResource::new(ResourceKind::Broker, "");
         let changes = [ConfigChange { resource, ops, replace: false }];
-        configs::alter(draft, &changes, cx.defaults).into_iter().try_for_each(|(_, result)| result)?;
+        for (_, result) in configs::alter(draft, &changes, cx.defaults) {
+            result?;
+        }
     }
 
     let applied = Applied { current: to.cloned(), previous: all.applied().current.clone(), overwritten: covered };

@@ -55,7 +55,7 @@ impl World {
         let Ok(Some(plan)) = replica.log().plan_cleaning(limits, 1, now_ms) else { return };
 
         let map_bytes = *pick(&KEY_MAP_BYTES, &mut self.rng);
-        let result = replica.log().clean(plan, (map_bytes, now_ms), &mut |_| !self.befalls(INTERRUPTED));
+        let result = replica.log().clean_pass(plan, map_bytes, now_ms, &mut |_| !self.befalls(INTERRUPTED));
         self.trace.record(self.now, format_args!("broker {id} cleans {:?}: {plan:?}: {result:?}", replica.key()));
     }
 }

@@ -11,7 +11,7 @@ use millrace_log::Origin;
 use millrace_metadata::names::TRANSACTION_STATE;
 use millrace_metadata::{ErrorCode, NodeId};
 use millrace_replica::{AppendCx, Partition, TxnGuard};
-use millrace_transactions::{Partitions, STALE_CONNECTION};
+use millrace_transactions::{EndRequest, Partitions, STALE_CONNECTION};
 
 use crate::mutation::Mutation;
 use crate::net::Addr;
@@ -57,7 +57,8 @@ impl World {
                     missing.is_empty().then_some(producer).ok_or(ErrorCode::TransactionAbortable)
                 }
                 TxnRequest::End { commit, .. } => {
-                    let end = coordinator.end(&name, producer, (commit, epoch_per_txn), new_id);
+                    let end =
+                        coordinator.end_transaction(&name, EndRequest { producer, commit, epoch_per_txn }, new_id);
                     match mutation {
                         Some(Mutation::EndsEarly) if !epoch_per_txn => end.now_or_never().unwrap_or(Ok(producer)),
                         _ => end.await,

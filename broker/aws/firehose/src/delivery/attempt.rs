@@ -66,7 +66,9 @@ impl Attempt<'_> {
     pub async fn run(&self, tasks: &mut Tasks) -> Result<(), Failure> {
         let backups = if self.planned.backup.is_some() { self.plan.source.len() } else { 0 };
         for (role, count) in [(Role::Backup, backups), (Role::Output, self.output().len())] {
-            (0..count).for_each(|index| _ = tasks.entry((role, index)).or_default());
+            for index in 0..count {
+                tasks.entry((role, index)).or_default();
+            }
         }
         // Other destinations get their records in order, and one that is down gets one request at a time.
         let is_parallel = matches!(self.planned.target, Target::S3(_)) && !self.is_retry;

@@ -58,7 +58,9 @@ async fn set_retention(kinesis: &Kinesis, mut call: Call, refused: Ordering, ins
     if let Reply::AlterConfigs(results) =
         kinesis.cluster.submit(Command::AlterConfigs { changes, validate_only: false }).await?
     {
-        results.into_iter().try_for_each(|(_, result)| result.map_err(ClusterError::from))?;
+        for (_, result) in results {
+            result.map_err(ClusterError::from)?;
+        }
     }
     call.reply(&Empty {})
 }

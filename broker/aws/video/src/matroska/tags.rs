@@ -29,5 +29,5 @@ pub fn write_tags(tags: &[(&str, String)]) -> Vec<u8> {
         let name = ebml::write(TAG_NAME, format!("{AWS_TAG_PREFIX}{name}").as_bytes());
         ebml::write(SIMPLE_TAG, &[name, ebml::write(TAG_STRING, value.as_bytes())].concat())
     };
-    ebml::write(TAGS, &ebml::write(TAG, &Vec::from_iter(tags.iter().flat_map(simple_tag))))
+    ebml::write(TAGS, &ebml::write(TAG, &tags.iter().flat_map(simple_tag).collect::<Vec<_>>()))
 }

@@ -172,7 +172,7 @@ pub async fn get_images(video: Arc<Video>, mut call: Call) -> Result<Response, E
         let exact = entries.iter().rposition(|entry| clock == Clock::ProducerTimestamp && entry.displays(*at));
         exact.or_else(|| entries.iter().rposition(|entry| entry.contains(clock, *at))).map_or(0, |index| index + 1)
     };
-    let groups = Vec::from_iter(times_ms.chunk_by(|a, b| prefix(a) == prefix(b)));
+    let groups: Vec<_> = times_ms.chunk_by(|a, b| prefix(a) == prefix(b)).collect();
     let mut page = Page { video: &video, stream, slot, clock, format, images: Vec::new(), free_bytes: MAX_PAGE_BYTES };
     for times_ms in groups {
         if !page.add(&entries[..prefix(&times_ms[0])], times_ms).await? {

@@ -38,7 +38,9 @@ pub async fn update(video: Arc<Video>, mut call: Call) -> Result<Response, Error
     if let Reply::AlterConfigs(results) =
         video.cluster.submit(Command::AlterConfigs { changes, validate_only: false }).await?
     {
-        results.into_iter().try_for_each(|(_, result)| result.map_err(ClusterError::from))?;
+        for (_, result) in results {
+            result.map_err(ClusterError::from)?;
+        }
     }
     call.reply(&Empty {})
 }

@@ -38,7 +38,7 @@ pub async fn add_map(video: Arc<Video>, mut call: Call) -> Result<Response, Erro
 
 pub async fn add_list(video: Arc<Video>, mut call: Call) -> Result<Response, Error> {
     let input: TagResourceInput = call.decode()?;
-    let new = Tags::from_iter(input.tags.into_iter().map(|tag| (tag.key, tag.value)));
+    let new: Tags = input.tags.into_iter().map(|tag| (tag.key, tag.value)).collect();
     change(&video, call, StreamRef::new(&input.stream_name, &input.resource_arn), |all| tags::add(all, new.clone()))
         .await
 }

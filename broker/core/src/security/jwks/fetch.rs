@@ -1,15 +1,14 @@
 //! Downloads a JWK Set. Time, response size and redirects are all limited.
 
-use std::error::Error;
 use std::sync::Arc;
 
+use millrace_aws_client::http::{direct, no_tls, root_cause};
 use millrace_config::JwksServer;
-use millrace_security::tls::{anonymous_client_config, client_config};
+use millrace_security::tls::client_config;
 use reqwest::header::ACCEPT;
 use reqwest::redirect::{Action, Attempt, Policy};
 use reqwest::{Client, StatusCode};
 use tokio::task::spawn_blocking;
-use tokio_rustls::rustls;
 
 /// Same limit as in Kafka.
 const MAX_RESPONSE_BYTES: usize = 512 * 1024;
@@ -46,14 +45,10 @@ async fn client(server: &JwksServer) -> Result<Client, String> {
         let loaded = spawn_blocking(move || client_config(&settings)).await.map_err(|error| error.to_string())?;
         Arc::unwrap_or_clone(loaded.map_err(|error| format!("{error} {TLS_HINT}"))?)
     } else {
-        // `reqwest` needs a TLS configuration even for HTTP, and the host may have no CA certificates.
-        anonymous_client_config(rustls::RootCertStore::empty())
+        no_tls()
     };
 
-    Client::builder()
-        .tls_backend_preconfigured(tls)
-        .user_agent(concat!("millrace/", env!("CARGO_PKG_VERSION")))
-        .no_proxy()
+    direct(tls)
         .redirect(Policy::custom(redirect))
         .connect_timeout(server.connect_timeout)
         .read_timeout(server.read_timeout)
@@ -79,8 +74,7 @@ fn redirect(attempt: Attempt<'_>) -> Action {
 }
 
 fn describe(server: &JwksServer, error: &reqwest::Error) -> String {
-    let causes = std::iter::successors(Some(error as &dyn Error), |&error| error.source());
-    let cause = causes.last().map(ToString::to_string).unwrap_or_default();
+    let cause = root_cause(error);
     match (error.is_connect(), error.is_timeout()) {
         (true, true) => format!("connection timed out after {:?}", server.connect_timeout),
         (false, true) => format!("response timed out after {:?}", server.read_timeout),

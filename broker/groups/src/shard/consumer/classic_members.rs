@@ -92,7 +92,9 @@ impl ConsumerChange<'_> {
             None => {}
             Some(_) if !join.member_id.is_empty() => self.group.member(id, instance_id).map(drop)?,
             Some(instance) => {
-                self.group.static_members.get(instance).cloned().iter().for_each(|old| self.replace(old, id))
+                if let Some(old) = self.group.static_members.get(instance).cloned() {
+                    self.replace(&old, id);
+                }
             }
         }
 

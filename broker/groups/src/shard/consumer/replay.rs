@@ -65,9 +65,15 @@ impl<W: Waiters> Shard<W> {
             ConsumerKey::AssignmentEpoch => group.assignment = AssignmentEpoch(0, 0),
             ConsumerKey::Regex(regex) => drop(group.regexes.remove(&regex)),
             ConsumerKey::Member(id) => drop(group.members.remove(&*id)),
-            ConsumerKey::Target(id) => group.members.get_mut(&*id).into_iter().for_each(|m| m.target.clear()),
+            ConsumerKey::Target(id) => {
+                if let Some(member) = group.members.get_mut(&*id) {
+                    member.target.clear();
+                }
+            }
             ConsumerKey::Current(id) => {
-                group.members.get_mut(&*id).into_iter().for_each(|m| m.current = Current::default())
+                if let Some(member) = group.members.get_mut(&*id) {
+                    member.current = Current::default();
+                }
             }
         }
     }
@@ -79,7 +85,8 @@ impl ConsumerChange<'_> {
         self.group.reindex();
         let members = self.group.members.iter();
         let is_revoking = |current: &Current| current.state == MemberState::Revoking && current.epoch >= 0;
-        for (id, is_revoking) in Vec::from_iter(members.map(|(id, member)| (id.clone(), is_revoking(&member.current))))
+        for (id, is_revoking) in
+            members.map(|(id, member)| (id.clone(), is_revoking(&member.current))).collect::<Vec<_>>()
         {
             self.restart_session(&id);
             self.set_deadline(&id, is_revoking);

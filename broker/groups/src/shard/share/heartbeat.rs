@@ -204,7 +204,7 @@ impl ShareChange<'_> {
 
         let is_subscribed =
             |topic| image.topic_name(topic).is_some_and(|name| member.subscription.topics.contains(name));
-        let assigned = Assignment::from_iter(member.target.iter().filter(|(topic, _)| is_subscribed(topic)).copied());
+        let assigned: Assignment = member.target.iter().filter(|(topic, _)| is_subscribed(topic)).copied().collect();
         let is_changed = assigned != member.assigned;
         let is_behind = member.epoch != epoch;
         member.assigned = assigned;

@@ -91,7 +91,7 @@ impl<W: Waiters> Shard<W> {
             }
         } else {
             let unfinished: BTreeSet<_> = failed.iter().map(|(topic, _)| topic).collect();
-            let finished = BTreeSet::from_iter(confirmed.map(|(topic, _)| topic).filter(|t| !unfinished.contains(t)));
+            let finished: BTreeSet<_> = confirmed.map(|(topic, _)| topic).filter(|t| !unfinished.contains(t)).collect();
             group.deleting.retain(|topic| !finished.contains(topic));
         }
 

@@ -97,7 +97,7 @@ impl StreamsChange<'_> {
         let members: Vec<_> = self.group.members.values().map(|m| (&*m.metadata.process_id, &m.target)).collect();
         let targets = self.group.members.iter().zip(assignor::assign(&members, &tasks));
         let changed = targets.filter(|((_, member), target)| member.target != *target);
-        for (id, target) in Vec::from_iter(changed.map(|((id, _), target)| (id.clone(), target))) {
+        for (id, target) in changed.map(|((id, _), target)| (id.clone(), target)).collect::<Vec<_>>() {
             self.put(StreamsKey::Target(&id), &target_value(&target));
             self.group.members.entry(id).and_modify(|member| member.target = target);
         }

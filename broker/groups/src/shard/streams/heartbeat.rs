@@ -79,8 +79,13 @@ impl<W: Waiters> Shard<W> {
             () => topology.is_none().then_some("A joining member must send its topology."),
         };
 
-        why.map_or(Ok(()), |why| Err(invalid(why)))?;
-        topology.iter().try_for_each(topology::validate)?;
+        if let Some(why) = why {
+            return Err(invalid(why));
+        }
+        if let Some(topology) = &topology {
+            topology::validate(topology)?;
+        }
+
         let old = self.streams_group(group_id).and_then(|group| group.members.get(&**member_id)).map(|m| &m.metadata);
         let metadata = merge(old.cloned().unwrap_or_default(), request);
         let is_changed = old != Some(&metadata);
@@ -126,8 +131,10 @@ impl StreamsChange<'_> {
         }
         let topology = self.topology_for(request.topology)?;
         let (plan, hash) = self.plan(&topology)?;
-        if plan.obstacle.is_none() {
-            request.owned.iter().try_for_each(|owned| check_tasks(owned, &topology, &plan))?;
+        if plan.obstacle.is_none()
+            && let Some(owned) = &request.owned
+        {
+            check_tasks(owned, &topology, &plan)?;
         }
         if metadata.topology_epoch < topology.epoch {
             let why = format!(

@@ -40,7 +40,11 @@ impl<W: Waiters> Shard<W> {
             StreamsKey::Topology => group.topology = None,
             StreamsKey::AssignmentEpoch => group.assignment = Default::default(),
             StreamsKey::Member(id) => drop(group.remove(&id.into())),
-            StreamsKey::Target(id) => group.members.get_mut(&*id).into_iter().for_each(|m| m.target.clear()),
+            StreamsKey::Target(id) => {
+                if let Some(member) = group.members.get_mut(&*id) {
+                    member.target.clear();
+                }
+            }
             StreamsKey::Current(id) if group.members.contains_key(&*id) => {
                 group.set_current(&id.into(), Current::default())
             }

@@ -21,7 +21,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::json;
+use serde::Serialize;
 use subtle::ConstantTimeEq;
 
 use self::request::Request;
@@ -65,9 +65,18 @@ impl IamServer {
         let keys = self.keys.take().ok_or_else(|| Failure::hidden("unexpected token after the exchange ended"))?;
         let request = Request::read(token).map_err(Failure::hidden)?;
         let user = Principal::iam(self.key.insert(verify(&keys, &request, now)?).user());
-        let response = json!({ "version": VERSION, "request-id": self.id });
-        Ok(Step::Done { last: response.to_string().into_bytes(), user, lifetime: None })
+
+        let response = serde_json::to_vec(&Response { request_id: &self.id, version: VERSION });
+        let last = response.map_err(|_| Failure::hidden("failed to encode the response"))?;
+        Ok(Step::Done { last, user, lifetime: None })
     }
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "kebab-case")]
+struct Response<'a> {
+    request_id: &'a str,
+    version: &'a str,
 }
 
 /// Verifies the signature. Checks that depend only on the request come first, so that their errors reveal nothing about

@@ -171,7 +171,7 @@ impl Request {
 
     /// The form that [`Request::read_url`] parses.
     pub fn to_url(&self) -> String {
-        let query = Vec::from_iter(self.fields().map(|(name, value)| format!("{name}={}", encode(value))));
+        let query: Vec<_> = self.fields().map(|(name, value)| format!("{name}={}", encode(value))).collect();
         URL_SAFE_NO_PAD.encode(format!("https://{}/?{}", self.host, query.join("&")))
     }
 

@@ -102,7 +102,7 @@ impl World {
         let read = &rest[..rest.len().min(self.rng.random_range(1..8))];
         let (max_records, batch_size) = (self.rng.random_range(1..25), self.rng.random_range(1..25));
         let demand = Demand { owner, max_records, batch_size, is_exact: self.rng.random() };
-        let acquired = self.leader.acquire((from, read), demand, &self.rules, self.now_ms);
+        let acquired = self.leader.acquire(from, read, demand, &self.rules, self.now_ms);
         assert!(!demand.is_exact || acquired.iter().map(Span::count).sum::<i64>() <= max_records);
         assert!(acquired.iter().all(|span| span.value <= self.rules.delivery_count_limit));
         for offset in acquired.iter().flat_map(|span| span.first..=span.last) {

@@ -40,7 +40,9 @@ impl Inference<'_> {
             (Type::Integer(_) | Type::Double, Val::Num(Num::Int(_))) => {}
             (Type::Integer(_) | Type::Double, Val::Num(Num::Dec(_) | Num::Float(_))) => *kind = Type::Double,
             (Type::List(element), Val::Arr(elements)) => {
-                elements.iter().try_for_each(|value| self.widen(element, value, depth + 1))?;
+                for value in elements.iter() {
+                    self.widen(element, value, depth + 1)?;
+                }
             }
             (Type::Struct(fields), Val::Obj(members)) => {
                 for (key, value) in members.iter() {
@@ -66,7 +68,11 @@ impl Inference<'_> {
 pub fn complete(kind: &mut Type) {
     match kind {
         Type::List(element) => complete(element),
-        Type::Struct(fields) if !fields.list.is_empty() => fields.list.iter_mut().for_each(|(_, kind)| complete(kind)),
+        Type::Struct(fields) if !fields.list.is_empty() => {
+            for (_, kind) in &mut fields.list {
+                complete(kind);
+            }
+        }
         Type::Unknown | Type::Struct(_) => *kind = Type::String,
         _ => {}
     }

@@ -124,7 +124,9 @@ impl Conversion {
             match self.deserializer.rows(&schema, &record.data) {
                 Ok(rows) => {
                     empty &= rows.is_empty();
-                    rows.into_iter().try_for_each(|row| writer.write(row)).map_err(Failure::internal)?;
+                    for row in rows {
+                        writer.write(row).map_err(Failure::internal)?;
+                    }
                     records.push(record);
                 }
                 Err(why) => fail(&record, why),
