@@ -145,7 +145,7 @@ impl Partition {
             }
         };
 
-        self.redirect_to_leader(spec.reader, found.and_then(|data| self.with_aborted(&spec, data)))
+        self.redirect_to_leader(&spec, found.and_then(|data| self.with_aborted(&spec, data)))
     }
 
     /// As [`Partition::read`], but blocks on disk in the calling thread.
@@ -160,7 +160,7 @@ impl Partition {
                 Err(error) => break Err(error),
             }
         };
-        self.redirect_to_leader(spec.reader, found.and_then(|data| self.with_aborted(&spec, data)))
+        self.redirect_to_leader(&spec, found.and_then(|data| self.with_aborted(&spec, data)))
     }
 
     /// Runs after the read, because the cleaner forgets an aborted transaction before it removes its marker.
@@ -178,14 +178,19 @@ impl Partition {
     /// and the consumer would assume data loss and reset its offset. A follower returns `NotLeader` instead.
     fn redirect_to_leader(
         &self,
-        reader: Reader<'_>,
+        spec: &FetchSpec<'_>,
         found: Result<FetchData, ReadError>,
     ) -> Result<FetchData, ReadError> {
+        // A repair asks every replica, and must learn which of them lack the offset.
+        if matches!(spec.reader, Reader::ConsumerAnywhere) && spec.isolation == Isolation::LogEnd {
+            return found;
+        }
+
         let rejects_offset = match &found {
             Ok(data) => data.diverging.is_some(),
             Err(error) => matches!(error, ReadError::OutOfRange { .. }),
         };
-        match reader {
+        match spec.reader {
             Reader::Consumer | Reader::ConsumerAnywhere if rejects_offset && !self.is_leader() => {
                 Err(ReadError::NotLeader)
             }

@@ -118,7 +118,8 @@ pub enum Response {
     /// The fetch session is unknown, or its epoch does not match.
     NoSession,
     /// The batches for a repair.
-    Copies(Bytes),
+    /// `None` if the broker does not serve the partition.
+    Copies(Option<Bytes>),
     /// The batch's base offset.
     Produced(Result<i64, ClientError>),
     RecordsDeleted,

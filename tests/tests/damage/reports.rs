@@ -9,7 +9,7 @@ use millrace_tests::damage::replace_dir;
 use millrace_tests::raw::{ProducePart, sample_batch};
 
 use super::ledger::{LARGE_RECORDS, Ledger, TOPIC, label, read};
-use super::{TIMEOUT, UNHEALTHY, data, flip, millrace, page, plan, scratch, succeed};
+use super::{TIMEOUT, UNHEALTHY, data, flip, millrace, page, plan, scratch, split_plan, succeed};
 
 fn wait_for_metric(cluster: &mut Cluster, id: i32, has: impl Fn(&str) -> bool) -> Result<String> {
     cluster.wait("a metric", TIMEOUT, |cluster| {
@@ -75,6 +75,44 @@ fn replicas_that_are_all_damaged_in_different_places_repair_each_other() -> Resu
     (1..=3).try_for_each(|id| wait_for_repair(&mut cluster, id))?;
     cluster.wait_in_sync(TOPIC, TIMEOUT)?;
     ledger.wait_served(&mut cluster)
+}
+
+#[test]
+fn an_intact_replica_of_a_leaderless_partition_is_not_reported_as_lacking_the_records() -> Result<()> {
+    const NO_COPY: &str = "No other replica has these records";
+
+    let (mut cluster, ledger) = Ledger::start(&split_plan().set("min.insync.replicas", "1"))?;
+    for id in 1..=2 {
+        cluster.stop(id)?;
+        cluster.wait("a smaller ISR", TIMEOUT, |cluster| {
+            Ok(cluster.leaders(TOPIC)?.iter().all(|view| !view.isr.contains(&id)).then_some(()))
+        })?;
+    }
+    cluster.stop(3)?;
+
+    // The only eligible replica runs, but its directory is offline.
+    let dirs = format!("{},{}", data(&cluster, 3), scratch(&cluster, 3, "second").display());
+    *cluster.spec_mut(3)? = cluster.spec(3).clone().set("log.dirs", &dirs);
+    fs::remove_file(cluster.spec(3).data_dir().join("store/db/CURRENT"))?;
+    cluster.start_node(3)?;
+    cluster.start_node(2)?;
+
+    flip(&cluster.spec(1).data_dir().join("store/db"), "sst", label(0, 4).as_bytes())?;
+    cluster.spec_mut(1)?.env.push(("KAFKA_LOG4J_LOGGERS".into(), "millrace_broker::run=DEBUG".into()));
+    cluster.start_node(1)?;
+    let log = cluster.wait("the outcome of a repair attempt", TIMEOUT, |cluster| {
+        let log = cluster.log_text(1);
+        Ok((log.contains(NO_COPY) || log.matches("failed to fetch copies").count() > 2).then_some(log))
+    })?;
+    assert!(!log.contains(NO_COPY), "{log}");
+
+    succeed(&cluster, &["leader", "elect", TOPIC, "--unclean", "--yes"])?;
+    cluster.wait("the repair", TIMEOUT, |cluster| {
+        Ok(cluster.log_text(1).contains("repaired damaged records").then_some(()))
+    })?;
+    cluster.wait("all records", TIMEOUT, |cluster| {
+        Ok(ledger.is_served_by(cluster, cluster.leader(TOPIC, 0)?, 0).unwrap_or(false).then_some(()))
+    })
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use millrace_metadata::ErrorCode;
 use millrace_replica::RepairFetch;
 use millrace_wire::follower_fetch::{FollowedPartition, FollowerFetchRequest, REPAIR_REPLICA_ID};
 
@@ -11,10 +12,10 @@ use crate::Broker;
 
 const MAX_BYTES: i32 = 1 << 20;
 
-/// The batches that the source can serve from the offset on; none if it responds with an error.
+/// The source's batches from the offset on, which are none if it lacks the offset or cannot read it.
 ///
 /// # Errors
-/// The broker did not respond.
+/// The source did not respond, or does not serve the partition at the moment, as after a restart. It may have the batches.
 pub async fn fetch_copies(broker: &Broker, fetch: RepairFetch) -> Result<Bytes, ConnectionError> {
     let config = broker.config.current();
     let address = Address::of(&broker.image(), fetch.source, &config.inter_broker_listener);
@@ -48,5 +49,9 @@ pub async fn fetch_copies(broker: &Broker, fetch: RepairFetch) -> Result<Bytes, 
     connection.send(&request).await?;
 
     let mut response = connection.receive(Duration::ZERO).await?;
-    Ok(response.partitions.pop().map(|partition| partition.records).unwrap_or_default())
+    let fetched = response.partitions.pop().ok_or_else(|| std::io::Error::other("the response has no partition"))?;
+    match ErrorCode::from_code(fetched.error) {
+        Some(ErrorCode::None | ErrorCode::OffsetOutOfRange | ErrorCode::KafkaStorageError) => Ok(fetched.records),
+        _ => Err(std::io::Error::other(format!("the source returned error {}", fetched.error)).into()),
+    }
 }

@@ -71,14 +71,14 @@ impl RepairAttempt {
         Some(RepairFetch { source, key: self.key, offset })
     }
 
-    /// The source did not respond to [`RepairAttempt::next_fetch`].
+    /// The source did not respond to [`RepairAttempt::next_fetch`], or does not serve the partition at the moment.
     pub fn failed(&mut self) {
         self.search.has_unreachable_source = true;
         self.next_source();
     }
 
-    /// Takes the response to [`RepairAttempt::next_fetch`], which is empty after an error. Returns the damage that it
-    /// repaired. Blocks on disk.
+    /// Takes the response to [`RepairAttempt::next_fetch`], which is empty if the source lacks the offset or cannot
+    /// read it. Returns the damage that it repaired. Blocks on disk.
     pub fn fetched(&mut self, mut records: Bytes) -> Option<Damage> {
         let offset = self.next_fetch()?.offset;
         let extent = self.extents.front()?;

@@ -3,7 +3,7 @@
 
 use millrace_metadata::replica_logs::LogReport;
 use millrace_metadata::{Command, NodeId};
-use millrace_replica::{FetchSpec, Isolation, Reader, RepairFetch};
+use millrace_replica::{FetchSpec, Isolation, ReadError, Reader, RepairFetch};
 
 use super::replication::spec;
 use crate::net::Addr;
@@ -55,11 +55,15 @@ impl World {
     pub fn serve_repair(&mut self, id: NodeId, call: CallId, fetch: RepairFetch) {
         let replica = self.node(id).replica(fetch.key);
         let to_end = FetchSpec { isolation: Isolation::LogEnd, ..spec(fetch.offset, Reader::ConsumerAnywhere) };
-        let data = replica.and_then(|replica| replica.read_blocking(to_end).ok());
-        let records = data.unwrap_or_default().batches.concat();
+        let records = match replica.map(|replica| replica.read_blocking(to_end)) {
+            Some(Ok(data)) => Some(data.batches.concat()),
+            Some(Err(ReadError::OutOfRange { .. } | ReadError::Storage(_))) => Some(Vec::new()),
+            Some(Err(_)) | None => None,
+        };
 
-        self.trace.record(self.now, format_args!("broker {id}: {fetch:?}: {} bytes", records.len()));
-        self.respond(call, Response::Copies(records.into()));
+        let bytes = records.as_ref().map(Vec::len);
+        self.trace.record(self.now, format_args!("broker {id}: {fetch:?}: {bytes:?} bytes"));
+        self.respond(call, Response::Copies(records.map(Into::into)));
     }
 
     pub fn on_repair_response(&mut self, id: NodeId, response: Option<Response>) {
@@ -67,7 +71,7 @@ impl World {
             return;
         };
         match response {
-            Some(Response::Copies(records)) => drop(attempt.fetched(records)),
+            Some(Response::Copies(Some(records))) => drop(attempt.fetched(records)),
             _ => attempt.failed(),
         }
         self.continue_repairs(id);
