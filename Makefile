@@ -20,7 +20,7 @@ E2E := $(ON_RELEASE) $(NEXTEST) --test e2e --profile soak --no-capture
 
 .DEFAULT_GOAL := deps
 
-run: binaries
+run: quick-binaries
 	$(BROKER) $(ARGS)
 
 build-deps:
@@ -32,14 +32,21 @@ deps: build-deps
 	@bash tools/test-deps.sh
 	@bash tools/target-cache.sh restore debug
 
-# The same files, in which only Kafka's data path is fully optimized.
-quick-binaries: CARGO_OPTIONS := --config .cargo/quick.toml
+# build-release MINUTES CARGO_OPTIONS
+define build-release
+@[ -e $(BROKER) ] || echo "This first build takes about $(1) minutes on 2 cores, and less on more; this machine has $$(nproc)."
+@bash tools/target-cache.sh restore release
+$(CARGO) build --release $(2) -p millrace-broker -p millrace-cli
+@bash tools/target-cache.sh save release
+endef
 
-binaries quick-binaries: build-deps
-	@[ -e $(BROKER) ] || echo "A first full build takes about 20 minutes on 2 cores, and less on more; this machine has $$(nproc)."
-	@bash tools/target-cache.sh restore release
-	$(CARGO) build --release $(CARGO_OPTIONS) -p millrace-broker -p millrace-cli
-	@bash tools/target-cache.sh save release
+binaries: build-deps
+	$(call build-release,17)
+
+# The same files, in which only Kafka's data path is optimized.
+quick-binaries: build-deps
+	@bash tools/zstd.sh
+	$(call build-release,9,--config .cargo/quick.toml)
 
 test-binaries: deps
 	$(CARGO) build --workspace --bins --tests
@@ -49,7 +56,7 @@ build: binaries
 	$(CARGO) build --release -p millrace-tests
 	@target/release/millrace reference --man target/man --completions target/completions > /dev/null
 
-cluster: binaries
+cluster: quick-binaries
 	@bash tests/three-nodes.sh start
 
 cluster-failover:
