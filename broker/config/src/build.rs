@@ -55,6 +55,7 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
     let protocols: Vec<Protocol> = if roles.broker { protocols.collect() } else { Vec::new() };
     let inter_broker_listener = inter_broker(settings, read, &listeners)?;
     let single_node = roles.controller && quorum.voters.len() <= 1 && quorum.bootstrap.is_empty();
+    let controller_sasl = controller_sasl.as_deref().map(|name| (name, roles.controller));
 
     Ok(BrokerConfig {
         node_id,
@@ -71,13 +72,7 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
         log_dirs,
         controller_listener_name: controllers.into_iter().next().unwrap_or_default(),
         tls: tls::tls(read, &tls_listeners),
-        sasl: sasl(
-            read,
-            &listeners,
-            &inter_broker_listener,
-            single_node,
-            controller_sasl.as_deref().map(|name| (name, roles.controller)),
-        )?,
+        sasl: sasl(read, &listeners, &inter_broker_listener, single_node, controller_sasl)?,
         unenforced: unenforced::find(settings, read, &protocols),
         accepted_lost_dirs: read.list("accept.lost.log.dirs"),
         scrub_rate: read.number("log.scrub.bytes.per.second"),
