@@ -77,8 +77,9 @@ fn replicas_that_are_all_damaged_in_different_places_repair_each_other() -> Resu
     ledger.wait_served(&mut cluster)
 }
 
-#[test]
-fn an_intact_replica_of_a_leaderless_partition_is_not_reported_as_lacking_the_records() -> Result<()> {
+/// Damages broker 1's replica while the directories of the `offline` brokers fail to open. They include broker 3, which
+/// has the only eligible replica, so the partition has no leader.
+fn a_repair_waits_for_intact_replicas(offline: &[i32]) -> Result<()> {
     const NO_COPY: &str = "No other replica has these records";
 
     let (mut cluster, ledger) = Ledger::start(&split_plan().set("min.insync.replicas", "1"))?;
@@ -90,10 +91,13 @@ fn an_intact_replica_of_a_leaderless_partition_is_not_reported_as_lacking_the_re
     }
     cluster.stop(3)?;
 
-    // The only eligible replica runs, but its directory is offline.
-    let dirs = format!("{},{}", data(&cluster, 3), scratch(&cluster, 3, "second").display());
-    *cluster.spec_mut(3)? = cluster.spec(3).clone().set("log.dirs", &dirs);
-    fs::remove_file(cluster.spec(3).data_dir().join("store/db/CURRENT"))?;
+    let current = cluster.spec(3).data_dir().join("store/db/CURRENT");
+    let intact = fs::read(&current)?;
+    for id in offline.iter().copied() {
+        let dirs = format!("{},{}", data(&cluster, id), scratch(&cluster, id, "second").display());
+        *cluster.spec_mut(id)? = cluster.spec(id).clone().set("log.dirs", &dirs);
+        fs::remove_file(cluster.spec(id).data_dir().join("store/db/CURRENT"))?;
+    }
     cluster.start_node(3)?;
     cluster.start_node(2)?;
 
@@ -106,13 +110,23 @@ fn an_intact_replica_of_a_leaderless_partition_is_not_reported_as_lacking_the_re
     })?;
     assert!(!log.contains(NO_COPY), "{log}");
 
-    succeed(&cluster, &["leader", "elect", TOPIC, "--unclean", "--yes"])?;
+    cluster.stop(3)?;
+    fs::write(current, intact)?;
+    cluster.start_node(3)?;
     cluster.wait("the repair", TIMEOUT, |cluster| {
         Ok(cluster.log_text(1).contains("repaired damaged records").then_some(()))
     })?;
-    cluster.wait("all records", TIMEOUT, |cluster| {
-        Ok(ledger.is_served_by(cluster, cluster.leader(TOPIC, 0)?, 0).unwrap_or(false).then_some(()))
-    })
+    ledger.wait_served(&mut cluster)
+}
+
+#[test]
+fn a_replica_without_a_leader_is_not_reported_as_lacking_the_records() -> Result<()> {
+    a_repair_waits_for_intact_replicas(&[3])
+}
+
+#[test]
+fn a_replica_in_an_offline_directory_is_not_reported_as_lacking_the_records() -> Result<()> {
+    a_repair_waits_for_intact_replicas(&[2, 3])
 }
 
 #[test]

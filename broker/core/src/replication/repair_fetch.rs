@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use millrace_metadata::ErrorCode;
+use millrace_metadata::{DirId, ErrorCode, Image};
 use millrace_replica::RepairFetch;
 use millrace_wire::follower_fetch::{FollowedPartition, FollowerFetchRequest, REPAIR_REPLICA_ID};
 
@@ -17,6 +17,11 @@ const MAX_BYTES: i32 = 1 << 20;
 /// # Errors
 /// The source did not respond, or does not serve the partition at the moment, as after a restart. It may have the batches.
 pub async fn fetch_copies(broker: &Broker, fetch: RepairFetch) -> Result<Bytes, ConnectionError> {
+    // Its storage error would look like damage.
+    if is_in_offline_dir(&broker.image(), fetch) {
+        return Err(std::io::Error::other("the source's directory is offline").into());
+    }
+
     let config = broker.config.current();
     let address = Address::of(&broker.image(), fetch.source, &config.inter_broker_listener);
     let address = address.ok_or_else(|| std::io::Error::other("the broker has no inter-broker listener"))?;
@@ -54,4 +59,11 @@ pub async fn fetch_copies(broker: &Broker, fetch: RepairFetch) -> Result<Bytes, 
         Some(ErrorCode::None | ErrorCode::OffsetOutOfRange | ErrorCode::KafkaStorageError) => Ok(fetched.records),
         _ => Err(std::io::Error::other(format!("the source returned error {}", fetched.error)).into()),
     }
+}
+
+/// A withdrawn replica has [`DirId::LOST`], but still serves its intact batches.
+fn is_in_offline_dir(image: &Image, fetch: RepairFetch) -> bool {
+    let Some(source) = image.broker(fetch.source) else { return false };
+    let dir = image.partition_by_id(fetch.key).and_then(|partition| partition.dir_of(fetch.source));
+    dir.is_some_and(|dir| ![DirId::LOST, DirId::UNASSIGNED].contains(&dir) && !source.dirs.contains(&dir))
 }

@@ -251,7 +251,8 @@ impl QuorumJoiner {
             Some((leader, peer, true)) if should_log && leader != me => {
                 let (host, port) = self.address_book.address_of(peer);
                 tracing::warn!(
-                    "no contact with the active controller {} at {host}:{port}; check the network between its controller listener and this node's, in both directions",
+                    unreachable = missing(&round).join(", "),
+                    "no contact with the active controller {} at {host}:{port}; check that it and a majority run, and the network to it in both directions",
                     peer.controller
                 );
             }
