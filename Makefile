@@ -34,7 +34,7 @@ deps: build-deps
 
 # build-release MINUTES CARGO_OPTIONS
 define build-release
-@[ -e $(BROKER) ] || echo "This first build takes about $(1) minutes on 2 cores, and less on more; this machine has $$(nproc)."
+@echo "A first build takes about $(1) minutes on 2 cores, and less on more; this machine has $$(nproc)."
 @bash tools/target-cache.sh restore release
 $(CARGO) build --release $(2) -p millrace-broker -p millrace-cli
 @bash tools/target-cache.sh save release
@@ -43,7 +43,7 @@ endef
 binaries: build-deps
 	$(call build-release,17)
 
-# The same files, in which only Kafka's data path is optimized.
+# The same files, in which only Kafka's data path is fully optimized.
 quick-binaries: build-deps
 	@bash tools/zstd.sh
 	$(call build-release,9,--config .cargo/quick.toml)
