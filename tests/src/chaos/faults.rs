@@ -127,6 +127,8 @@ pub fn inject(
         Fault::RollingRestart => return injected(rolling_restart(cluster, topic, before)?),
         Fault::ElectUnclean => return injected(vec![lossy_topic::elect_unclean(cluster)?]),
         Fault::Recreate => return injected(vec![lossy_topic::recreate(cluster)?]),
+        // The request would wait for an active controller.
+        Fault::Reassign(_) if !has_quorum(cluster) => return Ok(None),
         Fault::Reassign(partition) => {
             shrink(cluster, topic, *partition)?;
             return injected(Vec::new());
@@ -199,11 +201,16 @@ fn kill_many(cluster: &mut Cluster, all: bool) -> anyhow::Result<Vec<i32>> {
     Ok(ids)
 }
 
+/// Whether a majority of the controllers is healthy.
+fn has_quorum(cluster: &Cluster) -> bool {
+    let controllers = cluster.controllers();
+    controllers.iter().filter(|id| cluster.is_healthy(**id)).count() * 2 > controllers.len()
+}
+
 fn rolling_restart(cluster: &mut Cluster, topic: &str, before: &[Injected]) -> anyhow::Result<Vec<i32>> {
     let held_back = before.iter().any(|injected| injected.fault.may_hold_replicas_back());
     let ids: Vec<i32> = cluster.ids().into_iter().filter(|id| cluster.is_healthy(*id)).collect();
-    let controllers = cluster.controllers();
-    if controllers.iter().filter(|id| ids.contains(id)).count() * 2 <= controllers.len() {
+    if !has_quorum(cluster) {
         // A node that starts waits for an active controller.
         return Ok(Vec::new());
     }

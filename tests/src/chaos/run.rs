@@ -128,9 +128,9 @@ fn run_and_check(chaos: &Chaos, cluster: &mut Cluster, timeline: &mut Timeline) 
         Ok(_) => ends(|id| connect(cluster, id), TOPIC),
         Err(_) => Ok(vec![-1; PARTITIONS as usize]),
     });
-    let written = table.map(TableLoad::finish).transpose();
+    // After a failure the cluster may be down, and a Java producer would never end its transaction.
     let (rounds, slowest) = worked?;
-    let written = written?;
+    let written = table.map(TableLoad::finish).transpose()?;
     backed_up?;
 
     let mut history = History { stable, ..finished? };
@@ -247,7 +247,7 @@ fn rounds(
 fn round(cluster: &mut Cluster, timeline: &mut Timeline, cx: &Cx, step: &Step) -> anyhow::Result<Vec<Injected>> {
     let mut injected = Vec::new();
     for fault in std::iter::once(&step.first).chain(&step.second) {
-        match inject(cluster, TOPIC, fault, &injected)? {
+        match inject(cluster, TOPIC, fault, &injected).with_context(|| format!("injecting {fault:?}"))? {
             Some(done) => {
                 timeline.record(cx, format!("{fault:?} injected into {:?} for {:?}", done.nodes, step.hold));
                 injected.push(done);
