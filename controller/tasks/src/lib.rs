@@ -8,4 +8,4 @@ mod policy;
 
 pub use backoff::Backoff;
 pub use hook::{install_panic_hook, panic_count};
-pub use policy::{TaskPanic, blocking, critical, critical_failure, critical_thread, restarting};
+pub use policy::{TaskPanic, blocking, critical, critical_failure, critical_thread, restarting, spawn_critical};

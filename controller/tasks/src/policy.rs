@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::sync::SetOnce;
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 use crate::backoff::Backoff;
@@ -36,6 +37,12 @@ pub fn critical(name: &'static str, task: impl Future<Output = ()> + Send + 'sta
             stop_node(name);
         }
     }
+}
+
+/// Spawns a [`critical`] task. It is not generic, so its scheduling code is optimized even if the caller's crate is not.
+#[inline(never)]
+pub fn spawn_critical(name: &'static str, task: BoxFuture<'static, ()>) -> JoinHandle<()> {
+    tokio::spawn(critical(name, task))
 }
 
 /// Runs the body of a thread whose panic stops the node.

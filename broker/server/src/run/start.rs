@@ -41,7 +41,7 @@ use millrace_replica::{ReplicaManager, ReplicaOptions};
 use millrace_security::Authorizer;
 use millrace_security::quota::Quotas;
 use millrace_security::sasl::{DelegationTokenCache, Mechanism, ScramCredentialCache};
-use millrace_tasks::{critical, restarting};
+use millrace_tasks::{restarting, spawn_critical};
 use millrace_transactions::ProducerIds;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinHandle;
@@ -94,7 +94,7 @@ struct Tasks(Vec<JoinHandle<()>>);
 
 impl Tasks {
     fn critical(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        self.0.push(tokio::spawn(critical(name, task)));
+        self.0.push(spawn_critical(name, Box::pin(task)));
     }
 
     fn restarting<S, F>(&mut self, name: &'static str, state: S, task: impl Fn(S) -> F + Send + 'static)
