@@ -10,12 +10,12 @@ use rand::{Rng, SeedableRng};
 
 use super::scenarios::{Bench, Row, TOPIC};
 use super::transactions::now_ms;
-use super::{GB, MIB, Meter, Variant};
+use super::{GB, MIB, Meter, Used, Variant};
 use crate::harness::proc;
 use crate::raw::{Batch, Conn, FetchPart, fill, push_keyed_record, records};
 
 /// Row names for the command line.
-pub const ROWS: [Row; 1] = [("compaction", Bench::compaction)];
+pub const ROWS: [Row; 2] = [("compaction", Bench::compaction), ("compaction-keys", Bench::compaction_keys)];
 
 const RECORDS: f64 = 10e6;
 const RECORDS_PER_KEY: i64 = 5;
@@ -23,13 +23,37 @@ const RECORDS_PER_BATCH: i32 = 500;
 const VALUE_BYTES: usize = 100;
 const TIMEOUT: Duration = Duration::from_secs(1_800);
 
+struct Compacted {
+    bytes: u64,
+    used: Used,
+    peak_rss_bytes: u64,
+}
+
 impl Bench {
-    /// Fills one partition, makes it compacted, and checks that exactly the latest record of each key remains.
     fn compaction(&mut self, variant: Variant) -> Result<()> {
-        let mut cluster = self.single_node(variant, &[("log.cleaner.backoff.ms", "500")])?;
+        let Compacted { bytes, used, peak_rss_bytes } = self.compact(variant, RECORDS, "134217728")?;
+        self.add("compaction, s", variant, used.wall);
+        self.add("compaction, GB per broker CPU s", variant, bytes as f64 / GB / used.cpu);
+        self.add("compaction, peak resident MiB", variant, peak_rss_bytes as f64 / MIB);
+        Ok(())
+    }
+
+    /// 250,000 keys, which fit into a key map of 8 MiB, and ten times as many.
+    fn compaction_keys(&mut self, variant: Variant) -> Result<()> {
+        let few = self.compact(variant, 1.25e6, "8388608")?.used.cpu;
+        let many = self.compact(variant, 12.5e6, "8388608")?.used.cpu;
+        self.add("compaction with an 8 MiB key map, CPU s", variant, few);
+        self.add("compaction with an 8 MiB key map and 10 × the keys, CPU s", variant, many);
+        Ok(())
+    }
+
+    /// Fills one partition, makes it compacted, and checks that exactly the latest record of each key remains.
+    fn compact(&mut self, variant: Variant, records: f64, map_bytes: &'static str) -> Result<Compacted> {
+        let settings = [("log.cleaner.backoff.ms", "500"), ("log.cleaner.dedupe.buffer.size", map_bytes)];
+        let mut cluster = self.single_node(variant, &settings)?;
         cluster.create_topic(TOPIC, 1, 1, &[("min.cleanable.dirty.ratio", "0")])?;
         let mut conn = cluster.connect_long_timeout(1)?;
-        let latest = load(&mut conn, (RECORDS * self.options.scale) as i64)?;
+        let latest = load(&mut conn, (records * self.options.scale) as i64)?;
         // Kafka cleans only closed segments, and closes one only when a record arrives.
         set_topic_config(&mut conn, TOPIC, "segment.ms", "1000")?;
         std::thread::sleep(Duration::from_secs(10));
@@ -43,12 +67,14 @@ impl Bench {
         }
         let used = meter.stop()?;
         self.flag_noise("compaction", variant, &used);
-        self.add("compaction, s", variant, used.wall);
-        self.add("compaction, GB per broker CPU s", variant, before as f64 / GB / used.cpu);
-        self.add("compaction, peak resident MiB", variant, proc::peak_rss_bytes(cluster.pids()[0])? as f64 / MIB);
+        let peak_rss_bytes = proc::peak_rss_bytes(cluster.pids()[0])?;
+
         let mut expected = Vec::from_iter(latest.into_iter().flatten());
         expected.sort_unstable();
-        proc::wait_for("the latest record of each key", TIMEOUT, || Ok((offsets(&mut conn)? == expected).then_some(())))
+        proc::wait_for("the latest record of each key", TIMEOUT, || {
+            Ok((offsets(&mut conn)? == expected).then_some(()))
+        })?;
+        Ok(Compacted { bytes: before, used, peak_rss_bytes })
     }
 }
 
@@ -101,7 +127,7 @@ fn offsets(conn: &mut Conn) -> Result<Vec<i64>> {
     }
 }
 
-pub(super) fn set_topic_config(conn: &mut Conn, topic: &str, name: &'static str, value: &'static str) -> Result<()> {
+pub fn set_topic_config(conn: &mut Conn, topic: &str, name: &'static str, value: &'static str) -> Result<()> {
     const TOPIC_RESOURCE: i8 = 2;
     let config = AlterableConfig::default().with_name(name.into()).with_value(Some(value.into()));
     let resource =

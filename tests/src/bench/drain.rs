@@ -14,7 +14,7 @@ use rdkafka::{ClientConfig, ClientContext};
 use super::cluster::{TOPIC, routes};
 use super::load::{self, Load, histogram};
 use super::scenarios::Bench;
-use super::{GB, Variant, device_bytes};
+use super::{GB, Transfer, Variant, device_bytes};
 use crate::cluster::Cluster;
 use crate::harness::{proc, program};
 
@@ -77,9 +77,9 @@ fn wait_quiet_disk(cluster: &Cluster) -> anyhow::Result<()> {
     const INTERVAL: Duration = Duration::from_secs(2);
     let dir = cluster.spec(LEAVING).data_dir();
     proc::wait_for("a quiet disk", TIMEOUT, || {
-        let before = device_bytes(&dir)?;
+        let before = device_bytes(&dir, Transfer::Written)?;
         std::thread::sleep(INTERVAL);
-        Ok((device_bytes(&dir)? - before < QUIET_BYTES).then_some(()))
+        Ok((device_bytes(&dir, Transfer::Written)? - before < QUIET_BYTES).then_some(()))
     })
 }
 

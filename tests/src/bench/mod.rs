@@ -4,6 +4,7 @@ pub mod acls_and_quotas;
 pub mod agent;
 pub mod authentication;
 pub mod certificate;
+pub mod cloud_disk;
 pub mod cluster;
 pub mod compaction;
 pub mod console;
@@ -22,6 +23,7 @@ pub mod plot;
 pub mod report;
 pub mod scenarios;
 pub mod share_groups;
+pub mod shared_files;
 pub mod tools;
 pub mod transactions;
 pub mod video;
@@ -197,15 +199,21 @@ fn cpu_sum(pids: &[u32]) -> anyhow::Result<f64> {
     pids.iter().map(|pid| proc::cpu_seconds(*pid)).sum()
 }
 
-/// Flushes dirty pages, then returns the bytes written to `dir`'s device since boot.
-pub fn device_bytes(dir: &Path) -> anyhow::Result<u64> {
+/// The index of a sector count in a block device's `stat` file.
+#[derive(Clone, Copy)]
+pub enum Transfer {
+    Read = 2,
+    Written = 6,
+}
+
+/// Flushes dirty pages, then returns the bytes that `dir`'s device has transferred since boot.
+pub fn device_bytes(dir: &Path, transfer: Transfer) -> anyhow::Result<u64> {
     const SECTOR: u64 = 512;
-    const SECTORS_WRITTEN: usize = 6;
     Command::new("sync").status()?;
     let dev = fs::metadata(dir)?.dev();
     let (major, minor) = (rustix::fs::major(dev), rustix::fs::minor(dev));
     let stat = fs::read_to_string(format!("/sys/dev/block/{major}:{minor}/stat"))?;
-    let sectors: u64 = stat.split_whitespace().nth(SECTORS_WRITTEN).context("short block stat")?.parse()?;
+    let sectors: u64 = stat.split_whitespace().nth(transfer as usize).context("short block stat")?.parse()?;
     Ok(sectors * SECTOR)
 }
 

@@ -7,7 +7,8 @@ use super::endpoint::Endpoint;
 use super::load::{self, Load, PARTITIONS, Route};
 use super::report::Report;
 use super::{
-    GB, MIB, Meter, NOISE_THRESHOLD, Options, Used, Variant, device_bytes, drop_caches, fill_page_cache, latency, tools,
+    GB, MIB, Meter, NOISE_THRESHOLD, Options, Transfer, Used, Variant, device_bytes, disk, drop_caches,
+    fill_page_cache, latency, tools,
 };
 use crate::harness::{Broker, Peer, proc};
 use crate::raw::{Conn, ProducePart, sample_batch};
@@ -27,7 +28,7 @@ pub const ROWS: [Row; 13] = [
     ("start", Bench::start),
     ("stream", Bench::stream),
     ("medium", |bench, variant| bench.batches(variant, 64, 2.0)),
-    ("small", |bench, variant| bench.batches(variant, 16, 1.0)),
+    ("small", Bench::small),
     ("tiny", |bench, variant| bench.batches(variant, 4, 0.25)),
     ("latency", Bench::latency),
     ("perf", Bench::perf),
@@ -121,19 +122,31 @@ impl Bench {
         let broker = self.measure_produce(variant, 128, 2.0)?;
         self.add("resident MiB after load", variant, proc::rss_bytes(broker.pid())? as f64 / MIB);
         self.consume("consume warm", (&broker, &Endpoint::from(&broker)), variant)?;
+        let broker = self.restart_cold(broker, PARTITIONS)?;
+        self.consume("consume cold", (&broker, &Endpoint::from(&broker)), variant)?;
+        broker.stop().map(|_| ())
+    }
+
+    /// 16 KiB batches: produce, read warm.
+    fn small(&mut self, variant: Variant) -> anyhow::Result<()> {
+        let broker = self.measure_produce(variant, 16, 1.0)?;
+        self.consume("consume warm, 16 KiB", (&broker, &Endpoint::from(&broker)), variant)?;
+        broker.kill9()
+    }
+
+    /// Restarts the broker, and empties the page cache once it leads the topic's partitions.
+    pub(super) fn restart_cold(&self, broker: Broker, partitions: i32) -> anyhow::Result<Broker> {
         let spec = broker.spec.clone();
         broker.stop()?;
-        drop_caches()?;
         let broker = Broker::start(&spec)?;
+
         // Kafka answers Metadata before it leads its partitions again.
         let mut conn = Conn::open(broker.port())?;
-        for partition in 0..PARTITIONS {
+        for partition in 0..partitions {
             let is_led = || Ok((conn.list_offset(TOPIC, partition, -1)?.0 == 0).then_some(()));
             proc::wait_for("a leader after the restart", Duration::from_secs(120), is_led)?;
         }
-        drop_caches()?;
-        self.consume("consume cold", (&broker, &Endpoint::from(&broker)), variant)?;
-        broker.stop().map(|_| ())
+        drop_caches().map(|()| broker)
     }
 
     pub(super) fn produced(&mut self, row: &str, variant: Variant, done: &load::Produced, used: &Used) {
@@ -173,16 +186,16 @@ impl Bench {
         const STORE_THREADS: [&str; 2] = ["store-commit", "store-ingest"];
         let row = format!("produce {kib} KiB");
         let broker = self.start_with_topic(variant)?;
-        self.produce(&broker, 128 << 10, WARM_UP_GB)?;
+        self.produce(&broker, kib << 10, WARM_UP_GB.min(gigabytes))?;
         let dir = broker.spec.data_dir();
         fill_page_cache()?;
-        let device = device_bytes(&dir)?;
+        let device = device_bytes(&dir, Transfer::Written)?;
         let threads = STORE_THREADS.map(|name| proc::thread_cpu_seconds(broker.pid(), name));
         let meter = Meter::start(&broker)?;
         let done = self.produce_on(&broker, kib << 10, gigabytes)?;
         let used = meter.stop()?;
         self.flag_noise(&row, variant, &used);
-        let written = device_bytes(&dir)? - device;
+        let written = device_bytes(&dir, Transfer::Written)? - device;
         self.produced(&row, variant, &done, &used);
         let each = written as f64 / done.values as f64;
         self.add(&format!("device bytes per byte produced, {kib} KiB"), variant, each);
@@ -212,7 +225,11 @@ impl Bench {
             );
         }
         self.add("2,000 × 100 B per s, broker CPU %", variant, used.cpu / used.wall * 100.0);
-        broker.kill9()
+        broker.kill9()?;
+
+        let syncs = disk::sync_latencies(2_000, length)?;
+        self.add("2,000 × 4 KiB per s, bare disk p99.9 ms", variant, syncs.value_at_quantile(0.999) as f64 / 1e3);
+        Ok(())
     }
 
     /// Kafka's own tools.

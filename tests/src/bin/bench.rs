@@ -1,15 +1,17 @@
 //! Measures Millrace and Apache Kafka on this machine and prints one markdown table.
 
 use std::path::PathBuf;
+use std::process::Command;
 
 use anyhow::Context;
 use clap::Parser;
+use millrace_tests::bench::cloud_disk::CloudDisk;
 use millrace_tests::bench::report::Report;
 use millrace_tests::bench::scenarios::{Bench, MEMORY, Row};
 use millrace_tests::bench::{Options, Variant, disk, plot};
 use millrace_tests::bench::{
     acls_and_quotas, agent, authentication, cluster, compaction, console, consumer_groups, firehose, growth, kinesis,
-    manager, operations, scenarios, share_groups, transactions, video,
+    manager, operations, scenarios, share_groups, shared_files, transactions, video,
 };
 
 /// Measures Millrace and Apache Kafka alternately on this machine, and prints a Markdown table.
@@ -30,6 +32,9 @@ struct Args {
     /// Pins the broker to one core and the client to another.
     #[arg(long)]
     pinned: bool,
+    /// Stores the data on a 5 GiB device in memory that takes 1 ms per read and 2 ms per sync. Needs libfuse3-dev.
+    #[arg(long)]
+    cloud_disk: bool,
     /// Also writes the results to this file.
     #[arg(long)]
     json: Option<PathBuf>,
@@ -44,6 +49,7 @@ struct Args {
 fn rows() -> impl Iterator<Item = &'static Row> {
     scenarios::ROWS
         .iter()
+        .chain(&shared_files::ROWS)
         .chain(&authentication::ROWS)
         .chain(&acls_and_quotas::ROWS)
         .chain(&operations::ROWS)
@@ -83,6 +89,10 @@ fn main() -> anyhow::Result<()> {
         return Ok(());
     }
     let rows = chosen(&args.rows)?;
+    if args.cloud_disk {
+        return run_on_cloud_disk();
+    }
+
     let Args { brokers: variants, repeats, scale, pinned, .. } = args;
     let options = Options { variants, rows, repeats, scale, pinned };
     let bench = run(options)?;
@@ -94,6 +104,15 @@ fn main() -> anyhow::Result<()> {
         std::fs::write(path, serde_json::to_string_pretty(&bench.report.json())?)?;
     }
     anyhow::ensure!(bench.report.failed.is_empty(), "some rows failed; their errors follow the table");
+    Ok(())
+}
+
+/// Runs this program again, with its data on that disk.
+fn run_on_cloud_disk() -> anyhow::Result<()> {
+    let disk = CloudDisk::mount()?;
+    let args = std::env::args_os().skip(1).filter(|arg| arg != "--cloud-disk");
+    let status = Command::new(std::env::current_exe()?).args(args).env("MILLRACE_TEST_DIR", disk.path()).status()?;
+    anyhow::ensure!(status.success(), "the benchmark ended with {status}");
     Ok(())
 }
 
