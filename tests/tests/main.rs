@@ -28,6 +28,7 @@ mod full_disk;
 mod growth;
 mod holding_proxy;
 mod hostile;
+mod idempotence;
 mod manager;
 mod metadata;
 mod metrics;

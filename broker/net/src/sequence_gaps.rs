@@ -11,7 +11,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 
 use parking_lot::Mutex;
 
-/// Partitions tracked per connection, about 32 bytes each. Further partitions behave as in Kafka.
+/// Partitions tracked per connection, about 64 bytes each. Further partitions behave as in Kafka.
 const MAX_PARTITIONS: usize = 4096;
 /// Sequences wrap to 0 after `i32::MAX`.
 const SEQUENCES: i64 = 1 << 31;
@@ -40,23 +40,42 @@ pub fn key(partition: impl Hash) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(partition)
 }
 
-/// The earliest rejected batch of each partition that has not been resent.
+#[derive(Debug)]
+struct Gap {
+    /// The earliest rejected batch that has not been resent.
+    first: BatchSequence,
+    /// Its error code.
+    error: i16,
+    /// The latest batch that was given this error.
+    last: BatchSequence,
+}
+
+/// By partition.
 #[derive(Debug, Default)]
-pub struct SequenceGaps(Mutex<HashMap<u64, BatchSequence>>);
+pub struct SequenceGaps(Mutex<HashMap<u64, Gap>>);
 
 impl SequenceGaps {
     /// Whether a batch is missing before this one.
     #[inline]
     pub fn has_gap_before(&self, batch: BatchSequence) -> bool {
-        self.0.lock().get(&batch.partition).is_some_and(|gap| batch.follows(*gap))
+        self.0.lock().get(&batch.partition).is_some_and(|gap| batch.follows(gap.first))
     }
 
-    /// Records a rejected batch.
-    pub fn on_rejected(&self, batch: BatchSequence) {
+    /// The error code of the batch that is missing before this one. `None` if this batch has had it before: its client
+    /// did not resend the missing one.
+    pub fn inherit_error(&self, batch: BatchSequence) -> Option<i16> {
         let mut gaps = self.0.lock();
-        let first = !gaps.get(&batch.partition).is_some_and(|gap| batch.follows(*gap));
+        let gap = gaps.get_mut(&batch.partition).filter(|gap| batch.follows(gap.last))?;
+        gap.last = batch;
+        Some(gap.error)
+    }
+
+    /// Records a rejected batch and its error code.
+    pub fn on_rejected(&self, batch: BatchSequence, error: i16) {
+        let mut gaps = self.0.lock();
+        let first = !gaps.get(&batch.partition).is_some_and(|gap| batch.follows(gap.first));
         if first && (gaps.len() < MAX_PARTITIONS || gaps.contains_key(&batch.partition)) {
-            gaps.insert(batch.partition, batch);
+            gaps.insert(batch.partition, Gap { first: batch, error, last: batch });
         }
     }
 
@@ -78,12 +97,12 @@ mod tests {
     #[test]
     fn gap_lasts_until_a_batch_is_appended() {
         let gaps = SequenceGaps::default();
-        gaps.on_rejected(batch(0, 7, 0, 10));
-        gaps.on_rejected(batch(0, 7, 0, 11));
+        gaps.on_rejected(batch(0, 7, 0, 10), 19);
+        gaps.on_rejected(batch(0, 7, 0, 11), 19);
         assert!(gaps.has_gap_before(batch(0, 7, 0, 11)) && gaps.has_gap_before(batch(0, 7, 0, 500)));
         assert!(!gaps.has_gap_before(batch(0, 7, 0, 10)) && !gaps.has_gap_before(batch(0, 7, 0, 4)));
         assert!(!gaps.has_gap_before(batch(1, 7, 0, 11)), "another partition");
-        gaps.on_rejected(batch(0, 7, 0, 4));
+        gaps.on_rejected(batch(0, 7, 0, 4), 19);
         assert!(gaps.has_gap_before(batch(0, 7, 0, 10)));
         gaps.on_appended(batch(0, 7, 0, 4));
         assert!(!gaps.has_gap_before(batch(0, 7, 0, 10)));
@@ -93,9 +112,9 @@ mod tests {
     fn new_epoch_or_producer_id_has_no_gap() {
         for restarted in [batch(0, 7, 1, 20), batch(0, 8, 0, 20)] {
             let gaps = SequenceGaps::default();
-            gaps.on_rejected(batch(0, 7, 0, 10));
+            gaps.on_rejected(batch(0, 7, 0, 10), 19);
             assert!(!gaps.has_gap_before(restarted), "{restarted:?}");
-            gaps.on_rejected(restarted);
+            gaps.on_rejected(restarted, 19);
             assert!(gaps.has_gap_before(BatchSequence { sequence: 21, ..restarted }), "{restarted:?}");
         }
     }
@@ -103,7 +122,7 @@ mod tests {
     #[test]
     fn sequences_wrap_around() {
         let gaps = SequenceGaps::default();
-        gaps.on_rejected(batch(0, 7, 0, i32::MAX - 1));
+        gaps.on_rejected(batch(0, 7, 0, i32::MAX - 1), 19);
         assert!(gaps.has_gap_before(batch(0, 7, 0, i32::MAX)) && gaps.has_gap_before(batch(0, 7, 0, 3)));
         assert!(!gaps.has_gap_before(batch(0, 7, 0, i32::MAX - 2)));
     }
@@ -111,7 +130,7 @@ mod tests {
     #[test]
     fn tracked_partitions_are_bounded() {
         let gaps = SequenceGaps::default();
-        (0..2 * MAX_PARTITIONS as i32).for_each(|partition| gaps.on_rejected(batch(partition, 7, 0, 0)));
+        (0..2 * MAX_PARTITIONS as i32).for_each(|partition| gaps.on_rejected(batch(partition, 7, 0, 0), 19));
         assert_eq!(gaps.0.lock().len(), MAX_PARTITIONS);
     }
 }

@@ -48,6 +48,14 @@ const MAX_INLINE_BYTES: usize = 16 << 10;
 /// The client's timeout is meant for replication. The local write always gets this long, so that a client with a short
 /// or zero timeout still learns the outcome.
 const MIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// Errors of a batch that was not appended, and that its client resends.
+const RETRIABLE: [ErrorCode; 5] = [
+    ErrorCode::NotEnoughReplicas,
+    ErrorCode::NotLeaderOrFollower,
+    ErrorCode::KafkaStorageError,
+    ErrorCode::UnknownTopicOrPartition,
+    ErrorCode::UnknownTopicId,
+];
 
 pub fn handle(cx: Cx, request: ProduceRequest) -> impl Future<Output = Response<ProduceResponse>> + Send + 'static {
     let pending = append_all(&cx, request);
@@ -112,7 +120,9 @@ fn append_all(cx: &Cx, request: ProduceRequest) -> PendingProduce {
     let image = cx.broker.image();
     let refused = request_error(cx, &request);
     let timeout = Duration::from_millis(request.timeout_ms.max(0) as u64).max(MIN_TIMEOUT);
-    let appender = Appender { cx, image: &image, acks: request.acks, now_ms: cx.broker.clock.now_ms(), refused };
+    let now_ms = cx.broker.clock.now_ms();
+    let is_transactional = request.transactional_id.is_some();
+    let appender = Appender { cx, image: &image, acks: request.acks, now_ms, refused, is_transactional };
 
     PendingProduce {
         transactional_id: request.transactional_id,
@@ -147,6 +157,7 @@ struct Appender<'a> {
     acks: i16,
     now_ms: i64,
     refused: Option<ErrorCode>,
+    is_transactional: bool,
 }
 
 impl Appender<'_> {
@@ -166,7 +177,10 @@ impl Appender<'_> {
                 Ok(topic) => self.partition(topic, partition, place),
                 Err(error) => (*error).into(),
             };
-            let slot = PartitionAppend { index, place, state };
+            let mut slot = PartitionAppend { index, place, state };
+            if !self.is_transactional {
+                slot.inherit_retriable_error(self.cx);
+            }
             slot.track_sequence_gap(self.cx);
             slot
         });
@@ -301,7 +315,7 @@ impl PendingProduce {
         if let Some(hold) = hold {
             self.verify(cx).await;
             for slot in self.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
-                slot.append_deferred(cx).await;
+                slot.append_deferred(cx, self.transactional_id.is_some()).await;
             }
             drop(hold);
             self.deadline = Instant::now() + self.timeout;
@@ -401,14 +415,34 @@ impl PartitionAppend {
     /// Records whether this batch leaves a sequence gap for later batches.
     fn track_sequence_gap(&self, cx: &Cx) {
         match (self.place, &self.state) {
-            (Some(place), State::Done(_)) => cx.conn.gaps.on_rejected(place),
+            (Some(place), State::Done(outcome)) => {
+                cx.conn.gaps.on_rejected(place, outcome.error.as_ref().map_or(0, |error| error.code.code()));
+            }
             (Some(place), State::Waiting { .. }) => cx.conn.gaps.on_appended(place),
             (_, State::Deferred { .. }) | (None, _) => {}
         }
     }
 
+    /// Gives a batch that is out of order, because the one before it must be retried, that one's error.
+    ///
+    /// On OUT_OF_ORDER_SEQUENCE_NUMBER librdkafka bumps its epoch and resends all unacknowledged batches. Those that
+    /// were stored would be stored twice. In a transaction the bump aborts them instead.
+    fn inherit_retriable_error(&mut self, cx: &Cx) {
+        let (Some(place), State::Done(Outcome { error: Some(error), .. })) = (self.place, &mut self.state) else {
+            return;
+        };
+
+        if error.code == ErrorCode::OutOfOrderSequenceNumber
+            && cx.conn.software().is_some_and(|software| software.is_librdkafka())
+            && let Some(inherited) = cx.conn.gaps.inherit_error(place)
+            && let Some(code) = RETRIABLE.into_iter().find(|code| code.code() == inherited)
+        {
+            *error = ProduceError::new(code);
+        }
+    }
+
     /// Validates and appends a deferred batch. An expensive one waits for a permit and runs on a blocking thread.
-    async fn append_deferred(&mut self, cx: &Cx) {
+    async fn append_deferred(&mut self, cx: &Cx, is_transactional: bool) {
         let State::Deferred { partition, records, append_cx, guard, .. } = &mut self.state else {
             return;
         };
@@ -436,6 +470,9 @@ impl PartitionAppend {
                 }
                 appended => State::from_append(appended, partition, append_cx),
             };
+            if !is_transactional {
+                self.inherit_retriable_error(cx);
+            }
             self.track_sequence_gap(cx);
         }
     }
