@@ -1,9 +1,9 @@
-//! Compiles the C++ half of `src/db/page_cache.rs` against RocksDB's public headers.
+//! Compiles the C++ half of `src/db/file_system.rs` against RocksDB's public headers.
 
 use std::env;
 use std::path::Path;
 
-const SOURCE: &str = "src/db/page_cache.cc";
+const SOURCE: &str = "src/db/file_system.cc";
 
 fn main() -> Result<(), env::VarError> {
     println!("cargo::rerun-if-changed={SOURCE}");
@@ -18,7 +18,7 @@ fn main() -> Result<(), env::VarError> {
         .define("NDEBUG", None)
         .include(Path::new(&env::var("DEP_ROCKSDB_CARGO_MANIFEST_DIR")?).join("rocksdb/include"))
         .file(SOURCE)
-        .compile("page_cache");
+        .compile("file_system");
 
     Ok(())
 }

@@ -109,7 +109,7 @@ mod full {
                 Ok((cluster.connect(*id)?.levels()?.now(FEATURE) == known).then_some(()))
             })?;
         }
-        assert_eq!(write_large_batches(&mut cluster, ids[0], "after")?, "millrace-store 2");
+        assert_eq!(write_large_batches(&mut cluster, ids[0], "after")?, "millrace-store 3");
         transactions::commit(&transactions::producer(&cluster, "id", "60000")?, "after the upgrade")?;
         committed.push("after the upgrade");
         transactions::expect(&mut cluster, &committed)?;

@@ -1,6 +1,5 @@
 //! Large batches, which the broker writes to disk only once.
 
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
 
@@ -26,10 +25,11 @@ pub fn store_format(data_dir: &Path) -> Result<String> {
     Ok(std::fs::read_to_string(data_dir.join("store/FORMAT"))?.trim().to_owned())
 }
 
-/// The number of data files in RocksDB.
+/// The number of large files in RocksDB.
 fn data_files(data_dir: &Path) -> Result<usize> {
-    let links = std::fs::read_dir(data_dir.join("store/files"))?.flatten();
-    Ok(links.filter(|link| link.metadata().is_ok_and(|file| file.nlink() > 1)).count())
+    let files = std::fs::read_dir(data_dir.join("store/db"))?.flatten();
+    let tables = files.filter(|file| file.path().extension().is_some_and(|extension| extension == "sst"));
+    Ok(tables.filter(|table| table.metadata().is_ok_and(|file| file.len() > 100_000)).count())
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn large_batches_survive_kills_during_ingestion() -> Result<()> {
     producer.flush(TIMEOUT)?;
     broker.kill9()?;
     let broker = Broker::start(&spec)?;
-    assert_eq!(store_format(&spec.data_dir())?, "millrace-store 2");
+    assert_eq!(store_format(&spec.data_dir())?, "millrace-store 3");
 
     let consumer: BaseConsumer = config.set("group.id", "unused").set("check.crcs", "true").create()?;
     let mut all = TopicPartitionList::new();

@@ -1,7 +1,6 @@
 //! `millrace backup create`.
 
 use std::collections::VecDeque;
-use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
@@ -16,6 +15,7 @@ use serde::Serialize;
 
 use super::cut::{Cut, Members};
 use super::manifest::{self, Entry, FORMAT, METADATA, Manifest, broker_dir, io_error};
+use super::sparse::SparseFile;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::{Error, check};
 use crate::output::{Progress, Summary, list, report_error};
@@ -194,7 +194,7 @@ struct Source {
     damage: Option<String>,
     left: VecDeque<BackupFile>,
     /// The copy of the first file in `left`.
-    open: Option<(File, Entry)>,
+    open: Option<(SparseFile, Entry)>,
 }
 
 impl Source {
@@ -231,7 +231,7 @@ impl Source {
             Some(open) => open,
             None => {
                 let path = if name == METADATA { name.clone() } else { broker_dir(self.broker) + &name };
-                (manifest::create_file(target, &path)?, Entry { path, bytes: 0, crc32c: 0 })
+                (SparseFile::new(manifest::create_file(target, &path)?), Entry { path, bytes: 0, crc32c: 0 })
             }
         };
 

@@ -4,6 +4,7 @@ mod create;
 mod cut;
 mod manifest;
 mod restore;
+mod sparse;
 
 use crate::command::command_group;
 

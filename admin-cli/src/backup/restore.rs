@@ -10,6 +10,7 @@ use indicatif::BinaryBytes;
 use serde::Serialize;
 
 use super::manifest::{self, Entry, METADATA, Manifest, broker_dir, io_error};
+use super::sparse::SparseFile;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Page, Progress, Render, list, report_error};
@@ -137,7 +138,7 @@ impl Subcommand for Restore {
         for writes in if self.only.dry_run { &[false][..] } else { &[false, true] } {
             for (entry, dir, name) in &files {
                 if *writes {
-                    copy(&self.backup, entry, &mut manifest::create_file(dir, name)?)?;
+                    copy(&self.backup, entry, &mut SparseFile::new(manifest::create_file(dir, name)?))?;
                 } else {
                     copy(&self.backup, entry, &mut io::sink())?;
                 }

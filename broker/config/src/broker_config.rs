@@ -251,11 +251,13 @@ pub struct ConsumerGroupsConfig {
 pub struct CleanerConfig {
     pub enabled: bool,
     pub backoff_ms: u64,
+    pub threads: usize,
+    /// For each thread.
     pub key_map_bytes: u64,
     pub bytes_per_second: u64,
 }
 
-/// The cleaner's key map may use `memory.limit` divided by this.
+/// The cleaner's key maps may use `memory.limit` divided by this.
 const KEY_MAP_MEMORY_DIVISOR: u64 = 8;
 const MIN_KEY_MAP_BYTES: u64 = 64 << 10;
 /// Without `queued.max.request.bytes`, requests may use `memory.limit` divided by this.
@@ -395,10 +397,13 @@ pub(super) fn groups(read: &Reader<'_>, replication_pinned: bool) -> GroupsConfi
 pub(super) fn cleaner(read: &Reader<'_>) -> CleanerConfig {
     let configured = u64::try_from(read.number::<i64>("log.cleaner.dedupe.buffer.size")).unwrap_or(0);
     let allowed = read.number::<u64>("memory.limit") / KEY_MAP_MEMORY_DIVISOR;
+    let threads = read.number::<usize>("log.cleaner.threads").max(1);
+
     CleanerConfig {
         enabled: read.flag("log.cleaner.enable"),
         backoff_ms: read.number("log.cleaner.backoff.ms"),
-        key_map_bytes: configured.min(allowed).max(MIN_KEY_MAP_BYTES),
+        threads,
+        key_map_bytes: (configured.min(allowed) / threads as u64).max(MIN_KEY_MAP_BYTES),
         bytes_per_second: read.number::<f64>("log.cleaner.io.max.bytes.per.second") as u64,
     }
 }

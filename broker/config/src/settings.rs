@@ -426,12 +426,12 @@ mod tests {
         let settings = gather(&[
             "confluent.support.metrics.enable=false",
             "zookeeper.connect=zk:2181",
-            "log.cleaner.threads=2",
+            "log.index.interval.bytes=2",
             "log.cleaner.enable=true",
             "num.partitions=4",
         ])
         .unwrap();
-        let expected = ["confluent.support.metrics.enable", "log.cleaner.threads", "zookeeper.connect"];
+        let expected = ["confluent.support.metrics.enable", "log.index.interval.bytes", "zookeeper.connect"];
         assert_eq!(settings.without_effect(), expected);
     }
 

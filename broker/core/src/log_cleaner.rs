@@ -1,9 +1,10 @@
-//! The log cleaner's thread: compacts the local replicas, the dirtiest first (`LogCleaner.java`).
+//! The log cleaner: compacts up to `log.cleaner.threads` local replicas at a time, the dirtiest first (`LogCleaner.java`).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -21,27 +22,57 @@ use crate::Broker;
 const INTERNAL_SEGMENT_BYTES: (u64, u64) = (256 << 10, 16 << 20);
 /// Bounds the pause between rounds from below, so that a backoff of 0 does not spin.
 const MIN_BACKOFF: Duration = Duration::from_millis(10);
+const MAX_BACKOFF: Duration = Duration::from_secs(u32::MAX as u64);
 /// A pause is cut into parts of this length, so that a lower backoff applies at once.
 const SETTINGS_POLL: Duration = Duration::from_secs(1);
+const THREAD_NAME: &str = "log-cleaner";
 
-/// Stops the thread and waits for it on drop.
+/// Stops the threads and waits for them on drop.
 pub struct Cleaner {
     stop: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
 
-struct Worker {
-    broker: Arc<Broker>,
-    stop: Arc<AtomicBool>,
+/// Plans the passes, and starts a thread for each.
+struct Scheduler {
+    passes: Arc<Passes>,
+    /// The dirtiest last.
+    waiting: Vec<(Arc<Partition>, CleaningPlan)>,
+    running: BTreeMap<PartitionKey, Running>,
+    finished: (Sender<Finished>, Receiver<Finished>),
+    /// A log needs another pass at once.
+    has_more: bool,
     failing: BTreeSet<PartitionKey>,
 }
+
+/// What the running passes share.
+struct Passes {
+    broker: Arc<Broker>,
+    stop: Arc<AtomicBool>,
+    count: AtomicUsize,
+}
+
+struct Running {
+    thread: JoinHandle<()>,
+    dirty_bytes: u64,
+}
+
+type Finished = (Arc<Partition>, Result<Cleaned, CleanError>);
 
 impl Cleaner {
     pub fn start(broker: Arc<Broker>) -> std::io::Result<Cleaner> {
         let stop = Arc::new(AtomicBool::new(false));
-        let worker = Worker { broker, stop: stop.clone(), failing: BTreeSet::new() };
-        let body = move || critical_thread("log-cleaner", || worker.run());
-        let thread = std::thread::Builder::new().name("log-cleaner".into()).spawn(body)?;
+        let scheduler = Scheduler {
+            passes: Arc::new(Passes { broker, stop: stop.clone(), count: AtomicUsize::new(0) }),
+            waiting: Vec::new(),
+            running: BTreeMap::new(),
+            finished: mpsc::channel(),
+            has_more: false,
+            failing: BTreeSet::new(),
+        };
+
+        let body = move || critical_thread(THREAD_NAME, || scheduler.run());
+        let thread = std::thread::Builder::new().name(THREAD_NAME.into()).spawn(body)?;
         Ok(Cleaner { stop, thread: Some(thread) })
     }
 }
@@ -57,22 +88,144 @@ impl Drop for Cleaner {
     }
 }
 
-impl Worker {
+impl Scheduler {
     fn run(mut self) {
-        let mut ended = Instant::now();
-        let mut has_more = false;
-        while self.sleep_until(Instant::now()) {
-            let options = self.broker.config.current().cleaner;
-            let due = ended
-                + Duration::from_millis(options.backoff_ms).clamp(MIN_BACKOFF, Duration::from_secs(u32::MAX.into()));
-            if options.enabled && (has_more || Instant::now() >= due) {
-                has_more = self.round();
-                ended = Instant::now();
-            } else {
-                let next_poll = Instant::now() + SETTINGS_POLL;
-                self.sleep_until(if options.enabled { due.min(next_poll) } else { next_poll });
+        let mut planned_at = Instant::now();
+        while !self.passes.stop.load(Ordering::Acquire) {
+            self.collect_finished();
+
+            let options = self.passes.broker.config.current().cleaner;
+            let backoff = Duration::from_millis(options.backoff_ms).clamp(MIN_BACKOFF, MAX_BACKOFF);
+            let may_start = |scheduler: &Scheduler| options.enabled && scheduler.running.len() < options.threads;
+            if may_start(&self) && self.waiting.is_empty() && (self.has_more || planned_at.elapsed() >= backoff) {
+                self.plan();
+                planned_at = Instant::now();
+            }
+
+            while may_start(&self)
+                && let Some((partition, plan)) = self.waiting.pop()
+            {
+                self.start(partition, plan);
+            }
+
+            // A pass that ends unparks this thread.
+            let next_plan = if may_start(&self) { backoff.saturating_sub(planned_at.elapsed()) } else { Duration::MAX };
+            std::thread::park_timeout(next_plan.min(SETTINGS_POLL));
+        }
+
+        self.running.values().for_each(|running| running.thread.thread().unpark());
+        for running in self.running.into_values() {
+            // A panic has been logged.
+            let _ = running.thread.join();
+        }
+    }
+
+    /// Gives one pass to each due log that has no running one.
+    fn plan(&mut self) {
+        let broker = self.passes.broker.clone();
+        let mut compacted = broker.replicas.partitions();
+        compacted.retain(|partition| partition.log().config().cleanup_policy.compact && partition.failure().is_none());
+
+        let keys: BTreeSet<PartitionKey> = compacted.iter().map(|partition| partition.key()).collect();
+        self.failing.retain(|key| keys.contains(key));
+        compacted.retain(|partition| !self.running.contains_key(&partition.key()));
+
+        for partition in compacted {
+            let (min, max) = INTERNAL_SEGMENT_BYTES;
+            let cap =
+                if is_internal(partition.topic()) { (partition.size_bytes() / 2).clamp(min, max) } else { u64::MAX };
+            let bounds = broker.replicas.cleaning_bounds(&partition);
+
+            match partition.log().plan_cleaning(bounds, cap, broker.clock.now_ms()) {
+                Ok(Some(plan)) => self.waiting.push((partition, plan)),
+                Ok(None) => drop(self.failing.remove(&partition.key())),
+                Err(error) => self.failed(&partition, &error.into()),
             }
         }
+
+        self.waiting.sort_by(|(_, a), (_, b)| a.dirty_ratio.total_cmp(&b.dirty_ratio));
+        self.has_more = false;
+
+        let waiting = self.waiting.iter().map(|(_, plan)| plan.dirty_bytes);
+        let backlog = waiting.chain(self.running.values().map(|running| running.dirty_bytes)).sum();
+        broker.metrics.cleaner.backlog_bytes.store(backlog, Ordering::Relaxed);
+        broker.metrics.cleaner.failing_partitions.store(self.failing.len() as u64, Ordering::Relaxed);
+    }
+
+    fn start(&mut self, partition: Arc<Partition>, plan: CleaningPlan) {
+        let passes = self.passes.clone();
+        let cleaned = partition.clone();
+        let finished = self.finished.0.clone();
+        let scheduler = std::thread::current();
+
+        let body = move || {
+            let panicked = |_| Err(failure("the pass panicked".to_owned()));
+            let result = catch_unwind(AssertUnwindSafe(|| passes.run(&cleaned, plan))).unwrap_or_else(panicked);
+            // The scheduler outlives its passes.
+            let _ = finished.send((cleaned, result));
+            scheduler.unpark();
+        };
+
+        match std::thread::Builder::new().name(THREAD_NAME.into()).spawn(body) {
+            Ok(thread) => drop(self.running.insert(partition.key(), Running { thread, dirty_bytes: plan.dirty_bytes })),
+            Err(error) => self.failed(&partition, &failure(format!("failed to start a thread: {error}"))),
+        }
+        self.passes.count.store(self.running.len(), Ordering::Relaxed);
+    }
+
+    fn collect_finished(&mut self) {
+        let broker = self.passes.broker.clone();
+        let stats = &broker.metrics.cleaner;
+
+        while let Ok((partition, result)) = self.finished.1.try_recv() {
+            let dirty_bytes = self.running.remove(&partition.key()).map_or(0, |running| running.dirty_bytes);
+            match result {
+                Ok(Cleaned { read, retained, is_partial }) => {
+                    tracing::debug!(topic = %partition.topic(), partition = partition.index(), read, retained, "cleaned the log");
+                    stats.passes.fetch_add(1, Ordering::Relaxed);
+                    stats.read_bytes.fetch_add(read, Ordering::Relaxed);
+                    stats.removed_bytes.fetch_add(read.saturating_sub(retained), Ordering::Relaxed);
+                    stats.backlog_bytes.fetch_sub(dirty_bytes, Ordering::Relaxed);
+                    self.failing.remove(&partition.key());
+                    self.has_more |= is_partial;
+                }
+                Err(error) => self.failed(&partition, &error),
+            }
+        }
+
+        self.passes.count.store(self.running.len(), Ordering::Relaxed);
+        stats.failing_partitions.store(self.failing.len() as u64, Ordering::Relaxed);
+    }
+
+    /// The next round tries again. Only the first failure in a row is logged.
+    fn failed(&mut self, partition: &Partition, error: &CleanError) {
+        if matches!(error, CleanError::Interrupted | CleanError::Storage(StoreError::Closed)) {
+            return;
+        }
+        self.passes.broker.metrics.cleaner.errors.fetch_add(1, Ordering::Relaxed);
+        if self.failing.insert(partition.key()) {
+            tracing::error!(topic = %partition.topic(), partition = partition.index(), %error, "failed to compact the log");
+        }
+    }
+}
+
+impl Passes {
+    fn run(&self, partition: &Partition, mut plan: CleaningPlan) -> Result<Cleaned, CleanError> {
+        let expiry_offset = || self.broker.replicas.cleaning_bounds(partition).expiry_offset;
+        plan.expiry_offset = plan.expiry_offset.min(expiry_offset());
+
+        let mut due = Instant::now();
+        let mut throttle = |bytes: u64| {
+            // The running passes share the rate equally.
+            let shared_bytes = bytes as f64 * self.count.load(Ordering::Relaxed).max(1) as f64;
+            due += Duration::from_secs_f64(
+                shared_bytes / self.broker.config.current().cleaner.bytes_per_second.max(1) as f64,
+            );
+            self.sleep_until(due) && plan.expiry_offset <= expiry_offset()
+        };
+
+        let map_bytes = self.broker.config.current().cleaner.key_map_bytes as usize;
+        partition.log().clean_pass(plan, map_bytes, self.broker.clock.now_ms(), &mut throttle)
     }
 
     /// Returns false once the cleaner must stop.
@@ -85,81 +238,8 @@ impl Worker {
         }
         false
     }
+}
 
-    /// Gives each due log one pass. Returns whether any needs another.
-    fn round(&mut self) -> bool {
-        let broker = self.broker.clone();
-        let stats = &broker.metrics.cleaner;
-        let mut due = Vec::new();
-        let mut compacted = broker.replicas.partitions();
-        compacted.retain(|partition| partition.log().config().cleanup_policy.compact && partition.failure().is_none());
-
-        let keys: BTreeSet<PartitionKey> = compacted.iter().map(|partition| partition.key()).collect();
-        self.failing.retain(|key| keys.contains(key));
-        for partition in compacted {
-            let (min, max) = INTERNAL_SEGMENT_BYTES;
-            let cap =
-                if is_internal(partition.topic()) { (partition.size_bytes() / 2).clamp(min, max) } else { u64::MAX };
-            match partition.log().plan_cleaning(
-                broker.replicas.cleaning_bounds(&partition),
-                cap,
-                self.broker.clock.now_ms(),
-            ) {
-                Ok(Some(plan)) => due.push((partition, plan)),
-                Ok(None) => drop(self.failing.remove(&partition.key())),
-                Err(error) => self.failed(&partition, &error.into()),
-            }
-        }
-
-        due.sort_by(|(_, a), (_, b)| b.dirty_ratio.total_cmp(&a.dirty_ratio));
-        stats.backlog_bytes.store(due.iter().map(|(_, plan)| plan.dirty_bytes).sum(), Ordering::Relaxed);
-        let mut has_more = false;
-        for (partition, mut plan) in due {
-            plan.expiry_offset = plan.expiry_offset.min(broker.replicas.cleaning_bounds(&partition).expiry_offset);
-            if self.stop.load(Ordering::Acquire) {
-                break;
-            }
-
-            let panicked =
-                |_| Err(StoreError::Corrupt { path: "cleaner".into(), what: "the pass panicked".into() }.into());
-            match catch_unwind(AssertUnwindSafe(|| self.pass(&partition, plan))).unwrap_or_else(panicked) {
-                Ok(Cleaned { read, retained, is_partial }) => {
-                    tracing::debug!(topic = %partition.topic(), partition = partition.index(), read, retained, "cleaned the log");
-                    stats.passes.fetch_add(1, Ordering::Relaxed);
-                    stats.read_bytes.fetch_add(read, Ordering::Relaxed);
-                    stats.removed_bytes.fetch_add(read.saturating_sub(retained), Ordering::Relaxed);
-                    stats.backlog_bytes.fetch_sub(plan.dirty_bytes, Ordering::Relaxed);
-                    self.failing.remove(&partition.key());
-                    has_more |= is_partial;
-                }
-                Err(error) => self.failed(&partition, &error),
-            }
-        }
-
-        stats.failing_partitions.store(self.failing.len() as u64, Ordering::Relaxed);
-        has_more
-    }
-
-    fn pass(&self, partition: &Partition, plan: CleaningPlan) -> Result<Cleaned, CleanError> {
-        let mut due = Instant::now();
-        let mut throttle = |bytes: u64| {
-            let seconds = bytes as f64 / self.broker.config.current().cleaner.bytes_per_second.max(1) as f64;
-            due += Duration::from_secs_f64(seconds);
-            self.sleep_until(due) && plan.expiry_offset <= self.broker.replicas.cleaning_bounds(partition).expiry_offset
-        };
-
-        let map_bytes = self.broker.config.current().cleaner.key_map_bytes as usize;
-        partition.log().clean_pass(plan, map_bytes, self.broker.clock.now_ms(), &mut throttle)
-    }
-
-    /// The next round tries again. Only the first failure in a row is logged.
-    fn failed(&mut self, partition: &Partition, error: &CleanError) {
-        if matches!(error, CleanError::Interrupted | CleanError::Storage(StoreError::Closed)) {
-            return;
-        }
-        self.broker.metrics.cleaner.errors.fetch_add(1, Ordering::Relaxed);
-        if self.failing.insert(partition.key()) {
-            tracing::error!(topic = %partition.topic(), partition = partition.index(), %error, "failed to compact the log");
-        }
-    }
+fn failure(what: String) -> CleanError {
+    StoreError::Corrupt { path: "cleaner".into(), what }.into()
 }

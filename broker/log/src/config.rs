@@ -1,7 +1,10 @@
 //! Maps a topic's configuration to log settings.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use millrace_metadata::config::{CompressionType, TopicConfig};
-use millrace_store::RetentionClass;
+use millrace_store::{LogStore, Observer, Plog, PlogId, RetentionClass, StoreError};
 
 pub use millrace_metadata::config::TimestampType;
 pub use millrace_records::Compression;
@@ -38,4 +41,20 @@ pub fn retention_class(config: &TopicConfig) -> RetentionClass {
         ms if ms <= 31 * DAY_MS => RetentionClass::Month,
         _ => RetentionClass::Forever,
     }
+}
+
+pub(crate) fn delete_delay(config: &TopicConfig) -> Duration {
+    Duration::from_millis(config.file_delete_delay_ms.max(0).unsigned_abs())
+}
+
+/// Opens or creates a log with the storage settings of its topic.
+pub(crate) fn open_plog(
+    store: &dyn LogStore,
+    id: PlogId,
+    config: &TopicConfig,
+    observer: Arc<dyn Observer>,
+) -> Result<Arc<dyn Plog>, StoreError> {
+    let plog = store.open(id, retention_class(config), observer)?;
+    plog.set_delete_delay(delete_delay(config));
+    Ok(plog)
 }

@@ -10,7 +10,7 @@ use millrace_metadata::{DirId, TopicId};
 use millrace_store::{KvBatch, Observer, PlogId, RetentionClass, StoreError};
 use parking_lot::Mutex;
 
-use crate::config::retention_class;
+use crate::config::open_plog;
 use crate::dir::{DirSetup, LogDir};
 use crate::partition_log::{LogLocation, PartitionLog};
 use crate::rows::{self, Assignment, Role};
@@ -191,7 +191,7 @@ impl LogManager {
         config: Arc<TopicConfig>,
         observer: Arc<dyn Observer>,
     ) -> Result<PartitionLog, StoreError> {
-        let plog = slot.dir.store()?.open(slot.plog, retention_class(&config), observer);
+        let plog = open_plog(&**slot.dir.store()?, slot.plog, &config, observer);
         let plog = plog.inspect_err(|error| fail_if_poisoned(&slot.dir, error))?;
         Ok(PartitionLog::new(slot.dir.clone(), plog, config))
     }
@@ -259,7 +259,7 @@ impl LogManager {
             let generation = current.generation + 1;
             let ids = self.allocate(&location.dir, std::iter::once(key), Role::Current, generation)?;
             let id = *ids.first().ok_or(StoreError::Closed)?;
-            let plog = location.dir.store()?.open(id, retention_class(&log.config()), observer)?;
+            let plog = open_plog(&**location.dir.store()?, id, &log.config(), observer)?;
             if at > 0 {
                 plog.set_log_start(at)?;
             }

@@ -47,7 +47,7 @@ impl LogManager {
         let generation = from.generation() + 1;
         let ids = self.allocate(dir, std::iter::once(key), Role::Future, generation)?;
         let id = *ids.first().ok_or(StoreError::Closed)?;
-        let plog = dir.store()?.open(id, crate::config::retention_class(&source.config()), observer)?;
+        let plog = crate::config::open_plog(&**dir.store()?, id, &source.config(), observer)?;
         plog.set_copy(true);
         dir.add_logs(1);
         source.take_truncation();

@@ -10,7 +10,7 @@ use millrace_records::batch::{self, BatchView, NO_TIMESTAMP};
 use millrace_store::{Batch, BatchMeta, Bounds, Extent, KvBatch, Plog, ReadChunk, ReadSpec, StoreError, TailRead};
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::config::retention_class;
+use crate::config::{delete_delay, retention_class};
 use crate::dir::LogDir;
 use crate::epochs::{EpochEnd, Epochs};
 use crate::error::{AppendError, LogError};
@@ -132,10 +132,9 @@ impl PartitionLog {
 
     /// Applies to the next append, the next retention check and newly stored data.
     pub fn set_config(&self, config: Arc<TopicConfig>) {
-        let class = retention_class(&config);
-        if class != retention_class(&self.config.load()) {
-            self.location.load().plog.set_class(class);
-        }
+        let plog = &self.location.load().plog;
+        plog.set_class(retention_class(&config));
+        plog.set_delete_delay(delete_delay(&config));
         self.config.store(config);
     }
 
@@ -324,6 +323,13 @@ impl PartitionLog {
         Ok(location.plog.read_tail(spec))
     }
 
+    /// Reads without waiting for the disk. On `None`, use [`PartitionLog::read`].
+    pub fn read_cached(&self, spec: ReadSpec) -> Option<ReadChunk> {
+        let location = self.location.load();
+        Self::check_range(location.plog.bounds(), spec.from).ok()?;
+        location.plog.read_cached(spec)
+    }
+
     /// Reads from memory or disk; may block on disk.
     pub fn read(&self, spec: ReadSpec) -> Result<ReadChunk, LogError> {
         let location = self.location.load_full();
@@ -500,6 +506,7 @@ impl PartitionLog {
         let state = self.state(&mut inner)?;
         let next = change(&location, state, ends)?;
         next.plog.set_copy(location.plog.is_copy());
+        next.plog.set_delete_delay(delete_delay(&self.config.load()));
         next.dir.add_producers(state.producers.len());
         self.location.store(Arc::new(LogLocation { truncations: location.truncations().into(), ..next }));
         Ok(())

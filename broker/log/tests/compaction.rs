@@ -1,6 +1,7 @@
 //! Compaction and transactions on a real store, compared with a log that keeps everything.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
@@ -10,7 +11,9 @@ use millrace_log::{DirSetup, LeaderAppend, LogDerive, LogManager, LogRequest, Or
 use millrace_metadata::config::{CleanupPolicy, TopicConfig};
 use millrace_metadata::{DirId, TopicId};
 use millrace_records::{BatchBuilder, BatchView, Batches, Compression, Marker, OwnedRecord};
-use millrace_store::{LogStore, ReadSpec, RocksLogStore, StoreOptions, open_log_store};
+use millrace_store::{
+    DiskIo, JournalFile, JournalIo, LogStore, ReadSpec, RocksLogStore, SegmentIo, StoreOptions, open_log_store,
+};
 use proptest::prelude::*;
 
 const DELETE_RETENTION_MS: i64 = 100;
@@ -33,7 +36,12 @@ struct Replica {
 
 impl Replica {
     fn open(dir: &tempfile::TempDir, config: TopicConfig) -> Replica {
-        let store = open_log_store(dir.path().join("store"), StoreOptions::small(), Arc::new(LogDerive)).unwrap();
+        Replica::open_with(dir, config, StoreOptions::small())
+    }
+
+    fn open_with(dir: &tempfile::TempDir, config: TopicConfig, options: StoreOptions) -> Replica {
+        let store = open_log_store(dir.path().join("store"), options, Arc::new(LogDerive)).unwrap();
+        store.allow_places().unwrap();
         let manager =
             LogManager::open(vec![DirSetup { path: "/a".into(), id: DirId([3; 16]), store: Ok(store.clone()) }]);
         let request = LogRequest { key: (TopicId([1; 16]), 0), dir: DirId::ZERO, preexisting: false };
@@ -98,6 +106,25 @@ impl Replica {
         }
         records
     }
+}
+
+/// A disk with space for the store, but not for sorting keys.
+struct NearlyFull;
+
+impl JournalIo for NearlyFull {
+    fn create(&self, path: &Path, size: u64, how: SegmentIo<'_>) -> std::io::Result<Box<dyn JournalFile>> {
+        DiskIo.create(path, size, how)
+    }
+    fn open(&self, path: &Path) -> std::io::Result<Box<dyn JournalFile>> {
+        DiskIo.open(path)
+    }
+    fn space(&self, _: &Path) -> std::io::Result<(u64, u64)> {
+        Ok((1 << 30, 3 << 20))
+    }
+}
+
+fn options(can_sort: bool) -> StoreOptions {
+    if can_sort { StoreOptions::small() } else { StoreOptions { io: Arc::new(NearlyFull), ..StoreOptions::small() } }
 }
 
 fn view(bytes: &Bytes) -> BatchView<'_> {
@@ -185,9 +212,10 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 8))]
 
     #[test]
-    fn consumers_see_the_latest_committed_value_of_each_key(ops in prop::collection::vec(op(), 20..70)) {
+    fn consumers_see_the_latest_committed_value_of_each_key(ops in prop::collection::vec(op(), 20..70), can_sort: bool) {
         let dir = tempfile::tempdir().unwrap();
-        let (mut replica, mut history, mut cleaned, mut now_ms) = (Replica::open(&dir, config()), Vec::new(), 0, 1_000);
+        let open = || Replica::open_with(&dir, config(), options(can_sort));
+        let (mut replica, mut history, mut cleaned, mut now_ms) = (open(), Vec::new(), 0, 1_000);
         for op in ops {
             match op {
                 Op::Append(records, codec, id) => history.push(replica.append(next_batch(&history, &records, codec, id), Origin::Client)),
@@ -204,7 +232,7 @@ proptest! {
                 Op::Crash => {
                     replica.store.sync().unwrap();
                     drop(replica);
-                    replica = Replica::open(&dir, config());
+                    replica = open();
                 }
                 Op::Truncate(count) => {
                     let removed = history.split_off(history.len().saturating_sub(count).max(cleaned));
@@ -228,6 +256,24 @@ proptest! {
         assert_equivalent(&follower, &history);
         let sequences = |replica: &Replica| Vec::from_iter(replica.log.producers().unwrap().iter().map(|(id, p)| (*id, p.last_sequence())));
         prop_assert_eq!(sequences(&follower), sequences(&replica));
+    }
+}
+
+#[test]
+fn more_keys_than_the_map_holds_take_one_pass_unless_the_disk_is_short() {
+    const KEYS: i64 = 3_000;
+    for can_sort in [true, false] {
+        let dir = tempfile::tempdir().unwrap();
+        let replica = Replica::open_with(&dir, config(), options(can_sort));
+        let write_and_clean = |keys: std::ops::Range<i64>| {
+            keys.for_each(|key| replica.put(0, &(key % KEYS).to_string(), Some("1")));
+            std::iter::from_fn(|| replica.clean(10_000, usize::MAX, 0).then_some(())).count()
+        };
+
+        assert_eq!(write_and_clean(0..2 * KEYS) == 1, can_sort);
+        // Half of the cleaned records stay.
+        assert_eq!(write_and_clean(0..KEYS / 2) == 1, can_sort);
+        assert!(replica.offsets_after_cleaning(0).into_iter().eq(KEYS * 3 / 2..KEYS * 5 / 2));
     }
 }
 

@@ -11,6 +11,9 @@ use tokio::io::AsyncWrite;
 
 use crate::options::MAX_WRITE_SEGMENTS;
 
+/// The most segments that Linux takes in one write. A Fetch response has one per batch.
+const IOV_MAX: usize = 1024;
+
 /// Unsent response segments, in order.
 #[derive(Debug, Default)]
 pub struct SendQueue {
@@ -41,20 +44,29 @@ impl SendQueue {
 
     /// Writes as much as the socket accepts and returns the byte count. Pending only if nothing was written.
     pub fn poll_write<W: AsyncWrite + Unpin>(&mut self, cx: &mut Context<'_>, io: &mut W) -> Poll<io::Result<usize>> {
-        let mut slices = [IoSlice::new(&[]); MAX_WRITE_SEGMENTS];
-        let mut used = 0;
-        for (slot, segment) in slices.iter_mut().zip(&self.segments) {
-            *slot = IoSlice::new(segment);
-            used += 1;
-        }
-
-        let written = ready!(Pin::new(io).poll_write_vectored(cx, &slices[..used]))?;
+        let written = ready!(if self.segments.len() <= MAX_WRITE_SEGMENTS {
+            self.write_first::<W, MAX_WRITE_SEGMENTS>(cx, io)
+        } else {
+            self.write_first::<W, IOV_MAX>(cx, io)
+        })?;
         if written == 0 {
             return Poll::Ready(Err(io::ErrorKind::WriteZero.into()));
         }
 
         self.advance(written);
         Poll::Ready(Ok(written))
+    }
+
+    fn write_first<W: AsyncWrite + Unpin, const SEGMENTS: usize>(
+        &self,
+        cx: &mut Context<'_>,
+        io: &mut W,
+    ) -> Poll<io::Result<usize>> {
+        let mut slices = [IoSlice::new(&[]); SEGMENTS];
+        for (slot, segment) in slices.iter_mut().zip(&self.segments) {
+            *slot = IoSlice::new(segment);
+        }
+        Pin::new(io).poll_write_vectored(cx, &slices[..self.segments.len().min(SEGMENTS)])
     }
 
     fn advance(&mut self, mut written: usize) {

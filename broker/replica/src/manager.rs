@@ -6,7 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use millrace_log::{DirSetup, LogDir, LogManager, LogRequest, PartitionKey, Slot};
 use millrace_metadata::config::TopicConfig;
-use millrace_metadata::features::{APPEND_TIMES, JOURNALED_HIGH_WATERMARKS, MILLRACE_VERSION, WRITE_ONCE};
+use millrace_metadata::features::{
+    APPEND_TIMES, BATCH_PLACES, JOURNALED_HIGH_WATERMARKS, MILLRACE_VERSION, WRITE_ONCE,
+};
 use millrace_metadata::operation::ReplicaLocation;
 use millrace_metadata::{DirId, Image, NodeId, PartitionImage, ResourceKind, TopicId, TopicImage, diff};
 use millrace_store::StoreError;
@@ -220,11 +222,7 @@ impl ReplicaManager {
         let brokers_changed = self.shared.set_image(image);
         for dir in self.dirs() {
             dir.set_drained(image.drained().contains(&ReplicaLocation { broker: self.node_id, dir: Some(dir.id()) }));
-            dir.set_stores_append_times(image.level(MILLRACE_VERSION) >= APPEND_TIMES);
-            dir.set_journals_high_watermarks(image.level(MILLRACE_VERSION) >= JOURNALED_HIGH_WATERMARKS);
-            if let Some(store) = dir.store().ok().filter(|_| image.level(MILLRACE_VERSION) >= WRITE_ONCE) {
-                store.allow_write_once();
-            }
+            allow_formats(dir, image.level(MILLRACE_VERSION));
         }
 
         let empty = Arc::new(Image::default());
@@ -535,5 +533,21 @@ fn find(replicas: Option<&Replicas>, index: i32) -> Result<Arc<Partition>, Parti
         Some(Replica::Offline(error)) => Err(PartitionError::Offline((**error).clone())),
         None if usize::try_from(index).is_ok_and(|i| i < replicas.count) => Err(PartitionError::NotLocal),
         None => Err(PartitionError::Unknown),
+    }
+}
+
+/// Lets a directory use the stored formats of `millrace.version` `level`.
+fn allow_formats(dir: &LogDir, level: i16) {
+    dir.set_stores_append_times(level >= APPEND_TIMES);
+    dir.set_journals_high_watermarks(level >= JOURNALED_HIGH_WATERMARKS);
+
+    let Ok(store) = dir.store() else { return };
+    if level >= WRITE_ONCE {
+        store.allow_write_once();
+    }
+    if level >= BATCH_PLACES
+        && let Err(error) = store.allow_places()
+    {
+        tracing::warn!(dir = %dir.path().display(), %error, "failed to raise the store's format; the next metadata change tries again");
     }
 }

@@ -1,7 +1,9 @@
 //! Reads from a partition: Fetch, ListOffsets, OffsetForLeaderEpoch and DescribeProducers; also DeleteRecords.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
-use millrace_log::{CompletedTxn, EpochEnd, TimestampOffset};
+use millrace_log::{CompletedTxn, EpochEnd, PartitionLog, TimestampOffset};
 use millrace_metadata::NodeId;
 use millrace_records::BatchView;
 use millrace_store::{ReadChunk, ReadSpec, TailRead};
@@ -10,6 +12,11 @@ use crate::change_feed::Subscriber;
 use crate::error::{DeleteRecordsError, ReadError};
 use crate::isr::{FollowerPosition, InvalidFollower, IsrContext};
 use crate::partition::{Partition, ProducerInfo};
+
+/// A read of up to this many bytes may copy them from the page cache on a runtime thread.
+const MAX_INLINE_BYTES: usize = 4 << 20;
+/// After such a read of this many bytes, other tasks run.
+const YIELD_BYTES: usize = 64 << 10;
 
 /// The sender of a fetch.
 #[derive(Debug, Clone, Copy)]
@@ -130,14 +137,28 @@ where
     }
 }
 
+/// Changes threads only if the read is large or must wait for the disk.
+async fn read_stored(log: Arc<PartitionLog>, spec: ReadSpec) -> Result<ReadChunk, ReadError> {
+    let cached = if spec.max_bytes <= MAX_INLINE_BYTES { log.read_cached(spec) } else { None };
+    let Some(chunk) = cached else { return run_blocking(move || Ok(log.read(spec)?)).await };
+
+    // A fetch of many partitions must not keep the thread from other connections.
+    if chunk.bytes >= YIELD_BYTES {
+        tokio::task::yield_now().await;
+    } else {
+        tokio::task::coop::consume_budget().await;
+    }
+    Ok(chunk)
+}
+
 impl Partition {
-    /// Reads from memory inline, and from disk on a blocking thread.
+    /// Reads from memory and the page cache inline, and from disk on a blocking thread.
     pub async fn read(&self, spec: FetchSpec<'_>) -> Result<FetchData, ReadError> {
         let found = loop {
             let log = self.log().clone();
             match self.begin_read(spec) {
                 Ok(ReadStep::Disk(data, read)) => {
-                    break run_blocking(move || Ok(log.read(read)?)).await.map(|chunk| with_batches(data, chunk, read));
+                    break read_stored(log, read).await.map(|chunk| with_batches(data, chunk, read));
                 }
                 Ok(ReadStep::Load) => run_blocking(move || Ok(log.load()?)).await?,
                 Ok(ReadStep::Done(data)) => break Ok(data),

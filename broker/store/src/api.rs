@@ -4,6 +4,7 @@ use std::fmt;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use millrace_kv::{Kv, KvBatch, StoreError};
@@ -217,6 +218,8 @@ pub trait Plog: Send + Sync {
     /// `old` there. Needs no lock of the caller; blocks on disk.
     fn replace(&self, old: &[BatchMeta], new: &[Batch]) -> Result<bool, StoreError>;
     fn set_class(&self, class: RetentionClass);
+    /// Sets how long after their deletion the log's batches may stay on the disk before erasure begins. Not stored.
+    fn set_delete_delay(&self, _delay: Duration) {}
     /// Marks later appends as copies of data that other replicas serve. They are evicted from the page cache.
     fn set_copy(&self, copy: bool);
     /// The last value of [`Plog::set_copy`]; false after a restart.
@@ -224,6 +227,10 @@ pub trait Plog: Send + Sync {
 
     /// Reads from memory only; never blocks.
     fn read_tail(&self, spec: ReadSpec) -> TailRead;
+    /// Reads from memory and the page cache; never waits for the disk. `None` means: use [`Plog::read`].
+    fn read_cached(&self, _spec: ReadSpec) -> Option<ReadChunk> {
+        None
+    }
     /// Reads from memory or disk; may block.
     fn read(&self, spec: ReadSpec) -> Result<ReadChunk, StoreError>;
     /// Metadata of up to `limit` batches, from the first with `last_offset >= from`; may block.
@@ -265,6 +272,19 @@ pub trait LogStore: Send + Sync {
     fn close(&self) -> Result<(), StoreError>;
     /// Lets the store write large batches only once. Releases that read only format 1 cannot open it afterwards.
     fn allow_write_once(&self) {}
+    /// Lets the store record where each batch is, read it from there, and erase it in place. Releases that read only
+    /// formats 1 and 2 cannot open it afterwards. Blocks on disk the first time.
+    fn allow_places(&self) -> Result<(), StoreError> {
+        Ok(())
+    }
+    /// The disk space that is left for appends; 0 without a disk.
+    fn available_bytes(&self) -> u64 {
+        0
+    }
+    /// Creates a file without a name on the store's disk.
+    fn temporary_file(&self) -> std::io::Result<std::fs::File> {
+        Err(std::io::ErrorKind::Unsupported.into())
+    }
     fn files(&self) -> Option<&dyn StoreFiles> {
         None
     }

@@ -1,5 +1,7 @@
 //! Read, truncation and extent rules. Both stores use them, so that they cannot diverge.
 
+use std::ops::Range;
+
 use millrace_kv::StoreError;
 
 use crate::api::{Batch, BatchMeta, Extent, PlogId, ReadSpec};
@@ -93,17 +95,17 @@ pub(crate) fn misplaced(id: PlogId, batch: &Batch, end: i64) -> StoreError {
 }
 
 /// Splits batches into runs that each fit an extent row, none empty.
-pub(crate) fn runs(batches: &[Batch]) -> impl Iterator<Item = &[Batch]> {
-    let mut rest = batches;
+pub(crate) fn runs(batches: &[BatchMeta]) -> impl Iterator<Item = Range<usize>> {
+    let mut start = 0;
     std::iter::from_fn(move || {
         let mut bytes = 0;
-        let fitting = rest.iter().take(EXTENT_BATCHES).take_while(|b| {
-            bytes += b.bytes.len() as u64;
+        let fitting = batches[start..].iter().take(EXTENT_BATCHES).take_while(|batch| {
+            bytes += u64::from(batch.size);
             bytes <= EXTENT_BYTES
         });
-        let n = fitting.count().max(1).min(rest.len());
-        let (run, after) = rest.split_at(n);
-        rest = after;
+
+        let run = start..(start + fitting.count().max(1)).min(batches.len());
+        start = run.end;
         (!run.is_empty()).then_some(run)
     })
 }

@@ -14,10 +14,12 @@ use crate::data_file::deleter::FileDeleter;
 use crate::db::catalogue::Catalogue;
 use crate::db::damage::DamagedExtents;
 use crate::db::engine::Engine;
+use crate::disk::format::{self, Format};
 use crate::journal::pool::Pool;
 use crate::journal::queue::{Op, Queue};
 use crate::log_state::{Log, Truncation};
 use crate::options::StoreOptions;
+use crate::schema::{BucketId, Place, Places};
 use crate::stats::Stats;
 
 /// How often a caller that waits for the store's threads checks for a failure or a full disk.
@@ -26,6 +28,7 @@ pub(crate) const POLL: Duration = Duration::from_millis(50);
 pub(crate) struct Core {
     pub path: PathBuf,
     pub options: StoreOptions,
+    pub format: Arc<Format>,
     pub derive: Arc<dyn Derive>,
     /// `None` once closed, so that handles which outlive the store do not keep its files open.
     pub engine: RwLock<Option<Arc<Engine>>>,
@@ -50,6 +53,16 @@ pub(crate) struct Core {
 impl Core {
     pub(crate) fn truncation_of(&self, log: PlogId) -> Option<Truncation> {
         self.truncating.lock().get(&log).copied()
+    }
+
+    /// Whether the store has format 3. This changes only under the catalogue lock.
+    pub(crate) fn has_places(&self) -> bool {
+        self.format.is_at_least(format::PLACES)
+    }
+
+    /// The places of a new extent row, if the format has them.
+    pub(crate) fn places(&self, of_batches: Vec<Place>, journal_bucket: Option<BucketId>) -> Option<Places> {
+        self.has_places().then_some(Places { of_batches, journal_bucket })
     }
 
     pub(crate) fn engine(&self) -> Result<Arc<Engine>, StoreError> {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use millrace_kv::{StoreError, corrupt};
@@ -11,14 +12,13 @@ use crate::api::{Batch, BatchMeta, Bounds, Extent, Plog, PlogId, ReadChunk, Read
 use crate::batch_rules::{self, ReadBudget};
 use crate::core::Core;
 use crate::db::index::{self, stored_bytes};
-use crate::db::page_cache;
-use crate::db::read::{self, Stored};
+use crate::db::read::{self, Caching, Selection, Stored};
 use crate::journal::queue::Op;
 use crate::journal::writer::padded_len;
 use crate::log_state::{Log, LogState, Truncation};
 use crate::maintenance::{pending, replace};
 
-/// A merge can remove a file during a read, and a retry then finds the batches in the new file. After this many
+/// A merge or the cleaner can move batches during a read, and a retry then finds them in the new file. After this many
 /// attempts they count as missing.
 const MOVED_RETRIES: usize = 8;
 
@@ -78,8 +78,8 @@ impl Handle {
         Ok(())
     }
 
-    /// Reads stored batches and then the tail.
-    fn read_all(&self, spec: &ReadSpec) -> Result<Option<ReadChunk>, StoreError> {
+    /// Reads stored batches and then the tail. `None` if the batches moved meanwhile.
+    fn read_all(&self, spec: &ReadSpec, caching: Caching) -> Result<Option<ReadChunk>, StoreError> {
         let engine = self.core.engine()?;
         let mut budget = ReadBudget::new(spec);
         let mut chunk = ReadChunk::default();
@@ -97,8 +97,8 @@ impl Handle {
             };
 
             let until = stored_end.min(spec.until);
-            let mut stored = || read::read(&engine, self.log.id, from, until, &mut budget, &mut chunk);
-            match if spec.copy { page_cache::uncached(stored) } else { stored() }? {
+            let selection = Selection { log: self.log.id, offsets: from..until };
+            match read::read(&engine, &selection, caching, &mut budget, &mut chunk)? {
                 Stored::Exhausted if until == stored_end => from = stored_end,
                 Stored::Full | Stored::Exhausted => return Ok(Some(chunk)),
                 Stored::Moved => return Ok(None),
@@ -276,6 +276,10 @@ impl Plog for Handle {
         self.log.set_class(class);
     }
 
+    fn set_delete_delay(&self, delay: Duration) {
+        self.log.set_delete_delay(delay);
+    }
+
     fn is_copy(&self) -> bool {
         self.log.is_copy()
     }
@@ -295,13 +299,22 @@ impl Plog for Handle {
         TailRead::Hit(chunk)
     }
 
+    fn read_cached(&self, spec: ReadSpec) -> Option<ReadChunk> {
+        // A miss can start to load the pages, which a copy would then leave cached.
+        if spec.copy || !self.core.has_places() {
+            return None;
+        }
+        self.read_all(&spec, Caching::CachedOnly).ok()?
+    }
+
     fn read(&self, spec: ReadSpec) -> Result<ReadChunk, StoreError> {
+        let caching = if spec.copy { Caching::Unchanged } else { Caching::Load };
         for _ in 0..MOVED_RETRIES {
-            if let Some(chunk) = self.read_all(&spec)? {
+            if let Some(chunk) = self.read_all(&spec, caching)? {
                 return Ok(chunk);
             }
         }
-        self.core.damaged.examine(&*self.core.engine()?, self.log.id, spec.from, spec.from)?;
+        self.core.damaged.examine(&self.core.engine()?, self.log.id, spec.from, spec.from)?;
         Err(corrupt(&self.core.path, format!("batches of log {} from offset {} are missing", self.log.id, spec.from)))
     }
 

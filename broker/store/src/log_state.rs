@@ -2,13 +2,15 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::api::{Batch, Bounds, Observer, PlogId, ReadChunk, RetentionClass};
 use crate::batch_rules::ReadBudget;
+use crate::options::DEFAULT_DELETE_DELAY;
 use crate::schema::{Head, UNCOUNTED};
 
 const UNKNOWN_DISTANCE: u32 = u32::MAX;
@@ -18,6 +20,7 @@ pub(crate) struct Log {
     pub id: PlogId,
     class: AtomicU8,
     copy: AtomicBool,
+    delete_delay_ms: AtomicU32,
     pub state: Mutex<LogState>,
 }
 
@@ -79,6 +82,7 @@ impl Log {
             id,
             class: AtomicU8::new(class as u8),
             copy: AtomicBool::new(false),
+            delete_delay_ms: AtomicU32::new(DEFAULT_DELETE_DELAY.as_millis() as u32),
             state: Mutex::new(LogState::default()),
         }
     }
@@ -89,6 +93,15 @@ impl Log {
 
     pub(crate) fn set_class(&self, class: RetentionClass) {
         self.class.store(class as u8, Ordering::Relaxed);
+    }
+
+    /// See [`crate::api::Plog::set_delete_delay`]. At most 49 days.
+    pub(crate) fn delete_delay(&self) -> Duration {
+        Duration::from_millis(self.delete_delay_ms.load(Ordering::Relaxed).into())
+    }
+
+    pub(crate) fn set_delete_delay(&self, delay: Duration) {
+        self.delete_delay_ms.store(u32::try_from(delay.as_millis()).unwrap_or(u32::MAX), Ordering::Relaxed);
     }
 
     pub(crate) fn is_copy(&self) -> bool {

@@ -19,11 +19,14 @@ const MIN_FILES: u64 = 256;
 /// The target size of a data block; a larger batch gets its own. Small enough that reading a 16 KiB batch does not read
 /// its neighbours, which belong to other logs, and large enough to keep a file's index small.
 pub(crate) const DATA_BLOCK: usize = 16 << 10;
-/// A batch of at least this many bytes is large: a write-once segment stores it as an SST block, and reads look it up alone.
+/// A batch of at least this many bytes is large: a write-once segment stores it as an SST block.
 pub(crate) const LARGE_BATCH: usize = 12 << 10;
 /// A bucket is closed at this many files. Each ingestion costs time per file of its bucket, and each new bucket time per
 /// existing one.
 pub(crate) const BUCKET_FILES: usize = 1024;
+
+/// The delay of a log that was not given one: the default of `file.delete.delay.ms`.
+pub(crate) const DEFAULT_DELETE_DELAY: Duration = Duration::from_secs(60);
 
 /// The defaults suit a broker with 400 MB of memory.
 #[derive(Clone)]
@@ -44,8 +47,8 @@ pub struct StoreOptions {
     pub bucket_bytes: u64,
     /// Bytes that remain free when appends are refused, so that RocksDB never hits a full disk and reclamation can run.
     pub reserve_bytes: u64,
-    /// How long files may hold too many dead bytes before they are merged. More deletions often follow, and deleted
-    /// data need not be copied. Ignored when disk space is short.
+    /// How long a file may wait for a merge that frees space. More deletions often follow, and deleted data need not be
+    /// copied. Holes are punched after a third of this. Ignored when disk space is short.
     pub merge_after: Duration,
     /// Rely on the Kafka v2 batch CRC in the journal instead of computing a second checksum.
     pub trust_batch_crc: bool,
@@ -73,7 +76,7 @@ impl Default for StoreOptions {
             first_segment_bytes: 1 << 20,
             bucket_bytes: 256 << 30,
             reserve_bytes: 48 << 20,
-            merge_after: Duration::from_secs(30),
+            merge_after: Duration::from_secs(15),
             trust_batch_crc: true,
             io: Arc::new(DiskIo),
         }
@@ -88,9 +91,14 @@ impl StoreOptions {
         self.first_segment_bytes = rounded(self.first_segment_bytes);
         self.write_once_bytes = rounded(self.write_once_bytes.min(disk_bytes / MIN_FILES)).max(self.segment_bytes);
         if self.write_once_bytes > self.segment_bytes {
-            // On a full disk, half of the reserve must hold the live batches of a file that is a quarter dead.
+            // On a full disk, a merge must have space for the live batches of any file.
             self.reserve_bytes = self.reserve_bytes.max(self.write_once_bytes * 3 / 2);
         }
+    }
+
+    /// The part of the reserve that a merge leaves free. It may use the rest, because it frees more than that right away.
+    pub(crate) fn unmergeable_bytes(&self) -> u64 {
+        self.reserve_bytes / 4
     }
 
     /// Sizes for tests that need many segments and buckets from little data.

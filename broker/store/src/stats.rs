@@ -49,7 +49,9 @@ pub struct StoreStats {
     pub buckets: u64,
     pub bucket_bytes: u64,
     pub bucket_live_bytes: u64,
-    /// Files that a merge failed to read, so their space is not reclaimed.
+    /// The age of the oldest dead byte that awaits erasure or a merge; zero if there is none.
+    pub oldest_dead_byte: Duration,
+    /// Files that a merge failed to read, so only holes free their space.
     pub unreadable_files: u64,
     /// Appends are refused because the disk is full.
     pub full: bool,

@@ -20,6 +20,7 @@ use crate::api::{
 use crate::core::{Core, POLL, Status};
 use crate::data_file::deleter::FileDeleter;
 use crate::db::damage::DamagedExtents;
+use crate::db::dead_bytes::DeadBytes;
 use crate::db::engine::{Access, Engine};
 use crate::disk::directory::{self, Directory, SNAPSHOT_DIR};
 use crate::disk::registration::RegistrationMark;
@@ -27,7 +28,8 @@ use crate::handle::Handle;
 use crate::journal::pool::Pool;
 use crate::journal::queue::{Op, Queue, Stop};
 use crate::log_state::Log;
-use crate::maintenance::{reclaim, repair, scrub};
+use crate::maintenance::urgency::Urgency;
+use crate::maintenance::{reclaim, repair, scrub, upgrade};
 use crate::options::{Expect, StoreOptions};
 use crate::recovery::inspect::{DB_MARK, Inspection, inspect};
 use crate::recovery::restore;
@@ -77,24 +79,27 @@ impl RocksLogStore {
         options.adjust(options.io.space(&path).map_or(0, |(total, _)| total));
 
         let Inspection { ledger, mut catalogue, journal } = inspect(&path, &options)?;
-        directory::prepare(&path)?;
+        directory::prepare(&path, &directory.format)?;
         let ledger = SyncLedger::start(&path.join("db"), &path.join(DB_MARK), &ledger)?;
         let (engine, families) = Engine::open(&path.join("db"), Access::Write(ledger))?;
         let engine = Arc::new(engine);
         restore::reconcile_buckets(&engine, &mut catalogue, &families)?;
+        restore::remove_uncommitted_files(&engine, &catalogue)?;
+        catalogue.dead = DeadBytes::load(&engine, options.merge_after)?;
 
         let stats = Stats::default();
         let core = Arc::new(Core {
             logs: RwLock::new(restore::load_heads(&engine)?),
             engine: RwLock::new(Some(engine.clone())),
             derive,
+            format: directory.format.clone(),
             queue: Queue::default(),
-            pool: Arc::new(Pool::new(path.join("journal"), &options, stats.tail.clone())),
+            pool: Arc::new(Pool::new(path.join("journal"), &options, directory.format.clone(), stats.tail.clone())),
             catalogue: Mutex::new(catalogue),
             truncating: Mutex::default(),
             counting: RwLock::default(),
             dirty: Mutex::default(),
-            deleter: FileDeleter::new(path.join("files")),
+            deleter: FileDeleter::default(),
             damaged: DamagedExtents::default(),
             status: Status::default(),
             stats,
@@ -136,9 +141,8 @@ impl RocksLogStore {
     pub fn reclaim(&self) -> Result<(), StoreError> {
         let _unthrottled = self.core.pool.unthrottle();
         loop {
-            let more = reclaim::step(&self.core, Some(Duration::ZERO))?;
-            let left = self.core.deleter.delete_scheduled(&self.core.pool);
-            if more.is_none() && left != Some(Duration::ZERO) {
+            let more = reclaim::step(&self.core, Urgency::Now)?;
+            if !reclaim::delete_removed(&self.core) && more != Some(Duration::ZERO) {
                 return Ok(());
             }
         }
@@ -283,6 +287,7 @@ impl LogStore for RocksLogStore {
         let bytes = catalogue.bytes();
         stats.bucket_bytes = bytes.total;
         stats.bucket_live_bytes = bytes.live;
+        stats.oldest_dead_byte = catalogue.dead.oldest_age();
         stats.unreadable_files = catalogue.unreadable.len() as u64;
         drop(catalogue);
         if let Ok(engine) = self.core.engine() {
@@ -293,6 +298,18 @@ impl LogStore for RocksLogStore {
 
     fn allow_write_once(&self) {
         self.core.pool.allow_write_once();
+    }
+
+    fn allow_places(&self) -> Result<(), StoreError> {
+        upgrade::allow_places(&self.core)
+    }
+
+    fn available_bytes(&self) -> u64 {
+        self.core.refresh_available()
+    }
+
+    fn temporary_file(&self) -> std::io::Result<std::fs::File> {
+        tempfile::tempfile_in(self.core.path.join("ingest"))
     }
 
     fn files(&self) -> Option<&dyn StoreFiles> {

@@ -46,8 +46,8 @@ fn write_files(files: &Files) -> tempfile::TempDir {
 /// Every damaged variant of `intact`. `stale` is the same directory at an earlier time.
 fn damages(intact: &Files, stale: &Files) -> impl Iterator<Item = (String, Files)> {
     let mut changes: Vec<(String, &Path, Option<Vec<u8>>)> = Vec::new();
-    // RocksDB reads neither its info log nor its options, and `files` has only second links.
-    let unread = |path: &Path| ["LOG", "OPTIONS", "files/"].iter().any(|name| path.to_str().unwrap().contains(name));
+    // RocksDB reads neither its info log nor its options.
+    let unread = |path: &Path| ["LOG", "OPTIONS"].iter().any(|name| path.to_str().unwrap().contains(name));
     for (path, bytes) in intact.iter().filter(|(path, _)| !unread(path)) {
         changes.push(("missing".into(), path, None));
         changes.extend(
@@ -150,6 +150,11 @@ fn damage_after_a_crash_is_never_silent() {
 #[test]
 fn damage_to_write_once_segments_is_never_silent() {
     assert_no_silent_loss(OnDisk::new(), OnDisk::crash);
+}
+
+#[test]
+fn damage_to_files_without_places_is_never_silent() {
+    assert_no_silent_loss(OnDisk::format_2(), OnDisk::crash);
 }
 
 #[test]

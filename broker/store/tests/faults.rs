@@ -325,7 +325,7 @@ fn directories_that_must_not_be_opened_are_refused_unchanged() {
     s.crash();
     let format = s.path().join("FORMAT");
     let before = fs::read(&format).unwrap();
-    fs::write(&format, "millrace-store 3\n").unwrap();
+    fs::write(&format, "millrace-store 4\n").unwrap();
     let again = || open_log_store(s.path(), StoreOptions::small(), Arc::new(LargestBase)).map(|_| ());
     assert!(refusal(again()).contains("newer version"));
     fs::write(&format, "something else").unwrap();
@@ -370,7 +370,7 @@ fn os_policy_acknowledges_without_a_sync() {
 fn data_size(s: &OnDisk) -> u64 {
     let dir = fs::read_dir(s.path().join("db")).unwrap();
     let tables = dir.map(|e| e.unwrap()).filter(|e| e.path().extension().is_some_and(|e| e == "sst"));
-    tables.map(|e| e.metadata().map_or(0, |m| m.len())).sum()
+    tables.map(|e| e.metadata().map_or(0, |m| disk_space(&m))).sum()
 }
 
 /// RocksDB removes files in the background.

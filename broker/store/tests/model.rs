@@ -258,5 +258,6 @@ proptest! {
             }
         }
         run(&mut OnDisk::new(), &steps);
+        run(&mut OnDisk::format_2(), &steps);
     }
 }

@@ -13,11 +13,11 @@ const RECORDS: i64 = 10;
 const LOG: usize = 6_000_000;
 
 /// A store with one data file, and one log per element of `logs`, which says whether that log is a copy.
-fn store(size: usize, logs: &[bool], write_once: bool) -> (OnDisk, Vec<std::sync::Arc<dyn Plog>>) {
+fn store(size: usize, logs: &[bool], format: u32) -> (OnDisk, Vec<std::sync::Arc<dyn Plog>>) {
     let options = StoreOptions { segment_bytes: 32 << 20, first_segment_bytes: 32 << 20, ..StoreOptions::small() };
     // The default temporary directory may be a tmpfs.
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let s = OnDisk::create(dir, StoreOptions { bucket_bytes: 64 << 20, ..options }, write_once);
+    let s = OnDisk::create(dir, StoreOptions { bucket_bytes: 64 << 20, ..options }, format);
     // A segment of large batches makes the next one write-once.
     open(&s, 0).0.append(batch(0, 1, size)).unwrap();
     s.ingest();
@@ -77,9 +77,9 @@ fn read_all(log: &dyn Plog, max_bytes: usize, copy: bool) {
 
 #[test]
 fn written_batches_stay_cached_unless_they_are_copies() {
-    for write_once in [false, true] {
-        let (s, _) = store(100_000, &[false, true, true, false], write_once);
-        assert_eq!(s.store().stats().written_once_bytes > 0, write_once);
+    for format in [1, 2, 3] {
+        let (s, _) = store(100_000, &[false, true, true, false], format);
+        assert_eq!(s.store().stats().written_once_bytes > 0, format > 1);
         let cached = cached(&s);
         assert!((190..=230).contains(&cached), "{cached} percent of a log are cached of four, two of which are copies");
     }
@@ -89,8 +89,8 @@ fn written_batches_stay_cached_unless_they_are_copies() {
 fn copy_reads_leave_the_page_cache_unchanged() {
     // Point lookups, iterator reads and batches that share a block. A throttled replica reads one batch at a time.
     let reads = [(100_000, 1 << 20), (100_000, 1), (20_000, 1 << 20), (10_000, 1 << 20), (1_000, 1 << 20)];
-    for ((size, max_bytes), write_once) in reads.into_iter().flat_map(|read| [(read, false), (read, true)]) {
-        let (s, logs) = store(size, &[false, false, false], write_once);
+    for ((size, max_bytes), format) in reads.into_iter().flat_map(|read| [(read, 1), (read, 2), (read, 3)]) {
+        let (s, logs) = store(size, &[false, false, false], format);
         evict(&s);
         assert!(cached(&s) < 5);
         read_all(&*logs[1], max_bytes, true);
@@ -100,5 +100,23 @@ fn copy_reads_leave_the_page_cache_unchanged() {
         assert!(before >= 95, "a consumer's read stays, {before} percent");
         read_all(&*logs[1], max_bytes, true);
         assert!(cached(&s) >= before, "{} instead of {before} percent stay where consumers read", cached(&s));
+    }
+}
+
+#[test]
+fn a_cached_read_declines_what_is_on_the_disk() {
+    for size in [100_000, 1_000] {
+        let (s, logs) = store(size, &[false, false], 3);
+        let first = ReadSpec { max_bytes: 1 << 20, ..spec(0, i64::MAX) };
+        let expected = logs[0].read(first).unwrap().batches;
+        assert!(logs[0].read_cached(first).unwrap().batches == expected);
+
+        evict(&s);
+        assert!(logs[0].read_cached(first).is_none());
+        assert!(logs[0].read(first).unwrap().batches == expected);
+
+        // The read has started to load twice its bytes more, and nothing of the other log.
+        wait_until(|| cached(&s) >= 50);
+        assert!(cached(&s) <= 57, "{} percent", cached(&s));
     }
 }

@@ -1,10 +1,10 @@
 //! Space amplification and automatic reclamation.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -15,11 +15,11 @@ use millrace_store::*;
 const BATCH: usize = 10_000;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The number of SST files, and their bytes.
+/// The number of SST files, and their disk space.
 fn data(s: &OnDisk) -> (usize, u64) {
     let dir = fs::read_dir(s.path().join("db")).unwrap();
     let tables = dir.map(|e| e.unwrap()).filter(|e| e.path().extension().is_some_and(|e| e == "sst"));
-    tables.fold((0, 0), |(n, bytes), e| (n + 1, bytes + e.metadata().map_or(0, |m| m.len())))
+    tables.fold((0, 0), |(n, bytes), e| (n + 1, bytes + e.metadata().map_or(0, |m| disk_space(&m))))
 }
 
 /// Waits until the files are within the store's size target for `live` bytes.
@@ -80,7 +80,7 @@ fn a_deleted_log_is_reclaimed_from_shared_files() {
 #[test]
 fn data_that_expires_in_write_order_is_never_merged() {
     const KEPT: i64 = 200;
-    let s = OnDisk::new();
+    let s = OnDisk::with(StoreOptions { merge_after: TIMEOUT * 10, ..StoreOptions::small() });
     let logs: Vec<_> = (0..5).map(|id| open(&s, id, DAY)).collect();
     for _ in 0..40 {
         fill(&logs, 50, BATCH);
@@ -108,52 +108,114 @@ fn a_class_with_little_data_has_few_files() {
     assert_eq!(bases(&*little.0, 0), (0..300).collect::<Vec<_>>());
 }
 
-/// The hard links to the data files.
-fn links(s: &OnDisk) -> BTreeSet<PathBuf> {
-    fs::read_dir(s.path().join("files")).unwrap().map(|e| e.unwrap().path()).collect()
-}
-
-fn wait_for_links(s: &OnDisk, expected: &BTreeSet<PathBuf>) {
-    wait(&format!("{expected:?}"), || links(s) == *expected, || format!("{:?}", links(s)));
+/// Segments of 8 MiB, as with the smallest `memory.limit`.
+fn large_files() -> StoreOptions {
+    let sizes = StoreOptions { segment_bytes: 8 << 20, reserve_bytes: 16 << 20, ..StoreOptions::small() };
+    StoreOptions { bucket_bytes: 1 << 30, ..sizes }
 }
 
 #[test]
-fn a_removed_file_is_deleted_after_its_last_reader() {
-    let mut s = OnDisk::new();
-    // A log's number of files varies with the sizes of its commit groups.
-    let [(deleted, of_deleted), (kept, all)] = [1, 2].map(|id| {
-        let log = open(&s, id, DAY);
-        fill(std::slice::from_ref(&log), 200, BATCH);
-        // So that they share no file.
+fn nine_tenths_of_a_deleted_log_are_freed_whatever_shares_its_files() {
+    for (format, size) in [(3, 500), (3, 16_000), (3, 130_000), (2, 16_000), (1, 130_000)] {
+        let s = OnDisk::create(tempfile::tempdir().unwrap(), large_files(), format);
+        let logs: Vec<_> = (0..50).map(|id| open(&s, id, DAY)).collect();
+        let rounds = (600_000 / size + 1) as i64;
+        for _ in 0..rounds {
+            fill(&logs, 1, size);
+            s.get().sync().unwrap();
+        }
         s.get().roll().unwrap();
-        (log.0, links(&s))
-    });
-    assert!(all.len() > 10 && all.iter().all(|link| fs::metadata(link).unwrap().nlink() > 1), "{all:?}");
-    let of_kept = &all - &of_deleted;
-    let first = of_deleted.first().unwrap();
-    // Simulates the link that RocksDB keeps during a read.
-    let reader = s.path().join("reader");
-    fs::hard_link(first, &reader).unwrap();
-    let size = fs::metadata(&reader).unwrap().len();
-    deleted.delete().unwrap();
-    wait_for_links(&s, &of_kept.iter().chain([first]).cloned().collect());
-    let read = fs::metadata(&reader).unwrap();
-    assert_eq!((read.nlink(), read.len()), (2, size));
-    fs::remove_file(reader).unwrap();
-    wait_for_links(&s, &of_kept);
-    // The next start deletes what a crash left.
-    drop((deleted, kept));
-    s.crash();
-    fs::write(first, [0; BATCH]).unwrap();
+
+        let before = data(&s).1;
+        let dead = logs[7].0.bounds().bytes;
+        logs[7].0.delete().unwrap();
+        wait("free space", || data(&s).1 <= before - dead * 9 / 10, || format!("{format}, {size}: {:?}", data(&s)));
+
+        assert!(format < 3 || size < 100_000 || s.get().stats().merged_bytes == 0, "large batches need no copy");
+        for (log, _) in [&logs[6], &logs[8]] {
+            assert_eq!(bases(&**log, 0), (0..rounds).collect::<Vec<_>>());
+        }
+    }
+}
+
+#[test]
+fn a_damaged_file_keeps_only_its_own_dead_bytes() {
+    for format in [1, 3] {
+        let mut s = OnDisk::create(tempfile::tempdir().unwrap(), StoreOptions::small(), format);
+        let logs = [open(&s, 1, DAY), open(&s, 2, DAY)];
+        for _ in 0..40 {
+            fill(&logs[..1], 1, 300);
+            fill(&logs[1..], 20, BATCH);
+            s.get().roll().unwrap();
+        }
+        drop(logs);
+        s.close();
+
+        let text = batch(20, 1, 300).bytes;
+        for entry in fs::read_dir(s.path().join("db")).unwrap() {
+            let path = entry.unwrap().path();
+            let mut bytes = fs::read(&path).unwrap();
+            if let Some(at) = bytes.windows(text.len()).position(|window| window == text) {
+                bytes[at + 100] ^= 1;
+                fs::write(path, bytes).unwrap();
+            }
+        }
+
+        s.reopen();
+        open(&s, 2, DAY).0.delete().unwrap();
+        wait("at most one large file", || data(&s).1 < 600_000, || format!("{:?}", data(&s)));
+        let (kept, _) = open(&s, 1, DAY);
+        assert!(kept.read(spec(20, 21)).is_err());
+        assert_eq!(bases(&*kept, 21), (21..40).collect::<Vec<_>>());
+    }
+}
+
+#[test]
+fn every_file_has_one_name_and_the_links_of_release_0_2_are_removed() {
+    let mut s = OnDisk::new();
+    fill(&[open(&s, 1, DAY)], 200, BATCH);
+    s.get().roll().unwrap();
+    s.close();
+
+    let tables = || fs::read_dir(s.dir.path().join("db")).unwrap().map(|entry| entry.unwrap());
+    assert!(tables().all(|file| file.metadata().unwrap().nlink() == 1));
+    fs::create_dir(s.path().join("files")).unwrap();
+    tables().for_each(|file| fs::hard_link(file.path(), s.path().join("files").join(file.file_name())).unwrap());
+
     s.reopen();
-    wait_for_links(&s, &of_kept);
-    let (kept, _) = open(&s, 2, DAY);
-    assert_eq!(bases(&*kept, 0), (0..200).collect::<Vec<_>>());
+    assert!(!s.path().join("files").exists());
+    assert_eq!(bases(&*open(&s, 1, DAY).0, 0), (0..200).collect::<Vec<_>>());
+}
+
+#[test]
+fn a_full_disk_accepts_appends_after_one_of_many_logs_is_deleted() {
+    for (format, size) in [(3, 16_000), (3, 2_000), (2, 16_000)] {
+        let options = StoreOptions { io: SmallDisk::new(24 << 20), ..StoreOptions::small() };
+        let s = OnDisk::create(tempfile::tempdir().unwrap(), options, format);
+        let logs: Vec<_> = (0..14).map(|id| open(&s, id, DAY).0).collect();
+        let append = |log: &Arc<dyn Plog>| log.append(batch(log.bounds().end, 1, size)).is_ok();
+        let fill_up = || {
+            while logs.iter().all(append) {
+                s.get().sync().unwrap();
+            }
+            s.get().is_full() && s.get().reclaim().is_ok() && !append(&logs[0])
+        };
+        wait("a full disk", fill_up, String::new);
+
+        let goal = logs[0].bounds().end * 3 / 2;
+        logs[5].delete().unwrap();
+        let writes = || {
+            while append(&logs[0]) && logs[0].bounds().end < goal {}
+            logs[0].bounds().end >= goal
+        };
+        wait("half as many bytes as were deleted", writes, || format!("{format}, {size}: {:?}", logs[0].bounds()));
+    }
 }
 
 #[test]
 fn merges_wait_for_further_deletions() {
-    let s = OnDisk::with(StoreOptions { merge_after: TIMEOUT * 10, ..StoreOptions::small() });
+    let options = StoreOptions { merge_after: TIMEOUT * 10, ..StoreOptions::small() };
+    let s = OnDisk::create(tempfile::tempdir().unwrap(), options, 2);
     let logs = [open(&s, 1, DAY), open(&s, 2, DAY), open(&s, 3, DAY)];
     fill(&logs, 500, BATCH);
     s.get().roll().unwrap();
@@ -194,7 +256,7 @@ fn file_sizes(dir: &Path, files: &mut HashMap<u64, u64>) {
     for entry in entries.flatten() {
         match entry.metadata() {
             Ok(m) if m.is_dir() => file_sizes(&entry.path(), files),
-            Ok(m) => _ = files.insert(m.ino(), m.len()),
+            Ok(m) => _ = files.insert(m.ino(), disk_space(&m)),
             // Removed meanwhile.
             Err(_) => {}
         }

@@ -45,33 +45,40 @@ fn logs(s: &OnDisk, count: u64) -> Vec<Arc<dyn Plog>> {
 
 #[test]
 fn large_batches_are_written_once_between_small_ones() {
-    let mut s = OnDisk::with(StoreOptions { write_once_bytes: 1 << 20, ..StoreOptions::small() });
+    for number in [2, 3] {
+        let options = StoreOptions { write_once_bytes: 1 << 20, ..StoreOptions::small() };
+        let mut s = OnDisk::create(tempfile::tempdir().unwrap(), options, number);
+        write_read_and_reclaim(&mut s);
+        assert_eq!(format(&s), format!("millrace-store {number}\n"));
+    }
+}
+
+fn write_read_and_reclaim(s: &mut OnDisk) {
     let sizes = [LARGE, 100, 101, 200, 300, 400, LARGE + 1, 12_288, 12_287, 120_000, 8].repeat(6);
-    append(&s, &logs(&s, 3), &sizes);
+    append(s, &logs(s, 3), &sizes);
     s.ingest();
     let stats = s.store().stats();
     assert!(stats.written_once_bytes * 100 > stats.payload_bytes * 85, "{stats:?}");
     assert!(stats.bucket_bytes > stats.bucket_live_bytes, "the small batches are in the files twice");
-    assert_eq!(format(&s), "millrace-store 2\n");
     s.crash();
     s.reopen();
-    logs(&s, 3).iter().for_each(|log| assert_has(&**log, &sizes));
+    logs(s, 3).iter().for_each(|log| assert_has(&**log, &sizes));
     assert_eq!(s.get().scrub((0, 0), u64::MAX).unwrap().1, None);
     assert!(s.get().damage().is_empty());
 
-    // Merging reads the files with iterators.
-    logs(&s, 3).iter().take(2).for_each(|log| log.delete().unwrap());
+    // Without places, a merge reads the files with iterators.
+    logs(s, 3).iter().take(2).for_each(|log| log.delete().unwrap());
     s.options.write_once_bytes = 0;
     s.close();
     s.reopen();
     s.reclaim();
-    assert!(s.store().stats().merged_bytes > 0);
-    assert_has(&*open(&s, 0).0, &sizes);
+    assert!(s.format == 3 || s.store().stats().merged_bytes > 0);
+    assert_has(&*open(s, 0).0, &sizes);
 }
 
 #[test]
 fn the_format_stays_until_write_once_segments_are_allowed_and_used() {
-    for (s, size) in [(OnDisk::format_1(), LARGE), (OnDisk::new(), 5_000)] {
+    for (s, size) in [(OnDisk::format_1(), LARGE), (OnDisk::format_2(), 5_000)] {
         append(&s, &logs(&s, 3), &[size; 60]);
         s.ingest();
         assert_eq!((s.store().stats().written_once_bytes, format(&s).as_str()), (0, "millrace-store 1\n"));
@@ -82,13 +89,31 @@ fn the_format_stays_until_write_once_segments_are_allowed_and_used() {
 #[test]
 fn a_minority_retention_class_is_copied() {
     let s = OnDisk::with(StoreOptions { write_once_bytes: 2 << 20, ..StoreOptions::small() });
-    let logs = logs(&s, 10);
+    let logs = logs(&s, 12);
     logs[4].set_class(RetentionClass::Hour);
     append(&s, &logs, &[LARGE; 20]);
     s.ingest();
     let stats = s.store().stats();
-    assert!((80..=90).contains(&(stats.written_once_bytes * 100 / stats.payload_bytes)), "{stats:?}");
+    assert!((80..=92).contains(&(stats.written_once_bytes * 100 / stats.payload_bytes)), "{stats:?}");
     logs.iter().for_each(|log| assert_has(&**log, &[LARGE; 20]));
+}
+
+#[test]
+fn retention_classes_share_a_segment_unless_one_is_compacted() {
+    let shared =
+        [(3, RetentionClass::Week, true), (3, RetentionClass::Compact, false), (2, RetentionClass::Week, false)];
+    for (format, class, is_shared) in shared {
+        let options = StoreOptions { write_once_bytes: 2 << 20, ..StoreOptions::small() };
+        let s = OnDisk::create(tempfile::tempdir().unwrap(), options, format);
+        let logs = logs(&s, 2);
+        logs[0].set_class(class);
+        append(&s, &logs, &[LARGE; 100]);
+        s.ingest();
+
+        let stats = s.store().stats();
+        assert_eq!(stats.written_once_bytes * 10 > stats.payload_bytes * 9, is_shared, "{stats:?}");
+        logs.iter().for_each(|log| assert_has(&**log, &[LARGE; 100]));
+    }
 }
 
 #[test]

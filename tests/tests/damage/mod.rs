@@ -13,6 +13,7 @@ mod remedies;
 mod replaced_disk;
 mod reports;
 mod salvage;
+mod space;
 mod tools;
 
 use std::fs;

@@ -7,8 +7,9 @@ use millrace_records::filter::{Unpacked, empty};
 use millrace_records::{BatchView, DecodeError, decompression_limit};
 
 use super::aborted::Aborted;
-use super::key_map::{Hashed, KeyMap};
+use super::key_map::{Hashed, KeyHash, KeyMap};
 use super::plan::NEVER;
+use super::survivors::Survivors;
 use crate::producer::Producer;
 
 /// What identifies a producer's last batch.
@@ -32,7 +33,9 @@ impl LastWrite {
 /// Filters the batches of one log in offset order, from its start.
 pub struct BatchFilter {
     pub keys: KeyMap,
-    /// `keys` covers the records below this offset. Later ones stay untouched.
+    /// If set, it decides in place of `keys`.
+    pub survivors: Option<Survivors>,
+    /// They cover the records below this offset. Later ones stay untouched.
     pub until: i64,
     pub aborted: Aborted,
     pub producers: HashMap<i64, LastWrite>,
@@ -146,7 +149,7 @@ impl BatchFilter {
 
         for record in &self.progress.records {
             let offset = batch.base_offset() + i64::from(record.offset_delta);
-            let is_latest = || record.key.is_some_and(|key| self.keys.get(key).is_none_or(|latest| latest <= offset));
+            let is_latest = || record.key.is_some_and(|key| self.is_latest(key, offset));
             let is_exempt = offset >= self.until.min(self.last_offset);
             let keep = is_exempt || (is_latest() && (!record.is_tombstone || !tombstones_expired));
             has_tombstone |= keep && record.is_tombstone && !is_exempt;
@@ -165,6 +168,13 @@ impl BatchFilter {
         } else {
             Some(bytes.clone())
         })
+    }
+
+    fn is_latest(&self, key: KeyHash, offset: i64) -> bool {
+        match &self.survivors {
+            Some(survivors) => survivors.contains(offset),
+            None => self.keys.get(key).is_none_or(|latest| latest <= offset),
+        }
     }
 
     fn is_expired(&self, batch: BatchView<'_>) -> bool {

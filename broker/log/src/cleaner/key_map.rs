@@ -37,6 +37,11 @@ impl KeyMap {
         KeyMap { slots: vec![[0; 5]; slots], free: slots * MAX_LOAD_PERCENT / 100, base_offset, hasher }
     }
 
+    /// A map that only hashes.
+    pub fn empty() -> KeyMap {
+        KeyMap::new(0, 0, 0)
+    }
+
     /// Replaces `out` with the records of one batch, and loads their slots into the CPU cache. These loads overlap,
     /// whereas each lookup would wait for its own.
     pub fn hash(&self, records: Records<'_>, out: &mut Vec<Hashed>) -> Result<(), DecodeError> {

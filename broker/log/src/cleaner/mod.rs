@@ -5,6 +5,8 @@ mod aborted;
 mod filter;
 mod key_map;
 mod plan;
+mod sorter;
+mod survivors;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,8 +21,9 @@ use crate::partition_log::{LogLocation, PartitionLog, stored_batch};
 use crate::rows;
 use aborted::Aborted;
 use filter::{BatchFilter, LastWrite, Progress, unpack};
-use key_map::KeyMap;
+use key_map::{KeyHash, KeyMap};
 use plan::Checkpoint;
+use survivors::AllKeys;
 
 /// Bytes per read while mapping keys.
 const READ_BYTES: usize = 1 << 20;
@@ -40,6 +43,8 @@ pub enum CleanError {
     Interrupted,
     #[error("cannot read the batch at offset {offset}: {cause}")]
     Batch { offset: i64, cause: DecodeError },
+    #[error("cannot read the sorted keys from a temporary file: {0}")]
+    TemporaryFile(std::io::Error),
     #[error(transparent)]
     Storage(#[from] StoreError),
 }
@@ -49,7 +54,7 @@ pub enum CleanError {
 pub struct Cleaned {
     pub read: u64,
     pub retained: u64,
-    /// The key map filled up, so the log needs another pass.
+    /// The keys fitted neither into the key map nor onto the disk, so the log needs another pass.
     pub is_partial: bool,
 }
 
@@ -62,6 +67,17 @@ struct Pass<'a> {
     /// The last batch to clean. A truncation into the cleaned range removes it or changes its leader epoch.
     last_batch: Option<BatchMeta>,
     throttle: Throttle<'a>,
+}
+
+/// How far a scan of the keys came.
+enum Visited {
+    All {
+        end: i64,
+    },
+    /// The record at this offset was refused.
+    Stopped {
+        offset: i64,
+    },
 }
 
 /// Consecutive extents and what remains of them.
@@ -105,7 +121,8 @@ impl PartitionLog {
         self.for_each_producer(&mut |id, producer| _ = producers.insert(id, LastWrite::of(producer)))?;
 
         let mut filter = BatchFilter {
-            keys: KeyMap::new(from, (plan.until - from) as usize, map_bytes),
+            keys: KeyMap::empty(),
+            survivors: None,
             until: plan.until,
             aborted: Aborted::new(self.aborted_txns(0, plan.until).ok_or(CleanError::Interrupted)?),
             producers,
@@ -117,7 +134,7 @@ impl PartitionLog {
             progress: Progress::default(),
         };
 
-        filter.until = pass.map_keys(from, &mut filter)?;
+        filter.until = pass.find_latest(from, map_bytes, &mut filter)?;
         let cleaned = pass.rewrite(&mut filter)?;
         pass.check()?;
 
@@ -147,8 +164,52 @@ impl Pass<'_> {
         if is_same && is_current { Ok(()) } else { Err(CleanError::Interrupted) }
     }
 
-    /// Maps the committed records from `from` on. Returns the first offset that the map does not cover.
-    fn map_keys(&mut self, from: i64, filter: &mut BatchFilter) -> Result<i64, CleanError> {
+    /// Lets `filter` tell the latest record of each key that occurs from `from` on. Returns the first offset that it
+    /// does not cover.
+    fn find_latest(&mut self, from: i64, map_bytes: usize, filter: &mut BatchFilter) -> Result<i64, CleanError> {
+        let end = match self.map_keys(from, map_bytes, filter)? {
+            Visited::All { end } => return Ok(end),
+            Visited::Stopped { offset } => offset,
+        };
+
+        let store = &self.location.dir.store()?.clone();
+        let Ok(mut keys) = AllKeys::new(&**store, map_bytes) else { return Ok(end) };
+
+        // The sort takes the map's memory. It needs the cleaned records too, because it tells which records stay.
+        filter.keys = KeyMap::empty();
+        let visited =
+            self.visit_keys(self.log.log_start(), filter, |_, key, offset| keys.insert(key, offset).is_ok())?;
+        let sorted = match visited {
+            Visited::All { end } => keys.finish().ok().map(|survivors| (survivors, end)),
+            Visited::Stopped { .. } => {
+                drop(keys);
+                None
+            }
+        };
+        if let Some((survivors, end)) = sorted {
+            filter.survivors = Some(survivors);
+            return Ok(end);
+        }
+
+        tracing::debug!("failed to sort the keys on the disk; compacting in several passes");
+        let (Visited::All { end } | Visited::Stopped { offset: end }) = self.map_keys(from, map_bytes, filter)?;
+        Ok(end)
+    }
+
+    /// Fills a new key map from offset `from` on.
+    fn map_keys(&mut self, from: i64, map_bytes: usize, filter: &mut BatchFilter) -> Result<Visited, CleanError> {
+        filter.keys = KeyMap::new(from, (filter.until - from) as usize, map_bytes);
+        self.visit_keys(from, filter, |map, key, offset| offset < from || map.insert(key, offset))
+    }
+
+    /// Passes the key and offset of each committed record to `visit`, from the batch that contains `from` on, until it
+    /// returns false.
+    fn visit_keys(
+        &mut self,
+        from: i64,
+        filter: &mut BatchFilter,
+        mut visit: impl FnMut(&mut KeyMap, KeyHash, i64) -> bool,
+    ) -> Result<Visited, CleanError> {
         let mut at = from;
         while at < filter.until {
             let batches = self.read(at, filter.until, READ_BYTES)?;
@@ -168,14 +229,14 @@ impl Pass<'_> {
                 filter.keys.hash(unpacked.records(), &mut filter.progress.records).map_err(malformed)?;
                 for record in &filter.progress.records {
                     let offset = batch.base_offset() + i64::from(record.offset_delta);
-                    if offset >= from && record.key.is_some_and(|key| !filter.keys.insert(key, offset)) {
-                        return Ok(offset);
+                    if record.key.is_some_and(|key| !visit(&mut filter.keys, key, offset)) {
+                        return Ok(Visited::Stopped { offset });
                     }
                 }
             }
         }
 
-        Ok(at)
+        Ok(Visited::All { end: at })
     }
 
     fn rewrite(&mut self, filter: &mut BatchFilter) -> Result<Cleaned, CleanError> {
@@ -196,6 +257,10 @@ impl Pass<'_> {
                 step.old.extend(metas.into_iter().take_while(|meta| meta.last_offset < at));
                 for bytes in self.read(extent.first_offset, at, usize::MAX)? {
                     let batch = view(&bytes)?;
+                    if let Some(survivors) = &mut filter.survivors {
+                        survivors.advance(batch.last_offset()).map_err(CleanError::TemporaryFile)?;
+                    }
+
                     let retained = filter.apply(batch, &bytes);
                     let retained =
                         retained.map_err(|cause| CleanError::Batch { offset: batch.base_offset(), cause })?;

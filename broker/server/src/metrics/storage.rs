@@ -33,6 +33,10 @@ const FREE: Series = Series::gauge(
 );
 const FULL: Series =
     Series::gauge("millrace_disk_full", "1 if a data directory rejects writes because its disk is full.");
+const DEAD_AGE: Series = Series::gauge(
+    "millrace_oldest_dead_byte_seconds",
+    "Age of the oldest deleted, expired or compacted byte that awaits erasure; 0 if there is none.",
+);
 const FAULT: Series = Series::gauge(
     "millrace_storage_fault",
     "1 for each fault of a data directory that needs attention. `millrace doctor` gives the remedy.",
@@ -135,6 +139,12 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker) {
     page.many(&FAULT, |out| {
         for Fault { kind, file, partition, offsets, .. } in &faults {
             out.put(&[("kind", kind.label()), ("file", file), ("replica", partition), ("offsets", offsets)], 1u64);
+        }
+    });
+
+    page.many(&DEAD_AGE, |out| {
+        for dir in &dirs {
+            out.put(&[("dir", &dir.path)], dir.stats.oldest_dead_byte.as_secs_f64());
         }
     });
 

@@ -15,7 +15,7 @@ pub fn raise_limit() {
     }
 }
 
-/// Descriptors reserved for each data directory, and once more for the rest of the node. RocksDB keeps up to 384 open.
+/// Descriptors reserved for each data directory, and once more for the rest of the node. A store keeps fewer open.
 const RESERVED_FILES: u64 = 512;
 
 /// The connection limit that leaves enough descriptors for `dirs` data directories. Clients must not exhaust them: a

@@ -60,6 +60,7 @@ pub fn run(args: &Args, load: &Load, mut meter: Meter) {
     println!("journal: fresh open {:.1} ms, rss {:.0} MiB", opened.elapsed().as_secs_f64() * 1e3, load::rss_mib().0);
     if !args.write_twice {
         store.allow_write_once();
+        store.allow_places().unwrap();
     }
     let logs: Vec<_> = (0..args.logs)
         .map(|id| {

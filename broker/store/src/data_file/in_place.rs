@@ -1,86 +1,74 @@
 //! Turns a write-once journal segment into an SST file, without copying its large batches.
 
 use std::fs::OpenOptions;
-use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
-use std::path::Path;
 
 use millrace_kv::StoreError;
 
+use super::holes::joined;
+use super::writer::io_failed;
 use crate::api::{Batch, PlogId};
 use crate::db::page_cache;
 use crate::disk::aligned::ALIGN;
+use crate::journal::frame;
 use crate::journal::segment::Segment;
-use crate::schema::data_key;
-use crate::sst::block::internal_key;
-use crate::sst::table::TableEnd;
+use crate::options::LARGE_BATCH;
+use crate::schema::{Place, Slot, data_key};
+use crate::sst::block::{internal_key, prefix_len};
+use crate::sst::table::Table;
 
-/// A batch for the file.
-pub(crate) struct Row<'a> {
-    pub log: PlogId,
-    pub batch: &'a Batch,
-    /// The position of its own block in the segment. Without one, it is copied.
-    pub block: Option<u64>,
-    /// It leaves the page cache when the file is finished.
-    pub evict: bool,
+/// Collects the index of a segment's live batches. The groups stay unchanged, so the segment can still be replayed.
+pub(crate) struct InPlace<'a> {
+    segment: &'a Segment,
+    table: Table,
+    trust_batch_crc: bool,
+    /// Byte ranges to evict from the page cache.
+    evictions: Vec<Range<u64>>,
+    /// The bytes of all batches in the file.
+    bytes: u64,
 }
 
-/// Appends the index of `rows`, which must be in key order, to the segment and syncs it. The groups stay unchanged, so the
-/// segment can still be replayed. Returns the bytes of all batches in the file.
-pub(crate) fn finish<'a>(segment: &Segment, rows: impl Iterator<Item = Row<'a>>) -> Result<u64, StoreError> {
-    let start = segment.position.next_multiple_of(ALIGN as u64);
-    let mut table = TableEnd::at(start);
-    let mut evictions = Vec::new();
-    let mut bytes = segment.batch_bytes;
-
-    for Row { log, batch, block, evict } in rows {
-        let key = internal_key(data_key(segment.number, log, batch.last_offset));
-        match block {
-            Some(position) => {
-                let range = table.link(&key, batch.bytes.len() as u32, position);
-                evictions.extend(evict.then_some(range));
-            }
-            None => {
-                table.put(&key, &batch.bytes);
-                bytes += batch.bytes.len() as u64;
-            }
-        }
+impl<'a> InPlace<'a> {
+    pub(crate) fn new(segment: &'a Segment, trust_batch_crc: bool) -> InPlace<'a> {
+        let table = Table::at(segment.position.next_multiple_of(ALIGN as u64));
+        InPlace { segment, table, trust_batch_crc, evictions: Vec::new(), bytes: segment.batch_bytes }
     }
 
-    let end = table.finish();
-    let path = &segment.source.path;
-    let write = || {
-        let file = OpenOptions::new().write(true).open(path)?;
-        file.write_all_at(&end, start)?;
-        file.set_len(start + end.len() as u64)?;
-        file.sync_data()?;
-        for bytes in joined(evictions) {
-            page_cache::evict(&file, bytes);
+    /// Adds the batch at `slot` of the segment. Batches must arrive in key order. With `evict`, a large one leaves the
+    /// page cache when the file is finished.
+    pub(crate) fn put(&mut self, log: PlogId, batch: &Batch, slot: Slot, evict: bool) -> Place {
+        let key = internal_key(data_key(self.segment.number, log, batch.last_offset));
+        let is_large = batch.bytes.len() >= LARGE_BATCH;
+        let checksum = frame::whole_crc(&batch.bytes, self.trust_batch_crc && is_large);
+        if !is_large {
+            self.bytes += batch.bytes.len() as u64;
+            return Place { slot: self.table.put(&key, &batch.bytes), checksum, journal_copy: Some(slot) };
         }
-        Ok(bytes)
-    };
 
-    write().map_err(|error| failed(path, &error))
-}
+        let len = batch.bytes.len() as u32;
+        let block = self.table.link(&key, len, slot.position() - prefix_len(len) as u64);
+        self.evictions.extend(evict.then_some(block));
+        Place { slot, checksum, journal_copy: None }
+    }
 
-/// Joins ranges that have less than a page between them, because the kernel evicts only whole folios.
-fn joined(mut ranges: Vec<Range<u64>>) -> Vec<Range<u64>> {
-    ranges.sort_unstable_by_key(|range| range.start);
-    ranges.dedup_by(|next, last| {
-        let is_adjacent = next.start < last.end + ALIGN as u64;
-        if is_adjacent {
-            last.end = next.end;
-        }
-        is_adjacent
-    });
-    ranges
-}
+    /// Appends the small batches and the index to the segment, and syncs it. Returns the bytes of all batches in it.
+    pub(crate) fn finish(self) -> Result<u64, StoreError> {
+        let (end, position) = self.table.finish();
+        let path = &self.segment.source.path;
+        let write = || {
+            let file = OpenOptions::new().write(true).open(path)?;
+            file.write_all_at(&end, position)?;
+            file.set_len(position + end.len() as u64)?;
+            file.sync_data()?;
 
-fn failed(path: &Path, error: &io::Error) -> StoreError {
-    let path = path.display().to_string();
-    match error.kind() {
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => StoreError::Full { path, free: 0, needed: 0 },
-        _ => StoreError::Poisoned { path, what: format!("failed to write the index: {error}") },
+            // The kernel evicts only whole folios.
+            for bytes in joined(self.evictions, ALIGN as u64) {
+                page_cache::evict(&file, bytes);
+            }
+            Ok(self.bytes)
+        };
+
+        write().map_err(|error| io_failed(path, &error))
     }
 }

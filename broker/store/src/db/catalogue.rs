@@ -1,21 +1,20 @@
-//! The catalogue of buckets (data column families), and atomic changes to it.
+//! The catalogue of buckets (data column families) and their files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use millrace_kv::rocks::write_failed;
 use millrace_kv::{StoreError, corrupt};
-use rocksdb::WriteBatch;
 
 use crate::api::RetentionClass;
+use crate::db::dead_bytes::DeadBytes;
 use crate::db::engine::{Engine, META};
 use crate::db::summary::Summary;
-use crate::options::BUCKET_FILES;
 use crate::schema::{
     self, BucketId, BucketRow, CHECKPOINT_KEY, Checkpoint, ExtentRow, FileBytes, FileId, MERGED, UNLISTED,
 };
 
-/// An in-memory copy of the bucket and checkpoint rows. Only [`Changes`] modifies them.
+/// An in-memory copy of the bucket and checkpoint rows. Only [`crate::db::changes::Changes`] modifies them.
 #[derive(Default)]
 pub(crate) struct Catalogue {
     pub buckets: BTreeMap<BucketId, BucketRow>,
@@ -31,7 +30,9 @@ pub(crate) struct Catalogue {
     pub merge_due_since: Option<Instant>,
     /// Files that a merge failed to read. They are skipped until one of them loses a live batch, which may be the
     /// damaged one.
-    pub unreadable: BTreeSet<(BucketId, u64)>,
+    pub unreadable: BTreeSet<FileId>,
+    /// Loaded separately, and only by a writable store.
+    pub dead: DeadBytes,
 }
 
 impl Catalogue {
@@ -79,6 +80,10 @@ impl Catalogue {
         self.buckets.get(&id).into_iter().flat_map(move |row| row.files.iter().map(move |(n, size)| ((id, *n), *size)))
     }
 
+    pub(crate) fn size_of(&self, (bucket, file): FileId) -> Option<FileBytes> {
+        self.buckets.get(&bucket)?.files.get(&file).copied()
+    }
+
     /// The bytes of all files.
     pub(crate) fn bytes(&self) -> FileBytes {
         let sum = |bytes: fn(&Summary) -> u64| self.summaries.values().map(bytes).sum();
@@ -95,31 +100,14 @@ impl Catalogue {
         self.buckets.range(of_class).next_back().map(|(id, _)| *id)
     }
 
-    /// The bucket of `class` that accepts files. Creates a new one once the newest holds `limit` bytes or
-    /// [`BUCKET_FILES`] files.
-    pub(crate) fn active(
-        &mut self,
-        engine: &Engine,
-        changes: &mut Changes,
-        class: RetentionClass,
-        limit: u64,
-    ) -> Result<BucketId, StoreError> {
-        if let Some(id) = self.newest(class) {
-            let row = changes.bucket(self, id);
-            if !row.sealed && row.total() < limit && row.files.len() < BUCKET_FILES {
-                return Ok(id);
-            }
-            row.sealed = true;
-        }
-
+    /// Creates the next bucket of `class`, without its row.
+    pub(super) fn create_bucket(&mut self, engine: &Engine, class: RetentionClass) -> Result<BucketId, StoreError> {
         let number = self.highest.get(&class).map_or(0, |n| n + 1);
         let id = BucketId { class, number };
         engine.db.create_cf(id.name(), &engine.data_options).map_err(|e| write_failed(engine.path(), &e))?;
+
         self.highest.insert(class, number);
         self.buckets.insert(id, BucketRow::default());
-
-        // Even an empty bucket needs its row: recovery drops a column family without one as a crash leftover.
-        changes.bucket(self, id);
         Ok(id)
     }
 }
@@ -169,57 +157,4 @@ fn contents(engine: &Engine, id: BucketId) -> Result<Vec<u64>, StoreError> {
         Ok(true)
     })?;
     Ok(files)
-}
-
-/// An atomic write to `meta`, and the catalogue entries that result from it.
-#[derive(Default)]
-pub(crate) struct Changes {
-    pub batch: WriteBatch,
-    buckets: BTreeMap<BucketId, BucketRow>,
-    checkpoint: Option<Checkpoint>,
-}
-
-impl Changes {
-    pub(crate) fn bucket(&mut self, catalogue: &Catalogue, id: BucketId) -> &mut BucketRow {
-        self.buckets.entry(id).or_insert_with(|| catalogue.buckets.get(&id).cloned().unwrap_or_default())
-    }
-
-    pub(crate) fn put(&mut self, engine: &Engine, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
-        self.batch.put_cf(&engine.family(META)?, key, value);
-        Ok(())
-    }
-
-    pub(crate) fn delete(&mut self, engine: &Engine, key: &[u8]) -> Result<(), StoreError> {
-        self.batch.delete_cf(&engine.family(META)?, key);
-        Ok(())
-    }
-
-    pub(crate) fn set_checkpoint(&mut self, checkpoint: Checkpoint) {
-        self.checkpoint = Some(checkpoint);
-    }
-
-    /// Commits the write batch, then updates the catalogue.
-    pub(crate) fn commit(mut self, engine: &Engine, catalogue: &mut Catalogue, sync: bool) -> Result<(), StoreError> {
-        let buckets = std::mem::take(&mut self.buckets);
-        for (id, row) in &buckets {
-            self.put(engine, &id.key(b'B'), &row.encode())?;
-        }
-        if let Some(checkpoint) = self.checkpoint {
-            self.put(engine, CHECKPOINT_KEY, &checkpoint.encode())?;
-        }
-        engine.write(self.batch, sync)?;
-
-        let has_shrunk = |(id, file): &FileId| {
-            let before = catalogue.buckets.get(id).and_then(|row| row.files.get(file));
-            buckets.get(id).is_some_and(|row| row.files.get(file) != before)
-        };
-        if catalogue.unreadable.iter().any(has_shrunk) {
-            catalogue.unreadable.clear();
-        }
-
-        catalogue.summaries.extend(buckets.iter().map(|(id, row)| (*id, Summary::of(row))));
-        catalogue.buckets.extend(buckets);
-        catalogue.checkpoint = self.checkpoint.unwrap_or(catalogue.checkpoint);
-        Ok(())
-    }
 }

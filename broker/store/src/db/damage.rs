@@ -1,15 +1,15 @@
 //! Tracks the extents in which a read has failed.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use millrace_kv::rocks::read_failed;
-use millrace_kv::{StoreError, corrupt};
+use millrace_kv::StoreError;
 use parking_lot::Mutex;
 
 use super::index::extent_at;
-use crate::api::{BatchMeta, Damage, PlogId};
+use super::read::read_batch;
+use crate::api::{Damage, PlogId};
 use crate::db::engine::Engine;
-use crate::schema::ExtentRow;
 
 /// Further damaged extents are found again once these are repaired.
 const MAX_EXTENTS: usize = 256;
@@ -31,7 +31,7 @@ impl DamagedExtents {
     }
 
     /// Records the unreadable batches, from offset `from` on, of the extent that contains `offset`.
-    pub(crate) fn examine(&self, engine: &Engine, log: PlogId, offset: i64, from: i64) -> Result<(), StoreError> {
+    pub(crate) fn examine(&self, engine: &Arc<Engine>, log: PlogId, offset: i64, from: i64) -> Result<(), StoreError> {
         let Some((last, row)) = extent_at(engine, log, offset)? else { return Ok(()) };
         let first = row.batches.first().map_or(last, |batch| batch.base_offset);
         {
@@ -43,29 +43,19 @@ impl DamagedExtents {
 
         let mut batches = Vec::new();
         let mut cause = None;
-        for batch in row.batches.iter().filter(|batch| batch.last_offset >= from) {
-            if let Err(StoreError::Corrupt { what, .. }) = read_batch(engine, log, &row, batch) {
+        for (index, batch) in row.batches.iter().enumerate().skip(row.index_of(from)) {
+            if let Err(StoreError::Corrupt { what, .. }) = read_batch(engine, log, &row, index) {
                 cause.get_or_insert(what);
                 batches.push(*batch);
             }
         }
 
-        // If the row has changed, its file was merged or deleted under this reader.
+        // If the row has changed, its bytes were merged, erased or deleted under this reader.
         let unchanged = extent_at(engine, log, offset)?.is_some_and(|(_, now)| now == row);
         if let Some(cause) = cause.filter(|_| unchanged) {
-            let damage = Damage { log, file: engine.path_of((row.bucket, row.file)), batches, cause };
+            let damage = Damage { log, file: engine.path_of(row.file_id()), batches, cause };
             self.0.lock().insert((log, *damage.offsets().start()), damage);
         }
         Ok(())
     }
-}
-
-pub(crate) fn read_batch(
-    engine: &Engine,
-    log: PlogId,
-    row: &ExtentRow,
-    batch: &BatchMeta,
-) -> Result<Vec<u8>, StoreError> {
-    let value = engine.db.get_cf(&engine.family(&row.bucket.name())?, row.data_key(log, batch.last_offset));
-    value.map_err(|e| read_failed(engine.path(), &e))?.ok_or_else(|| corrupt(engine.path(), "the batch is missing"))
 }

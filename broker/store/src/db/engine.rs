@@ -1,5 +1,6 @@
 //! Opens RocksDB, and gives access to its column families.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
@@ -8,10 +9,11 @@ use millrace_kv::sync_ledger::SyncLedger;
 use millrace_kv::{KvBatch, KvOp, StoreError, corrupt};
 use rocksdb::{
     BlockBasedOptions, BoundColumnFamily, Cache, ColumnFamilyDescriptor, DBCompressionType, ErrorKind, Options,
-    ReadOptions, WriteBatch,
+    ReadOptions, ReadTier, WriteBatch,
 };
 
-use super::page_cache;
+use super::data_files::DataFiles;
+use super::file_system;
 use crate::disk::directory::VERIFY_MARK;
 use crate::options::DATA_BLOCK;
 use crate::schema::FileId;
@@ -22,11 +24,14 @@ pub(crate) const ROWS: &str = "rows";
 const STATE_CACHE: usize = 16 << 20;
 /// Cache for recently read data blocks, in bytes. Blocks pinned by responses in flight are additional.
 const DATA_CACHE: usize = 4 << 20;
+/// The store opens up to 200 more files itself.
+const MAX_OPEN_FILES: i32 = 256;
 const STATE_WRITE_BUFFER: usize = 4 << 20;
 
 /// An open RocksDB of a log store.
 pub(crate) struct Engine {
     pub db: Db,
+    pub files: DataFiles,
     pub data_options: Options,
     path: PathBuf,
     caches: [Cache; 2],
@@ -51,9 +56,9 @@ fn data_options(cache: &Cache) -> Options {
     table.set_block_restart_interval(1);
     table.set_index_block_restart_interval(8);
 
-    // See `writer::ingest`. Parsing comes first: it copies `Options` without the references that the setters keep alive.
+    // See `DataFiles::ingest`. Parsing comes first: it copies `Options` without the references that the setters keep alive.
     let mut o = Options::default().get_options_from_string("cf_allow_ingest_behind=true").unwrap_or_default();
-    o.set_env(&page_cache::ENV);
+    o.set_env(&file_system::ENV);
     o.set_block_based_table_factory(&table);
     o.set_compression_type(DBCompressionType::None);
     o.set_disable_auto_compactions(true);
@@ -66,21 +71,12 @@ fn data_options(cache: &Cache) -> Options {
     o
 }
 
-/// Options for an iterator over the batches before key `end`.
-pub(crate) fn scan_options(end: [u8; 24]) -> ReadOptions {
-    let mut options = ReadOptions::default();
-    options.fill_cache(false);
-    options.set_iterate_upper_bound(end);
-    // This tuning assumes that a file's blocks are in key order.
-    options.set_auto_readahead_size(false);
-    options
-}
-
 impl Engine {
     /// Opens the database, and returns the names of its column families. Only [`Access::Write`] creates it.
     pub(crate) fn open(path: &Path, access: Access) -> Result<(Engine, Vec<String>), StoreError> {
         let mut base = base_options(STATE_WRITE_BUFFER);
-        base.set_env(&page_cache::ENV);
+        base.set_env(&file_system::ENV);
+        base.set_max_open_files(MAX_OPEN_FILES);
         let ledger = match access {
             Access::Write(ledger) => Some(ledger),
             Access::Read => None,
@@ -112,9 +108,10 @@ impl Engine {
             None => Db::open_cf_descriptors_read_only(&base, path, families, false),
         };
         let db = db.map_err(|e| open_failed(path, &e))?;
+        let files = DataFiles::new(path);
         let path = path.to_owned();
         let index_damage = OnceLock::new();
-        Ok((Engine { db, data_options: data, path, caches: [cache, blocks], ledger, index_damage }, names))
+        Ok((Engine { db, files, data_options: data, path, caches: [cache, blocks], ledger, index_damage }, names))
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -152,10 +149,22 @@ impl Engine {
 
     /// Visits the rows of `family` in `[from, to)` until `visit` returns false.
     pub(crate) fn scan(&self, family: &str, from: &[u8], to: &[u8], visit: &mut Visit<'_>) -> Result<(), StoreError> {
+        self.scan_tier(family, from..to, ReadTier::All, visit)
+    }
+
+    /// As [`Engine::scan`]. With [`ReadTier::BlockCache`] it fails where it would read the disk.
+    pub(super) fn scan_tier(
+        &self,
+        family: &str,
+        keys: Range<&[u8]>,
+        tier: ReadTier,
+        visit: &mut Visit<'_>,
+    ) -> Result<(), StoreError> {
         let mut options = ReadOptions::default();
-        options.set_iterate_upper_bound(to);
+        options.set_iterate_upper_bound(keys.end);
+        options.set_read_tier(tier);
         let rows = self.db.raw_iterator_cf_opt(&self.family(family)?, options);
-        scan_rows(rows, from, visit, |e| self.record_error(e, read_failed))
+        scan_rows(rows, keys.start, visit, |e| self.record_error(e, read_failed))
     }
 
     /// Reads all of `rows`, and `meta` up to key `meta_end`, to verify their checksums.
@@ -182,11 +191,8 @@ impl Engine {
     }
 
     /// The path of a data file, or of the database if the manifest lacks the file.
-    pub(crate) fn path_of(&self, (bucket, file): FileId) -> PathBuf {
-        let files = self.db.live_files().unwrap_or_default();
-        let family = bucket.name();
-        let found = files.iter().find(|sst| sst.column_family_name == family && file_number(sst) == Some(file));
-        found.map_or_else(|| self.path.clone(), |sst| self.path.join(sst.name.trim_start_matches('/')))
+    pub(crate) fn path_of(&self, file: FileId) -> PathBuf {
+        self.files.path(&self.db, file).unwrap_or_else(|_| self.path.clone())
     }
 
     pub(crate) fn add_ops(&self, batch: &mut WriteBatch, ops: KvBatch) -> Result<(), StoreError> {
@@ -201,9 +207,4 @@ impl Engine {
         }
         Ok(())
     }
-}
-
-/// The number that the keys of a data file start with.
-pub(crate) fn file_number(sst: &rocksdb::LiveFile) -> Option<u64> {
-    sst.start_key.as_deref().and_then(<[u8]>::first_chunk).map(|bytes| u64::from_be_bytes(*bytes))
 }

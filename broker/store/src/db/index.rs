@@ -1,20 +1,31 @@
 //! Lookups in the extent rows, the index from offsets to stored batches.
 
 use millrace_kv::{StoreError, corrupt};
+use rocksdb::ReadTier;
 
 use super::engine::{Engine, META};
 use crate::api::PlogId;
 use crate::schema::{ExtentRow, log_key};
 
+/// Receives the last offset of an extent and its row, and returns whether to continue.
+type Visit<'a> = dyn FnMut(i64, ExtentRow) -> Result<bool, StoreError> + 'a;
+
 /// Visits the extent rows of `log`, starting with the one that contains or follows `from`.
-pub(crate) fn extents(
+pub(crate) fn extents(engine: &Engine, log: PlogId, from: i64, visit: &mut Visit<'_>) -> Result<(), StoreError> {
+    extents_in(engine, ReadTier::All, log, from, visit)
+}
+
+/// As [`extents`]; see [`Engine::scan_tier`].
+pub(super) fn extents_in(
     engine: &Engine,
+    tier: ReadTier,
     log: PlogId,
     from: i64,
-    visit: &mut dyn FnMut(i64, ExtentRow) -> Result<bool, StoreError>,
+    visit: &mut Visit<'_>,
 ) -> Result<(), StoreError> {
+    let start = log_key(b'X', log, from);
     let end = log_key(b'X', log, i64::MAX);
-    engine.scan(META, &log_key(b'X', log, from), &end, &mut |key, value| {
+    engine.scan_tier(META, &start..&end, tier, &mut |key, value| {
         let last = key.last_chunk::<8>().map(|b| i64::from_be_bytes(*b));
         match (last, ExtentRow::decode(value)) {
             (Some(last), Some(row)) => visit(last, row),

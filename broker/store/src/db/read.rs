@@ -1,23 +1,34 @@
-//! Reads batches that are in RocksDB.
+//! Reads batches that are in data files: selects the extents, and decides what the disk reads ahead.
 
+use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
-use millrace_kv::StoreError;
-use millrace_kv::rocks::read_failed;
-use rocksdb::{BoundColumnFamily, DBPinnableSlice, ReadOptions};
+use bytes::Bytes;
+use millrace_kv::{StoreError, corrupt};
+use rocksdb::ReadTier;
 
-use crate::api::{BatchMeta, PlogId, ReadChunk};
+use super::engine::Engine;
+use super::read_by_place::{self, Span, Wait};
+use super::{file_system, index, page_cache, read_by_key};
+use crate::api::{PlogId, ReadChunk, ReadSpec};
 use crate::batch_rules::ReadBudget;
-use crate::db::engine::{Engine, scan_options};
-use crate::db::index::extents;
-use crate::db::page_cache;
-use crate::options::LARGE_BATCH;
-use crate::schema::{ExtentRow, data_key};
+use crate::schema::ExtentRow;
 
-/// Large batches are looked up one by one and returned in RocksDB's own buffer. Smaller ones share their block with others,
-/// so pinning it would hold too much memory. They are copied, from an iterator if there are this many.
-const ITERATE_FROM: usize = 4;
+/// A read that misses the page cache also starts to load this many times its bytes, for the reads that follow.
+const PREFETCH_FACTOR: usize = 2;
+const MAX_PREFETCH_BYTES: usize = 8 << 20;
+
+/// How a read uses the page cache.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Caching {
+    /// Never waits for the disk.
+    CachedOnly,
+    /// Loads what is missing, and reads ahead.
+    Load,
+    /// Evicts what it had to load.
+    Unchanged,
+}
 
 /// How a read of stored batches ended.
 pub(crate) enum Stored {
@@ -25,153 +36,195 @@ pub(crate) enum Stored {
     Full,
     /// The read returned every stored batch, and may continue in the tail.
     Exhausted,
-    /// A merge removed the file during the read. Retry.
+    /// The extent changed during the read, so its bytes may be erased. Retry.
     Moved,
-    /// The batch that contains this offset, or a later one of its extent, is unreadable. Earlier batches were read.
+    /// The batch that ends at this offset is unreadable. Earlier batches were read.
     Failed(i64, StoreError),
 }
 
-/// Adds the stored batches of `log` from offset `from` on, below `until`, to `chunk`.
+/// The batches of `log` that end in `offsets`.
+#[derive(Clone)]
+pub(crate) struct Selection {
+    pub log: PlogId,
+    pub offsets: Range<i64>,
+}
+
+impl Selection {
+    /// The parts of the extents that fit `budget`, and whether that was the limit.
+    fn extents(
+        &self,
+        engine: &Engine,
+        tier: ReadTier,
+        budget: &mut ReadBudget,
+    ) -> Result<(Vec<ExtentRow>, bool), StoreError> {
+        let mut rows = Vec::new();
+        let mut is_full = false;
+        index::extents_in(engine, tier, self.log, self.offsets.start, &mut |_, row| {
+            let first = row.index_of(self.offsets.start);
+            let wanted = &row.batches[first..row.index_of(self.offsets.end).max(first)];
+            let count = wanted.iter().take_while(|batch| budget.take(batch.last_offset, batch.size as usize)).count();
+            is_full = count < wanted.len();
+
+            let is_complete = first + count == row.batches.len();
+            if count == row.batches.len() {
+                rows.push(row);
+            } else if count > 0 {
+                rows.push(row.slice(first..first + count));
+            }
+            Ok(is_complete)
+        })?;
+        Ok((rows, is_full))
+    }
+
+    /// Starts to load the batches that follow `rows`.
+    fn prefetch_after(&self, engine: &Engine, rows: &[ExtentRow]) {
+        let Some(last) = rows.last().and_then(|row| row.batches.last()) else { return };
+        let bytes: u64 = rows.iter().map(ExtentRow::bytes).sum();
+        let max_bytes = (bytes as usize * PREFETCH_FACTOR).min(MAX_PREFETCH_BYTES);
+
+        let from = last.last_offset + 1;
+        let until = self.offsets.end;
+        let mut budget = ReadBudget::new(&ReadSpec { from, until, max_bytes, at_least_one: false, copy: false });
+        // The read of these batches reports any error.
+        if let Ok((next, _)) =
+            (Selection { log: self.log, offsets: from..until }).extents(engine, ReadTier::All, &mut budget)
+        {
+            prefetch(engine, &next);
+        }
+    }
+}
+
+/// Adds the selected batches to `chunk`. With [`Caching::CachedOnly`], any error only means that a blocking read is needed.
 pub(crate) fn read(
     engine: &Arc<Engine>,
-    log: PlogId,
-    from: i64,
-    until: i64,
+    selection: &Selection,
+    caching: Caching,
     budget: &mut ReadBudget,
     chunk: &mut ReadChunk,
 ) -> Result<Stored, StoreError> {
-    let mut wanted: Vec<(ExtentRow, usize, usize)> = Vec::new();
-    let mut end = Stored::Exhausted;
-    extents(engine, log, from, &mut |_, row| {
-        let first = row.batches.partition_point(|b| b.last_offset < from);
-        let mut next = first;
-        for batch in &row.batches[first..] {
-            if batch.last_offset >= until {
-                break;
-            }
-            if !budget.take(batch.last_offset, batch.size as usize) {
-                end = Stored::Full;
-                break;
-            }
-            next += 1;
-        }
+    let tier = if caching == Caching::CachedOnly { ReadTier::BlockCache } else { ReadTier::All };
+    let (rows, is_full) = selection.extents(engine, tier, budget)?;
 
-        let complete = next == row.batches.len();
-        if next > first {
-            wanted.push((row, first, next));
-        }
-        Ok(complete)
-    })?;
+    let mut wait = Wait::No;
+    for (at, row) in rows.iter().enumerate() {
+        // All ranges are submitted together, so that the read waits for the disk's latency only once.
+        let mut on_miss = || {
+            prefetch(engine, &rows[at..]);
+            if is_full {
+                selection.prefetch_after(engine, &rows);
+            }
+            Wait::Yes
+        };
 
-    for (row, first, next) in &wanted {
-        match fetch(engine, log, row, &row.batches[*first..*next], chunk) {
-            Ok(true) => {}
-            Ok(false) => return Ok(Stored::Moved),
-            Err(error) => return Ok(Stored::Failed(row.batches[*first].last_offset, error)),
+        let before = chunk.batches.len();
+        let read = match caching {
+            Caching::CachedOnly => read_cached(engine, row, chunk),
+            Caching::Load => load(engine, selection.log, row, &mut wait, &mut on_miss, chunk),
+            Caching::Unchanged => read_uncached(engine, selection.log, row, chunk),
+        };
+
+        if let Err(error) = read {
+            let failed = chunk.batches.len() - before;
+            let failed = row.slice(failed..failed + 1);
+            return match caching {
+                Caching::CachedOnly => Err(error),
+                _ if is_current(engine, selection.log, &failed)? => {
+                    Ok(Stored::Failed(failed.batches[0].last_offset, error))
+                }
+                _ => Ok(Stored::Moved),
+            };
         }
     }
-    Ok(end)
+
+    Ok(if is_full { Stored::Full } else { Stored::Exhausted })
 }
 
-/// Reads `batches` of one extent. Returns false if they no longer exist there.
-pub(crate) fn fetch(
+/// Whether the extent rows still reference `batch`, a row of one batch.
+fn is_current(engine: &Engine, log: PlogId, batch: &ExtentRow) -> Result<bool, StoreError> {
+    let offset = batch.batches[0].last_offset;
+    let Some((_, row)) = index::extent_at(engine, log, offset)? else { return Ok(false) };
+    let at = row.index_of(offset);
+    Ok(at < row.batches.len() && row.slice(at..at + 1) == *batch)
+}
+
+/// Starts to load the batches of `rows` into the page cache.
+pub(crate) fn prefetch<'a>(engine: &Engine, rows: impl IntoIterator<Item = &'a ExtentRow>) {
+    for row in rows {
+        // The read of these batches reports any error.
+        if let Some(spans) = spans(row)
+            && let Ok(file) = engine.files.open(&engine.db, row.file_id())
+        {
+            spans.into_iter().for_each(|span| page_cache::load(&file, span.bytes));
+        }
+    }
+}
+
+/// Adds the batches of `row` to `chunk`, up to the first that fails.
+pub(crate) fn read_extent(
     engine: &Arc<Engine>,
     log: PlogId,
     row: &ExtentRow,
-    batches: &[BatchMeta],
     chunk: &mut ReadChunk,
-) -> Result<bool, StoreError> {
-    let Some(family) = engine.db.cf_handle(&row.bucket.name()) else {
-        return Ok(false);
-    };
-
-    // Fills the block cache, because only cached values can be pinned.
-    let options = ReadOptions::default();
-    let mut at = 0;
-    while at < batches.len() {
-        let small = batches[at..].iter().take_while(|b| (b.size as usize) < LARGE_BATCH).count();
-        if small >= ITERATE_FROM {
-            if !iterate(engine, &family, log, row, &batches[at..at + small], chunk)? {
-                return Ok(false);
-            }
-            at += small;
-            continue;
-        }
-
-        let key = row.data_key(log, batches[at].last_offset);
-        let value = engine.db.get_pinned_cf_opt(&family, key, &options).map_err(|e| read_failed(engine.path(), &e))?;
-        let Some(value) = value else { return Ok(false) };
-
-        chunk.bytes += value.len();
-        chunk.batches.push(if value.len() < LARGE_BATCH {
-            Bytes::copy_from_slice(&value)
-        } else {
-            Bytes::from_owner(Pinned::new(value, engine))
-        });
-        at += 1;
-    }
-
-    Ok(true)
+) -> Result<(), StoreError> {
+    load(engine, log, row, &mut Wait::Yes, &mut || Wait::Yes, chunk)
 }
 
-/// Reads consecutive batches of an extent with one iterator. Returns false if they no longer exist there.
-fn iterate(
-    engine: &Engine,
-    family: &Arc<BoundColumnFamily<'_>>,
+/// Reads batch `index` of `row`.
+pub(crate) fn read_batch(
+    engine: &Arc<Engine>,
     log: PlogId,
     row: &ExtentRow,
-    batches: &[BatchMeta],
+    index: usize,
+) -> Result<Bytes, StoreError> {
+    let mut chunk = ReadChunk::default();
+    read_extent(engine, log, &row.slice(index..index + 1), &mut chunk)?;
+    // A buffer of RocksDB would keep the database open.
+    Ok(Bytes::copy_from_slice(&chunk.batches[0]))
+}
+
+/// As [`read_extent`], but evicts what it had to load.
+pub(crate) fn read_uncached(
+    engine: &Arc<Engine>,
+    log: PlogId,
+    row: &ExtentRow,
     chunk: &mut ReadChunk,
-) -> Result<bool, StoreError> {
-    let mut options = scan_options(data_key(row.file, log, batches[batches.len() - 1].last_offset + 1));
-    let bytes = batches.iter().map(|b| b.size as usize).sum();
-    if page_cache::is_uncached() {
-        // Otherwise RocksDB asks the kernel to read ahead, and those pages stay cached.
-        options.set_readahead_size(bytes);
-    }
+) -> Result<(), StoreError> {
+    let Some(spans) = spans(row) else { return file_system::uncached(|| read_by_key::read(engine, log, row, chunk)) };
+    let file = engine.files.open(&engine.db, row.file_id())?;
 
-    let mut rows = engine.db.raw_iterator_cf_opt(family, options);
-    let mut buffer = BytesMut::with_capacity(bytes);
-    rows.seek(row.data_key(log, batches[0].last_offset));
-    for batch in batches {
-        let key = row.data_key(log, batch.last_offset);
-        match rows.item() {
-            Some((found, value)) if found == key => {
-                buffer.extend_from_slice(value);
-                chunk.bytes += value.len();
-                chunk.batches.push(buffer.split().freeze());
-            }
-            _ => {
-                rows.status().map_err(|e| read_failed(engine.path(), &e))?;
-                return Ok(false);
-            }
-        }
+    let is_missing = |span: &&Span<'_>| !page_cache::is_cached(&file, span.bytes.start.midpoint(span.bytes.end));
+    let missing: Vec<_> = spans.iter().filter(is_missing).collect();
+    missing.iter().for_each(|span| page_cache::load(&file, span.bytes.clone()));
 
-        rows.next();
-    }
-
-    Ok(true)
+    let read = read_by_place::read(&file, &spans, &mut Wait::Yes, &mut || Wait::Yes, chunk);
+    missing.iter().for_each(|span| page_cache::evict_with_edges(&file, span.bytes.clone()));
+    read.map_err(|error| unreadable(engine, row, &error))
 }
 
-/// A value in RocksDB's memory, which outlives the read.
-struct Pinned {
-    /// Dropped before `_engine`.
-    slice: DBPinnableSlice<'static>,
-    _engine: Arc<Engine>,
+fn load(
+    engine: &Arc<Engine>,
+    log: PlogId,
+    row: &ExtentRow,
+    wait: &mut Wait,
+    on_miss: &mut dyn FnMut() -> Wait,
+    chunk: &mut ReadChunk,
+) -> Result<(), StoreError> {
+    let Some(spans) = spans(row) else { return read_by_key::read(engine, log, row, chunk) };
+    let file = engine.files.open(&engine.db, row.file_id())?;
+    read_by_place::read(&file, &spans, wait, on_miss, chunk).map_err(|error| unreadable(engine, row, &error))
 }
 
-impl Pinned {
-    fn new(slice: DBPinnableSlice<'_>, engine: &Arc<Engine>) -> Self {
-        // SAFETY: the lifetime only ties the slice to the database that made it. `_engine` keeps that database open
-        // and its block cache for as long as the slice exists, and the field order drops the slice first. The bytes
-        // themselves are in a cached block that the slice pins, or in memory of its own.
-        let slice = unsafe { std::mem::transmute::<DBPinnableSlice<'_>, DBPinnableSlice<'static>>(slice) };
-        Pinned { slice, _engine: engine.clone() }
-    }
+fn read_cached(engine: &Engine, row: &ExtentRow, chunk: &mut ReadChunk) -> Result<(), StoreError> {
+    let uncached = || corrupt(engine.path(), "not in the page cache");
+    let file = engine.files.get_open(row.file_id()).ok_or_else(uncached)?;
+    let spans = spans(row).ok_or_else(uncached)?;
+    read_by_place::read(&file, &spans, &mut Wait::No, &mut || Wait::No, chunk).map_err(|_| uncached())
 }
 
-impl AsRef<[u8]> for Pinned {
-    fn as_ref(&self) -> &[u8] {
-        &self.slice
-    }
+fn spans(row: &ExtentRow) -> Option<Vec<Span<'_>>> {
+    Some(read_by_place::spans(&row.batches, &row.places.as_ref()?.of_batches))
+}
+
+fn unreadable(engine: &Engine, row: &ExtentRow, error: &io::Error) -> StoreError {
+    corrupt(&engine.path_of(row.file_id()), format!("cannot read: {error}"))
 }

@@ -14,6 +14,8 @@ const MAX_BYTES_PER_SECOND: f64 = 4e9;
 const MAX_AGE: Duration = Duration::from_secs(10);
 /// A measurement is also reused for this multiple of its own duration, which bounds the time spent measuring.
 const MIN_AGE_FACTOR: u32 = 20;
+/// The unit of `st_blocks`, in bytes.
+const STAT_BLOCK: u64 = 512;
 
 /// [`DiskIo`] for a store below `root`, whose files may take `max_bytes` in total.
 pub struct CappedIo {
@@ -55,11 +57,11 @@ impl JournalIo for CappedIo {
     }
 }
 
-/// Skips files that disappear meanwhile. The hard links of a backup's snapshot share their file's size.
+/// Skips holes, and files that disappear meanwhile. The hard links of a backup's snapshot share their file's size.
 fn used_bytes(dir: &Path) -> u64 {
     let size = |entry: fs::DirEntry| match entry.metadata() {
         Ok(metadata) if metadata.is_dir() => used_bytes(&entry.path()),
-        Ok(metadata) => metadata.len() / metadata.nlink().max(1),
+        Ok(metadata) => metadata.len().min(metadata.blocks() * STAT_BLOCK) / metadata.nlink().max(1),
         Err(_) => 0,
     };
     fs::read_dir(dir).into_iter().flatten().flatten().map(size).sum()

@@ -1,21 +1,20 @@
-//! The data directory's lock, format version and marker files.
+//! The data directory's lock and marker files.
 
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 
-use millrace_kv::{StoreError, corrupt, refused};
+use millrace_kv::{StoreError, refused};
 use rustix::fs::{FlockOperation, flock};
+
+use super::format::{self, FORMAT_FILE, Format};
 
 /// A file beside `db` that makes the next open verify all of `meta` and `rows`.
 pub(crate) const VERIFY_MARK: &str = "VERIFY";
 pub(crate) const SNAPSHOT_DIR: &str = "snapshot";
-
-/// The format of a new store.
-const FIRST_FORMAT: u32 = 1;
-/// The format of a store that may have write-once segments. Newer formats are refused.
-const FORMAT: u32 = 2;
-const FORMAT_PREFIX: &str = "millrace-store ";
+/// Release 0.2.0 keeps a second hard link to each data file here.
+pub(crate) const LINKS_DIR: &str = "files";
 
 /// Keeps the directory locked until dropped.
 pub(crate) struct Directory {
@@ -23,6 +22,7 @@ pub(crate) struct Directory {
     _lock: File,
     /// Whether the last run ended with [`write_clean_marker`].
     pub clean: bool,
+    pub format: Arc<Format>,
 }
 
 fn unwritable(path: &Path, error: &io::Error) -> StoreError {
@@ -39,8 +39,9 @@ pub(crate) fn claim(path: &Path) -> Result<Directory, StoreError> {
     let lock_path = path.join("LOCK");
     let lock = OpenOptions::new().create(true).truncate(false).write(true).open(lock_path).map_err(unwritable)?;
     lock_directory(path, &lock)?;
-    check_format(path)?;
-    Ok(Directory { _lock: lock, clean: path.join("CLEAN").exists() })
+
+    let format = Arc::new(Format::new(path, format::read(path)?));
+    Ok(Directory { _lock: lock, clean: path.join("CLEAN").exists(), format })
 }
 
 /// Locks an existing directory against brokers without changing it.
@@ -58,22 +59,22 @@ fn lock_directory(path: &Path, lock: &File) -> Result<(), StoreError> {
 }
 
 /// Prepares a claimed directory for writing, and removes the clean-shutdown marker.
-pub(crate) fn prepare(path: &Path) -> Result<(), StoreError> {
+pub(crate) fn prepare(path: &Path, format: &Format) -> Result<(), StoreError> {
     let prepare = || {
-        for sub in ["journal", "ingest", "db", "files"] {
+        for sub in ["journal", "ingest", "db"] {
             std::fs::create_dir_all(path.join(sub))?;
         }
-        if !path.join("FORMAT").exists() {
-            write_format(path, FIRST_FORMAT)?;
-        }
+        format.raise(format::FIRST)?;
 
         for mark in [path.join("CLEAN"), path.join(VERIFY_MARK)] {
             if mark.exists() {
                 std::fs::remove_file(mark)?;
             }
         }
-        if path.join(SNAPSHOT_DIR).exists() {
-            std::fs::remove_dir_all(path.join(SNAPSHOT_DIR))?;
+        for links in [path.join(SNAPSHOT_DIR), path.join(LINKS_DIR)] {
+            if links.exists() {
+                std::fs::remove_dir_all(links)?;
+            }
         }
         std::fs::read_dir(path.join("ingest"))?.flatten().try_for_each(|leftover| std::fs::remove_file(leftover.path()))
     };
@@ -81,40 +82,9 @@ pub(crate) fn prepare(path: &Path) -> Result<(), StoreError> {
     prepare().map_err(|error| unwritable(path, &error))
 }
 
-pub(crate) fn check_format(path: &Path) -> Result<(), StoreError> {
-    let file = path.join("FORMAT");
-    match std::fs::read(&file) {
-        Ok(text) => match String::from_utf8_lossy(&text)
-            .trim()
-            .strip_prefix(FORMAT_PREFIX)
-            .and_then(|n| n.parse::<u32>().ok())
-        {
-            Some(FIRST_FORMAT..=FORMAT) => Ok(()),
-            Some(n) if n > FORMAT => Err(refused(
-                &file,
-                format!("the data has format {n}, this version reads up to {FORMAT}; use a newer version of Millrace"),
-            )),
-            // Only a store that was used has a journal beside this file.
-            _ if path.join("journal").is_dir() => Err(corrupt(&file, "the file is damaged")),
-            _ => Err(refused(&file, "unknown format; check that this is a Millrace data directory")),
-        },
-        Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(e) => Err(unwritable(path, &e)),
-    }
-}
-
-/// Makes releases that cannot replay write-once segments refuse the store.
-pub(crate) fn raise_format(path: &Path) -> io::Result<()> {
-    write_format(path, FORMAT)
-}
-
-fn write_format(path: &Path, format: u32) -> io::Result<()> {
-    millrace_files::replace(&path.join("FORMAT"), format!("{FORMAT_PREFIX}{format}\n"))
-}
-
 /// Writes the marker files of a cleanly closed store into a snapshot of `store`.
 pub(crate) fn mark_snapshot(store: &Path, snapshot: &Path) -> io::Result<()> {
-    millrace_files::replace(&snapshot.join("FORMAT"), std::fs::read_to_string(store.join("FORMAT"))?)?;
+    millrace_files::replace(&snapshot.join(FORMAT_FILE), std::fs::read_to_string(store.join(FORMAT_FILE))?)?;
     write_clean_marker(snapshot)
 }
 

@@ -12,7 +12,7 @@ use rustix::io::Errno;
 
 use super::aligned::{ALIGN, AlignedBuf};
 
-/// Bytes per write when zeroing a new segment.
+/// Bytes per write when zeroing a segment.
 const ZERO_CHUNK: usize = 256 << 10;
 
 /// How a new segment is prepared and written.
@@ -73,6 +73,16 @@ fn open_file(path: &Path, create: bool) -> io::Result<(File, bool)> {
     }
 }
 
+/// Passes `len` zeroes to `write` in chunks, each with its position, and calls `pause` after each.
+pub(crate) fn write_zeroes(len: u64, write: &dyn Fn(&[u8], u64) -> io::Result<()>, pause: &dyn Fn()) -> io::Result<()> {
+    let zeroes = AlignedBuf::new(ZERO_CHUNK);
+    for position in (0..len).step_by(ZERO_CHUNK) {
+        write(&zeroes.as_slice()[..ZERO_CHUNK.min((len - position) as usize)], position)?;
+        pause();
+    }
+    Ok(())
+}
+
 impl JournalIo for DiskIo {
     fn create(&self, path: &Path, size: u64, how: SegmentIo<'_>) -> io::Result<Box<dyn JournalFile>> {
         let created = (|| {
@@ -94,14 +104,7 @@ impl JournalIo for DiskIo {
             }
 
             if !allocated || (direct && pause.is_some()) {
-                let zeroes = AlignedBuf::new(ZERO_CHUNK.min(size as usize));
-                let mut at = 0;
-                while at < size {
-                    let n = (size - at).min(zeroes.len() as u64) as usize;
-                    file.write_all_at(&zeroes.as_slice()[..n], at)?;
-                    at += n as u64;
-                    pause.inspect(|pause| pause());
-                }
+                write_zeroes(size, &|zeroes, position| file.write_all_at(zeroes, position), pause.unwrap_or(&|| ()))?;
             }
 
             file.sync_all()?;

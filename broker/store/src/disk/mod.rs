@@ -4,5 +4,6 @@ pub(crate) mod aligned;
 pub(crate) mod capped;
 pub(crate) mod directory;
 pub(crate) mod faults;
+pub(crate) mod format;
 pub(crate) mod io;
 pub(crate) mod registration;

@@ -3,14 +3,14 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use millrace_kv::StoreError;
 
 use super::segment::{FileUsage, SegmentFile};
 use crate::disk::aligned::ALIGN;
-use crate::disk::directory;
-use crate::disk::io::{JournalFile, JournalIo, SegmentIo};
+use crate::disk::format::{self, Format};
+use crate::disk::io::{JournalFile, JournalIo, SegmentIo, write_zeroes};
 use crate::options::{GROUP_BYTES, LARGE_BATCH, StoreOptions};
 use crate::sst::block;
 
@@ -31,8 +31,7 @@ pub(crate) struct SegmentFiles {
     /// The limit for `tail`, from the last measurement of free space.
     tail_limit: AtomicU64,
     next_file: AtomicU64,
-    /// The store's format is raised for write-once segments.
-    has_write_once_format: AtomicBool,
+    format: Arc<Format>,
 }
 
 /// See [`SegmentFiles::hold_space`].
@@ -45,7 +44,7 @@ impl Drop for SpaceHold<'_> {
 }
 
 impl SegmentFiles {
-    pub(super) fn new(dir: PathBuf, options: &StoreOptions, tail: Arc<AtomicU64>) -> Self {
+    pub(super) fn new(dir: PathBuf, options: &StoreOptions, format: Arc<Format>, tail: Arc<AtomicU64>) -> Self {
         SegmentFiles {
             dir,
             io: options.io.clone(),
@@ -56,7 +55,7 @@ impl SegmentFiles {
             tail,
             tail_limit: AtomicU64::new(u64::MAX),
             next_file: AtomicU64::new(0),
-            has_write_once_format: AtomicBool::new(false),
+            format,
         }
     }
 
@@ -66,7 +65,7 @@ impl SegmentFiles {
         let usage = if name.ends_with(WRITE_ONCE_SUFFIX) { FileUsage::ReadOnly } else { self.usage_of(file.size()) };
         let number = name.split('.').next().and_then(|number| number.parse::<u64>().ok()).unwrap_or(0);
         self.next_file.fetch_max(number + 1, Ordering::Relaxed);
-        SegmentFile { path: path.to_owned(), file, usage }
+        SegmentFile { path: path.to_owned(), written: file.size(), file, usage, erasures: 0 }
     }
 
     /// Whether a group of `bytes` fits into a standard-size segment.
@@ -106,10 +105,7 @@ impl SegmentFiles {
 
     /// Leaves space for `segments` more segments and their batches, so that a disk always fills up with recycled ones.
     pub(super) fn create_write_once(&self, segments: usize) -> io::Result<SegmentFile> {
-        if let Some(store) = self.dir.parent().filter(|_| !self.has_write_once_format.load(Ordering::Relaxed)) {
-            directory::raise_format(store)?;
-            self.has_write_once_format.store(true, Ordering::Relaxed);
-        }
+        self.format.raise(format::WRITE_ONCE)?;
         let margin = 2 * segments as u64 * self.write_once_bytes;
         self.create_outside_reserve(self.write_once_bytes + BLOCK_SLACK, margin, SegmentIo::Buffered)
     }
@@ -144,12 +140,22 @@ impl SegmentFiles {
         };
         let path = self.dir.join(format!("{:08}{suffix}", self.next_file.fetch_add(1, Ordering::Relaxed)));
         let file: Arc<dyn JournalFile> = self.io.create(&path, size, how)?.into();
-        Ok(SegmentFile { path, file, usage })
+        Ok(SegmentFile { path, file, usage, written: 0, erasures: 0 })
     }
 
     fn usage_of(&self, size: u64) -> FileUsage {
         if size == self.segment_bytes { FileUsage::Recycled } else { FileUsage::Single }
     }
+}
+
+/// Durably overwrites what was written to a recycled segment. Calls `pause` after each chunk.
+pub(super) fn zero(segment: &mut SegmentFile, pause: &dyn Fn()) -> io::Result<()> {
+    let len = segment.written.next_multiple_of(ALIGN as u64).min(segment.file.size());
+    write_zeroes(len, &|zeroes, position| segment.file.write_at(zeroes, position), pause)?;
+    segment.file.sync()?;
+
+    segment.written = 0;
+    Ok(())
 }
 
 pub(super) fn remove(file: &SegmentFile) {

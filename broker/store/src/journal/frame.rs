@@ -212,10 +212,17 @@ pub(crate) fn body_checksum(body: &[u8], trust: bool) -> (u32, bool) {
 
 /// The CRC32C of the whole `body`, from its entry's checksum and the batch CRC.
 pub(crate) fn body_crc(body: &[u8], entry: &Entry) -> u32 {
-    if !entry.own_crc {
-        return entry.checksum;
-    }
-    crc::join(entry.checksum, u32::from_be_bytes(field(body, BATCH_CRC_AT)), entry.body_len - BATCH_CRC_FROM as u32)
+    if entry.own_crc { join_batch_crc(entry.checksum, body) } else { entry.checksum }
+}
+
+/// The CRC32C of the whole `body`. With `trust`, only the header of a Kafka batch is read.
+pub(crate) fn whole_crc(body: &[u8], trust: bool) -> u32 {
+    let (checksum, own_crc) = body_checksum(body, trust);
+    if own_crc { join_batch_crc(checksum, body) } else { checksum }
+}
+
+fn join_batch_crc(head_crc: u32, body: &[u8]) -> u32 {
+    crc::join(head_crc, u32::from_be_bytes(field(body, BATCH_CRC_AT)), (body.len() - BATCH_CRC_FROM) as u32)
 }
 
 /// Whether `body` matches its entry's checksum.

@@ -8,10 +8,11 @@ use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use millrace_kv::StoreError;
-use parking_lot::{Condvar, Mutex};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
-use super::files::{SegmentFiles, remove};
+use super::files::{SegmentFiles, remove, zero};
 use super::segment::{FileUsage, Segment, SegmentFile};
+use crate::disk::format::Format;
 use crate::disk::io::JournalFile;
 use crate::options::StoreOptions;
 
@@ -49,6 +50,16 @@ impl Drop for Unthrottled<'_> {
 #[derive(Default)]
 struct State {
     free: Vec<SegmentFile>,
+    /// Recycled segments that must be zeroed before they are free.
+    stale: Vec<SegmentFile>,
+    /// The number of erasures that have begun.
+    erasures: u64,
+    /// The files that are being written or ingested.
+    in_use: usize,
+    /// The files that were in use when the last erasure began, and still are.
+    stale_in_use: usize,
+    /// A segment from `stale` is being zeroed.
+    zeroing: bool,
     /// Reserved for batches that are larger than a segment.
     oversize: Vec<SegmentFile>,
     /// See [`Pool::allow_write_once`].
@@ -85,12 +96,22 @@ impl State {
         let waited_for = self.waiters > 0 || self.blocked || self.starved || !self.sealed.is_empty();
         waited_for || self.stopped
     }
+
+    /// Registers a file that leaves the pool.
+    fn lend(&mut self, file: SegmentFile) -> SegmentFile {
+        self.in_use += 1;
+        SegmentFile { erasures: self.erasures, ..file }
+    }
+
+    fn is_zeroing(&self) -> bool {
+        self.zeroing || !self.stale.is_empty()
+    }
 }
 
 impl Pool {
-    pub(crate) fn new(dir: PathBuf, options: &StoreOptions, tail: Arc<AtomicU64>) -> Self {
+    pub(crate) fn new(dir: PathBuf, options: &StoreOptions, format: Arc<Format>, tail: Arc<AtomicU64>) -> Self {
         Pool {
-            files: SegmentFiles::new(dir, options, tail),
+            files: SegmentFiles::new(dir, options, format, tail),
             limit: options.segments.max(2),
             state: Mutex::default(),
             changed: Condvar::new(),
@@ -99,9 +120,13 @@ impl Pool {
 
     /// Registers a file found at startup.
     pub(crate) fn adopt(&self, path: &Path, file: Arc<dyn JournalFile>) -> SegmentFile {
-        let file = self.files.adopt(path, file);
-        self.state.lock().regular += usize::from(file.usage == FileUsage::Recycled);
-        file
+        self.register(self.files.adopt(path, file))
+    }
+
+    fn register(&self, file: SegmentFile) -> SegmentFile {
+        let state = &mut *self.state.lock();
+        state.regular += usize::from(file.usage == FileUsage::Recycled);
+        state.lend(file)
     }
 
     /// Lets [`Pool::take`] return write-once segments.
@@ -118,9 +143,7 @@ impl Pool {
 
     /// Creates the small first segment of a new store.
     pub(crate) fn create_first(&self, size: u64) -> std::io::Result<SegmentFile> {
-        let file = self.files.create_first(size)?;
-        self.state.lock().regular += usize::from(file.usage == FileUsage::Recycled);
-        Ok(file)
+        Ok(self.register(self.files.create_first(size)?))
     }
 
     /// Creates a segment for one oversized batch, so that the committer cannot fail to write it.
@@ -147,10 +170,11 @@ impl Pool {
             if !self.files.fits(bytes) {
                 // Takes the smallest that fits, so that a larger batch later in the queue still finds its own.
                 let fitting = (0..state.oversize.len()).filter(|at| state.oversize[*at].file.size() >= bytes);
-                return match fitting.min_by_key(|at| state.oversize[*at].file.size()) {
-                    Some(at) => Ok(Some(state.oversize.swap_remove(at))),
-                    None => Err(std::io::Error::other(format!("no segment was reserved for a batch of {bytes} bytes"))),
+                let Some(at) = fitting.min_by_key(|at| state.oversize[*at].file.size()) else {
+                    return Err(std::io::Error::other(format!("no segment was reserved for a batch of {bytes} bytes")));
                 };
+                let file = state.oversize.swap_remove(at);
+                return Ok(Some(state.lend(file)));
             }
 
             let file = match state.write_once_requested {
@@ -161,11 +185,11 @@ impl Pool {
             };
 
             self.start_preallocation(&mut state);
-            if file.is_some() {
-                return Ok(file);
+            if let Some(file) = file {
+                return Ok(Some(state.lend(file)));
             }
 
-            if state.no_space && state.sealed.is_empty() && !state.ingesting {
+            if state.no_space && state.sealed.is_empty() && !state.ingesting && !state.is_zeroing() {
                 state.starved = true;
                 state.reclaim_at = Some(Instant::now());
                 self.changed.notify_all();
@@ -174,7 +198,7 @@ impl Pool {
         }
     }
 
-    /// Preallocates a segment in the background, if none is free and the limit allows.
+    /// Zeroes a stale segment in the background, or preallocates one if none is free and the limit allows.
     pub(crate) fn prepare(self: &Arc<Self>) {
         self.start_preallocation(&mut self.state.lock());
     }
@@ -184,6 +208,7 @@ impl Pool {
             _ if state.preallocating || state.stopped => return,
             // One recycled segment must exist in case the disk fills up.
             true if state.regular > 0 && state.next_write_once.is_none() => Pool::preallocate_write_once,
+            _ if !state.stale.is_empty() => Pool::zero_stale,
             true if state.regular > 0 => return,
             _ if state.free.is_empty() && state.regular < self.limit => Pool::preallocate_recycled,
             _ => return,
@@ -220,6 +245,23 @@ impl Pool {
         }
     }
 
+    fn zero_stale(&self) {
+        let mut state = self.state.lock();
+        let Some(mut file) = state.stale.pop() else { return };
+        state.zeroing = true;
+
+        let pause = || self.throttle(Instant::now() + ZERO_PAUSE);
+        match MutexGuard::unlocked(&mut state, || zero(&mut file, &pause)) {
+            Ok(()) => state.free.push(file),
+            Err(error) => {
+                tracing::warn!(path = %file.path.display(), %error, "failed to erase a journal segment; removing it");
+                state.regular -= 1;
+                remove(&file);
+            }
+        }
+        state.zeroing = false;
+    }
+
     fn preallocate_write_once(&self) {
         match self.files.create_write_once(self.limit) {
             Ok(file) => self.state.lock().next_write_once = Some(file),
@@ -237,7 +279,8 @@ impl Pool {
         }
     }
 
-    pub(crate) fn seal(&self, segment: Segment) {
+    pub(crate) fn seal(&self, mut segment: Segment) {
+        segment.source.written = segment.source.written.max(segment.position);
         let state = &mut *self.state.lock();
         state.fill_time = state.sealed_at.replace(Instant::now()).map_or(Duration::ZERO, |before| before.elapsed());
         state.sealed.push_back(segment);
@@ -329,13 +372,47 @@ impl Pool {
         !self.changed.wait_while_for(&mut state, busy, time).timed_out()
     }
 
-    /// Makes a file available for writing.
+    /// Takes back a file whose contents are not needed any more.
     pub(crate) fn release(&self, file: SegmentFile) {
-        match file.usage {
-            FileUsage::Recycled => self.state.lock().free.push(file),
-            FileUsage::Single | FileUsage::WriteOnce | FileUsage::ReadOnly => remove(&file),
+        let is_recycled = file.usage == FileUsage::Recycled;
+        if !is_recycled {
+            remove(&file);
+        }
+
+        let state = &mut *self.state.lock();
+        let is_stale = file.erasures < state.erasures;
+        state.in_use -= 1;
+        state.stale_in_use -= usize::from(is_stale);
+
+        if is_recycled {
+            let list = if is_stale { &mut state.stale } else { &mut state.free };
+            list.push(file);
         }
         self.changed.notify_all();
+    }
+
+    /// Marks the contents of all segments as stale. Each is zeroed or removed once it is not in use.
+    pub(crate) fn begin_erasure(&self) {
+        let state = &mut *self.state.lock();
+        state.erasures += 1;
+        state.stale_in_use = state.in_use;
+        state.stale.extend(state.free.extract_if(.., |file| file.written > 0));
+    }
+
+    /// Whether an erasure waits for this file.
+    pub(crate) fn is_stale(&self, file: &SegmentFile) -> bool {
+        file.erasures < self.state.lock().erasures
+    }
+
+    /// Whether an unused segment has stale contents.
+    pub(crate) fn is_zeroing(&self) -> bool {
+        self.state.lock().is_zeroing()
+    }
+
+    /// Whether no segment has stale contents.
+    pub(crate) fn is_erased(&self) -> bool {
+        let state = self.state.lock();
+        state.stale_in_use == 0 && !state.is_zeroing()
     }
 
     /// Sleeps for up to `time`, and returns whether the pool is stopped.
@@ -374,7 +451,8 @@ mod tests {
     #[test]
     fn each_oversized_batch_gets_a_segment_that_fits() {
         let dir = tempfile::tempdir().unwrap();
-        let pool = Arc::new(Pool::new(dir.path().to_owned(), &StoreOptions::small(), Arc::default()));
+        let format = Arc::new(Format::new(dir.path(), None));
+        let pool = Arc::new(Pool::new(dir.path().to_owned(), &StoreOptions::small(), format, Arc::default()));
         let sizes = [400_000, 450_000, 500_000];
         for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
             sizes.iter().for_each(|size| pool.reserve(*size).unwrap());

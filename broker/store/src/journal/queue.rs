@@ -3,13 +3,14 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
+use std::time::Instant;
 
 use millrace_kv::StoreError;
 use parking_lot::{Condvar, Mutex};
 
 use super::frame::{Entry, Kind};
 use super::writer::padded_len;
-use crate::api::Batch;
+use crate::api::{Batch, PlogId};
 use crate::log_state::Log;
 use crate::options::GROUP_FRAMES;
 
@@ -64,6 +65,18 @@ impl Op {
         matches!(self, Op::Barrier(_) | Op::Roll(_))
     }
 
+    /// The log that it changes.
+    pub(crate) fn log(&self) -> Option<PlogId> {
+        match self {
+            Op::Append { log, .. }
+            | Op::Truncate { log, .. }
+            | Op::LogStart { log, .. }
+            | Op::HighWatermark { log, .. }
+            | Op::Delete { log } => Some(log.id),
+            Op::Barrier(_) | Op::Roll(_) => None,
+        }
+    }
+
     pub(crate) fn entry(&self) -> Option<Entry> {
         let entry = |kind, log: &Log, base, end| Entry {
             kind,
@@ -110,6 +123,8 @@ struct QueueState {
     /// These enter `ops` before the next operation.
     deferred: VecDeque<Op>,
     bytes: u64,
+    /// The committer waits until `bytes` reaches this.
+    awaited_bytes: Option<u64>,
     stop: Option<Stop>,
 }
 
@@ -134,9 +149,10 @@ impl Queue {
         *bytes += op.body().len() as u64;
         ops.append(deferred);
         ops.push_back(op);
+        let wakes = state.awaited_bytes.map_or(was_empty, |awaited| state.bytes >= awaited);
         drop(state);
 
-        if was_empty {
+        if wakes {
             self.filled.notify_one();
         }
         Ok(())
@@ -179,6 +195,16 @@ impl Queue {
             std::mem::take(&mut state.ops)
         };
         fail_waiters(ops, error);
+    }
+
+    /// Returns whether the queue had `bytes` before `deadline`.
+    pub(crate) fn wait_for_bytes(&self, bytes: u64, deadline: Instant) -> bool {
+        let mut state = self.state.lock();
+        state.awaited_bytes = Some(bytes);
+        self.filled.wait_while_until(&mut state, |state| state.bytes < bytes && state.stop.is_none(), deadline);
+
+        state.awaited_bytes = None;
+        state.bytes >= bytes
     }
 
     /// Waits for operations and moves one group of them into `group`. Returns false when the committer should stop.

@@ -1,5 +1,6 @@
 //! A journal segment, and the logs that have frames in it.
 
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -8,15 +9,23 @@ use crate::api::{PlogId, RetentionClass};
 use crate::disk::io::JournalFile;
 use crate::log_state::Log;
 use crate::options::{LARGE_BATCH, TAIL_ENTRY_COST};
+use crate::schema::Slot;
 
 /// Writing once pays if at least this percentage of a segment's batch bytes need no copy. The others stay in the file as dead
 /// bytes.
 const WRITE_ONCE_PERCENT: u64 = 80;
+/// The large batches of a further retention class stay in the file if they exceed this percentage. Their expiry can cause
+/// one merge of the file.
+const SHARING_PERCENT: u64 = 10;
 
 pub(crate) struct SegmentFile {
     pub path: PathBuf,
     pub file: Arc<dyn JournalFile>,
     pub usage: FileUsage,
+    /// The bytes from here on are zeroes.
+    pub written: u64,
+    /// The number of erasures that had begun when the file came into use.
+    pub erasures: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,8 +47,8 @@ pub(crate) struct SegmentLog {
     pub last_seq: Option<u64>,
     /// The log end after its last frame in the segment.
     pub end: i64,
-    /// The sequence number and position of each batch that is in an SST block, in order.
-    pub blocks: Vec<(u64, u64)>,
+    /// The sequence number of each batch, in order, and its index in [`Segment::slots`].
+    pub slots: Vec<(u64, usize)>,
 }
 
 /// A segment that is being written, or waits to be ingested.
@@ -54,6 +63,8 @@ pub(crate) struct Segment {
     pub batch_bytes: u64,
     /// The bytes of large batches, by retention class.
     pub large_bytes: [u64; RetentionClass::ALL.len()],
+    /// The slot and size of each batch of a write-once segment.
+    pub slots: Vec<(Slot, u32)>,
     pub touched: HashMap<PlogId, SegmentLog>,
     /// Earlier incarnations of logs that were deleted and recreated within the segment.
     pub deleted: Vec<Arc<Log>>,
@@ -69,6 +80,7 @@ impl Segment {
             memory: 0,
             batch_bytes: 0,
             large_bytes: Default::default(),
+            slots: Vec::new(),
             touched: HashMap::new(),
             deleted: Vec::new(),
         }
@@ -76,26 +88,29 @@ impl Segment {
 
     /// Records that the segment has a frame of `log`.
     pub(crate) fn touch(&mut self, log: &Arc<Log>, seq: Option<u64>, end: Option<i64>) -> &mut SegmentLog {
-        let new = || SegmentLog { log: log.clone(), last_seq: None, end: 0, blocks: Vec::new() };
+        let new = || SegmentLog { log: log.clone(), last_seq: None, end: 0, slots: Vec::new() };
         let touched = self.touched.entry(log.id).or_insert_with(new);
         if !Arc::ptr_eq(&touched.log, log) {
             self.deleted.push(std::mem::replace(&mut touched.log, log.clone()));
             touched.last_seq = None;
-            touched.blocks.clear();
+            touched.slots.clear();
         }
         touched.last_seq = seq.or(touched.last_seq);
         touched.end = end.unwrap_or(touched.end);
         touched
     }
 
-    /// Records a batch of `log` that ends before offset `end`, and the position of its SST block.
-    pub(crate) fn append(&mut self, log: &Arc<Log>, seq: u64, len: usize, end: i64, block: Option<u64>) {
+    /// Records a batch of `log` that ends before offset `end`, and its slot in a write-once segment.
+    pub(crate) fn append(&mut self, log: &Arc<Log>, seq: u64, len: usize, end: i64, slot: Option<Slot>) {
         self.memory += len as u64 + TAIL_ENTRY_COST;
         self.batch_bytes += len as u64;
         if len >= LARGE_BATCH {
             self.large_bytes[log.class() as usize] += len as u64;
         }
-        self.touch(log, Some(seq), Some(end)).blocks.extend(block.map(|position| (seq, position)));
+
+        let index = slot.map(|_| (seq, self.slots.len()));
+        self.slots.extend(slot.map(|slot| (slot, len as u32)));
+        self.touch(log, Some(seq), Some(end)).slots.extend(index);
     }
 
     /// Whether it pays to keep the segment as a data file for the sake of `bytes` of its batches.
@@ -103,8 +118,25 @@ impl Segment {
         bytes > 0 && bytes * 100 >= self.batch_bytes * WRITE_ONCE_PERCENT
     }
 
+    /// The classes whose large batches would stay in the file, the largest first. Only with `may_share` are there several.
+    pub(crate) fn classes_in_place(&self, may_share: bool) -> Vec<RetentionClass> {
+        let bytes = |class: &RetentionClass| self.large_bytes[*class as usize];
+        let mut classes = RetentionClass::ALL.to_vec();
+        classes.sort_by_key(|class| Reverse(bytes(class)));
+
+        // Without an index, salvage trusts compacted batches only in a file of their own class.
+        let first = classes[0];
+        let shares = |class: &RetentionClass| {
+            let is_compacted = [first, *class].contains(&RetentionClass::Compact);
+            may_share && !is_compacted && bytes(class) * 100 > self.batch_bytes * SHARING_PERCENT
+        };
+        classes.retain(|class| *class == first || shares(class));
+        classes
+    }
+
     /// Whether the next segment should be write-once, assuming that it gets similar batches.
-    pub(crate) fn predicts_write_once(&self) -> bool {
-        self.large_bytes.iter().any(|bytes| self.is_worth_keeping(*bytes))
+    pub(crate) fn predicts_write_once(&self, may_share: bool) -> bool {
+        let classes = self.classes_in_place(may_share).into_iter();
+        self.is_worth_keeping(classes.map(|class| self.large_bytes[class as usize]).sum())
     }
 }

@@ -8,11 +8,11 @@ use std::io::{self, IoSlice};
 
 use crc_fast::crc32_iscsi;
 
-use super::frame::{self, ENTRY, Entry, GROUP_ALIGN, HEADER, Header};
+use super::frame::{self, ENTRY, Entry, GROUP_ALIGN, HEADER, Header, Kind};
 use crate::disk::aligned::{ALIGN, AlignedBuf};
 use crate::disk::io::JournalFile;
 use crate::options::LARGE_BATCH;
-use crate::schema::data_key;
+use crate::schema::{Slot, data_key};
 use crate::sst::block::{self, internal_key};
 
 /// Maximum bytes per write call.
@@ -28,8 +28,10 @@ pub(crate) struct GroupWriter {
     write_once: bool,
     /// All bytes of a write to a write-once segment except its large batches.
     small: Vec<u8>,
-    /// The positions of the last group's SST blocks in the segment.
-    pub blocks: Vec<u64>,
+    /// The slots of the last group's batches, if it is for a write-once segment.
+    pub slots: Vec<Slot>,
+    /// Where the last batch of the write-once segment ends.
+    slot_end: u64,
     /// Writeback of the write-once segment has started up to here.
     written_back: u64,
     frames: u32,
@@ -56,7 +58,8 @@ impl GroupWriter {
             buffer: AlignedBuf::new(ALIGN * 16),
             write_once: false,
             small: Vec::new(),
-            blocks: Vec::new(),
+            slots: Vec::new(),
+            slot_end: 0,
             written_back: 0,
             frames: 0,
             body_len: 0,
@@ -68,7 +71,7 @@ impl GroupWriter {
     /// Starts a group.
     pub(crate) fn begin(&mut self, write_once: bool) {
         self.write_once = write_once;
-        self.blocks.clear();
+        self.slots.clear();
         self.directory.clear();
         self.frames = 0;
         self.body_len = 0;
@@ -110,14 +113,35 @@ impl GroupWriter {
         if position == 0 {
             self.block.clear();
             self.written_back = 0;
+            self.slot_end = 0;
         }
 
         if self.write_once {
+            self.assign_slots(position);
             self.write_buffered(&header, bodies, file, position)?;
         } else {
             self.write_direct(&header, bodies, file, position)?;
         }
         Ok(position + self.len())
+    }
+
+    /// Divides the group at `position` among its batches.
+    fn assign_slots(&mut self, position: u64) {
+        let entries = || self.directory.chunks_exact(ENTRY).map_while(Entry::decode);
+        let appends = || entries().filter(|entry| entry.kind == Kind::Append);
+        let mut next = position as usize + HEADER + self.directory.len();
+
+        // Salvage finds a batch outside an SST block only through the directory, which therefore is in no slot. Nor is
+        // a long run of groups without batches.
+        if appends().any(|entry| !entry.in_block) || next as u64 - self.slot_end > CHUNK as u64 {
+            self.slot_end = next as u64;
+        }
+
+        for entry in appends() {
+            let body = entry.body_range(&mut next);
+            self.slots.push(Slot::new(self.slot_end, body.start as u64));
+            self.slot_end = body.end as u64;
+        }
     }
 
     /// Gives the large batches to the kernel without copying them first.
@@ -140,7 +164,6 @@ impl GroupWriter {
 
         while let Some((entry, body)) = frames.next() {
             if entry.in_block {
-                self.blocks.push(position + small.len() as u64 + large_bytes);
                 let key = internal_key(data_key(header.segment, entry.log, entry.last));
                 let suffix = block::frame(&key, entry.body_len, frame::body_crc(body, &entry), small);
                 large.push((small.len(), body));

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use millrace_kv::StoreError;
 
 use crate::core::Core;
-use crate::db::catalogue::{Catalogue, Changes};
+use crate::db::catalogue::Catalogue;
+use crate::db::changes::Changes;
 use crate::db::engine::Engine;
 use crate::db::index::extents;
 use crate::log_state::Log;
@@ -52,7 +53,7 @@ fn apply_all(
     Ok(())
 }
 
-/// Applies as many logs as fit into one write batch, at least one, and returns their number.
+/// Applies as much as fits into one write batch, and returns the number of logs that are complete.
 fn apply_some(
     core: &Core,
     engine: &Engine,
@@ -63,8 +64,8 @@ fn apply_some(
     let mut done = Vec::new();
     for log in dirty {
         log.state.lock().dirty = false;
-        done.push(apply(core, engine, catalogue, &mut changes, log)?);
-        if changes.batch.size_in_bytes() > STEP_BYTES {
+        done.extend(apply(core, engine, catalogue, &mut changes, log)?);
+        if changes.size_in_bytes() > STEP_BYTES {
             break;
         }
     }
@@ -91,13 +92,14 @@ struct Effect {
     head_end: i64,
 }
 
+/// `None` if the write batch is full, and the log needs another.
 fn apply(
     core: &Core,
     engine: &Engine,
     catalogue: &Catalogue,
     changes: &mut Changes,
     log: &Arc<Log>,
-) -> Result<Effect, StoreError> {
+) -> Result<Option<Effect>, StoreError> {
     let (mut head, truncation, deleted) = {
         let state = log.state.lock();
         let head = state.head(log.class(), core.truncation_of(log.id));
@@ -109,42 +111,44 @@ fn apply(
     let mut effect =
         Effect { truncation, truncated_bytes: 0, trimmed_to: head.trimmed_to.max(trim_to), head_end: head.end };
 
-    if deleted {
-        let live = &mut |key: &[u8], row: &ExtentRow| {
-            changes.bucket(catalogue, row.bucket).release(row.file, row.bytes());
-            changes.delete(engine, key)
-        };
-        extents(engine, log.id, 0, &mut |last, row| live(&ExtentRow::key(log.id, last), &row).map(|()| true))?;
-        changes.delete(engine, &Head::key(log.id))?;
-        return Ok(effect);
-    }
+    let delay = log.delete_delay();
+    changes.erase_journal(delay);
 
-    extents(engine, log.id, head.trimmed_to, &mut |last, row| {
-        if last >= trim_to {
-            return Ok(false);
+    // Earlier releases find an extent by its first batch.
+    let trims_extents = core.has_places();
+    let (from, until) = if deleted { (0, i64::MAX) } else { (head.trimmed_to, trim_to) };
+    let mut is_complete = true;
+    extents(engine, log.id, from, &mut |last, row| {
+        let first_live = row.index_of(until);
+        if last < until {
+            changes.release(catalogue, &row, delay);
+            changes.delete(engine, &ExtentRow::key(log.id, last))?;
+            is_complete = changes.size_in_bytes() <= STEP_BYTES;
+        } else if first_live > 0 && trims_extents {
+            changes.release(catalogue, &row.slice(0..first_live), delay);
+            changes.put_extent(engine, log.id, &row.starting_at(until))?;
         }
-        changes.bucket(catalogue, row.bucket).release(row.file, row.bytes());
-        changes.delete(engine, &ExtentRow::key(log.id, last))?;
-        Ok(true)
+        Ok(last < until && is_complete)
     })?;
 
-    if let Some(to) = truncation {
-        let from = to.max(head.log_start);
-        extents(engine, log.id, from, &mut |last, mut row| {
-            let all = row.bytes();
-            row.batches.retain(|b| {
-                let keep = b.last_offset < to;
-                if !keep && b.last_offset >= head.log_start {
-                    effect.truncated_bytes += u64::from(b.size);
-                }
-                keep
-            });
+    if !is_complete {
+        return Ok(None);
+    }
+    if deleted {
+        changes.delete(engine, &Head::key(log.id))?;
+        return Ok(Some(effect));
+    }
 
-            changes.bucket(catalogue, row.bucket).release(row.file, all - row.bytes());
+    if let Some(to) = truncation {
+        extents(engine, log.id, to.max(head.log_start), &mut |last, stored| {
+            // The scan does not see what the write batch has trimmed.
+            let row = if trims_extents { stored.starting_at(trim_to) } else { stored };
+            let removed = row.starting_at(to);
+            effect.truncated_bytes += removed.starting_at(head.log_start).bytes();
+
+            changes.release(catalogue, &removed, delay);
             changes.delete(engine, &ExtentRow::key(log.id, last))?;
-            if let Some(kept) = row.batches.last() {
-                changes.put(engine, &ExtentRow::key(log.id, kept.last_offset), &row.encode())?;
-            }
+            changes.put_extent(engine, log.id, &row.slice(0..row.index_of(to)))?;
             Ok(true)
         })?;
 
@@ -155,5 +159,5 @@ fn apply(
     head.trimmed_to = effect.trimmed_to;
     head.stored_bytes = head.stored_bytes.saturating_sub(effect.truncated_bytes);
     changes.put(engine, &Head::key(log.id), &head.encode())?;
-    Ok(effect)
+    Ok(Some(effect))
 }

@@ -5,8 +5,8 @@ use millrace_kv::StoreError;
 
 use crate::api::{Batch, BatchMeta, Damage};
 use crate::core::Core;
-use crate::db::damage::read_batch;
 use crate::db::index::extent_at;
+use crate::db::read::read_batch;
 use crate::journal::frame::batch_meta;
 use crate::maintenance::{pending, replace};
 
@@ -20,15 +20,14 @@ pub(crate) fn repair(core: &Core, damage: &Damage, copies: &[Bytes]) -> Result<(
         pending::apply_pending(core, &engine, &mut catalogue)?;
 
         let Some(log) = core.logs.read().get(&damage.log).cloned() else { return Ok(()) };
-        let Some((_, mut old)) = extent_at(&engine, log.id, *damage.offsets().start())? else { return Ok(()) };
-        let start = log.state.lock().durable_start;
-        old.batches.retain(|batch| batch.last_offset >= start);
+        let Some((_, stored)) = extent_at(&engine, log.id, *damage.offsets().start())? else { return Ok(()) };
+        let old = stored.starting_at(log.state.lock().durable_start);
 
         let mut new = Vec::new();
         let mut replaced = false;
-        for meta in &old.batches {
-            let (meta, bytes) = match read_batch(&engine, log.id, &old, meta) {
-                Ok(bytes) => (*meta, Bytes::from(bytes)),
+        for (index, meta) in old.batches.iter().enumerate() {
+            let (meta, bytes) = match read_batch(&engine, log.id, &old, index) {
+                Ok(bytes) => (*meta, bytes),
                 Err(error) => {
                     replaced = true;
                     find_copy(copies, *meta).ok_or(error)?

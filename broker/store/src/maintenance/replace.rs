@@ -7,13 +7,14 @@ use millrace_kv::StoreError;
 use crate::api::{Batch, BatchMeta};
 use crate::batch_rules::runs;
 use crate::core::Core;
-use crate::data_file::writer::{self, Pacing, SstFile, remove_leftover};
-use crate::db::catalogue::Changes;
+use crate::data_file::pacing::Pacing;
+use crate::data_file::writer::{SstFile, remove_leftover};
+use crate::db::changes::Changes;
 use crate::db::engine::Engine;
 use crate::db::index;
 use crate::log_state::Log;
 use crate::maintenance::pending;
-use crate::schema::{self, ExtentRow, Head, data_key};
+use crate::schema::{ExtentRow, Head, Place, data_key};
 
 /// See [`crate::api::Plog::replace`].
 pub(crate) fn replace(core: &Core, log: &Log, old: &[BatchMeta], new: &[Batch]) -> Result<bool, StoreError> {
@@ -30,13 +31,16 @@ pub(crate) fn replace(core: &Core, log: &Log, old: &[BatchMeta], new: &[Batch]) 
     let path = core.path.join("ingest").join(format!("{file:x}.sst"));
     let write_and_commit = || {
         // Writing is slow, so it happens before taking the catalogue lock.
+        let mut places = Vec::with_capacity(new.len());
         if !new.is_empty() {
-            SstFile::with(&engine, &path, Pacing::per_mib(&core.pool, Duration::ZERO), |sst| {
-                new.iter()
-                    .try_for_each(|batch| sst.put(&data_key(file, log.id, batch.last_offset), &batch.bytes, false))
+            SstFile::with(&path, Pacing::per_mib(&core.pool, Duration::ZERO), |sst| {
+                for batch in new {
+                    places.push(sst.put(data_key(file, log.id, batch.last_offset), &batch.bytes, false)?);
+                }
+                Ok::<_, StoreError>(())
             })?;
         }
-        commit(core, &engine, log, old, new, NewFile { file, path: &path })
+        commit(core, &engine, log, old, new, NewFile { file, path: &path, places })
     };
 
     let replaced = write_and_commit();
@@ -52,6 +56,7 @@ pub(crate) fn replace(core: &Core, log: &Log, old: &[BatchMeta], new: &[Batch]) 
 struct NewFile<'a> {
     file: u64,
     path: &'a std::path::Path,
+    places: Vec<Place>,
 }
 
 fn commit(
@@ -62,7 +67,7 @@ fn commit(
     new: &[Batch],
     written: NewFile<'_>,
 ) -> Result<bool, StoreError> {
-    let NewFile { file, path } = written;
+    let NewFile { file, path, places } = written;
     let catalogue = &mut *core.catalogue();
     core.status.check()?;
     pending::apply_pending(core, engine, catalogue)?;
@@ -70,25 +75,25 @@ fn commit(
     let _not_counting = core.counting.write();
     let Some(sources) = source_extents(core, engine, log, old)? else { return Ok(false) };
     let mut changes = Changes::default();
+    changes.erase_journal(log.delete_delay());
     for (last, row) in &sources {
-        changes.bucket(catalogue, row.bucket).release(row.file, row.bytes());
+        changes.release(catalogue, row, log.delete_delay());
         changes.delete(engine, &ExtentRow::key(log.id, *last))?;
     }
 
     if !new.is_empty() {
-        let bucket = catalogue.active(engine, &mut changes, log.class(), core.options.bucket_bytes)?;
-        writer::ingest(&core.deleter, engine, (bucket, file), path)?;
-        let mut contents = Vec::new();
-        let mut bytes = 0;
-        for run in runs(new) {
-            let row = ExtentRow { bucket, file, batches: run.iter().map(Batch::meta).collect() };
-            changes.put(engine, &ExtentRow::key(log.id, run[run.len() - 1].last_offset), &row.encode())?;
-            contents.push((log.id, run[0].base_offset));
-            bytes += row.bytes();
-        }
+        let bucket = changes.active_bucket(engine, catalogue, log.class(), core.options.bucket_bytes)?;
+        engine.files.ingest(&engine.db, (bucket, file), path)?;
 
-        changes.put(engine, &schema::contents_key(bucket, file), &schema::encode_contents(&contents))?;
-        changes.bucket(catalogue, bucket).add(file, bytes);
+        let all = ExtentRow {
+            bucket,
+            file,
+            batches: new.iter().map(Batch::meta).collect(),
+            places: core.places(places, None),
+        };
+        let extents: Vec<_> = runs(&all.batches).map(|run| (log.id, all.slice(run))).collect();
+        changes.put_contents(engine, (bucket, file), &extents)?;
+        changes.bucket(catalogue, bucket).add(file, all.bytes());
     }
 
     let mut head = log.state.lock().head(log.class(), core.truncation_of(log.id));

@@ -5,7 +5,7 @@ use millrace_kv::{StoreError, corrupt};
 use crate::api::{ReadChunk, ScrubPosition};
 use crate::core::Core;
 use crate::db::engine::META;
-use crate::db::{page_cache, read};
+use crate::db::read;
 use crate::schema::{ExtentRow, log_key};
 
 /// Reading an extent counts as at least this many bytes, because it costs a seek.
@@ -41,9 +41,7 @@ pub(crate) fn scrub(
 
     for ((log, last), row) in extents {
         let Some(start) = core.logs.read().get(&log).map(|log| log.state.lock().log_start) else { continue };
-        let live = &row.batches[row.batches.partition_point(|batch| batch.last_offset < start)..];
-        let read = page_cache::uncached(|| read::fetch(&engine, log, &row, live, &mut ReadChunk::default()));
-        if !matches!(read, Ok(true)) {
+        if read::read_uncached(&engine, log, &row.starting_at(start), &mut ReadChunk::default()).is_err() {
             core.damaged.examine(&engine, log, last, start)?;
         }
     }

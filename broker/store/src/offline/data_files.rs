@@ -16,6 +16,7 @@ use millrace_kv::{StoreError, refused};
 use super::group::Group;
 use crate::api::{BatchMeta, PlogId, RetentionClass};
 use crate::disk::aligned::ALIGN;
+use crate::disk::directory::LINKS_DIR;
 use crate::journal::frame::{GROUP_ALIGN, Kind, batch_meta};
 use crate::schema::Reader;
 use crate::sst::block::KEY_BYTES;
@@ -46,11 +47,11 @@ pub(super) struct DataFiles {
 }
 
 impl DataFiles {
-    /// Scans all data files of a store. `files/` still has a file whose link in `db/` is lost.
+    /// Scans all data files of a store. [`LINKS_DIR`] may still have a file whose link in `db/` is lost.
     pub(super) fn add_all(&mut self, store: &Path) -> Result<(), StoreError> {
         let list = |dir| std::fs::read_dir(store.join(dir)).into_iter().flatten().flatten().map(|entry| entry.path());
         let tables = list("db").filter(|path| path.extension().is_some_and(|extension| extension == "sst"));
-        tables.chain(list("files")).try_for_each(|path| self.add(&path))
+        tables.chain(list(LINKS_DIR)).try_for_each(|path| self.add(&path))
     }
 
     /// Scans a file, unless it is missing or was scanned before.
@@ -111,7 +112,9 @@ pub(super) fn find_batches(file: &Bytes) -> Vec<Found> {
             && let Some(frames) = group.frames()
         {
             for (entry, range) in frames {
-                if entry.kind == Kind::Append && range.end <= file.len() {
+                // An erased batch has only zeroes.
+                let is_present = file.get(range.clone()).is_some_and(|body| body.iter().any(|byte| *byte != 0));
+                if entry.kind == Kind::Append && is_present {
                     let key = BatchKey { file: group.header.segment, log: entry.log, last_offset: entry.last };
                     let list = if entry.class == RetentionClass::Compact { &mut compacted } else { &mut batches };
                     list.push(Found { key, range, meta: Some(entry.batch_meta()) });

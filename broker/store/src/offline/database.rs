@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::fs;
 use std::path::Path;
+use std::sync::Arc;
 
 use millrace_kv::rocks::{Db, read_failed};
 use millrace_kv::{StoreError, refused};
@@ -20,7 +21,7 @@ const FILE_NUMBER_SHIFT: u64 = 1000;
 
 pub(super) struct Database {
     /// Dropped before its directory.
-    pub engine: Engine,
+    pub engine: Arc<Engine>,
     rebuilt_in: Option<TempDir>,
 }
 
@@ -41,7 +42,7 @@ impl Database {
         if let Ok(catalogue) = Catalogue::load(&engine) {
             inspect::check_manifest(&engine, &catalogue, &files)?;
         }
-        Ok(Database { engine, rebuilt_in: None })
+        Ok(Database { engine: Arc::new(engine), rebuilt_in: None })
     }
 
     /// Collects the rows of all readable SSTs and WALs. The result has no buckets, and may lack rows.
@@ -53,7 +54,7 @@ impl Database {
             )
         })?;
         let (engine, _) = Engine::open(dir.path(), Access::Read)?;
-        Ok(Database { engine, rebuilt_in: Some(dir) })
+        Ok(Database { engine: Arc::new(engine), rebuilt_in: Some(dir) })
     }
 
     pub(super) fn is_rebuilt(&self) -> bool {

@@ -26,8 +26,11 @@ pub(super) fn from_index(path: &Path, db: &Database, files: &DataFiles) -> Resul
     for (id, log) in &mut logs {
         index::extents(&db.engine, *id, 0, &mut |_, row| {
             let file = (row.bucket, row.file);
-            let source = if db.is_rebuilt() { Source::Scanned(row.file) } else { Source::Extent(file) };
-            log.batches.extend(row.batches.iter().map(|meta| StoredBatch { meta: *meta, source: source.clone() }));
+            for (index, meta) in row.batches.iter().enumerate() {
+                let place = row.places.as_ref().map(|places| places.of_batches[index]);
+                let source = if db.is_rebuilt() { Source::Scanned(row.file) } else { Source::Extent(file, place) };
+                log.batches.push(StoredBatch { meta: *meta, source });
+            }
             *live_bytes.entry(file).or_default() += row.bytes();
             Ok(true)
         })?;

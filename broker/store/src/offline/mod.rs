@@ -1,7 +1,7 @@
 //! Reads a stopped store, damaged or not, without changing it.
 //!
 //! The extent rows say which batches are live; see `live_batches.rs`. The journal is replayed on top, past any damage.
-//! Memory: about 64 bytes per batch, 200 more per batch of a scanned data file, and the journal.
+//! Memory: about 100 bytes per batch, 200 more per batch of a scanned data file, and the journal.
 
 mod batch;
 mod data_files;
@@ -22,14 +22,14 @@ use millrace_kv::{Kv, KvBatch, StoreError, corrupt};
 use parking_lot::Mutex;
 
 use crate::api::{PlogId, RetentionClass};
-use crate::db::damage::read_batch;
 use crate::db::engine::ROWS;
-use crate::disk::directory;
+use crate::db::read::read_batch;
 use crate::disk::io::ReadOnlyIo;
+use crate::disk::{directory, format};
 use crate::journal::scan;
 use crate::options::{Expect, StoreOptions};
 use crate::recovery::inspect;
-use crate::schema::ExtentRow;
+use crate::schema::{ExtentRow, Places};
 use data_files::{BatchKey, DataFiles};
 use database::Database;
 use journal::Replay;
@@ -77,7 +77,7 @@ impl OfflineStore {
         let _lock = directory::claim_read_only(path)?;
         let options = StoreOptions { expect: Expect::Intact, io: Arc::new(ReadOnlyIo), ..StoreOptions::default() };
         let mut problems = Vec::new();
-        record_damage(&mut problems, directory::check_format(path))?;
+        record_damage(&mut problems, format::read(path))?;
         record_damage(&mut problems, inspect::inspect(path, &options))?;
 
         let mut files = DataFiles::default();
@@ -161,11 +161,12 @@ impl OfflineStore {
             Source::Scanned(file) => {
                 (files.copies(key(*file))?, corrupt(&self.path.join("db"), "no data file has an intact copy"))
             }
-            &Source::Extent((bucket, file)) => {
-                let row = ExtentRow { bucket, file, batches: Vec::new() };
-                let what = match read_batch(&self.db.engine, log, &row, &batch.meta) {
+            &Source::Extent((bucket, file), place) => {
+                let places = place.map(|place| Places { of_batches: vec![place], journal_bucket: None });
+                let row = ExtentRow { bucket, file, batches: vec![batch.meta], places };
+                let what = match read_batch(&self.db.engine, log, &row, 0) {
                     Err(StoreError::Corrupt { what, .. }) => what,
-                    read => return Ok(Salvaged::Intact(read?.into())),
+                    read => return Ok(Salvaged::Intact(read?)),
                 };
                 let path = self.db.engine.path_of((bucket, file));
                 files.add(&path)?;

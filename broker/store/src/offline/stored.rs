@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::api::{BatchMeta, PlogId, RetentionClass};
-use crate::schema::{FileId, MERGED};
+use crate::schema::{FileId, MERGED, Place};
 
 /// A batch that the store holds or should hold.
 #[derive(Debug, Clone)]
@@ -19,14 +19,14 @@ pub struct StoredBatch {
 impl StoredBatch {
     /// Whether the batch is in a file that the cleaner or a merge wrote.
     pub fn is_rewritten(&self) -> bool {
-        matches!(self.source, Source::Extent((_, MERGED..)) | Source::Scanned(MERGED..))
+        matches!(self.source, Source::Extent((_, MERGED..), _) | Source::Scanned(MERGED..))
     }
 }
 
 #[derive(Debug, Clone)]
 pub(super) enum Source {
     /// In a data file that RocksDB has open.
-    Extent(FileId),
+    Extent(FileId, Option<Place>),
     /// In the scanned data file with this number.
     Scanned(u64),
     Journal(Box<Frame>),

@@ -13,7 +13,8 @@ use millrace_kv::{StoreError, corrupt, refused};
 use rocksdb::LiveFile;
 
 use crate::db::catalogue::Catalogue;
-use crate::db::engine::{Access, Engine, META, file_number};
+use crate::db::data_files::file_number;
+use crate::db::engine::{Access, Engine, META};
 use crate::disk::directory::VERIFY_MARK;
 use crate::journal::scan::{self, Scan};
 use crate::options::{Expect, StoreOptions};

@@ -11,7 +11,8 @@ use millrace_kv::{StoreError, corrupt, refused};
 
 use crate::api::{Batch, PlogId};
 use crate::core::Core;
-use crate::db::catalogue::{Catalogue, Changes};
+use crate::db::catalogue::Catalogue;
+use crate::db::changes::Changes;
 use crate::db::engine::{Engine, META};
 use crate::db::index::stored_bytes;
 use crate::journal::frame::{Entry, Kind};
@@ -69,6 +70,16 @@ pub(crate) fn reconcile_buckets(
         Some(id) => Err(corrupt(engine.path(), format!("the data of bucket {} is missing", id.name()))),
         None => Ok(()),
     }
+}
+
+/// Removes the data files that were ingested just before a crash, so that their rows were never committed.
+pub(crate) fn remove_uncommitted_files(engine: &Engine, catalogue: &Catalogue) -> Result<(), StoreError> {
+    for file in engine.files.list(&engine.db)? {
+        if file.1 >= catalogue.checkpoint.next_segment && catalogue.size_of(file).is_none() {
+            engine.files.remove(&engine.db, file)?;
+        }
+    }
+    Ok(())
 }
 
 /// Applies the scanned journal to memory and returns the committer, ready to run.

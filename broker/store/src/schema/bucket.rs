@@ -25,6 +25,11 @@ impl BucketId {
         format!("d.{}.{}", self.class as u8, self.number)
     }
 
+    pub(crate) fn of_name(name: &str) -> Option<BucketId> {
+        let (class, number) = name.strip_prefix("d.")?.split_once('.')?;
+        Some(BucketId { class: RetentionClass::from_number(class.parse().ok()?)?, number: number.parse().ok()? })
+    }
+
     pub(crate) fn key(&self, tag: u8) -> Vec<u8> {
         let mut key = vec![tag, self.class as u8];
         key.extend_from_slice(&self.number.to_be_bytes());
@@ -38,7 +43,7 @@ impl BucketId {
     }
 }
 
-/// The bytes of all batches in a file, and of the live ones, which an extent row references.
+/// The bytes of all batches in a file, less its holes, and of the live ones, which an extent row references.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct FileBytes {
     pub total: u64,
@@ -46,6 +51,10 @@ pub(crate) struct FileBytes {
 }
 
 impl FileBytes {
+    pub(crate) fn dead(&self) -> u64 {
+        self.total - self.live
+    }
+
     pub(crate) fn live_per_mille(&self) -> u64 {
         self.live * 1000 / self.total.max(1)
     }
@@ -82,6 +91,13 @@ impl BucketRow {
     pub(crate) fn release(&mut self, file: u64, bytes: u64) {
         if let Some(size) = self.files.get_mut(&file) {
             size.live = size.live.saturating_sub(bytes);
+        }
+    }
+
+    /// Subtracts a file's new holes.
+    pub(crate) fn shrink(&mut self, file: u64, bytes: u64) {
+        if let Some(size) = self.files.get_mut(&file) {
+            size.total = size.total.saturating_sub(bytes).max(size.live);
         }
     }
 

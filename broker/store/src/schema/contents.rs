@@ -14,7 +14,7 @@ pub(crate) fn contents_key(bucket: BucketId, file: u64) -> Vec<u8> {
     key
 }
 
-/// An extent is identified by its first base offset, which truncation does not change.
+/// An extent is identified by the base offset of its first batch when it was written.
 pub(crate) fn encode_contents(contents: &[(PlogId, i64)]) -> Vec<u8> {
     contents.iter().flat_map(|(log, base)| [log.to_le_bytes(), base.to_le_bytes()]).flatten().collect()
 }

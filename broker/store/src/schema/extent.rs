@@ -1,13 +1,17 @@
 //! Extent rows: where a run of one log's batches is stored, and the metadata of each batch.
 //!
 //! ```text
-//! 'X' ‖ log u64 ‖ last offset u64  →  version u8 ‖ class u8 ‖ bucket u32 ‖ file u64 ‖ count varint ‖ batches
+//! 'X' ‖ log u64 ‖ last offset u64  →  version u8 ‖ class u8 ‖ bucket u32 ‖ file u64 ‖ count varint ‖ batches ‖
+//!                                      [places (`place.rs`)]
 //! batch:  gap ‖ last offset delta ‖ leader epoch delta ‖ max timestamp delta (zigzag varints) ‖ size varint
 //! ```
 
+use std::ops::Range;
+
 use super::batch::data_key;
-use super::bucket::BucketId;
+use super::bucket::{BucketId, FileId};
 use super::codec::{Reader, VERSION, put_varint, unzigzag, zigzag};
+use super::place::Places;
 use crate::api::{BatchMeta, PlogId, RetentionClass};
 
 /// A run of batches of one log in one file.
@@ -16,6 +20,8 @@ pub(crate) struct ExtentRow {
     pub bucket: BucketId,
     pub file: u64,
     pub batches: Vec<BatchMeta>,
+    /// `None` if the row was written before format 3. Its batches are then read through RocksDB.
+    pub places: Option<Places>,
 }
 
 impl ExtentRow {
@@ -28,12 +34,33 @@ impl ExtentRow {
         data_key(self.file, log, last_offset)
     }
 
+    pub(crate) fn file_id(&self) -> FileId {
+        (self.bucket, self.file)
+    }
+
+    /// The index of the first batch that ends at or after `offset`.
+    pub(crate) fn index_of(&self, offset: i64) -> usize {
+        self.batches.partition_point(|batch| batch.last_offset < offset)
+    }
+
+    /// The row of some of the batches.
+    pub(crate) fn slice(&self, batches: Range<usize>) -> ExtentRow {
+        let slice = |places: &Places| Places { of_batches: places.of_batches[batches.clone()].to_vec(), ..*places };
+        let places = self.places.as_ref().map(slice);
+        ExtentRow { bucket: self.bucket, file: self.file, batches: self.batches[batches].to_vec(), places }
+    }
+
+    /// The row of the batches that end at or after `offset`.
+    pub(crate) fn starting_at(&self, offset: i64) -> ExtentRow {
+        self.slice(self.index_of(offset)..self.batches.len())
+    }
+
     pub(crate) fn bytes(&self) -> u64 {
         self.batches.iter().map(|b| u64::from(b.size)).sum()
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(24 + self.batches.len() * 8);
+        let mut out = Vec::with_capacity(24 + self.batches.len() * 16);
         out.extend_from_slice(&[VERSION, self.bucket.class as u8]);
         out.extend_from_slice(&self.bucket.number.to_le_bytes());
         out.extend_from_slice(&self.file.to_le_bytes());
@@ -49,6 +76,9 @@ impl ExtentRow {
             before = *batch;
         }
 
+        if let Some(places) = &self.places {
+            places.encode(&self.batches, &mut out);
+        }
         out
     }
 
@@ -83,7 +113,8 @@ impl ExtentRow {
             });
         }
 
-        Some(ExtentRow { bucket, file, batches })
+        let places = if reader.0.is_empty() { None } else { Some(Places::decode(&mut reader, &batches)?) };
+        Some(ExtentRow { bucket, file, batches, places })
     }
 }
 
@@ -98,7 +129,14 @@ pub(crate) fn log_key(tag: u8, log: PlogId, offset: i64) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::schema::{Place, Slot};
     use proptest::prelude::*;
+
+    fn place() -> impl Strategy<Value = Place> {
+        let slot = || (0..1u64 << 40, any::<u32>()).prop_map(|(start, lead)| Slot { start, lead });
+        let fields = (slot(), any::<u32>(), prop::option::of(slot()));
+        fields.prop_map(|(slot, checksum, journal_copy)| Place { slot, checksum, journal_copy })
+    }
 
     fn meta() -> impl Strategy<Value = BatchMeta> {
         (0..1i64 << 50, 0..1i64 << 30, any::<i32>(), any::<i64>(), any::<u32>()).prop_map(
@@ -114,9 +152,17 @@ mod tests {
 
     proptest! {
         #[test]
-        fn extent_rows_round_trip(batches in prop::collection::vec(meta(), 0..20), number: u32, file: u64) {
-            let row = ExtentRow { bucket: BucketId { class: RetentionClass::Day, number }, file, batches };
-            prop_assert_eq!(ExtentRow::decode(&row.encode()), Some(row));
+        fn extent_rows_round_trip(all in prop::collection::vec((meta(), place()), 0..20), number: u32, file: u64) {
+            let bucket = BucketId { class: RetentionClass::Day, number };
+            let (batches, of_batches): (Vec<_>, Vec<_>) = all.into_iter().unzip();
+            let single = of_batches.iter().map(|place| Place { journal_copy: None, ..*place }).collect();
+            let without_copies = Places { of_batches: single, journal_bucket: None };
+            let with_copies = Places { of_batches, journal_bucket: Some(bucket) };
+
+            for places in [None, Some(without_copies), Some(with_copies)] {
+                let row = ExtentRow { bucket, file, batches: batches.clone(), places };
+                prop_assert_eq!(ExtentRow::decode(&row.encode()), Some(row));
+            }
         }
 
         #[test]

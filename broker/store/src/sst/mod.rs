@@ -1,4 +1,5 @@
-//! Writes RocksDB's block-based table format (version 5), so that a journal segment can become a data file in place.
+//! Writes RocksDB's block-based table format (version 5). RocksDB's own writer reports no positions, and cannot finish
+//! a journal segment in place.
 
 pub(crate) mod block;
 pub(crate) mod table;

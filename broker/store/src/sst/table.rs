@@ -1,7 +1,8 @@
-//! The end of an SST file whose large rows are already written as blocks, in any order and with other bytes between them.
+//! An SST file, or the end of one whose large rows are already written as blocks, in any order and with other bytes
+//! between them.
 //!
 //! ```text
-//! blocks of small rows | index | properties | meta index | footer
+//! blocks of copied rows | index | properties | meta index | footer
 //! ```
 //! The index has one row per block, with the block's last key and its full handle (offset varint | bytes varint).
 
@@ -9,7 +10,7 @@ use std::ops::Range;
 
 use super::block::{Block, InternalKey, KEY_BYTES, SUFFIX, TRAILER, prefix_len};
 use crate::options::DATA_BLOCK;
-use crate::schema::put_varint;
+use crate::schema::{Slot, put_varint};
 
 const CRC32C: u8 = 1;
 const FORMAT_VERSION: u32 = 5;
@@ -21,10 +22,12 @@ const ANY_FAMILY: u64 = i32::MAX as u64;
 
 /// Rows must arrive in key order.
 #[derive(Default)]
-pub(crate) struct TableEnd {
+pub(crate) struct Table {
     /// Where `bytes` start in the file.
     start: u64,
     bytes: Vec<u8>,
+    /// Where the last copied value ends in the file.
+    value_end: u64,
     small: Block,
     last_small: InternalKey,
     index: Block,
@@ -33,9 +36,9 @@ pub(crate) struct TableEnd {
     value_bytes: u64,
 }
 
-impl TableEnd {
-    pub(crate) fn at(start: u64) -> TableEnd {
-        TableEnd { start, ..TableEnd::default() }
+impl Table {
+    pub(crate) fn at(start: u64) -> Table {
+        Table { start, value_end: start, ..Table::default() }
     }
 
     /// Adds a row whose own block is in the file at `position`. Returns the block's range.
@@ -47,18 +50,35 @@ impl TableEnd {
         block
     }
 
-    /// Adds a row by copying it.
-    pub(crate) fn put(&mut self, key: &InternalKey, value: &[u8]) {
+    /// Adds a row by copying it. Returns the slot of its value.
+    pub(crate) fn put(&mut self, key: &InternalKey, value: &[u8]) -> Slot {
         if self.small.len() + value.len() > DATA_BLOCK {
             self.finish_small();
         }
         self.small.put(key, value);
         self.last_small = *key;
         self.count(value.len() as u64);
+
+        let end = self.start + (self.bytes.len() + self.small.len()) as u64;
+        Slot::new(std::mem::replace(&mut self.value_end, end), end - value.len() as u64)
     }
 
-    /// Returns the bytes that complete the file. It must have at least one row.
-    pub(crate) fn finish(mut self) -> Vec<u8> {
+    /// Passes the finished blocks and their position to `write`, once they have `min_bytes`.
+    pub(crate) fn flush<E>(
+        &mut self,
+        min_bytes: usize,
+        write: impl FnOnce(&[u8], u64) -> Result<(), E>,
+    ) -> Result<(), E> {
+        if self.bytes.len() >= min_bytes {
+            write(&self.bytes, self.start)?;
+            self.start += self.bytes.len() as u64;
+            self.bytes.clear();
+        }
+        Ok(())
+    }
+
+    /// Returns the bytes that complete the file, and their position. It must have at least one row.
+    pub(crate) fn finish(mut self) -> (Vec<u8>, u64) {
         self.finish_small();
         let mut index = std::mem::take(&mut self.index);
         let index = self.append(&mut index);
@@ -69,7 +89,7 @@ impl TableEnd {
         let mut handles = [handle(&meta_index), handle(&index)].concat();
         handles.resize(HANDLE_BYTES, 0);
         self.bytes.extend([&[CRC32C][..], &handles, &FORMAT_VERSION.to_le_bytes(), &MAGIC.to_le_bytes()].concat());
-        self.bytes
+        (self.bytes, self.start)
     }
 
     fn count(&mut self, value_bytes: u64) {

@@ -8,6 +8,7 @@ use std::time::Instant;
 use millrace_kv::StoreError;
 use millrace_kv::sync_mark::SyncMark;
 
+use super::commit_delay::CommitDelay;
 use crate::api::{FlushPolicy, PlogId};
 use crate::core::Core;
 use crate::journal::frame::Header;
@@ -16,7 +17,8 @@ use crate::journal::scan;
 use crate::journal::segment::{FileUsage, Segment};
 use crate::journal::writer::{GroupWriter, len, padded_len};
 use crate::log_state::Log;
-use crate::options::{GROUP_BYTES, LARGE_BATCH};
+use crate::options::GROUP_BYTES;
+use crate::schema::Slot;
 
 /// The store can stop during any step that waits for a segment.
 #[derive(PartialEq, Eq)]
@@ -43,16 +45,28 @@ impl Committer {
         let mut writer = GroupWriter::new(self.core.options.trust_batch_crc);
         writer.resume(std::mem::take(&mut self.open_block));
         let mut group = Vec::new();
+        let mut delay = CommitDelay::default();
         let limit = (GROUP_BYTES as u64).min(self.core.options.segment_bytes);
 
         while self.core.queue.take(&mut group, limit) {
-            let written = match self.write(&mut writer, &group) {
-                Ok(StoreState::Running) => self.finish(&mut group, &writer.blocks),
+            // A group is atomic, so only the order within a log matters. Neighbours in a data file are read together.
+            if self.active.as_ref().is_some_and(|active| active.source.usage == FileUsage::WriteOnce) {
+                group.sort_by_key(Op::log);
+            }
+
+            let written = self.write(&mut writer, &group, &mut delay);
+            let target = delay.target(&self.core.queue, group.iter().map(|op| op.body().len() as u64).sum());
+            let finished = match written {
+                Ok(StoreState::Running) => self.finish(&mut group, &writer.slots),
                 other => other,
             };
 
-            match written {
-                Ok(StoreState::Running) => {}
+            match finished {
+                Ok(StoreState::Running) => {
+                    if let Some(bytes) = target {
+                        delay.wait(&self.core.queue, bytes.min(limit));
+                    }
+                }
                 Ok(StoreState::Stopped) => break,
                 Err(error) => {
                     let path = self.core.path.join("journal").display().to_string();
@@ -75,7 +89,12 @@ impl Committer {
     }
 
     /// Makes the group durable.
-    fn write(&mut self, writer: &mut GroupWriter, group: &[Op]) -> std::io::Result<StoreState> {
+    fn write(
+        &mut self,
+        writer: &mut GroupWriter,
+        group: &[Op],
+        delay: &mut CommitDelay,
+    ) -> std::io::Result<StoreState> {
         let changes = || group.iter().filter(|op| !op.is_barrier());
         let (frames, bytes) =
             changes().fold((0, 0), |(frames, bytes), op| (frames + 1, bytes + op.body().len() as u64));
@@ -120,6 +139,7 @@ impl Committer {
             let written = Instant::now();
             if sync {
                 file.sync()?;
+                delay.synced(written.elapsed());
                 self.mark.set(scan::mark(self.group + 1, self.incarnation, FlushPolicy::Sync));
             } else if self.core.pool.sealed() > 0 {
                 // The disk is behind. Waiting for it in each group avoids a long wait for a segment.
@@ -142,7 +162,7 @@ impl Committer {
 
     /// Seals the active segment and waits for the next one.
     fn roll(&mut self, need: u64) -> std::io::Result<StoreState> {
-        let write_once = self.active.as_ref().is_some_and(Segment::predicts_write_once);
+        let write_once = self.active.as_ref().is_some_and(|active| active.predicts_write_once(self.core.has_places()));
         // Sealed first, so that ingestion can free it if it is the only one.
         if let Some(active) = self.active.take() {
             self.core.pool.seal(active);
@@ -154,12 +174,12 @@ impl Committer {
     }
 
     /// Applies a durable group and notifies observers and waiters.
-    fn finish(&mut self, group: &mut Vec<Op>, blocks: &[u64]) -> std::io::Result<StoreState> {
+    fn finish(&mut self, group: &mut Vec<Op>, slots: &[Slot]) -> std::io::Result<StoreState> {
         let mut ends: HashMap<PlogId, (Arc<Log>, i64)> = HashMap::new();
         let mut waiting = Vec::new();
         let mut roll = false;
         let mut shrunk = false;
-        let mut blocks = blocks.iter();
+        let mut slots = slots.iter().copied();
         let Some(active) = &mut self.active else {
             return Ok(StoreState::Stopped);
         };
@@ -167,8 +187,7 @@ impl Committer {
         for op in group.drain(..) {
             match op {
                 Op::Append { log, seq, batch } => {
-                    let block = if batch.bytes.len() >= LARGE_BATCH { blocks.next().copied() } else { None };
-                    active.append(&log, seq, batch.bytes.len(), batch.last_offset + 1, block);
+                    active.append(&log, seq, batch.bytes.len(), batch.last_offset + 1, slots.next());
                     ends.insert(log.id, (log, batch.last_offset + 1));
                 }
                 Op::Truncate { log, to, end } => {
@@ -239,7 +258,7 @@ impl Committer {
         let segment_bytes = self.core.options.segment_bytes.max(active.source.file.size());
         // Tiny batches take more memory than segment space.
         let heavy = active.memory > segment_bytes + segment_bytes / 2;
-        let rolls = active.position > 0 && (heavy || roll);
+        let rolls = heavy || (roll && (active.position > 0 || self.core.pool.is_stale(&active.source)));
         let store = if rolls { self.roll(0)? } else { StoreState::Running };
         for done in waiting {
             // The waiter may be gone.

@@ -1,4 +1,4 @@
-//! The ingester thread: moves sealed journal segments into RocksDB, and reclaims disk space in between.
+//! The ingester thread: moves sealed journal segments into RocksDB, and erases dead bytes in between.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,14 +7,16 @@ use millrace_kv::StoreError;
 
 use super::ingestion::ingest;
 use crate::core::Core;
+use crate::db::dead_bytes::Task;
 use crate::journal::pool::Next;
 use crate::journal::segment::FileUsage;
+use crate::maintenance::journal_erasure::JournalErasure;
 use crate::maintenance::reclaim;
-use crate::schema::FileId;
+use crate::maintenance::urgency::Urgency;
 
 /// Pause between attempts while the disk is full.
 const RETRY: Duration = Duration::from_millis(500);
-/// While sealed segments are waiting, merges run only once per this many iterations.
+/// While sealed segments are waiting, holes and merges get a step only once per this many iterations.
 const MERGE_INTERVAL: u32 = 4;
 
 /// The ingester's nice value.
@@ -24,11 +26,8 @@ const NICE: i32 = 5;
 pub(crate) fn run(core: &Arc<Core>) {
     // Linux applies this to the calling thread, so the committer does not wait for a core. A failure is harmless.
     let _ = rustix::process::setpriority_process(None, NICE);
-    let known: Vec<FileId> = core.catalogue().files().collect();
-    if let Err(error) = core.deleter.schedule_orphans(known.into_iter()) {
-        tracing::warn!(%error, path = %core.path.display(), "failed to list deleted data files");
-    }
 
+    let mut journal = JournalErasure::default();
     let mut blocked = None;
     let mut turn: u32 = 0;
     let mut timeout = Some(Duration::ZERO);
@@ -60,13 +59,15 @@ pub(crate) fn run(core: &Arc<Core>) {
         core.pool.set_blocked(blocked.is_some());
         turn = turn.wrapping_add(1);
         // Waiting segments take priority over merges, unless they are waiting for disk space.
-        let may_merge = core.pool.sealed() == 0 || turn.is_multiple_of(MERGE_INTERVAL);
-        let merge_after = if core.status.is_full() || blocked.is_some() {
-            Some(Duration::ZERO)
+        let urgency = if core.status.is_full() || blocked.is_some() {
+            Urgency::DiskFull
+        } else if core.pool.sealed() == 0 || turn.is_multiple_of(MERGE_INTERVAL) {
+            Urgency::Normal
         } else {
-            may_merge.then_some(core.options.merge_after)
+            Urgency::Busy
         };
-        timeout = match done.and_then(|()| reclaim_space(core, merge_after)) {
+
+        timeout = match done.and_then(|()| reclaim_space(core, &mut journal, urgency)) {
             Ok(timeout) => timeout,
             // Closed, or failed elsewhere.
             Err(_) if core.status.check().is_err() => return,
@@ -79,27 +80,31 @@ pub(crate) fn run(core: &Arc<Core>) {
 }
 
 /// Reclaims disk space and updates the disk-full state. Returns when to run again.
-fn reclaim_space(core: &Core, merge_after: Option<Duration>) -> Result<Option<Duration>, StoreError> {
-    let more = match reclaim::step(core, merge_after) {
-        Err(StoreError::Full { .. }) => None,
-        more => more?,
+fn reclaim_space(core: &Core, journal: &mut JournalErasure, urgency: Urgency) -> Result<Option<Duration>, StoreError> {
+    let unless_full = |step: Result<Option<Duration>, StoreError>| match step {
+        Err(StoreError::Full { .. }) => Ok(Some(RETRY)),
+        more => more,
     };
+    let files = unless_full(reclaim::step(core, urgency))?;
+    let journal = unless_full(journal.step(core))?;
+
     let unthrottled = core.has_waiters().then(|| core.pool.unthrottle());
-    let left = core.deleter.delete_scheduled(&core.pool);
+    let removed = reclaim::delete_removed(core).then_some(Duration::ZERO);
     drop(unthrottled);
 
     let full = core.refresh_available() < core.options.reserve_bytes / 16 || core.pool.is_blocked();
     if core.status.set_full(full) {
         let path = core.path.display();
         if full {
-            tracing::error!(%path, free = core.free(), "disk full: appends are refused until there is space")
+            tracing::error!(%path, free = core.free(), "disk full: appends are refused until there is space");
+            // Holes need no space, and some files were left to a merge instead.
+            core.catalogue().dead.reschedule(Task::MergeForSpace, Task::Punch);
         } else {
-            tracing::info!(%path, "disk space is available again: accepting appends")
+            tracing::info!(%path, "disk space is available again: accepting appends");
         }
     }
 
-    let next = merge_after.is_none().then_some(Duration::ZERO);
-    Ok([more, left, full.then_some(RETRY)].into_iter().flatten().min().or(next))
+    Ok([files, journal, removed, full.then_some(RETRY)].into_iter().flatten().min())
 }
 
 fn as_poison(core: &Core, error: StoreError) -> StoreError {

@@ -1,7 +1,5 @@
 //! Moves one sealed journal segment into RocksDB.
 
-use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -9,116 +7,48 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use millrace_kv::{KvBatch, StoreError};
 
-use crate::api::{Batch, RetentionClass};
+use super::segment_files::{self, ClassFile};
+use super::segment_part::Part;
 use crate::batch_rules::runs;
 use crate::core::Core;
-use crate::data_file::in_place::{self, Row};
-use crate::data_file::writer::{self, Pacing, SstFile, remove_leftover};
-use crate::db::catalogue::{Catalogue, Changes};
+use crate::data_file::writer::remove_leftover;
+use crate::db::catalogue::Catalogue;
+use crate::db::changes::Changes;
 use crate::db::engine::Engine;
-use crate::journal::segment::{FileUsage, Segment, SegmentLog};
-use crate::log_state::Log;
+use crate::journal::segment::Segment;
 use crate::maintenance::pending;
-use crate::schema::{self, BucketId, Checkpoint, ExtentRow, FileBytes, Head};
+use crate::schema::{BucketId, Checkpoint, ExtentRow, FileBytes, Head};
 use crate::user_rows::Rows;
 
-/// Writing a segment's files is spread over three quarters of the time it took to fill, but at most this long. A burst
-/// would delay journal syncs.
-const MAX_WRITE_TIME: Duration = Duration::from_secs(2);
-
-/// One log's batches in a segment.
-struct Part {
-    log: Arc<Log>,
-    last_seq: Option<u64>,
-    end: i64,
-    class: RetentionClass,
-    /// All of them, for [`crate::api::Derive`].
-    batches: Vec<Batch>,
-    /// For each batch, the position of its SST block in the segment.
-    blocks: Vec<Option<u64>>,
-    /// The index of the first live batch. Only live batches go into RocksDB.
-    live_from: usize,
-    /// All batches are copies, which no consumer is about to read from this broker.
-    copied: bool,
-}
-
-impl Part {
-    fn live(&self) -> &[Batch] {
-        &self.batches[self.live_from..]
-    }
-
-    /// The live batches, for a file that is finished in place.
-    fn rows(&self) -> impl Iterator<Item = Row<'_>> {
-        let live = self.live().iter().zip(&self.blocks[self.live_from..]);
-        live.map(|(batch, block)| Row { log: self.log.id, batch, block: *block, evict: self.copied })
-    }
-}
-
-/// After an error it can be retried, once a write-once segment is marked [`FileUsage::ReadOnly`].
+/// After an error it can be retried, once a write-once segment is marked [`crate::journal::segment::FileUsage::ReadOnly`].
 pub(super) fn ingest(core: &Arc<Core>, segment: &Segment) -> Result<(), StoreError> {
     let started = Instant::now();
     let engine = core.engine()?;
-    let mut parts = parts(core, segment);
+    let mut parts = Part::all(core, segment);
     // The batches fitted when they were accepted, but RocksDB's own rows or another process may have used some of that
     // space since.
-    let bytes: u64 = parts.iter().flat_map(|part| part.live()).map(|batch| batch.bytes.len() as u64).sum();
-    let needed = core.options.reserve_bytes / 4 * 3 + bytes;
+    let needed = core.options.reserve_bytes / 4 * 3 + live_bytes(&parts);
     if core.free() < needed {
         return Err(core.full(needed));
     }
 
-    let pacing = Pacing::over(&core.pool, (core.pool.fill_time() * 3 / 4).min(MAX_WRITE_TIME), segment.position);
     // Writing is slow, so it happens before taking the catalogue lock.
-    let mut files = Vec::new();
-    let mut kept = None;
-
-    for (class, of_class) in by_class(&parts) {
-        let path = file_name(core, segment.number, class);
-        remove_leftover(&path)?;
-        match keep_segment(core, segment, &of_class, &path)? {
-            Some(bytes) => kept = Some((class, bytes)),
-            None => write_file(&engine, &path, pacing, segment.number, &of_class)?,
-        }
-        files.push(path);
-    }
-
+    let files = segment_files::write(core, segment, &mut parts)?;
     let catalogue = &mut *core.catalogue();
     pending::apply_pending(core, &engine, catalogue)?;
-    // Batches truncated meanwhile stay in the files, but no extent row references them.
-    parts.retain_mut(|part| part.refresh(core, segment));
+    parts.iter_mut().for_each(|part| part.refresh(core, segment));
 
-    let mut changes = Changes::default();
-    let mut bytes = 0;
-    for (class, of_class) in by_class(&parts) {
-        let file = ClassFile { segment: segment.number, class, parts: &of_class };
-        let (bucket, live) = ingest_file(core, &engine, catalogue, &mut changes, file)?;
-        let total = kept.filter(|(kept, _)| *kept == class).map_or(live, |(_, total)| total);
-        changes.bucket(catalogue, bucket).files.insert(segment.number, FileBytes { total, live });
-        bytes += live;
+    let mut ingestion = Ingestion { core, engine: &engine, segment, changes: Changes::default(), journal_bucket: None };
+    for file in files {
+        let added = ingestion.add_file(catalogue, &file, &parts);
+        remove_leftover(&file.path)?;
+        added?;
     }
 
-    let mut rows = KvBatch::default();
-    for part in &parts {
-        if !part.batches.is_empty() {
-            let batches: Vec<Bytes> = part.batches.iter().map(|b| b.bytes.clone()).collect();
-            core.derive.derive(part.log.id, &batches, &Rows(core), &mut rows)?;
-        }
-        let head = part.head(core);
-        changes.put(&engine, &Head::key(part.log.id), &head.encode())?;
-    }
+    parts.retain(|part| !part.is_deleted);
+    ingestion.commit(catalogue, &parts)?;
 
-    engine.add_ops(&mut changes.batch, rows)?;
-    changes.set_checkpoint(Checkpoint {
-        next_group: segment.next_group,
-        next_segment: segment.number + 1,
-        incarnation: catalogue.checkpoint.incarnation,
-    });
-    changes.commit(&engine, catalogue, true)?;
-
-    // Includes the files that had no live batches left to ingest.
-    for path in files.iter() {
-        remove_leftover(path)?;
-    }
+    let bytes = live_bytes(&parts);
     let mut freed = 0;
     for part in parts {
         part.finish(&mut freed);
@@ -129,177 +59,76 @@ pub(super) fn ingest(core: &Arc<Core>, segment: &Segment) -> Result<(), StoreErr
     Ok(())
 }
 
-/// The segment's batches by log, in key order, without logs that have been deleted since.
-fn parts(core: &Core, segment: &Segment) -> Vec<Part> {
-    let part = |t: &SegmentLog| Part {
-        log: t.log.clone(),
-        last_seq: t.last_seq,
-        end: t.end,
-        class: t.log.class(),
-        batches: Vec::new(),
-        blocks: Vec::new(),
-        live_from: 0,
-        copied: false,
-    };
-
-    let mut parts: Vec<Part> = segment.touched.values().map(part).collect();
-    parts.sort_unstable_by_key(|part| part.log.id);
-    parts.retain_mut(|part| part.refresh(core, segment));
-    parts
+fn live_bytes(parts: &[Part]) -> u64 {
+    parts.iter().flat_map(Part::live).map(|batch| batch.bytes.len() as u64).sum()
 }
 
-/// Groups the parts that have live batches by retention class.
-fn by_class(parts: &[Part]) -> Vec<(RetentionClass, Vec<&Part>)> {
-    let mut classes = Vec::new();
-    for class in RetentionClass::ALL {
-        let of_class: Vec<&Part> = parts.iter().filter(|p| p.class == class && !p.live().is_empty()).collect();
-        if !of_class.is_empty() {
-            classes.push((class, of_class));
-        }
-    }
-    classes
+/// The change that replaces a segment with rows.
+struct Ingestion<'a> {
+    core: &'a Arc<Core>,
+    engine: &'a Engine,
+    segment: &'a Segment,
+    changes: Changes,
+    /// The bucket of the segment itself, if it becomes a data file.
+    journal_bucket: Option<BucketId>,
 }
 
-impl Part {
-    /// Collects the segment's batches that are still in the tail. Returns false if the log is deleted.
-    fn refresh(&mut self, core: &Core, segment: &Segment) -> bool {
-        let state = &*self.log.state.lock();
-        let in_segment = state.tail.iter().take_while(|e| self.last_seq.is_some_and(|last| e.seq <= last));
-        self.copied = in_segment.clone().all(|e| e.copied);
+impl Ingestion<'_> {
+    /// Ingests the file and adds its extent rows. Batches that died after it was written are scheduled for erasure.
+    fn add_file(&mut self, catalogue: &mut Catalogue, file: &ClassFile, parts: &[Part]) -> Result<(), StoreError> {
+        let Ingestion { core, engine, segment, changes, journal_bucket } = self;
+        let bucket = changes.active_bucket(engine, catalogue, file.class, core.options.bucket_bytes)?;
+        let id = (bucket, segment.number);
+        engine.files.ingest(&engine.db, id, &file.path)?;
 
-        let blocks = segment.touched.get(&self.log.id).map_or(&[][..], |touched| &touched.blocks);
-        let block = |seq| blocks.binary_search_by_key(&seq, |(seq, _)| *seq).ok().map(|at| blocks[at].1);
-        self.blocks = in_segment.clone().map(|e| block(e.seq)).collect();
-        self.batches = in_segment.map(|e| e.batch.clone()).collect();
-        self.live_from = self.batches.partition_point(|b| b.last_offset < state.durable_start);
-
-        // A crash may undo the truncation, but can restore only what RocksDB has, so the log must end there.
-        self.end = core
-            .truncation_of(self.log.id)
-            .map_or(self.end, |truncation| self.end.min(truncation.end.max(truncation.stored)));
-        !state.durably_deleted
-    }
-
-    /// The log's head row after this part is ingested.
-    fn head(&self, core: &Core) -> Head {
-        let state = self.log.state.lock();
-        let before = state.head(self.class, core.truncation_of(self.log.id));
-        Head {
-            end: self.end,
-            stored_end: self.stored_end(before.stored_end),
-            stored_bytes: before.stored_bytes + self.bytes_from(state.log_start),
-            ..before
-        }
-    }
-
-    fn stored_end(&self, before: i64) -> i64 {
-        self.batches.last().map_or(before, |b| b.last_offset + 1)
-    }
-
-    fn bytes_from(&self, offset: i64) -> u64 {
-        self.live().iter().filter(|b| b.last_offset >= offset).map(|b| b.bytes.len() as u64).sum()
-    }
-
-    /// Removes the part from the tail once its rows are durable. The log may have been truncated or its start offset
-    /// advanced since. A truncation corrects the rows itself afterwards, because it waits for the catalogue lock.
-    fn finish(self, freed: &mut u64) {
-        let state = &mut *self.log.state.lock();
-        if let Some(last_seq) = self.last_seq {
-            let before = state.tail.len();
-            state.pop_stored(last_seq);
-            let popped = before - state.tail.len();
-            *freed += self.batches.iter().take(popped).map(|b| b.bytes.len() as u64).sum::<u64>();
-        }
-        state.stored_bytes += self.bytes_from(state.log_start);
-        state.stored_end = self.stored_end(state.stored_end).min(state.end);
-        state.head_end = self.end;
-    }
-}
-
-fn file_name(core: &Core, segment: u64, class: RetentionClass) -> PathBuf {
-    core.path.join("ingest").join(format!("{segment}-{}.sst", class as u8))
-}
-
-/// Makes the segment itself the file at `path`, if `parts` hold most of it. Returns the bytes of all batches in that file.
-fn keep_segment(core: &Core, segment: &Segment, parts: &[&Part], path: &Path) -> Result<Option<u64>, StoreError> {
-    let rows = || parts.iter().flat_map(|part| part.rows());
-    let in_blocks = rows().filter(|row| row.block.is_some()).map(|row| row.batch.bytes.len() as u64).sum();
-    if segment.source.usage != FileUsage::WriteOnce || !segment.is_worth_keeping(in_blocks) {
-        return Ok(None);
-    }
-
-    // The journal needs its own link until the checkpoint has passed the segment.
-    if let Err(error) = std::fs::hard_link(&segment.source.path, path) {
-        if error.kind() != ErrorKind::StorageFull {
-            core.pool.disable_write_once(&error);
-        }
-        return Ok(None);
-    }
-
-    let bytes = in_place::finish(segment, rows())?;
-    core.stats.written_once(in_blocks);
-    Ok(Some(bytes))
-}
-
-/// Writes one class of a segment into a file.
-fn write_file(
-    engine: &Engine,
-    path: &Path,
-    pacing: Pacing<'_>,
-    segment: u64,
-    parts: &[&Part],
-) -> Result<(), StoreError> {
-    let written = SstFile::with(engine, path, pacing, |file| {
-        for part in parts {
-            for batch in part.live() {
-                file.put(&schema::data_key(segment, part.log.id, batch.last_offset), &batch.bytes, part.copied)?;
+        if let Some(dead) = &file.dead_slots {
+            *journal_bucket = Some(bucket);
+            let bytes = dead.iter().map(|range| range.end - range.start).sum();
+            if !dead.is_empty() {
+                // Their delays may have passed, and their logs may be gone.
+                changes.erase(id, bytes, core.has_places().then(|| dead.clone()), Duration::ZERO);
             }
         }
-        Ok(())
-    });
 
-    if written.is_err() {
-        remove_leftover(path)?;
-    }
-    written
-}
+        let of_class = || parts.iter().filter(|part| part.file_class == file.class);
+        let written = of_class().flat_map(|part| &part.written).map(|(batch, _)| u64::from(batch.size)).sum();
+        changes.bucket(catalogue, bucket).files.insert(segment.number, FileBytes { total: file.bytes, live: written });
 
-/// The data file with a segment's batches of one retention class.
-struct ClassFile<'a> {
-    segment: u64,
-    class: RetentionClass,
-    parts: &'a [&'a Part],
-}
+        let mut extents = Vec::new();
+        for part in of_class() {
+            let (batches, places): (Vec<_>, Vec<_>) = part.written.iter().copied().unzip();
+            let with_copies = journal_bucket.filter(|_| places.iter().any(|place| place.journal_copy.is_some()));
+            let all = ExtentRow { bucket, file: segment.number, batches, places: core.places(places, with_copies) };
 
-/// Ingests the file of one class and adds the extent rows. Returns its bucket and the bytes of the batches.
-fn ingest_file(
-    core: &Core,
-    engine: &Engine,
-    catalogue: &mut Catalogue,
-    changes: &mut Changes,
-    file: ClassFile<'_>,
-) -> Result<(BucketId, u64), StoreError> {
-    let ClassFile { segment, class, parts } = file;
-    let bucket = catalogue.active(engine, changes, class, core.options.bucket_bytes)?;
-    let path = file_name(core, segment, class);
-    if let Err(error) = writer::ingest(&core.deleter, engine, (bucket, segment), &path) {
-        remove_leftover(&path)?;
-        return Err(error);
-    }
+            let live = part.still_live();
+            for dead in [0..live.start, live.end..all.batches.len()] {
+                changes.release(catalogue, &all.slice(dead), part.log.delete_delay());
+            }
 
-    let mut contents = Vec::new();
-    let mut bytes = 0;
-    for part in parts {
-        for run in runs(part.live()) {
-            let batches = run.iter().map(Batch::meta).collect();
-            let row = ExtentRow { bucket, file: segment, batches };
-            let last = run[run.len() - 1].last_offset;
-            changes.put(engine, &ExtentRow::key(part.log.id, last), &row.encode())?;
-            contents.push((part.log.id, run[0].base_offset));
-            bytes += row.bytes();
+            let live = all.slice(live);
+            extents.extend(runs(&live.batches).map(|run| (part.log.id, live.slice(run))));
         }
+        changes.put_contents(engine, id, &extents)
     }
 
-    changes.put(engine, &schema::contents_key(bucket, segment), &schema::encode_contents(&contents))?;
-    Ok((bucket, bytes))
+    /// Adds the head rows, the derived rows and the checkpoint, and commits.
+    fn commit(self, catalogue: &mut Catalogue, parts: &[Part]) -> Result<(), StoreError> {
+        let Ingestion { core, engine, segment, mut changes, .. } = self;
+        let mut rows = KvBatch::default();
+        for part in parts {
+            if !part.batches.is_empty() {
+                let batches: Vec<Bytes> = part.batches.iter().map(|b| b.bytes.clone()).collect();
+                core.derive.derive(part.log.id, &batches, &Rows(core), &mut rows)?;
+            }
+            changes.put(engine, &Head::key(part.log.id), &part.head(core).encode())?;
+        }
+
+        engine.add_ops(&mut changes.batch, rows)?;
+        changes.set_checkpoint(Checkpoint {
+            next_group: segment.next_group,
+            next_segment: segment.number + 1,
+            incarnation: catalogue.checkpoint.incarnation,
+        });
+        changes.commit(engine, catalogue, true)
+    }
 }

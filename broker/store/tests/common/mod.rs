@@ -1,5 +1,6 @@
 //! Fixtures for both stores: batches, an observer, and stores that can crash and reopen.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -149,8 +150,8 @@ impl Subject for InMemory {
 pub struct OnDisk {
     pub dir: tempfile::TempDir,
     pub options: StoreOptions,
-    /// False for a cluster below the feature level of write-once segments.
-    pub write_once: bool,
+    /// The highest format that the cluster's feature level allows.
+    pub format: u32,
     pub store: Option<Arc<RocksLogStore>>,
 }
 
@@ -160,15 +161,19 @@ impl OnDisk {
     }
 
     pub fn with(options: StoreOptions) -> Self {
-        Self::create(tempfile::tempdir().unwrap(), options, true)
+        Self::create(tempfile::tempdir().unwrap(), options, 3)
     }
 
     pub fn format_1() -> Self {
-        Self::create(tempfile::tempdir().unwrap(), StoreOptions::small(), false)
+        Self::create(tempfile::tempdir().unwrap(), StoreOptions::small(), 1)
     }
 
-    pub fn create(dir: tempfile::TempDir, options: StoreOptions, write_once: bool) -> Self {
-        let mut on_disk = OnDisk { dir, options, write_once, store: None };
+    pub fn format_2() -> Self {
+        Self::create(tempfile::tempdir().unwrap(), StoreOptions::small(), 2)
+    }
+
+    pub fn create(dir: tempfile::TempDir, options: StoreOptions, format: u32) -> Self {
+        let mut on_disk = OnDisk { dir, options, format, store: None };
         on_disk.reopen();
         on_disk
     }
@@ -201,8 +206,11 @@ impl Subject for OnDisk {
     }
     fn reopen(&mut self) {
         self.store = Some(open_log_store(self.path(), self.options.clone(), Arc::new(LargestBase)).unwrap());
-        if self.write_once {
+        if self.format >= 2 {
             self.get().allow_write_once();
+        }
+        if self.format >= 3 {
+            self.get().allow_places().unwrap();
         }
     }
 }
@@ -229,4 +237,9 @@ pub fn wait_until(done: impl Fn() -> bool) {
         assert!(Instant::now() < deadline, "not within 30 s");
         std::thread::sleep(Duration::from_millis(1));
     }
+}
+
+/// The bytes of a file, without its holes and without the space that RocksDB allocates ahead.
+pub fn disk_space(file: &std::fs::Metadata) -> u64 {
+    file.len().min(file.blocks() * 512)
 }

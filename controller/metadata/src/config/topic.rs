@@ -31,7 +31,7 @@ pub static TABLE: &[ConfigDef] = &[
     def("errors.deadletterqueue.group.enable", Kind::Bool, "false", Check::Any,
         "Lets share groups use this topic as a dead-letter queue."),
     def("file.delete.delay.ms", Kind::Long, "60000", Check::AtLeast(0),
-        "Delay before the files of deleted data are removed. Storage reclaims space on its own schedule.").unused(),
+        "Maximum time from the deletion, expiry or compaction of a record until its erasure from the disk begins."),
     def("flush.messages", Kind::Long, LONG_MAX, Check::AtLeast(1),
         "Number of records after which a flush is forced. Data is flushed before it is acknowledged unless flush.policy is os.").unused(),
     def("flush.ms", Kind::Long, LONG_MAX, Check::AtLeast(0),

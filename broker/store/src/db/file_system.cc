@@ -1,4 +1,4 @@
-// A RocksDB file system that leaves page cache decisions to page_cache.rs. The C API cannot define one.
+// The RocksDB file system of file_system.rs. The C API cannot define one.
 
 #include <rocksdb/file_system.h>
 
@@ -18,12 +18,8 @@ struct rocksdb_env_t {
 
 namespace {
 
-struct WrittenFile : FSWritableFileOwnerWrapper {
-  using FSWritableFileOwnerWrapper::FSWritableFileOwnerWrapper;
-
-  // Only SstFileWriter calls this. Ignoring it equals invalidate_page_cache=false.
-  IOStatus InvalidateCache(size_t, size_t) override { return IOStatus::OK(); }
-};
+// The last table that this thread has linked or created.
+thread_local std::string last_created;
 
 struct ReadFile : FSRandomAccessFileOwnerWrapper {
   ReadFile(std::unique_ptr<FSRandomAccessFile> file, std::string path, ReadHooks hooks)
@@ -41,16 +37,23 @@ struct ReadFile : FSRandomAccessFileOwnerWrapper {
   ReadHooks hooks;
 };
 
-struct PageCacheFileSystem : FileSystemWrapper {
-  explicit PageCacheFileSystem(ReadHooks hooks) : FileSystemWrapper(FileSystem::Default()), hooks(hooks) {}
+struct StoreFileSystem : FileSystemWrapper {
+  explicit StoreFileSystem(ReadHooks hooks) : FileSystemWrapper(FileSystem::Default()), hooks(hooks) {}
 
-  const char* Name() const override { return "PageCacheFileSystem"; }
+  const char* Name() const override { return "StoreFileSystem"; }
 
   IOStatus NewWritableFile(const std::string& path, const FileOptions& options, std::unique_ptr<FSWritableFile>* file,
                            IODebugContext* debug) override {
-    IOStatus status = target()->NewWritableFile(path, options, file, debug);
-    if (status.ok()) *file = std::make_unique<WrittenFile>(std::move(*file));
-    return status;
+    if (path.ends_with(".sst")) last_created = path;
+    return target()->NewWritableFile(path, options, file, debug);
+  }
+
+  // RocksDB copies the file instead only after NotSupported, and link(2) has other errors for that.
+  IOStatus LinkFile(const std::string& from, const std::string& to, const IOOptions& options,
+                    IODebugContext* debug) override {
+    last_created = to;
+    IOStatus status = target()->LinkFile(from, to, options, debug);
+    return status.ok() || status.IsNoSpace() ? status : IOStatus::NotSupported(status.ToString());
   }
 
   IOStatus NewRandomAccessFile(const std::string& path, const FileOptions& options,
@@ -65,6 +68,8 @@ struct PageCacheFileSystem : FileSystemWrapper {
 
 }  // namespace
 
-extern "C" rocksdb_env_t* millrace_page_cache_env(ReadHooks hooks) {
-  return new rocksdb_env_t{NewCompositeEnv(std::make_shared<PageCacheFileSystem>(hooks)).release(), false};
+extern "C" rocksdb_env_t* millrace_store_env(ReadHooks hooks) {
+  return new rocksdb_env_t{NewCompositeEnv(std::make_shared<StoreFileSystem>(hooks)).release(), false};
 }
+
+extern "C" const char* millrace_last_created_table() { return last_created.c_str(); }

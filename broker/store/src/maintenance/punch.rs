@@ -1,0 +1,137 @@
+//! Punches holes over the dead bytes of data files, and decides which files need a merge as well.
+
+use std::fs::File;
+use std::io;
+use std::time::{Duration, Instant};
+
+use millrace_kv::StoreError;
+
+use super::urgency::Urgency;
+use crate::core::Core;
+use crate::data_file::holes;
+use crate::data_file::pacing::Pacing;
+use crate::db::catalogue::Catalogue;
+use crate::db::changes::{Changes, scan_erasure_rows};
+use crate::db::dead_bytes::Task;
+use crate::db::engine::Engine;
+use crate::schema::{ErasureRow, FileId};
+
+/// A step takes further files until it has this many, or has run for [`TURN`].
+const MAX_FILES: usize = 32;
+const TURN: Duration = Duration::from_millis(50);
+/// A file is merged if holes free less than this percentage of its dead bytes…
+const FREED_PERCENT: u64 = 90;
+/// …unless that would copy more than this many bytes per dead byte.
+const MAX_COPIED_PER_DEAD: u64 = 256;
+/// Punching a hole takes about as long as merging this many bytes.
+const HOLE_COST: u64 = 128 << 10;
+
+/// A file and the sum of its erasure rows.
+struct Job {
+    file: FileId,
+    live: u64,
+    dead: ErasureRow,
+    /// The file with its new holes, not synced yet.
+    punched: Option<io::Result<File>>,
+}
+
+/// Processes the next files whose [`Task::Punch`] is due. The caller holds the catalogue lock, which keeps a backup from
+/// linking the files meanwhile.
+pub(super) fn step(
+    core: &Core,
+    engine: &Engine,
+    catalogue: &mut Catalogue,
+    urgency: Urgency,
+) -> Result<(), StoreError> {
+    let due = catalogue.dead.waiting_for(Task::Punch).take_while(|(at, _)| urgency.wait_for(*at).is_zero());
+    let pacing = Pacing::freeing(&core.pool, catalogue.bytes().dead());
+    let begun = Instant::now();
+
+    let mut jobs = Vec::new();
+    for (_, file) in due.take(MAX_FILES) {
+        let mut job = Job::load(engine, catalogue, file)?;
+        let can_merge = urgency != Urgency::DiskFull && !catalogue.unreadable.contains(&file);
+        let is_left_to_merge = can_merge && job.is_merged_faster();
+        if !job.dead.ranges.is_empty() && !is_left_to_merge {
+            job.punched = Some(holes::punch(&engine.files.path(&engine.db, file)?, &job.dead.ranges, pacing));
+        }
+
+        jobs.push(job);
+        if begun.elapsed() > TURN {
+            break;
+        }
+    }
+
+    let mut changes = Changes::default();
+    let mut tasks = Vec::new();
+    for job in jobs {
+        let file = job.file;
+        let merge = job.finish(engine, catalogue, &mut changes)?;
+        tasks.push((file, merge.filter(|_| !catalogue.unreadable.contains(&file))));
+    }
+
+    // After a crash, the same holes are punched again.
+    changes.commit(engine, catalogue, false)?;
+    tasks.into_iter().for_each(|(file, task)| catalogue.dead.schedule(file, task));
+    Ok(())
+}
+
+impl Job {
+    fn load(engine: &Engine, catalogue: &Catalogue, file: FileId) -> Result<Job, StoreError> {
+        let mut dead = ErasureRow { since_ms: u64::MAX, ..ErasureRow::default() };
+        // An earlier release ignores the erasure rows, and may have removed the file.
+        let Some(size) = catalogue.size_of(file) else { return Ok(Job { file, live: 0, dead, punched: None }) };
+
+        scan_erasure_rows(engine, file, |_, row| {
+            dead.since_ms = dead.since_ms.min(row.since_ms);
+            dead.bytes += row.bytes;
+            dead.has_unknown_places |= row.has_unknown_places;
+            dead.ranges.extend(row.ranges);
+            Ok(())
+        })?;
+
+        dead.ranges = holes::joined(dead.ranges, 0);
+        Ok(Job { file, live: size.live, dead, punched: None })
+    }
+
+    /// Whether the file is worth merging if holes free this many bytes.
+    fn needs_space(&self, freed: u64) -> bool {
+        let dead = self.dead.bytes;
+        freed * 100 < dead * FREED_PERCENT && self.live <= dead * MAX_COPIED_PER_DEAD
+    }
+
+    /// Whether the file needs a merge anyway, which takes less time than its holes.
+    fn is_merged_faster(&self) -> bool {
+        let ranges = &self.dead.ranges;
+        self.needs_space(holes::freed_bytes(ranges)) && self.live <= ranges.len() as u64 * HOLE_COST
+    }
+
+    /// Syncs and records the holes. Returns the merge that the file still needs.
+    fn finish(
+        mut self,
+        engine: &Engine,
+        catalogue: &mut Catalogue,
+        changes: &mut Changes,
+    ) -> Result<Option<Task>, StoreError> {
+        let mut freed = 0;
+        match self.punched.take().map(|punched| punched?.sync_data()) {
+            Some(Ok(())) => {
+                freed = holes::freed_bytes(&std::mem::take(&mut self.dead.ranges));
+                changes.bucket(catalogue, self.file.0).shrink(self.file.1, freed);
+            }
+            Some(Err(error)) => {
+                tracing::debug!(%error, path = %engine.path_of(self.file).display(), "failed to punch holes; merging the file");
+            }
+            None => {}
+        }
+
+        let is_erased = self.dead.ranges.is_empty() && !self.dead.has_unknown_places;
+        let merge = if self.needs_space(freed) {
+            Some(Task::MergeForSpace)
+        } else {
+            (!is_erased).then_some(Task::MergeForErasure)
+        };
+        changes.set_erased(engine, catalogue, self.file, merge.map(|_| &self.dead))?;
+        Ok(merge)
+    }
+}

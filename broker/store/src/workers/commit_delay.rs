@@ -1,0 +1,49 @@
+//! On a disk with slow syncs, lets the producers that were just acknowledged join the next group.
+//!
+//! Producers with a limit on requests in flight otherwise split into two sets that take turns: one is synced while the other
+//! waits in the queue. Each request then takes two syncs.
+
+use std::time::{Duration, Instant};
+
+use crate::journal::queue::Queue;
+
+/// Below this sync latency, waiting costs more than it saves.
+const MIN_SYNC: Duration = Duration::from_millis(1);
+/// After waiting in vain, at most this many groups do not wait.
+const MAX_SKIPPED: u32 = 1024;
+
+#[derive(Default)]
+pub(super) struct CommitDelay {
+    /// The disk's latency. Slower syncs also waited for its bandwidth, which a delay would waste.
+    fastest_sync: Option<Duration>,
+    /// The number of groups that skip the delay after the next failure.
+    backoff: u32,
+    skipped: u32,
+}
+
+impl CommitDelay {
+    pub(super) fn synced(&mut self, time: Duration) {
+        self.fastest_sync = Some(self.fastest_sync.map_or(time, |fastest| fastest.min(time)));
+    }
+
+    /// The queued bytes to wait for once a group of `bytes` is acknowledged. Call it before that.
+    pub(super) fn target(&mut self, queue: &Queue, bytes: u64) -> Option<u64> {
+        self.fastest_sync.filter(|sync| *sync >= MIN_SYNC)?;
+        if self.skipped > 0 {
+            self.skipped -= 1;
+            return None;
+        }
+        // Batches vary in size.
+        Some(queue.depth().1 + bytes * 7 / 8)
+    }
+
+    /// Waits until the queue has `bytes`, for at most the time of one sync.
+    pub(super) fn wait(&mut self, queue: &Queue, bytes: u64) {
+        if queue.wait_for_bytes(bytes, Instant::now() + self.fastest_sync.unwrap_or_default()) {
+            self.backoff /= 2;
+        } else {
+            self.skipped = self.backoff;
+            self.backoff = (self.backoff * 4 + 1).min(MAX_SKIPPED);
+        }
+    }
+}

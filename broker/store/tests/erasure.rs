@@ -1,0 +1,270 @@
+//! Dead bytes leave every file of the store, and live ones stay.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use millrace_store::*;
+use proptest::prelude::*;
+
+use crate::common::*;
+
+const LOGS: u64 = 3;
+const MARK: &[u8; 4] = b"\xfeMRK";
+/// The marks start after the Kafka header.
+const HEADER: usize = 64;
+
+/// A batch that repeats `id` in every eight bytes, so that any part of it can be found.
+fn marked(base: i64, size: usize, id: u32) -> Batch {
+    let mut batch = batch(base, 1, size.next_multiple_of(8) + HEADER);
+    let mut bytes = batch.bytes.to_vec();
+    for word in bytes[HEADER..].chunks_mut(8) {
+        word.copy_from_slice(&[*MARK, (id | 0x8080_8080).to_be_bytes()].concat());
+    }
+
+    let crc = crc32c::crc32c(&bytes[21..]);
+    bytes[17..21].copy_from_slice(&crc.to_be_bytes());
+    batch.bytes = bytes.into();
+    batch
+}
+
+/// The `n`th id. No byte of a mark is zero.
+fn id(n: u32) -> u32 {
+    (n / 128) << 8 | (n % 128)
+}
+
+/// The ids of which any file below `dir` has a part.
+fn ids_on_disk(dir: &Path) -> BTreeSet<u32> {
+    let mut ids = BTreeSet::new();
+    for path in fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()) {
+        ids.extend(ids_on_disk(&path));
+        let bytes = fs::read(path).unwrap_or_default();
+        let marks = bytes.windows(8).filter(|word| word[0] == MARK[0] && word.starts_with(MARK));
+        ids.extend(marks.map(|word| u32::from_be_bytes(word[4..].try_into().unwrap()) & 0x7f7f_7f7f));
+    }
+    ids
+}
+
+fn open_log(s: &OnDisk, id: PlogId, delay: Duration) -> Arc<dyn Plog> {
+    let class = [DAY, DAY, RetentionClass::Week][id as usize];
+    let log = s.store().open(id, class, Recorder::new()).unwrap();
+    log.set_delete_delay(delay);
+    log
+}
+
+#[derive(Debug, Clone)]
+enum Step {
+    Append(u64, usize),
+    /// With the percentage of the log that stays or goes.
+    Truncate(u64, i64),
+    LogStart(u64, i64),
+    /// Removes every other batch, as the cleaner does.
+    Compact(u64),
+    Delete(u64),
+    Ingest,
+    Crash,
+}
+
+fn step() -> impl Strategy<Value = Step> {
+    let log = 0..LOGS;
+    prop_oneof![
+        24 => (log.clone(), 13_000..70_000usize).prop_map(|(log, size)| Step::Append(log, size)),
+        12 => (log.clone(), 8..3_000usize).prop_map(|(log, size)| Step::Append(log, size)),
+        2 => (log.clone(), 50..100i64).prop_map(|(log, percent)| Step::Truncate(log, percent)),
+        3 => (log.clone(), 0..60i64).prop_map(|(log, percent)| Step::LogStart(log, percent)),
+        1 => log.clone().prop_map(Step::Compact),
+        1 => log.prop_map(Step::Delete),
+        1 => Just(Step::Ingest),
+        1 => Just(Step::Crash),
+    ]
+}
+
+/// The live batches by log and offset, with their ids.
+type Live = BTreeMap<(PlogId, i64), (u32, Batch)>;
+
+fn apply(s: &mut OnDisk, live: &mut Live, step: &Step, next_id: u32) {
+    let log = |id| open_log(s, id, Duration::ZERO);
+    let offset = |log: &dyn Plog, percent| {
+        let Bounds { log_start, end, .. } = log.bounds();
+        log_start + (end - log_start) * percent / 100
+    };
+
+    match *step {
+        Step::Append(of, size) => {
+            let batch = marked(log(of).bounds().end, size, next_id);
+            log(of).append(batch.clone()).unwrap();
+            live.insert((of, batch.base_offset), (next_id, batch));
+        }
+        Step::Truncate(of, percent) => {
+            let to = offset(&*log(of), percent);
+            log(of).truncate(to).unwrap();
+            live.retain(|(id, offset), _| *id != of || *offset < to);
+        }
+        Step::LogStart(of, percent) => {
+            let start = offset(&*log(of), percent);
+            log(of).set_log_start(start).unwrap();
+            live.retain(|(id, offset), _| *id != of || *offset >= start);
+        }
+        Step::Compact(of) => {
+            s.ingest();
+            let old = log(of).index(0, usize::MAX).unwrap();
+            live.retain(|(id, offset), _| *id != of || offset % 2 == 0);
+            let new: Vec<_> = live.range((of, 0)..(of + 1, 0)).map(|(_, (_, batch))| batch.clone()).collect();
+            assert!(old.is_empty() || log(of).replace(&old, &new).unwrap());
+        }
+        Step::Delete(of) => {
+            log(of).delete().unwrap();
+            s.store().sync().unwrap();
+            live.retain(|(id, _), _| *id != of);
+        }
+        Step::Ingest => s.ingest(),
+        Step::Crash => restart(s),
+    }
+}
+
+fn restart(s: &mut OnDisk) {
+    s.store().sync().unwrap();
+    s.crash();
+    s.reopen();
+}
+
+fn assert_only_live_bytes_remain(s: &OnDisk, live: &Live) {
+    let expected: BTreeSet<u32> = live.values().map(|(id, _)| *id).collect();
+    wait_until(|| ids_on_disk(s.path()) == expected);
+    wait_until(|| s.store().stats().oldest_dead_byte.is_zero());
+
+    for id in 0..LOGS {
+        let expected: Vec<_> = live.range((id, 0)..(id + 1, 0)).map(|(_, (_, batch))| batch.bytes.clone()).collect();
+        assert!(open_log(s, id, Duration::ZERO).read(spec(0, i64::MAX)).unwrap().batches == expected, "log {id}");
+    }
+    assert_eq!((s.store().stats().unreadable_files, s.get().damage()), (0, Vec::new()));
+}
+
+fn run(format: u32, steps: &[Step]) {
+    let options = StoreOptions { write_once_bytes: 1 << 20, ..StoreOptions::small() };
+    let mut s = OnDisk::create(tempfile::tempdir().unwrap(), options, format);
+    let mut live = Live::new();
+    for (step, n) in steps.iter().zip(0..) {
+        apply(&mut s, &mut live, step, id(n));
+    }
+
+    // A restart ends the default delay, which applies to upgraded files, merged ones and the replayed journal.
+    s.format = 3;
+    restart(&mut s);
+    s.reclaim();
+    restart(&mut s);
+    assert_only_live_bytes_remain(&s, &live);
+
+    // Without its index, the store still has exactly these batches.
+    s.close();
+    fs::remove_file(s.path().join("db/CURRENT")).unwrap();
+    let offline = OfflineStore::open(s.path()).unwrap();
+    let batches =
+        offline.logs.iter().flat_map(|(id, log)| log.batches.iter().map(|batch| offline.read(*id, batch).unwrap()));
+    assert!(batches.eq(live.values().map(|(_, batch)| batch.bytes.clone())));
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        cases: ProptestConfig::default().cases / 16,
+        max_shrink_iters: 0,
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
+
+    #[test]
+    fn only_live_batches_stay_on_the_disk(steps in prop::collection::vec(step(), 20..200)) {
+        run(3, &steps);
+    }
+
+    #[test]
+    fn an_upgrade_erases_what_earlier_formats_left(steps in prop::collection::vec(step(), 20..200)) {
+        run(2, &steps);
+    }
+}
+
+/// Logs 0 and 1 alternate in data files and in the journal.
+fn two_logs(s: &mut OnDisk, size: usize) -> Live {
+    let mut live = Live::new();
+    for n in 0..100 {
+        apply(s, &mut live, &Step::Append(u64::from(n % 2), size), id(n));
+        if n % 30 == 0 {
+            s.ingest();
+        }
+    }
+    s.store().sync().unwrap();
+    live
+}
+
+#[test]
+fn an_idle_store_erases_a_deleted_log_without_a_restart() {
+    for size in [100, 60_000] {
+        let mut s = OnDisk::new();
+        let mut live = two_logs(&mut s, size);
+        apply(&mut s, &mut live, &Step::Delete(0), 0);
+        assert_only_live_bytes_remain(&s, &live);
+    }
+}
+
+#[test]
+fn the_journal_waits_for_the_delay_and_the_age_survives_a_restart() {
+    let mut s = OnDisk::new();
+    let mut live = two_logs(&mut s, 100);
+    open_log(&s, 0, Duration::from_secs(3_600)).delete().unwrap();
+    live.retain(|(id, _), _| *id != 0);
+
+    wait_until(|| s.store().stats().oldest_dead_byte > Duration::from_millis(500));
+    assert!(ids_on_disk(&s.path().join("journal")).contains(&id(98)));
+    s.ingest();
+    restart(&mut s);
+    assert_only_live_bytes_remain(&s, &live);
+}
+
+#[test]
+fn a_snapshot_and_other_hard_links_keep_their_bytes() {
+    let mut s = OnDisk::new();
+    let mut live = two_logs(&mut s, 60_000);
+    let all = ids_on_disk(s.path());
+    let snapshot = s.get().snapshot().unwrap();
+    let links = tempfile::tempdir().unwrap();
+    for file in fs::read_dir(snapshot.path().join("db")).unwrap().map(|entry| entry.unwrap()) {
+        fs::hard_link(file.path(), links.path().join(file.file_name())).unwrap();
+    }
+
+    apply(&mut s, &mut live, &Step::Delete(0), 0);
+    s.reclaim();
+    assert_eq!(ids_on_disk(snapshot.path()), all);
+    assert_eq!(s.store().stats().merged_bytes, 0, "a merge would only take more space");
+
+    drop(snapshot);
+    assert_only_live_bytes_remain(&s, &live);
+    assert_eq!(ids_on_disk(links.path()), all);
+}
+
+#[test]
+fn readers_never_see_erased_bytes() {
+    let mut s = OnDisk::new();
+    let live = two_logs(&mut s, 30_000);
+    s.ingest();
+    let log = open_log(&s, 1, Duration::ZERO);
+    let batches: Vec<_> = live.range((1, 0)..).map(|(_, (_, batch))| batch.clone()).collect();
+
+    std::thread::scope(|scope| {
+        let cleaner = scope.spawn(|| {
+            for extent in log.extents(0, usize::MAX).unwrap().into_iter().cycle().take(100) {
+                let same = &batches[extent.first_offset as usize..=extent.last_offset as usize];
+                assert!(log.replace(&same.iter().map(Batch::meta).collect::<Vec<_>>(), same).unwrap());
+                s.reclaim();
+            }
+        });
+
+        while !cleaner.is_finished() {
+            let all = spec(0, i64::MAX);
+            let read = log.read_cached(all).unwrap_or_else(|| log.read(all).unwrap());
+            assert!(read.batches.iter().eq(batches.iter().map(|batch| &batch.bytes)));
+        }
+    });
+    assert_eq!(s.get().damage(), Vec::new());
+}
