@@ -278,6 +278,32 @@ fn more_keys_than_the_map_holds_take_one_pass_unless_the_disk_is_short() {
 }
 
 #[test]
+fn a_damaged_batch_fails_the_pass_and_removes_none_of_its_neighbours() {
+    const DAMAGED: &str = "the-damaged-value";
+    let dir = tempfile::tempdir().unwrap();
+    let replica = Replica::open(&dir, config());
+    for (key, value) in [("a", "1"), ("b", DAMAGED), ("c", "1"), ("d", "1")] {
+        replica.put(0, key, Some(value));
+    }
+    assert_eq!(replica.offsets_after_cleaning(0), [0, 1, 2, 3]);
+
+    for path in std::fs::read_dir(dir.path().join("store/db")).unwrap().map(|entry| entry.unwrap().path()) {
+        let mut bytes = std::fs::read(&path).unwrap_or_default();
+        if let Some(at) = bytes.windows(DAMAGED.len()).position(|window| window == DAMAGED.as_bytes()) {
+            bytes[at] ^= 1;
+            std::fs::write(path, bytes).unwrap();
+        }
+    }
+
+    replica.put(0, "a", Some("2"));
+    replica.store.sync().unwrap();
+    let plan = replica.log.plan_cleaning(CleaningBounds::unreplicated(5), u64::MAX, 0).unwrap().unwrap();
+    let cleaned = replica.log.clean_pass(plan, 1 << 20, 0, &mut |_| true);
+    assert!(matches!(cleaned, Err(CleanError::Storage(_))), "{cleaned:?}");
+    assert_eq!(replica.batches(2, i64::MAX).len(), 3);
+}
+
+#[test]
 fn a_tombstone_stays_for_delete_retention_ms_after_its_first_pass() {
     let dir = tempfile::tempdir().unwrap();
     let replica = Replica::open(&dir, config());

@@ -231,7 +231,7 @@ pub trait Plog: Send + Sync {
     fn read_cached(&self, _spec: ReadSpec) -> Option<ReadChunk> {
         None
     }
-    /// Reads from memory or disk; may block.
+    /// Reads from memory or disk; may block. A damaged batch ends the read, and is an error only if it is the first.
     fn read(&self, spec: ReadSpec) -> Result<ReadChunk, StoreError>;
     /// Metadata of up to `limit` batches, from the first with `last_offset >= from`; may block.
     fn index(&self, from: i64, limit: usize) -> Result<Vec<BatchMeta>, StoreError>;

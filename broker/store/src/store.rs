@@ -110,6 +110,7 @@ impl RocksLogStore {
         let previous_run = journal.incarnation;
         let committer = restore::journal(&core, &engine, journal)?;
         let registration = RegistrationMark::open(&core.path, previous_run, committer.incarnation)?;
+        upgrade::resume(&core);
         // Appends can arrive before the ingester first measures the free space.
         core.refresh_available();
 

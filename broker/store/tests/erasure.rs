@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use millrace_store::*;
@@ -153,6 +154,7 @@ fn run(format: u32, steps: &[Step]) {
     // A restart ends the default delay, which applies to upgraded files, merged ones and the replayed journal.
     s.format = 3;
     restart(&mut s);
+    restart(&mut s);
     s.reclaim();
     restart(&mut s);
     assert_only_live_bytes_remain(&s, &live);
@@ -267,4 +269,71 @@ fn readers_never_see_erased_bytes() {
         }
     });
     assert_eq!(s.get().damage(), Vec::new());
+}
+
+#[test]
+fn salvage_finds_every_compacted_batch_beside_holes() {
+    const BATCHES: i64 = 20;
+    let io = FaultyIo::new();
+    let options = StoreOptions { write_once_bytes: 4 << 20, io: Arc::new(io.clone()), ..StoreOptions::small() };
+    let mut s = OnDisk::with(options);
+    let [first, second] = [0, 1].map(|id| s.store().open(id, RetentionClass::Compact, Recorder::new()).unwrap());
+    first.append(batch(0, 1, 60_000)).unwrap();
+    s.ingest();
+
+    // Most groups start with a batch of the first log, so that its hole covers their directory.
+    for offset in 0..BATCHES {
+        io.faults.hold_writes(true);
+        let writes = io.faults.writes();
+        s.store().open(2, RetentionClass::Compact, Recorder::new()).unwrap().delete().unwrap();
+        wait_until(|| io.faults.writes() > writes);
+        if offset % 5 > 0 {
+            first.append(batch(first.bounds().end, 1, 60_000)).unwrap();
+        }
+        second.append(batch(offset, 1, 60_000)).unwrap();
+        io.faults.hold_writes(false);
+        s.store().sync().unwrap();
+    }
+
+    s.ingest();
+    first.delete().unwrap();
+    s.store().sync().unwrap();
+    s.reclaim();
+    assert_eq!(s.store().stats().merged_bytes, 0);
+    s.close();
+
+    fs::remove_dir_all(s.path().join("journal")).unwrap();
+    for file in fs::read_dir(s.path().join("db")).unwrap().map(|entry| entry.unwrap().path()) {
+        if file.metadata().unwrap().len() < 1 << 20 {
+            fs::remove_file(file).unwrap();
+        }
+    }
+    assert_eq!(OfflineStore::open(s.path()).unwrap().logs[&1].batches.len(), BATCHES as usize);
+}
+
+/// Reports a full disk until it is told otherwise, after the segment's files are in RocksDB.
+struct FullDisk(AtomicBool);
+
+impl Derive for FullDisk {
+    fn derive(&self, _: PlogId, _: &[bytes::Bytes], _: &dyn Kv, _: &mut KvBatch) -> Result<(), StoreError> {
+        let full = StoreError::Full { path: String::new(), free: 0, needed: 0 };
+        if self.0.load(Ordering::Relaxed) { Err(full) } else { Ok(()) }
+    }
+}
+
+#[test]
+fn a_failed_ingestion_leaves_no_file_of_a_log_that_is_deleted_before_its_retry() {
+    let mut s = OnDisk::new();
+    s.close();
+    let disk = Arc::new(FullDisk(AtomicBool::new(true)));
+    s.store = Some(open_log_store(s.path(), s.options.clone(), disk.clone()).unwrap());
+
+    let mut live = Live::new();
+    apply(&mut s, &mut live, &Step::Append(0, 100), id(0));
+    apply(&mut s, &mut live, &Step::Append(2, 100), id(1));
+    assert!(matches!(s.get().roll(), Err(StoreError::Full { .. })));
+
+    apply(&mut s, &mut live, &Step::Delete(2), 0);
+    disk.0.store(false, Ordering::Relaxed);
+    assert_only_live_bytes_remain(&s, &live);
 }

@@ -384,7 +384,11 @@ fn wait_size_below(s: &OnDisk, limit: u64) {
 
 #[test]
 fn retention_reclaims_space_and_keeps_live_batches() {
-    let mut s = OnDisk::new();
+    expire_beside_a_slow_log(OnDisk::format_2());
+    expire_beside_a_slow_log(OnDisk::new());
+}
+
+fn expire_beside_a_slow_log(mut s: OnDisk) {
     let (slow, _) = open(&s, 1);
     let (fast, recorder) = open(&s, 2);
     // The slow log has a little data in every bucket, so dropping a bucket requires a merge.
@@ -403,7 +407,7 @@ fn retention_reclaims_space_and_keeps_live_batches() {
     fast.set_log_start(990).unwrap();
     wait_size_below(&s, 1_500_000);
     let stats = s.get().stats();
-    assert!(stats.merged_bytes > 0 && stats.dropped_buckets > 0, "{stats:?}");
+    assert!(s.format == 3 || (stats.merged_bytes > 0 && stats.dropped_buckets > 0), "{stats:?}");
     assert_eq!(bases(&*fast, 0), (990..1_000).collect::<Vec<_>>());
     assert_eq!(end_of(&s), 20);
     drop((slow, fast));

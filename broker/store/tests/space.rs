@@ -370,6 +370,43 @@ fn space_is_reclaimed_when_another_process_filled_the_disk() {
     wait("no data", || data(&s).1 == 0, || format!("{:?}", data(&s)));
 }
 
+#[test]
+fn dead_bytes_without_erasure_rows_are_found_after_an_upgrade() {
+    let options = StoreOptions { merge_after: TIMEOUT * 10, ..StoreOptions::small() };
+    let mut s = OnDisk::create(tempfile::tempdir().unwrap(), options, 1);
+    let logs: Vec<_> = (0..8).map(|id| open(&s, id, DAY)).collect();
+    fill(&logs, 50, BATCH);
+    s.get().roll().unwrap();
+    logs[0].0.delete().unwrap();
+    wait("the deletion", || s.get().stats().bucket_live_bytes == 350 * BATCH as u64, String::new);
+    drop(logs);
+    s.close();
+
+    {
+        let (options, path) = (rocksdb::Options::default(), s.path().join("db"));
+        let db = rocksdb::DB::open_cf(&options, &path, rocksdb::DB::list_cf(&options, &path).unwrap()).unwrap();
+        db.delete_range_cf(&db.cf_handle("meta").unwrap(), b"D", b"F").unwrap();
+    }
+    s.options.merge_after = Duration::ZERO;
+    s.reopen();
+    wait("no dead bytes", || s.get().stats().bucket_bytes == 350 * BATCH as u64, || format!("{:?}", data(&s)));
+}
+
+#[test]
+fn a_deletion_frees_its_part_of_the_active_write_once_segment() {
+    let s = OnDisk::with(large_files());
+    let logs = [open(&s, 1, DAY), open(&s, 2, DAY)];
+    fill(&logs[1..], 1, 100_000);
+    s.get().roll().unwrap();
+    fill(&logs, 30, 100_000);
+    s.get().sync().unwrap();
+
+    logs[0].0.delete().unwrap();
+    let is_freed = || s.get().stats().tail_bytes == 0 && data(&s).1 < 3_500_000;
+    wait_until(is_freed);
+    assert_eq!(bases(&*logs[1].0, 0), (0..31).collect::<Vec<_>>());
+}
+
 /// Earlier releases wrote bucket rows with totals but no file list.
 #[test]
 fn bucket_rows_without_a_file_list_are_upgraded() {

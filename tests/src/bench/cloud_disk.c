@@ -57,6 +57,6 @@ int main(int count, char **arguments) {
 
   const struct fuse_operations operations = {
       .init = init, .getattr = get_attributes, .read = read_disk, .write = write_disk, .fsync = sync_disk};
-  char *options[] = {arguments[0], "-f", "-o", "max_threads=64", arguments[1]};
+  char *options[] = {arguments[0], "-f", "-o", "max_threads=64,max_idle_threads=64", arguments[1]};
   return fuse_main(5, options, &operations, NULL);
 }

@@ -4,9 +4,9 @@ use anyhow::Result;
 
 use super::load::{self, Load, PARTITIONS, Route};
 use super::scenarios::{Bench, Row, TOPIC};
-use super::{Transfer, Variant, device_bytes};
+use super::{Transfer, Variant, device_bytes, drop_caches};
 use crate::harness::Broker;
-use crate::raw::Conn;
+use crate::raw::{Conn, FetchPart};
 
 /// Row names for the command line.
 pub const ROWS: [Row; 3] = [
@@ -37,6 +37,11 @@ impl Bench {
         load::produce(&Load { routes, topic: TOPIC, batch: kib << 10, per_request, total, stop: None }, &self.options)?;
 
         let broker = self.restart_cold(broker, partitions)?;
+        // The first fetch also loads the broker's code from the device.
+        let other = FetchPart { topic: TOPIC, partition: partitions / 2, offset: 0, max_bytes: 1 << 20 };
+        Conn::open(broker.port())?.fetch(&other, 0)?;
+        drop_caches()?;
+
         let dir = broker.spec.data_dir();
         let before = device_bytes(&dir, Transfer::Read)?;
         let done = load::consume(&(&broker).into(), TOPIC, 1, &self.options)?;

@@ -433,21 +433,30 @@ fn damage_a_removed_batch(value: &str) -> Result<()> {
 
 #[test]
 fn the_only_in_sync_replica_drops_its_damaged_uncommitted_records() -> Result<()> {
+    damage_the_only_in_sync_replica(&["uncommitted"], "truncating records")
+}
+
+#[test]
+fn the_only_in_sync_replica_repairs_a_committed_record_beside_them() -> Result<()> {
+    damage_the_only_in_sync_replica(&["uncommitted", "acknowledged"], "repaired damaged records")
+}
+
+fn damage_the_only_in_sync_replica(values: &[&str], remedy: &str) -> Result<()> {
     let mut cluster = start(&plan(), &[1, 2], "delete", "2")?;
-    put(&cluster, &[("a", Some("1"))])?;
+    put(&cluster, &[("a", Some("acknowledged"))])?;
     cluster.stop(2)?;
     wait_for_isr(&mut cluster, &[1])?;
     let producer = ClientConfig::new().set("bootstrap.servers", cluster.bootstrap()).set("acks", "1").create()?;
     send(&producer, &[("b", Some("uncommitted"))])?;
     fill_journal(&mut cluster, 1)?;
 
-    // The committed record is in the same block.
     cluster.stop(1)?;
-    damage(&cluster, 1, "uncommitted")?;
+    values.iter().try_for_each(|value| damage(&cluster, 1, value))?;
     cluster.start_node(1)?;
     cluster.start_node(2)?;
-    wait_for_repair(&mut cluster, 1)?;
-    expect_everywhere(&mut cluster, &[("a", "1")])
+    let is_resolved = |log: String| log.contains(remedy) || log.contains("replaced the log");
+    cluster.wait(remedy, TIMEOUT, |cluster| Ok(is_resolved(cluster.log_text(1)).then_some(())))?;
+    expect_everywhere(&mut cluster, &[("a", "acknowledged")])
 }
 
 #[test]

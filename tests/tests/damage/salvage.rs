@@ -117,6 +117,6 @@ fn a_damaged_tombstone_still_deletes_its_key() -> Result<()> {
     let report = repair_and_start(&mut cluster)?;
     assert_eq!(read_committed(&cluster, "t", 0)?, written, "{report}");
     assert!(report.contains("t-0: offsets 1-1 need a check"), "{report}");
-    assert!(report.contains("t-0: offsets 0-0 are recoverable") && !report.contains("lost:"), "{report}");
+    assert!(!report.contains("offsets 0-0") && !report.contains("lost:"), "{report}");
     Ok(())
 }

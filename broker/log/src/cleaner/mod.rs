@@ -155,6 +155,26 @@ impl Pass<'_> {
         if (self.throttle)(chunk.bytes as u64) { Ok(chunk.batches) } else { Err(CleanError::Interrupted) }
     }
 
+    /// Reads exactly these batches. One read ends before a damaged batch without an error, and a step removes every
+    /// batch that it does not retain.
+    fn read_all(&mut self, metas: &[BatchMeta]) -> Result<Vec<Bytes>, CleanError> {
+        let until = metas.last().map_or(0, |last| last.last_offset + 1);
+        let mut batches = Vec::with_capacity(metas.len());
+        while let Some(next) = metas.get(batches.len()) {
+            let read = self.read(next.last_offset, until, usize::MAX)?;
+            if read.is_empty() {
+                return Err(CleanError::Interrupted);
+            }
+            batches.extend(read);
+        }
+
+        let is_same = |(bytes, meta): (&Bytes, &BatchMeta)| {
+            view(bytes).is_ok_and(|batch| batch.last_offset() == meta.last_offset)
+        };
+        let is_exact = batches.len() == metas.len() && batches.iter().zip(metas).all(is_same);
+        if is_exact { Ok(batches) } else { Err(CleanError::Interrupted) }
+    }
+
     /// Fails if the key map no longer describes the log.
     fn check(&self) -> Result<(), CleanError> {
         let identity = |batch: BatchMeta| (batch.last_offset, batch.leader_epoch);
@@ -254,8 +274,10 @@ impl Pass<'_> {
             for extent in extents {
                 at = extent.last_offset + 1;
                 let metas = self.location.plog.index(extent.first_offset, extent_len(extent.first_offset, at))?;
-                step.old.extend(metas.into_iter().take_while(|meta| meta.last_offset < at));
-                for bytes in self.read(extent.first_offset, at, usize::MAX)? {
+                let metas = &metas[..metas.partition_point(|meta| meta.last_offset < at)];
+                step.old.extend(metas);
+
+                for bytes in self.read_all(metas)? {
                     let batch = view(&bytes)?;
                     if let Some(survivors) = &mut filter.survivors {
                         survivors.advance(batch.last_offset()).map_err(CleanError::TemporaryFile)?;

@@ -20,7 +20,7 @@ use millrace_store::LogStore;
 const BLOCKS_PER_RUN: usize = 64;
 const MAX_BLOCK_ENTRIES: usize = 1024;
 const CHECKSUM_BYTES: usize = 4;
-/// The file takes at most half of the available disk space, less this many bytes.
+/// The file stays this many bytes below half of the disk space that it leaves available.
 const DISK_MARGIN: u64 = 1 << 20;
 
 pub struct Sorter<'a, const N: usize> {

@@ -88,7 +88,7 @@ impl DeadBytes {
     }
 
     /// Records new dead bytes in a file.
-    pub(super) fn add(&mut self, file: FileId, deadline: Deadline) {
+    pub(crate) fn add(&mut self, file: FileId, deadline: Deadline) {
         let new = || DeadFile { deadline, seen_at: Instant::now(), task: None };
         let dead = self.files.entry(file).or_insert_with(new);
         dead.deadline = dead.deadline.earliest(deadline);

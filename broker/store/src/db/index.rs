@@ -5,7 +5,7 @@ use rocksdb::ReadTier;
 
 use super::engine::{Engine, META};
 use crate::api::PlogId;
-use crate::schema::{ExtentRow, log_key};
+use crate::schema::{ExtentRow, FileId, contents_key, decode_contents, log_key};
 
 /// Receives the last offset of an extent and its row, and returns whether to continue.
 type Visit<'a> = dyn FnMut(i64, ExtentRow) -> Result<bool, StoreError> + 'a;
@@ -55,4 +55,18 @@ pub(crate) fn stored_bytes(engine: &Engine, log: PlogId, from: i64, to: i64) -> 
         })?;
     }
     Ok(bytes)
+}
+
+/// Visits each extent that was written to a file, with its log: its last offset and row, or `None` if it is dead or moved.
+/// A row may be visited twice.
+pub(crate) fn extents_of_file(
+    engine: &Engine,
+    file: FileId,
+    mut visit: impl FnMut(PlogId, Option<(i64, ExtentRow)>),
+) -> Result<(), StoreError> {
+    let contents = engine.get_meta(&contents_key(file.0, file.1))?.unwrap_or_default();
+    for (log, base) in decode_contents(&contents) {
+        visit(log, extent_at(engine, log, base)?.filter(|(_, row)| row.file_id() == file));
+    }
+    Ok(())
 }

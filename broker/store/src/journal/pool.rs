@@ -22,6 +22,8 @@ const RETRY: Duration = Duration::from_millis(200);
 const ZERO_PAUSE: Duration = Duration::from_millis(3);
 /// Reclamation starts this long after a log shrinks, to batch the changes of many logs.
 const RECLAIM_DELAY: Duration = Duration::from_secs(1);
+/// A segment that is sealed early after this long is followed by a recycled one, because write-once segments take more space.
+const LOW_TRAFFIC: Duration = Duration::from_secs(5);
 
 /// The ingester's next task.
 pub(crate) enum Next {
@@ -83,6 +85,10 @@ struct State {
     blocked: bool,
     /// When to check for disk space to reclaim.
     reclaim_at: Option<Instant>,
+    /// When to seal the active segment, which is write-once and has dead batches.
+    seal_at: Option<Instant>,
+    /// The active segment is being sealed for the sake of dead batches.
+    sealing_early: bool,
     /// The number of threads that are waiting for background work.
     waiters: usize,
     /// When the last segment was sealed, and how long it took to fill.
@@ -158,6 +164,8 @@ impl Pool {
     pub(crate) fn take(self: &Arc<Self>, bytes: u64, write_once: bool) -> std::io::Result<Option<SegmentFile>> {
         let _unthrottled = self.unthrottle();
         let mut state = self.state.lock();
+        let is_low_traffic = std::mem::take(&mut state.sealing_early) && state.fill_time > LOW_TRAFFIC;
+        let write_once = write_once && !is_low_traffic;
         state.write_once_requested = write_once && state.write_once_allowed && !state.write_once_unsupported;
         state.next_write_once.take_if(|_| !write_once).inspect(remove);
 
@@ -283,8 +291,26 @@ impl Pool {
         segment.source.written = segment.source.written.max(segment.position);
         let state = &mut *self.state.lock();
         state.fill_time = state.sealed_at.replace(Instant::now()).map_or(Duration::ZERO, |before| before.elapsed());
+        state.seal_at = None;
         state.sealed.push_back(segment);
         self.changed.notify_all();
+    }
+
+    /// Called when batches of the active write-once segment die. Their space is freed only once it is a data file.
+    pub(crate) fn schedule_seal(&self, delay: Duration) {
+        self.state.lock().seal_at.get_or_insert_with(|| Instant::now() + delay);
+    }
+
+    /// See [`Pool::schedule_seal`].
+    pub(crate) fn seal_at(&self) -> Option<Instant> {
+        self.state.lock().seal_at
+    }
+
+    /// Called before the active segment is sealed for the sake of dead batches.
+    pub(crate) fn begin_early_seal(&self) {
+        let state = &mut *self.state.lock();
+        state.seal_at = None;
+        state.sealing_early = true;
     }
 
     /// How long the last sealed segment took to fill; zero if it was the first.

@@ -37,8 +37,7 @@ impl JournalErasure {
                 *self = JournalErasure::ZeroingFree;
             }
             JournalErasure::ZeroingFree if !core.pool.is_zeroing() => {
-                // This fails only while the store is closing. The next start erases the journal again.
-                let _ = core.queue.push(Op::Roll(mpsc::channel().0));
+                seal(core);
                 *self = JournalErasure::Draining;
             }
             JournalErasure::Draining if core.pool.is_erased() => {
@@ -51,6 +50,21 @@ impl JournalErasure {
         core.pool.prepare();
         Ok(Some(POLL))
     }
+}
+
+/// Seals a write-once segment with dead batches when that is due. Returns when to call again.
+pub(crate) fn seal_if_due(core: &Core) -> Option<Duration> {
+    let wait = core.pool.seal_at()?.checked_duration_since(Instant::now());
+    if wait.is_none() {
+        seal(core);
+    }
+    wait
+}
+
+fn seal(core: &Core) {
+    core.pool.begin_early_seal();
+    // This fails only while the store is closing. The next start erases the journal again.
+    let _ = core.queue.push(Op::Roll(mpsc::channel().0));
 }
 
 fn finish(core: &Core) -> Result<(), StoreError> {

@@ -16,7 +16,7 @@ use crate::db::changes::Changes;
 use crate::db::engine::Engine;
 use crate::db::{index, read};
 use crate::options::DEFAULT_DELETE_DELAY;
-use crate::schema::{self, ExtentRow, FileId, Place, data_key};
+use crate::schema::{ExtentRow, FileId, Place, data_key};
 
 /// Extents by log and last offset, which is the order of their keys.
 type Extents = BTreeMap<(PlogId, i64), ExtentRow>;
@@ -83,12 +83,7 @@ pub(super) fn merge(
 
 fn live_extents(engine: &Engine, catalogue: &Catalogue, file: FileId) -> Result<Extents, StoreError> {
     let mut extents = Extents::new();
-    let contents = engine.get_meta(&schema::contents_key(file.0, file.1))?.unwrap_or_default();
-    for (log, base) in schema::decode_contents(&contents) {
-        if let Some((last, row)) = index::extent_at(engine, log, base)?.filter(|(_, row)| row.file_id() == file) {
-            extents.insert((log, last), row);
-        }
-    }
+    index::extents_of_file(engine, file, |log, extent| extents.extend(extent.map(|(last, row)| ((log, last), row))))?;
 
     let bytes: u64 = extents.values().map(ExtentRow::bytes).sum();
     let known = catalogue.size_of(file).unwrap_or_default().live;

@@ -17,11 +17,14 @@ const STEP_BYTES: usize = 4 << 20;
 
 /// Updates the rows of every dirty log. The caller holds the catalogue lock.
 pub(crate) fn apply_pending(core: &Core, engine: &Engine, catalogue: &mut Catalogue) -> Result<(), StoreError> {
-    let dirty = std::mem::take(&mut *core.dirty.lock());
+    let mut dirty = std::mem::take(&mut *core.dirty.lock());
+    // After a failure a log can be listed twice, and its bytes must be released only once.
+    dirty.sort_by_key(|log| (log.id, Arc::as_ptr(log)));
+    dirty.dedup_by(|a, b| Arc::ptr_eq(a, b));
+
     // Deletions commit first and separately, so that a log recreated with the same id cannot find the old rows.
     let (mut deleted, changed): (Vec<_>, Vec<_>) = dirty.into_iter().partition(|log| log.state.lock().durably_deleted);
     // Logs deleted twice under one id have the same rows, whose bytes must be released only once.
-    deleted.sort_by_key(|log| log.id);
     deleted.dedup_by_key(|log| log.id);
 
     let first = apply_all(core, engine, catalogue, &deleted);
@@ -42,9 +45,7 @@ fn apply_all(
         match apply_some(core, engine, catalogue, dirty) {
             Ok(done) => dirty = &dirty[done..],
             Err(error) => {
-                for log in dirty {
-                    core.mark_dirty(log, &mut log.state.lock().dirty);
-                }
+                core.dirty.lock().extend_from_slice(dirty);
                 return Err(error);
             }
         }

@@ -1,5 +1,6 @@
 //! Punches holes over the dead bytes of data files, and decides which files need a merge as well.
 
+use std::collections::HashSet;
 use std::fs::File;
 use std::io;
 use std::time::{Duration, Instant};
@@ -12,8 +13,9 @@ use crate::data_file::holes;
 use crate::data_file::pacing::Pacing;
 use crate::db::catalogue::Catalogue;
 use crate::db::changes::{Changes, scan_erasure_rows};
-use crate::db::dead_bytes::Task;
+use crate::db::dead_bytes::{Deadline, Task};
 use crate::db::engine::Engine;
+use crate::db::index;
 use crate::schema::{ErasureRow, FileId};
 
 /// A step takes further files until it has this many, or has run for [`TURN`].
@@ -90,6 +92,12 @@ impl Job {
             Ok(())
         })?;
 
+        if dead.since_ms == u64::MAX && has_dead_extent(engine, file)? {
+            // An earlier release has left these.
+            let since_ms = Deadline::after(Duration::ZERO).since_ms;
+            dead = ErasureRow { since_ms, bytes: size.dead(), has_unknown_places: true, ranges: Vec::new() };
+        }
+
         dead.ranges = holes::joined(dead.ranges, 0);
         Ok(Job { file, live: size.live, dead, punched: None })
     }
@@ -134,4 +142,15 @@ impl Job {
         changes.set_erased(engine, catalogue, self.file, merge.map(|_| &self.dead))?;
         Ok(merge)
     }
+}
+
+/// The dead bytes of a write-once file can also be just the journal copies of live batches.
+fn has_dead_extent(engine: &Engine, file: FileId) -> Result<bool, StoreError> {
+    let mut written = 0;
+    let mut live = HashSet::new();
+    index::extents_of_file(engine, file, |log, extent| {
+        written += 1;
+        live.extend(extent.map(|(last, _)| (log, last)));
+    })?;
+    Ok(live.len() < written)
 }

@@ -103,6 +103,7 @@ fn read_range(path: &Path, range: Range<usize>) -> Result<Bytes, StoreError> {
 pub(super) fn find_batches(file: &Bytes) -> Vec<Found> {
     let mut batches = Vec::new();
     let mut compacted = Vec::new();
+    let mut other_frame_bytes = 0;
     let mut position = 0;
 
     while position < file.len() {
@@ -116,7 +117,9 @@ pub(super) fn find_batches(file: &Bytes) -> Vec<Found> {
                 let is_present = file.get(range.clone()).is_some_and(|body| body.iter().any(|byte| *byte != 0));
                 if entry.kind == Kind::Append && is_present {
                     let key = BatchKey { file: group.header.segment, log: entry.log, last_offset: entry.last };
-                    let list = if entry.class == RetentionClass::Compact { &mut compacted } else { &mut batches };
+                    let is_compacted = entry.class == RetentionClass::Compact;
+                    other_frame_bytes += if is_compacted { 0 } else { range.len() };
+                    let list = if is_compacted { &mut compacted } else { &mut batches };
                     list.push(Found { key, range, meta: Some(entry.batch_meta()) });
                 }
             }
@@ -131,8 +134,8 @@ pub(super) fn find_batches(file: &Bytes) -> Vec<Found> {
     }
 
     // In the file of another class, these frames were dead from the start, and can outlive their tombstones.
-    let bytes = |list: &[Found]| list.iter().map(|found| found.range.len()).sum::<usize>();
-    if bytes(&compacted) < bytes(&batches) {
+    // Rows whose directory is erased have no known class.
+    if compacted.iter().map(|found| found.range.len()).sum::<usize>() < other_frame_bytes {
         for found in compacted.iter_mut() {
             found.meta = None;
         }

@@ -179,6 +179,7 @@ impl Committer {
         let mut waiting = Vec::new();
         let mut roll = false;
         let mut shrunk = false;
+        let mut tail_shrunk = false;
         let mut slots = slots.iter().copied();
         let Some(active) = &mut self.active else {
             return Ok(StoreState::Stopped);
@@ -204,6 +205,7 @@ impl Committer {
                     {
                         let state = &mut *log.state.lock();
                         state.durable_start = offset;
+                        tail_shrunk |= state.position(offset) > 0;
                         self.core.mark_dirty(&log, &mut state.dirty);
                     }
                     active.touch(&log, None, Some(end));
@@ -223,6 +225,7 @@ impl Committer {
                         state.commit_deletion()
                     };
                     self.core.stats.tail.fetch_sub(held, Ordering::Relaxed);
+                    tail_shrunk |= held > 0;
                     active.touch(&log, None, None);
                     ends.remove(&log.id);
                 }
@@ -234,23 +237,12 @@ impl Committer {
             }
         }
 
-        for (log, end) in ends.into_values() {
-            let (observer, durable_end) = {
-                let state = &mut *log.state.lock();
-                if state.deleted {
-                    continue;
-                }
-                // Never decreases: a start offset beyond the end has already advanced it.
-                state.durable_end = state.durable_end.max(end.min(state.end));
-                (state.observer.clone(), state.durable_end)
-            };
-
-            if let Some(observer) = observer {
-                observer.durable(durable_end);
-            }
-        }
+        ends.into_values().for_each(|(log, end)| notify_durable(&log, end));
 
         self.core.pool.prepare();
+        if tail_shrunk && active.source.usage == FileUsage::WriteOnce {
+            self.core.pool.schedule_seal(self.core.options.merge_after);
+        }
         if shrunk {
             self.core.pool.schedule_reclaim();
         }
@@ -265,5 +257,21 @@ impl Committer {
             let _ = done.send(Ok(()));
         }
         Ok(store)
+    }
+}
+
+fn notify_durable(log: &Log, end: i64) {
+    let (observer, durable_end) = {
+        let state = &mut *log.state.lock();
+        if state.deleted {
+            return;
+        }
+        // Never decreases: a start offset beyond the end has already advanced it.
+        state.durable_end = state.durable_end.max(end.min(state.end));
+        (state.observer.clone(), state.durable_end)
+    };
+
+    if let Some(observer) = observer {
+        observer.durable(durable_end);
     }
 }

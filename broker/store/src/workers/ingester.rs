@@ -10,7 +10,7 @@ use crate::core::Core;
 use crate::db::dead_bytes::Task;
 use crate::journal::pool::Next;
 use crate::journal::segment::FileUsage;
-use crate::maintenance::journal_erasure::JournalErasure;
+use crate::maintenance::journal_erasure::{self, JournalErasure};
 use crate::maintenance::reclaim;
 use crate::maintenance::urgency::Urgency;
 
@@ -32,6 +32,7 @@ pub(crate) fn run(core: &Arc<Core>) {
     let mut turn: u32 = 0;
     let mut timeout = Some(Duration::ZERO);
     loop {
+        let is_retry = blocked.is_some();
         let next = match blocked.take() {
             Some(segment) => Next::Segment(segment),
             None => core.pool.next(timeout),
@@ -40,7 +41,7 @@ pub(crate) fn run(core: &Arc<Core>) {
         let done = match next {
             Next::Stop => return,
             Next::Reclaim => Ok(()),
-            Next::Segment(mut segment) => match ingest(core, &segment) {
+            Next::Segment(mut segment) => match ingest(core, &segment, is_retry) {
                 Err(StoreError::Full { .. }) => {
                     if segment.source.usage == FileUsage::WriteOnce {
                         segment.source.usage = FileUsage::ReadOnly;
@@ -87,6 +88,7 @@ fn reclaim_space(core: &Core, journal: &mut JournalErasure, urgency: Urgency) ->
     };
     let files = unless_full(reclaim::step(core, urgency))?;
     let journal = unless_full(journal.step(core))?;
+    let seal = journal_erasure::seal_if_due(core);
 
     let unthrottled = core.has_waiters().then(|| core.pool.unthrottle());
     let removed = reclaim::delete_removed(core).then_some(Duration::ZERO);
@@ -104,7 +106,7 @@ fn reclaim_space(core: &Core, journal: &mut JournalErasure, urgency: Urgency) ->
         }
     }
 
-    Ok([files, journal, removed, full.then_some(RETRY)].into_iter().flatten().min())
+    Ok([files, journal, seal, removed, full.then_some(RETRY)].into_iter().flatten().min())
 }
 
 fn as_poison(core: &Core, error: StoreError) -> StoreError {

@@ -21,9 +21,13 @@ use crate::schema::{BucketId, Checkpoint, ExtentRow, FileBytes, Head};
 use crate::user_rows::Rows;
 
 /// After an error it can be retried, once a write-once segment is marked [`crate::journal::segment::FileUsage::ReadOnly`].
-pub(super) fn ingest(core: &Arc<Core>, segment: &Segment) -> Result<(), StoreError> {
+pub(super) fn ingest(core: &Arc<Core>, segment: &Segment, is_retry: bool) -> Result<(), StoreError> {
     let started = Instant::now();
     let engine = core.engine()?;
+    if is_retry {
+        segment_files::remove_all(core, segment)?;
+    }
+
     let mut parts = Part::all(core, segment);
     // The batches fitted when they were accepted, but RocksDB's own rows or another process may have used some of that
     // space since.
@@ -37,6 +41,13 @@ pub(super) fn ingest(core: &Arc<Core>, segment: &Segment) -> Result<(), StoreErr
     let catalogue = &mut *core.catalogue();
     pending::apply_pending(core, &engine, catalogue)?;
     parts.iter_mut().for_each(|part| part.refresh(core, segment));
+
+    if is_retry {
+        // The failed attempt may have ingested a class that has no live batches any more.
+        for file in engine.files.list(&engine.db)?.into_iter().filter(|(_, number)| *number == segment.number) {
+            engine.files.remove(&engine.db, file)?;
+        }
+    }
 
     let mut ingestion = Ingestion { core, engine: &engine, segment, changes: Changes::default(), journal_bucket: None };
     for file in files {

@@ -54,6 +54,11 @@ pub(super) fn write(core: &Core, segment: &Segment, parts: &mut [Part]) -> Resul
     Ok(files)
 }
 
+/// Removes the files that a failed attempt has left.
+pub(super) fn remove_all(core: &Core, segment: &Segment) -> Result<(), StoreError> {
+    RetentionClass::ALL.into_iter().try_for_each(|class| new_path(core, segment, class).map(drop))
+}
+
 fn new_path(core: &Core, segment: &Segment, class: RetentionClass) -> Result<PathBuf, StoreError> {
     let path = core.path.join("ingest").join(format!("{}-{}.sst", segment.number, class as u8));
     remove_leftover(&path).map(|()| path)
