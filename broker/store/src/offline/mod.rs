@@ -29,7 +29,7 @@ use crate::disk::{directory, format};
 use crate::journal::scan;
 use crate::options::{Expect, StoreOptions};
 use crate::recovery::inspect;
-use crate::schema::{ExtentRow, Places};
+use crate::schema::{ErasureRow, ExtentRow, Places};
 use data_files::{BatchKey, DataFiles};
 use database::Database;
 use journal::Replay;
@@ -220,7 +220,7 @@ impl Kv for OfflineStore {
     }
 }
 
-/// Parses arbitrary bytes as a journal segment, a data file and a WAL.
+/// Parses arbitrary bytes as a journal segment, a data file, a WAL and a row.
 #[doc(hidden)]
 pub fn fuzz_segment(bytes: &[u8]) {
     for segment in [Bytes::copy_from_slice(bytes), journal::with_valid_header(bytes)] {
@@ -230,5 +230,6 @@ pub fn fuzz_segment(bytes: &[u8]) {
     if let Some(meta) = crate::journal::frame::batch_meta(bytes) {
         std::hint::black_box(batch::recover(meta, RetentionClass::Compact, &[Bytes::copy_from_slice(bytes)]));
     }
+    std::hint::black_box((ExtentRow::decode(bytes), ErasureRow::decode(bytes)));
     std::hint::black_box((wal::corrected(bytes.to_vec()), millrace_kv::sync_mark::decode(bytes)));
 }

@@ -98,9 +98,9 @@ impl ExtentRow {
         let mut timestamp = 0i64;
 
         for _ in 0..count {
-            let base = last + 1 + unzigzag(reader.varint()?);
-            last = base + unzigzag(reader.varint()?);
-            epoch += unzigzag(reader.varint()?);
+            let base = last.checked_add(1)?.checked_add(unzigzag(reader.varint()?))?;
+            last = base.checked_add(unzigzag(reader.varint()?))?;
+            epoch = epoch.checked_add(unzigzag(reader.varint()?))?;
             timestamp = timestamp.wrapping_add(unzigzag(reader.varint()?));
 
             let size = reader.varint()? as u32;
