@@ -295,7 +295,11 @@ fn salvage_finds_every_compacted_batch_beside_holes() {
         s.store().sync().unwrap();
     }
 
+    // The journal copies of another class outweigh the frames that keep their directory.
+    let other = open_log(&s, 2, Duration::ZERO);
+    (0..5).for_each(|offset| other.append(batch(offset, 1, 60_000)).unwrap());
     s.ingest();
+    assert!(s.store().stats().written_once_bytes > 0);
     first.delete().unwrap();
     s.store().sync().unwrap();
     s.reclaim();

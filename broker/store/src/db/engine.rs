@@ -14,6 +14,7 @@ use rocksdb::{
 
 use super::data_files::DataFiles;
 use super::file_system;
+use super::shared_batches::SharedBatches;
 use crate::disk::directory::VERIFY_MARK;
 use crate::options::DATA_BLOCK;
 use crate::schema::FileId;
@@ -32,6 +33,7 @@ const STATE_WRITE_BUFFER: usize = 4 << 20;
 pub(crate) struct Engine {
     pub db: Db,
     pub files: DataFiles,
+    pub(super) shared: SharedBatches,
     pub data_options: Options,
     path: PathBuf,
     caches: [Cache; 2],
@@ -109,9 +111,13 @@ impl Engine {
         };
         let db = db.map_err(|e| open_failed(path, &e))?;
         let files = DataFiles::new(path);
+        let shared = SharedBatches::default();
         let path = path.to_owned();
         let index_damage = OnceLock::new();
-        Ok((Engine { db, files, data_options: data, path, caches: [cache, blocks], ledger, index_damage }, names))
+        Ok((
+            Engine { db, files, shared, data_options: data, path, caches: [cache, blocks], ledger, index_damage },
+            names,
+        ))
     }
 
     pub(crate) fn path(&self) -> &Path {

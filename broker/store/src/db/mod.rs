@@ -12,4 +12,5 @@ pub(crate) mod page_cache;
 pub(crate) mod read;
 mod read_by_key;
 mod read_by_place;
+mod shared_batches;
 pub(crate) mod summary;

@@ -117,11 +117,11 @@ pub(crate) fn read(
         };
 
         let before = chunk.batches.len();
-        let read = match caching {
+        let read = engine.shared.read(row, chunk, |chunk| match caching {
             Caching::CachedOnly => read_cached(engine, row, chunk),
             Caching::Load => load(engine, selection.log, row, &mut wait, &mut on_miss, chunk),
             Caching::Unchanged => read_uncached(engine, selection.log, row, chunk),
-        };
+        });
 
         if let Err(error) = read {
             let failed = chunk.batches.len() - before;

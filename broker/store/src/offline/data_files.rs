@@ -134,8 +134,8 @@ pub(super) fn find_batches(file: &Bytes) -> Vec<Found> {
     }
 
     // In the file of another class, these frames were dead from the start, and can outlive their tombstones.
-    // Rows whose directory is erased have no known class.
-    if compacted.iter().map(|found| found.range.len()).sum::<usize>() < other_frame_bytes {
+    // Holes can hide the class of a file, but in a file with holes, dead frames are erased.
+    if other_frame_bytes > file.len() / 2 {
         for found in compacted.iter_mut() {
             found.meta = None;
         }
