@@ -89,6 +89,10 @@ fn data_that_expires_in_write_order_is_never_merged() {
     s.get().roll().unwrap();
     wait_within_bound(&s, 5 * KEPT as u64 * BATCH as u64);
     assert_eq!(s.get().stats().merged_bytes, 0);
+
+    // Once merges are due, they copy only the files in which the logs start.
+    s.reclaim();
+    assert!(s.get().stats().merged_bytes <= 2 * s.options.segment_bytes, "{:?}", s.get().stats());
     for (log, _) in &logs {
         assert_eq!(bases(&**log, 0), (2_000 - KEPT..2_000).collect::<Vec<_>>());
     }

@@ -88,14 +88,19 @@ fn the_format_stays_until_write_once_segments_are_allowed_and_used() {
 
 #[test]
 fn a_minority_retention_class_is_copied() {
-    let s = OnDisk::with(StoreOptions { write_once_bytes: 2 << 20, ..StoreOptions::small() });
-    let logs = logs(&s, 12);
-    logs[4].set_class(RetentionClass::Hour);
-    append(&s, &logs, &[LARGE; 20]);
-    s.ingest();
-    let stats = s.store().stats();
-    assert!((80..=92).contains(&(stats.written_once_bytes * 100 / stats.payload_bytes)), "{stats:?}");
-    logs.iter().for_each(|log| assert_has(&**log, &[LARGE; 20]));
+    // From format 3 on, a class with more than a tenth shares the segment.
+    for (format, count, percent) in [(2, 10, 80..=90), (3, 12, 80..=92)] {
+        let options = StoreOptions { write_once_bytes: 2 << 20, ..StoreOptions::small() };
+        let s = OnDisk::create(tempfile::tempdir().unwrap(), options, format);
+        let logs = logs(&s, count);
+        logs[4].set_class(RetentionClass::Hour);
+        append(&s, &logs, &[LARGE; 20]);
+        s.ingest();
+
+        let stats = s.store().stats();
+        assert!(percent.contains(&(stats.written_once_bytes * 100 / stats.payload_bytes)), "{stats:?}");
+        logs.iter().for_each(|log| assert_has(&**log, &[LARGE; 20]));
+    }
 }
 
 #[test]
