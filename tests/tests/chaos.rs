@@ -37,6 +37,7 @@ fn prepare(plan: Plan, kinds: &[Kind]) -> Plan {
         .set("auto.create.topics.enable", "false")
         .set("log.initial.task.delay.ms", "0")
         .set("log.retention.check.interval.ms", "1000")
+        .set("log.segment.delete.delay.ms", "1000")
         .set("transaction.abort.timed.out.transaction.cleanup.interval.ms", "500");
     if plan.peer == Peer::Kafka {
         // Millrace's defaults detect a dead or unresponsive broker faster than this.

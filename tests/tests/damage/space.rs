@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::{Peer, proc};
+use millrace_tests::harness::{Peer, proc, require};
 use millrace_tests::raw::{Conn, ProducePart, sample_batch};
 use rdkafka::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
@@ -32,6 +32,12 @@ fn disk_usage(dir: &Path) -> u64 {
 fn has_secret(cluster: &Cluster, id: i32) -> bool {
     let contents = files(&cluster.spec(id).data_dir()).into_iter().flat_map(fs::read);
     contents.into_iter().any(|bytes| bytes.windows(SECRET.len()).any(|window| window == SECRET.as_bytes()))
+}
+
+fn metric(cluster: &Cluster, name: &str) -> Result<Option<f64>> {
+    let metrics = page(cluster, 1, "/metrics")?.1;
+    let line = metrics.lines().find(|line| line.starts_with(name));
+    Ok(line.and_then(|line| line.rsplit(' ').next()?.parse().ok()))
 }
 
 fn send(cluster: &Cluster, topic: &str, key: &str, value: Option<&str>) -> Result<()> {
@@ -128,6 +134,7 @@ fn deletion_and_expiry_free_their_bytes_and_a_backup_stays_as_small() -> Result<
 
 #[test]
 fn every_replica_erases_a_compacted_value_and_a_deleted_topic() -> Result<()> {
+    require::free_disk_space()?;
     let mut cluster = Cluster::start(&plan(3)?.set("log.cleaner.backoff.ms", "50"))?;
     let delay = ("file.delete.delay.ms", "100");
     cluster.create_topic("table", 1, 3, &[("cleanup.policy", "compact"), ("max.compaction.lag.ms", "500"), delay])?;
@@ -163,14 +170,56 @@ fn every_replica_erases_a_compacted_value_and_a_deleted_topic() -> Result<()> {
 }
 
 #[test]
+fn a_trimmed_record_is_erased_beside_the_next_one() -> Result<()> {
+    let mut cluster = Cluster::start(&plan(1)?)?;
+    cluster.create_topic("t", 1, 1, &[("file.delete.delay.ms", "100")])?;
+    send(&cluster, "t", "key", Some(SECRET))?;
+    send(&cluster, "t", "key", Some("stays"))?;
+    write_in_turn(&mut cluster.connect(1)?, &["t".to_owned()], 128 << 10, 80)?;
+    assert!(has_secret(&cluster, 1));
+
+    succeed(&cluster, &["topic", "trim", "t", "--before", "1", "--yes"])?;
+    cluster.wait("the erasure", TIMEOUT, |cluster| Ok((!has_secret(cluster, 1)).then_some(())))?;
+
+    cluster.kill9(1)?;
+    cluster.start_node(1)?;
+    let records = read_committed(&cluster, "t", 0)?;
+    assert_eq!((records[0].1.as_deref(), records.len()), (Some("stays"), 1 + 80 * 128));
+    Ok(())
+}
+
+#[test]
+fn a_truncated_record_is_erased_from_the_former_leader() -> Result<()> {
+    let mut cluster = Cluster::start(&Plan::split(Peer::Millrace, 2, 1))?;
+    cluster.create_topic("t", 1, 2, &[("file.delete.delay.ms", "100"), ("unclean.leader.election.enable", "true")])?;
+    send(&cluster, "t", "key", Some("first"))?;
+    let leader = cluster.leader("t", 0)?;
+    let follower = cluster.brokers().into_iter().find(|id| *id != leader).unwrap();
+
+    cluster.stop(follower)?;
+    send(&cluster, "t", "key", Some(SECRET))?;
+    cluster.stop(leader)?;
+    assert!(has_secret(&cluster, leader));
+
+    cluster.start_node(follower)?;
+    send(&cluster, "t", "key", Some("second"))?;
+    cluster.start_node(leader)?;
+    cluster.wait("the erasure", TIMEOUT, |cluster| Ok((!has_secret(cluster, leader)).then_some(())))?;
+
+    cluster.wait_in_sync("t", TIMEOUT)?;
+    cluster.stop(follower)?;
+    let values: Vec<_> = read_committed(&cluster, "t", 0)?.into_iter().filter_map(|(_, value)| value).collect();
+    assert_eq!(values, ["first", "second"]);
+    Ok(())
+}
+
+#[test]
 fn the_metric_shows_a_dead_byte_until_a_restart_erases_it() -> Result<()> {
     let mut cluster = Cluster::start(&plan(1)?.set("log.segment.delete.delay.ms", "3600000"))?;
     cluster.create_topic("t", 1, 1, &[])?;
     let wait_for_age = |cluster: &mut Cluster, is_expected: fn(f64) -> bool| {
         cluster.wait("the age of the oldest dead byte", TIMEOUT, |cluster| {
-            let metrics = page(cluster, 1, "/metrics")?.1;
-            let line = metrics.lines().find(|line| line.starts_with("millrace_oldest_dead_byte_seconds"));
-            Ok(line.and_then(|line| line.rsplit(' ').next()?.parse().ok()).filter(|age| is_expected(*age)))
+            Ok(metric(cluster, "millrace_oldest_dead_byte_seconds")?.filter(|age| is_expected(*age)))
         })
     };
 
@@ -204,4 +253,29 @@ fn a_second_cleaner_thread_passes_a_slow_partition() -> Result<()> {
     succeed(&cluster, &["config", "set", "--yes", "cluster", "log.cleaner.threads=2"])?;
     send(&cluster, "quick", "key", Some("newest"))?;
     cluster.wait("one record", TIMEOUT, |cluster| Ok((read_committed(cluster, "quick", 0)?.len() == 1).then_some(())))
+}
+
+#[test]
+fn a_log_with_more_keys_than_the_map_holds_is_compacted_in_one_pass() -> Result<()> {
+    const KEYS: usize = 20_000;
+    // The map holds about 2,600 keys.
+    let settings = plan(1)?.set("log.cleaner.dedupe.buffer.size", "65536").set("log.cleaner.backoff.ms", "10");
+    let mut cluster = Cluster::start(&settings)?;
+    cluster.create_topic("t", 1, 1, &[("segment.ms", "1"), ("min.cleanable.dirty.ratio", "0")])?;
+
+    let producer: BaseProducer = ClientConfig::new().set("bootstrap.servers", cluster.bootstrap()).create()?;
+    for value in ["old", "new"] {
+        for key in 0..KEYS {
+            producer.send(BaseRecord::to("t").key(&key.to_string()).payload(value)).map_err(|(error, _)| error)?;
+        }
+        producer.flush(TIMEOUT)?;
+    }
+
+    succeed(&cluster, &["topic", "alter", "t", "--config", "cleanup.policy=compact", "--yes"])?;
+    let passes = |cluster: &mut Cluster| metric(cluster, "millrace_cleaner_passes_total");
+    assert_eq!(cluster.wait("a pass", TIMEOUT, |cluster| Ok(passes(cluster)?.filter(|count| *count > 0.0)))?, 1.0);
+
+    let expected: Vec<_> = (0..KEYS).map(|key| (key.to_string(), Some("new".to_owned()))).collect();
+    assert!(read_committed(&cluster, "t", 0)? == expected);
+    Ok(())
 }
