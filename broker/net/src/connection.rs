@@ -10,8 +10,6 @@ use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 
 use bytes::{Buf, Bytes, BytesMut};
-use futures::StreamExt;
-use futures::stream::FuturesOrdered;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep_until};
 use tokio_util::io::poll_read_buf;
@@ -20,6 +18,7 @@ use tokio_util::sync::WaitForCancellationFutureOwned;
 use crate::close_reason::CloseReason;
 use crate::connection_state::{Conn, Outcome};
 use crate::frame_reader::{FrameReader, Next, check};
+use crate::handler_queue::HandlerQueue;
 use crate::min_rate::Progress;
 use crate::options::{
     COALESCE_BYTES, MAX_IN_FLIGHT, MAX_UNSENT, POLL_TIME, SCRATCH_BYTES, SEND_QUEUE_HIGH_BYTES, UNAUTHENTICATED_BYTES,
@@ -27,32 +26,13 @@ use crate::options::{
 use crate::request_memory::{PendingReservation, Reservation};
 use crate::request_timing::RequestTimer;
 use crate::send_queue::SendQueue;
-use crate::service::{Dispatched, Pending, Service};
+use crate::service::{Dispatched, Service};
 use crate::shared::Shared;
 
 thread_local! {
     /// One read buffer per worker thread, used only inside one poll.
     static SCRATCH: std::cell::RefCell<Box<[u8]>> =
         std::cell::RefCell::new(vec![0; SCRATCH_BYTES].into_boxed_slice());
-}
-
-/// A running handler and the memory reservation of its request.
-struct Running {
-    work: Pending,
-    reservation: Option<Reservation>,
-}
-
-impl Future for Running {
-    type Output = (Outcome, Option<Reservation>);
-
-    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let work = &mut self.work;
-        match catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(cx))) {
-            Ok(Poll::Pending) => Poll::Pending,
-            Ok(Poll::Ready(outcome)) => Poll::Ready((outcome, self.reservation.take())),
-            Err(_) => Poll::Ready((Outcome::Panicked, self.reservation.take())),
-        }
-    }
 }
 
 /// Releases the memory accounted to unsent responses.
@@ -73,7 +53,7 @@ pub struct Connection<IO, S: Service> {
     leftover: Bytes,
     reserving: Option<PendingReservation>,
     reservation: Option<Reservation>,
-    running: FuturesOrdered<Running>,
+    running: HandlerQueue,
     /// Whether all running requests allow pipelining.
     overlapping: bool,
     send_queue: SendQueue,
@@ -118,7 +98,7 @@ where
             leftover: Bytes::new(),
             reserving: None,
             reservation: None,
-            running: FuturesOrdered::new(),
+            running: HandlerQueue::default(),
             overlapping: false,
             send_queue: SendQueue::default(),
             flushed: true,
@@ -193,12 +173,15 @@ where
 
     /// Moves finished responses to the send queue, up to its limit.
     fn poll_handlers(&mut self, cx: &mut Context<'_>) -> Result<bool, CloseReason> {
+        if self.conn.is_held() {
+            self.running.poll_last(cx);
+        }
+
         let mut progress = false;
-        while self.send_queue.bytes() < self.send_queue_limit() {
-            match self.running.poll_next_unpin(cx) {
-                Poll::Ready(Some((outcome, _reservation))) => self.complete(outcome)?,
-                Poll::Ready(None) | Poll::Pending => break,
-            }
+        while self.send_queue.bytes() < self.send_queue_limit()
+            && let Some(outcome) = self.running.poll_first(cx)
+        {
+            self.complete(outcome)?;
             progress = true;
         }
         Ok(progress)
@@ -227,7 +210,7 @@ where
 
     /// Closes the connection after the queued responses are written.
     fn close(&mut self, reason: CloseReason) -> Result<(), CloseReason> {
-        self.running = FuturesOrdered::new();
+        self.running = HandlerQueue::default();
         if self.is_written() {
             return Err(reason);
         }
@@ -346,7 +329,7 @@ where
                         return Ok(progress);
                     }
                     self.overlapping = overlaps;
-                    self.start(cx)?;
+                    self.start()?;
                     return Ok(true);
                 }
             };
@@ -467,7 +450,7 @@ where
     }
 
     /// Starts the handler of the complete frame.
-    fn start(&mut self, cx: &mut Context<'_>) -> Result<(), CloseReason> {
+    fn start(&mut self) -> Result<(), CloseReason> {
         self.timings.begin(self.reader.api_key().unwrap_or(-1), self.arrived, self.now);
         let frame: BytesMut = self.reader.take();
         let reservation = self.reservation.take();
@@ -480,13 +463,7 @@ where
             Err(_) => self.complete_in_order(Outcome::Panicked),
             Ok(Dispatched::Done(outcome)) => self.complete_in_order(outcome),
             Ok(Dispatched::Running(work)) => {
-                let mut running = Running { work, reservation };
-                if !self.overlapping
-                    && let Poll::Ready((outcome, _reservation)) = Pin::new(&mut running).poll(cx)
-                {
-                    return self.complete(outcome);
-                }
-                self.running.push_back(running);
+                self.running.push(work, reservation);
                 Ok(())
             }
         }
@@ -497,7 +474,7 @@ where
         if self.running.is_empty() {
             return self.complete(outcome);
         }
-        self.running.push_back(Running { work: Box::pin(std::future::ready(outcome)), reservation: None });
+        self.running.push_done(outcome);
         Ok(())
     }
 

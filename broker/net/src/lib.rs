@@ -6,6 +6,7 @@ mod connection;
 mod connection_limits;
 mod connection_state;
 mod frame_reader;
+mod handler_queue;
 mod listener;
 mod min_rate;
 mod options;

@@ -24,7 +24,8 @@ pub enum Dispatched {
 pub struct FrameRule {
     /// Maximum frame size in bytes.
     pub max_frame: usize,
-    /// Whether the request may run concurrently with earlier requests that also allow it.
+    /// Whether the request may run concurrently with earlier requests that also allow it. Its future is polled only once
+    /// they have their responses, or while it holds the connection.
     pub overlaps: bool,
 }
 

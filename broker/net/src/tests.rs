@@ -34,6 +34,8 @@ mod key {
     /// The payload is the throttle time in ms.
     pub const MUTE: i16 = 9;
     pub const REDIRECT: i16 = 10;
+    /// Holds the connection for 5 ms.
+    pub const HOLD: i16 = 11;
 }
 
 struct Echo {
@@ -107,6 +109,14 @@ impl Service for Echo {
                 Outcome::Send(frame) => Dispatched::Done(Outcome::Last(frame, "done".into())),
                 other => Dispatched::Done(other),
             },
+            key::HOLD => {
+                let hold = conn.hold();
+                Dispatched::Running(Box::pin(async move {
+                    tokio::time::sleep(Duration::from_millis(5)).await;
+                    drop(hold);
+                    respond(frame)
+                }))
+            }
             key::NEVER => Dispatched::Running(Box::pin(std::future::pending())),
             _ => Dispatched::Done(respond(frame)),
         }
@@ -175,6 +185,18 @@ async fn responses_keep_request_order() {
     }
     drop(client.peer);
     assert!(matches!(client.end.await.unwrap(), CloseReason::Eof));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_handler_that_holds_the_connection_does_not_wait_for_earlier_responses() {
+    let mut client = connect(64 * KIB);
+    let burst = [request(key::NEVER, b""), request(key::HOLD, b""), request(key::SLOW, b"")].concat();
+    client.peer.write_all(&burst).await.unwrap();
+
+    for (ms, started) in [(4, 0), (2, 1)] {
+        tokio::time::sleep(Duration::from_millis(ms)).await;
+        assert_eq!(client.shared.service.slow.load(Ordering::SeqCst), started);
+    }
 }
 
 /// Unsent response bytes for a client that keeps sending and never reads.

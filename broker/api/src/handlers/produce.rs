@@ -313,10 +313,8 @@ impl PendingProduce {
 
     async fn finish(mut self, cx: &Cx, hold: Option<Hold>) -> Response<ProduceResponse> {
         if let Some(hold) = hold {
-            self.verify(cx).await;
-            for slot in self.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
-                slot.append_deferred(cx, self.transactional_id.is_some()).await;
-            }
+            // Boxed, because every request would otherwise allocate and copy this large future.
+            Box::pin(self.append_deferred(cx)).await;
             drop(hold);
             self.deadline = Instant::now() + self.timeout;
         }
@@ -328,6 +326,13 @@ impl PendingProduce {
             return self.close_on_error();
         }
         Response::Send(self.response(cx))
+    }
+
+    async fn append_deferred(&mut self, cx: &Cx) {
+        self.verify(cx).await;
+        for slot in self.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+            slot.append_deferred(cx, self.transactional_id.is_some()).await;
+        }
     }
 
     /// Asks the coordinator about all batches that begin a transaction, and rejects those that it does not confirm.
