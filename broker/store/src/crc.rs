@@ -5,18 +5,25 @@
 use crc_fast::crc32_iscsi;
 
 const POLYNOMIAL: u32 = 0x82f6_3b78;
+const ONE: u32 = 1 << 31;
 /// The longest inputs in which [`correct`] changes a byte, and a single bit. At these lengths it mistakes one in 2,000
 /// larger damages for such an error; at 100 bytes, one in 160,000.
 const MAX_BYTE_CORRECTION_BYTES: usize = 8 << 10;
 const MAX_BIT_CORRECTION_BYTES: usize = 256 << 10;
 
-/// x^(8 · 2^i) at index i.
-const POWERS: [u32; 32] = {
-    let mut powers = [1 << (31 - 8); 32];
-    let mut at = 1;
-    while at < powers.len() {
-        powers[at] = multiply(powers[at - 1], powers[at - 1]);
-        at += 1;
+/// x^(8 · n · 256^i) at index `[i][n]`.
+static POWERS: [[u32; 256]; 4] = {
+    let mut powers = [[ONE; 256]; 4];
+    let mut step = ONE >> 8;
+    let mut digit = 0;
+    while digit < powers.len() {
+        let mut n = 1;
+        while n < 256 {
+            powers[digit][n] = multiply(powers[digit][n - 1], step);
+            n += 1;
+        }
+        step = multiply(powers[digit][255], step);
+        digit += 1;
     }
     powers
 };
@@ -34,8 +41,8 @@ const fn multiply(mut a: u32, mut b: u32) -> u32 {
 /// The checksum of two consecutive byte strings, given theirs and the length of the second. The CRC crates take longer
 /// for this than for a 128 KiB batch.
 pub(crate) fn join(first: u32, second: u32, second_len: u32) -> u32 {
-    let powers = POWERS.iter().enumerate().filter(|(bit, _)| (second_len >> bit) & 1 == 1);
-    powers.fold(first, |crc, (_, power)| multiply(*power, crc)) ^ second
+    let digits = POWERS.iter().zip(second_len.to_le_bytes());
+    digits.fold(first, |crc, (powers, digit)| multiply(powers[usize::from(digit)], crc)) ^ second
 }
 
 /// Corrects at most one byte of `bytes` or of their `checksum`, and returns the right checksum. Changes nothing and

@@ -193,7 +193,13 @@ impl Pass<'_> {
         };
 
         let store = &self.location.dir.store()?.clone();
-        let Ok(mut keys) = AllKeys::new(&**store, map_bytes) else { return Ok(end) };
+        let mut keys = match AllKeys::new(&**store, map_bytes) {
+            Ok(keys) => keys,
+            Err(error) => {
+                tracing::warn!(%error, "failed to create a file to sort the keys; compacting in several passes");
+                return Ok(end);
+            }
+        };
 
         // The sort takes the map's memory. It needs the cleaned records too, because it tells which records stay.
         filter.keys = KeyMap::empty();
@@ -211,7 +217,7 @@ impl Pass<'_> {
             return Ok(end);
         }
 
-        tracing::debug!("failed to sort the keys on the disk; compacting in several passes");
+        tracing::warn!("failed to sort the keys on the disk, which may be too full; compacting in several passes");
         let (Visited::All { end } | Visited::Stopped { offset: end }) = self.map_keys(from, map_bytes, filter)?;
         Ok(end)
     }

@@ -47,3 +47,38 @@ impl CommitDelay {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_disk_without_any_fast_sync_delays() {
+        let queue = Queue::default();
+        let mut delay = CommitDelay::default();
+        assert_eq!(delay.target(&queue, 800), None);
+
+        delay.synced(MIN_SYNC);
+        assert_eq!(delay.target(&queue, 800), Some(700));
+
+        delay.synced(MIN_SYNC / 2);
+        delay.synced(MIN_SYNC * 10);
+        assert_eq!(delay.target(&queue, 800), None);
+    }
+
+    #[test]
+    fn producers_that_never_return_rarely_delay_a_group() {
+        let queue = Queue::default();
+        let mut delay = CommitDelay::default();
+        delay.synced(MIN_SYNC);
+
+        let mut waits = 0;
+        for _ in 0..10_000 {
+            if let Some(bytes) = delay.target(&queue, 800) {
+                delay.wait(&queue, bytes);
+                waits += 1;
+            }
+        }
+        assert!((10..20).contains(&waits), "{waits}");
+    }
+}

@@ -25,7 +25,7 @@ pub(super) fn ingest(core: &Arc<Core>, segment: &Segment, is_retry: bool) -> Res
     let started = Instant::now();
     let engine = core.engine()?;
     if is_retry {
-        segment_files::remove_all(core, segment)?;
+        remove_failed_attempt(core, &engine, segment)?;
     }
 
     let mut parts = Part::all(core, segment);
@@ -41,13 +41,6 @@ pub(super) fn ingest(core: &Arc<Core>, segment: &Segment, is_retry: bool) -> Res
     let catalogue = &mut *core.catalogue();
     pending::apply_pending(core, &engine, catalogue)?;
     parts.iter_mut().for_each(|part| part.refresh(core, segment));
-
-    if is_retry {
-        // The failed attempt may have ingested a class that has no live batches any more.
-        for file in engine.files.list(&engine.db)?.into_iter().filter(|(_, number)| *number == segment.number) {
-            engine.files.remove(&engine.db, file)?;
-        }
-    }
 
     let mut ingestion = Ingestion { core, engine: &engine, segment, changes: Changes::default(), journal_bucket: None };
     for file in files {
@@ -67,6 +60,17 @@ pub(super) fn ingest(core: &Arc<Core>, segment: &Segment, is_retry: bool) -> Res
     core.pool.files.lower_tail_limit(freed);
     core.stats.tail.fetch_sub(freed, Ordering::Relaxed);
     core.stats.ingest(bytes, started.elapsed());
+    Ok(())
+}
+
+/// Frees the space of the files that a failed attempt has written or ingested. No extent row references them.
+fn remove_failed_attempt(core: &Core, engine: &Engine, segment: &Segment) -> Result<(), StoreError> {
+    segment_files::remove_all(core, segment)?;
+
+    let _catalogue = core.catalogue();
+    for file in engine.files.list(&engine.db)?.into_iter().filter(|(_, number)| *number == segment.number) {
+        engine.files.remove(&engine.db, file)?;
+    }
     Ok(())
 }
 

@@ -1,5 +1,8 @@
-//! The pool of journal segment files, which are preallocated, written, sealed, ingested and recycled. It also schedules
-//! and throttles the ingester.
+//! The pool of journal segment files, which are preallocated, written, sealed, ingested and recycled.
+
+mod erasure;
+mod preallocation;
+mod scheduling;
 
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
@@ -8,9 +11,10 @@ use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use millrace_kv::StoreError;
-use parking_lot::{Condvar, Mutex, MutexGuard};
+use parking_lot::{Condvar, Mutex};
 
-use super::files::{SegmentFiles, remove, zero};
+pub(crate) use self::scheduling::Next;
+use super::files::{SegmentFiles, remove};
 use super::segment::{FileUsage, Segment, SegmentFile};
 use crate::disk::format::Format;
 use crate::disk::io::JournalFile;
@@ -18,35 +22,14 @@ use crate::options::StoreOptions;
 
 /// How often a waiting committer retries creating a segment.
 const RETRY: Duration = Duration::from_millis(200);
-/// The pause after each chunk of zeroes in a preallocated segment.
-const ZERO_PAUSE: Duration = Duration::from_millis(3);
-/// Reclamation starts this long after a log shrinks, to batch the changes of many logs.
-const RECLAIM_DELAY: Duration = Duration::from_secs(1);
 /// A segment that is sealed early after this long is followed by a recycled one, because write-once segments take more space.
 const LOW_TRAFFIC: Duration = Duration::from_secs(5);
-
-/// The ingester's next task.
-pub(crate) enum Next {
-    Segment(Box<Segment>),
-    /// Check for disk space to reclaim.
-    Reclaim,
-    Stop,
-}
 
 pub(crate) struct Pool {
     pub files: SegmentFiles,
     limit: usize,
     state: Mutex<State>,
     changed: Condvar,
-}
-
-/// See [`Pool::unthrottle`].
-pub(crate) struct Unthrottled<'a>(&'a Pool);
-
-impl Drop for Unthrottled<'_> {
-    fn drop(&mut self) {
-        self.0.state.lock().waiters -= 1;
-    }
 }
 
 #[derive(Default)]
@@ -206,87 +189,6 @@ impl Pool {
         }
     }
 
-    /// Zeroes a stale segment in the background, or preallocates one if none is free and the limit allows.
-    pub(crate) fn prepare(self: &Arc<Self>) {
-        self.start_preallocation(&mut self.state.lock());
-    }
-
-    fn start_preallocation(self: &Arc<Self>, state: &mut State) {
-        let preallocate = match state.write_once_requested {
-            _ if state.preallocating || state.stopped => return,
-            // One recycled segment must exist in case the disk fills up.
-            true if state.regular > 0 && state.next_write_once.is_none() => Pool::preallocate_write_once,
-            _ if !state.stale.is_empty() => Pool::zero_stale,
-            true if state.regular > 0 => return,
-            _ if state.free.is_empty() && state.regular < self.limit => Pool::preallocate_recycled,
-            _ => return,
-        };
-
-        let pool = self.clone();
-        let run = move || {
-            preallocate(&pool);
-            pool.state.lock().preallocating = false;
-            pool.changed.notify_all();
-        };
-
-        // If the thread cannot start, the existing segments must suffice until the next call.
-        state.preallocating = std::thread::Builder::new().name("store-segment".into()).spawn(run).is_ok();
-        state.write_once_requested &= state.preallocating;
-    }
-
-    fn preallocate_recycled(&self) {
-        let pause = || self.throttle(Instant::now() + ZERO_PAUSE);
-        let created = self.files.create_recycled(&pause);
-        let state = &mut *self.state.lock();
-        state.no_space = created.as_ref().is_err_and(|e| e.raw_os_error() == Some(libc::ENOSPC));
-        state.write_once_requested &= created.is_ok();
-
-        match created {
-            Ok(file) => {
-                state.regular += 1;
-                state.free.push(file);
-            }
-            Err(_) if state.no_space => {}
-            Err(error) => {
-                tracing::warn!(dir = %self.files.dir.display(), %error, "failed to preallocate a journal segment")
-            }
-        }
-    }
-
-    fn zero_stale(&self) {
-        let mut state = self.state.lock();
-        let Some(mut file) = state.stale.pop() else { return };
-        state.zeroing = true;
-
-        let pause = || self.throttle(Instant::now() + ZERO_PAUSE);
-        match MutexGuard::unlocked(&mut state, || zero(&mut file, &pause)) {
-            Ok(()) => state.free.push(file),
-            Err(error) => {
-                tracing::warn!(path = %file.path.display(), %error, "failed to erase a journal segment; removing it");
-                state.regular -= 1;
-                remove(&file);
-            }
-        }
-        state.zeroing = false;
-    }
-
-    fn preallocate_write_once(&self) {
-        match self.files.create_write_once(self.limit) {
-            Ok(file) => self.state.lock().next_write_once = Some(file),
-            Err(error) => {
-                // The committer takes a recycled segment instead.
-                self.state.lock().write_once_requested = false;
-                match error.kind() {
-                    std::io::ErrorKind::StorageFull => {}
-                    std::io::ErrorKind::Unsupported => self.disable_write_once(&error),
-                    _ => {
-                        tracing::warn!(dir = %self.files.dir.display(), %error, "failed to create a write-once segment")
-                    }
-                }
-            }
-        }
-    }
-
     pub(crate) fn seal(&self, mut segment: Segment) {
         segment.source.written = segment.source.written.max(segment.position);
         let state = &mut *self.state.lock();
@@ -296,106 +198,11 @@ impl Pool {
         self.changed.notify_all();
     }
 
-    /// Called when batches of the active write-once segment die. Their space is freed only once it is a data file.
-    pub(crate) fn schedule_seal(&self, delay: Duration) {
-        self.state.lock().seal_at.get_or_insert_with(|| Instant::now() + delay);
-    }
-
-    /// See [`Pool::schedule_seal`].
-    pub(crate) fn seal_at(&self) -> Option<Instant> {
-        self.state.lock().seal_at
-    }
-
-    /// Called before the active segment is sealed for the sake of dead batches.
-    pub(crate) fn begin_early_seal(&self) {
-        let state = &mut *self.state.lock();
-        state.seal_at = None;
-        state.sealing_early = true;
-    }
-
-    /// How long the last sealed segment took to fill; zero if it was the first.
-    pub(crate) fn fill_time(&self) -> Duration {
-        self.state.lock().fill_time
-    }
-
-    /// Sleeps until `due` to leave disk bandwidth to the journal, unless a thread is waiting for background work.
-    pub(crate) fn throttle(&self, due: Instant) {
-        // A timeout and a wakeup both end the sleep.
-        let _ = self.changed.wait_while_until(&mut self.state.lock(), |state| !state.has_waiters(), due);
-    }
-
-    /// Whether a thread is waiting for background work.
-    pub(crate) fn has_waiters(&self) -> bool {
-        self.state.lock().has_waiters()
-    }
-
-    /// Disables [`Pool::throttle`] while the guard lives.
-    pub(crate) fn unthrottle(&self) -> Unthrottled<'_> {
-        self.state.lock().waiters += 1;
-        self.changed.notify_all();
-        Unthrottled(self)
-    }
-
-    /// Waits for the oldest sealed segment or another task. Returns `Reclaim` after `timeout`.
-    pub(crate) fn next(&self, timeout: Option<Duration>) -> Next {
-        let deadline = timeout.map(|timeout| Instant::now() + timeout);
-        let mut state = self.state.lock();
-        loop {
-            if state.stopped {
-                return Next::Stop;
-            }
-            if let Some(segment) = state.sealed.pop_front() {
-                state.ingesting = true;
-                return Next::Segment(Box::new(segment));
-            }
-
-            match [deadline, state.reclaim_at].into_iter().flatten().min() {
-                Some(due) if due <= Instant::now() => {
-                    state.reclaim_at = None;
-                    return Next::Reclaim;
-                }
-                // The loop checks again after a wakeup or a timeout.
-                Some(due) => drop(self.changed.wait_until(&mut state, due)),
-                None => self.changed.wait(&mut state),
-            }
-        }
-    }
-
-    /// Called when a log has shrunk or been deleted.
-    pub(crate) fn schedule_reclaim(&self) {
-        self.state.lock().reclaim_at.get_or_insert_with(|| Instant::now() + RECLAIM_DELAY);
-        self.changed.notify_all();
-    }
-
-    /// Called when an append did not fit.
-    pub(crate) fn reclaim_now(&self) {
-        self.state.lock().reclaim_at = Some(Instant::now());
-        self.changed.notify_all();
-    }
-
-    pub(crate) fn set_blocked(&self, blocked: bool) {
-        self.state.lock().blocked = blocked;
-    }
-
-    /// Whether accepted batches are waiting for disk space.
-    pub(crate) fn is_blocked(&self) -> bool {
-        let state = self.state.lock();
-        state.blocked || state.starved
-    }
-
     /// Recycles the segment that was just ingested.
     pub(crate) fn ingested(&self, file: SegmentFile) {
         self.release(file);
         self.state.lock().ingesting = false;
         self.changed.notify_all();
-    }
-
-    /// Waits up to `time` until all sealed segments are ingested, and returns whether they are.
-    pub(crate) fn wait_ingested(&self, time: Duration) -> bool {
-        let _unthrottled = self.unthrottle();
-        let mut state = self.state.lock();
-        let busy = |state: &mut State| state.ingesting || !state.sealed.is_empty();
-        !self.changed.wait_while_for(&mut state, busy, time).timed_out()
     }
 
     /// Takes back a file whose contents are not needed any more.
@@ -417,47 +224,9 @@ impl Pool {
         self.changed.notify_all();
     }
 
-    /// Marks the contents of all segments as stale. Each is zeroed or removed once it is not in use.
-    pub(crate) fn begin_erasure(&self) {
-        let state = &mut *self.state.lock();
-        state.erasures += 1;
-        state.stale_in_use = state.in_use;
-        state.stale.extend(state.free.extract_if(.., |file| file.written > 0));
-    }
-
-    /// Whether an erasure waits for this file.
-    pub(crate) fn is_stale(&self, file: &SegmentFile) -> bool {
-        file.erasures < self.state.lock().erasures
-    }
-
-    /// Whether an unused segment has stale contents.
-    pub(crate) fn is_zeroing(&self) -> bool {
-        self.state.lock().is_zeroing()
-    }
-
-    /// Whether no segment has stale contents.
-    pub(crate) fn is_erased(&self) -> bool {
-        let state = self.state.lock();
-        state.stale_in_use == 0 && !state.is_zeroing()
-    }
-
-    /// Sleeps for up to `time`, and returns whether the pool is stopped.
-    pub(crate) fn pause(&self, time: Duration) -> bool {
-        let mut state = self.state.lock();
-        if !state.stopped {
-            self.changed.wait_for(&mut state, time);
-        }
-        state.stopped
-    }
-
     pub(crate) fn stop(&self) {
         self.state.lock().stopped = true;
         self.changed.notify_all();
-    }
-
-    /// After [`Pool::stop`], waits for a running preallocation, so that the next open finds no partial segment.
-    pub(crate) fn wait_preallocated(&self) {
-        self.changed.wait_while(&mut self.state.lock(), |state| state.preallocating);
     }
 
     /// The disk space of the standard-size segments, in bytes.
