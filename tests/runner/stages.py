@@ -145,7 +145,8 @@ def simulation() -> list[Result]:
     """Unoptimized, these seeds take ten times as long."""
     os.environ.setdefault("SIM_SEEDS", "4000")
     os.environ.setdefault("SIM_MIXED_SEEDS", "10000")
-    tests = "test(=seeds::seeds) | test(=seeds::mixed_seeds) | not default()"
+    os.environ.setdefault("SIM_MIRRORED_SEEDS", "200")
+    tests = "test(=seeds::seeds) | test(seeds::mixed_seeds) | not default()"
     return nextest("--release", "-p", "millrace-sim", "--ignore-default-filter", "-E", tests)
 
 

@@ -13,22 +13,26 @@ use millrace_store::{
     ReadSpec, RetentionClass, ScrubPosition, Snapshot, StoreError, StoreFiles, StoreStats, TailRead, Usage,
 };
 
+use crate::mirror::{Mirror, MirroredLog};
+
 pub struct Disk {
     pub id: DirId,
     pub data: MemoryDisk,
     pub bad_batches: Arc<BadBatches>,
+    mirror: Option<Arc<Mirror>>,
 }
 
 impl Disk {
-    pub fn new(id: DirId) -> Disk {
-        Disk { id, data: MemoryDisk::new(), bad_batches: Arc::default() }
+    pub fn new(id: DirId, mirror: Option<Arc<Mirror>>) -> Disk {
+        Disk { id, data: MemoryDisk::new(), bad_batches: Arc::default(), mirror }
     }
 
     /// What a snapshot of the volume holds, damage included.
     pub fn copy(&self) -> Disk {
         let batches = Mutex::new(self.bad_batches.batches.lock().unwrap().clone());
         let bad_batches = Arc::new(BadBatches { batches, ..BadBatches::default() });
-        Disk { id: self.id, data: self.data.copy().unwrap(), bad_batches }
+        let mirror = self.mirror.as_deref().map(Mirror::another);
+        Disk { id: self.id, data: self.data.copy().unwrap(), bad_batches, mirror }
     }
 
     /// Returns the store for the simulation, and the directory for the broker. Damage must be detected again.
@@ -38,7 +42,12 @@ impl Disk {
         }
 
         let inner = MemoryStore::open_manual(&self.data, Arc::new(LogDerive)).expect("the disk is not in use");
-        let store = Store { inner: inner.clone(), bad: self.bad_batches.clone(), logs: Mutex::default() };
+        if let Some(mirror) = &self.mirror {
+            mirror.restart(&inner.plogs().unwrap());
+        }
+
+        let mirror = self.mirror.clone();
+        let store = Store { inner: inner.clone(), bad: self.bad_batches.clone(), mirror, logs: Mutex::default() };
         (inner, DirSetup { path: self.path().into(), id: self.id, store: Ok(Arc::new(store)) })
     }
 
@@ -103,6 +112,7 @@ fn checksum_mismatch() -> StoreError {
 struct Store {
     inner: MemoryStore,
     bad: Arc<BadBatches>,
+    mirror: Option<Arc<Mirror>>,
     logs: Mutex<BTreeMap<PlogId, Arc<Log>>>,
 }
 
@@ -157,7 +167,9 @@ impl LogStore for Store {
         class: RetentionClass,
         observer: Arc<dyn Observer>,
     ) -> Result<Arc<dyn Plog>, StoreError> {
-        let log = Arc::new(Log { inner: self.inner.open(id, class, observer)?, bad: self.bad.clone() });
+        let inner = self.inner.open(id, class, observer)?;
+        let mirrored = self.mirror.as_ref().map(|mirror| mirror.open(&*inner, class));
+        let log = Arc::new(Log { inner, bad: self.bad.clone(), mirrored });
         self.logs.lock().unwrap().insert(id, log.clone());
         Ok(log)
     }
@@ -198,32 +210,51 @@ impl LogStore for Store {
 struct Log {
     inner: Arc<dyn Plog>,
     bad: Arc<BadBatches>,
+    mirrored: Option<MirroredLog>,
+}
+
+impl Log {
+    /// Repeats a successful write on the real store.
+    fn write(&self, write: impl Fn(&dyn Plog) -> Result<(), StoreError>) -> Result<(), StoreError> {
+        write(&*self.inner)?;
+        if let Some(mirrored) = &self.mirrored {
+            write(&*mirrored.log).unwrap();
+        }
+        Ok(())
+    }
 }
 
 impl Plog for Log {
     fn read(&self, spec: ReadSpec) -> Result<ReadChunk, StoreError> {
-        self.bad.verify(self.id(), self.inner.read(spec)?)
+        let chunk = self.inner.read(spec)?;
+        if let Some(mirrored) = &self.mirrored {
+            mirrored.check_read(spec, &chunk);
+        }
+        self.bad.verify(self.id(), chunk)
     }
 
     fn truncate(&self, to: i64) -> Result<(), StoreError> {
         self.bad.remove(self.id(), |last_offset| last_offset >= to);
-        self.inner.truncate(to)
+        self.write(|log| log.truncate(to))
     }
 
     fn set_log_start(&self, offset: i64) -> Result<(), StoreError> {
         self.bad.remove(self.id(), |last_offset| last_offset < offset);
-        self.inner.set_log_start(offset)
+        self.write(|log| log.set_log_start(offset))
     }
 
     fn delete(&self) -> Result<(), StoreError> {
         self.bad.remove(self.id(), |_| true);
-        self.inner.delete()
+        self.write(|log| log.delete())
     }
 
     fn replace(&self, old: &[BatchMeta], new: &[Batch]) -> Result<bool, StoreError> {
         let is_replaced = self.inner.replace(old, new)?;
         if is_replaced {
             self.bad.remove(self.id(), |last_offset| old.iter().any(|meta| meta.last_offset == last_offset));
+            if let Some(mirrored) = &self.mirrored {
+                mirrored.replace(old, new);
+            }
         }
         Ok(is_replaced)
     }
@@ -237,7 +268,7 @@ impl Plog for Log {
     }
 
     fn append(&self, batch: Batch) -> Result<(), StoreError> {
-        self.inner.append(batch)
+        self.write(|log| log.append(batch.clone()))
     }
 
     fn raise_high_watermark(&self, offset: i64) {

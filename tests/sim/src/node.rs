@@ -20,6 +20,8 @@ use millrace_store::MemoryStore;
 use crate::coordinator::{Groups, Transactions};
 use crate::disk::Disk;
 use crate::fetch_session::Session;
+use crate::mirror::{Mirror, SharedCoverage};
+use crate::plan::Plan;
 use crate::rpc::{CallId, SessionId, Tp};
 
 /// The state that outlives a broker process.
@@ -31,6 +33,7 @@ pub struct Node {
     pub snapshot: Option<Vec<Disk>>,
     /// How many disks the broker has had.
     disks_used: u8,
+    mirrors: Option<SharedCoverage>,
     /// The chance that the cleaner skips a log in a round.
     pub cleaner_idleness: f64,
     /// The number of process starts.
@@ -104,12 +107,13 @@ pub struct Process {
 }
 
 impl Node {
-    pub fn new(id: NodeId, dirs: usize) -> Node {
+    pub fn new(id: NodeId, plan: &Plan) -> Node {
         let mut node = Node {
             id,
             disks: Vec::new(),
             snapshot: None,
             disks_used: 0,
+            mirrors: plan.mirrors.clone(),
             cleaner_idleness: 0.0,
             boot: 0,
             process: None,
@@ -118,7 +122,7 @@ impl Node {
             sync_us: 0,
             held_down: false,
         };
-        node.disks = (0..dirs).map(|_| node.new_disk()).collect();
+        node.disks = (0..plan.dirs).map(|_| node.new_disk()).collect();
         node
     }
 
@@ -127,7 +131,7 @@ impl Node {
         id[0] = self.id as u8;
         id[1] = self.disks_used;
         self.disks_used += 1;
-        Disk::new(DirId(id))
+        Disk::new(DirId(id), self.mirrors.clone().map(Mirror::new))
     }
 
     pub fn manager(&self) -> Option<Arc<ReplicaManager>> {

@@ -1,13 +1,14 @@
 //! Runs many seeds, each with its own cluster and faults.
 //!
 //! `SIM_SEEDS=n` sets the count, `SIM_FROM=n` the first seed, `SIM_SEED=n` runs a single seed, and `SIM_TRACE=1` prints
-//! the trace. `SIM_MIXED_SEEDS=n` sets the count of mixed seeds. `SIM_ALL=1` lists every failing seed, and
-//! `SIM_SHRINK=0` keeps all faults of one.
+//! the trace. `SIM_MIXED_SEEDS=n` sets the count of mixed seeds, and `SIM_MIRRORED_SEEDS=n` of those that also run on
+//! the real store. `SIM_ALL=1` lists every failing seed, and `SIM_SHRINK=0` keeps all faults of one.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
+use crate::mirror::SharedCoverage;
 use crate::plan::{CONSUMER_GROUP_SEEDS, MIXED_SEEDS, Plan, TRANSACTIONAL_SEEDS};
 use crate::run::{Failure, run, run_plan, shrink};
 use crate::stats::Stats;
@@ -17,6 +18,9 @@ const SEEDS: u64 = 200;
 
 /// Mixed seeds of `make test`. `make test-full` runs 10,000.
 const MIXED_COUNT: u64 = 40;
+
+/// Those that run on the real store too. `make test-full` runs 200.
+const MIRRORED_COUNT: u64 = 3;
 
 /// Regression seeds.
 const REGRESSION_SEEDS: &[u64] = &[
@@ -97,6 +101,24 @@ fn seeds() {
 #[test]
 fn mixed_seeds() {
     run_many(MIXED_SEEDS, number("SIM_MIXED_SEEDS").unwrap_or(MIXED_COUNT));
+}
+
+#[test]
+fn mixed_seeds_on_the_real_store() {
+    let coverage = SharedCoverage::default();
+    let from = number("SIM_FROM").unwrap_or(MIXED_SEEDS);
+    for seed in from..from + number("SIM_MIRRORED_SEEDS").unwrap_or(MIRRORED_COUNT) {
+        let plan = Plan { mirrors: Some(coverage.clone()), ..Plan::of(seed) };
+        if let Err(failure) = run_plan(seed, plan, None, false) {
+            panic!("{failure}");
+        }
+    }
+
+    let done = coverage.lock().unwrap();
+    println!("{done:?}");
+    let counts =
+        [done.written_once_bytes, done.merged_bytes, done.reads_from_files, done.replacements, done.recoveries];
+    assert!(!counts.contains(&0), "{done:?}");
 }
 
 fn run_many(from: u64, count: u64) {

@@ -9,6 +9,7 @@ mod fetch_session;
 mod group_member;
 mod invariants;
 mod isolation;
+mod mirror;
 mod mistakes;
 mod mutation;
 mod net;

@@ -8,6 +8,8 @@ use millrace_metadata::names::TRANSACTION_STATE;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
+use crate::mirror::SharedCoverage;
+
 /// The time allowed for recovery after the faults end, in ms.
 pub const RECOVERY_MS: u64 = 20_000;
 
@@ -202,6 +204,8 @@ pub struct Plan {
     pub transactional_ids: usize,
     /// Log directories per broker.
     pub dirs: usize,
+    /// If set, the real store repeats the writes of every disk.
+    pub mirrors: Option<SharedCoverage>,
     /// The chance that a copy of a request arrives late. Requests of transactions have their own.
     pub late: f64,
     pub retention_ms: i64,
@@ -239,6 +243,7 @@ impl Plan {
             participants: 0,
             transactional_ids: 0,
             dirs: 1,
+            mirrors: None,
             late: 0.0,
             retention_ms: -1,
             delete_retention_ms: 500,

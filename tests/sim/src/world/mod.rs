@@ -140,7 +140,7 @@ impl World {
     pub fn new(seed: u64, plan: Plan, trace: Trace, mutation: Option<Mutation>, runtime: Rc<Runtime>) -> World {
         let mut rng = StdRng::seed_from_u64(seed);
         let controller = Controller::new(StdRng::seed_from_u64(rng.random()), START_MS);
-        let nodes = (1..=plan.brokers).map(|id| Node::new(id, plan.dirs)).collect();
+        let nodes = (1..=plan.brokers).map(|id| Node::new(id, &plan)).collect();
         World {
             now: 0,
             rng,
