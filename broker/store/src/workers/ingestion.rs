@@ -63,12 +63,24 @@ pub(super) fn ingest(core: &Arc<Core>, segment: &Segment, is_retry: bool) -> Res
     Ok(())
 }
 
-/// Frees the space of the files that a failed attempt has written or ingested. No extent row references them.
+/// Frees the space of the files that a failed attempt has written or ingested.
 fn remove_failed_attempt(core: &Core, engine: &Engine, segment: &Segment) -> Result<(), StoreError> {
     segment_files::remove_all(core, segment)?;
 
-    let _catalogue = core.catalogue();
-    for file in engine.files.list(&engine.db)?.into_iter().filter(|(_, number)| *number == segment.number) {
+    let catalogue = &mut *core.catalogue();
+    let mut ingested = engine.files.list(&engine.db)?;
+    ingested.retain(|(_, number)| *number == segment.number);
+    if ingested.is_empty() {
+        return Ok(());
+    }
+
+    // The failed commit may be in RocksDB's WAL, with rows for these files. RocksDB accepts a write only after it has
+    // discarded that WAL.
+    let mut changes = Changes::default();
+    changes.set_checkpoint(catalogue.checkpoint);
+    changes.commit(engine, catalogue, true)?;
+
+    for file in ingested {
         engine.files.remove(&engine.db, file)?;
     }
     Ok(())
