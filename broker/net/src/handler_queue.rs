@@ -49,10 +49,9 @@ impl HandlerQueue {
         self.push(Box::pin(ready(outcome)), None);
     }
 
-    /// Lets the last handler work out of turn. Call it while the connection is held.
+    /// Lets the last handler work out of turn, also while the send queue is full. Call it while the connection is held.
     pub(crate) fn poll_last(&mut self, cx: &mut Context<'_>) {
-        if self.0.len() > 1
-            && let Some(last) = self.0.back_mut()
+        if let Some(last) = self.0.back_mut()
             && let Poll::Ready(outcome) = last.poll(cx)
         {
             last.work = Box::pin(ready(outcome));

@@ -34,7 +34,7 @@ mod key {
     /// The payload is the throttle time in ms.
     pub const MUTE: i16 = 9;
     pub const REDIRECT: i16 = 10;
-    /// Holds the connection for 5 ms.
+    /// Holds the connection for 10 ms.
     pub const HOLD: i16 = 11;
 }
 
@@ -112,7 +112,7 @@ impl Service for Echo {
             key::HOLD => {
                 let hold = conn.hold();
                 Dispatched::Running(Box::pin(async move {
-                    tokio::time::sleep(Duration::from_millis(5)).await;
+                    tokio::time::sleep(Duration::from_millis(10)).await;
                     drop(hold);
                     respond(frame)
                 }))
@@ -125,6 +125,7 @@ impl Service for Echo {
 
 struct TestConnection {
     peer: DuplexStream,
+    conn: Arc<Conn>,
     end: JoinHandle<CloseReason>,
     shared: Arc<Shared<Echo>>,
 }
@@ -150,8 +151,9 @@ fn connect_as(conn: Conn, pipe: usize, times: Timeouts) -> TestConnection {
         shutdown: CancellationToken::new(),
     });
     let (peer, io) = duplex(pipe);
-    let end = tokio::spawn(Connection::new(io, Arc::new(conn), shared.clone()));
-    TestConnection { peer, end, shared }
+    let conn = Arc::new(conn);
+    let end = tokio::spawn(Connection::new(io, conn.clone(), shared.clone()));
+    TestConnection { peer, conn, end, shared }
 }
 
 fn request(api: i16, payload: &[u8]) -> Bytes {
@@ -193,10 +195,20 @@ async fn a_handler_that_holds_the_connection_does_not_wait_for_earlier_responses
     let burst = [request(key::NEVER, b""), request(key::HOLD, b""), request(key::SLOW, b"")].concat();
     client.peer.write_all(&burst).await.unwrap();
 
-    for (ms, started) in [(4, 0), (2, 1)] {
+    for (ms, started) in [(9, 0), (2, 1)] {
         tokio::time::sleep(Duration::from_millis(ms)).await;
         assert_eq!(client.shared.service.slow.load(Ordering::SeqCst), started);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_handler_that_holds_the_connection_finishes_although_the_client_does_not_read() {
+    let mut client = connect(4 * KIB * KIB);
+    let large = request(key::SLOW, &vec![0; 8 * KIB * KIB]);
+    client.peer.write_all(&[large, request(key::HOLD, b"")].concat()).await.unwrap();
+
+    tokio::time::sleep(Duration::from_millis(20)).await;
+    assert!(!client.conn.is_held());
 }
 
 /// Unsent response bytes for a client that keeps sending and never reads.

@@ -126,6 +126,10 @@ impl CommitWait {
     }
 
     pub(crate) async fn within(&self, limit: Duration) -> Result<(), CommitError> {
+        // An expired timer would still wait for the runtime's next tick, once for each partition of a request.
+        if limit.is_zero() {
+            return self.result().unwrap_or(Err(CommitError::TimedOut));
+        }
         tokio::time::timeout(limit, self.wait()).await.unwrap_or(Err(CommitError::TimedOut))
     }
 
