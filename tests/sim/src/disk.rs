@@ -222,6 +222,12 @@ impl Log {
         }
         Ok(())
     }
+
+    fn check_mirror(&self) {
+        if let Some(mirrored) = &self.mirrored {
+            mirrored.check_contents(&*self.inner);
+        }
+    }
 }
 
 impl Plog for Log {
@@ -235,12 +241,12 @@ impl Plog for Log {
 
     fn truncate(&self, to: i64) -> Result<(), StoreError> {
         self.bad.remove(self.id(), |last_offset| last_offset >= to);
-        self.write(|log| log.truncate(to))
+        self.write(|log| log.truncate(to)).inspect(|()| self.check_mirror())
     }
 
     fn set_log_start(&self, offset: i64) -> Result<(), StoreError> {
         self.bad.remove(self.id(), |last_offset| last_offset < offset);
-        self.write(|log| log.set_log_start(offset))
+        self.write(|log| log.set_log_start(offset)).inspect(|()| self.check_mirror())
     }
 
     fn delete(&self) -> Result<(), StoreError> {
@@ -254,6 +260,7 @@ impl Plog for Log {
             self.bad.remove(self.id(), |last_offset| old.iter().any(|meta| meta.last_offset == last_offset));
             if let Some(mirrored) = &self.mirrored {
                 mirrored.replace(old, new);
+                mirrored.check_contents(&*self.inner);
             }
         }
         Ok(is_replaced)
@@ -273,6 +280,9 @@ impl Plog for Log {
 
     fn raise_high_watermark(&self, offset: i64) {
         self.inner.raise_high_watermark(offset);
+        if let Some(mirrored) = &self.mirrored {
+            mirrored.log.raise_high_watermark(offset);
+        }
     }
 
     fn high_watermark(&self) -> i64 {
@@ -285,6 +295,9 @@ impl Plog for Log {
 
     fn set_class(&self, class: RetentionClass) {
         self.inner.set_class(class);
+        if let Some(mirrored) = &self.mirrored {
+            mirrored.log.set_class(class);
+        }
     }
 
     fn set_copy(&self, copy: bool) {
@@ -296,7 +309,14 @@ impl Plog for Log {
     }
 
     fn read_tail(&self, spec: ReadSpec) -> TailRead {
-        self.inner.read_tail(spec)
+        let read = self.inner.read_tail(spec);
+        if let (Some(mirrored), TailRead::Hit(chunk)) = (&self.mirrored, &read)
+            // A killed process can still read its tail.
+            && self.inner.read(spec).is_ok()
+        {
+            mirrored.check_read(spec, chunk);
+        }
+        read
     }
 
     fn index(&self, from: i64, limit: usize) -> Result<Vec<BatchMeta>, StoreError> {

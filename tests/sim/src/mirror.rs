@@ -153,13 +153,24 @@ pub struct MirroredLog {
 
 impl MirroredLog {
     pub fn check_read(&self, spec: ReadSpec, expected: &ReadChunk) {
-        if matches!(self.log.read_tail(spec), TailRead::Miss) {
-            self.coverage.lock().unwrap().reads_from_files += 1;
-        }
+        let tail = match self.log.read_tail(spec) {
+            TailRead::Hit(chunk) => Some(chunk),
+            TailRead::Miss => None,
+        };
+        self.coverage.lock().unwrap().reads_from_files += u64::from(tail.is_none());
 
-        for chunk in self.log.read_cached(spec).into_iter().chain([self.log.read(spec).unwrap()]) {
+        for chunk in [tail, self.log.read_cached(spec), Some(self.log.read(spec).unwrap())].into_iter().flatten() {
             assert!(chunk.batches == expected.batches, "the real store returned other batches for {spec:?}");
         }
+    }
+
+    pub fn check_contents(&self, model: &dyn Plog) {
+        assert!(
+            Contents::of(&*self.log) == Contents::of(model),
+            "the real store has other batches in log {}",
+            model.id()
+        );
+        assert_eq!(self.log.bounds().bytes, model.bounds().bytes, "the size of log {}", model.id());
     }
 
     /// The extents of the real store have other bounds, so the batches that share one with `old` are rewritten too.
@@ -175,6 +186,7 @@ impl MirroredLog {
         let mut batches: Vec<Batch> = Contents::of(&*self.log).into_batches().collect();
         batches.retain(|batch| widened.contains(&batch.last_offset));
         let sources: Vec<BatchMeta> = batches.iter().map(Batch::meta).collect();
+        assert!(sources.iter().filter(|meta| offsets.contains(&meta.last_offset)).eq(old), "{sources:?} lack {old:?}");
 
         batches.retain(|batch| !offsets.contains(&batch.last_offset));
         batches.extend_from_slice(new);
