@@ -160,13 +160,16 @@ async fn print(session: &mut Session, printer: &mut Printer, sql: &str) -> Resul
             () = &mut closed, if in_result => break,
         };
 
-        in_result = matches!(event, Some(Event::Columns(_) | Event::Row { .. }));
+        if !matches!(event, Some(Event::Warning(_))) {
+            in_result = matches!(event, Some(Event::Columns(_) | Event::Row { .. }));
+        }
         match event {
             None => break,
             Some(Event::Columns(columns)) => printer.start(columns),
             Some(Event::Row { change, json }) => printer.row(&change, &json)?,
             Some(Event::End) => printer.end()?,
             Some(Event::Plan(plan)) => printer.plan(&plan)?,
+            Some(Event::Warning(warning)) => eprintln!("millrace: warning: {warning}"),
             Some(Event::Failed(failed)) => return Err(failure::in_sql(&failed, sql)),
         }
     }

@@ -48,6 +48,31 @@ mod full {
     }
 
     #[test]
+    fn kpl_aggregates_are_unpacked() -> Result<()> {
+        machine()?.python("results", "aggregates")
+    }
+
+    #[test]
+    fn inferred_types_change_no_value() -> Result<()> {
+        machine()?.python("results", "inferred_types")
+    }
+
+    #[test]
+    fn a_named_connector_keeps_flinks_defaults() -> Result<()> {
+        machine()?.python("results", "flink_defaults")
+    }
+
+    #[test]
+    fn windows_count_the_records_of_new_shards() -> Result<()> {
+        machine()?.python("results", "windows_across_a_split")
+    }
+
+    #[test]
+    fn late_rows_are_reported() -> Result<()> {
+        machine()?.python("results", "late_rows")
+    }
+
+    #[test]
     fn errors_have_a_position_or_a_remedy() -> Result<()> {
         machine()?.python("sql", "errors")
     }

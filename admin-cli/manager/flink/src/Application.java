@@ -3,6 +3,7 @@ package millrace.flink;
 import java.io.File;
 import java.net.URL;
 import java.nio.file.Path;
+import java.time.Instant;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
@@ -46,7 +47,9 @@ final class Application {
         settings.setString(
                 "execution.checkpointing.dir", run.checkpoints().toUri().toString());
         settings.setString("execution.checkpointing.externalized-checkpoint-retention", "RETAIN_ON_CANCELLATION");
-        cluster = new Cluster(job, settings);
+        // No log level hides it.
+        LateRows lateRows = new LateRows(warning -> System.err.println(Instant.now() + " WARN " + warning));
+        cluster = new Cluster(job, settings, lateRows);
     }
 
     void run() throws Exception {

@@ -42,7 +42,7 @@ final class Cluster implements PipelineExecutorServiceLoader, PipelineExecutorFa
     /** Null for an existing cluster. It starts while the SQL is planned. */
     private final FutureTask<MiniCluster> embedded;
 
-    Cluster(Job job, Configuration settings) {
+    Cluster(Job job, Configuration settings, LateRows lateRows) {
         this.settings = settings;
         if (settings.contains(RestOptions.ADDRESS) || job.mode() == Job.Mode.DRY_RUN) {
             embedded = null;
@@ -50,11 +50,12 @@ final class Cluster implements PipelineExecutorServiceLoader, PipelineExecutorFa
         }
         Configuration copy = new Configuration(settings);
         embedded = new FutureTask<>(() -> {
-            MiniCluster cluster = new EmbeddedCluster(copy);
+            MiniCluster cluster = new EmbeddedCluster(copy, lateRows);
             cluster.start();
             return cluster;
         });
         new Thread(embedded, "embedded-start").start();
+        lateRows.start();
     }
 
     /** Our defaults, overridden by the job's settings. */

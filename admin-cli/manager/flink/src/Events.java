@@ -4,6 +4,7 @@ import java.io.FileDescriptor;
 import java.io.FileOutputStream;
 import java.io.IOException;
 import java.io.OutputStream;
+import java.io.UncheckedIOException;
 import java.nio.charset.StandardCharsets;
 
 /** Writes one event per line to standard output: a tag, a space and a JSON value. */
@@ -12,6 +13,14 @@ final class Events {
 
     void send(String tag, Object value) throws IOException {
         sendJson(tag, Json.MAPPER.writeValueAsString(value));
+    }
+
+    void warn(String warning) {
+        try {
+            send("warning", warning);
+        } catch (IOException error) {
+            throw new UncheckedIOException(error);
+        }
     }
 
     synchronized void sendJson(String tag, String json) throws IOException {

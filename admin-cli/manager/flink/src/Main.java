@@ -37,7 +37,8 @@ public final class Main {
             Script.parse(job.sql());
             return;
         }
-        Cluster cluster = new Cluster(job, Cluster.settings(job));
+        LateRows lateRows = new LateRows(events::warn);
+        Cluster cluster = new Cluster(job, Cluster.settings(job), lateRows);
         // Standard input closes when the parent ends, even by SIGKILL, so no job outlives it.
         new Thread(
                         () -> {
@@ -54,6 +55,7 @@ public final class Main {
         try {
             new Script(job, cluster, new Results(job, events)).run();
         } finally {
+            lateRows.report();
             cluster.cancelJobs();
         }
     }

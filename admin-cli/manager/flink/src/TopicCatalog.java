@@ -114,7 +114,11 @@ final class TopicCatalog extends GenericInMemoryCatalog implements TemporaryOper
             schema.columnByMetadata("record_offset", DataTypes.BIGINT(), "offset", true);
         }
         Map<String, String> options = columns.isEmpty() ? Map.of("format", "raw") : Map.of();
-        return CatalogTable.newBuilder().schema(schema.build()).options(options).build();
+        return CatalogTable.newBuilder()
+                .schema(schema.build())
+                .options(options)
+                .comment(TopicTableFactory.INFERRED)
+                .build();
     }
 
     /** An application keeps the columns that it first inferred, because its state depends on their types. */

@@ -6,7 +6,13 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
+import millrace.flink.ValueFormat.Mismatch;
 import org.apache.flink.configuration.ConfigOption;
+import org.apache.flink.configuration.Configuration;
+import org.apache.flink.configuration.DelegatingConfiguration;
+import org.apache.flink.formats.json.JsonFormatFactory;
+import org.apache.flink.formats.json.JsonFormatOptions;
+import org.apache.flink.streaming.connectors.kafka.table.KafkaDynamicSource;
 import org.apache.flink.table.api.ValidationException;
 import org.apache.flink.table.catalog.ObjectIdentifier;
 import org.apache.flink.table.catalog.ResolvedCatalogTable;
@@ -23,6 +29,11 @@ import org.apache.flink.table.operations.SinkModifyOperation;
  * holds the credentials and SHOW CREATE TABLE cannot print them.
  */
 final class TopicTableFactory implements DynamicTableSourceFactory, DynamicTableSinkFactory {
+    /** The comment of a table that the user has not declared. */
+    static final String INFERRED = "Inferred from the newest records";
+
+    private static final String TIMESTAMP_FORMAT = "json.timestamp-format.standard";
+    private static final String ISO = "ISO-8601";
     private static final String SERVERS = "properties.bootstrap.servers";
     private static final String KAFKA = "kafka";
     private static final String UPSERT = "upsert-kafka";
@@ -49,14 +60,7 @@ final class TopicTableFactory implements DynamicTableSourceFactory, DynamicTable
         }
         Map<String, String> options = options(name, table);
         if (isKafka(options)) {
-            options.putIfAbsent("properties.isolation.level", "read_committed");
-            options.putIfAbsent("properties.allow.auto.create.topics", "false");
-            if (options.get("connector").equals(KAFKA)) {
-                options.putIfAbsent("scan.startup.mode", "earliest-offset");
-            }
-            if (job.bounded()) {
-                options.putIfAbsent("scan.bounded.mode", "latest-offset");
-            }
+            addScanOptions(table, options);
             String topic = ownTopic(table, options);
             if (topic != null
                     && job.mode() != Job.Mode.DRY_RUN
@@ -64,7 +68,7 @@ final class TopicTableFactory implements DynamicTableSourceFactory, DynamicTable
                 throw new ValidationException("the topic " + topic + " does not exist");
             }
         }
-        return FactoryUtil.createDynamicTableSource(
+        DynamicTableSource source = FactoryUtil.createDynamicTableSource(
                 null,
                 name,
                 table.copy(options),
@@ -72,6 +76,54 @@ final class TopicTableFactory implements DynamicTableSourceFactory, DynamicTable
                 context.getConfiguration(),
                 context.getClassLoader(),
                 context.isTemporary());
+        return source instanceof KafkaDynamicSource kafka ? wrap(kafka, context, options) : source;
+    }
+
+    private void addScanOptions(ResolvedCatalogTable table, Map<String, String> options) {
+        options.putIfAbsent("properties.isolation.level", "read_committed");
+        options.putIfAbsent("properties.allow.auto.create.topics", "false");
+        if (job.bounded()) {
+            options.putIfAbsent("scan.bounded.mode", "latest-offset");
+        }
+
+        String interval = String.valueOf(HeldWatermarks.DISCOVERY_INTERVAL.toMillis());
+        if (!options.get("connector").equals(KAFKA)) {
+            // This connector has no option of its own for it.
+            options.putIfAbsent("properties.partition.discovery.interval.ms", interval);
+            return;
+        }
+
+        options.putIfAbsent("scan.topic-partition-discovery.interval", interval + " ms");
+        if (namesConnector(table) && table.getOptions().containsKey("properties.group.id")) {
+            // Flink starts at the group's offsets, and fails where it has none.
+            options.putIfAbsent("properties.auto.offset.reset", "earliest");
+        } else {
+            options.putIfAbsent("scan.startup.mode", "earliest-offset");
+        }
+    }
+
+    private TopicSource wrap(KafkaDynamicSource kafka, Context context, Map<String, String> options) {
+        String prefix = options.containsKey("value.format") ? "value." : "";
+        Configuration json = new DelegatingConfiguration(Configuration.fromMap(options), prefix + "json.");
+        boolean isJson = options.get(prefix + "format").equals("json");
+
+        // Release 0.2.0 read only ISO 8601 from a table that names its connector, so both forms are accepted.
+        Configuration isoOptions = Configuration.fromMap(json.toMap());
+        isoOptions.set(JsonFormatOptions.TIMESTAMP_FORMAT, ISO);
+        var iso = isJson && !options.containsKey(prefix + TIMESTAMP_FORMAT)
+                ? new JsonFormatFactory().createDecodingFormat(context, isoOptions)
+                : null;
+
+        boolean isChecked = isJson && INFERRED.equals(context.getCatalogTable().getComment());
+        Mismatch checked = json.get(JsonFormatOptions.IGNORE_PARSE_ERRORS) ? Mismatch.SKIP : Mismatch.FAIL;
+        TopicSource source = new TopicSource(kafka, job);
+        source.wrapValueFormat(format -> new ValueFormat(format, iso, isChecked ? checked : Mismatch.CONVERT));
+        return source;
+    }
+
+    /** Such a declaration was written for Flink, and keeps its defaults. */
+    private static boolean namesConnector(ResolvedCatalogTable table) {
+        return table.getOptions().containsKey("connector") && isKafka(table.getOptions());
     }
 
     @Override
@@ -146,8 +198,8 @@ final class TopicTableFactory implements DynamicTableSourceFactory, DynamicTable
             prefix = "value.";
         }
         options.putIfAbsent(prefix + "format", format);
-        if (format.equals("json")) {
-            options.putIfAbsent(prefix + "json.timestamp-format.standard", "ISO-8601");
+        if (format.equals("json") && !namesConnector(table)) {
+            options.putIfAbsent(prefix + TIMESTAMP_FORMAT, ISO);
             options.putIfAbsent(prefix + "json.encode.decimal-as-plain-number", "true");
         }
         // The credentials must not reach another cluster.

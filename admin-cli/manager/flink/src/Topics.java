@@ -118,7 +118,7 @@ final class Topics {
                 && ends.entrySet().stream().anyMatch(end -> consumer.position(end.getKey()) < end.getValue())) {
             for (ConsumerRecord<byte[], byte[]> record : consumer.poll(POLL_TIME)) {
                 if (record.value() != null) {
-                    values.add(record.value());
+                    values.addAll(Aggregates.unpack(record.value()));
                     bytes += record.value().length;
                 }
             }

@@ -18,10 +18,11 @@ macro_rules! sources {
 }
 
 const SOURCES: &[Source] = sources![
-    "Application.java" "Cluster.java" "EmbeddedCluster.java" "Events.java" "Failure.java" "FinalRows.java"
-    "ForestSerializer.java" "InferredType.java" "Job.java" "Json.java" "Main.java" "RandomCutForestFunction.java"
-    "ReferenceTable.java" "Results.java" "RunDirectory.java" "Script.java" "TopicCatalog.java" "TopicTableFactory.java"
-    "Topics.java" "log4j2.properties"
+    "Aggregates.java" "Application.java" "Cluster.java" "EmbeddedCluster.java" "Events.java" "Failure.java"
+    "FinalRows.java" "ForestSerializer.java" "HeldWatermarks.java" "InferredType.java" "Job.java" "Json.java"
+    "JsonValues.java" "LateRows.java" "Main.java" "RandomCutForestFunction.java" "ReferenceTable.java" "Results.java"
+    "RunDirectory.java" "Script.java" "TopicCatalog.java" "TopicSource.java" "TopicTableFactory.java" "Topics.java"
+    "ValueFormat.java" "log4j2.properties"
 ];
 const JAR: &str = "millrace-flink.jar";
 /// Prefixes of the jars that a job needs and that Flink's distribution lacks.

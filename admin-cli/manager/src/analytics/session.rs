@@ -40,6 +40,7 @@ pub enum Event {
     /// Ends a result.
     End,
     Plan(String),
+    Warning(String),
     /// The last event.
     Failed(Failure),
 }
@@ -127,6 +128,7 @@ impl Session {
             "columns" => serde_json::from_str(json).map(Event::Columns),
             "end" => Ok(Event::End),
             "plan" => serde_json::from_str(json).map(Event::Plan),
+            "warning" => serde_json::from_str(json).map(Event::Warning),
             "error" => serde_json::from_str(json).map(Event::Failed),
             _ => return Err(Error::Failed(format!("unexpected output from Java: {line}"))),
         };

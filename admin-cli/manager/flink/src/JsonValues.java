@@ -1,0 +1,95 @@
+package millrace.flink;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import java.io.IOException;
+import java.math.BigDecimal;
+import java.util.List;
+import org.apache.flink.table.types.logical.ArrayType;
+import org.apache.flink.table.types.logical.LogicalType;
+import org.apache.flink.table.types.logical.LogicalTypeFamily;
+import org.apache.flink.table.types.logical.MapType;
+import org.apache.flink.table.types.logical.RowType;
+
+/** Inspects the values of a JSON record beside the types of their columns. */
+final class JsonValues {
+    /** A double holds every whole number up to this one. */
+    private static final double MAX_EXACT = 0x1p53;
+
+    private static final int DATE_CHARS = "2026-01-31".length();
+
+    private JsonValues() {}
+
+    private interface Test {
+        boolean matches(JsonNode value, LogicalType type);
+    }
+
+    /** `column` is the path from the row, such as `user.age`. */
+    record Found(String column, JsonNode value, LogicalType type) {}
+
+    /** The first value that Flink would change, without an error, to fit its column. Null if there is none. */
+    static Found firstAltered(byte[] record, LogicalType row) {
+        return find(record, row, (value, type) -> switch (type.getTypeRoot()) {
+            case BOOLEAN -> !value.isBoolean();
+            case BIGINT -> value.isFloatingPointNumber()
+                    && (value.doubleValue() % 1 != 0 || Math.abs(value.doubleValue()) >= MAX_EXACT);
+            case DOUBLE -> value.isIntegralNumber() && !isExact(value);
+            default -> false;
+        });
+    }
+
+    private static boolean isExact(JsonNode integer) {
+        double converted = integer.doubleValue();
+        return Double.isFinite(converted) && new BigDecimal(converted).compareTo(integer.decimalValue()) == 0;
+    }
+
+    /** Whether a timestamp column has a `T` between its date and its time. */
+    static boolean hasIsoTimestamp(byte[] record, LogicalType row) {
+        Test isIso = (value, type) ->
+                type.is(LogicalTypeFamily.TIMESTAMP) && value.asText().startsWith("T", DATE_CHARS);
+        return find(record, row, isIso) != null;
+    }
+
+    /** Flink reports a record that is not JSON, and reads an array as several rows. */
+    private static Found find(byte[] record, LogicalType row, Test test) {
+        try {
+            JsonNode json = Json.MAPPER.readTree(record);
+            return findInAll(json.isArray() ? json : List.of(json), row, test);
+        } catch (IOException notJson) {
+            return null;
+        }
+    }
+
+    private static Found findInAll(Iterable<JsonNode> values, LogicalType type, Test test) {
+        for (JsonNode value : values) {
+            Found found = find(value, type, test);
+            if (found != null) {
+                return found;
+            }
+        }
+        return null;
+    }
+
+    private static Found find(JsonNode value, LogicalType type, Test test) {
+        if (value == null || value.isNull()) {
+            return null;
+        } else if (type instanceof ArrayType array) {
+            return findInAll(value, array.getElementType(), test);
+        } else if (type instanceof MapType map) {
+            return findInAll(value, map.getValueType(), test);
+        } else if (type instanceof RowType row) {
+            return findInFields(value, row, test);
+        }
+        return test.matches(value, type) ? new Found("", value, type) : null;
+    }
+
+    private static Found findInFields(JsonNode object, RowType row, Test test) {
+        for (RowType.RowField field : row.getFields()) {
+            Found found = find(object.get(field.getName()), field.getType(), test);
+            if (found != null) {
+                String column = found.column().isEmpty() ? field.getName() : field.getName() + "." + found.column();
+                return new Found(column, found.value(), found.type());
+            }
+        }
+        return null;
+    }
+}

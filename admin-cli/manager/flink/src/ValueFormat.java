@@ -1,0 +1,119 @@
+package millrace.flink;
+
+import java.io.IOException;
+import java.nio.charset.StandardCharsets;
+import java.util.List;
+import java.util.Map;
+import org.apache.flink.api.common.serialization.DeserializationSchema;
+import org.apache.flink.api.common.typeinfo.TypeInformation;
+import org.apache.flink.table.connector.ChangelogMode;
+import org.apache.flink.table.connector.format.DecodingFormat;
+import org.apache.flink.table.connector.source.DynamicTableSource;
+import org.apache.flink.table.data.RowData;
+import org.apache.flink.table.types.DataType;
+import org.apache.flink.table.types.logical.LogicalType;
+import org.apache.flink.table.types.logical.LogicalTypeFamily;
+import org.apache.flink.table.types.logical.utils.LogicalTypeChecks;
+import org.apache.flink.util.Collector;
+
+/**
+ * A table's format for record values, applied to each user record of a KPL aggregate.
+ *
+ * @param iso the format for records with ISO 8601 timestamps, or null if `format` reads all
+ */
+record ValueFormat(
+        DecodingFormat<DeserializationSchema<RowData>> format,
+        DecodingFormat<DeserializationSchema<RowData>> iso,
+        Mismatch mismatch)
+        implements DecodingFormat<DeserializationSchema<RowData>> {
+
+    /** What happens to a JSON record with a value that its column cannot hold. */
+    enum Mismatch {
+        /** The user chose the type, so Flink's conversion applies. */
+        CONVERT,
+        FAIL,
+        SKIP
+    }
+
+    @Override
+    public DeserializationSchema<RowData> createRuntimeDecoder(DynamicTableSource.Context context, DataType type) {
+        LogicalType row = type.getLogicalType();
+        boolean needsIso = iso != null && LogicalTypeChecks.hasNested(row, it -> it.is(LogicalTypeFamily.TIMESTAMP));
+        return new Decoder(
+                format.createRuntimeDecoder(context, type),
+                needsIso ? iso.createRuntimeDecoder(context, type) : null,
+                row,
+                mismatch);
+    }
+
+    @Override
+    public ChangelogMode getChangelogMode() {
+        return format.getChangelogMode();
+    }
+
+    @Override
+    public Map<String, DataType> listReadableMetadata() {
+        return format.listReadableMetadata();
+    }
+
+    @Override
+    public void applyReadableMetadata(List<String> keys) {
+        format.applyReadableMetadata(keys);
+    }
+
+    private record Decoder(
+            DeserializationSchema<RowData> decoder,
+            DeserializationSchema<RowData> iso,
+            LogicalType row,
+            Mismatch mismatch)
+            implements DeserializationSchema<RowData> {
+
+        @Override
+        public void open(InitializationContext context) throws Exception {
+            decoder.open(context);
+            if (iso != null) {
+                iso.open(context);
+            }
+        }
+
+        @Override
+        public void deserialize(byte[] value, Collector<RowData> rows) throws IOException {
+            for (byte[] record : Aggregates.unpack(value)) {
+                if (record == null) {
+                    decoder.deserialize(null, rows);
+                } else if (fits(record)) {
+                    boolean isIso = iso != null && JsonValues.hasIsoTimestamp(record, row);
+                    (isIso ? iso : decoder).deserialize(record, rows);
+                }
+            }
+        }
+
+        private boolean fits(byte[] record) throws IOException {
+            JsonValues.Found altered = mismatch == Mismatch.CONVERT ? null : JsonValues.firstAltered(record, row);
+            if (altered == null || mismatch == Mismatch.SKIP) {
+                return altered == null;
+            }
+
+            String why = "the column %s was inferred as %s, which cannot hold %s"
+                    .formatted(altered.column(), altered.type().asSummaryString(), altered.value());
+            // `Failure` recognizes Flink's wording.
+            String text = new String(record, StandardCharsets.UTF_8);
+            throw new IOException("Failed to deserialize JSON '" + text + "'.", new IOException(why));
+        }
+
+        @Override
+        public RowData deserialize(byte[] value) {
+            throw new UnsupportedOperationException("a value can hold several rows");
+        }
+
+        @Override
+        public boolean isEndOfStream(RowData next) {
+            return false;
+        }
+
+        @Override
+        public TypeInformation<RowData> getProducedType() {
+            return decoder.getProducedType();
+        }
+    }
+}

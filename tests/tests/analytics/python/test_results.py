@@ -1,0 +1,130 @@
+"""SQL gives the right result, or says why it cannot."""
+
+import hashlib
+import json
+import subprocess
+import time
+from contextlib import contextmanager
+
+from test_analytics_support import Broker, committed, produce, query
+from test_destinations import ENDPOINT, client
+from test_support import millrace, refused
+
+
+def create_stream(name):
+    kinesis = client("kinesis")
+    kinesis.create_stream(StreamName=name, ShardCount=1)
+    kinesis.get_waiter("stream_exists").wait(StreamName=name, WaiterConfig={"Delay": 1})
+    return kinesis
+
+
+def aggregate(records):
+    def field(tag, data):
+        return bytes([tag, len(data)]) + data
+
+    message = field(0x0A, b"k") + b"".join(field(0x1A, b"\x08\x00" + field(0x1A, data)) for data in records)
+    return b"\xf3\x89\x9a\xc2" + message + hashlib.md5(message).digest()
+
+
+def aggregates():
+    with Broker("--override", f"aws.listeners={ENDPOINT}"):
+        kinesis = create_stream("packed")
+        numbers = [json.dumps({"n": n}).encode() for n in range(1, 7)]
+        damaged = aggregate(numbers)[:-1] + b"?"
+        for data in (aggregate(numbers[:4]), aggregate(numbers[4:5]), numbers[5]):
+            kinesis.put_record(StreamName="packed", Data=data, PartitionKey="k")
+        create_stream("damaged").put_record(StreamName="damaged", Data=damaged, PartitionKey="k")
+
+        rows = query("""
+            SELECT COUNT(*) AS n, SUM(n) AS total, MAX(record_offset) AS newest FROM packed;
+            CREATE TABLE texts (line STRING) WITH ('topic' = 'packed;damaged', 'format' = 'raw');
+            SELECT COUNT(*) AS n FROM texts""")
+        assert rows == [{"n": 6, "total": 21, "newest": 2}, {"n": 7}], rows
+
+
+def inferred_types():
+    usual = {"n": 1, "ok": True, "part": {"sizes": [1]}, "price": 0.5}
+    with Broker():
+        for topic, record, expected in [
+            ("fraction", {"n": 2.5}, "the column n was inferred as BIGINT, which cannot hold 2.5"),
+            ("nested", {"part": {"sizes": [1, 0.5]}}, "the column part.sizes was inferred as BIGINT"),
+            ("word", {"ok": "yes"}, 'the column ok was inferred as BOOLEAN, which cannot hold "yes"'),
+            ("long", {"price": 2**53 + 1}, "the column price was inferred as DOUBLE"),
+        ]:
+            produce(topic, [usual | record, usual | {"n": 1.0}, *[usual] * 1100])
+            refused(expected, "sql", "--bounded", f"SELECT SUM(n) FROM {topic}")
+
+        rows = query("""
+            SELECT SUM(n) AS total FROM fraction /*+ OPTIONS('json.ignore-parse-errors' = 'true') */;
+            CREATE TABLE fraction (n DOUBLE);
+            SELECT SUM(n) AS total FROM fraction""")
+        assert rows == [{"total": 1101}, {"total": 1103.5}], rows
+
+
+def flink_defaults():
+    with Broker():
+        produce("times", [{"t": f"2026-01-0{day} 08:00:00"} for day in (1, 2)] + [{"t": "2026-01-03T08:00:00"}])
+        millrace("consume", "times", "--group", "readers", "--count", 1)
+        named = "'connector' = 'kafka', 'format' = 'json', 'json.ignore-parse-errors' = 'true'"
+        rows = query(f"""
+            CREATE TABLE times (t TIMESTAMP(3)) WITH ({named});
+            CREATE TABLE copies (t TIMESTAMP(3)) WITH ({named});
+            INSERT INTO copies SELECT t FROM times;
+            SELECT COUNT(t) AS n FROM times /*+ OPTIONS('properties.group.id' = 'readers') */;
+            SELECT COUNT(t) AS n FROM times /*+ OPTIONS('properties.group.id' = 'new') */""")
+        assert rows == [{"n": 2}, {"n": 3}], rows
+        assert [json.loads(row)["t"] for row in committed("copies")] == [f"2026-01-0{d} 08:00:00" for d in (1, 2, 3)]
+
+
+@contextmanager
+def endless(sql):
+    command = ["millrace", "sql", "-o", "json", sql]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+        try:
+            yield process
+        finally:
+            process.terminate()
+
+
+def windows_across_a_split():
+    sql = """SELECT SUM(n) AS n, MAX(tick) AS tick
+        FROM TUMBLE(TABLE clicks, DESCRIPTOR(record_time), INTERVAL '1' SECOND)
+        GROUP BY window_start, window_end"""
+    with Broker("--override", f"aws.listeners={ENDPOINT}"):
+        kinesis = create_stream("clicks")
+
+        def put(ticks, n):
+            """Ten keys per tick, and five ticks per second."""
+            for tick in ticks:
+                records = [{"Data": json.dumps({"n": n, "tick": tick}), "PartitionKey": str(key)} for key in range(10)]
+                assert kinesis.put_records(StreamName="clicks", Records=records)["FailedRecordCount"] == 0
+                time.sleep(0.2)
+
+        put(range(15), 0)
+        with endless(sql) as process:
+            windows = map(json.loads, process.stdout)
+            assert next(windows)["n"] == 0
+            kinesis.update_shard_count(StreamName="clicks", TargetShardCount=2, ScalingType="UNIFORM_SCALING")
+            put(range(15, 75), 1)
+            put(range(75, 100), 0)
+
+            total = 0
+            while (window := next(windows))["tick"] < 80:
+                total += window["n"]
+            assert total + window["n"] == 600, total + window["n"]
+
+
+def late_rows():
+    sql = """CREATE TABLE events (t TIMESTAMP(3), WATERMARK FOR t AS t);
+        SELECT COUNT(*) AS n FROM TUMBLE(TABLE events, DESCRIPTOR(t), INTERVAL '1' MINUTE)
+        GROUP BY window_start, window_end"""
+    early = {"t": "2026-01-01T08:00:00"}
+    with Broker():
+        produce("events", [early, {"t": "2026-01-01T09:00:00"}])
+        with endless(sql) as process:
+            assert json.loads(process.stdout.readline()) == {"n": 1}
+            for total in (1, 2):
+                # Flink buffers rows until the watermark ends another window.
+                produce("events", [early, {"t": f"2026-01-01T1{total}:00:00"}])
+                warning = process.stderr.readline()
+                assert warning.startswith(f"millrace: warning: at least {total} late row(s) were dropped"), warning
