@@ -80,6 +80,11 @@ fn acls_decide_for_users_without_a_policy() -> Result<()> {
 }
 
 #[test]
+fn s3_gets_any_valid_key_and_a_checksum() -> Result<()> {
+    start(1, with_s3_stand_in)?.python("test_firehose_keys", "test_")
+}
+
+#[test]
 fn s3_gets_each_record_once_across_kills() -> Result<()> {
     start(1, with_s3_stand_in)?.python("test_firehose_crash", "single_")
 }

@@ -2,6 +2,7 @@
 
 use jiff::tz::TimeZone;
 
+use crate::destination::buckets::escape;
 use crate::format::parquet::Conversion;
 use crate::kpl;
 use crate::prefix::{Prefix, Values};
@@ -9,17 +10,22 @@ use crate::process::jq::Query;
 use crate::record::Record;
 use crate::time_pattern::zoned;
 
+const RECORD_QUERY: &str =
+    r#"{k: [.[] as $a | .[] | tojson, fromjson?, strptime($a)?, ("ab" | gsub($a; "")?)] | length}"#;
+
 /// Lines: `Prefix`, `ErrorOutputPrefix`, and the values of the partition keys. What is accepted gives a valid key.
 pub fn prefix(input: &str) {
     let mut lines = input.split('\n');
     let data = lines.next().unwrap_or_default();
     let errors = lines.next().unwrap_or_default();
-    let Ok((prefix, error_prefix)) = Prefix::parse_pair(data, errors, 80) else { return };
+    let Ok((prefix, error_prefix)) = Prefix::parse_pair(data, errors) else { return };
     let keys: Vec<_> = prefix.keys().map(|_| lines.next().unwrap_or("x").to_owned()).collect();
     let time = zoned(input.len() as i64 * 987_654_321_987, &TimeZone::UTC);
     for prefix in [prefix, error_prefix].iter().filter(|prefix| prefix.check(&keys).is_ok()) {
         let key = prefix.evaluate(&Values { time: &time, seed: input, error_type: "failed", keys: &keys }) + "name";
-        assert_eq!(object_store::path::Path::parse(&key).ok().as_ref().map(AsRef::as_ref), Some(key.as_str()));
+        let path = escape(&key);
+        assert_eq!(object_store::path::Path::parse(&path).ok().as_ref().map(AsRef::as_ref), Some(path.as_str()));
+        assert!(path.split('/').all(|name| name.len() <= 255));
     }
 }
 
@@ -36,10 +42,12 @@ pub fn records(input: &str) {
     let (first, rest) = input.split_once('\n').unwrap_or((input, ""));
     let records: Vec<_> =
         rest.lines().map(|line| Record { data: line.to_owned().into(), ..Record::default() }).collect();
-    if let Ok(query) = Query::compile(first) {
-        for record in records.iter() {
-            drop(query.keys(&record.data));
-        }
+
+    // Only a worker's limits end any query, so the records meet a fixed one. They supply its patterns and formats.
+    drop(Query::compile(first));
+    let Ok(query) = Query::compile(RECORD_QUERY) else { unreachable!() };
+    for record in &records {
+        drop(query.keys(&record.data));
     }
 
     let Ok(conversion) = Conversion::new(&Default::default()) else { unreachable!() };

@@ -31,10 +31,15 @@ pub fn objects(data: &[u8]) -> impl Iterator<Item = Result<Val, String>> {
         if !document.starts_with(b"{") {
             return Err("the record is not a JSON object".to_owned());
         }
-        str::from_utf8(document).map_err(|error| format!("the record is not valid UTF-8: {error}"))?;
-        check_limits(document)?;
-        jaq_json::read::parse_single(document).map_err(|error| format!("the record is not valid JSON: {error}"))
+        value(document)
     })
+}
+
+/// Parses one result of [`documents`].
+pub fn value(document: &[u8]) -> Result<Val, String> {
+    str::from_utf8(document).map_err(|error| format!("the record is not valid UTF-8: {error}"))?;
+    check_limits(document)?;
+    jaq_json::read::parse_single(document).map_err(|error| format!("the record is not valid JSON: {error}"))
 }
 
 /// A string's content, or the JSON text of any other value.

@@ -8,8 +8,9 @@ use millrace_aws_client::http::{direct, root_cause};
 use millrace_security::tls::anonymous_client_config;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsAuthorizer, AwsCredentialProvider};
 use object_store::client::{HttpClient, HttpConnector};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
 use reqwest::header::{HeaderMap, HeaderValue};
-use reqwest::{Client, StatusCode, Url};
+use reqwest::{Client, Method, StatusCode, Url};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio_rustls::rustls;
@@ -19,13 +20,15 @@ use crate::request_secrets::RequestSecrets;
 use crate::settings::Settings;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// For requests that set no timeout of their own: uploads of up to 128 MiB.
+/// For requests that set no timeout of their own: those for credentials.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(300);
 const MAX_IDLE_CONNECTIONS_PER_HOST: usize = 16;
 /// What the objects and lists of a response may take when they are parsed. OpenSearch returns several for each record.
 const MAX_STRUCTURE_BYTES: usize = 64 << 20;
 /// How much of a response an error message quotes.
 const QUOTED_BYTES: usize = 400;
+/// What AWS's signatures require to be escaped in a part of a path.
+pub const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
 /// Who chose a URL.
 #[derive(Debug, Clone, Copy)]
@@ -36,7 +39,7 @@ pub enum Trust {
     Operator(&'static str),
 }
 
-pub struct Post {
+pub struct Request {
     /// The first part of error codes, such as `Splunk`.
     pub service: &'static str,
     pub url: Url,
@@ -70,7 +73,7 @@ impl Response {
 
 /// Makes `object_store` use our client, which follows no redirects.
 #[derive(Debug, Clone)]
-pub struct Connector(Client);
+struct Connector(Client);
 
 impl HttpConnector for Connector {
     fn connect(&self, _: &object_store::ClientOptions) -> object_store::Result<HttpClient> {
@@ -81,9 +84,9 @@ impl HttpConnector for Connector {
 pub struct Outbound {
     pub settings: Settings,
     pub tls: rustls::ClientConfig,
-    pub connector: Connector,
+    connector: Connector,
     /// `None` sends requests unsigned.
-    pub credentials: Option<AwsCredentialProvider>,
+    credentials: Option<AwsCredentialProvider>,
 }
 
 impl Outbound {
@@ -105,14 +108,19 @@ impl Outbound {
         Ok(Outbound { settings, tls, connector, credentials })
     }
 
+    pub async fn post(&self, request: Request) -> Result<Response, Failure> {
+        self.send(Method::POST, request).await
+    }
+
     /// Sends a request and reads the response, whatever its status.
-    pub async fn post(&self, post: Post) -> Result<Response, Failure> {
-        let Post { service, url, trust, mut headers, body, timeout, max_response_bytes } = post;
+    pub async fn send(&self, method: Method, request: Request) -> Result<Response, Failure> {
+        let Request { service, url, trust, mut headers, body, timeout, max_response_bytes } = request;
         let failure = |kind: &str, message: String| Failure::new(format!("{service}.{kind}"), message);
         match trust {
             Trust::User => self.settings.allowed_destinations.check(&url).map_err(|why| failure("NotAllowed", why))?,
             Trust::Operator(name) if url.username().is_empty() => {
-                headers = self.sign(name, &url, headers, &body).await.map_err(|why| failure("AccessDenied", why))?;
+                let signed = self.sign(name, &method, &url, headers, &body).await;
+                headers = signed.map_err(|why| failure("AccessDenied", why))?;
             }
             Trust::Operator(_) => {}
         }
@@ -126,7 +134,7 @@ impl Outbound {
             }
         };
         let secrets = RequestSecrets::of(&url, &headers);
-        let request = self.connector.0.post(url).headers(headers).body(body).timeout(timeout);
+        let request = self.connector.0.request(method, url).headers(headers).body(body).timeout(timeout);
         let mut response = request.send().await.map_err(&failed)?;
         let mut body = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(&failed)? {
@@ -143,12 +151,24 @@ impl Outbound {
         Ok(Response { status: response.status(), headers: std::mem::take(response.headers_mut()), body, secrets })
     }
 
-    async fn sign(&self, service: &str, url: &Url, headers: HeaderMap, body: &Bytes) -> Result<HeaderMap, String> {
+    async fn sign(
+        &self,
+        service: &str,
+        method: &Method,
+        url: &Url,
+        headers: HeaderMap,
+        body: &Bytes,
+    ) -> Result<HeaderMap, String> {
         let Some(provider) = &self.credentials else { return Ok(headers) };
         let credential = provider.get_credential().await.map_err(|error| format!("no AWS credentials: {error}"))?;
         let mut request = http::Request::post(url.as_str()).body(body.clone().into()).map_err(|e| e.to_string())?;
         *request.headers_mut() = headers;
-        let authorizer = AwsAuthorizer::new(&credential, service, &self.settings.region);
+        *request.method_mut() = method.clone();
+
+        // TLS already protects an object, so hashing it would only cost time.
+        let signs_payload = service != "s3" || url.scheme() != "https";
+        let authorizer =
+            AwsAuthorizer::new(&credential, service, &self.settings.region).with_sign_payload(signs_payload);
         authorizer.try_authorize(&mut request, None).map_err(|error| error.to_string())?;
         Ok(request.into_parts().0.headers)
     }

@@ -8,8 +8,6 @@ use crate::time_pattern::{TimePattern, zoned};
 
 /// AWS's limit for an evaluated prefix.
 const MAX_PREFIX_BYTES: usize = 512;
-/// The limit of file systems, and of the S3 servers that store objects as files.
-const MAX_SEGMENT_BYTES: usize = 255;
 const RANDOM_STRING_CHARS: usize = 11;
 const DATE_FOLDERS: &str = "!{timestamp:yyyy/MM/dd/HH/}";
 const ERROR_TYPE: &str = "!{firehose:error-output-type}";
@@ -46,15 +44,13 @@ pub struct Values<'a> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Prefix {
     parts: Vec<Part>,
-    /// The length of the object names that follow the prefix.
-    name_bytes: usize,
 }
 
 impl Prefix {
     /// Parses `Prefix` and `ErrorOutputPrefix`, and adds what AWS appends to them.
-    pub fn parse_pair(data: &str, errors: &str, name_bytes: usize) -> Result<(Prefix, Prefix), String> {
+    pub fn parse_pair(data: &str, errors: &str) -> Result<(Prefix, Prefix), String> {
         let parse = |member: &str, text: &str| {
-            let prefix = Prefix { parts: parts(text).map_err(|error| format!("{member}: {error}"))?, name_bytes };
+            let prefix = Prefix { parts: parts(text).map_err(|error| format!("{member}: {error}"))? };
             let keys = vec!["x".to_owned(); prefix.keys().count()];
             prefix.check(&keys).map_err(|error| format!("{member}: {error}"))?;
             Ok::<_, String>(prefix)
@@ -117,7 +113,7 @@ impl Prefix {
         out
     }
 
-    /// Checks that these partition key values give a path that can be stored and stays below the text before them.
+    /// Checks that these partition key values give a valid key that stays below the text before them.
     pub fn check(&self, keys: &[String]) -> Result<(), String> {
         if keys.iter().any(|key| key.is_empty() || key.len() > MAX_PREFIX_BYTES) {
             return Err(format!("a partition key must have 1 to {MAX_PREFIX_BYTES} bytes"));
@@ -125,17 +121,15 @@ impl Prefix {
 
         let time = zoned(LONGEST_DATE_MS, &TimeZone::UTC);
         let path = self.evaluate(&Values { time: &time, seed: "", error_type: LONGEST_ERROR_TYPE, keys });
-        let mut folders = path.split('/');
-        let name = folders.next_back().unwrap_or_default();
+        let mut folders = path.rsplit('/').skip(1);
 
         let problem = if path.len() > MAX_PREFIX_BYTES {
             format!("is longer than {MAX_PREFIX_BYTES} bytes")
-        } else if path.contains(|c: char| c.is_control() || c == '\\') {
-            "contains a control character or a backslash".to_owned()
-        } else if folders.clone().any(|folder| matches!(folder, "" | "." | "..")) {
-            "has a folder name that is empty, \".\" or \"..\"".to_owned()
-        } else if folders.map(str::len).chain([name.len() + self.name_bytes]).any(|bytes| bytes > MAX_SEGMENT_BYTES) {
-            format!("gives a folder or object name longer than {MAX_SEGMENT_BYTES} bytes")
+        } else if path.contains('\0') {
+            "contains a NUL character".to_owned()
+        } else if folders.any(|folder| matches!(folder, "." | "..")) {
+            // URLs and proxies resolve them.
+            "has the folder name \".\" or \"..\"".to_owned()
         } else {
             return Ok(());
         };
@@ -175,7 +169,7 @@ mod tests {
     use super::*;
 
     fn evaluate(data: &str, errors: &str, keys: &[String]) -> [String; 2] {
-        let (data, errors) = Prefix::parse_pair(data, errors, 80).unwrap();
+        let (data, errors) = Prefix::parse_pair(data, errors).unwrap();
         let time = "2018-08-27T10:30[UTC]".parse().unwrap();
         [data, errors].map(|prefix| prefix.evaluate(&Values { time: &time, seed: "s", error_type: "failed", keys }))
     }
@@ -208,24 +202,23 @@ mod tests {
             ("", "!{timestamp:yyyy}", "must contain"),
             ("", "!{firehose:error-output-type}!{partitionKeyFromQuery:a}", "cannot contain partition keys"),
             ("../", "", "folder name"),
-            ("/a", "", "folder name"),
             (&"a/".repeat(256), "", "longer than 512"),
         ] {
-            let error = Prefix::parse_pair(data, errors, 80).unwrap_err();
+            let error = Prefix::parse_pair(data, errors).unwrap_err();
             assert!(error.contains(expected), "{data}: {error}");
         }
     }
 
     #[test]
     fn a_partition_key_cannot_leave_the_prefix() {
-        let (prefix, _) = Prefix::parse_pair("in/!{partitionKeyFromQuery:a}/", "e/", 80).unwrap();
-        for key in ["..", ".", "", "a/../..", "/etc", "a/", "a\\b", "a\nb", "a\0", &"x".repeat(256)] {
+        let (prefix, _) = Prefix::parse_pair("in/!{partitionKeyFromQuery:a}/", "e/").unwrap();
+        for key in ["..", ".", "", "a/../..", "a\0", &"x".repeat(512)] {
             assert!(prefix.check(&[key.to_owned()]).is_err(), "{key:?}");
         }
-        for key in ["2024/01", "a..b", "größe 1", "%2e%2e"] {
+        for key in ["2024/01", "a..b", "größe 1", "%2e%2e", "/etc", "a/", "a\\b", "a\nb", &"x".repeat(256)] {
             assert_eq!(prefix.check(&[key.to_owned()]), Ok(()));
         }
-        let (dotted, _) = Prefix::parse_pair("in/.!{partitionKeyFromQuery:a}/", "e/", 80).unwrap();
+        let (dotted, _) = Prefix::parse_pair("in/.!{partitionKeyFromQuery:a}/", "e/").unwrap();
         assert!(dotted.check(&[".".to_owned()]).is_err());
     }
 }

@@ -201,9 +201,7 @@ def test_records_choose_their_partition_and_stay_below_the_prefix():
     steps = processors(RecordDeAggregation={"SubRecordType": "JSON"}, MetadataExtraction=query, **NEWLINES)
     create("parts", **steps, **partitioned("data/!{partitionKeyFromQuery:id}/y=!{partitionKeyFromQuery:year}/"))
     good = [json.dumps({"id": key, "at": 1565382027}).encode() for key in ("a", 7, "größe 1", "%2e%2e", "a")]
-    bad = [
-        json.dumps({"id": key, "at": 0}).encode() for key in ("..", "../../../out", "/tmp", "", None, "x" * 300, "a\0")
-    ]
+    bad = [json.dumps({"id": key, "at": 0}).encode() for key in ("..", "../../../out", "", None, "x" * 600, "a\0")]
     bad += [b"not JSON", b'{"id": "\xff", "at": 0}', b'{"id":' + b"[" * 100_000 + b"]" * 100_000 + b"}"]
     put("parts", [b"\xef\xbb\xbf" + b"\r\n".join(good), *bad])
     settle("parts", len(good), len(bad))
@@ -212,6 +210,25 @@ def test_records_choose_their_partition_and_stay_below_the_prefix():
     assert found == {f"data/{key}/y=2019": records for key, records in expected.items()}
     assert sorted(errors(objects("parts", "errors/processing-failed/"))) == sorted(bad)
     assert len(objects("parts")) == 5 and not list(Path().rglob("out"))
+
+
+def test_keys_that_are_no_file_names_are_escaped_in_local_buckets():
+    query = {"MetadataExtractionQuery": "{k: .k}", "JsonParsingEngine": "JQ-1.6"}
+    create("odd", **processors(MetadataExtraction=query), **partitioned("/logs/!{partitionKeyFromQuery:k}/"))
+    folders = {"/aws/shop": "%2Faws/shop", "a\\b\n": "a%5Cb%0A", "x" * 300: f"{'x' * 45}/{'x' * 255}", 10.0: "10"}
+    put("odd", [{"k": key} for key in folders])
+    settle("odd", len(folders))
+    found = {json.loads(body)["k"]: key.rsplit("/", 1)[0] for key, body in objects("odd").items()}
+    assert found == {key: f"%2Flogs/{folder}" for key, folder in folders.items()}
+
+
+def test_a_function_of_another_account_is_invoked_by_its_arn():
+    arn = "arn:aws:lambda:us-west-2:111122223333:function:shared"
+    events = deploy(arn, lambda data: {"data": data})
+    create("foreign", **processors(Lambda={"LambdaArn": f"{arn}:live"}))
+    put("foreign", [b"a"])
+    settle("foreign", 1)
+    assert len(events) == 1
 
 
 def test_lambda_results_and_the_backup():

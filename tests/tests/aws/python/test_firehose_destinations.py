@@ -144,6 +144,40 @@ def test_splunk_must_acknowledge():
     assert errors(objects("splunk", "splunk-failed/"))[b"bad"]["errorCode"] == "Splunk.InvalidDataFormat"
 
 
+def test_splunk_fails_only_the_refused_events():
+    indexed = []
+
+    def collect(request):
+        for number, line in enumerate(request.body.strip().splitlines()):
+            if b"forbidden" in line or not line.endswith(b"}"):
+                code = 7 if b"forbidden" in line else 6
+                return 400, {"text": "refused", "code": code, "invalid-event-number": number}
+            indexed.append(json.loads(line)["event"])
+        return 200, {"text": "Success", "code": 0}
+
+    routes["/services/collector/event"] = collect
+    create("hec", "Splunk", HECEndpoint=STAND_IN, HECEndpointType="Event", HECToken=SECRET, BufferingHints=AT_ONCE)
+    bad = [b'{"event": 4, "index": "forbidden"}\n', b'{"event": \n']
+    two = b'{"event": 2}\n{"event": 3}\n'
+    put("hec", [b'{"event": 1}\n', two, bad[0], b'{"event": 5}\n', bad[1], b'{"event": 6}\n'])
+    settle("hec", 4, 2)
+    assert indexed == [1, 2, 3, 5, 6]
+    assert list(errors(objects("hec", "splunk-failed/"))) == bad
+
+
+def test_splunk_polls_reach_the_indexer_of_the_events():
+    def acknowledge(request):
+        return 200, {"acks": {"0": request.headers["cookie"] == "AWSELB=indexer-2; other=1"}}
+
+    cookies = [("Set-Cookie", "AWSELB=indexer-2; Path=/; Secure"), ("Set-Cookie", "other=1")]
+    routes["/sticky/services/collector/raw"] = lambda _: (200, {"code": 0, "ackId": 0}, *cookies)
+    routes["/sticky/services/collector/ack"] = acknowledge
+    members = {"HECEndpoint": f"{STAND_IN}/sticky", "HECEndpointType": "Raw", "HECToken": SECRET}
+    create("sticky", "Splunk", BufferingHints=AT_ONCE, **members)
+    put("sticky", [b"a\n"])
+    settle("sticky", 1)
+
+
 def test_opensearch_gets_only_the_throttled_documents_again():
     requests = []
 

@@ -6,7 +6,7 @@ from decimal import Decimal
 
 import pyarrow
 import pyarrow.parquet
-from test_firehose_support import create, errors, last_error, objects, put, routes, settle
+from test_firehose_support import create, describe, errors, last_error, objects, put, routes, settle, update
 from test_support import wait_for
 
 
@@ -111,3 +111,67 @@ def test_a_glue_table_decides_the_types():
     assert table.to_pylist() == [expected, dict.fromkeys(expected) | {"stock": []}]
     assert table.schema.field("small").type == pyarrow.int8()
     assert "small: expected" in errors(objects("glued", "errors/"))[b'{"small": 128}']["lastErrorMessage"]
+
+
+def serve_table(**columns):
+    listed = [{"Name": name, "Type": kind} for name, kind in columns.items()]
+    routes["/glue"] = lambda _: (200, {"Table": {"StorageDescriptor": {"Columns": listed}}})
+    return converting(DatabaseName="shop", TableName="orders")
+
+
+def test_openx_folds_all_keys_and_adapts_shapes():
+    table = serve_table(labels="map<string,string>", tags="array<string>", at="struct<x:int,y:int>", text="string")
+    create("openx", **table)
+    collision = b'{"labels": {"a": "1", "A": "2"}}'
+    put("openx", [{"labels": {"UserId": "A"}, "tags": "a", "at": [1], "text": [{"K": {"L": "V"}}]}, collision])
+    settle("openx", 1, 1)
+    assert parquet_file("openx").read().to_pylist() == [
+        {"labels": [("userid", "A")], "tags": ["a"], "at": {"x": 1, "y": None}, "text": '[{"k":{"l":"V"}}]'}
+    ]
+    assert list(errors(objects("openx", "errors/"))) == [collision]
+
+
+def test_hive_keeps_map_keys_and_uses_only_its_formats():
+    table = serve_table(labels="map<string,string>", at="timestamp")
+    hive = {"HiveJsonSerDe": {"TimestampFormats": ["yyyyMM", "yyyy-DDD"]}}
+    table["DataFormatConversionConfiguration"]["InputFormatConfiguration"]["Deserializer"] = hive
+    create("hive", **table)
+    put("hive", [{"labels": {"UserId": "A"}, "at": "202311"}, {"at": "2024-060"}, b'{"at": "202313"}'])
+    settle("hive", 2, 1)
+    assert parquet_file("hive").read().to_pylist() == [
+        {"labels": [("UserId", "A")], "at": datetime(2023, 11, 1, tzinfo=UTC)},
+        {"labels": None, "at": datetime(2024, 2, 29, tzinfo=UTC)},
+    ]
+
+
+def test_a_refused_record_leaves_no_trace_in_the_schema():
+    wide = [json.dumps({f"k{key}": 1 for key in range(count)}).encode() for count in (2300, 2000)]
+    bad = [*wide, b'{"n": "text"} trailing', b'{"n": "text", "N": 2}']
+    good = [{"n": 1, "id": 2**53 + 1}] * 6 + [{"n": 1, "id": 0.5}]
+    create("wide", **converting())
+    put("wide", [*bad, *good])
+    settle("wide", len(good), len(bad))
+    assert parquet_file("wide").read().to_pylist() == [{"n": 1, "id": str(row["id"])} for row in good]
+
+
+def test_an_update_keeps_the_members_that_it_omits():
+    def change(**conversion):
+        update("kept", ExtendedS3DestinationUpdate={"DataFormatConversionConfiguration": conversion})
+        return describe("kept")["Destinations"][0]["ExtendedS3DestinationDescription"][
+            "DataFormatConversionConfiguration"
+        ]
+
+    def deserializer(**given):
+        return change(InputFormatConfiguration={"Deserializer": given})["InputFormatConfiguration"]["Deserializer"]
+
+    openx = {"CaseInsensitive": False, "ColumnToJsonKeyMappings": {"a": "b"}}
+    create("kept", **converting(openx, {"Compression": "GZIP"}, DatabaseName="shop", TableName="orders"))
+    serializer = {"Serializer": {"ParquetSerDe": {"WriterVersion": "V2"}}}
+    changed = change(SchemaConfiguration={"VersionId": "2"}, OutputFormatConfiguration=serializer)
+    assert changed["SchemaConfiguration"] == {"DatabaseName": "shop", "TableName": "orders", "VersionId": "2"}
+    parquet = changed["OutputFormatConfiguration"]["Serializer"]["ParquetSerDe"]
+    assert parquet == {"Compression": "GZIP", "WriterVersion": "V2"}
+
+    mappings = {"ColumnToJsonKeyMappings": {"c": "d"}}
+    assert deserializer(OpenXJsonSerDe=mappings) == {"OpenXJsonSerDe": openx | mappings}
+    assert deserializer(HiveJsonSerDe={}) == {"HiveJsonSerDe": {}}

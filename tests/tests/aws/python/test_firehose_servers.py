@@ -12,7 +12,20 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from test_firehose_crash import create_erratic, kills_under_load
-from test_firehose_support import AT_ONCE, ROLE, create, errors, firehose, last_error, objects, put, s3, settle
+from test_firehose_keys import KEYS, QUERY
+from test_firehose_support import (
+    AT_ONCE,
+    ROLE,
+    create,
+    errors,
+    firehose,
+    last_error,
+    objects,
+    partitioned,
+    put,
+    s3,
+    settle,
+)
 from test_support import client, wait_for
 
 
@@ -38,6 +51,10 @@ def seaweedfs_gets_each_record_once():
         key.startswith("größe=a b+c%2F&?#/") and store.head_object(Bucket="names", Key=key)["ContentEncoding"] == "gzip"
     )
     assert gzip.decompress(body) == b"ab"
+    create("names-2", BucketARN="arn:aws:s3:::names", **QUERY, **partitioned("/logs/!{partitionKeyFromQuery:k}/"))
+    put("names-2", [{"k": key} for key in KEYS])
+    settle("names-2", len(KEYS))
+    assert sorted(json.loads(body)["k"] for key, body in read("names").items() if "logs/" in key) == sorted(KEYS)
     create_erratic("erratic")
     kills_under_load("erratic", lambda: read("erratic"))
 

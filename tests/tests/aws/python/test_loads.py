@@ -250,7 +250,7 @@ def put_poison(name, expression, text):
 
 def jq_beyond_its_memory():
     with Watchdog(FIREHOSE_BYTES):
-        poison = put_poison("digits", 'gsub("[^a-z]";"")', "1" * 950_000 + "c")
+        poison = put_poison("digits", "(. * 400)[:1]", "1" * 950_000 + "c")
         assert_served()
         assert_delivered()
         assert_only_poison_fails("digits", poison)
@@ -267,7 +267,7 @@ def jq_beyond_its_time():
 def poison_records_across_a_kill():
     with Watchdog(FIREHOSE_BYTES) as watchdog:
         slow = put_poison("slow", 'gsub("z.*y|z";"")', "z" * 200_000 + "c")
-        digits = put_poison("digits", 'gsub("[^a-z]";"")', "1" * 950_000 + "c")
+        digits = put_poison("digits", "(. * 400)[:1]", "1" * 950_000 + "c")
         workers = wait_for("a query worker", lambda: query_workers(watchdog.pid))
     control("kill", 1)
     control("start", 1)

@@ -7,14 +7,10 @@ use serde_json::{Map, Value};
 use super::destination::{DEFAULT_BUFFER_MIB, Destination, Kind, MASKED_QUERY};
 use crate::config_error::ConfigError;
 
-/// An update changes only the given members of these. It replaces any other structure.
-const MERGED: [&str; 5] = [
-    "S3Configuration",
-    "S3BackupConfiguration",
-    "BufferingHints",
-    "EndpointConfiguration",
-    "DataFormatConversionConfiguration",
-];
+/// An update changes only the given members of a structure, at any depth. It replaces these whole, like lists.
+const REPLACED: [&str; 2] = ["ColumnToJsonKeyMappings", "EncryptionConfiguration"];
+/// These have one of several members.
+const CHOICES: [&str; 2] = ["Serializer", "Deserializer"];
 /// The default `SizeInMBs` with format conversion or dynamic partitioning.
 const LARGE_BUFFER_MIB: usize = 128;
 
@@ -136,8 +132,20 @@ fn merge(current: &mut Value, update: &Value) {
             other => other,
         };
         let member = members.entry(name).or_insert(Value::Null);
-        if MERGED.contains(&name) { merge(member, change) } else { *member = change.clone() }
+        if let (Some(stored), Some(given)) = (member.as_object_mut(), change.as_object()) {
+            stored.retain(|inner, _| is_inherited(name, inner, given));
+        }
+        merge(member, change);
     }
+}
+
+/// Whether `member` of `structure` survives an update that has the `given` members.
+fn is_inherited(structure: &str, member: &str, given: &Map<String, Value>) -> bool {
+    if CHOICES.contains(&structure) {
+        return given.is_empty() || given.contains_key(member);
+    }
+    // As on AWS, a ProcessingConfiguration without processors removes them.
+    !REPLACED.contains(&structure) && member != "Processors"
 }
 
 /// All members but those of [`inherit_cluster`] and [`inherit_secret`].

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::config_error::ConfigError;
 use crate::failure::{Failure, blocking};
 use crate::format::compression::Compression;
-use crate::outbound::{Outbound, Post, Trust, headers};
+use crate::outbound::{Outbound, Request, Trust, headers};
 use crate::payload;
 use crate::record::{Record, derived_uuid, now_ms};
 use crate::settings::parse_url;
@@ -73,7 +73,7 @@ impl Http {
         let body_id = request_id.clone();
         let body = blocking(move || compression.compress(body(&body_id, &records), "")).await?;
 
-        let post = Post {
+        let post = Request {
             service: "HttpEndpoint",
             url: self.url.clone(),
             trust: Trust::User,

@@ -38,7 +38,7 @@ impl Endpoint {
         match self {
             Endpoint::Http(http) => http.send(outbound, arn, id, records).await.map(|()| Vec::new()),
             Endpoint::OpenSearch(opensearch) => opensearch.send(outbound, id, records).await,
-            Endpoint::Splunk(splunk) => splunk.send(outbound, id, records).await.map(|()| Vec::new()),
+            Endpoint::Splunk(splunk) => splunk.send(outbound, id, records).await,
         }
     }
 

@@ -14,7 +14,7 @@ use serde_json::Value;
 use crate::config_error::ConfigError;
 use crate::failure::Failure;
 use crate::json;
-use crate::outbound::{Outbound, Post, Trust, headers};
+use crate::outbound::{Outbound, Request, Trust, headers};
 use crate::payload;
 use crate::record::{ErrorDetails, Record};
 use crate::settings::{Settings, join, parse_url};
@@ -181,7 +181,7 @@ impl OpenSearch {
 
     async fn bulk(&self, outbound: &Outbound, body: Vec<u8>) -> Result<Vec<Item>, Failure> {
         let (url, trust) = self.url(&outbound.settings).map_err(|why| Failure::new("OS.NotConfigured", why))?;
-        let post = Post {
+        let post = Request {
             service: "OS",
             url: join(url, "/_bulk"),
             trust,

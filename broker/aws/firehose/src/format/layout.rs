@@ -11,10 +11,7 @@ use crate::prefix::{Prefix, Values};
 use crate::record::{Record, concatenate, derived_uuid};
 use crate::time_pattern::zoned;
 
-/// An object name beyond the stream's name and the extension: version, time, UUID and the dashes between them.
-const NAME_SUFFIX_BYTES: usize = 1 + 10 + 1 + 19 + 1 + 36;
 const PARQUET_EXTENSION: &str = ".parquet";
-/// The longest extension that is not the user's.
 const MANIFEST_EXTENSION: &str = ".manifest";
 
 #[derive(Debug, Clone)]
@@ -55,11 +52,9 @@ impl Layout {
         version: u64,
     ) -> Result<Layout, ConfigError> {
         let extension = extended.and_then(|it| it.file_extension.as_deref()).unwrap_or_default();
-        let name_bytes = stream.len() + NAME_SUFFIX_BYTES + extension.len().max(MANIFEST_EXTENSION.len());
         let (prefix, error_prefix) = Prefix::parse_pair(
             members.prefix.as_deref().unwrap_or_default(),
             members.error_output_prefix.as_deref().unwrap_or_default(),
-            name_bytes,
         )?;
 
         let zone = match extended.and_then(|it| it.custom_time_zone.as_deref()).unwrap_or_default() {
@@ -119,7 +114,7 @@ impl Layout {
     fn compressed(&self, key: String, records: Vec<Record>) -> Result<Object, Failure> {
         let data = concatenate(&records);
         drop(records);
-        let entry = key.rsplit('/').next().unwrap_or_default().trim_end_matches(".zip");
+        let entry = key.rsplit(['/', '\\']).next().unwrap_or_default().trim_end_matches(".zip");
         let body = self.compression.compress(data, entry).map_err(Failure::internal)?.into();
         Ok(Object { key, body, content_encoding: self.compression.content_encoding() })
     }

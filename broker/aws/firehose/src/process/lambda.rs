@@ -7,6 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use millrace_aws_model::firehose::ProcessorParameterName as Name;
 use millrace_tasks::Backoff;
+use percent_encoding::utf8_percent_encode;
 use reqwest::{StatusCode, Url};
 use serde::Deserialize;
 use serde_json::Value;
@@ -14,7 +15,7 @@ use serde_json::Value;
 use super::lambda_event::{EventSource, event};
 use super::parameters::Parameters;
 use crate::failure::Failure;
-use crate::outbound::{Outbound, Post, Trust, headers};
+use crate::outbound::{Outbound, RESERVED, Request, Trust, headers};
 use crate::payload;
 use crate::record::{ErrorDetails, Record};
 use crate::settings::{Settings, join};
@@ -26,6 +27,8 @@ pub const MAX_RECORDS: usize = 2000;
 const TIMEOUT: Duration = Duration::from_secs(300);
 const FIRST_BACKOFF: Duration = Duration::from_millis(200);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
+/// No AWS account has this id, and emulators know their functions only by name.
+const PLACEHOLDER_ACCOUNT: &str = "000000000000";
 
 /// What the function made of a record.
 pub enum Transformed {
@@ -86,17 +89,21 @@ impl Lambda {
                 && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_$.".contains(c))
         };
 
-        let (name, qualifier) = match arn.split(':').collect::<Vec<_>>()[..] {
-            ["arn", _, "lambda", _, _, "function", name] if valid(name) => (name, None),
-            ["arn", _, "lambda", _, _, "function", name, qualifier] if valid(name) && valid(qualifier) => {
-                (name, Some(qualifier.to_owned()))
+        let (account, name, qualifier) = match arn.split(':').collect::<Vec<_>>()[..] {
+            ["arn", _, "lambda", _, account, "function", name] if valid(name) => (account, name, None),
+            ["arn", _, "lambda", _, account, "function", name, qualifier] if valid(name) && valid(qualifier) => {
+                (account, name, Some(qualifier.to_owned()))
             }
             _ => return Err("LambdaArn must be arn:aws:lambda:<region>:<account>:function:<name>[:<version>]".into()),
         };
 
+        // A name alone selects a function in the account and region of the broker's keys.
+        let unqualified = qualifier.as_ref().map_or(arn, |qualifier| &arn[..arn.len() - qualifier.len() - 1]);
+        let name = if ["", PLACEHOLDER_ACCOUNT].contains(&account) { name } else { unqualified };
+
         Ok(Lambda {
             arn: arn.to_owned(),
-            name: name.to_owned(),
+            name: utf8_percent_encode(name, RESERVED).to_string(),
             qualifier,
             retries: parameters.number(Name::NumberOfRetries, 0.0..=300.0, 3.0)? as u32,
             buffer_bytes: (parameters.number(Name::BufferSizeInMbs, 0.2..=3.0, 1.0)? * 1024.0 * 1024.0) as usize,
@@ -163,7 +170,7 @@ impl Lambda {
         }
 
         let headers = headers(&[("content-type", "application/json"), ("x-amz-invocation-type", "RequestResponse")]);
-        let post = Post {
+        let post = Request {
             service: "Lambda",
             url: self.url(&outbound.settings).map_err(|why| Failure::permanent("Lambda.NotConfigured", why))?,
             trust: Trust::Operator("lambda"),

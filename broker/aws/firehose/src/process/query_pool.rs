@@ -49,7 +49,8 @@ impl QueryPool {
 async fn take_turn(job: &[u8], records: &[&[u8]]) -> io::Result<Vec<QueryResult>> {
     let mut command = Command::new(PROGRAM);
     command.arg0("millrace-broker").arg("--query-worker").kill_on_drop(true);
-    command.env_clear().envs(std::env::var_os("LD_LIBRARY_PATH").map(|path| ("LD_LIBRARY_PATH", path)));
+    command.env_clear().env("TZ", "UTC");
+    command.envs(std::env::var_os("LD_LIBRARY_PATH").map(|path| ("LD_LIBRARY_PATH", path)));
 
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
     let stdin = child.stdin.take().ok_or(io::ErrorKind::BrokenPipe)?;

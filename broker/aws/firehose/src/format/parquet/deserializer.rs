@@ -1,6 +1,6 @@
 //! Converts JSON to typed values, with the options of `OpenXJsonSerDe` or `HiveJsonSerDe`.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -38,6 +38,8 @@ pub enum Datum {
 
 #[derive(Debug, Clone, Default)]
 pub struct Deserializer {
+    /// OpenX reads a single value as an array and an array as a struct, and folds all keys.
+    is_openx: bool,
     case_sensitive: bool,
     dots_to_underscores: bool,
     /// From JSON key to column.
@@ -56,8 +58,10 @@ impl Deserializer {
                 .ok_or_else(|| format!("the timestamp format {pattern:?} has a field that cannot be parsed")),
         };
 
+        let is_openx = members.hive_json_serde.is_none();
         let formats = members.hive_json_serde.and_then(|hive| hive.timestamp_formats).unwrap_or_default();
         let mut deserializer = Deserializer {
+            is_openx,
             case_sensitive: openx.case_insensitive == Some(false),
             dots_to_underscores: openx.convert_dots_in_json_keys_to_underscores == Some(true),
             columns: HashMap::new(),
@@ -101,14 +105,13 @@ impl Deserializer {
             (Type::List(element), Val::Arr(elements)) => {
                 elements.iter().map(|it| self.convert(element, it, budget)).collect::<Result<_, _>>().map(Datum::List)
             }
-            (Type::Map(types), Val::Obj(members)) => {
-                let entry = |(key, value)| {
-                    Ok(Datum::Struct(vec![
-                        self.convert(&types[0], key, budget)?,
-                        self.convert(&types[1], value, budget)?,
-                    ]))
-                };
-                members.iter().map(entry).collect::<Result<_, _>>().map(Datum::List)
+            (Type::List(element), _) if self.is_openx => Ok(Datum::List(vec![self.convert(element, value, budget)?])),
+            (Type::Struct(fields), Val::Arr(elements)) if self.is_openx => {
+                self.convert_fields(fields, (0..fields.list.len()).map(|position| elements.get(position)), budget)
+            }
+            (Type::Map(types), Val::Obj(members)) => self.convert_map(types, members, budget),
+            (Type::String, Val::Arr(_) | Val::Obj(_)) if self.is_openx => {
+                Ok(Datum::Bytes(self.folded_json(value).into()))
             }
             (Type::String, _) => Ok(Datum::Bytes(json::text(value).into_bytes())),
             _ => self.scalar(kind, json::text(value).trim()).ok_or_else(|| match kind {
@@ -129,10 +132,49 @@ impl Deserializer {
             }
         }
 
+        self.convert_fields(fields, values.into_iter(), budget)
+    }
+
+    fn convert_fields<'a>(
+        &self,
+        fields: &Fields,
+        values: impl Iterator<Item = Option<&'a Val>>,
+        budget: &mut usize,
+    ) -> Result<Datum, String> {
         let convert = |((name, kind), value): (&(String, Type), Option<&Val>)| {
             self.convert(kind, value.unwrap_or(&Val::Null), budget).map_err(|error| format!("{name}: {error}"))
         };
         fields.list.iter().zip(values).map(convert).collect::<Result<_, _>>().map(Datum::Struct)
+    }
+
+    fn convert_map(&self, types: &[Type; 2], members: &jaq_json::Map, budget: &mut usize) -> Result<Datum, String> {
+        let mut keys = HashSet::new();
+        let mut entries = Vec::new();
+        for (key, value) in members {
+            // Lower case would change the meaning of base64.
+            let is_folded = self.is_openx && types[0] == Type::String;
+            let key = if is_folded { self.fold_case(&json::text(key)) } else { json::text(key) };
+            if !keys.insert(key.clone()) {
+                return Err(format!("several keys map to the key {key}; set CaseInsensitive to false"));
+            }
+
+            let key = self.convert(&types[0], &Val::from(key), budget)?;
+            entries.push(Datum::Struct(vec![key, self.convert(&types[1], value, budget)?]));
+        }
+        Ok(Datum::List(entries))
+    }
+
+    /// JSON text whose keys are folded at every depth.
+    fn folded_json(&self, value: &Val) -> String {
+        let member =
+            |(key, value)| format!("{}:{}", Val::from(self.fold_case(&json::text(key))), self.folded_json(value));
+        match value {
+            Val::Arr(elements) => {
+                format!("[{}]", elements.iter().map(|it| self.folded_json(it)).collect::<Vec<_>>().join(","))
+            }
+            Val::Obj(members) => format!("{{{}}}", members.iter().map(member).collect::<Vec<_>>().join(",")),
+            scalar => scalar.to_string(),
+        }
     }
 
     fn scalar(&self, kind: &Type, text: &str) -> Option<Datum> {
@@ -161,18 +203,33 @@ impl Deserializer {
 
     fn microseconds(&self, text: &str) -> Option<i64> {
         let epoch = |scale| i64::try_from(scaled(text, scale)?.0).ok();
-        let parse = |format: &str| {
-            let time = BrokenDownTime::parse(format, text).ok()?;
-            let instant = time.offset().unwrap_or(Offset::UTC).to_timestamp(time.to_datetime().ok()?);
-            Some(instant.ok()?.as_microsecond())
-        };
-        let configured = |format: &String| if format == "millis" { epoch(3) } else { parse(format) };
+        let configured = |format: &String| if format == "millis" { epoch(3) } else { parse_time(format, text) };
         let iso = || text.parse::<Timestamp>().or_else(|_| Offset::UTC.to_timestamp(text.parse::<DateTime>()?)).ok();
-        (self.timestamp_formats.iter().find_map(configured))
-            .or_else(|| epoch(if scaled(text, 0)?.0.abs() < MAX_EPOCH_SECONDS { 6 } else { 3 }))
-            .or_else(|| Some(iso()?.as_microsecond()))
-            .or_else(|| parse("%Y-%m-%d %H:%M:%S%.f"))
+
+        match scaled(text, 0) {
+            Some((number, _)) if self.timestamp_formats.is_empty() => {
+                epoch(if number.abs() < MAX_EPOCH_SECONDS { 6 } else { 3 })
+            }
+            // Digits that fit no configured format are a malformed date, not an epoch time.
+            Some(_) => self.timestamp_formats.iter().find_map(configured),
+            None => (self.timestamp_formats.iter().find_map(configured))
+                .or_else(|| Some(iso()?.as_microsecond()))
+                .or_else(|| parse_time("%Y-%m-%d %H:%M:%S%.f", text)),
+        }
     }
+}
+
+/// Microseconds since 1970. As in Joda-Time, a format may omit the year, the month and the day.
+fn parse_time(format: &str, text: &str) -> Option<i64> {
+    let mut time = BrokenDownTime::parse(format, text).ok()?;
+    time.set_year(time.year().or(Some(1970))).ok()?;
+    if time.day_of_year().is_none() {
+        time.set_month(time.month().or(Some(1))).ok()?;
+        time.set_day(time.day().or(Some(1))).ok()?;
+    }
+
+    let instant = time.offset().unwrap_or(Offset::UTC).to_timestamp(time.to_datetime().ok()?);
+    Some(instant.ok()?.as_microsecond())
 }
 
 /// The bytes of a two's complement number with this many decimal digits.
@@ -234,12 +291,15 @@ mod tests {
             "2018-02-07T20:58:48.123+01:00",
             "2018-02-07 19:58:48.123",
             "2018-2-7 19:58:48.123",
-            "1518033528.123",
-            "1518033528123",
             "07/Feb/2018:11:58:48.123 -0800",
         ] {
             assert_eq!(deserializer.microseconds(text), Some(1_518_033_528_123_000), "{text}");
         }
         assert_eq!(deserializer.microseconds("yesterday"), None);
+
+        for text in ["1518033528.123", "1518033528123"] {
+            assert_eq!(Deserializer::default().microseconds(text), Some(1_518_033_528_123_000), "{text}");
+            assert_eq!(deserializer.microseconds(text), None, "{text}");
+        }
     }
 }

@@ -7,7 +7,7 @@ use reqwest::{StatusCode, Url};
 use serde::{Deserialize, Serialize};
 
 use crate::failure::Failure;
-use crate::outbound::{Outbound, Post, Trust, headers};
+use crate::outbound::{Outbound, Request, Trust, headers};
 use crate::payload;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -15,7 +15,7 @@ const MAX_RESPONSE_BYTES: usize = 2 * 1024 * 1024;
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Request<'a> {
+struct TableRequest<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     catalog_id: Option<&'a str>,
     database_name: &'a str,
@@ -72,10 +72,10 @@ pub async fn schema(outbound: &Outbound, endpoint: &Url, table: &SchemaConfigura
         "LATEST" => ("AWSGlue.GetTable", Selector::Latest { name }),
         version_id => ("AWSGlue.GetTableVersion", Selector::Version { table_name: name, version_id }),
     };
-    let request = Request { catalog_id: table.catalog_id.as_deref(), database_name: database, selector };
+    let request = TableRequest { catalog_id: table.catalog_id.as_deref(), database_name: database, selector };
 
     let headers = headers(&[("content-type", "application/x-amz-json-1.1"), ("x-amz-target", operation)]);
-    let post = Post {
+    let post = Request {
         service: "Glue",
         url: endpoint.clone(),
         trust: Trust::Operator("glue"),

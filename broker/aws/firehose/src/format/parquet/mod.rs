@@ -15,7 +15,6 @@ use parquet::basic::Compression;
 use parquet::file::properties::{WriterProperties, WriterPropertiesPtr, WriterVersion};
 
 use self::deserializer::Deserializer;
-use self::infer::Inference;
 use self::schema::{MAX_COLUMNS, Type};
 use self::writer::Writer;
 use crate::config_error::ConfigError;
@@ -104,9 +103,13 @@ impl Conversion {
         let schema = match schema {
             Some(text) => self.parse_schema(text)?,
             None => {
-                let (mut inference, mut schema) = Inference::new(&self.deserializer);
-                records.retain(|it| inference.add(&mut schema, &it.data).map_err(|why| fail(it, why)).is_ok());
-                infer::complete(&mut schema);
+                let (schema, mut refused) = infer::infer(&self.deserializer, records);
+                for (index, record) in std::mem::take(records).into_iter().enumerate() {
+                    match refused.remove(&index) {
+                        Some(why) => fail(&record, why),
+                        None => records.push(record),
+                    }
+                }
                 schema
             }
         };

@@ -1,0 +1,39 @@
+"""Keys and headers as an S3 server receives them."""
+
+import base64
+import json
+import zlib
+
+from test_firehose_support import create, partitioned, processors, put, routes, settle
+
+QUERY = processors(MetadataExtraction={"MetadataExtractionQuery": "{k: .k}", "JsonParsingEngine": "JQ-1.6"})
+KEYS = ["/aws/lambda/shop", "https://example.com/a?b=c#d", "a\\b\n%2e", "größe 1+", "x" * 300]
+
+
+def deliver(bucket, refuses):
+    """The folder of each key, in a bucket that requires a checksum."""
+    folders = {}
+
+    def store(request):
+        key = request.path.removeprefix(f"/s3/{bucket}/")
+        checksum = base64.b64encode(zlib.crc32(request.body).to_bytes(4, "big")).decode()
+        assert request.command == "PUT" and request.headers["x-amz-checksum-crc32"] == checksum
+        if refuses(key):
+            return 400, b"<Error><Code>XMinioInvalidObjectName</Code></Error>"
+        folders[json.loads(request.body)["k"]] = key.rsplit("/", 1)[0]
+        return 200, b"", ("etag", '"1"')
+
+    routes[f"/s3/{bucket}/"] = store
+    create(bucket, **QUERY, **partitioned("logs/!{partitionKeyFromQuery:k}/"))
+    put(bucket, [{"k": key} for key in KEYS])
+    settle(bucket, len(KEYS))
+    return folders
+
+
+def test_s3_gets_each_key_unchanged():
+    assert deliver("exact", lambda _: False) == {key: f"logs/{key}" for key in KEYS}
+
+
+def test_a_key_that_the_server_refuses_is_escaped():
+    folders = deliver("strict", lambda key: "//" in key)
+    assert folders[KEYS[0]] == "logs/%2Faws/lambda/shop" and folders[KEYS[2]] == f"logs/{KEYS[2]}"
