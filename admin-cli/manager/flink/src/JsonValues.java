@@ -4,6 +4,7 @@ import com.fasterxml.jackson.databind.JsonNode;
 import java.io.IOException;
 import java.math.BigDecimal;
 import java.util.List;
+import java.util.regex.Pattern;
 import org.apache.flink.table.types.logical.ArrayType;
 import org.apache.flink.table.types.logical.LogicalType;
 import org.apache.flink.table.types.logical.LogicalTypeFamily;
@@ -16,6 +17,8 @@ final class JsonValues {
     private static final double MAX_EXACT = 0x1p53;
 
     private static final int DATE_CHARS = "2026-01-31".length();
+
+    private static final Pattern BELOW_MILLISECONDS = Pattern.compile("\\.\\d{3}0*[1-9]");
 
     private JsonValues() {}
 
@@ -33,6 +36,7 @@ final class JsonValues {
             case BIGINT -> value.isFloatingPointNumber()
                     && (value.doubleValue() % 1 != 0 || Math.abs(value.doubleValue()) >= MAX_EXACT);
             case DOUBLE -> value.isIntegralNumber() && !isExact(value);
+            case TIMESTAMP_WITH_LOCAL_TIME_ZONE -> BELOW_MILLISECONDS.matcher(value.asText()).find();
             default -> false;
         });
     }

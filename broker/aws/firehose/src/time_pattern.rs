@@ -15,6 +15,8 @@ const MAX_TIME_MS: i64 = 253_370_764_799_000;
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Token {
     Literal(char),
+    /// In Java it marks an optional section. In Joda-Time it is a literal.
+    Bracket(char),
     /// A pattern letter and how often it is repeated.
     Field(char, usize),
 }
@@ -31,8 +33,7 @@ impl TimePattern {
             match c {
                 '\'' if chars.next_if_eq(&'\'').is_some() => tokens.push(Token::Literal('\'')),
                 '\'' => quoted = !quoted,
-                // All fields are known, so an optional section is always written.
-                '[' | ']' if !quoted => {}
+                '[' | ']' if !quoted => tokens.push(Token::Bracket(c)),
                 c if quoted || !c.is_ascii_alphabetic() => tokens.push(Token::Literal(c)),
                 c => {
                     let count = 1 + std::iter::from_fn(|| chars.next_if_eq(&c)).count();
@@ -62,6 +63,8 @@ impl TimePattern {
                     width = count;
                     continue;
                 }
+                // All fields are known, so an optional section is always written.
+                Token::Bracket(_) => continue,
                 Token::Literal(c) => c.to_string(),
                 Token::Field(letter, count) => field(letter, count, time),
             };
@@ -76,7 +79,7 @@ impl TimePattern {
         for token in &self.0 {
             match *token {
                 Token::Literal('%') => format.push_str("%%"),
-                Token::Literal(c) => format.push(c),
+                Token::Literal(c) | Token::Bracket(c) => format.push(c),
                 Token::Field(letter, count) => format.push_str(match (letter, count) {
                     ('y' | 'u' | 'Y', 2) => "%y",
                     ('y' | 'u' | 'Y', _) => "%Y",
@@ -259,6 +262,11 @@ mod tests {
         ] {
             assert_eq!(times.map(|time| format(pattern, time)), expected, "{pattern}");
         }
+    }
+
+    #[test]
+    fn brackets_are_literals_in_parsed_times() {
+        assert_eq!(TimePattern::parse("[dd/MMM/yyyy]").unwrap().to_strptime().unwrap(), "[%d/%b/%Y]");
     }
 
     #[test]

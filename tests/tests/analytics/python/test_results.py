@@ -43,12 +43,13 @@ def aggregates():
 
 
 def inferred_types():
-    usual = {"n": 1, "ok": True, "part": {"sizes": [1]}, "price": 0.5}
+    usual = {"n": 1, "ok": True, "part": {"sizes": [1]}, "price": 0.5, "at": "2026-01-31T08:00:00.123Z"}
     with Broker():
         for topic, record, expected in [
             ("fraction", {"n": 2.5}, "the column n was inferred as BIGINT, which cannot hold 2.5"),
             ("nested", {"part": {"sizes": [1, 0.5]}}, "the column part.sizes was inferred as BIGINT"),
             ("word", {"ok": "yes"}, 'the column ok was inferred as BOOLEAN, which cannot hold "yes"'),
+            ("micros", {"at": "2026-01-31T08:00:00.123456Z"}, "the column at was inferred as TIMESTAMP"),
             ("long", {"price": 2**53 + 1}, "the column price was inferred as DOUBLE"),
         ]:
             produce(topic, [usual | record, usual | {"n": 1.0}, *[usual] * 1100])

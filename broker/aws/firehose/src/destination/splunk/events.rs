@@ -46,7 +46,7 @@ impl Events {
             while let Some(document) = documents.next() {
                 let is_object = document.as_ref().is_ok_and(|document| document.starts_with(b"{"));
                 let end = match document {
-                    Ok(text) if documents.peek().is_some() => {
+                    Ok(text) if is_object && documents.peek().is_some() => {
                         text.as_ptr_range().end.addr() - record.data.as_ptr().addr()
                     }
                     _ => record.data.len(),
@@ -54,6 +54,10 @@ impl Events {
 
                 events.push(Event { record: index, bytes: start..offset + end, is_object });
                 start = offset + end;
+                // The parser can resume after an error, but the rest of the record belongs to this event.
+                if end == record.data.len() {
+                    break;
+                }
             }
             offset += record.data.len();
         }
@@ -164,6 +168,20 @@ mod tests {
             assert_eq!(indexed, good.iter().map(|index| format!("{{\"ok\":{index}}}")).collect::<Vec<_>>());
             assert_eq!(failed, bad, "counted from {first_number}");
         }
+    }
+
+    #[test]
+    fn requests_cover_text_records_once() {
+        let texts = ["{}", "2024-11-15 10:00:00 INFO x", "{} 1-2 {}", "true,false", "{}"];
+        let mut events = Events::of(&texts.map(|text| Record { data: text.into(), ..Record::default() }));
+
+        let body = texts.concat();
+        let mut requests = Vec::new();
+        while let Some(request) = events.next_request() {
+            requests.push(&body[request]);
+            events.accepted();
+        }
+        assert_eq!(requests, ["{}", texts[1], "{}", " 1-2 {}", "true,false", "{}"]);
     }
 
     #[test]

@@ -94,9 +94,11 @@ impl Splunk {
         let records = records.to_vec();
         let mut events = blocking(move || Events::of(&records)).await?;
         while let Some(request) = events.next_request() {
+            let is_first = request.start == 0;
             match channel.submit(body.slice(request)).await {
                 Ok(None) => events.accepted(),
                 Ok(Some(rejection)) => events.rejected(rejection),
+                Err(failure) if is_first && failure.retriable => return Err(failure),
                 Err(failure) => events.failed(&failure),
             }
         }
