@@ -306,13 +306,62 @@ fn salvage_finds_every_compacted_batch_beside_holes() {
     assert_eq!(s.store().stats().merged_bytes, 0);
     s.close();
 
+    keep_only_large_data_files(&s);
+    assert_eq!(OfflineStore::open(s.path()).unwrap().logs[&1].batches.len(), BATCHES as usize);
+}
+
+fn keep_only_large_data_files(s: &OnDisk) {
     fs::remove_dir_all(s.path().join("journal")).unwrap();
     for file in fs::read_dir(s.path().join("db")).unwrap().map(|entry| entry.unwrap().path()) {
         if file.metadata().unwrap().len() < 1 << 20 {
             fs::remove_file(file).unwrap();
         }
     }
-    assert_eq!(OfflineStore::open(s.path()).unwrap().logs[&1].batches.len(), BATCHES as usize);
+}
+
+#[test]
+fn salvage_ignores_the_journal_copies_of_compacted_batches_beside_holes() {
+    for size in [100, 20_000] {
+        let io = FaultyIo::new();
+        let options = StoreOptions { write_once_bytes: 4 << 20, io: Arc::new(io.clone()), ..StoreOptions::small() };
+        let mut s = OnDisk::with(options);
+        let [deleted, kept] = [0, 1].map(|id| open_log(&s, id, Duration::ZERO));
+        let compacted = s.store().open(2, RetentionClass::Compact, Recorder::new()).unwrap();
+        deleted.append(batch(0, 1, 60_000)).unwrap();
+        s.ingest();
+
+        // Every other compacted batch shares a group with the deleted log, whose hole covers the directory.
+        kept.append(batch(0, 1, 60_000)).unwrap();
+        for offset in 0..4 {
+            io.faults.hold_writes(true);
+            let writes = io.faults.writes();
+            (0..5).for_each(|_| deleted.append(batch(deleted.bounds().end, 1, 60_000)).unwrap());
+            wait_until(|| io.faults.writes() > writes);
+            if offset % 2 == 0 {
+                deleted.append(batch(deleted.bounds().end, 1, 60_000)).unwrap();
+            }
+            compacted.append(batch(offset, 1, size)).unwrap();
+            io.faults.hold_writes(false);
+            s.store().sync().unwrap();
+        }
+        s.ingest();
+        deleted.delete().unwrap();
+        s.store().sync().unwrap();
+        s.reclaim();
+
+        // The snapshot delays the holes over the journal copies.
+        let snapshot = s.get().snapshot().unwrap();
+        assert!(compacted.replace(&compacted.index(0, 4).unwrap(), &[batch(3, 1, size)]).unwrap());
+        s.reclaim();
+        s.close();
+        drop(snapshot);
+
+        keep_only_large_data_files(&s);
+        let store = OfflineStore::open(s.path()).unwrap();
+        assert_eq!(store.logs[&1].batches.len(), 1);
+        let revived = store.logs.get(&2).into_iter().flat_map(|log| &log.batches).filter(|b| b.meta.last_offset < 3);
+        assert_eq!(revived.count(), 0, "batches of {size} bytes");
+    }
 }
 
 /// Reports a full disk until it is told otherwise, after the segment's files are in RocksDB.

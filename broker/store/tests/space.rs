@@ -143,6 +143,25 @@ fn nine_tenths_of_a_deleted_log_are_freed_whatever_shares_its_files() {
 }
 
 #[test]
+fn short_ranges_are_freed_however_few_they_are() {
+    let s = OnDisk::with(large_files());
+    let logs = [open(&s, 1, DAY), open(&s, 2, DAY)];
+    for _ in 0..10 {
+        fill(&logs[1..], 100, BATCH);
+        fill(&logs[..1], 1, 3_000);
+        fill(&logs[1..], 100, BATCH);
+        s.get().roll().unwrap();
+    }
+
+    let live = logs[1].0.bounds().bytes;
+    logs[0].0.delete().unwrap();
+    s.store().sync().unwrap();
+    s.reclaim();
+    assert_eq!(s.get().stats().merged_bytes, live);
+    assert_eq!(bases(&*logs[1].0, 0), (0..2_000).collect::<Vec<_>>());
+}
+
+#[test]
 fn a_damaged_file_keeps_only_its_own_dead_bytes() {
     for format in [1, 3] {
         let mut s = OnDisk::create(tempfile::tempdir().unwrap(), StoreOptions::small(), format);

@@ -7,6 +7,7 @@ use millrace_kv::rocks::write_failed;
 use millrace_kv::{StoreError, corrupt};
 
 use crate::api::RetentionClass;
+use crate::db::copy_budget::CopyBudget;
 use crate::db::dead_bytes::DeadBytes;
 use crate::db::engine::{Engine, META};
 use crate::db::summary::Summary;
@@ -33,6 +34,7 @@ pub(crate) struct Catalogue {
     pub unreadable: BTreeSet<FileId>,
     /// Loaded separately, and only by a writable store.
     pub dead: DeadBytes,
+    pub copy_budget: CopyBudget,
 }
 
 impl Catalogue {

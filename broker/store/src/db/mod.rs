@@ -2,6 +2,7 @@
 
 pub(crate) mod catalogue;
 pub(crate) mod changes;
+mod copy_budget;
 pub(crate) mod damage;
 pub(crate) mod data_files;
 pub(crate) mod dead_bytes;

@@ -73,3 +73,43 @@ impl SharedBatches {
         batch
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::{BatchMeta, RetentionClass};
+    use crate::schema::{BucketId, Place, Places, Slot};
+
+    /// Reads the batch at `position`. A read from the file returns bytes of value `fill`.
+    fn read(shared: &SharedBatches, position: u64, size: u32, fill: u8) -> Bytes {
+        let place = Place { slot: Slot::new(position, position), checksum: 0, journal_copy: None };
+        let row = ExtentRow {
+            bucket: BucketId { class: RetentionClass::Week, number: 1 },
+            file: 1,
+            batches: vec![BatchMeta { base_offset: 0, last_offset: 0, leader_epoch: 0, max_timestamp: 0, size }],
+            places: Some(Places { of_batches: vec![place], journal_bucket: None }),
+        };
+
+        let mut chunk = ReadChunk::default();
+        let from_file = |chunk: &mut ReadChunk| {
+            chunk.batches.push(vec![fill; size as usize].into());
+            Ok::<_, ()>(())
+        };
+        shared.read(&row, &mut chunk, from_file).unwrap();
+        chunk.batches.remove(0)
+    }
+
+    #[test]
+    fn a_very_large_batch_is_shared_only_while_a_response_holds_it() {
+        let shared = SharedBatches::default();
+        let held = read(&shared, 0, MIN_BYTES, 1);
+        assert_eq!(read(&shared, 0, MIN_BYTES, 2).as_ptr(), held.as_ptr());
+        assert_eq!(read(&shared, 1 << 20, MIN_BYTES, 3)[0], 3);
+
+        drop(held);
+        assert_eq!(read(&shared, 0, MIN_BYTES, 4)[0], 4);
+
+        let _small = read(&shared, 2 << 20, MIN_BYTES - 1, 5);
+        assert_eq!(read(&shared, 2 << 20, MIN_BYTES - 1, 6)[0], 6);
+    }
+}

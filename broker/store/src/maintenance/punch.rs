@@ -23,7 +23,7 @@ const MAX_FILES: usize = 32;
 const TURN: Duration = Duration::from_millis(50);
 /// A file is merged if holes free less than this percentage of its dead bytes…
 const FREED_PERCENT: u64 = 90;
-/// …unless that would copy more than this many bytes per dead byte.
+/// …but above this many copied bytes per dead byte, only within the catalogue's copy budget.
 const MAX_COPIED_PER_DEAD: u64 = 256;
 /// Punching a hole takes about as long as merging this many bytes.
 const HOLE_COST: u64 = 128 << 10;
@@ -102,16 +102,20 @@ impl Job {
         Ok(Job { file, live: size.live, dead, punched: None })
     }
 
-    /// Whether the file is worth merging if holes free this many bytes.
+    /// Whether holes that free this many bytes leave too many dead ones.
     fn needs_space(&self, freed: u64) -> bool {
-        let dead = self.dead.bytes;
-        freed * 100 < dead * FREED_PERCENT && self.live <= dead * MAX_COPIED_PER_DEAD
+        freed * 100 < self.dead.bytes * FREED_PERCENT
+    }
+
+    fn is_cheap_to_merge(&self) -> bool {
+        self.live <= self.dead.bytes * MAX_COPIED_PER_DEAD
     }
 
     /// Whether the file needs a merge anyway, which takes less time than its holes.
     fn is_merged_faster(&self) -> bool {
         let ranges = &self.dead.ranges;
-        self.needs_space(holes::freed_bytes(ranges)) && self.live <= ranges.len() as u64 * HOLE_COST
+        let is_merged = self.needs_space(holes::freed_bytes(ranges)) && self.is_cheap_to_merge();
+        is_merged && self.live <= ranges.len() as u64 * HOLE_COST
     }
 
     /// Syncs and records the holes. Returns the merge that the file still needs.
@@ -134,7 +138,8 @@ impl Job {
         }
 
         let is_erased = self.dead.ranges.is_empty() && !self.dead.has_unknown_places;
-        let merge = if self.needs_space(freed) {
+        let mut is_affordable = || self.is_cheap_to_merge() || catalogue.copy_budget.take(self.live, Instant::now());
+        let merge = if self.needs_space(freed) && is_affordable() {
             Some(Task::MergeForSpace)
         } else {
             (!is_erased).then_some(Task::MergeForErasure)

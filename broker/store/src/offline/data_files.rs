@@ -14,6 +14,7 @@ use bytes::Bytes;
 use millrace_kv::{StoreError, refused};
 
 use super::group::Group;
+use super::sst_index::IndexedBlocks;
 use crate::api::{BatchMeta, PlogId, RetentionClass};
 use crate::disk::aligned::ALIGN;
 use crate::disk::directory::LINKS_DIR;
@@ -103,6 +104,8 @@ fn read_range(path: &Path, range: Range<usize>) -> Result<Bytes, StoreError> {
 pub(super) fn find_batches(file: &Bytes) -> Vec<Found> {
     let mut batches = Vec::new();
     let mut compacted = Vec::new();
+    let index = IndexedBlocks::read(file);
+    let is_indexed = |found: &Found| index.as_ref().map(|index| index.contains(found.range.start));
     let mut other_frame_bytes = 0;
     let mut position = 0;
 
@@ -124,9 +127,13 @@ pub(super) fn find_batches(file: &Bytes) -> Vec<Found> {
                 }
             }
             position = group.end();
-        } else if let Some(row) = row_at(file, position) {
+        } else if let Some(mut row) = row_at(file, position) {
             // The row's length is certain only if the batch header confirms it.
             position = if row.meta.is_some() { row.range.end } else { row.range.start };
+            // A hole has erased the directory of this frame, which may be of a compacted log.
+            if is_indexed(&row) == Some(false) {
+                row.meta = None;
+            }
             batches.push(row);
         } else {
             position += 1;
@@ -134,11 +141,10 @@ pub(super) fn find_batches(file: &Bytes) -> Vec<Found> {
     }
 
     // In the file of another class, these frames were dead from the start, and can outlive their tombstones.
-    // Holes can hide the class of a file, but in a file with holes, dead frames are erased.
-    if other_frame_bytes > file.len() / 2 {
-        for found in compacted.iter_mut() {
-            found.meta = None;
-        }
+    // The index tells them apart. Without it, the bytes of the other frames suggest the class.
+    let is_mostly_other = other_frame_bytes > file.len() / 2;
+    for found in compacted.iter_mut().filter(|found| !is_indexed(found).unwrap_or(!is_mostly_other)) {
+        found.meta = None;
     }
     batches.extend(compacted);
     batches

@@ -9,6 +9,7 @@ mod database;
 mod group;
 mod journal;
 mod live_batches;
+mod sst_index;
 mod stored;
 mod wal;
 

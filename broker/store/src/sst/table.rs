@@ -17,6 +17,8 @@ const FORMAT_VERSION: u32 = 5;
 const MAGIC: u64 = 0x88e2_41b7_85f4_cff7;
 /// The footer's two handles are padded to this many bytes.
 const HANDLE_BYTES: usize = 40;
+/// Checksum type u8, handles, format version u32 and magic u64.
+pub(crate) const FOOTER_BYTES: usize = 1 + HANDLE_BYTES + 4 + 8;
 /// Lets any column family ingest the file.
 const ANY_FAMILY: u64 = i32::MAX as u64;
 
