@@ -38,7 +38,7 @@ IMPORTS = {
     "std::collections": ["BTreeMap"],
     "crate::bounds": ["ANY"],
     "crate::operation": ["Route"],
-    "crate::values": ["Blob", "Empty", "IsoTimestamp", "Secret", "SmallText", "Timestamp"],
+    "crate::values": ["Blob", "Empty", "IsoTimestamp", "ResponseBlob", "Secret", "SmallText", "Timestamp"],
 }
 
 

@@ -24,7 +24,7 @@ RUST_PARTS = {
     "applications": "test(/^applications::/)",
     "aws": "test(/^aws::/)",
     "faults": "test(/^(chaos|damage)::/)",
-    "manager": "test(/^(analytics|manager)::/)",
+    "manager": "test(/^(analytics|manager|terraform)::/)",
 }
 
 
@@ -47,15 +47,15 @@ def go_vet(module: str) -> list[Result]:
     return check(f"go vet {module}", ["go", "-C", module, "vet", "."])
 
 
-def javac(directory: Path, pom: str, lints: str = "all") -> list[Result]:
-    """Compiles the Java programs in a directory with warnings as errors."""
+def javac(directory: Path, pom: str, lints: str = "all", shared: Path | None = None) -> list[Result]:
+    """Compiles the Java programs in a directory, and those in `shared`, with warnings as errors."""
     output = Path("target/javac", directory).absolute()
     jars = ["mvn", "-q", "-f", pom, "dependency:build-classpath", f"-Dmdep.outputFile={output}/classpath"]
     if not shutil.which("mvn"):
         return missing("check", f"javac {directory}", "mvn")
     if status := run(["env", f"JDK_JAVA_OPTIONS={FAST_START}", "bash", "tests/retry.sh", *jars]):
         return [failure(f"jars of {directory}", status)]
-    sources = sorted(map(str, directory.glob("*.java")))
+    sources = sorted(str(path) for it in (directory, shared) if it for path in it.glob("*.java"))
     # `path` and `classfile` warn about the contents of the jars.
     flags = [
         f"-Xlint:{lints},-path,-classfile",
@@ -110,9 +110,12 @@ def lint() -> list[Result]:
         *javac(Path("tests/src/chaos"), "tests/conformance/pom.xml"),
         *javac(APPLICATIONS / "flink", f"{APPLICATIONS}/flink/pom.xml"),
         *javac(CONNECT_WORKER / "src", f"{CONNECT_WORKER}/pom.xml"),
-        *javac(FLINK_RUNNER / "src", f"{FLINK_RUNNER}/pom.xml"),
-        *javac(Path("tests/tests/analytics"), f"{FLINK_RUNNER}/pom.xml"),
+        *javac(FLINK_RUNNER / "1.20/src", f"{FLINK_RUNNER}/1.20/pom.xml", shared=FLINK_RUNNER / "src"),
+        *javac(FLINK_RUNNER / "2.2/src", f"{FLINK_RUNNER}/2.2/pom.xml", shared=FLINK_RUNNER / "src"),
+        *javac(Path("tests/tests/analytics"), f"{FLINK_RUNNER}/2.2/pom.xml"),
         *javac(Path("tests/tests/aws/sdks/java"), "tests/tests/aws/sdks/java/pom.xml"),
+        *javac(Path("tests/tests/analytics/kinesis"), "tests/tests/analytics/kinesis/pom.xml", "all,-deprecation"),
+        *javac(Path("tests/tests/aws/sdks/old_kpl"), "tests/tests/aws/sdks/old_kpl/pom.xml"),
         *javac(Path("tests/tests/aws/video/java"), "tests/tests/aws/video/java/pom.xml"),
         *nextest("-p", "millrace-tidy"),
         *rows("cargo-deny", ["bash", "tests/dependencies.sh"], "check"),

@@ -42,6 +42,7 @@ mod share_groups;
 // Release builds cannot inject a panic.
 #[cfg(debug_assertions)]
 mod supervision;
+mod terraform;
 mod tls;
 mod topics;
 mod transactions;

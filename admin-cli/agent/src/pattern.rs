@@ -24,6 +24,10 @@ pub fn translate(java: &str) -> String {
             Some('S') => out += "[[:^space:]]",
             Some('h') => out += "[[:blank:]]",
             Some(literal @ ('<' | '>')) => out.push(literal),
+            Some('0') if let Some((code, after)) = octal(rest) => {
+                out += &format!("\\x{code:02x}");
+                rest = after;
+            }
             Some('Q') => {
                 let (quoted, after) = rest.split_once("\\E").unwrap_or((rest, ""));
                 out += &regex::escape(quoted);
@@ -38,6 +42,14 @@ pub fn translate(java: &str) -> String {
     }
 
     out + rest
+}
+
+/// The longest number of up to three octal digits that fits a byte, and the text after it.
+fn octal(text: &str) -> Option<(u8, &str)> {
+    (1..=3).rev().find_map(|length| {
+        let (digits, after) = text.split_at_checked(length).filter(|(digits, _)| !digits.starts_with('+'))?;
+        Some((u8::from_str_radix(digits, 8).ok()?, after))
+    })
 }
 
 fn posix_class(text: &str) -> Option<(&'static str, &str)> {
@@ -59,6 +71,7 @@ mod tests {
     fn escapes_mean_what_they_mean_in_java() {
         let matches = |java: &str, text: &str| regex::Regex::new(&translate(java)).unwrap().is_match(text);
         assert!(matches(r"^\<\d+\>[\w:/]+\s[+\-]\Q(a.b)\E\p{Alpha}\\d$", r"<13>a:/ -(a.b)x\d"));
+        assert!(matches(r"^\001\0101\0400\018$", "\u{1}A 0\u{1}8"));
         assert!(!matches(r"\d", "٣"));
         assert!(matches(r"^[^\s\d]\S$", "éé"));
     }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use crate::batch::{Batcher, Stopped};
 use crate::config::Flow;
-use crate::metrics::{FlowMetrics, Problem};
+use crate::metrics::{FlowMetrics, Problem, log};
 use crate::records::Parser;
 use crate::split::Following;
 use crate::tail::{Initial, Presence, State, Tail, Tracker};
@@ -61,6 +61,7 @@ impl Reader {
         let mut first_pass = None;
         while let Ok(pass) = self.pass(batcher) {
             if once && (!pass.unsettled || first_pass.get_or_insert_with(Instant::now).elapsed() > MAX_ONCE_WAIT) {
+                self.warn_of_unsent_ends();
                 break;
             }
             batcher.flush_if_due()?;
@@ -73,6 +74,14 @@ impl Reader {
         }
 
         batcher.flush()
+    }
+
+    fn warn_of_unsent_ends(&self) {
+        for tail in self.tracker.files.iter().filter(|tail| !tail.is_lost() && tail.unread_bytes() > 0) {
+            let path = tail.path.display();
+            let bytes = tail.unread_bytes();
+            log(&format!("the last {bytes} bytes of {path} were not sent; an incomplete record waits for its end"));
+        }
     }
 
     /// Scans, then reads each file up to its current size.

@@ -17,6 +17,7 @@ pub mod ports;
 pub mod process;
 pub mod reconciler;
 mod record_file;
+mod replicators;
 mod resource;
 mod rest;
 mod secrets;

@@ -45,7 +45,7 @@ impl Meta {
     }
 
     pub fn renew_version(&mut self) {
-        self.version = format!("K{:012X}", rand::random::<u64>() >> 16);
+        self.version = new_version();
     }
 
     pub fn check_version(&self, version: &str) -> Result<()> {
@@ -53,6 +53,10 @@ impl Meta {
         ensure!(version == current, "CurrentVersion is out of date: {name} has version {current}; describe it again");
         Ok(())
     }
+}
+
+pub fn new_version() -> String {
+    format!("K{:012X}", rand::random::<u64>() >> 16)
 }
 
 pub trait Resource: Record {

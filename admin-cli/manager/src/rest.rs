@@ -113,7 +113,7 @@ where
 }
 
 /// A page of the resources whose names start with the query parameter `prefix`.
-pub fn list<T: Resource, V>(store: &Store<T>, call: &Call, prefix: &str, view: fn(&T) -> V) -> Result<Page<V>> {
+pub fn list<T: Resource, V>(store: &Store<T>, call: &Call, prefix: &str, view: impl Fn(&T) -> V) -> Result<Page<V>> {
     let prefix = query(call, prefix).unwrap_or_default();
     let records = store.list().into_iter().filter(|record| record.meta().name.starts_with(&prefix));
     page(call, records.map(|record| (record.meta().name.clone(), view(&record))))

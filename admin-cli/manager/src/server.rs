@@ -21,6 +21,7 @@ use crate::connectors::{self, Connectors};
 use crate::data_dir::{DataDir, Lock, parse_keys, read_keys};
 use crate::error::{Context, Error, Result};
 use crate::reconciler;
+use crate::replicators::Replicators;
 
 /// The budgets of requests are those of a broker with this `memory.limit`.
 const MEMORY_LIMIT_BYTES: usize = 256 << 20;
@@ -108,6 +109,8 @@ impl Manager {
         tasks.spawn(critical("cluster-reconciler", reconciler::run(clusters.clone())));
         tasks.spawn(critical("plugin-reconciler", reconciler::run(connectors.plugins.clone())));
         tasks.spawn(critical("connector-reconciler", reconciler::run(connectors.clone())));
+        let replicators = Replicators { clusters: clusters.clone(), connectors: connectors.clone() };
+        tasks.spawn(critical("replicator-reconciler", reconciler::run(Arc::new(replicators))));
         tasks.spawn(critical("application-reconciler", reconciler::run(self.applications.clone())));
 
         let mut last_keys = None;

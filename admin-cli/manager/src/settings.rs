@@ -9,7 +9,7 @@ use millrace_metadata::text::decode;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::error::{Error, Result};
+use crate::error::{Context, Error, Result};
 
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings(pub BTreeMap<String, String>);
@@ -26,6 +26,14 @@ impl Settings {
     pub fn parse(file: &[u8]) -> Result<Settings> {
         let entries = properties::parse(&decode(file)).map_err(Error::Invalid)?;
         Ok(Settings(entries.into_iter().map(|entry| (entry.key, entry.value)).collect()))
+    }
+
+    /// Reads one of the operator's optional files.
+    pub fn read_if_exists(path: &Path) -> Result<Settings> {
+        if !path.try_exists().at(path)? {
+            return Ok(Settings::default());
+        }
+        Settings::parse(&std::fs::read(path).at(path)?).at(path)
     }
 
     /// Also reads the JSON that Kafka Connect's REST API takes: the settings, alone or under the key `config`.

@@ -26,6 +26,8 @@ pub struct ClusterStatus {
     pub bootstrap_scram: Option<String>,
     pub bootstrap_iam: Option<String>,
     pub brokers: Vec<BrokerStatus>,
+    /// The third controller of a cluster that was created with two brokers.
+    pub dedicated_controller: Option<BrokerStatus>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use millrace_manager::analytics::{Event, Job, Mode, Runner, Session, reference};
+use millrace_manager::analytics::{Event, Job, Mode, Release, Runner, Session, reference, sql_jars};
 use millrace_manager::iam;
 use millrace_manager::java::{self, Repository};
 use millrace_metadata::text::decode;
@@ -44,6 +44,9 @@ pub struct Sql {
     /// A table from a CSV or JSON file, at a path or s3://BUCKET/KEY; repeatable
     #[arg(long, value_name = "NAME=LOCATION", value_parser = pair)]
     reference: Vec<(String, String)>,
+    /// A jar with a connector, a format or functions for Flink 2.2, at a path or s3://BUCKET/KEY; repeatable
+    #[arg(long, value_name = "LOCATION")]
+    jar: Vec<String>,
     /// Run on the Flink cluster with this REST address
     #[arg(long, value_name = "HOST:PORT", value_parser = address)]
     flink: Option<(String, u16)>,
@@ -102,6 +105,7 @@ impl Subcommand for Sql {
             flink,
             shipped_jars: runner.shipped_jars(),
             references: references.map_err(failure::of_manager)?,
+            extra_jars: sql_jars::load(&self.jar, dir.path()).await.map_err(failure::of_manager)?,
             ..Job::default()
         };
 
@@ -138,7 +142,7 @@ impl Sql {
 
 async fn runner(offline: bool, uses_iam: bool) -> Result<Runner, java::Error> {
     let repository = Repository::from_env()?.offline(offline);
-    let mut runner = Runner::prepare(&repository, download_progress("Flink", &repository)).await?;
+    let mut runner = Runner::prepare(Release::V2_2, &repository, download_progress("Flink", &repository)).await?;
     if uses_iam {
         runner.add_iam(&repository, download_progress(IAM_LIBRARY, &repository)).await?;
     }

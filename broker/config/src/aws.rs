@@ -32,6 +32,7 @@ pub struct AwsConfig {
     pub video_keys: Option<PathBuf>,
     /// The master key file for the secrets of delivery streams.
     pub secret_keys: Option<PathBuf>,
+    pub volumes_encrypted: bool,
 }
 
 pub(super) fn aws(read: &Reader<'_>) -> Result<AwsConfig, String> {
@@ -76,6 +77,7 @@ pub(super) fn aws(read: &Reader<'_>) -> Result<AwsConfig, String> {
             .or(read.optional("aws.video.keys.location"))
             .map(Into::into),
         video_keys: read.optional("aws.video.keys.location").map(Into::into),
+        volumes_encrypted: read.flag("aws.volumes.encrypted"),
     })
 }
 

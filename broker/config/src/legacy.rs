@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use millrace_metadata::config::broker::RENAMED;
+
 use crate::source::Setting;
 
 const AUTHORIZER: &str = "authorizer.class.name";
@@ -10,18 +12,6 @@ const ZOOKEEPER_AUTHORIZERS: [&str; 2] =
     ["kafka.security.auth.SimpleAclAuthorizer", "kafka.security.authorizer.AclAuthorizer"];
 const PRINCIPAL_BUILDER: &str = "principal.builder.class";
 const OLD_PRINCIPAL_BUILDER: &str = "org.apache.kafka.common.security.auth.DefaultPrincipalBuilder";
-
-/// Settings and their successors.
-const RENAMED: [(&str, &[&str]); 5] = [
-    ("brokerid", &["broker.id"]),
-    ("delegation.token.master.key", &["delegation.token.secret.key"]),
-    ("log.file.size", &["log.segment.bytes"]),
-    (
-        "log.message.timestamp.difference.max.ms",
-        &["log.message.timestamp.after.max.ms", "log.message.timestamp.before.max.ms"],
-    ),
-    ("log.retention.size", &["log.retention.bytes"]),
-];
 
 /// Rewrites `values`, and returns a notice for each setting that it translated or dropped.
 pub fn translate(values: &mut BTreeMap<String, Setting>) -> Vec<(String, String)> {

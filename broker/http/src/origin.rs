@@ -19,8 +19,17 @@ pub fn is_local(request: &Parts, peer: IpAddr) -> bool {
 
 /// [`is_local`] for a port whose clients may use HTTP/1.0.
 pub fn is_unforwarded_loopback(request: &Parts, peer: IpAddr) -> bool {
+    is_loopback(peer) && !has_proxy_header(request)
+}
+
+/// Whether the request shows that it came through a proxy.
+pub fn is_forwarded(request: &Parts) -> bool {
+    request.version == Version::HTTP_10 || has_proxy_header(request)
+}
+
+fn has_proxy_header(request: &Parts) -> bool {
     let is_added = |name: &str| name.starts_with("x-forwarded-") || ["forwarded", "via", "x-real-ip"].contains(&name);
-    is_loopback(peer) && !request.headers.keys().any(|name| is_added(name.as_str()))
+    request.headers.keys().any(|name| is_added(name.as_str()))
 }
 
 /// The host that a request names.

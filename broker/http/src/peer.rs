@@ -34,13 +34,15 @@ impl Connection {
 pub struct Peer {
     pub address: SocketAddr,
     pub is_tls: bool,
+    /// The port that the client connected to.
+    pub local_port: Option<u16>,
     pub pace: Pace,
 }
 
 impl Peer {
     /// A peer without a socket.
     pub fn new(address: SocketAddr, is_tls: bool) -> Peer {
-        Peer { address, is_tls, pace: Pace::default() }
+        Peer { address, is_tls, local_port: None, pace: Pace::default() }
     }
 
     /// Records the request's user. Returns whether it differs from that of the connection's previous request.

@@ -133,16 +133,19 @@ impl Server {
         // A failure only costs latency.
         let _ = stream.set_nodelay(true);
 
+        let local_port = stream.local_addr().ok().map(|local| local.port());
+        let peer = |is_tls| Peer { local_port, ..Peer::new(address, is_tls) };
+
         let mut first = [0];
         let Some(Ok(1)) = start_step(&open, stream.peek(&mut first)).await else { return };
         if first != [TLS_HANDSHAKE] {
-            return self.http(stream, Peer::new(address, false), open).await;
+            return self.http(stream, peer(false), open).await;
         }
 
         let why = match &self.options.tls {
             None => "no certificate is configured for this port; configure one, or use an http:// endpoint".to_owned(),
             Some(tls) => match start_step(&open, self.acceptor(tls).accept(stream)).await {
-                Some(Ok(stream)) => return self.http(stream, Peer::new(address, true), open).await,
+                Some(Ok(stream)) => return self.http(stream, peer(true), open).await,
                 Some(Err(error)) => millrace_client::tls::explain(&error),
                 None => "timed out".to_owned(),
             },

@@ -56,6 +56,8 @@ pub const ENCRYPTED_SECRETS: i16 = 11;
 pub const PROVISIONAL_ELECTIONS: i16 = ENCRYPTED_SECRETS;
 /// The [`MILLRACE_VERSION`] level at which batches are read and erased by their position in a file (store format 3).
 pub const BATCH_PLACES: i16 = 12;
+/// The [`MILLRACE_VERSION`] level that stores KMS keys and resource policies in documents.
+pub const KEYS_AND_POLICIES: i16 = 13;
 
 /// Kafka's feature for consumer groups (KIP-848). Earlier versions would ignore their records.
 pub const GROUP_VERSION: &str = "group.version";
@@ -72,7 +74,7 @@ pub const TABLE: &[Feature] = &[
     Feature { name: ELIGIBLE_LEADER_REPLICAS, min: 0, max: 1, default: 1 },
     Feature { name: GROUP_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: METADATA_VERSION, min: 7, max: 30, default: 30 },
-    Feature { name: MILLRACE_VERSION, min: 0, max: BATCH_PLACES, default: BATCH_PLACES },
+    Feature { name: MILLRACE_VERSION, min: 0, max: KEYS_AND_POLICIES, default: KEYS_AND_POLICIES },
     Feature { name: SHARE_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: STREAMS_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: TRANSACTION_VERSION, min: 0, max: 2, default: 2 },

@@ -46,8 +46,8 @@ impl Node for Alone {
 
 static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| Builder::new_current_thread().enable_time().build().unwrap());
 static ENDPOINT: LazyLock<Endpoint> = LazyLock::new(|| {
-    let kinesis =
-        Kinesis::new(Cluster::new(Arc::new(Alone(Default::default())), 1), || false, 1 << 20, Default::default());
+    let cluster = Cluster::new(Arc::new(Alone(Default::default())), 1);
+    let kinesis = Kinesis::new(cluster, Default::default(), || false, 1 << 20, Default::default());
     let (authentication, authorizer) = (Authentication::Loopback, Arc::new(Authorizer::allow_all()));
     Endpoint::new(
         vec![API.serve(&kinesis)],

@@ -75,6 +75,18 @@ pub fn kinesis_jars() -> anyhow::Result<PathBuf> {
     download("tests/tests/aws/sdks/java/pom.xml", &format!("kcl-{KCL_VERSION}"), &marker)
 }
 
+/// The directory with the jars of the KPL's last release for version 1 of the AWS SDK.
+pub fn old_kpl_jars() -> anyhow::Result<PathBuf> {
+    download("tests/tests/aws/sdks/old_kpl/pom.xml", "kpl-0.15.12", "amazon-kinesis-producer-0.15.12.jar")
+}
+
+/// The directories with the jars of the manager's Flink 1.20, and of a Kinesis connector for it.
+pub fn old_flink_jars() -> anyhow::Result<(PathBuf, PathBuf)> {
+    let flink = download("admin-cli/manager/flink/1.20/pom.xml", "runner-1.20.3", "flink-clients-1.20.3.jar")?;
+    let marker = "flink-connector-kinesis-4.3.0-1.19.jar";
+    Ok((flink, download("tests/tests/analytics/kinesis/pom.xml", "flink-kinesis-4.3.0", marker)?))
+}
+
 /// The directory with the jars of the Kinesis Video parser library and of the PutMedia client.
 pub fn video_jars() -> anyhow::Result<PathBuf> {
     let marker = "amazon-kinesis-video-streams-parser-library-1.2.5.jar";

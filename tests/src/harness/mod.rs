@@ -5,8 +5,8 @@ mod broker;
 mod conda;
 mod kafka;
 pub use kafka::{
-    connect_jars, debezium_jars, flink_jars, jars as kafka_jars, kinesis_jars, msk_jars, msk_tool, older_client_jars,
-    perf_tool, tool as kafka_tool, video_jars, worker_jars,
+    connect_jars, debezium_jars, flink_jars, jars as kafka_jars, kinesis_jars, msk_jars, msk_tool, old_flink_jars,
+    old_kpl_jars, older_client_jars, perf_tool, tool as kafka_tool, video_jars, worker_jars,
 };
 mod logs;
 mod node;

@@ -4,12 +4,14 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use millrace_tests::harness::{Broker, Peer, Spec, cache_dir, program, repo_root, require, virtual_environment};
+use millrace_tests::harness::{
+    Broker, Peer, Spec, cache_dir, old_flink_jars, program, repo_root, require, virtual_environment,
+};
 
 use crate::manager::fixture::Machine;
 
 /// Has `millrace sql` fill the cache while the network is still there.
-fn fetch_flink() -> Result<()> {
+pub fn fetch_flink() -> Result<()> {
     require::program("java");
     let broker = Broker::start(&Spec::new(Peer::Millrace)?)?;
     let mut command = Command::new(program("millrace"));
@@ -133,6 +135,30 @@ mod full {
     #[test]
     fn output_reaches_firehose() -> Result<()> {
         machine()?.python("destinations", "firehose")
+    }
+
+    #[test]
+    fn a_job_for_aws_runs_on_the_older_release() -> Result<()> {
+        require::program("javac");
+        let (flink, connector) = old_flink_jars()?;
+        let machine = Machine::with_connect()?.with("FLINK_JARS", flink).with("CONNECTOR_JARS", connector);
+        machine.with("PYTHONPATH", cases()).python("managed_flink", "old_job")
+    }
+
+    #[test]
+    fn kinesis_tables_are_streams() -> Result<()> {
+        machine()?.python("managed_flink", "kinesis_tables")
+    }
+
+    #[test]
+    fn sql_takes_connectors_from_jars() -> Result<()> {
+        require::program("javac");
+        machine()?.python("managed_flink", "extra_jars")
+    }
+
+    #[test]
+    fn sql_reads_a_delivery_stream_and_writes_to_lambda() -> Result<()> {
+        machine()?.python("managed_flink", "delivery_stream_to_lambda")
     }
 
     /// A line that starts with `# ` is output that the commands must print.

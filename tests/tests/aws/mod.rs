@@ -2,6 +2,7 @@
 
 mod firehose;
 pub mod fixture;
+mod keys;
 pub mod kinesis;
 mod kinesis_memory;
 mod loads;

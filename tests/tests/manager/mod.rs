@@ -35,6 +35,17 @@ fn each_listener_admits_only_its_own_clients() -> Result<()> {
 }
 
 #[test]
+fn scram_users_and_cas_come_from_files_or_endpoints() -> Result<()> {
+    require::program("openssl");
+    Machine::isolated()?.python("identities", "test_")
+}
+
+#[test]
+fn two_brokers_survive_the_loss_of_either() -> Result<()> {
+    Machine::isolated()?.python("clusters", "two_brokers")
+}
+
+#[test]
 fn commands_need_no_running_manager() -> Result<()> {
     Machine::isolated()?.python("clusters", "commands")
 }

@@ -1,11 +1,10 @@
 //! Calls PutRecords and PutRecordBatch.
 
 use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use millrace_aws_client::{Client, Error as CallError, Request, http};
-use millrace_aws_model::Operation;
 use millrace_aws_model::firehose::{PutRecordBatchInput, PutRecordBatchOutput};
 use millrace_aws_model::kinesis::{PutRecordsInput, PutRecordsOutput};
+use millrace_aws_model::{BASE64, Operation};
 
 use crate::batch::Unsent;
 use crate::config::Endpoint;
@@ -81,23 +80,20 @@ impl AwsSink {
     /// Base64 and the keys need no escaping, so the body is written directly.
     fn body(&self, records: &[Unsent], key: impl Fn(&[u8]) -> Option<String>) -> Vec<u8> {
         let size = self.body_start.len() + records.iter().map(|record| record.data.len() / 3 * 4 + 80).sum::<usize>();
-        let mut body = Vec::with_capacity(size);
-        body.extend(self.body_start.as_bytes());
+        let mut body = String::with_capacity(size);
+        body += &self.body_start;
         for (index, record) in records.iter().map(|record| &record.data).enumerate() {
-            body.extend(if index == 0 { r#"{"Data":""# } else { r#",{"Data":""# }.as_bytes());
-            let start = body.len();
-            body.resize(start + record.len().div_ceil(3) * 4, 0);
-            // The slice has exactly the encoded length.
-            let _ = STANDARD.encode_slice(record, &mut body[start..]);
+            body += if index == 0 { r#"{"Data":""# } else { r#",{"Data":""# };
+            BASE64.encode_string(record, &mut body);
             if self.service == Service::Kinesis {
-                body.extend(br#"","PartitionKey":""#);
-                body.extend(key(record).unwrap_or_else(|| rand::random::<u64>().to_string()).as_bytes());
+                body += r#"","PartitionKey":""#;
+                body += &key(record).unwrap_or_else(|| rand::random::<u64>().to_string());
             }
-            body.extend(br#""}"#);
+            body += r#""}"#;
         }
 
-        body.extend(b"]}");
-        body
+        body += "]}";
+        body.into_bytes()
     }
 
     /// Returns an entry for each record.

@@ -181,7 +181,7 @@ final class Application {
         if (job.sql() == null) {
             runJar();
         } else {
-            new Script(job, cluster, null).run();
+            Release.runSql(job, cluster, null);
         }
         if (cluster.jobs.isEmpty()) {
             throw new ValidationException(

@@ -19,8 +19,6 @@ import org.apache.flink.client.ClientUtils;
 import org.apache.flink.client.deployment.ClusterClientJobClientAdapter;
 import org.apache.flink.client.deployment.StandaloneClusterDescriptor;
 import org.apache.flink.client.deployment.StandaloneClusterId;
-import org.apache.flink.client.deployment.executors.PipelineExecutorUtils;
-import org.apache.flink.client.deployment.executors.RemoteExecutor;
 import org.apache.flink.configuration.Configuration;
 import org.apache.flink.configuration.PipelineOptions;
 import org.apache.flink.configuration.RestOptions;
@@ -87,7 +85,10 @@ final class Cluster implements PipelineExecutorServiceLoader, PipelineExecutorFa
             }
             settings.setString("security.delegation.tokens.enabled", "false");
             // Flink loads our Kafka connector even if a jar has its own, so the client must be ours too.
-            settings.setString("classloader.parent-first-patterns.additional", "org.apache.kafka.");
+            // A jar's own copy of AWS's runtime library would not find the properties.
+            settings.setString(
+                    "classloader.parent-first-patterns.additional",
+                    "org.apache.kafka.;com.amazonaws.services.kinesisanalytics.runtime.");
             // Each slot gets 128 MB to sort and join in batch mode. It is allocated only on use.
             settings.setString("taskmanager.memory.managed.size", "8 gb");
         }
@@ -100,12 +101,10 @@ final class Cluster implements PipelineExecutorServiceLoader, PipelineExecutorFa
             throws Exception {
         JobClient job;
         if (embedded == null) {
-            job = await(new RemoteExecutor(jobSettings).execute(pipeline, jobSettings, loader));
+            job = await(Release.remoteExecutor(jobSettings).execute(pipeline, jobSettings, loader));
         } else {
             MiniCluster cluster = embedded.get();
-            JobID id = cluster.submitJob(PipelineExecutorUtils.getStreamGraph(pipeline, jobSettings))
-                    .get()
-                    .getJobID();
+            JobID id = Release.submit(cluster, pipeline, jobSettings, loader).get().getJobID();
             ClientUtils.waitUntilJobInitializationFinished(
                     () -> cluster.getJobStatus(id).get(),
                     () -> cluster.requestJobResult(id).get(),

@@ -5,7 +5,6 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import org.apache.flink.api.java.tuple.Tuple2;
 import org.apache.flink.configuration.Configuration;
-import org.apache.flink.metrics.Metric;
 import org.apache.flink.runtime.dispatcher.DispatcherGateway;
 import org.apache.flink.runtime.dispatcher.DispatcherRestEndpoint;
 import org.apache.flink.runtime.dispatcher.SessionDispatcherFactory;
@@ -14,9 +13,6 @@ import org.apache.flink.runtime.entrypoint.component.DefaultDispatcherResourceMa
 import org.apache.flink.runtime.entrypoint.component.DispatcherResourceManagerComponentFactory;
 import org.apache.flink.runtime.metrics.MetricRegistryConfiguration;
 import org.apache.flink.runtime.metrics.MetricRegistryImpl;
-import org.apache.flink.runtime.metrics.ReporterSetupBuilder;
-import org.apache.flink.runtime.metrics.filter.DefaultReporterFilters;
-import org.apache.flink.runtime.metrics.groups.AbstractMetricGroup;
 import org.apache.flink.runtime.minicluster.MiniCluster;
 import org.apache.flink.runtime.minicluster.MiniClusterConfiguration;
 import org.apache.flink.runtime.resourcemanager.StandaloneResourceManagerFactory;
@@ -45,20 +41,8 @@ final class EmbeddedCluster extends MiniCluster {
 
     @Override
     protected MetricRegistryImpl createMetricRegistry(Configuration settings, long maxMessageBytes) {
-        return new MetricRegistryImpl(
-                MetricRegistryConfiguration.fromConfiguration(settings, maxMessageBytes),
-                ReporterSetupBuilder.METRIC_SETUP_BUILDER.fromConfiguration(
-                        settings, DefaultReporterFilters::metricsFromConfiguration, null),
-                ReporterSetupBuilder.TRACE_SETUP_BUILDER.fromConfiguration(
-                        settings, DefaultReporterFilters::tracesFromConfiguration, null),
-                ReporterSetupBuilder.EVENT_SETUP_BUILDER.fromConfiguration(
-                        settings, DefaultReporterFilters::eventsFromConfiguration, null)) {
-            @Override
-            public void register(Metric metric, String name, AbstractMetricGroup<?> group) {
-                lateRows.register(metric, name);
-                super.register(metric, name, group);
-            }
-        };
+        return Release.metricRegistry(
+                MetricRegistryConfiguration.fromConfiguration(settings, maxMessageBytes), settings, lateRows);
     }
 
     @Override

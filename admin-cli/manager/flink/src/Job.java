@@ -11,6 +11,7 @@ import java.util.Map;
  * @param flink Flink settings; `rest.address` selects an existing cluster
  * @param managedSettings prefixes of the Flink settings that SET must not change
  * @param shippedJars what an existing cluster lacks to run SQL
+ * @param extraJars further connectors, formats and functions for SQL
  * @param references the file of JSON lines for each reference table
  * @param directory where an application keeps its state
  * @param snapshot the savepoint that an application without a checkpoint starts from, or null
@@ -26,10 +27,16 @@ record Job(
         Map<String, String> flink,
         List<String> managedSettings,
         List<String> shippedJars,
+        List<String> extraJars,
         Map<String, String> references,
         String directory,
         String snapshot,
         String transactionalId) {
+
+    Job {
+        // A run that release 0.2.0 prepared has none.
+        extraJars = extraJars == null ? List.of() : extraJars;
+    }
 
     enum Mode {
         /** Checks only the syntax. */

@@ -34,7 +34,7 @@ public final class Main {
         BufferedReader input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
         Job job = Json.MAPPER.readValue(input.readLine(), Job.class);
         if (job.mode() == Job.Mode.PARSE) {
-            Script.parse(job.sql());
+            Release.checkSyntax(job.sql());
             return;
         }
         LateRows lateRows = new LateRows(events::warn);
@@ -53,7 +53,7 @@ public final class Main {
                         "parent-watch")
                 .start();
         try {
-            new Script(job, cluster, new Results(job, events)).run();
+            Release.runSql(job, cluster, events);
         } finally {
             lateRows.report();
             cluster.cancelJobs();

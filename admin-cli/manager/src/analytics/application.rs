@@ -4,7 +4,8 @@ use millrace_aws::tags::Tags;
 use millrace_aws_model::analytics::ApplicationStatus;
 use serde::{Deserialize, Serialize};
 
-use super::spec::Spec;
+use super::runner::Release;
+use super::spec::{Descriptive, Spec};
 use crate::error::{Error, Result};
 use crate::secrets::Redactor;
 
@@ -85,6 +86,8 @@ pub struct Run {
     /// The number of the snapshot that it starts from.
     pub snapshot: Option<u64>,
     pub on_existing_cluster: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub release: Release,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,6 +129,10 @@ pub enum Outcome {
     Cancelled,
     Successful,
     Failed,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 impl Application {
@@ -190,16 +197,20 @@ impl Application {
             self.previous = Some(previous);
         }
 
-        let number = self.begin("UpdateApplication", now_ms);
-        let versions = Some((self.version, self.version + 1));
-        if let Some(operation) = self.operations.last_mut() {
-            operation.versions = versions;
-        }
-        self.version += 1;
-        self.updated_ms = now_ms;
+        let number = self.begin_version("UpdateApplication", now_ms);
         if self.status == Status::Ready {
             self.end(Outcome::Successful, None, now_ms);
         }
+        Ok(number)
+    }
+
+    /// Makes a version whose job is the same, so a running one continues.
+    pub fn set_descriptive(&mut self, descriptive: Descriptive, operation: &str, now_ms: u64) -> Result<u64> {
+        self.require(&[Status::Ready, Status::Running])?;
+        self.spec.descriptive = descriptive;
+
+        let number = self.begin_version(operation, now_ms);
+        self.end(Outcome::Successful, None, now_ms);
         Ok(number)
     }
 
@@ -344,7 +355,9 @@ impl Application {
 
     fn begin_run(&mut self, snapshot: Option<u64>) {
         let on_existing_cluster = self.spec.uses_existing_cluster();
-        self.run = Some(Run { number: self.next_number(), version: self.version, snapshot, on_existing_cluster });
+        let release = self.spec.release();
+        self.run =
+            Some(Run { number: self.next_number(), version: self.version, snapshot, on_existing_cluster, release });
     }
 
     /// Makes the spec from before an update the newest version. False outside an update.
@@ -378,6 +391,18 @@ impl Application {
         for found in self.snapshots.iter_mut().filter(|snapshot| snapshot.number == number) {
             found.status = status;
         }
+    }
+
+    fn begin_version(&mut self, name: &str, now_ms: u64) -> u64 {
+        let number = self.begin(name, now_ms);
+        let versions = Some((self.version, self.version + 1));
+        if let Some(operation) = self.operations.last_mut() {
+            operation.versions = versions;
+        }
+
+        self.version += 1;
+        self.updated_ms = now_ms;
+        number
     }
 
     fn begin(&mut self, name: &str, now_ms: u64) -> u64 {

@@ -8,10 +8,11 @@ mod run;
 mod runner;
 mod session;
 mod spec;
+pub mod sql_jars;
 
 pub use api::API;
 pub use reconcile::Applications;
-pub use runner::{Failure, Job, Mode, Runner};
+pub use runner::{Failure, Job, Mode, Release, Runner};
 pub use session::{Columns, Event, Session};
 
 #[cfg(test)]

@@ -8,13 +8,14 @@ use tokio::sync::{OnceCell, Semaphore};
 
 use super::application::{Application, Run, Status};
 use super::run::{RUNS, Request, RunFiles, SNAPSHOTS};
-use super::runner::{Failure, Runner};
+use super::runner::{Failure, Release, Runner};
 use super::spec::JARS;
 use crate::clusters::Clusters;
 use crate::error::{Context, Error, Result};
 use crate::java::{self, Repository};
 use crate::process::{Process, now_ms};
 use crate::reconciler::{Next, Workload};
+use crate::settings::Settings;
 use crate::store::Store;
 use crate::{files, iam};
 
@@ -30,8 +31,11 @@ pub struct Applications {
     pub(super) store: Store<Application>,
     /// Bounds the JVMs that check the syntax of requests.
     pub(super) parsers: Semaphore,
-    runner: OnceCell<Runner>,
-    clusters: Arc<Clusters>,
+    /// By [`Release`].
+    runners: [OnceCell<Runner>; 2],
+    pub(super) clusters: Arc<Clusters>,
+    /// The operator's environment variables for all applications. It may not exist.
+    environment_file: PathBuf,
     /// The access key file, whose first key is the runners' for IAM authentication.
     keys: PathBuf,
 }
@@ -41,8 +45,9 @@ impl Applications {
         Ok(Applications {
             store: Store::open(data_dir, "application")?,
             parsers: Semaphore::new(MAX_PARSERS),
-            runner: OnceCell::new(),
+            runners: Default::default(),
             clusters,
+            environment_file: data_dir.join("application-environment.properties"),
             keys: keys.to_owned(),
         })
     }
@@ -57,13 +62,13 @@ impl Applications {
         Process::at(self.store.dir(name).join("runner"))
     }
 
-    pub(super) async fn runner(&self) -> Result<&Runner> {
+    pub(super) async fn runner(&self, release: Release) -> Result<&Runner> {
         let prepare = || async {
             let announce = std::sync::Once::new();
             let progress = |_, bytes: u64| announce.call_once(|| tracing::info!(bytes, "fetching Flink's jars"));
-            Runner::prepare(&Repository::from_env()?, progress).await
+            Runner::prepare(release, &Repository::from_env()?, progress).await
         };
-        self.runner.get_or_try_init(prepare).await.map_err(unavailable)
+        self.runners[release as usize].get_or_try_init(prepare).await.map_err(unavailable)
     }
 
     async fn advance(&self, application: &Application, run: Run) -> Result<Next> {
@@ -124,9 +129,10 @@ impl Applications {
     }
 
     async fn ensure_running(&self, application: &Application, files: &RunFiles) -> Result<()> {
-        let mut runner = self.runner().await?.clone();
+        let mut runner = self.runner(files.release()).await?.clone();
         let uses_iam = application.specs().any(|spec| iam::is_used(&self.clusters.complete(spec.kafka()).0));
-        if uses_iam {
+        // For the older release, a jar brings its own Kafka client, and the library with it.
+        if uses_iam && files.release() == Release::V2_2 {
             runner.add_iam(&Repository::from_env().map_err(unavailable)?, |_, _| {}).await.map_err(unavailable)?;
         }
         if !files.is_prepared() {
@@ -137,6 +143,9 @@ impl Applications {
         let launch = || {
             let mut launch = files.launch(&runner, &level)?;
             launch.env.extend(uses_iam.then(|| iam::credentials(&self.keys)).transpose()?.into_iter().flatten());
+
+            let environment = Settings::read_if_exists(&self.environment_file)?;
+            launch.env.extend(environment.0.into_iter().map(|(name, value)| (name.into(), value.into())));
             Ok(launch)
         };
         self.process(&application.name).ensure_running(launch).map(drop)

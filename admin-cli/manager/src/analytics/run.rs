@@ -3,6 +3,7 @@
 //!
 //! ```text
 //! runs/<number>/job.json          manager: the runner's input
+//!               runtime/          manager: the property groups, where `KinesisAnalyticsRuntime` finds them
 //!               request.json      manager: take a snapshot, stop with one, or cancel
 //!               started           runner: the job was accepted, so the run may have committed output
 //!               ended             runner: the job has finished, stopped or been cancelled
@@ -11,13 +12,14 @@
 //! snapshots/<number>/result.json  runner: the name of the savepoint beside it, or an error
 //! ```
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
 use super::application::{Application, Run};
-use super::reference;
-use super::runner::{Failure, Job, Runner};
+use super::runner::{Failure, Job, Release, Runner};
+use super::{reference, sql_jars};
 use crate::error::{Context, Error, Result};
 use crate::files;
 use crate::process::Launch;
@@ -25,6 +27,15 @@ use crate::settings::Settings;
 
 pub const RUNS: &str = "runs";
 pub const SNAPSHOTS: &str = "snapshots";
+const RUNTIME: &str = "runtime";
+
+/// An element of the file that AWS's library reads.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct PropertyGroup {
+    property_group_id: String,
+    property_map: Settings,
+}
 
 #[derive(Deserialize)]
 pub struct SnapshotResult {
@@ -60,6 +71,10 @@ impl RunFiles {
         RunFiles { application: application.to_owned(), dir: application.join(RUNS).join(run.number.to_string()), run }
     }
 
+    pub fn release(&self) -> Release {
+        self.run.release
+    }
+
     pub fn is_prepared(&self) -> bool {
         self.dir.join("job.json").exists()
     }
@@ -74,7 +89,10 @@ impl RunFiles {
             snapshot = self.snapshot_result(number)?.ok_or_else(missing)?.savepoint.map(|name| dir.join(name));
         }
 
+        self.write_properties(application.spec.completed_groups(kafka.clone()))?;
+
         let mut job = Job {
+            extra_jars: sql_jars::load(&application.spec.sql_jars(), &self.dir).await?,
             shipped_jars: runner.shipped_jars(),
             references: reference::load(&application.spec.references(), &self.dir).await?,
             directory: Some(self.dir.clone()),
@@ -87,12 +105,27 @@ impl RunFiles {
         files::write_json(&self.dir.join("job.json"), &job)
     }
 
+    /// The library takes the file's path from the first `config.properties` on the class path.
+    fn write_properties(&self, groups: BTreeMap<String, Settings>) -> Result<()> {
+        let dir = self.dir.join(RUNTIME);
+        let file = dir.join("application_properties.json");
+        let group = |(property_group_id, property_map)| PropertyGroup { property_group_id, property_map };
+        files::create_dir(&dir)?;
+        files::write_json(&file, &groups.into_iter().map(group).collect::<Vec<_>>())?;
+
+        let mut config = Settings::default();
+        config.set("application_properties_file", file.display());
+        files::write(&dir.join("config.properties"), config.to_file())
+    }
+
     /// Clears what the last process left.
     pub fn launch(&self, runner: &Runner, log_level: &str) -> Result<Launch> {
         let temporary = self.dir.join("tmp");
         files::remove_dir(&temporary)?;
         files::create_dir(&temporary)?;
-        Ok(runner.launch(&temporary, &[&format!("-Dmillrace.log.level={log_level}")]).args([self.dir.join("job.json")]))
+
+        let level = format!("-Dmillrace.log.level={log_level}");
+        Ok(runner.launch(&temporary, &[self.dir.join(RUNTIME)], &[&level]).args([self.dir.join("job.json")]))
     }
 
     pub fn request(&self, request: Request) -> Result<()> {

@@ -11,22 +11,26 @@ use crate::iam;
 use crate::java::{self, Java, Repository, Source, class_path};
 use crate::process::Launch;
 
-const LOCK: &str = include_str!("../../flink/jars.lock");
-
 macro_rules! sources {
-    ($($name:literal)*) => { &[$(($name, include_str!(concat!("../../flink/src/", $name)))),*] };
+    ($dir:literal: $($name:literal)*) => {
+        &[$(($name, include_str!(concat!("../../flink/", $dir, "/", $name)))),*]
+    };
 }
 
-const SOURCES: &[Source] = sources![
-    "Aggregates.java" "Application.java" "Cluster.java" "EmbeddedCluster.java" "Events.java" "Failure.java"
-    "FinalRows.java" "ForestSerializer.java" "HeldWatermarks.java" "InferredType.java" "Job.java" "Json.java"
-    "JsonValues.java" "LateRows.java" "Main.java" "RandomCutForestFunction.java" "ReferenceTable.java" "Results.java"
-    "RunDirectory.java" "Script.java" "TopicCatalog.java" "TopicSource.java" "TopicTableFactory.java" "Topics.java"
-    "ValueFormat.java" "log4j2.properties"
+const SHARED_SOURCES: &[Source] = sources!["src":
+    "Application.java" "Cluster.java" "EmbeddedCluster.java" "Events.java" "Failure.java" "Job.java" "Json.java"
+    "LateRows.java" "Main.java" "RunDirectory.java" "log4j2.properties"
+];
+const SOURCES_1_20: &[Source] = sources!["1.20/src": "Release.java"];
+const SOURCES_2_2: &[Source] = sources!["2.2/src":
+    "Aggregates.java" "FinalRows.java" "ForestSerializer.java" "HeldWatermarks.java" "InferredType.java"
+    "JsonValues.java" "KinesisTable.java" "LambdaClient.java" "LambdaSink.java" "LambdaTable.java"
+    "RandomCutForestFunction.java" "ReferenceTable.java" "Release.java" "Results.java" "Script.java"
+    "TopicCatalog.java" "TopicSource.java" "TopicTableFactory.java" "Topics.java" "ValueFormat.java"
 ];
 const JAR: &str = "millrace-flink.jar";
 /// Prefixes of the jars that a job needs and that Flink's distribution lacks.
-const SHIPPED: [&str; 8] = [
+const SHIPPED: [&str; 15] = [
     JAR,
     "flink-connector-kafka-",
     "kafka-clients-",
@@ -35,9 +39,41 @@ const SHIPPED: [&str; 8] = [
     "snappy-java-",
     "zstd-jni-",
     "randomcutforest-",
+    // AWS's signer.
+    "checksums-",
+    "http-auth-",
+    "http-client-spi-",
+    "identity-spi-",
+    "metrics-spi-",
+    "reactive-streams-",
+    "utils-",
 ];
 /// The packages that Flink reads by reflection.
 const OPENED: [&str; 8] = ["lang", "io", "net", "nio", "text", "time", "util", "util.concurrent"];
+
+/// A release of Flink. Only the newest runs SQL.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Release {
+    V1_20,
+    #[default]
+    V2_2,
+}
+
+impl Release {
+    fn lock(self) -> &'static str {
+        match self {
+            Release::V1_20 => include_str!("../../flink/1.20/jars.lock"),
+            Release::V2_2 => include_str!("../../flink/2.2/jars.lock"),
+        }
+    }
+
+    fn own_sources(self) -> &'static [Source] {
+        match self {
+            Release::V1_20 => SOURCES_1_20,
+            Release::V2_2 => SOURCES_2_2,
+        }
+    }
+}
 
 /// What the runner does with a [`Job`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
@@ -68,6 +104,7 @@ pub struct Job {
     pub flink: BTreeMap<String, String>,
     pub managed_settings: &'static [&'static str],
     pub shipped_jars: Vec<PathBuf>,
+    pub extra_jars: Vec<PathBuf>,
     pub references: BTreeMap<String, PathBuf>,
     pub directory: Option<PathBuf>,
     pub snapshot: Option<PathBuf>,
@@ -113,10 +150,15 @@ impl Runner {
     ///
     /// # Errors
     /// If Java or a jar is not available.
-    pub async fn prepare(repository: &Repository, progress: impl Fn(u64, u64) + Sync) -> Result<Runner, java::Error> {
+    pub async fn prepare(
+        release: Release,
+        repository: &Repository,
+        progress: impl Fn(u64, u64) + Sync,
+    ) -> Result<Runner, java::Error> {
         let java = Java::find().await?;
-        let mut jars = repository.fetch(LOCK, progress).await?;
-        jars.insert(0, java.compile(JAR, SOURCES, &jars, repository.cache()).await?);
+        let mut jars = repository.fetch(release.lock(), progress).await?;
+        let sources = [SHARED_SOURCES, release.own_sources()].concat();
+        jars.insert(0, java.compile(JAR, &sources, &jars, repository.cache()).await?);
         Ok(Runner { java, jars, iam_jars: Vec::new() })
     }
 
@@ -141,8 +183,8 @@ impl Runner {
         self.jars.iter().filter(is_shipped).chain(&self.iam_jars).cloned().collect()
     }
 
-    /// The runner never deletes its files in `temporary`.
-    pub(super) fn launch(&self, temporary: &Path, options: &[&str]) -> Launch {
+    /// The runner never deletes its files in `temporary`. The directories of `resources` lead its class path.
+    pub(super) fn launch(&self, temporary: &Path, resources: &[PathBuf], options: &[&str]) -> Launch {
         let mut tmpdir = OsString::from("-Djava.io.tmpdir=");
         tmpdir.push(temporary);
         // Standard output carries events, so the JVM must not write to it.
@@ -156,7 +198,7 @@ impl Runner {
 
         // AWS's libraries in a user's jar would otherwise use the role of the machine.
         launch.env = vec![("AWS_EC2_METADATA_DISABLED".into(), "true".into())];
-        launch.env.push(("CLASSPATH".into(), class_path(&[&self.jars[..], &self.iam_jars].concat())));
+        launch.env.push(("CLASSPATH".into(), class_path(&[resources, &self.jars, &self.iam_jars].concat())));
         launch.env.extend((!self.iam_jars.is_empty()).then(iam::region));
         launch
     }
@@ -172,14 +214,16 @@ mod tests {
 
     #[test]
     fn every_source_is_embedded() {
-        let dir = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/flink/src")).unwrap();
-        let mut files: Vec<String> = dir.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
-        files.sort();
-        assert_eq!(files, SOURCES.iter().map(|(name, _)| *name).collect::<Vec<_>>());
+        for (dir, sources) in [("src", SHARED_SOURCES), ("1.20/src", SOURCES_1_20), ("2.2/src", SOURCES_2_2)] {
+            let dir = std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("flink").join(dir)).unwrap();
+            let mut files: Vec<String> = dir.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+            files.sort();
+            assert_eq!(files, sources.iter().map(|(name, _)| *name).collect::<Vec<_>>());
+        }
     }
 
     #[test]
     fn every_shipped_jar_is_locked() {
-        assert!(SHIPPED[1..].iter().all(|prefix| LOCK.contains(&format!("/{prefix}"))));
+        assert!(SHIPPED[1..].iter().all(|prefix| Release::V2_2.lock().contains(&format!("/{prefix}"))));
     }
 }

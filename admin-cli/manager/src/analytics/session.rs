@@ -89,7 +89,7 @@ impl Session {
     pub async fn start(runner: &Runner, job: &Job, dir: TempDir, verbose: bool) -> Result<Session> {
         // The optimizing compiler takes more time than it saves in a short run.
         let level = if verbose { "-Dmillrace.log.level=INFO" } else { "-Dmillrace.log.level=ERROR" };
-        let launch = runner.launch(dir.path(), &["-XX:TieredStopAtLevel=1", level]);
+        let launch = runner.launch(dir.path(), &[], &["-XX:TieredStopAtLevel=1", level]);
         let log = if verbose { Stdio::inherit() } else { log::open(&dir.path().join(LOG))?.into() };
         let mut command = Command::new(&launch.program);
 

@@ -6,15 +6,16 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use super::reference;
-use super::runner::{Job, Mode};
-use crate::error::{Error, Result};
+use super::runner::{Job, Mode, Release};
+use crate::error::{Error, Result, ensure};
 use crate::settings::Settings;
 use crate::source::Source;
 
-/// The property groups that the manager reads: Kafka client settings, Flink settings and reference tables.
+/// The property groups that the manager reads: Kafka client settings, Flink settings, reference tables and jars for SQL.
 const KAFKA: &str = "kafka";
 const FLINK: &str = "flink";
 const REFERENCES: &str = "references";
+const SQL_JARS: &str = "jars";
 /// Prefixes of the Flink settings that recovery depends on.
 const MANAGED: [&str; 9] = [
     "execution.checkpointing.dir",
@@ -44,6 +45,38 @@ pub struct Spec {
     pub parallelism: Option<u32>,
     pub snapshots_disabled: bool,
     pub rollback_disabled: bool,
+    #[serde(default, skip_serializing_if = "Descriptive::is_empty")]
+    pub descriptive: Descriptive,
+}
+
+/// Settings that are stored and described, and have no effect.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Descriptive {
+    /// The ARN of each CloudWatch log stream, by the id of its option.
+    pub log_streams: BTreeMap<String, String>,
+    /// By id.
+    pub vpcs: BTreeMap<String, Vpc>,
+    pub encryption: Option<Encryption>,
+    pub auto_scaling: bool,
+    pub parallelism_per_kpu: Option<u32>,
+}
+
+impl Descriptive {
+    fn is_empty(&self) -> bool {
+        *self == Descriptive::default()
+    }
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Vpc {
+    pub subnets: Vec<String>,
+    pub security_groups: Vec<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Encryption {
+    /// `None` for a key that AWS would own.
+    pub key_id: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -88,6 +121,12 @@ pub fn jar_file(application: &Path, number: u64) -> PathBuf {
     application.join(JARS).join(format!("{number}.jar"))
 }
 
+fn check_location(what: &str, location: &str) -> Result<()> {
+    let is_absolute = location.starts_with('/') || location.starts_with("s3://");
+    ensure!(is_absolute, "the location of {what} must be an absolute path or s3://BUCKET/KEY");
+    Ok(())
+}
+
 impl Spec {
     fn group(&self, id: &str) -> BTreeMap<String, String> {
         self.groups.get(id).cloned().unwrap_or_default().0
@@ -103,6 +142,23 @@ impl Spec {
         self.group(REFERENCES)
     }
 
+    /// The location of each jar that SQL needs.
+    pub fn sql_jars(&self) -> Vec<String> {
+        self.group(SQL_JARS).into_values().filter(|_| self.jar().is_none()).collect()
+    }
+
+    /// SQL always runs on the newest release.
+    pub fn release(&self) -> Release {
+        if self.jar().is_some() && self.runtime.starts_with("FLINK-1_") { Release::V1_20 } else { Release::V2_2 }
+    }
+
+    /// All property groups. `kafka` is the completed [`Spec::kafka`].
+    pub fn completed_groups(&self, kafka: Settings) -> BTreeMap<String, Settings> {
+        let mut groups = self.groups.clone();
+        groups.entry(KAFKA.to_owned()).and_modify(|group| *group = kafka);
+        groups
+    }
+
     pub fn uses_existing_cluster(&self) -> bool {
         self.group(FLINK).contains_key("rest.address")
     }
@@ -114,10 +170,10 @@ impl Spec {
     pub fn check(&self) -> Result<()> {
         for (table, location) in self.references() {
             reference::source(&table, &location)?;
-            if !location.starts_with('/') && !location.starts_with("s3://") {
-                let rule = "must be an absolute path or s3://BUCKET/KEY";
-                return Err(Error::Invalid(format!("the location of the reference table {table} {rule}")));
-            }
+            check_location(&format!("the reference table {table}"), &location)?;
+        }
+        for location in self.sql_jars() {
+            check_location(&format!("each entry of the property group {SQL_JARS}"), &location)?;
         }
 
         match self.group(FLINK).keys().find(|key| MANAGED.iter().any(|prefix| key.starts_with(prefix))) {
@@ -153,8 +209,7 @@ impl Spec {
         }
         flink.extend(self.group(FLINK));
 
-        let mut groups = self.groups.clone();
-        groups.insert(KAFKA.to_owned(), kafka.clone());
+        let groups = self.completed_groups(kafka.clone());
         let properties = groups.iter().flat_map(|(group, settings)| settings.0.iter().map(move |pair| (group, pair)));
         Job {
             mode: Mode::Application,

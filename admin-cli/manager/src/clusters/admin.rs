@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
+use millrace_client::admin::scram::ScramCredentials;
 use millrace_client::{Client, ClientConfig, Error as ClientError, Security, check, name_of, str_bytes};
 use millrace_metadata::ErrorCode;
+use millrace_metadata::scram::ScramMechanism;
+use millrace_security::Secret;
 use millrace_security::tls::{TlsSettings, client_config};
 use millrace_wire::extensions::{
     AlterConfigurationsRequest, AlterOperationsRequest, DescribeConfigurationsRequest, DescribeOperationsRequest,
@@ -18,20 +21,29 @@ use crate::settings::Settings;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Kafka's `ConfigResource.Type.BROKER`.
 const BROKER_RESOURCE: i8 = 4;
+/// Kafka's default.
+const SCRAM_ITERATIONS: i32 = 4096;
 
 /// A request that the cluster will never accept is [`Error::Invalid`]. Other failures are worth a retry.
 impl From<ClientError> for Error {
     fn from(error: ClientError) -> Error {
         match error.code() {
-            Some(ErrorCode::InvalidRequest | ErrorCode::InvalidConfig | ErrorCode::PolicyViolation) => {
-                Error::Invalid(error.to_string())
-            }
+            Some(
+                ErrorCode::InvalidRequest
+                | ErrorCode::InvalidConfig
+                | ErrorCode::InvalidPartitions
+                | ErrorCode::InvalidReplicationFactor
+                | ErrorCode::InvalidTopicException
+                | ErrorCode::PolicyViolation
+                | ErrorCode::UnacceptableCredential,
+            ) => Error::Invalid(error.to_string()),
+            Some(ErrorCode::TopicAlreadyExists) => Error::Conflict(error.to_string()),
             _ => Error::Failed(error.to_string()),
         }
     }
 }
 
-pub struct Admin(Client);
+pub struct Admin(pub(super) Client);
 
 impl Admin {
     pub async fn connect(settings: &Settings) -> Result<Admin> {
@@ -140,6 +152,22 @@ impl Admin {
             self.0.mutate(&IncrementalAlterConfigsRequest::default().with_resources(resources)).await?.responses
         {
             check("settings", result.error_code, result.error_message.as_deref())?;
+        }
+        Ok(())
+    }
+
+    pub async fn set_password(&self, user: &str, password: &Secret) -> Result<()> {
+        let credentials = ScramCredentials::from([(ScramMechanism::Sha512, SCRAM_ITERATIONS)]);
+        Ok(self.0.set_scram_password(user, &credentials, password).await?)
+    }
+
+    /// Succeeds if the user does not exist.
+    pub async fn delete_user(&self, user: &str) -> Result<()> {
+        for mechanism in ScramMechanism::ALL {
+            match self.0.delete_scram_credentials(user, &ScramCredentials::from([(mechanism, 0)])).await {
+                Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => {}
+                deleted => deleted?,
+            }
         }
         Ok(())
     }

@@ -1,7 +1,8 @@
 //! A named set of broker settings with numbered revisions, which any number of clusters can use.
 
+use millrace_metadata::ApiError;
 use millrace_metadata::config::{properties, revision};
-use millrace_metadata::limits::REVISIONS_MAX;
+use millrace_metadata::limits::{REVISION_BYTES_MAX, REVISIONS_MAX};
 use millrace_metadata::text::decode;
 use serde::{Deserialize, Serialize};
 
@@ -46,12 +47,21 @@ impl Configuration {
         );
 
         let text = decode(file);
-        revision::check(&text)
-            .map_err(|error| Error::Invalid(format!("invalid ServerProperties: {}", error.message)))?;
+        let sets_nothing = text.len() <= REVISION_BYTES_MAX && properties::parse(&text).is_ok_and(|all| all.is_empty());
+        if !sets_nothing {
+            let invalid = |error: ApiError| Error::Invalid(format!("invalid ServerProperties: {}", error.message));
+            revision::check(&text).map_err(invalid)?;
+        }
+
         for entry in properties::parse(&text).map_err(Error::Invalid)? {
             if let Some((key, owner)) = RESERVED.iter().find(|(key, _)| *key == entry.key) {
                 return Err(Error::Invalid(format!("invalid ServerProperties: {owner} sets {key}; remove it")));
             }
+        }
+
+        let ignored = revision::parts(&text).without_effect;
+        if !ignored.is_empty() {
+            tracing::warn!("configuration {}: these settings have no effect: {}", self.meta.name, ignored.join(", "));
         }
 
         self.revisions.push(Revision { created_ms: now_ms(), description, properties: text });

@@ -58,7 +58,7 @@ pub fn values(cluster: &Cluster, configuration: &str) -> Result<Values> {
     let memory = Memory { memory: format!("{}Gi", spec.instance_bytes()? / GIB) };
     Ok(Values {
         config: settings,
-        controllers: Controllers { replicas: cluster.controllers().len() },
+        controllers: Controllers { replicas: cluster.controllers().count() },
         brokers: Brokers {
             replicas: spec.number_of_broker_nodes,
             config: Settings(memory_limit.into_iter().collect()),

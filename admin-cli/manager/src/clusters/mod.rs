@@ -2,17 +2,23 @@
 
 mod admin;
 pub mod api;
+mod aws_secrets;
 mod certificates;
 mod configuration;
+mod connectivity;
 mod driver;
 mod helm;
 mod operation;
 mod properties;
 mod reconcile;
 mod record;
+pub(crate) mod replicator;
+mod scram_users;
 mod service;
 mod spec;
 mod steps;
+mod topics;
+mod vpc_connection;
 
 pub use driver::Driver;
 pub use service::{Clusters, Placement};

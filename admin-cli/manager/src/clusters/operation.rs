@@ -14,7 +14,10 @@ pub enum Kind {
     UpdateBrokerStorage,
     UpdateStorage,
     UpdateClusterConfiguration,
+    UpdateClusterKafkaVersion,
+    UpdateConnectivity,
     UpdateMonitoring,
+    UpdateRebalancing,
     UpdateSecurity,
     RebootNode,
 }
@@ -29,7 +32,10 @@ impl Kind {
             Kind::UpdateBrokerStorage => "UPDATE_BROKER_STORAGE",
             Kind::UpdateStorage => "UPDATE_STORAGE",
             Kind::UpdateClusterConfiguration => "UPDATE_CLUSTER_CONFIGURATION",
+            Kind::UpdateClusterKafkaVersion => "UPDATE_CLUSTER_KAFKA_VERSION",
+            Kind::UpdateConnectivity => "UPDATE_CONNECTIVITY",
             Kind::UpdateMonitoring => "UPDATE_MONITORING",
+            Kind::UpdateRebalancing => "UPDATE_REBALANCING",
             Kind::UpdateSecurity => "UPDATE_SECURITY",
             Kind::RebootNode => "REBOOT_NODE",
         }

@@ -10,6 +10,9 @@ use crate::settings::Settings;
 
 /// The file in a cluster's directory that holds [`admin`].
 pub const ADMIN_FILE: &str = "admin.properties";
+/// The file in a broker's directory that holds the cluster's CA and [`client_authorities`].
+pub const CLIENT_AUTHORITIES_FILE: &str = "client-cas.pem";
+const TLS_LISTENER_PREFIX: &str = "listener.name.client_secure.";
 /// The address of the listeners that only the nodes and the manager use.
 pub const INTERNAL_HOST: &str = "127.0.0.1";
 
@@ -34,32 +37,64 @@ pub fn portable(cluster: &Cluster, spec: &Spec) -> Result<Settings> {
     Ok(settings)
 }
 
-/// A node's `server.properties`. `dir` is the cluster's directory, and `keys` is the access key file.
-pub fn node(cluster: &Cluster, node: &Node, dir: &Path, keys: &Path) -> Result<Settings> {
+/// The files that a node's settings name.
+pub struct Files<'a> {
+    /// The cluster's directory.
+    pub dir: &'a Path,
+    /// The access key file.
+    pub keys: &'a Path,
+}
+
+/// A node's `server.properties`. It overrides the `operator`'s settings.
+pub fn node(cluster: &Cluster, node: &Node, files: &Files<'_>, operator: Settings) -> Result<Settings> {
     let spec = cluster.goal();
-    let mut settings = portable(cluster, spec)?;
-    let is_controller = cluster.controllers().contains(node);
-    let voters =
-        cluster.controllers().iter().map(|node| format!("{}@{INTERNAL_HOST}:{}", node.id, node.controller_port));
+    let mut settings = operator;
+    settings.0.extend(portable(cluster, spec)?.0);
+
+    let voters = cluster.controllers().map(|node| format!("{}@{INTERNAL_HOST}:{}", node.id, node.controller_port));
     settings.set("node.id", node.id);
-    settings.set("process.roles", if is_controller { "broker,controller" } else { "broker" });
     settings.set("controller.quorum.voters", voters.collect::<Vec<_>>().join(","));
-    settings.set("broker.rack", &node.subnet);
     settings.set("log.dirs", "data");
-    settings.set("log.dir.max.bytes", spec.volume_gib() * GIB);
     settings.set("http.listeners", http_address(node));
     settings.set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
     settings.set("super.users", format!("User:CN={}", node_name(cluster.meta.id())));
 
     settings.set("controller.listener.names", "CONTROLLER");
-    settings.set("inter.broker.listener.name", "INTERNAL");
     settings.set("ssl.client.auth", "required");
-    set_stores(&mut settings, "", &dir.join(NODE), &dir.join(NODE_CA));
+    set_stores(&mut settings, "", &files.dir.join(NODE), &files.dir.join(NODE_CA));
+
+    if node.is_broker() {
+        add_broker(&mut settings, cluster, node, files);
+    } else {
+        settings.set("process.roles", "controller");
+        settings.set("listener.security.protocol.map", "CONTROLLER:SSL");
+        settings.set("listeners", format!("CONTROLLER://{INTERNAL_HOST}:{}", node.controller_port));
+        settings.0.remove("aws.listeners");
+    }
+    Ok(settings)
+}
+
+/// The CAs of the TLS listener's clients, if there are others than the cluster's own.
+pub fn client_authorities(cluster: &Cluster) -> Option<String> {
+    let arns = cluster.goal().client_authentication.authority_arns();
+    let certificates: Vec<&str> =
+        arns.iter().filter_map(|arn| cluster.authorities.get(arn)).map(|pem| &**pem).collect();
+    (!certificates.is_empty()).then(|| certificates.join("\n"))
+}
+
+fn add_broker(settings: &mut Settings, cluster: &Cluster, node: &Node, Files { dir, keys }: &Files<'_>) {
+    let spec = cluster.goal();
+    let is_controller = cluster.controllers().any(|controller| controller == node);
+    settings.set("process.roles", if is_controller { "broker,controller" } else { "broker" });
+    settings.set("broker.rack", &node.subnet);
+    settings.set("log.dir.max.bytes", spec.volume_gib() * GIB);
+    settings.set("inter.broker.listener.name", "INTERNAL");
+
     let mut protocols = vec!["CONTROLLER:SSL".to_owned(), "INTERNAL:SSL".to_owned()];
     let mut listeners = vec![format!("INTERNAL://{INTERNAL_HOST}:{}", node.internal_port)];
     listeners.extend(is_controller.then(|| format!("CONTROLLER://{INTERNAL_HOST}:{}", node.controller_port)));
     for listener in spec.listeners() {
-        let (name, protocol) = add_listener(&mut settings, spec, listener, dir, keys);
+        let (name, protocol) = add_listener(settings, spec, listener, dir, keys);
         // By default the nodes' certificates would close the console, although no client needs one.
         if !spec.client_authentication.any() {
             settings.set("console.listener.name", name);
@@ -69,7 +104,21 @@ pub fn node(cluster: &Cluster, node: &Node, dir: &Path, keys: &Path) -> Result<S
     }
     settings.set("listener.security.protocol.map", protocols.join(","));
     settings.set("listeners", listeners.join(","));
-    Ok(settings)
+
+    if spec.listeners().contains(&Listener::Tls) && client_authorities(cluster).is_some() {
+        trust_client_authorities(settings, cluster);
+    }
+}
+
+/// Another CA can sign any name, and so also that of the nodes, which is a super user's.
+fn trust_client_authorities(settings: &mut Settings, cluster: &Cluster) {
+    const RULES: &str = "ssl.principal.mapping.rules";
+    let own_rules = format!("{TLS_LISTENER_PREFIX}{RULES}");
+    let others = settings.get(&own_rules).or(settings.get(RULES)).unwrap_or("DEFAULT");
+    let rules = format!("RULE:^.*{}.*$/CN=not-a-node/,{others}", node_name(cluster.meta.id()));
+
+    settings.set(own_rules, rules);
+    settings.set(format!("{TLS_LISTENER_PREFIX}ssl.truststore.location"), CLIENT_AUTHORITIES_FILE);
 }
 
 /// Client settings for the internal listener, on which they identify a super user.

@@ -34,12 +34,16 @@ impl Workload for Clusters {
 
         let current = cluster.operation().and_then(|operation| Some((operation, operation.step()?)));
         let leaving = current.filter(|(_, step)| step.baseline.is_some()).map(|(_, step)| step.action);
-        for node in cluster.nodes.iter().filter(|node| leaving != Some(Action::Remove(node.id))) {
+        for node in cluster.all_nodes().filter(|node| leaving != Some(Action::Remove(node.id))) {
             self.ensure_running(&cluster, node).await?;
         }
 
         let Some((operation, step)) = current else {
-            let problem = self.probe_all(&cluster, &cluster.nodes, "startedz").await?;
+            let problem = self.probe_all(&cluster, "startedz").await?;
+            if problem.is_none() {
+                self.refresh_scram_users(&cluster).await?;
+            }
+
             let next = if problem.is_some() { Next::Soon } else { Next::Later };
             return self.store.set(name, |cluster| cluster.waits_for = problem).map(|()| next);
         };
@@ -62,7 +66,7 @@ impl Workload for Clusters {
 
 impl Clusters {
     async fn stop_all(&self, cluster: &Cluster) -> Result<()> {
-        try_join_all(cluster.nodes.iter().map(|node| self.stop(cluster, node.id, DELETE_GRACE))).await.map(drop)
+        try_join_all(cluster.all_nodes().map(|node| self.stop(cluster, node.id, DELETE_GRACE))).await.map(drop)
     }
 }
 

@@ -1,6 +1,6 @@
 //! A cluster's durable record, and the steps that each change needs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_aws_model::msk::ClusterState;
 use serde::{Deserialize, Serialize};
@@ -12,8 +12,10 @@ use crate::error::{Error, Result, ensure};
 use crate::ports;
 use crate::resource::{Meta, resource, trim_history};
 
-/// A cluster with at least this many brokers has this many controllers and replicas.
+/// The controllers of a replicated cluster, and the most replicas by default.
 const QUORUM: usize = 3;
+/// As in MSK, and above the ids of brokers.
+const DEDICATED_CONTROLLER_ID: i32 = 10_001;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Cluster {
@@ -36,6 +38,43 @@ pub struct Cluster {
     pub waits_for: Option<String>,
     /// Why the last reconciliation failed.
     pub error: Option<String>,
+    /// The third controller of a cluster that was created with two brokers. Release 0.2.0 created none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dedicated_controller: Option<Node>,
+    /// The certificates for `CertificateAuthorityArnList`, as PEM by ARN.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub authorities: BTreeMap<String, String>,
+    /// By the ARN of their secret.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub scram_users: BTreeMap<String, ScramUser>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub policy: Option<Policy>,
+    /// Set if the cluster was requested as serverless.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub serverless_vpcs: Option<Vec<Vpc>>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct ScramUser {
+    pub name: String,
+    /// Identifies the password that the cluster has. `None` until it is set.
+    pub fingerprint: Option<String>,
+    /// The entry stays until the cluster has deleted the user.
+    pub is_disassociated: bool,
+}
+
+/// Only descriptive.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Policy {
+    pub text: String,
+    pub version: String,
+}
+
+/// Only descriptive.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Vpc {
+    pub subnets: Vec<String>,
+    pub security_groups: Option<Vec<String>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -51,6 +90,24 @@ pub struct Node {
 }
 
 impl Node {
+    /// Its ports are not in `taken`, and are added to it.
+    fn new(id: i32, subnet: String, added_ms: u64, taken: &mut BTreeSet<u16>) -> Result<Node> {
+        let mut port = || ports::allocate(taken);
+        Ok(Node {
+            id,
+            subnet,
+            added_ms,
+            controller_port: port()?,
+            internal_port: port()?,
+            http_port: port()?,
+            client_ports: [port()?, port()?, port()?, port()?],
+        })
+    }
+
+    pub fn is_broker(&self) -> bool {
+        self.id != DEDICATED_CONTROLLER_ID
+    }
+
     pub fn port(&self, listener: Listener) -> u16 {
         self.client_ports[listener as usize]
     }
@@ -64,7 +121,11 @@ resource!(Cluster);
 
 impl Cluster {
     /// A cluster whose creation is in progress. Its ports are not in `taken`.
-    pub fn new(meta: Meta, driver: Driver, host: String, spec: Spec, taken: BTreeSet<u16>) -> Result<Cluster> {
+    pub fn new(meta: Meta, driver: Driver, host: String, spec: Spec, mut taken: BTreeSet<u16>) -> Result<Cluster> {
+        let needs_controller = spec.number_of_broker_nodes == QUORUM - 1;
+        let controller = || Node::new(DEDICATED_CONTROLLER_ID, String::new(), meta.created_ms, &mut taken);
+        let dedicated_controller = needs_controller.then(controller).transpose()?;
+
         let mut cluster = Cluster {
             meta,
             driver,
@@ -77,15 +138,29 @@ impl Cluster {
             deleting: false,
             waits_for: None,
             error: None,
+            dedicated_controller,
+            authorities: BTreeMap::new(),
+            scram_users: BTreeMap::new(),
+            policy: None,
+            serverless_vpcs: None,
         };
 
         cluster.begin(Kind::Create, spec, &[], taken)?;
         Ok(cluster)
     }
 
-    /// The nodes that are also controllers.
-    pub fn controllers(&self) -> &[Node] {
-        &self.nodes[..if self.initial_brokers >= QUORUM { QUORUM } else { 1 }]
+    pub fn controllers(&self) -> impl Iterator<Item = &Node> {
+        let combined = match self.dedicated_controller {
+            Some(_) => QUORUM - 1,
+            None if self.initial_brokers >= QUORUM => QUORUM,
+            None => 1,
+        };
+        self.nodes.iter().take(combined).chain(&self.dedicated_controller)
+    }
+
+    /// The brokers and the dedicated controller.
+    pub fn all_nodes(&self) -> impl Iterator<Item = &Node> {
+        self.nodes.iter().chain(&self.dedicated_controller)
     }
 
     pub fn replication_factor(&self) -> usize {
@@ -94,7 +169,7 @@ impl Cluster {
 
     pub fn node(&self, id: i32) -> Result<&Node> {
         let missing = || Error::Invalid(format!("cluster {} has no broker {id}", self.meta.name));
-        self.nodes.iter().find(|node| node.id == id).ok_or_else(missing)
+        self.all_nodes().find(|node| node.id == id).ok_or_else(missing)
     }
 
     /// The operation in progress.
@@ -135,6 +210,15 @@ impl Cluster {
         nodes.map(|node| format!("{}:{}", self.host, node.port(listener))).collect::<Vec<_>>().join(",")
     }
 
+    /// Checks that the brokers are meant to serve clients.
+    pub fn check_serving(&self) -> Result<()> {
+        let name = &self.meta.name;
+        let state = self.state();
+        let is_serving = !matches!(state, ClusterState::Creating | ClusterState::Deleting | ClusterState::Failed);
+        ensure!(is_serving, "cluster {name} is {state}, so it has no bootstrap brokers");
+        Ok(())
+    }
+
     /// Starts an operation towards `target` and returns its ARN. `reboot` lists the brokers of a [`Kind::RebootNode`].
     pub fn begin(&mut self, kind: Kind, target: Spec, reboot: &[i32], taken: BTreeSet<u16>) -> Result<String> {
         if !matches!(self.state(), ClusterState::Active | ClusterState::Healing) {
@@ -164,6 +248,10 @@ impl Cluster {
             Kind::UpdateBrokerType | Kind::UpdateSecurity => ids().map(Action::Restart).collect(),
             Kind::UpdateBrokerStorage | Kind::UpdateStorage => ids().map(Action::Resize).collect(),
             Kind::UpdateClusterConfiguration => vec![Action::Configure],
+            Kind::UpdateClusterKafkaVersion if target.configuration_info != self.spec.configuration_info => {
+                vec![Action::Configure]
+            }
+            Kind::UpdateClusterKafkaVersion | Kind::UpdateConnectivity | Kind::UpdateRebalancing => vec![Action::Start],
             Kind::UpdateMonitoring => vec![Action::SetMetrics],
             Kind::RebootNode => {
                 reboot.iter().map(|id| Ok(Action::Restart(self.node(*id)?.id))).collect::<Result<_>>()?
@@ -192,17 +280,8 @@ impl Cluster {
 
     fn add_nodes(&mut self, target: &Spec, mut taken: BTreeSet<u16>, added_ms: u64) -> Result<()> {
         for subnet in target.subnets().iter().cycle().take(target.number_of_broker_nodes).skip(self.nodes.len()) {
-            let mut port = || ports::allocate(&mut taken);
             self.last_id += 1;
-            self.nodes.push(Node {
-                id: self.last_id,
-                subnet: subnet.clone(),
-                added_ms,
-                controller_port: port()?,
-                internal_port: port()?,
-                http_port: port()?,
-                client_ports: [port()?, port()?, port()?, port()?],
-            });
+            self.nodes.push(Node::new(self.last_id, subnet.clone(), added_ms, &mut taken)?);
         }
 
         Ok(())

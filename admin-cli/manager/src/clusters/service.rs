@@ -1,19 +1,24 @@
 //! The stores of clusters and configurations, and the brokers' processes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use millrace_aws::Volumes;
 use millrace_http::origin::Host;
 use millrace_metadata::config::revision;
+use tokio::sync::Mutex;
 
 use super::admin::Admin;
+use super::aws_secrets::AwsSecrets;
 use super::configuration::Configuration;
 use super::driver::{Broker, Driver, SETTINGS_FILE};
 use super::record::{Cluster, Node};
+use super::replicator::Replicator;
 use super::spec::{ConfigurationInfo, Listener, Spec};
+use super::vpc_connection::VpcConnection;
 use super::{certificates, properties};
-use crate::error::{Context, Result, ensure};
+use crate::error::{Context, Error, Result, ensure};
 use crate::process::{Process, Status};
 use crate::resource::Meta;
 use crate::settings::Settings;
@@ -46,6 +51,11 @@ impl Placement {
 pub struct Clusters {
     pub(super) store: Store<Cluster>,
     pub(super) configurations: Store<Configuration>,
+    pub(super) vpc_connections: Store<VpcConnection>,
+    pub(crate) replicators: Store<Replicator>,
+    pub(super) aws_secrets: AwsSecrets,
+    /// When each cluster's SCRAM secrets were last read, by its id. Whoever changes SCRAM users holds the lock.
+    pub(super) scram_refreshes: Mutex<BTreeMap<String, Instant>>,
     pub(super) placement: Placement,
     /// The access key file of the IAM listeners.
     keys: PathBuf,
@@ -61,6 +71,10 @@ impl Clusters {
         Ok(Clusters {
             store,
             configurations,
+            vpc_connections: Store::open(data_dir, "vpc connection")?,
+            replicators: Store::open(data_dir, "replicator")?,
+            aws_secrets: AwsSecrets::new(data_dir),
+            scram_refreshes: Mutex::default(),
             placement,
             keys: keys.to_owned(),
             broker_file: data_dir.join("broker.properties"),
@@ -68,9 +82,9 @@ impl Clusters {
         })
     }
 
-    /// Whether no cluster exists.
+    /// Whether no cluster or replicator exists.
     pub fn is_idle(&self) -> bool {
-        self.store.names().is_empty()
+        self.store.names().is_empty() && self.replicators.names().is_empty()
     }
 
     /// The CA file of the managed cluster that `bootstrap_servers` names, if it names one.
@@ -122,20 +136,46 @@ impl Clusters {
 
     /// The ports of all clusters.
     pub fn ports(&self) -> BTreeSet<u16> {
-        self.store.list().iter().flat_map(|cluster| &cluster.nodes).flat_map(Node::ports).collect()
+        self.store.list().iter().flat_map(Cluster::all_nodes).flat_map(Node::ports).collect()
     }
 
-    /// Checks a new cluster, and stores it unless this is a dry run.
-    pub(super) fn create(&self, meta: Meta, driver: Driver, spec: Spec, dry_run: bool) -> Result<Cluster> {
+    /// Checks a new cluster, which is not stored yet.
+    pub(super) async fn plan(&self, meta: Meta, driver: Driver, spec: Spec) -> Result<Cluster> {
         self.store.check_new(&meta.name)?;
         driver.check()?;
+        spec.check()?;
         self.check_configuration(&spec)?;
-        let cluster = Cluster::new(meta, driver, self.placement.host.clone(), spec.with_defaults(), self.ports())?;
-        if !dry_run {
-            let Cluster { meta, host, .. } = &cluster;
-            self.store.create_with(&meta.name, cluster.clone(), |dir| certificates::generate(dir, meta.id(), host))?;
+        if spec.encryption_info.encryption_at_rest.is_some() {
+            self.volumes()?.accept("EncryptionAtRest").map_err(|error| Error::Invalid(error.message))?;
         }
-        Ok(cluster)
+
+        let authorities = self.aws_secrets.authorities(spec.client_authentication.authority_arns()).await?;
+        let cluster = Cluster::new(meta, driver, self.placement.host.clone(), spec.with_defaults(), self.ports())?;
+        Ok(Cluster { authorities, ..cluster })
+    }
+
+    pub(super) fn create(&self, cluster: &Cluster) -> Result<()> {
+        let Cluster { meta, host, .. } = cluster;
+        self.store.create_with(&meta.name, cluster.clone(), |dir| certificates::generate(dir, meta.id(), host))
+    }
+
+    /// What the operator's settings declare about the data directory's volume.
+    pub(crate) fn volumes(&self) -> Result<Volumes> {
+        let settings = self.operator_settings()?;
+        let is_encrypted =
+            settings.get(Volumes::SETTING).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
+        Ok(Volumes { is_encrypted })
+    }
+
+    /// The client settings for the IAM listener of a cluster.
+    pub(crate) fn iam_client(&self, arn: &str) -> Result<Settings> {
+        let cluster = self.store.find(arn)?;
+        cluster.check_serving()?;
+        ensure!(cluster.spec.listeners().contains(&Listener::Iam), "enable IAM on cluster {}", cluster.meta.name);
+
+        let mut settings = Settings::default();
+        settings.set("bootstrap.servers", cluster.bootstrap(Listener::Iam));
+        Ok(self.complete(settings))
     }
 
     /// Checks that the specification's revision exists, and that all its brokers can start with it.
@@ -192,8 +232,13 @@ impl Clusters {
         process.ensure_running(|| {
             let cluster_dir = self.dir(cluster);
             let dir = self.node_dir(cluster, node.id);
-            let mut settings = self.operator_settings()?;
-            settings.0.extend(properties::node(cluster, node, &cluster_dir, &self.keys)?.0);
+            let named = properties::Files { dir: &cluster_dir, keys: &self.keys };
+            let settings = properties::node(cluster, node, &named, self.operator_settings()?)?;
+            if let Some(others) = properties::client_authorities(cluster) {
+                let own = cluster_dir.join(certificates::CA);
+                let own = std::fs::read_to_string(&own).at(&own)?;
+                files::write(&dir.join(properties::CLIENT_AUTHORITIES_FILE), own + &others)?;
+            }
             files::write(&dir.join(SETTINGS_FILE), settings.to_file())?;
             files::write(
                 &cluster_dir.join(properties::ADMIN_FILE),
@@ -212,11 +257,7 @@ impl Clusters {
     }
 
     fn operator_settings(&self) -> Result<Settings> {
-        let path = &self.broker_file;
-        if !path.try_exists().at(path)? {
-            return Ok(Settings::default());
-        }
-        Settings::parse(&std::fs::read(path).at(path)?).at(path)
+        Settings::read_if_exists(&self.broker_file)
     }
 
     pub(super) async fn stop(&self, cluster: &Cluster, id: i32, grace: Duration) -> Result<()> {
@@ -225,22 +266,22 @@ impl Clusters {
 
     /// Asks a broker's health endpoint, such as `readyz`. Returns the problem if there is one.
     pub(super) async fn probe(&self, cluster: &Cluster, node: &Node, endpoint: &str) -> Result<Option<String>> {
-        let id = node.id;
+        let name = format!("{} {}", if node.is_broker() { "broker" } else { "controller" }, node.id);
         let status = self.process(cluster, node.id).status()?;
         let response = self.http.get(format!("http://{}/{endpoint}", properties::http_address(node))).send().await;
         Ok(match (response, status.last_exit.as_ref().filter(|_| status.failures > 0)) {
             (Ok(response), _) if response.status().is_success() && status.pid().is_some() => None,
-            (_, Some(exit)) => Some(format!("broker {id} {}, and is restarting", exit.cause)),
+            (_, Some(exit)) => Some(format!("{name} {}, and is restarting", exit.cause)),
             (Ok(response), None) => {
-                Some(format!("broker {id} is not ready: {}", response.text().await.unwrap_or_default().trim()))
+                Some(format!("{name} is not ready: {}", response.text().await.unwrap_or_default().trim()))
             }
-            (Err(_), None) => Some(format!("broker {id} does not respond yet")),
+            (Err(_), None) => Some(format!("{name} does not respond yet")),
         })
     }
 
-    /// The first problem among `nodes`; see [`Clusters::probe`].
-    pub(super) async fn probe_all(&self, cluster: &Cluster, nodes: &[Node], endpoint: &str) -> Result<Option<String>> {
-        let probes = nodes.iter().map(|node| self.probe(cluster, node, endpoint));
+    /// The first problem among the nodes; see [`Clusters::probe`].
+    pub(super) async fn probe_all(&self, cluster: &Cluster, endpoint: &str) -> Result<Option<String>> {
+        let probes = cluster.all_nodes().map(|node| self.probe(cluster, node, endpoint));
         Ok(futures::future::try_join_all(probes).await?.into_iter().flatten().next())
     }
 

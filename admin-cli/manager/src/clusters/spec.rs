@@ -5,12 +5,17 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::connectivity::Connectivity;
+pub use super::connectivity::Listener;
 use crate::error::{Error, Result, ensure};
 
+/// The version of Kafka whose protocol the brokers speak.
+pub const KAFKA_VERSION: &str = "4.3.x";
 pub const MAX_BROKERS: usize = 15;
 pub const MAX_VOLUME_GIB: u64 = 16_384;
 pub const GIB: u64 = 1 << 30;
 const DEFAULT_VOLUME_GIB: u64 = 1000;
+const MAX_AUTHORITIES: usize = 16;
 const MAX_SUBNET_BYTES: usize = 128;
 const MONITORING_LEVELS: [&str; 4] = ["DEFAULT", "PER_BROKER", "PER_TOPIC_PER_BROKER", "PER_TOPIC_PER_PARTITION"];
 /// `memory.limit` is this fraction of an instance's memory. The rest is for the page cache.
@@ -123,22 +128,19 @@ pub enum ClientBroker {
     Plaintext,
 }
 
-/// A listener for clients.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Listener {
-    Plaintext,
-    Tls,
-    Scram,
-    Iam,
-}
-
-impl Listener {
-    pub const ALL: [Listener; 4] = [Listener::Plaintext, Listener::Tls, Listener::Scram, Listener::Iam];
-}
-
 impl Authentication {
     pub fn mutual_tls(&self) -> bool {
         self.tls.as_ref().is_some_and(|tls| tls.enabled == Some(true))
+    }
+
+    pub fn authority_arns(&self) -> &[String] {
+        self.tls.as_ref().and_then(|tls| tls.certificate_authority_arn_list.as_deref()).unwrap_or_default()
+    }
+
+    pub fn check_authorities(&self) -> Result<()> {
+        let count = self.authority_arns().len();
+        ensure!(count <= MAX_AUTHORITIES, "CertificateAuthorityArnList has at most {MAX_AUTHORITIES} entries");
+        Ok(())
     }
 
     fn scram(&self) -> bool {
@@ -181,6 +183,10 @@ impl Spec {
 
     pub fn metrics_level(&self) -> &str {
         self.enhanced_monitoring.as_deref().unwrap_or(MONITORING_LEVELS[0])
+    }
+
+    pub fn connectivity(&self) -> Result<Connectivity> {
+        self.broker_node_group_info.connectivity_info.as_ref().map_or(Ok(Connectivity::default()), Connectivity::read)
     }
 
     /// The value of `metrics.names`.
@@ -248,12 +254,9 @@ impl Spec {
             "automatic rebalancing is not supported: leave Rebalancing out, and run `millrace rebalance apply`"
         );
 
-        let connectivity = self.broker_node_group_info.connectivity_info.as_ref().unwrap_or(&Value::Null);
-        let vpc = &connectivity["vpcConnectivity"]["clientAuthentication"];
-        let is_private = connectivity["publicAccess"]["type"].as_str().is_none_or(|kind| kind == "DISABLED")
-            && [&vpc["tls"], &vpc["sasl"]["scram"], &vpc["sasl"]["iam"]].iter().all(|kind| kind["enabled"] != true)
-            && connectivity["networkType"] != "DUAL";
-        ensure!(is_private, "ConnectivityInfo cannot enable anything: the manager's --broker-host sets the address");
+        let enabled = self.listeners();
+        let lacks_listener = self.connectivity()?.vpc_listeners().any(|(_, listener)| !enabled.contains(&listener));
+        ensure!(!lacks_listener, "VpcConnectivity can only use a mechanism that ClientAuthentication enables");
         Ok(())
     }
 
@@ -286,17 +289,7 @@ impl Spec {
             "client authentication needs encryption: set ClientBroker to TLS or TLS_PLAINTEXT"
         );
         ensure!(auth.any() || auth.anonymous(), "no client could connect: enable Unauthenticated, Tls, Scram or Iam");
-
-        let authorities = auth.tls.as_ref().and_then(|tls| tls.certificate_authority_arn_list.as_ref());
-        ensure!(
-            authorities.is_none_or(Vec::is_empty),
-            "CertificateAuthorityArnList is not supported: leave it out, and sign client certificates with the cluster's CA"
-        );
-        ensure!(
-            self.encryption_info.encryption_at_rest.is_none(),
-            "EncryptionAtRest is not supported: leave it out, and put the data directory on an encrypted volume"
-        );
-        Ok(())
+        auth.check_authorities()
     }
 
     fn client_broker(&self) -> ClientBroker {

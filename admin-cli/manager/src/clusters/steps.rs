@@ -10,6 +10,7 @@ use super::record::{Cluster, Node};
 use super::service::Clusters;
 use crate::error::{Result, ensure};
 use crate::files;
+use crate::settings::Settings;
 
 /// A broker gets this long to transfer its leaderships.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(60);
@@ -17,6 +18,8 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(60);
 const MAX_START_FAILURES: u32 = 3;
 /// The default of `millrace broker drain`.
 const DRAIN_BYTES_PER_SECOND: i64 = 25_000_000;
+/// A cluster refuses an empty revision, so it gets one with a setting that it ignores.
+const NO_SETTINGS: &str = "zookeeper.connection.timeout.ms=18000";
 
 pub enum Progress {
     Done,
@@ -37,7 +40,8 @@ pub async fn run(clusters: &Clusters, cluster: &Cluster, operation: &Operation, 
             let Some(info) = &spec.configuration_info else { return Ok(Progress::Done) };
             let (name, properties) = clusters.revision(info)?;
             let admin = clusters.admin(cluster).await?;
-            let number = admin.revision(&name, &properties).await?;
+            let is_empty = Settings::parse(properties.as_bytes())?.0.is_empty();
+            let number = admin.revision(&name, if is_empty { NO_SETTINGS } else { &properties }).await?;
             let target = format!("{name}:{number}");
             if step.baseline.is_none() && admin.applied_revision().await?.as_ref() == Some(&target) {
                 return Ok(Progress::Done);
@@ -77,13 +81,13 @@ pub async fn run(clusters: &Clusters, cluster: &Cluster, operation: &Operation, 
 
 async fn start(clusters: &Clusters, cluster: &Cluster, kind: Kind) -> Result<Progress> {
     // A broker that is being added may already hold replicas, so it is never given up.
-    for node in cluster.nodes.iter().filter(|_| kind == Kind::Create) {
+    for node in cluster.all_nodes().filter(|_| kind == Kind::Create) {
         if let Some(cause) = start_failure(clusters, cluster, node)? {
             return Ok(Progress::Failed(cause));
         }
     }
 
-    if let Some(problem) = clusters.probe_all(cluster, &cluster.nodes, "readyz").await? {
+    if let Some(problem) = clusters.probe_all(cluster, "readyz").await? {
         return Ok(Progress::Waiting(problem));
     }
 
@@ -107,7 +111,7 @@ async fn restart(clusters: &Clusters, cluster: &Cluster, node: &Node, step: &Ste
 
     // Stopping a broker that does not serve costs no availability.
     if cluster.nodes.len() > 1 && clusters.probe(cluster, node, "startedz").await?.is_none() {
-        if let Some(problem) = clusters.probe_all(cluster, &cluster.nodes, "startedz").await? {
+        if let Some(problem) = clusters.probe_all(cluster, "startedz").await? {
             return Ok(Progress::Waiting(problem));
         }
         let lagging = clusters.admin(cluster).await?.lagging_replica(node.id).await?;

@@ -3,6 +3,7 @@
 pub mod api;
 mod connect_client;
 mod converge;
+mod owned;
 mod plugin;
 mod reconcile;
 mod record;

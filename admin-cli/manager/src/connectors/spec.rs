@@ -76,6 +76,18 @@ pub struct Setup {
     pub configuration: Settings,
     pub worker_count: usize,
     pub worker: WorkerSetup,
+    /// With it, `worker_count` is the minimum.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auto_scaling: Option<AutoScaling>,
+}
+
+/// Only descriptive. All workers share the machine's CPUs, so another one would add none.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub struct AutoScaling {
+    pub max_workers: usize,
+    pub max_tasks: Option<i64>,
+    pub scale_in_cpu_percent: i64,
+    pub scale_out_cpu_percent: i64,
 }
 
 /// What a worker must restart to change.

@@ -87,11 +87,11 @@ impl Subcommand for Create {
                 storage_info: msk::StorageInfo { ebs_storage_info: volume },
                 ..Default::default()
             },
-            client_authentication: msk::ClientAuthentication {
+            client_authentication: Some(msk::ClientAuthentication {
                 sasl: Some(msk::Sasl { scram: enabled(Listener::Scram), iam: enabled(Listener::Iam) }),
                 tls: Some(msk::Tls { enabled: Some(has(Listener::Mtls)), certificate_authority_arn_list: None }),
                 unauthenticated: Some(msk::Switch { enabled: has(Listener::Plaintext) || has(Listener::Tls) }),
-            },
+            }),
             encryption_info: msk::EncryptionInfo {
                 encryption_in_transit: msk::EncryptionInTransit {
                     client_broker: Some(client_broker),

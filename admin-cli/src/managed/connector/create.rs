@@ -105,9 +105,8 @@ impl Subcommand for Create {
 }
 
 fn capacity(workers: u32) -> connect::Capacity {
-    connect::Capacity {
-        provisioned_capacity: connect::ProvisionedCapacity { worker_count: workers as usize, mcu_count: None },
-    }
+    let provisioned = connect::ProvisionedCapacity { worker_count: workers as usize, mcu_count: None };
+    connect::Capacity { provisioned_capacity: Some(provisioned), auto_scaling: None }
 }
 
 /// The SCRAM listener if the workers have a password, or else the first listener that needs no further settings.

@@ -12,7 +12,8 @@ use std::sync::Arc;
 use millrace_aws::cluster::{ClusterError, parse};
 use millrace_aws::tags::Tags;
 use millrace_aws_model::firehose::{
-    DeliveryStreamType, DirectPutSourceConfiguration, KinesisStreamSourceConfiguration, MskSourceConfiguration,
+    DeliveryStreamEncryptionConfigurationInput, DeliveryStreamType, DirectPutSourceConfiguration,
+    KinesisStreamSourceConfiguration, MskSourceConfiguration,
 };
 use millrace_metadata::document::{
     FIREHOSE_KEY_PREFIX, FIREHOSE_PROGRESS_PREFIX, FIREHOSE_STAGING_PREFIX, FIREHOSE_TOPIC_PREFIX,
@@ -96,6 +97,9 @@ pub struct DeliveryStream {
     pub source: Source,
     pub destination: StoredDestination,
     pub tags: Tags,
+    /// From `millrace.version` 13 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<DeliveryStreamEncryptionConfigurationInput>,
 }
 
 impl DeliveryStream {

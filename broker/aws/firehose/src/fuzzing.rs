@@ -3,6 +3,7 @@
 use jiff::tz::TimeZone;
 
 use crate::destination::buckets::escape;
+use crate::destination::splunk::fuzz_events;
 use crate::format::parquet::Conversion;
 use crate::kpl;
 use crate::prefix::{Prefix, Values};
@@ -42,6 +43,8 @@ pub fn records(input: &str) {
     let (first, rest) = input.split_once('\n').unwrap_or((input, ""));
     let records: Vec<_> =
         rest.lines().map(|line| Record { data: line.to_owned().into(), ..Record::default() }).collect();
+
+    fuzz_events(&records, first.as_bytes());
 
     // Only a worker's limits end any query, so the records meet a fixed one. They supply its patterns and formats.
     drop(Query::compile(first));

@@ -43,7 +43,7 @@ pub fn deaggregate(record: &Record) -> Option<Vec<Record>> {
 
     let unpack = |(user, subsequence): (UserRecord, u32)| {
         let key = partition_keys.get(usize::try_from(user.partition_key_index?).ok()?)?.clone();
-        Some(Record { origin: Origin { subsequence, ..record.origin }, key, data: user.data? })
+        Some(Record { origin: Origin { subsequence, ..record.origin }, key, data: user.data?, compressed: None })
     };
     records.into_iter().zip(0..).map(unpack).collect()
 }

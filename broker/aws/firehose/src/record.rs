@@ -42,12 +42,14 @@ pub struct Record {
     /// The partition key or Kafka key.
     pub key: Bytes,
     pub data: Bytes,
+    /// The data as it arrived, from `Decompression` until the end of the processors. An error record has these bytes.
+    pub compressed: Option<Bytes>,
 }
 
 impl Record {
     /// Bytes of memory.
     pub fn weight(&self) -> usize {
-        RECORD_OVERHEAD_BYTES + self.key.len() + self.data.len()
+        RECORD_OVERHEAD_BYTES + self.key.len() + self.data.len() + self.compressed.as_ref().map_or(0, Bytes::len)
     }
 
     /// The line of JSON that AWS writes under the error prefix.
@@ -58,10 +60,10 @@ impl Record {
             error_code: &failure.code,
             error_message: &failure.message,
             attempt_ending_timestamp: now_ms(),
-            raw_data: STANDARD.encode(&self.data),
+            raw_data: STANDARD.encode(self.compressed.as_ref().unwrap_or(&self.data)),
             details,
         });
-        Record { origin: self.origin, key: Bytes::new(), data: (line + "\n").into() }
+        Record { origin: self.origin, data: (line + "\n").into(), ..Record::default() }
     }
 }
 

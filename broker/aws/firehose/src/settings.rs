@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use millrace_aws::Volumes;
 use reqwest::Url;
 
 use crate::allow_list::AllowList;
@@ -24,6 +25,7 @@ pub struct Settings {
     pub allowed_destinations: AllowList,
     /// The master keys for the destinations' secrets.
     pub key_file: Option<PathBuf>,
+    pub volumes: Volumes,
     /// Shared by the S3 deliveries of this broker. The others share half as much again.
     pub memory_bytes: usize,
 }

@@ -2,12 +2,14 @@
 
 use millrace_aws::{Api, Operation, operation};
 
-use crate::operations::{consumers, get, put, scaling, settings, shards, streams, subscribe, tags};
+use crate::operations::{
+    consumers, encryption, get, policies, put, scaling, settings, shards, streams, subscribe, tags,
+};
 use crate::service::Kinesis;
 
 const MONITORING: &str = "Only stores the list. Shard metrics are always exported.";
-const ENCRYPTION: &str = "Streams are not encrypted at rest; encrypt the brokers' disks.";
-const POLICIES: &str = "Use the policies of the access key file, or ACLs.";
+const ENCRYPTION: &str = "Needs `aws.volumes.encrypted`, and encrypts nothing itself.";
+const POLICIES: &str = "The policy is stored, and grants nothing. A Deny is refused.";
 const QUEUES: &str = "Read the stream's topic with a Kafka share group.";
 
 pub static API: Api<Kinesis> = Api {
@@ -47,11 +49,11 @@ pub static API: Api<Kinesis> = Api {
         operation!("UpdateMaxRecordSize", settings::update_max_record_size),
         operation!("UpdateShardCount", scaling::update_count),
         operation!("UpdateStreamMode", settings::update_mode),
-        Operation::not_implemented("StartStreamEncryption").note(ENCRYPTION),
-        Operation::not_implemented("StopStreamEncryption").note(ENCRYPTION),
-        Operation::not_implemented("DeleteResourcePolicy").note(POLICIES),
-        Operation::not_implemented("GetResourcePolicy").note(POLICIES),
-        Operation::not_implemented("PutResourcePolicy").note(POLICIES),
+        operation!("StartStreamEncryption", encryption::start).note(ENCRYPTION),
+        operation!("StopStreamEncryption", encryption::stop),
+        operation!("DeleteResourcePolicy", policies::delete),
+        operation!("GetResourcePolicy", policies::get),
+        operation!("PutResourcePolicy", policies::put).note(POLICIES),
         Operation::not_implemented("AcknowledgeDeadLetterQueueRecords").note(QUEUES),
         Operation::not_implemented("AcknowledgeQueueRecords").note(QUEUES),
         Operation::not_implemented("CreateQueue").note(QUEUES),

@@ -5,8 +5,8 @@ use std::time::Duration;
 use md5::{Digest, Md5};
 use millrace_aws::cluster::{ClusterError, Route};
 use millrace_aws::{Blob, Error, Timestamp};
-use millrace_aws_model::SmallText;
 use millrace_aws_model::kinesis::{EncryptionType, Record, ShardIteratorType, StartingPosition};
+use millrace_aws_model::{ResponseBlob, SmallText};
 use millrace_client::leader::{Fetched, Read};
 use serde::{Deserialize, Serialize};
 
@@ -41,7 +41,7 @@ enum Start {
 
 /// Bytes in a response, with the data in base64.
 pub fn encoded_bytes(record: &Record) -> usize {
-    RECORD_OVERHEAD + record.partition_key.len() + record.data.0.len() / 3 * 4
+    RECORD_OVERHEAD + record.partition_key.len() + record.data.0.0.len() / 3 * 4
 }
 
 #[derive(Default)]
@@ -153,16 +153,17 @@ impl Cursor {
             match fetch(&view, shard, Read { from: self.offset.max(shard.first_offset), max_bytes, wait }).await {
                 Err(ClusterError::Retriable(_)) if retries.wait().await => {}
                 fetched => {
-                    self.advance(shard, fetched?, page, limit);
+                    self.advance(shard, view.encryption_type(), fetched?, page, limit);
                     return Ok(view);
                 }
             }
         }
     }
 
-    fn advance(&mut self, shard: &Shard, fetched: Fetched, page: &mut Page, limit: usize) {
+    fn advance(&mut self, shard: &Shard, encryption: EncryptionType, fetched: Fetched, page: &mut Page, limit: usize) {
         let end = shard.end_offset().unwrap_or(i64::MAX);
         self.offset = fetched.next_offset.min(end);
+        page.records.reserve(fetched.records.len().min(limit));
         for record in fetched.records.into_iter().take_while(|record| record.offset < end) {
             let key = partition_key(record.key.as_deref(), record.offset);
             let data = record.value.unwrap_or_default();
@@ -176,9 +177,9 @@ impl Cursor {
             page.records.push(Record {
                 sequence_number: SmallText::new(SequenceNumber::of_record(self.created_ms, shard.id, record.offset)),
                 approximate_arrival_timestamp: Timestamp(record.timestamp),
-                data: Blob(data),
+                data: ResponseBlob(Blob(data)),
                 partition_key: key,
-                encryption_type: Some(EncryptionType::None),
+                encryption_type: Some(encryption),
             });
         }
 
@@ -188,11 +189,11 @@ impl Cursor {
 }
 
 /// Replaces a Kafka key that is not a valid partition key. Equal keys stay equal.
-fn partition_key(key: Option<&[u8]>, offset: i64) -> String {
-    let Some(key) = key.filter(|key| !key.is_empty()) else { return offset.to_string() };
+fn partition_key(key: Option<&[u8]>, offset: i64) -> SmallText {
+    let Some(key) = key.filter(|key| !key.is_empty()) else { return SmallText::new(offset) };
     match str::from_utf8(key) {
-        Ok(text) if text.len() <= MAX_KEY_CHARS || text.chars().nth(MAX_KEY_CHARS).is_none() => text.to_owned(),
-        _ => format!("{:032x}", hash_key(key)),
+        Ok(text) if text.len() <= MAX_KEY_CHARS || text.chars().nth(MAX_KEY_CHARS).is_none() => SmallText::new(text),
+        _ => SmallText::new(format_args!("{:032x}", hash_key(key))),
     }
 }
 

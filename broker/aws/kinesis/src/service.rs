@@ -5,9 +5,11 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use millrace_aws::cluster::{self, Cluster, ClusterError, Route};
-use millrace_aws::{Error, Timestamp};
+use millrace_aws::{Error, Timestamp, Volumes};
+use millrace_aws_model::kinesis::EncryptionType;
 use millrace_http::Budget;
 use millrace_metadata::command::Layout;
+use millrace_metadata::features::{self, KEYS_AND_POLICIES};
 use millrace_metadata::{Image, TopicImage};
 use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
@@ -22,6 +24,7 @@ pub const MAX_RETENTION_HOURS: i64 = 365 * 24;
 
 pub struct Kinesis {
     pub(crate) cluster: Cluster,
+    pub(crate) volumes: Volumes,
     pub(crate) is_rate_limited: Box<dyn Fn() -> bool + Send + Sync>,
     /// Cancelled when the broker shuts down.
     pub(crate) stop: CancellationToken,
@@ -57,6 +60,7 @@ pub struct View {
     pub topic: Arc<TopicImage>,
     /// `None` if a Kafka client has removed the limit.
     pub retention_ms: Option<i64>,
+    volumes: Volumes,
     cluster: Cluster,
 }
 
@@ -76,6 +80,14 @@ impl View {
     /// Rounded up. Unlimited retention is reported as the longest that AWS has.
     pub fn retention_hours(&self) -> i64 {
         self.retention_ms.map_or(MAX_RETENTION_HOURS, |ms| ms.saturating_add(HOUR_MS - 1) / HOUR_MS)
+    }
+
+    pub fn shown_key_id(&self) -> Option<&str> {
+        self.volumes.shown(self.kms_key_id.as_deref())
+    }
+
+    pub fn encryption_type(&self) -> EncryptionType {
+        if self.shown_key_id().is_some() { EncryptionType::Kms } else { EncryptionType::None }
     }
 
     /// Older records have expired.
@@ -120,12 +132,14 @@ impl Kinesis {
     /// of all subscriptions.
     pub fn new(
         cluster: Cluster,
+        volumes: Volumes,
         is_rate_limited: impl Fn() -> bool + Send + Sync + 'static,
         event_bytes: usize,
         stop: CancellationToken,
     ) -> Arc<Kinesis> {
         Arc::new(Kinesis {
             cluster,
+            volumes,
             is_rate_limited: Box::new(is_rate_limited),
             stop,
             event_memory: Budget::new(event_bytes),
@@ -150,6 +164,7 @@ impl Kinesis {
             parsed,
             topic: topic.clone(),
             retention_ms: retention.filter(|ms| *ms >= 0),
+            volumes: self.volumes,
             cluster: self.cluster.clone(),
         })
     }
@@ -200,6 +215,15 @@ impl Kinesis {
                 result => return Ok(result?),
             }
         }
+    }
+
+    /// Checks that every broker keeps the fields `kms_key_id` and `policy`.
+    pub(crate) async fn require_keys_and_policies(&self) -> Result<(), ClusterError> {
+        Ok(features::require(
+            &*self.cluster.current_image().await,
+            KEYS_AND_POLICIES,
+            "KMS keys and resource policies",
+        )?)
     }
 
     pub(crate) fn forget_deleted(&self, image: &Image) {

@@ -39,12 +39,19 @@ pub struct Stream {
     pub pending: Vec<Shard>,
     /// By partition: the end offset of its last closed shard, or 0.
     pub partition_ends: Vec<i64>,
+    /// From `millrace.version` 13 on, like the policies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kms_key_id: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub policy: Option<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Consumer {
     pub created_ms: i64,
     pub tags: Tags,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub policy: Option<String>,
 }
 
 /// A run of offsets in one partition.
@@ -123,9 +130,9 @@ impl Stream {
 pub struct ShardId(pub u32);
 
 impl ShardId {
-    /// Also accepts `shardId-0`, as AWS does.
+    /// Also accepts `shardId-0` and `shard-0`, as AWS does.
     pub fn parse(text: &str) -> Option<ShardId> {
-        text.strip_prefix("shardId-")?.parse().ok().map(ShardId)
+        text.split_once('-')?.1.parse().ok().map(ShardId)
     }
 }
 

@@ -8,16 +8,20 @@ use crate::values::{Blob, Empty, Timestamp};
 
 operations! {
     "kinesisanalytics";
+    AddApplicationCloudWatchLoggingOptionRequest -> AddApplicationCloudWatchLoggingOptionResponse = Route::Target("KinesisAnalytics_20180523.AddApplicationCloudWatchLoggingOption");
+    AddApplicationVpcConfigurationRequest -> AddApplicationVpcConfigurationResponse = Route::Target("KinesisAnalytics_20180523.AddApplicationVpcConfiguration");
     CreateApplicationRequest -> CreateApplicationResponse = Route::Target("KinesisAnalytics_20180523.CreateApplication");
     CreateApplicationSnapshotRequest -> Empty = Route::Target("KinesisAnalytics_20180523.CreateApplicationSnapshot");
     DeleteApplicationRequest -> Empty = Route::Target("KinesisAnalytics_20180523.DeleteApplication");
+    DeleteApplicationCloudWatchLoggingOptionRequest -> AddApplicationCloudWatchLoggingOptionResponse = Route::Target("KinesisAnalytics_20180523.DeleteApplicationCloudWatchLoggingOption");
     DeleteApplicationSnapshotRequest -> Empty = Route::Target("KinesisAnalytics_20180523.DeleteApplicationSnapshot");
+    DeleteApplicationVpcConfigurationRequest -> AddApplicationVpcConfigurationResponse = Route::Target("KinesisAnalytics_20180523.DeleteApplicationVpcConfiguration");
     DescribeApplicationRequest -> DescribeApplicationResponse = Route::Target("KinesisAnalytics_20180523.DescribeApplication");
     DescribeApplicationOperationRequest -> DescribeApplicationOperationResponse = Route::Target("KinesisAnalytics_20180523.DescribeApplicationOperation");
     DescribeApplicationSnapshotRequest -> DescribeApplicationSnapshotResponse = Route::Target("KinesisAnalytics_20180523.DescribeApplicationSnapshot");
     ListApplicationOperationsRequest -> ListApplicationOperationsResponse = Route::Target("KinesisAnalytics_20180523.ListApplicationOperations");
-    ListApplicationSnapshotsRequest -> ListApplicationSnapshotsResponse = Route::Target("KinesisAnalytics_20180523.ListApplicationSnapshots");
     ListApplicationsRequest -> ListApplicationsResponse = Route::Target("KinesisAnalytics_20180523.ListApplications");
+    ListApplicationSnapshotsRequest -> ListApplicationSnapshotsResponse = Route::Target("KinesisAnalytics_20180523.ListApplicationSnapshots");
     ListTagsForResourceRequest -> ListTagsForResourceResponse = Route::Target("KinesisAnalytics_20180523.ListTagsForResource");
     StartApplicationRequest -> StartApplicationResponse = Route::Target("KinesisAnalytics_20180523.StartApplication");
     StopApplicationRequest -> StopApplicationResponse = Route::Target("KinesisAnalytics_20180523.StopApplication");
@@ -28,10 +32,39 @@ operations! {
 
 patterns! {
     APPLICATION_NAME = "[a-zA-Z0-9_.-]+";
+    LOG_STREAM_ARN = "arn:.*";
+    ID = "[a-zA-Z0-9_.-]+";
     ROLE_ARN = "arn:(?s).*";
     SNAPSHOT_NAME = "[a-zA-Z0-9_.-]+";
-    ID = "[a-zA-Z0-9_.-]+";
 }
+
+structure! { AddApplicationCloudWatchLoggingOptionRequest {
+    application_name: String = "ApplicationName" [bounds: ANY.min(1).max(128).pattern(&APPLICATION_NAME)],
+    current_application_version_id: Option<u64> = "CurrentApplicationVersionId",
+    cloud_watch_logging_option: CloudWatchLoggingOption = "CloudWatchLoggingOption",
+    conditional_token: Option<String> = "ConditionalToken",
+}}
+
+structure! { AddApplicationCloudWatchLoggingOptionResponse {
+    application_arn: Option<String> = "ApplicationARN",
+    application_version_id: Option<u64> = "ApplicationVersionId",
+    cloud_watch_logging_option_descriptions: Option<Vec<CloudWatchLoggingOptionDescription>> = "CloudWatchLoggingOptionDescriptions",
+    operation_id: Option<String> = "OperationId",
+}}
+
+structure! { AddApplicationVpcConfigurationRequest {
+    application_name: String = "ApplicationName" [bounds: ANY.min(1).max(128).pattern(&APPLICATION_NAME)],
+    current_application_version_id: Option<u64> = "CurrentApplicationVersionId",
+    vpc_configuration: VpcConfiguration = "VpcConfiguration",
+    conditional_token: Option<String> = "ConditionalToken",
+}}
+
+structure! { AddApplicationVpcConfigurationResponse {
+    application_arn: Option<String> = "ApplicationARN",
+    application_version_id: Option<u64> = "ApplicationVersionId",
+    vpc_configuration_description: Option<VpcConfigurationDescription> = "VpcConfigurationDescription",
+    operation_id: Option<String> = "OperationId",
+}}
 
 structure! { ApplicationCodeConfiguration {
     code_content: Option<CodeContent> = "CodeContent" [alias: Some("CodeContentUpdate")],
@@ -43,13 +76,14 @@ structure! { ApplicationCodeConfigurationDescription {
     code_content_description: Option<CodeContentDescription> = "CodeContentDescription",
 }}
 
-structure! { ApplicationConfiguration [strict: true, unsupported: &[("SqlApplicationConfiguration", "name topics and streams as tables in Flink SQL"), ("SqlApplicationConfigurationUpdate", "name topics and streams as tables in Flink SQL"), ("ZeppelinApplicationConfiguration", "remove it"), ("ZeppelinApplicationConfigurationUpdate", "remove it"), ("ApplicationEncryptionConfiguration", "encrypt the file system of the data directory"), ("ApplicationEncryptionConfigurationUpdate", "encrypt the file system of the data directory")]] {
+structure! { ApplicationConfiguration [strict: true, unsupported: &[("SqlApplicationConfiguration", "name topics and streams as tables in Flink SQL"), ("SqlApplicationConfigurationUpdate", "name topics and streams as tables in Flink SQL"), ("ZeppelinApplicationConfiguration", "remove it"), ("ZeppelinApplicationConfigurationUpdate", "remove it")]] {
     flink_application_configuration: Option<FlinkApplicationConfiguration> = "FlinkApplicationConfiguration" [alias: Some("FlinkApplicationConfigurationUpdate")],
     environment_properties: Option<EnvironmentProperties> = "EnvironmentProperties" [alias: Some("EnvironmentPropertyUpdates")],
     application_code_configuration: Option<ApplicationCodeConfiguration> = "ApplicationCodeConfiguration" [alias: Some("ApplicationCodeConfigurationUpdate")],
     application_snapshot_configuration: Option<ApplicationSnapshotConfiguration> = "ApplicationSnapshotConfiguration" [alias: Some("ApplicationSnapshotConfigurationUpdate")],
     application_system_rollback_configuration: Option<ApplicationSystemRollbackConfiguration> = "ApplicationSystemRollbackConfiguration" [alias: Some("ApplicationSystemRollbackConfigurationUpdate")],
-    vpc_configurations: Option<Vec<UnreadItem>> = "VpcConfigurations" [alias: Some("VpcConfigurationUpdates")],
+    vpc_configurations: Option<Vec<VpcConfiguration>> = "VpcConfigurations" [alias: Some("VpcConfigurationUpdates")],
+    application_encryption_configuration: Option<ApplicationEncryptionConfiguration> = "ApplicationEncryptionConfiguration" [alias: Some("ApplicationEncryptionConfigurationUpdate")],
 }}
 
 structure! { ApplicationConfigurationDescription [nulls: &["ApplicationCodeConfigurationDescription"]] {
@@ -59,6 +93,8 @@ structure! { ApplicationConfigurationDescription [nulls: &["ApplicationCodeConfi
     environment_property_descriptions: Option<EnvironmentPropertyDescriptions> = "EnvironmentPropertyDescriptions",
     application_snapshot_configuration_description: Option<ApplicationSnapshotConfiguration> = "ApplicationSnapshotConfigurationDescription",
     application_system_rollback_configuration_description: Option<ApplicationSystemRollbackConfiguration> = "ApplicationSystemRollbackConfigurationDescription",
+    vpc_configuration_descriptions: Option<Vec<VpcConfigurationDescription>> = "VpcConfigurationDescriptions",
+    application_encryption_configuration_description: Option<ApplicationEncryptionConfiguration> = "ApplicationEncryptionConfigurationDescription",
 }}
 
 structure! { ApplicationDetail [nulls: &["ApplicationDescription"]] {
@@ -72,12 +108,18 @@ structure! { ApplicationDetail [nulls: &["ApplicationDescription"]] {
     create_timestamp: Option<Timestamp> = "CreateTimestamp",
     last_update_timestamp: Option<Timestamp> = "LastUpdateTimestamp",
     application_configuration_description: Option<ApplicationConfigurationDescription> = "ApplicationConfigurationDescription",
+    cloud_watch_logging_option_descriptions: Option<Vec<CloudWatchLoggingOptionDescription>> = "CloudWatchLoggingOptionDescriptions",
     application_version_updated_from: Option<u64> = "ApplicationVersionUpdatedFrom",
     application_version_rolled_back_from: Option<u64> = "ApplicationVersionRolledBackFrom",
     application_version_create_timestamp: Option<Timestamp> = "ApplicationVersionCreateTimestamp",
     conditional_token: Option<String> = "ConditionalToken",
     application_version_rolled_back_to: Option<u64> = "ApplicationVersionRolledBackTo",
     application_mode: Option<String> = "ApplicationMode",
+}}
+
+structure! { ApplicationEncryptionConfiguration {
+    key_id: Option<String> = "KeyId" [alias: Some("KeyIdUpdate"), bounds: ANY.min(1).max(2_048)],
+    key_type: KeyType = "KeyType" [alias: Some("KeyTypeUpdate")],
 }}
 
 structure! { ApplicationOperationInfoDetails {
@@ -145,6 +187,21 @@ structure! { CheckpointConfiguration [strict: true] {
     min_pause_between_checkpoints: Option<u64> = "MinPauseBetweenCheckpoints" [alias: Some("MinPauseBetweenCheckpointsUpdate"), bounds: ANY.min(0).max(600_000)],
 }}
 
+structure! { CloudWatchLoggingOption {
+    log_stream_arn: String = "LogStreamARN" [bounds: ANY.min(1).max(2_048).pattern(&LOG_STREAM_ARN)],
+}}
+
+structure! { CloudWatchLoggingOptionDescription {
+    cloud_watch_logging_option_id: Option<String> = "CloudWatchLoggingOptionId",
+    log_stream_arn: String = "LogStreamARN",
+    role_arn: Option<String> = "RoleARN",
+}}
+
+structure! { CloudWatchLoggingOptionUpdate {
+    cloud_watch_logging_option_id: String = "CloudWatchLoggingOptionId" [bounds: ANY.min(1).max(50).pattern(&ID)],
+    log_stream_arn_update: Option<String> = "LogStreamARNUpdate" [bounds: ANY.min(1).max(2_048).pattern(&LOG_STREAM_ARN)],
+}}
+
 structure! { CodeContent {
     text_content: Option<String> = "TextContent" [alias: Some("TextContentUpdate"), bounds: ANY.min(1).max(102_400)],
     zip_file_content: Option<Blob> = "ZipFileContent" [alias: Some("ZipFileContentUpdate")],
@@ -174,7 +231,7 @@ structure! { CreateApplicationRequest {
     runtime_environment: String = "RuntimeEnvironment",
     service_execution_role: String = "ServiceExecutionRole" [bounds: ANY.min(1).max(2_048).pattern(&ROLE_ARN)],
     application_configuration: Option<ApplicationConfiguration> = "ApplicationConfiguration",
-    cloud_watch_logging_options: Option<Vec<UnreadItem>> = "CloudWatchLoggingOptions",
+    cloud_watch_logging_options: Option<Vec<CloudWatchLoggingOption>> = "CloudWatchLoggingOptions",
     tags: Vec<Tag> = "Tags" [default: Some("[]")],
     application_mode: Option<String> = "ApplicationMode",
 }}
@@ -188,6 +245,13 @@ structure! { CreateApplicationSnapshotRequest {
     snapshot_name: String = "SnapshotName" [bounds: ANY.min(1).max(256).pattern(&SNAPSHOT_NAME)],
 }}
 
+structure! { DeleteApplicationCloudWatchLoggingOptionRequest {
+    application_name: String = "ApplicationName" [bounds: ANY.min(1).max(128).pattern(&APPLICATION_NAME)],
+    current_application_version_id: Option<u64> = "CurrentApplicationVersionId",
+    cloud_watch_logging_option_id: String = "CloudWatchLoggingOptionId" [bounds: ANY.min(1).max(50).pattern(&ID)],
+    conditional_token: Option<String> = "ConditionalToken",
+}}
+
 structure! { DeleteApplicationRequest {
     application_name: String = "ApplicationName" [bounds: ANY.min(1).max(128).pattern(&APPLICATION_NAME)],
     create_timestamp: Timestamp = "CreateTimestamp",
@@ -197,6 +261,13 @@ structure! { DeleteApplicationSnapshotRequest {
     application_name: String = "ApplicationName" [bounds: ANY.min(1).max(128).pattern(&APPLICATION_NAME)],
     snapshot_name: String = "SnapshotName" [bounds: ANY.min(1).max(256).pattern(&SNAPSHOT_NAME)],
     snapshot_creation_timestamp: Timestamp = "SnapshotCreationTimestamp",
+}}
+
+structure! { DeleteApplicationVpcConfigurationRequest {
+    application_name: String = "ApplicationName" [bounds: ANY.min(1).max(128).pattern(&APPLICATION_NAME)],
+    current_application_version_id: Option<u64> = "CurrentApplicationVersionId",
+    vpc_configuration_id: String = "VpcConfigurationId" [bounds: ANY.min(1).max(50).pattern(&ID)],
+    conditional_token: Option<String> = "ConditionalToken",
 }}
 
 structure! { DescribeApplicationOperationRequest {
@@ -251,6 +322,11 @@ structure! { FlinkApplicationConfigurationDescription {
 
 structure! { FlinkRunConfiguration {
     allow_non_restored_state: Option<bool> = "AllowNonRestoredState",
+}}
+
+enumeration! { KeyType {
+    AwsOwnedKey = "AWS_OWNED_KEY",
+    CustomerManagedKey = "CUSTOMER_MANAGED_KEY",
 }}
 
 structure! { ListApplicationOperationsRequest {
@@ -355,6 +431,7 @@ structure! { SnapshotDetails {
     application_version_id: u64 = "ApplicationVersionId",
     snapshot_creation_timestamp: Option<Timestamp> = "SnapshotCreationTimestamp",
     runtime_environment: Option<String> = "RuntimeEnvironment",
+    application_encryption_configuration_description: Option<ApplicationEncryptionConfiguration> = "ApplicationEncryptionConfigurationDescription",
 }}
 
 enumeration! { SnapshotStatus {
@@ -406,7 +483,7 @@ structure! { UpdateApplicationRequest {
     application_configuration_update: Option<ApplicationConfiguration> = "ApplicationConfigurationUpdate",
     service_execution_role_update: Option<String> = "ServiceExecutionRoleUpdate" [bounds: ANY.min(1).max(2_048).pattern(&ROLE_ARN)],
     run_configuration_update: Option<RunConfiguration> = "RunConfigurationUpdate",
-    cloud_watch_logging_option_updates: Option<Vec<UnreadItem>> = "CloudWatchLoggingOptionUpdates",
+    cloud_watch_logging_option_updates: Option<Vec<CloudWatchLoggingOptionUpdate>> = "CloudWatchLoggingOptionUpdates",
     conditional_token: Option<String> = "ConditionalToken",
     runtime_environment_update: Option<String> = "RuntimeEnvironmentUpdate",
 }}
@@ -414,4 +491,17 @@ structure! { UpdateApplicationRequest {
 structure! { UpdateApplicationResponse {
     application_detail: ApplicationDetail = "ApplicationDetail",
     operation_id: Option<String> = "OperationId",
+}}
+
+structure! { VpcConfiguration {
+    subnet_ids: Option<Vec<String>> = "SubnetIds" [alias: Some("SubnetIdUpdates"), bounds: ANY.min(1).max(16)],
+    security_group_ids: Option<Vec<String>> = "SecurityGroupIds" [alias: Some("SecurityGroupIdUpdates"), bounds: ANY.min(1).max(5)],
+    vpc_configuration_id: Option<String> = "VpcConfigurationId" [bounds: ANY.min(1).max(50).pattern(&ID)],
+}}
+
+structure! { VpcConfigurationDescription {
+    vpc_configuration_id: String = "VpcConfigurationId",
+    vpc_id: String = "VpcId",
+    subnet_ids: Vec<String> = "SubnetIds",
+    security_group_ids: Vec<String> = "SecurityGroupIds",
 }}

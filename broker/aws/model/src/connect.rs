@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::bounds::ANY;
 use crate::operation::Route;
 use crate::values::{Blob, Empty, IsoTimestamp};
 
@@ -35,8 +36,18 @@ structure! { ApacheKafkaCluster [strict: true] {
     vpc: Option<serde_json::Value> = "vpc",
 }}
 
-structure! { Capacity [strict: true, unsupported: &[("autoScaling", "set only ProvisionedCapacity")]] {
-    provisioned_capacity: ProvisionedCapacity = "provisionedCapacity",
+structure! { AutoScaling [strict: true] {
+    max_worker_count: usize = "maxWorkerCount",
+    mcu_count: u32 = "mcuCount",
+    min_worker_count: usize = "minWorkerCount",
+    scale_in_policy: Option<ScaleInPolicy> = "scaleInPolicy",
+    scale_out_policy: Option<ScaleOutPolicy> = "scaleOutPolicy",
+    max_autoscaling_task_count: Option<i64> = "maxAutoscalingTaskCount",
+}}
+
+structure! { Capacity [strict: true] {
+    auto_scaling: Option<AutoScaling> = "autoScaling",
+    provisioned_capacity: Option<ProvisionedCapacity> = "provisionedCapacity",
 }}
 
 enumeration! { ConnectorState {
@@ -311,6 +322,14 @@ structure! { S3Location [strict: true] {
     bucket_arn: String = "bucketArn",
     file_key: String = "fileKey",
     object_version: Option<String> = "objectVersion",
+}}
+
+structure! { ScaleInPolicy [strict: true] {
+    cpu_utilization_percentage: Option<i64> = "cpuUtilizationPercentage" [bounds: ANY.min(1).max(100)],
+}}
+
+structure! { ScaleOutPolicy [strict: true] {
+    cpu_utilization_percentage: Option<i64> = "cpuUtilizationPercentage" [bounds: ANY.min(1).max(100)],
 }}
 
 structure! { StateDescription {

@@ -25,10 +25,12 @@ operations! {
 patterns! {
     ROLE_ARN = "arn:.*:iam::\\d{12}:role/[a-zA-Z_0-9+=,.@\\-_/]+";
     DELIVERY_STREAM_NAME = "[a-zA-Z0-9_.-]+";
+    AWSKMS_KEY_ARN_FOR_SSE = "arn:[!-~]+";
     ELASTICSEARCH_DOMAIN_ARN = "arn:.*:es:[a-zA-Z0-9\\-]+:\\d{12}:domain/[a-z][-0-9a-z]{2,27}";
     BUCKET_ARN = "arn:[^:]*:s3:::[a-zA-Z0-9_][a-zA-Z0-9_.\\-]{0,254}";
     FILE_EXTENSION = "^$|\\.[0-9a-z!\\-_.*'()]+";
     CUSTOM_TIME_ZONE = "[a-zA-Z/_\\-]*";
+    AWSKMS_KEY_ARN = "arn:[!-~]+";
     KINESIS_STREAM_ARN = "arn:.*:kinesis:[a-zA-Z0-9\\-]+:\\d{12}:stream/[a-zA-Z0-9_.-]+";
     MSK_CLUSTER_ARN = "arn:.*";
     TOPIC_NAME = "[a-zA-Z0-9._\\-]+";
@@ -74,11 +76,12 @@ structure! { CopyCommand {
     copy_options: Option<String> = "CopyOptions" [bounds: ANY.min(0).max(10_240)],
 }}
 
-structure! { CreateDeliveryStreamInput [unsupported: &[("DeliveryStreamEncryptionConfigurationInput", "Millrace does not encrypt stored records; encrypt the brokers' volumes instead"), ("AmazonOpenSearchServerlessDestinationConfiguration", "use S3, OpenSearch, an HTTP endpoint, Splunk or Redshift"), ("SnowflakeDestinationConfiguration", "use S3, OpenSearch, an HTTP endpoint, Splunk or Redshift"), ("IcebergDestinationConfiguration", "use S3, OpenSearch, an HTTP endpoint, Splunk or Redshift"), ("DatabaseSourceConfiguration", "capture changes into a topic with Kafka Connect")]] {
+structure! { CreateDeliveryStreamInput [unsupported: &[("AmazonOpenSearchServerlessDestinationConfiguration", "use S3, OpenSearch, an HTTP endpoint, Splunk or Redshift"), ("SnowflakeDestinationConfiguration", "use S3, OpenSearch, an HTTP endpoint, Splunk or Redshift"), ("IcebergDestinationConfiguration", "use S3, OpenSearch, an HTTP endpoint, Splunk or Redshift"), ("DatabaseSourceConfiguration", "capture changes into a topic with Kafka Connect")]] {
     delivery_stream_name: String = "DeliveryStreamName" [bounds: ANY.min(1).max(64).pattern(&DELIVERY_STREAM_NAME)],
     delivery_stream_type: DeliveryStreamType = "DeliveryStreamType" [default: Some("\"DirectPut\"")],
     direct_put_source_configuration: Option<DirectPutSourceConfiguration> = "DirectPutSourceConfiguration",
     kinesis_stream_source_configuration: Option<KinesisStreamSourceConfiguration> = "KinesisStreamSourceConfiguration",
+    delivery_stream_encryption_configuration_input: Option<DeliveryStreamEncryptionConfigurationInput> = "DeliveryStreamEncryptionConfigurationInput",
     s3_destination_configuration: Option<ExtendedS3DestinationConfiguration> = "S3DestinationConfiguration",
     extended_s3_destination_configuration: Option<ExtendedS3DestinationConfiguration> = "ExtendedS3DestinationConfiguration",
     redshift_destination_configuration: Option<RedshiftDestinationConfiguration> = "RedshiftDestinationConfiguration",
@@ -126,7 +129,14 @@ structure! { DeliveryStreamDescription {
 }}
 
 structure! { DeliveryStreamEncryptionConfiguration {
+    key_arn: Option<String> = "KeyARN",
+    key_type: Option<KeyType> = "KeyType",
     status: Option<DeliveryStreamEncryptionStatus> = "Status",
+}}
+
+structure! { DeliveryStreamEncryptionConfigurationInput {
+    key_arn: Option<String> = "KeyARN" [bounds: ANY.min(1).max(512).pattern(&AWSKMS_KEY_ARN_FOR_SSE)],
+    key_type: KeyType = "KeyType",
 }}
 
 enumeration! { DeliveryStreamEncryptionStatus {
@@ -216,7 +226,7 @@ structure! { ElasticsearchBufferingHints {
     size_in_mbs: usize = "SizeInMBs" [bounds: ANY.min(1).max(100), default: Some("5")],
 }}
 
-structure! { ElasticsearchDestinationConfiguration [unsupported: &[("VpcConfiguration", "the brokers connect from their own network")]] {
+structure! { ElasticsearchDestinationConfiguration [unsupported: &[("VpcConfiguration", "leave it out; the brokers connect from their own network")]] {
     role_arn: String = "RoleARN" [bounds: ANY.min(1).max(512).pattern(&ROLE_ARN)],
     domain_arn: Option<String> = "DomainARN" [bounds: ANY.min(1).max(512).pattern(&ELASTICSEARCH_DOMAIN_ARN)],
     cluster_endpoint: Option<String> = "ClusterEndpoint" [bounds: ANY.min(1).max(512)],
@@ -261,8 +271,9 @@ enumeration! { ElasticsearchS3BackupMode {
     AllDocuments = "AllDocuments",
 }}
 
-structure! { EncryptionConfiguration [unsupported: &[("KMSEncryptionConfig", "set default encryption on the bucket instead")]] {
-    no_encryption_config: NoEncryptionConfig = "NoEncryptionConfig" [default: Some("\"NoEncryption\"")],
+structure! { EncryptionConfiguration {
+    no_encryption_config: Option<NoEncryptionConfig> = "NoEncryptionConfig",
+    kms_encryption_config: Option<KmsEncryptionConfig> = "KMSEncryptionConfig",
 }}
 
 structure! { ExtendedS3BufferingHints {
@@ -277,7 +288,7 @@ structure! { ExtendedS3DestinationConfiguration {
     error_output_prefix: Option<String> = "ErrorOutputPrefix" [bounds: ANY.min(0).max(1_024)],
     buffering_hints: ExtendedS3BufferingHints = "BufferingHints" [default: Some("{}")],
     compression_format: CompressionFormat = "CompressionFormat" [default: Some("\"UNCOMPRESSED\"")],
-    encryption_configuration: EncryptionConfiguration = "EncryptionConfiguration" [default: Some("{}")],
+    encryption_configuration: EncryptionConfiguration = "EncryptionConfiguration" [default: Some("{\"NoEncryptionConfig\": \"NoEncryption\"}")],
     cloud_watch_logging_options: CloudWatchLoggingOptions = "CloudWatchLoggingOptions" [default: Some("{}")],
     processing_configuration: Option<ProcessingConfiguration> = "ProcessingConfiguration",
     s3_backup_mode: S3BackupMode = "S3BackupMode" [default: Some("\"Disabled\"")],
@@ -295,7 +306,7 @@ structure! { ExtendedS3DestinationDescription {
     error_output_prefix: Option<String> = "ErrorOutputPrefix",
     buffering_hints: ExtendedS3BufferingHints = "BufferingHints" [default: Some("{}")],
     compression_format: CompressionFormat = "CompressionFormat" [default: Some("\"UNCOMPRESSED\"")],
-    encryption_configuration: EncryptionConfiguration = "EncryptionConfiguration" [default: Some("{}")],
+    encryption_configuration: EncryptionConfiguration = "EncryptionConfiguration" [default: Some("{\"NoEncryptionConfig\": \"NoEncryption\"}")],
     cloud_watch_logging_options: CloudWatchLoggingOptions = "CloudWatchLoggingOptions" [default: Some("{}")],
     processing_configuration: Option<ProcessingConfiguration> = "ProcessingConfiguration",
     s3_backup_mode: Option<S3BackupMode> = "S3BackupMode",
@@ -379,6 +390,15 @@ enumeration! { HttpEndpointS3BackupMode {
 
 structure! { InputFormatConfiguration {
     deserializer: Option<Deserializer> = "Deserializer",
+}}
+
+structure! { KmsEncryptionConfig {
+    awskms_key_arn: String = "AWSKMSKeyARN" [bounds: ANY.min(1).max(512).pattern(&AWSKMS_KEY_ARN)],
+}}
+
+enumeration! { KeyType {
+    AwsOwnedCmk = "AWS_OWNED_CMK",
+    CustomerManagedCmk = "CUSTOMER_MANAGED_CMK",
 }}
 
 structure! { KinesisStreamSourceConfiguration {
@@ -581,7 +601,7 @@ structure! { S3DestinationConfiguration {
     error_output_prefix: Option<String> = "ErrorOutputPrefix" [bounds: ANY.min(0).max(1_024)],
     buffering_hints: BufferingHints = "BufferingHints" [default: Some("{}")],
     compression_format: CompressionFormat = "CompressionFormat" [default: Some("\"UNCOMPRESSED\"")],
-    encryption_configuration: EncryptionConfiguration = "EncryptionConfiguration" [default: Some("{}")],
+    encryption_configuration: EncryptionConfiguration = "EncryptionConfiguration" [default: Some("{\"NoEncryptionConfig\": \"NoEncryption\"}")],
     cloud_watch_logging_options: CloudWatchLoggingOptions = "CloudWatchLoggingOptions" [default: Some("{}")],
 }}
 
@@ -630,6 +650,7 @@ structure! { SplunkDestinationConfiguration {
 structure! { SplunkDestinationDescription {
     hec_endpoint: Option<String> = "HECEndpoint",
     hec_endpoint_type: Option<HecEndpointType> = "HECEndpointType",
+    hec_token: Option<Secret> = "HECToken",
     hec_acknowledgment_timeout_in_seconds: u64 = "HECAcknowledgmentTimeoutInSeconds" [default: Some("180")],
     retry_options: RetryOptions = "RetryOptions" [default: Some("{}")],
     s3_backup_mode: Option<SplunkS3BackupMode> = "S3BackupMode",
@@ -647,6 +668,7 @@ enumeration! { SplunkS3BackupMode {
 
 structure! { StartDeliveryStreamEncryptionInput {
     delivery_stream_name: String = "DeliveryStreamName" [bounds: ANY.min(1).max(64).pattern(&DELIVERY_STREAM_NAME)],
+    delivery_stream_encryption_configuration_input: Option<DeliveryStreamEncryptionConfigurationInput> = "DeliveryStreamEncryptionConfigurationInput",
 }}
 
 structure! { StopDeliveryStreamEncryptionInput {

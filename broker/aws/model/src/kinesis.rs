@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 
 use crate::bounds::ANY;
 use crate::operation::Route;
-use crate::values::{Blob, Empty, SmallText, Timestamp};
+use crate::values::{Blob, Empty, ResponseBlob, SmallText, Timestamp};
 
 operations! {
     "kinesis";
     AddTagsToStreamInput -> Empty = Route::Target("Kinesis_20131202.AddTagsToStream");
     CreateStreamInput -> Empty = Route::Target("Kinesis_20131202.CreateStream");
     DecreaseStreamRetentionPeriodInput -> Empty = Route::Target("Kinesis_20131202.DecreaseStreamRetentionPeriod");
+    DeleteResourcePolicyInput -> Empty = Route::Target("Kinesis_20131202.DeleteResourcePolicy");
     DeleteStreamInput -> Empty = Route::Target("Kinesis_20131202.DeleteStream");
     DeregisterStreamConsumerInput -> Empty = Route::Target("Kinesis_20131202.DeregisterStreamConsumer");
     DescribeLimitsInput -> DescribeLimitsOutput = Route::Target("Kinesis_20131202.DescribeLimits");
@@ -20,6 +21,7 @@ operations! {
     DisableEnhancedMonitoringInput -> EnhancedMonitoringOutput = Route::Target("Kinesis_20131202.DisableEnhancedMonitoring");
     EnableEnhancedMonitoringInput -> EnhancedMonitoringOutput = Route::Target("Kinesis_20131202.EnableEnhancedMonitoring");
     GetRecordsInput -> GetRecordsOutput = Route::Target("Kinesis_20131202.GetRecords");
+    GetResourcePolicyInput -> GetResourcePolicyOutput = Route::Target("Kinesis_20131202.GetResourcePolicy");
     GetShardIteratorInput -> GetShardIteratorOutput = Route::Target("Kinesis_20131202.GetShardIterator");
     IncreaseStreamRetentionPeriodInput -> Empty = Route::Target("Kinesis_20131202.IncreaseStreamRetentionPeriod");
     ListShardsInput -> ListShardsOutput = Route::Target("Kinesis_20131202.ListShards");
@@ -30,9 +32,12 @@ operations! {
     MergeShardsInput -> Empty = Route::Target("Kinesis_20131202.MergeShards");
     PutRecordInput -> PutRecordOutput = Route::Target("Kinesis_20131202.PutRecord");
     PutRecordsInput -> PutRecordsOutput = Route::Target("Kinesis_20131202.PutRecords");
+    PutResourcePolicyInput -> Empty = Route::Target("Kinesis_20131202.PutResourcePolicy");
     RegisterStreamConsumerInput -> RegisterStreamConsumerOutput = Route::Target("Kinesis_20131202.RegisterStreamConsumer");
     RemoveTagsFromStreamInput -> Empty = Route::Target("Kinesis_20131202.RemoveTagsFromStream");
     SplitShardInput -> Empty = Route::Target("Kinesis_20131202.SplitShard");
+    StartStreamEncryptionInput -> Empty = Route::Target("Kinesis_20131202.StartStreamEncryption");
+    StopStreamEncryptionInput -> Empty = Route::Target("Kinesis_20131202.StopStreamEncryption");
     SubscribeToShardInput -> SubscribeToShardOutput = Route::Target("Kinesis_20131202.SubscribeToShard");
     TagResourceInput -> Empty = Route::Target("Kinesis_20131202.TagResource");
     UntagResourceInput -> Empty = Route::Target("Kinesis_20131202.UntagResource");
@@ -90,6 +95,10 @@ structure! { DecreaseStreamRetentionPeriodInput {
     stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
     retention_period_hours: i64 = "RetentionPeriodHours",
     stream_arn: Option<String> = "StreamARN",
+}}
+
+structure! { DeleteResourcePolicyInput {
+    resource_arn: String = "ResourceARN",
 }}
 
 structure! { DeleteStreamInput {
@@ -188,6 +197,14 @@ structure! { GetRecordsOutput {
     next_shard_iterator: Option<String> = "NextShardIterator",
     millis_behind_latest: Option<u64> = "MillisBehindLatest",
     child_shards: Option<Vec<ChildShard>> = "ChildShards",
+}}
+
+structure! { GetResourcePolicyInput {
+    resource_arn: String = "ResourceARN",
+}}
+
+structure! { GetResourcePolicyOutput {
+    policy: String = "Policy",
 }}
 
 structure! { GetShardIteratorInput {
@@ -336,11 +353,16 @@ structure! { PutRecordsResultEntry {
     error_message: Option<String> = "ErrorMessage",
 }}
 
+structure! { PutResourcePolicyInput {
+    resource_arn: String = "ResourceARN",
+    policy: String = "Policy",
+}}
+
 structure! { Record {
     sequence_number: SmallText = "SequenceNumber" [bounds: ANY.pattern(&SEQUENCE_NUMBER)],
     approximate_arrival_timestamp: Timestamp = "ApproximateArrivalTimestamp",
-    data: Blob = "Data" [bounds: ANY.min(0).max(10_485_760)],
-    partition_key: String = "PartitionKey" [bounds: ANY.min(1).max(256)],
+    data: ResponseBlob = "Data" [bounds: ANY.min(0).max(10_485_760)],
+    partition_key: SmallText = "PartitionKey" [bounds: ANY.min(1).max(256)],
     encryption_type: Option<EncryptionType> = "EncryptionType",
 }}
 
@@ -409,10 +431,24 @@ structure! { SplitShardInput {
     stream_arn: Option<String> = "StreamARN",
 }}
 
+structure! { StartStreamEncryptionInput {
+    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
+    encryption_type: EncryptionType = "EncryptionType",
+    key_id: Option<String> = "KeyId" [bounds: ANY.min(1).max(2_048)],
+    stream_arn: Option<String> = "StreamARN",
+}}
+
 structure! { StartingPosition {
     kind: ShardIteratorType = "Type",
     sequence_number: Option<SmallText> = "SequenceNumber" [bounds: ANY.pattern(&SEQUENCE_NUMBER)],
     timestamp: Option<Timestamp> = "Timestamp",
+}}
+
+structure! { StopStreamEncryptionInput {
+    stream_name: Option<String> = "StreamName" [bounds: ANY.min(1).max(128).pattern(&STREAM_NAME)],
+    encryption_type: EncryptionType = "EncryptionType",
+    key_id: Option<String> = "KeyId",
+    stream_arn: Option<String> = "StreamARN",
 }}
 
 structure! { StreamDescription {

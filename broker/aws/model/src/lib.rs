@@ -25,4 +25,4 @@ pub mod video_media;
 pub use decode::{Decode, MAX_CBOR_DEPTH, from_cbor, from_json};
 pub use error::{InputError, Problem, Violation, required};
 pub use operation::{Operation, Route};
-pub use values::{Blob, Empty, IsoTimestamp, Secret, SmallText, Timestamp};
+pub use values::{BASE64, Blob, Empty, IsoTimestamp, ResponseBlob, Secret, SmallText, Timestamp};

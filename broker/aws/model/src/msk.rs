@@ -2,23 +2,37 @@
 
 use std::collections::BTreeMap;
 
+use crate::bounds::ANY;
 use crate::operation::Route;
 use crate::values::{Blob, Empty, IsoTimestamp};
 
 operations! {
     "kafka";
+    BatchAssociateScramSecretRequest -> BatchAssociateScramSecretResponse = Route::Rest { method: "POST", path: "/v1/clusters/{clusterArn}/scram-secrets" };
+    BatchDisassociateScramSecretRequest -> BatchAssociateScramSecretResponse = Route::Rest { method: "PATCH", path: "/v1/clusters/{clusterArn}/scram-secrets" };
     CreateClusterRequest -> CreateClusterV2Response = Route::Rest { method: "POST", path: "/v1/clusters" };
     CreateClusterV2Request -> CreateClusterV2Response = Route::Rest { method: "POST", path: "/api/v2/clusters" };
     CreateConfigurationRequest -> DescribeConfigurationResponse = Route::Rest { method: "POST", path: "/v1/configurations" };
+    CreateReplicatorRequest -> CreateReplicatorResponse = Route::Rest { method: "POST", path: "/replication/v1/replicators" };
+    CreateTopicRequest -> CreateTopicResponse = Route::Rest { method: "POST", path: "/v1/clusters/{clusterArn}/topics" };
+    CreateVpcConnectionRequest -> CreateVpcConnectionResponse = Route::Rest { method: "POST", path: "/v1/vpc-connection" };
     DeleteClusterRequest -> DeleteClusterResponse = Route::Rest { method: "DELETE", path: "/v1/clusters/{clusterArn}" };
+    DeleteClusterPolicyRequest -> Empty = Route::Rest { method: "DELETE", path: "/v1/clusters/{clusterArn}/policy" };
     DeleteConfigurationRequest -> DeleteConfigurationResponse = Route::Rest { method: "DELETE", path: "/v1/configurations/{arn}" };
+    DeleteReplicatorRequest -> DeleteReplicatorResponse = Route::Rest { method: "DELETE", path: "/replication/v1/replicators/{replicatorArn}" };
+    DeleteTopicRequest -> CreateTopicResponse = Route::Rest { method: "DELETE", path: "/v1/clusters/{clusterArn}/topics/{topicName}" };
+    DeleteVpcConnectionRequest -> DeleteVpcConnectionResponse = Route::Rest { method: "DELETE", path: "/v1/vpc-connection/{arn}" };
     DescribeClusterRequest -> DescribeClusterResponse = Route::Rest { method: "GET", path: "/v1/clusters/{clusterArn}" };
     DescribeClusterOperationRequest -> DescribeClusterOperationResponse = Route::Rest { method: "GET", path: "/v1/operations/{clusterOperationArn}" };
     DescribeClusterOperationV2Request -> DescribeClusterOperationV2Response = Route::Rest { method: "GET", path: "/api/v2/operations/{clusterOperationArn}" };
     DescribeClusterV2Request -> DescribeClusterV2Response = Route::Rest { method: "GET", path: "/api/v2/clusters/{clusterArn}" };
     DescribeConfigurationRequest -> DescribeConfigurationResponse = Route::Rest { method: "GET", path: "/v1/configurations/{arn}" };
     DescribeConfigurationRevisionRequest -> DescribeConfigurationRevisionResponse = Route::Rest { method: "GET", path: "/v1/configurations/{arn}/revisions/{revision}" };
+    DescribeReplicatorRequest -> DescribeReplicatorResponse = Route::Rest { method: "GET", path: "/replication/v1/replicators/{replicatorArn}" };
+    DescribeTopicRequest -> DescribeTopicResponse = Route::Rest { method: "GET", path: "/v1/clusters/{clusterArn}/topics/{topicName}" };
+    DescribeVpcConnectionRequest -> DescribeVpcConnectionResponse = Route::Rest { method: "GET", path: "/v1/vpc-connection/{arn}" };
     GetBootstrapBrokersRequest -> GetBootstrapBrokersResponse = Route::Rest { method: "GET", path: "/v1/clusters/{clusterArn}/bootstrap-brokers" };
+    GetClusterPolicyRequest -> GetClusterPolicyResponse = Route::Rest { method: "GET", path: "/v1/clusters/{clusterArn}/policy" };
     ListClusterOperationsRequest -> ListClusterOperationsResponse = Route::Rest { method: "GET", path: "/v1/clusters/{clusterArn}/operations" };
     ListClusterOperationsV2Request -> ListClusterOperationsV2Response = Route::Rest { method: "GET", path: "/api/v2/clusters/{clusterArn}/operations" };
     ListClustersRequest -> ListClustersResponse = Route::Rest { method: "GET", path: "/v1/clusters" };
@@ -27,7 +41,12 @@ operations! {
     ListConfigurationsRequest -> ListConfigurationsResponse = Route::Rest { method: "GET", path: "/v1/configurations" };
     ListKafkaVersionsRequest -> ListKafkaVersionsResponse = Route::Rest { method: "GET", path: "/v1/kafka-versions" };
     ListNodesRequest -> ListNodesResponse = Route::Rest { method: "GET", path: "/v1/clusters/{clusterArn}/nodes" };
+    ListReplicatorsRequest -> ListReplicatorsResponse = Route::Rest { method: "GET", path: "/replication/v1/replicators" };
+    ListScramSecretsRequest -> ListScramSecretsResponse = Route::Rest { method: "GET", path: "/v1/clusters/{clusterArn}/scram-secrets" };
     ListTagsForResourceRequest -> ListTagsForResourceResponse = Route::Rest { method: "GET", path: "/v1/tags/{resourceArn}" };
+    ListTopicsRequest -> ListTopicsResponse = Route::Rest { method: "GET", path: "/v1/clusters/{clusterArn}/topics" };
+    ListVpcConnectionsRequest -> ListVpcConnectionsResponse = Route::Rest { method: "GET", path: "/v1/vpc-connections" };
+    PutClusterPolicyRequest -> PutClusterPolicyResponse = Route::Rest { method: "PUT", path: "/v1/clusters/{clusterArn}/policy" };
     RebootBrokerRequest -> UpdateStorageResponse = Route::Rest { method: "PUT", path: "/v1/clusters/{clusterArn}/reboot-broker" };
     TagResourceRequest -> Empty = Route::Rest { method: "POST", path: "/v1/tags/{resourceArn}" };
     UntagResourceRequest -> Empty = Route::Rest { method: "DELETE", path: "/v1/tags/{resourceArn}" };
@@ -35,11 +54,37 @@ operations! {
     UpdateBrokerStorageRequest -> UpdateStorageResponse = Route::Rest { method: "PUT", path: "/v1/clusters/{clusterArn}/nodes/storage" };
     UpdateBrokerTypeRequest -> UpdateStorageResponse = Route::Rest { method: "PUT", path: "/v1/clusters/{clusterArn}/nodes/type" };
     UpdateClusterConfigurationRequest -> UpdateStorageResponse = Route::Rest { method: "PUT", path: "/v1/clusters/{clusterArn}/configuration" };
+    UpdateClusterKafkaVersionRequest -> UpdateStorageResponse = Route::Rest { method: "PUT", path: "/v1/clusters/{clusterArn}/version" };
     UpdateConfigurationRequest -> DescribeConfigurationResponse = Route::Rest { method: "PUT", path: "/v1/configurations/{arn}" };
+    UpdateConnectivityRequest -> UpdateStorageResponse = Route::Rest { method: "PUT", path: "/v1/clusters/{clusterArn}/connectivity" };
     UpdateMonitoringRequest -> UpdateStorageResponse = Route::Rest { method: "PUT", path: "/v1/clusters/{clusterArn}/monitoring" };
+    UpdateRebalancingRequest -> UpdateStorageResponse = Route::Rest { method: "PUT", path: "/v1/clusters/{clusterArn}/rebalancing" };
+    UpdateReplicationInfoRequest -> DeleteReplicatorResponse = Route::Rest { method: "PUT", path: "/replication/v1/replicators/{replicatorArn}/replication-info" };
     UpdateSecurityRequest -> UpdateStorageResponse = Route::Rest { method: "PATCH", path: "/v1/clusters/{clusterArn}/security" };
     UpdateStorageRequest -> UpdateStorageResponse = Route::Rest { method: "PUT", path: "/v1/clusters/{clusterArn}/storage" };
+    UpdateTopicRequest -> CreateTopicResponse = Route::Rest { method: "PUT", path: "/v1/clusters/{clusterArn}/topics/{topicName}" };
 }
+
+patterns! {
+    STRING_MIN1_MAX128_PATTERN09_A_ZA_Z09_A_ZA_Z0 = "^[0-9A-Za-z][0-9A-Za-z-]{0,}$";
+}
+
+structure! { AmazonMskCluster [strict: true] {
+    msk_cluster_arn: String = "mskClusterArn",
+}}
+
+structure! { BatchAssociateScramSecretRequest [strict: true] {
+    secret_arn_list: Vec<String> = "secretArnList",
+}}
+
+structure! { BatchAssociateScramSecretResponse {
+    cluster_arn: Option<String> = "clusterArn",
+    unprocessed_scram_secrets: Option<Vec<UnprocessedScramSecret>> = "unprocessedScramSecrets",
+}}
+
+structure! { BatchDisassociateScramSecretRequest [strict: true] {
+    secret_arn_list: Vec<String> = "secretArnList",
+}}
 
 structure! { BrokerEbsVolumeInfo [strict: true] {
     kafka_broker_node_id: String = "kafkaBrokerNodeId",
@@ -94,13 +139,14 @@ structure! { Cluster {
     state_info: Option<StateInfo> = "stateInfo",
     tags: Option<BTreeMap<String, String>> = "tags",
     provisioned: Option<Provisioned> = "provisioned",
+    serverless: Option<ServerlessRequest> = "serverless",
 }}
 
 structure! { ClusterInfo {
     active_operation_arn: Option<String> = "activeOperationArn",
     broker_node_group_info: Option<BrokerNodeGroupInfo> = "brokerNodeGroupInfo",
     rebalancing: Option<serde_json::Value> = "rebalancing",
-    client_authentication: ClientAuthentication = "clientAuthentication" [default: Some("{}")],
+    client_authentication: Option<ClientAuthentication> = "clientAuthentication",
     cluster_arn: Option<String> = "clusterArn",
     cluster_name: Option<String> = "clusterName",
     creation_time: Option<IsoTimestamp> = "creationTime",
@@ -190,10 +236,30 @@ enumeration! { ConfigurationState {
     DeleteFailed = "DELETE_FAILED",
 }}
 
+enumeration! { ConsumerGroupOffsetSyncMode {
+    Legacy = "LEGACY",
+    Enhanced = "ENHANCED",
+}}
+
+structure! { ConsumerGroupReplication [strict: true] {
+    consumer_groups_to_exclude: Vec<String> = "consumerGroupsToExclude" [bounds: ANY.items(&ANY.max(256)), default: Some("[]")],
+    consumer_groups_to_replicate: Vec<String> = "consumerGroupsToReplicate" [bounds: ANY.items(&ANY.max(256))],
+    detect_and_copy_new_consumer_groups: bool = "detectAndCopyNewConsumerGroups" [default: Some("true")],
+    synchronise_consumer_group_offsets: bool = "synchroniseConsumerGroupOffsets" [default: Some("true")],
+    consumer_group_offset_sync_mode: Option<ConsumerGroupOffsetSyncMode> = "consumerGroupOffsetSyncMode",
+}}
+
+structure! { ConsumerGroupReplicationUpdate [strict: true] {
+    consumer_groups_to_exclude: Vec<String> = "consumerGroupsToExclude" [bounds: ANY.items(&ANY.max(256)), default: Some("[]")],
+    consumer_groups_to_replicate: Vec<String> = "consumerGroupsToReplicate" [bounds: ANY.items(&ANY.max(256))],
+    detect_and_copy_new_consumer_groups: bool = "detectAndCopyNewConsumerGroups" [default: Some("true")],
+    synchronise_consumer_group_offsets: bool = "synchroniseConsumerGroupOffsets" [default: Some("true")],
+}}
+
 structure! { CreateClusterRequest [strict: true] {
     broker_node_group_info: BrokerNodeGroupInfo = "brokerNodeGroupInfo",
     rebalancing: Option<serde_json::Value> = "rebalancing",
-    client_authentication: ClientAuthentication = "clientAuthentication" [default: Some("{}")],
+    client_authentication: Option<ClientAuthentication> = "clientAuthentication",
     cluster_name: String = "clusterName",
     configuration_info: Option<ConfigurationInfo> = "configurationInfo",
     encryption_info: EncryptionInfo = "encryptionInfo" [default: Some("{}")],
@@ -206,10 +272,11 @@ structure! { CreateClusterRequest [strict: true] {
     storage_mode: Option<String> = "storageMode",
 }}
 
-structure! { CreateClusterV2Request [strict: true, unsupported: &[("serverless", "only provisioned clusters exist, so set Provisioned")]] {
+structure! { CreateClusterV2Request [strict: true] {
     cluster_name: String = "clusterName",
     tags: Option<BTreeMap<String, String>> = "tags",
-    provisioned: ProvisionedRequest = "provisioned",
+    provisioned: Option<ProvisionedRequest> = "provisioned",
+    serverless: Option<ServerlessRequest> = "serverless",
 }}
 
 structure! { CreateClusterV2Response {
@@ -226,6 +293,58 @@ structure! { CreateConfigurationRequest {
     server_properties: Blob = "serverProperties",
 }}
 
+structure! { CreateReplicatorRequest [strict: true] {
+    description: Option<String> = "description" [bounds: ANY.max(1_024)],
+    kafka_clusters: Vec<KafkaCluster> = "kafkaClusters",
+    replication_info_list: Vec<ReplicationInfo> = "replicationInfoList",
+    replicator_name: String = "replicatorName" [bounds: ANY.min(1).max(128).pattern(&STRING_MIN1_MAX128_PATTERN09_A_ZA_Z09_A_ZA_Z0)],
+    service_execution_role_arn: String = "serviceExecutionRoleArn",
+    tags: Option<BTreeMap<String, String>> = "tags",
+    log_delivery: Option<serde_json::Value> = "logDelivery",
+}}
+
+structure! { CreateReplicatorResponse {
+    replicator_arn: Option<String> = "replicatorArn",
+    replicator_name: Option<String> = "replicatorName",
+    replicator_state: Option<ReplicatorState> = "replicatorState",
+}}
+
+structure! { CreateTopicRequest [strict: true] {
+    topic_name: String = "topicName",
+    partition_count: i32 = "partitionCount" [bounds: ANY.min(1)],
+    replication_factor: i32 = "replicationFactor" [bounds: ANY.min(1).max(32_767)],
+    configs: Option<Blob> = "configs",
+}}
+
+structure! { CreateTopicResponse {
+    topic_arn: Option<String> = "topicArn",
+    topic_name: Option<String> = "topicName",
+    status: Option<TopicState> = "status",
+}}
+
+structure! { CreateVpcConnectionRequest [strict: true] {
+    target_cluster_arn: String = "targetClusterArn",
+    authentication: String = "authentication",
+    vpc_id: String = "vpcId",
+    client_subnets: Vec<String> = "clientSubnets",
+    security_groups: Vec<String> = "securityGroups",
+    tags: Option<BTreeMap<String, String>> = "tags",
+}}
+
+structure! { CreateVpcConnectionResponse {
+    vpc_connection_arn: Option<String> = "vpcConnectionArn",
+    state: Option<VpcConnectionState> = "state",
+    authentication: Option<String> = "authentication",
+    vpc_id: Option<String> = "vpcId",
+    client_subnets: Option<Vec<String>> = "clientSubnets",
+    security_groups: Option<Vec<String>> = "securityGroups",
+    creation_time: Option<IsoTimestamp> = "creationTime",
+    tags: Option<BTreeMap<String, String>> = "tags",
+}}
+
+structure! { DeleteClusterPolicyRequest [strict: true] {
+}}
+
 structure! { DeleteClusterRequest [strict: true] {
 }}
 
@@ -240,6 +359,25 @@ structure! { DeleteConfigurationRequest [strict: true] {
 structure! { DeleteConfigurationResponse {
     arn: Option<String> = "arn",
     state: Option<ConfigurationState> = "state",
+}}
+
+structure! { DeleteReplicatorRequest [strict: true] {
+}}
+
+structure! { DeleteReplicatorResponse {
+    replicator_arn: Option<String> = "replicatorArn",
+    replicator_state: Option<ReplicatorState> = "replicatorState",
+}}
+
+structure! { DeleteTopicRequest [strict: true] {
+}}
+
+structure! { DeleteVpcConnectionRequest [strict: true] {
+}}
+
+structure! { DeleteVpcConnectionResponse {
+    vpc_connection_arn: Option<String> = "vpcConnectionArn",
+    state: Option<VpcConnectionState> = "state",
 }}
 
 structure! { DescribeClusterOperationRequest [strict: true] {
@@ -294,6 +432,53 @@ structure! { DescribeConfigurationRevisionResponse {
     server_properties: Option<Blob> = "serverProperties",
 }}
 
+structure! { DescribeReplicatorRequest [strict: true] {
+}}
+
+structure! { DescribeReplicatorResponse {
+    creation_time: Option<IsoTimestamp> = "creationTime",
+    current_version: Option<String> = "currentVersion",
+    is_replicator_reference: Option<bool> = "isReplicatorReference",
+    kafka_clusters: Option<Vec<KafkaClusterDescription>> = "kafkaClusters",
+    replication_info_list: Option<Vec<ReplicationInfoDescription>> = "replicationInfoList",
+    replicator_arn: Option<String> = "replicatorArn",
+    replicator_description: Option<String> = "replicatorDescription",
+    replicator_name: Option<String> = "replicatorName",
+    replicator_resource_arn: Option<String> = "replicatorResourceArn",
+    replicator_state: Option<ReplicatorState> = "replicatorState",
+    service_execution_role_arn: Option<String> = "serviceExecutionRoleArn",
+    state_info: Option<ReplicationStateInfo> = "stateInfo",
+    tags: Option<BTreeMap<String, String>> = "tags",
+    log_delivery: Option<serde_json::Value> = "logDelivery",
+}}
+
+structure! { DescribeTopicRequest [strict: true] {
+}}
+
+structure! { DescribeTopicResponse {
+    topic_arn: Option<String> = "topicArn",
+    topic_name: Option<String> = "topicName",
+    replication_factor: Option<i32> = "replicationFactor",
+    partition_count: Option<i32> = "partitionCount",
+    configs: Option<Blob> = "configs",
+    status: Option<TopicState> = "status",
+}}
+
+structure! { DescribeVpcConnectionRequest [strict: true] {
+}}
+
+structure! { DescribeVpcConnectionResponse {
+    vpc_connection_arn: Option<String> = "vpcConnectionArn",
+    target_cluster_arn: Option<String> = "targetClusterArn",
+    state: Option<VpcConnectionState> = "state",
+    authentication: Option<String> = "authentication",
+    vpc_id: Option<String> = "vpcId",
+    subnets: Option<Vec<String>> = "subnets",
+    security_groups: Option<Vec<String>> = "securityGroups",
+    creation_time: Option<IsoTimestamp> = "creationTime",
+    tags: Option<BTreeMap<String, String>> = "tags",
+}}
+
 structure! { EbsStorageInfo [strict: true] {
     provisioned_throughput: Option<serde_json::Value> = "provisionedThroughput",
     volume_size: Option<u64> = "volumeSize",
@@ -332,6 +517,35 @@ structure! { GetBootstrapBrokersResponse {
     bootstrap_broker_string_tls_ipv6: Option<String> = "bootstrapBrokerStringTlsIpv6",
     bootstrap_broker_string_sasl_scram_ipv6: Option<String> = "bootstrapBrokerStringSaslScramIpv6",
     bootstrap_broker_string_sasl_iam_ipv6: Option<String> = "bootstrapBrokerStringSaslIamIpv6",
+}}
+
+structure! { GetClusterPolicyRequest [strict: true] {
+}}
+
+structure! { GetClusterPolicyResponse {
+    current_version: Option<String> = "currentVersion",
+    policy: Option<String> = "policy",
+}}
+
+structure! { KafkaCluster [strict: true, unsupported: &[("apacheKafkaCluster", "run MirrorMaker 2 as a connector"), ("clientAuthentication", "a replicator uses IAM authentication"), ("encryptionInTransit", "a replicator uses TLS")]] {
+    amazon_msk_cluster: AmazonMskCluster = "amazonMskCluster",
+    vpc_config: Option<KafkaClusterClientVpcConfig> = "vpcConfig",
+}}
+
+structure! { KafkaClusterClientVpcConfig [strict: true] {
+    security_group_ids: Option<Vec<String>> = "securityGroupIds",
+    subnet_ids: Vec<String> = "subnetIds",
+}}
+
+structure! { KafkaClusterDescription {
+    amazon_msk_cluster: AmazonMskCluster = "amazonMskCluster",
+    kafka_cluster_alias: Option<String> = "kafkaClusterAlias",
+    vpc_config: Option<KafkaClusterClientVpcConfig> = "vpcConfig",
+}}
+
+structure! { KafkaClusterSummary {
+    amazon_msk_cluster: AmazonMskCluster = "amazonMskCluster",
+    kafka_cluster_alias: Option<String> = "kafkaClusterAlias",
 }}
 
 structure! { KafkaVersion {
@@ -408,11 +622,43 @@ structure! { ListNodesResponse {
     node_info_list: Option<Vec<NodeInfo>> = "nodeInfoList",
 }}
 
+structure! { ListReplicatorsRequest [strict: true] {
+}}
+
+structure! { ListReplicatorsResponse {
+    next_token: Option<String> = "nextToken",
+    replicators: Option<Vec<ReplicatorSummary>> = "replicators",
+}}
+
+structure! { ListScramSecretsRequest [strict: true] {
+}}
+
+structure! { ListScramSecretsResponse {
+    next_token: Option<String> = "nextToken",
+    secret_arn_list: Option<Vec<String>> = "secretArnList",
+}}
+
 structure! { ListTagsForResourceRequest [strict: true] {
 }}
 
 structure! { ListTagsForResourceResponse {
     tags: Option<BTreeMap<String, String>> = "tags",
+}}
+
+structure! { ListTopicsRequest [strict: true] {
+}}
+
+structure! { ListTopicsResponse {
+    topics: Option<Vec<TopicInfo>> = "topics",
+    next_token: Option<String> = "nextToken",
+}}
+
+structure! { ListVpcConnectionsRequest [strict: true] {
+}}
+
+structure! { ListVpcConnectionsResponse {
+    vpc_connections: Option<Vec<VpcConnection>> = "vpcConnections",
+    next_token: Option<String> = "nextToken",
 }}
 
 structure! { MutableClusterInfo {
@@ -424,7 +670,7 @@ structure! { MutableClusterInfo {
     kafka_version: Option<String> = "kafkaVersion",
     logging_info: Option<serde_json::Value> = "loggingInfo",
     instance_type: Option<String> = "instanceType",
-    client_authentication: ClientAuthentication = "clientAuthentication" [default: Some("{}")],
+    client_authentication: Option<ClientAuthentication> = "clientAuthentication",
     encryption_info: EncryptionInfo = "encryptionInfo" [default: Some("{}")],
     storage_mode: Option<String> = "storageMode",
     rebalancing: Option<serde_json::Value> = "rebalancing",
@@ -446,7 +692,7 @@ structure! { Provisioned {
     broker_node_group_info: BrokerNodeGroupInfo = "brokerNodeGroupInfo",
     rebalancing: Option<serde_json::Value> = "rebalancing",
     current_broker_software_info: Option<BrokerSoftwareInfo> = "currentBrokerSoftwareInfo",
-    client_authentication: ClientAuthentication = "clientAuthentication" [default: Some("{}")],
+    client_authentication: Option<ClientAuthentication> = "clientAuthentication",
     encryption_info: EncryptionInfo = "encryptionInfo" [default: Some("{}")],
     enhanced_monitoring: Option<String> = "enhancedMonitoring",
     open_monitoring: Option<serde_json::Value> = "openMonitoring",
@@ -458,7 +704,7 @@ structure! { Provisioned {
 structure! { ProvisionedRequest [strict: true] {
     broker_node_group_info: BrokerNodeGroupInfo = "brokerNodeGroupInfo",
     rebalancing: Option<serde_json::Value> = "rebalancing",
-    client_authentication: ClientAuthentication = "clientAuthentication" [default: Some("{}")],
+    client_authentication: Option<ClientAuthentication> = "clientAuthentication",
     configuration_info: Option<ConfigurationInfo> = "configurationInfo",
     encryption_info: EncryptionInfo = "encryptionInfo" [default: Some("{}")],
     enhanced_monitoring: Option<String> = "enhancedMonitoring",
@@ -469,12 +715,98 @@ structure! { ProvisionedRequest [strict: true] {
     storage_mode: Option<String> = "storageMode",
 }}
 
+structure! { PutClusterPolicyRequest [strict: true] {
+    current_version: Option<String> = "currentVersion",
+    policy: String = "policy",
+}}
+
+structure! { PutClusterPolicyResponse {
+    current_version: Option<String> = "currentVersion",
+}}
+
 structure! { RebootBrokerRequest [strict: true] {
     broker_ids: Vec<String> = "brokerIds",
 }}
 
+structure! { ReplicationInfo [strict: true, unsupported: &[("sourceKafkaClusterId", "give SourceKafkaClusterArn"), ("targetKafkaClusterId", "give TargetKafkaClusterArn")]] {
+    consumer_group_replication: ConsumerGroupReplication = "consumerGroupReplication",
+    source_kafka_cluster_arn: String = "sourceKafkaClusterArn",
+    target_compression_type: TargetCompressionType = "targetCompressionType",
+    target_kafka_cluster_arn: String = "targetKafkaClusterArn",
+    topic_replication: TopicReplication = "topicReplication",
+}}
+
+structure! { ReplicationInfoDescription {
+    consumer_group_replication: Option<ConsumerGroupReplication> = "consumerGroupReplication",
+    source_kafka_cluster_alias: Option<String> = "sourceKafkaClusterAlias",
+    target_compression_type: Option<TargetCompressionType> = "targetCompressionType",
+    target_kafka_cluster_alias: Option<String> = "targetKafkaClusterAlias",
+    topic_replication: Option<TopicReplication> = "topicReplication",
+}}
+
+structure! { ReplicationInfoSummary {
+    source_kafka_cluster_alias: Option<String> = "sourceKafkaClusterAlias",
+    target_kafka_cluster_alias: Option<String> = "targetKafkaClusterAlias",
+}}
+
+structure! { ReplicationStartingPosition [strict: true] {
+    kind: ReplicationStartingPositionType = "type" [default: Some("\"LATEST\"")],
+}}
+
+enumeration! { ReplicationStartingPositionType {
+    Latest = "LATEST",
+    Earliest = "EARLIEST",
+}}
+
+structure! { ReplicationStateInfo {
+    code: Option<String> = "code",
+    message: Option<String> = "message",
+}}
+
+structure! { ReplicationTopicNameConfiguration [strict: true] {
+    kind: ReplicationTopicNameConfigurationType = "type" [default: Some("\"PREFIXED_WITH_SOURCE_CLUSTER_ALIAS\"")],
+}}
+
+enumeration! { ReplicationTopicNameConfigurationType {
+    PrefixedWithSourceClusterAlias = "PREFIXED_WITH_SOURCE_CLUSTER_ALIAS",
+    Identical = "IDENTICAL",
+}}
+
+enumeration! { ReplicatorState {
+    Running = "RUNNING",
+    Creating = "CREATING",
+    Updating = "UPDATING",
+    Deleting = "DELETING",
+    Failed = "FAILED",
+}}
+
+structure! { ReplicatorSummary {
+    creation_time: Option<IsoTimestamp> = "creationTime",
+    current_version: Option<String> = "currentVersion",
+    is_replicator_reference: Option<bool> = "isReplicatorReference",
+    kafka_clusters_summary: Option<Vec<KafkaClusterSummary>> = "kafkaClustersSummary",
+    replication_info_summary_list: Option<Vec<ReplicationInfoSummary>> = "replicationInfoSummaryList",
+    replicator_arn: Option<String> = "replicatorArn",
+    replicator_name: Option<String> = "replicatorName",
+    replicator_resource_arn: Option<String> = "replicatorResourceArn",
+    replicator_state: Option<ReplicatorState> = "replicatorState",
+}}
+
 structure! { Sasl [strict: true] {
     scram: Option<Switch> = "scram",
+    iam: Option<Switch> = "iam",
+}}
+
+structure! { ServerlessClientAuthentication [strict: true] {
+    sasl: Option<ServerlessSasl> = "sasl",
+}}
+
+structure! { ServerlessRequest [strict: true] {
+    vpc_configs: Vec<VpcConfig> = "vpcConfigs",
+    client_authentication: Option<ServerlessClientAuthentication> = "clientAuthentication",
+}}
+
+structure! { ServerlessSasl [strict: true] {
     iam: Option<Switch> = "iam",
 }}
 
@@ -495,9 +827,56 @@ structure! { TagResourceRequest {
     tags: BTreeMap<String, String> = "tags",
 }}
 
+enumeration! { TargetCompressionType {
+    None = "NONE",
+    Gzip = "GZIP",
+    Snappy = "SNAPPY",
+    Lz4 = "LZ4",
+    Zstd = "ZSTD",
+}}
+
 structure! { Tls [strict: true] {
     certificate_authority_arn_list: Option<Vec<String>> = "certificateAuthorityArnList",
     enabled: Option<bool> = "enabled",
+}}
+
+structure! { TopicInfo {
+    topic_arn: Option<String> = "topicArn",
+    topic_name: Option<String> = "topicName",
+    replication_factor: Option<i32> = "replicationFactor",
+    partition_count: Option<i32> = "partitionCount",
+    out_of_sync_replica_count: Option<usize> = "outOfSyncReplicaCount",
+}}
+
+structure! { TopicReplication [strict: true] {
+    copy_access_control_lists_for_topics: bool = "copyAccessControlListsForTopics" [default: Some("true")],
+    copy_topic_configurations: bool = "copyTopicConfigurations" [default: Some("true")],
+    detect_and_copy_new_topics: bool = "detectAndCopyNewTopics" [default: Some("true")],
+    starting_position: ReplicationStartingPosition = "startingPosition" [default: Some("{}")],
+    topic_name_configuration: ReplicationTopicNameConfiguration = "topicNameConfiguration" [default: Some("{}")],
+    topics_to_exclude: Vec<String> = "topicsToExclude" [bounds: ANY.items(&ANY.max(249)), default: Some("[]")],
+    topics_to_replicate: Vec<String> = "topicsToReplicate" [bounds: ANY.items(&ANY.max(249))],
+}}
+
+structure! { TopicReplicationUpdate [strict: true] {
+    copy_access_control_lists_for_topics: bool = "copyAccessControlListsForTopics" [default: Some("true")],
+    copy_topic_configurations: bool = "copyTopicConfigurations" [default: Some("true")],
+    detect_and_copy_new_topics: bool = "detectAndCopyNewTopics" [default: Some("true")],
+    topics_to_exclude: Vec<String> = "topicsToExclude" [bounds: ANY.items(&ANY.max(249)), default: Some("[]")],
+    topics_to_replicate: Vec<String> = "topicsToReplicate" [bounds: ANY.items(&ANY.max(249))],
+}}
+
+enumeration! { TopicState {
+    Creating = "CREATING",
+    Updating = "UPDATING",
+    Deleting = "DELETING",
+    Active = "ACTIVE",
+}}
+
+structure! { UnprocessedScramSecret {
+    error_code: Option<String> = "errorCode",
+    error_message: Option<String> = "errorMessage",
+    secret_arn: Option<String> = "secretArn",
 }}
 
 structure! { UntagResourceRequest [strict: true] {
@@ -523,9 +902,20 @@ structure! { UpdateClusterConfigurationRequest [strict: true] {
     current_version: String = "currentVersion",
 }}
 
+structure! { UpdateClusterKafkaVersionRequest [strict: true] {
+    configuration_info: Option<ConfigurationInfo> = "configurationInfo",
+    current_version: String = "currentVersion",
+    target_kafka_version: String = "targetKafkaVersion",
+}}
+
 structure! { UpdateConfigurationRequest {
     description: Option<String> = "description",
     server_properties: Blob = "serverProperties",
+}}
+
+structure! { UpdateConnectivityRequest [strict: true, ignored: &["zookeeperAccess"]] {
+    connectivity_info: Option<serde_json::Value> = "connectivityInfo",
+    current_version: String = "currentVersion",
 }}
 
 structure! { UpdateMonitoringRequest [strict: true] {
@@ -535,8 +925,22 @@ structure! { UpdateMonitoringRequest [strict: true] {
     logging_info: Option<serde_json::Value> = "loggingInfo",
 }}
 
+structure! { UpdateRebalancingRequest [strict: true] {
+    current_version: String = "currentVersion",
+    rebalancing: serde_json::Value = "rebalancing",
+}}
+
+structure! { UpdateReplicationInfoRequest [strict: true, unsupported: &[("sourceKafkaClusterId", "give SourceKafkaClusterArn"), ("targetKafkaClusterId", "give TargetKafkaClusterArn")]] {
+    consumer_group_replication: Option<ConsumerGroupReplicationUpdate> = "consumerGroupReplication",
+    current_version: String = "currentVersion",
+    source_kafka_cluster_arn: String = "sourceKafkaClusterArn",
+    target_kafka_cluster_arn: String = "targetKafkaClusterArn",
+    topic_replication: Option<TopicReplicationUpdate> = "topicReplication",
+    log_delivery: Option<serde_json::Value> = "logDelivery",
+}}
+
 structure! { UpdateSecurityRequest [strict: true] {
-    client_authentication: ClientAuthentication = "clientAuthentication" [default: Some("{}")],
+    client_authentication: Option<ClientAuthentication> = "clientAuthentication",
     current_version: String = "currentVersion",
     encryption_info: EncryptionInfo = "encryptionInfo" [default: Some("{}")],
 }}
@@ -551,4 +955,34 @@ structure! { UpdateStorageRequest [strict: true] {
 structure! { UpdateStorageResponse {
     cluster_arn: Option<String> = "clusterArn",
     cluster_operation_arn: Option<String> = "clusterOperationArn",
+}}
+
+structure! { UpdateTopicRequest [strict: true] {
+    configs: Option<Blob> = "configs",
+    partition_count: Option<i32> = "partitionCount" [bounds: ANY.min(1)],
+}}
+
+structure! { VpcConfig [strict: true] {
+    subnet_ids: Vec<String> = "subnetIds",
+    security_group_ids: Option<Vec<String>> = "securityGroupIds",
+}}
+
+structure! { VpcConnection {
+    vpc_connection_arn: String = "vpcConnectionArn",
+    target_cluster_arn: String = "targetClusterArn",
+    creation_time: Option<IsoTimestamp> = "creationTime",
+    authentication: Option<String> = "authentication",
+    vpc_id: Option<String> = "vpcId",
+    state: Option<VpcConnectionState> = "state",
+}}
+
+enumeration! { VpcConnectionState {
+    Creating = "CREATING",
+    Available = "AVAILABLE",
+    Inactive = "INACTIVE",
+    Deactivating = "DEACTIVATING",
+    Deleting = "DELETING",
+    Failed = "FAILED",
+    Rejected = "REJECTED",
+    Rejecting = "REJECTING",
 }}

@@ -8,10 +8,10 @@ use serde::{Deserialize, Deserializer};
 
 use crate::decode::{Decode, Place, Seed, Step};
 use crate::error::Problem;
-use crate::values::{Blob, IsoTimestamp, Secret, SmallText, Timestamp};
+use crate::values::{Blob, IsoTimestamp, ResponseBlob, Secret, SmallText, Timestamp};
 
 macro_rules! unbounded {
-    ($($type:ty: $expected:literal,)*) => {$(
+    ($($type:ty: $expected:expr,)*) => {$(
         impl Decode for $type {
             const EXPECTED: &'static str = $expected;
 
@@ -27,6 +27,7 @@ unbounded! {
     f64: "a number",
     Timestamp: "a number of seconds since 1970",
     IsoTimestamp: "a time in ISO 8601",
+    ResponseBlob: Blob::EXPECTED,
     serde_json::Value: "JSON",
 }
 

@@ -4,10 +4,12 @@
 
 use std::fmt::{self, Write};
 use std::ops::Deref;
+use std::sync::LazyLock;
 use std::time::UNIX_EPOCH;
 
 use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use base64::engine::Simd;
+use base64::engine::general_purpose::PAD;
 use bytes::Bytes;
 use ciborium::Value;
 use serde::de::{Error, Visitor};
@@ -16,6 +18,11 @@ use smallvec::SmallVec;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
+const EPOCH_TIME_TAG: u64 = 1;
+
+/// Standard Base64, with the CPU's vector instructions.
+pub static BASE64: LazyLock<Simd> = LazyLock::new(|| Simd::standard(PAD));
+
 /// Base64 in JSON, a byte string in CBOR.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Blob(pub Bytes);
@@ -23,7 +30,7 @@ pub struct Blob(pub Bytes);
 impl Serialize for Blob {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if serializer.is_human_readable() {
-            serializer.serialize_str(&STANDARD.encode(&self.0))
+            serializer.serialize_str(&BASE64.encode(&self.0))
         } else {
             serializer.serialize_bytes(&self.0)
         }
@@ -40,6 +47,18 @@ impl<'de> Deserialize<'de> for Blob {
     }
 }
 
+/// A [`Blob`] in a large response. It is always serialized as bytes, so JSON needs a formatter that writes those in Base64.
+/// That saves a copy, and the search for characters to escape.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(transparent)]
+pub struct ResponseBlob(pub Blob);
+
+impl Serialize for ResponseBlob {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(&self.0.0)
+    }
+}
+
 struct BlobVisitor;
 
 impl Visitor<'_> for BlobVisitor {
@@ -50,7 +69,7 @@ impl Visitor<'_> for BlobVisitor {
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Blob, E> {
-        let bytes = STANDARD.decode(text).map_err(|error| E::custom(format!("invalid base64: {error}")))?;
+        let bytes = BASE64.decode(text).map_err(|error| E::custom(format!("invalid base64: {error}")))?;
         Ok(Blob(bytes.into()))
     }
 
@@ -59,7 +78,7 @@ impl Visitor<'_> for BlobVisitor {
     }
 }
 
-/// Milliseconds since the Unix epoch. JSON has fractional seconds. CBOR has integer milliseconds, as the Java SDK expects,
+/// Milliseconds since the Unix epoch. JSON has fractional seconds. CBOR has tag 1 and integer milliseconds, as the Java SDK expects,
 /// although the standard says seconds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Timestamp(pub i64);
@@ -83,7 +102,7 @@ impl Serialize for Timestamp {
         if serializer.is_human_readable() {
             serializer.serialize_f64(self.0 as f64 / 1000.0)
         } else {
-            serializer.serialize_i64(self.0)
+            ciborium::tag::Required::<_, EPOCH_TIME_TAG>(self.0).serialize(serializer)
         }
     }
 }

@@ -44,7 +44,7 @@ structure! { CreateStreamInput {
     device_name: Option<String> = "DeviceName" [bounds: ANY.min(1).max(128).pattern(&DEVICE_NAME)],
     stream_name: String = "StreamName" [bounds: ANY.min(1).max(256).pattern(&STREAM_NAME)],
     media_type: Option<String> = "MediaType" [bounds: ANY.min(1).max(128).pattern(&MEDIA_TYPE)],
-    kms_key_id: Option<String> = "KmsKeyId",
+    kms_key_id: Option<String> = "KmsKeyId" [bounds: ANY.max(2_048)],
     data_retention_in_hours: Option<i64> = "DataRetentionInHours" [bounds: ANY.min(0).max(87_600)],
     tags: Option<BTreeMap<String, String>> = "Tags",
     stream_storage_configuration: Option<StreamStorageConfiguration> = "StreamStorageConfiguration",

@@ -32,6 +32,8 @@ pub type Response = http::Response<UnsyncBoxBody<Bytes, Error>>;
 
 /// A smaller response fits in the buffer of its connection, and reserves no memory.
 const SMALL_RESPONSE_BYTES: usize = 16 << 10;
+/// Every AWS SDK sends it.
+const SDK_HEADER: &str = "amz-sdk-invocation-id";
 
 #[derive(Serialize)]
 struct ErrorBody<'a> {
@@ -86,7 +88,16 @@ impl Call {
     pub fn origin(&self) -> Result<String, Error> {
         let host = origin::authority(&self.request);
         let host = host.ok_or_else(|| Error::invalid_argument("The request has no valid Host header."))?;
-        Ok(format!("{}://{host}", if self.peer.is_tls { "https" } else { "http" }))
+        let (scheme, default_port) = if self.peer.is_tls { ("https", 443) } else { ("http", 80) };
+
+        // AWS's C video producer never sends its port. The SDKs do, unless it is the default.
+        let may_omit_port = self.header(SDK_HEADER).is_none() && !origin::is_forwarded(&self.request);
+        Ok(match self.peer.local_port {
+            Some(port) if port != default_port && host.port().is_none() && may_omit_port => {
+                format!("{scheme}://{host}:{port}")
+            }
+            _ => format!("{scheme}://{host}"),
+        })
     }
 
     /// The decoded path segment for `{name}` in the operation's route.
@@ -211,8 +222,13 @@ impl Call {
         Ok(())
     }
 
-    pub fn reply(mut self, output: &impl Serialize) -> Result<Response, Error> {
-        let body = self.encoding.encode(output)?;
+    pub fn reply(self, output: &impl Serialize) -> Result<Response, Error> {
+        self.reply_with_capacity(output, 0)
+    }
+
+    /// As [`Call::reply`], for a response of up to about `bytes`, which then needs one allocation.
+    pub fn reply_with_capacity(mut self, output: &impl Serialize, bytes: usize) -> Result<Response, Error> {
+        let body = self.encoding.encode_with_capacity(output, bytes)?;
 
         // A change has happened by now, so its response cannot be refused.
         if self.reserved.is_none() && body.len() > SMALL_RESPONSE_BYTES && self.row.is_read_only() {
@@ -252,11 +268,11 @@ pub fn streaming_response(
     response(content_type, StreamBody::new(body.map(|bytes| bytes.map(Frame::data))))
 }
 
-fn full(bytes: Bytes) -> impl http_body::Body<Data = Bytes, Error = Error> {
+pub(crate) fn full(bytes: Bytes) -> impl http_body::Body<Data = Bytes, Error = Error> {
     Full::new(bytes).map_err(|never| match never {})
 }
 
-fn response(
+pub(crate) fn response(
     content_type: &'static str,
     body: impl http_body::Body<Data = Bytes, Error = Error> + Send + 'static,
 ) -> Response {

@@ -1,16 +1,22 @@
 //! The encodings of request and response bodies.
 
+use std::io;
+
+use base64::Engine;
 use http::HeaderMap;
 use http::header::CONTENT_TYPE;
-use millrace_aws_model::MAX_CBOR_DEPTH;
+use millrace_aws_model::{BASE64, MAX_CBOR_DEPTH};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde_json::ser::{Formatter, Serializer};
 
 use crate::error::Error;
 use crate::parsed_size::ParsedSize;
 
 /// A parser's message can quote the input.
 const MAX_MESSAGE_CHARS: usize = 300;
+/// A multiple of 4, so that only the last chunk has padding.
+const BASE64_CHUNK_BYTES: usize = 2048;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Encoding {
@@ -73,18 +79,39 @@ impl Encoding {
     }
 
     pub fn encode(self, value: &impl Serialize) -> Result<Vec<u8>, Error> {
-        let mut bytes = Vec::new();
+        self.encode_with_capacity(value, 0)
+    }
+
+    pub(crate) fn encode_with_capacity(self, value: &impl Serialize, capacity: usize) -> Result<Vec<u8>, Error> {
+        let mut bytes = Vec::with_capacity(capacity);
         let encoded = match self {
-            Encoding::Json | Encoding::RestJson => serde_json::to_writer(&mut bytes, value).map_err(|e| e.to_string()),
+            Encoding::Json | Encoding::RestJson => {
+                let mut serializer = Serializer::with_formatter(&mut bytes, Base64Bytes([0; BASE64_CHUNK_BYTES]));
+                value.serialize(&mut serializer).map_err(|error| error.to_string())
+            }
             Encoding::Cbor => ciborium::into_writer(value, &mut bytes).map_err(|error| error.to_string()),
         };
         encoded.map(|()| bytes).map_err(|why| Error::internal(format!("Failed to encode the response: {why}")))
     }
 }
 
+/// Writes bytes as a string in Base64, through its buffer.
+struct Base64Bytes([u8; BASE64_CHUNK_BYTES]);
+
+impl Formatter for Base64Bytes {
+    fn write_byte_array<W: ?Sized + io::Write>(&mut self, writer: &mut W, value: &[u8]) -> io::Result<()> {
+        writer.write_all(b"\"")?;
+        for chunk in value.chunks(BASE64_CHUNK_BYTES / 4 * 3) {
+            let length = BASE64.encode_slice(chunk, &mut self.0).map_err(io::Error::other)?;
+            writer.write_all(&self.0[..length])?;
+        }
+        writer.write_all(b"\"")
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use millrace_aws_model::{Blob, IsoTimestamp, Timestamp};
+    use millrace_aws_model::{Blob, IsoTimestamp, ResponseBlob, Timestamp};
 
     use super::*;
 
@@ -95,8 +122,10 @@ mod tests {
         assert_eq!(Encoding::Json.decode(b"1800000000.123"), Ok(at));
         assert_eq!(Encoding::Json.decode(b"\"2027-01-15T08:00:00.123Z\""), Ok(at));
         let milliseconds = [&[0x1b][..], &at.0.to_be_bytes()].concat();
-        assert_eq!(Encoding::Cbor.encode(&at).unwrap(), milliseconds);
-        assert_eq!(Encoding::Cbor.decode(&[&[0xc1], &milliseconds[..]].concat()), Ok(at));
+        let tagged = [&[0xc1], &milliseconds[..]].concat();
+        assert_eq!(Encoding::Cbor.encode(&at).unwrap(), tagged);
+        assert_eq!(Encoding::Cbor.decode(&tagged), Ok(at));
+        assert_eq!(Encoding::Cbor.decode(&milliseconds), Ok(at));
         assert_eq!(Encoding::Json.encode(&IsoTimestamp(at)).unwrap(), b"\"2027-01-15T08:00:00.123Z\"");
     }
 
@@ -105,6 +134,16 @@ mod tests {
         let blob = Blob(vec![0xfe; 100_000].into());
         for encoding in [Encoding::Json, Encoding::Cbor] {
             assert_eq!(encoding.decode(&encoding.encode(&blob).unwrap()), Ok(blob.clone()));
+        }
+    }
+
+    #[test]
+    fn both_kinds_of_blob_have_one_encoding() {
+        for length in [0, 1, 2, 3, 1535, 1536, 1537, 100_000] {
+            let blob = Blob((0..length).map(|index| index as u8).collect());
+            for encoding in [Encoding::Json, Encoding::Cbor] {
+                assert_eq!(encoding.encode(&ResponseBlob(blob.clone())), encoding.encode(&blob));
+            }
         }
     }
 

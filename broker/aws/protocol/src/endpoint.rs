@@ -26,11 +26,13 @@ use crate::encoding::Encoding;
 use crate::error::Error;
 use crate::quotas::{Charge, Quota, QuotaSource};
 use crate::row::{Kind, Traffic};
+use crate::sts;
 use crate::upload::Upload;
 
 /// The services behind one or more ports.
 pub struct Endpoint {
     services: Vec<Service>,
+    sts: Service,
     access: Access,
     admission: Admission,
     /// Apart from the requests' budgets, so that slow readers delay no producer.
@@ -51,7 +53,15 @@ impl Endpoint {
     pub fn new(services: Vec<Service>, access: Access, memory_limit: usize) -> Endpoint {
         let admission = Admission::new(memory_limit);
         let responses = Budget::new(memory_limit / 8 * 3);
-        Endpoint { services, access, admission, responses, quotas: None, log_limit: LogRateLimit::new() }
+        Endpoint {
+            services,
+            sts: sts::service(),
+            access,
+            admission,
+            responses,
+            quotas: None,
+            log_limit: LogRateLimit::new(),
+        }
     }
 
     #[must_use]
@@ -62,13 +72,14 @@ impl Endpoint {
     pub async fn handle(&self, request: Request<impl Body<Data = Bytes> + Send + 'static>, peer: Peer) -> Response {
         let (request, body) = request.into_parts();
         let encoding = Encoding::of(&request.headers);
+        let is_sts = Authorization::parse(&request.headers).is_ok_and(|scope| scope.service == sts::SIGNING_NAME);
 
         let mut response = self.dispatch(request, Upload::new(body), &peer).await.unwrap_or_else(|error| {
             if error.status == 403 && self.log_limit.allows() {
                 tracing::info!(target: "millrace::audit", host = %peer.address.ip(), reason = %error, "authentication failed");
             }
             peer.close_unless_authenticated();
-            error_response(&error, encoding)
+            if is_sts { sts::error_response(&error) } else { error_response(&error, encoding) }
         });
 
         if let Ok(id) = HeaderValue::try_from(uuid::Uuid::new_v4().to_string()) {
@@ -175,8 +186,9 @@ impl Endpoint {
 
     /// Only the signing name distinguishes some REST routes.
     fn select(&self, request: &Parts, signing_name: Option<&str>) -> Result<Selected<'_>, Error> {
-        let mut services =
-            self.services.iter().filter(|service| signing_name.is_none_or(|name| name == service.signing_name));
+        let is_named = |service: &&Service| signing_name.is_none_or(|name| name == service.signing_name);
+        // An unsigned request for `/` is not meant for STS.
+        let mut services = self.services.iter().chain(signing_name.map(|_| &self.sts)).filter(is_named);
         services.find_map(|service| service.select(request)).ok_or_else(|| {
             let target = request.headers.get("x-amz-target").map(|target| String::from_utf8_lossy(target.as_bytes()));
             let status = if target.is_some() { 400 } else { 404 };

@@ -16,10 +16,13 @@ mod names;
 pub mod paging;
 mod parsed_size;
 mod quotas;
+pub mod resource_policy;
 mod row;
 mod server;
+mod sts;
 pub mod tags;
 mod upload;
+mod volumes;
 
 pub use access::{Access, Authentication, Location};
 pub use api::{Api, Handler, Operation, Service};
@@ -33,3 +36,4 @@ pub use names::check_name;
 pub use quotas::QuotaSource;
 pub use server::{MAX_CONNECTIONS_PER_ADDRESS, serve};
 pub use upload::Upload;
+pub use volumes::Volumes;

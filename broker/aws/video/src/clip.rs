@@ -9,7 +9,7 @@ use millrace_http::Holder;
 
 use crate::index::Entry;
 use crate::matroska::{Cluster, Header};
-use crate::mp4;
+use crate::mp4::{self, Purpose};
 use crate::search::{Selector, no_fragments};
 use crate::service::{Media, OpenStream, Video};
 use crate::stream::View;
@@ -19,8 +19,8 @@ const MAX_CLIP_BYTES: usize = 100 << 20;
 
 impl OpenStream {
     /// Fails if MP4 cannot hold the entry's tracks.
-    pub async fn init_segment(&self, entry: &Entry, duration_ns: Option<i64>) -> Result<Bytes, Error> {
-        mp4::init_segment(&*Header::find(&self.chunk(entry, 0).await?)?, duration_ns)
+    pub async fn init_segment(&self, entry: &Entry, purpose: Purpose) -> Result<Bytes, Error> {
+        mp4::init_segment(&*Header::find(&self.chunk(entry, 0).await?)?, purpose)
     }
 }
 
@@ -69,7 +69,7 @@ impl Video {
         }
 
         let ((first, _), (last, last_ns)) = placed.first().zip(placed.last()).ok_or_else(no_fragments)?;
-        let init = stream.init_segment(first, Some(last_ns + last.extent_ns)).await?;
+        let init = stream.init_segment(first, Purpose::Clip { duration_ns: last_ns + last.extent_ns }).await?;
         let segments = stream::iter(placed).then(move |(entry, position_ns)| {
             let video = video.clone();
             let stream = stream.clone();

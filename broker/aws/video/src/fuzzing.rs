@@ -48,7 +48,7 @@ pub fn check(input: &[u8]) {
         // PutMedia does not check lace sizes.
         let Ok(cluster) = Cluster::read(&bytes, cluster_start) else { continue };
 
-        let _ = mp4::init_segment(&cluster.header, Some(1));
+        let _ = mp4::init_segment(&cluster.header, mp4::Purpose::Clip { duration_ns: 1 });
         let _ = mp4::media_segment(&cluster, 1, -cluster.timestamp_ns);
         let mut parser = Parser::default();
         let mut collector = ClusterCollector::default();

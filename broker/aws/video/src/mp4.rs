@@ -1,11 +1,12 @@
 //! Repacks frames as fragmented MP4 (ISO/IEC 14496-12): an initialization segment, then one media segment for each fragment.
 
 use bytes::Bytes;
+use memchr::memmem;
 use millrace_aws::Error;
 use mp4_atom::esds::{DecoderConfig, DecoderSpecific, EsDescriptor};
 use mp4_atom::{
     Atom, Audio, Avc1, Avcc, Codec, Dref, DrefEntry, Encode, Esds, Ftyp, Hvc1, Hvcc, Mehd, Mfhd, Moof, Moov, Mp4a,
-    Mvex, Stco, Tfdt, Tfhd, Traf, Trak, Trex, Trun, TrunEntry, TrunSamples, Url, Visual,
+    Mvex, Sowt, Stco, Tfdt, Tfhd, Traf, Trak, Trex, Trun, TrunEntry, TrunSamples, Url, Visual,
 };
 
 use crate::matroska::{Cluster, Frame, Header, Track};
@@ -21,6 +22,26 @@ const DELTA_FRAME_FLAGS: u32 = 0x0101_0000;
 const BOX_HEADER_BYTES: usize = 8;
 const AAC_OBJECT_TYPE: u8 = 0x40;
 const AUDIO_STREAM_TYPE: u8 = 5;
+/// Its CodecPrivate is a WAVEFORMATEX, which starts with the format's number.
+const WAVE: &str = "A_MS/ACM";
+/// The numbers of G.711's A-law and µ-law, and their sample entries.
+const G711: [(u16, [u8; 4]); 2] = [(6, *b"alaw"), (7, *b"ulaw")];
+
+/// What a file is for. HLS players do not decode G.711.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// With the duration of all its media segments.
+    Clip {
+        duration_ns: i64,
+    },
+    Hls,
+}
+
+/// The type of the sample entry of a G.711 track.
+fn g711_entry(track: &Track) -> Option<[u8; 4]> {
+    let format = u16::from_le_bytes(*track.codec_private.first_chunk().filter(|_| track.codec == WAVE)?);
+    G711.into_iter().find(|(number, _)| *number == format).map(|(_, entry)| entry)
+}
 
 fn ticks(ns: i64) -> i64 {
     (i128::from(ns) * i128::from(TIMESCALE) / 1_000_000_000) as i64
@@ -34,11 +55,13 @@ fn encode(atom: &impl Encode) -> Result<Vec<u8>, Error> {
         .map_err(|error| Error::new("InvalidMediaFrameException", format!("The media does not fit MP4: {error}")))
 }
 
-fn codec(track: &Track) -> Result<Codec, Error> {
+fn codec(track: &Track, purpose: Purpose) -> Result<Codec, Error> {
     let name = format!("Track {} has the codec {:.40}", track.number, track.codec);
-    let is_supported = [H264, H265, "A_AAC"].contains(&track.codec.as_str()) && !track.is_encoded;
-    if !is_supported {
-        let why = format!("{name}; MP4 needs H.264, H.265 or AAC, without content encoding. Use GetMedia.");
+    let is_g711 = g711_entry(track).is_some() && purpose != Purpose::Hls;
+    let is_supported = is_g711 || [H264, H265, "A_AAC"].contains(&track.codec.as_str());
+    if !is_supported || track.is_encoded {
+        let supported = "H.264, H.265, AAC or, in a clip, G.711";
+        let why = format!("{name}; MP4 needs {supported}, without content encoding. Use GetMedia.");
         return Err(Error::new("UnsupportedStreamMediaTypeException", why));
     }
     if track.codec_private.is_empty() {
@@ -53,10 +76,15 @@ fn codec(track: &Track) -> Result<Codec, Error> {
         ..Visual::default()
     };
 
+    let sample_rate = narrow(track.sample_rate.into()).into();
+    let audio = Audio { data_reference_index: 1, channel_count: narrow(track.channels), sample_size: 16, sample_rate };
+
     let private = &mut &track.codec_private[..];
     let codec = match track.codec.as_str() {
         H264 => Avcc::decode_body(private).map(|avcc| Codec::Avc1(Avc1 { visual, avcc, ..Avc1::default() })),
         H265 => Hvcc::decode_body(private).map(|hvcc| Codec::Hvc1(Hvc1 { visual, hvcc, ..Hvc1::default() })),
+        // `mp4-atom` has no G.711. This entry has the same layout, and `init_segment` replaces its type.
+        WAVE => Ok(Codec::Sowt(Sowt { audio, pcmc: None, chnl: None, btrt: None })),
         _ => {
             let dec_config = DecoderConfig {
                 object_type_indication: AAC_OBJECT_TYPE,
@@ -64,9 +92,6 @@ fn codec(track: &Track) -> Result<Codec, Error> {
                 dec_specific: Some(DecoderSpecific { raw: track.codec_private.clone(), ..DecoderSpecific::default() }),
                 ..DecoderConfig::default()
             };
-            let sample_rate = narrow(track.sample_rate.into()).into();
-            let audio =
-                Audio { data_reference_index: 1, channel_count: narrow(track.channels), sample_size: 16, sample_rate };
             let esds = Esds { es_desc: EsDescriptor { dec_config, ..EsDescriptor::default() } };
             Ok(Codec::Mp4a(Mp4a { audio, esds, btrt: None, taic: None }))
         }
@@ -77,9 +102,9 @@ fn codec(track: &Track) -> Result<Codec, Error> {
     })
 }
 
-fn trak(track_id: u32, track: &Track) -> Result<Trak, Error> {
+fn trak(track_id: u32, track: &Track, purpose: Purpose) -> Result<Trak, Error> {
     let mut trak = Trak::default();
-    let codec = codec(track)?;
+    let codec = codec(track, purpose)?;
     trak.tkhd.track_id = track_id;
     trak.tkhd.enabled = true;
     trak.tkhd.in_movie = true;
@@ -103,13 +128,20 @@ fn trak(track_id: u32, track: &Track) -> Result<Trak, Error> {
     Ok(trak)
 }
 
-/// `duration_ns` is that of all media segments, if it is known.
-pub fn init_segment(header: &Header, duration_ns: Option<i64>) -> Result<Bytes, Error> {
+/// Gives the sample entry of a G.711 track its type. It is the first box of that track to have the placeholder's.
+fn name_g711_entry(moov: &mut [u8], trak: &[u8], entry: [u8; 4]) -> Option<()> {
+    let start = memmem::find(moov, trak)? + memmem::find(trak, Sowt::KIND.as_ref())?;
+    *moov[start..].first_chunk_mut()? = entry;
+    Some(())
+}
+
+pub fn init_segment(header: &Header, purpose: Purpose) -> Result<Bytes, Error> {
+    let duration_ns = if let Purpose::Clip { duration_ns } = purpose { Some(duration_ns) } else { None };
     let mut moov = Moov::default();
     let mut mvex =
         Mvex { mehd: duration_ns.map(|ns| Mehd { fragment_duration: ticks(ns).unsigned_abs() }), trex: Vec::new() };
     for (track_id, track) in (1..).zip(&header.tracks) {
-        moov.trak.push(trak(track_id, track)?);
+        moov.trak.push(trak(track_id, track, purpose)?);
         mvex.trex.push(Trex { track_id, default_sample_description_index: 1, ..Trex::default() });
         moov.mvhd.next_track_id = track_id + 1;
     }
@@ -119,9 +151,17 @@ pub fn init_segment(header: &Header, duration_ns: Option<i64>) -> Result<Bytes, 
     moov.mvhd.volume = 1.into();
     moov.mvex = Some(mvex);
 
+    let mut encoded = encode(&moov)?;
+    for (trak, track) in moov.trak.iter().zip(&header.tracks) {
+        if let Some(entry) = g711_entry(track) {
+            let named = name_g711_entry(&mut encoded, &encode(trak)?, entry);
+            named.ok_or_else(|| Error::internal("The MP4 header has no entry for the G.711 track."))?;
+        }
+    }
+
     let ftyp =
         Ftyp { major_brand: b"iso6".into(), minor_version: 0, compatible_brands: vec![b"iso6".into(), b"mp41".into()] };
-    Ok([encode(&ftyp)?, encode(&moov)?].concat().into())
+    Ok([encode(&ftyp)?, encoded].concat().into())
 }
 
 /// Matroska has only presentation times. In ascending order they serve as decoding times, with signed offsets.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
-use millrace_aws::Error;
 use millrace_aws::cluster::Cluster;
+use millrace_aws::{Error, Volumes};
 use millrace_http::{Budget, Holder, Slot, Slots};
 use millrace_security::encryption::{Cipher, MasterKeys};
 use parking_lot::RwLock;
@@ -31,6 +31,7 @@ pub struct Settings {
     pub endpoint: Option<String>,
     pub ffmpeg: PathBuf,
     pub key_file: Option<PathBuf>,
+    pub volumes: Volumes,
     /// `memory.limit` in bytes.
     pub memory_limit: usize,
 }

@@ -28,6 +28,9 @@ pub struct Stream {
     pub media_type: Option<String>,
     pub tags: Tags,
     pub data_key: DataKey,
+    /// The requested key, if it is no master key. From `millrace.version` 13 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kms_key_id: Option<String>,
 }
 
 #[derive(Clone)]

@@ -61,10 +61,17 @@ impl Request<'_> {
     }
 
     fn header(&self, name: &str) -> String {
-        // HTTP/2 has `:authority` in place of `Host`.
-        if matches!(name, "host" | ":authority") && !self.headers.contains_key(name) {
-            return self.uri.authority().map(ToString::to_string).unwrap_or_default();
+        if !self.headers.contains_key(name) {
+            return match name {
+                // HTTP/2 has `:authority` in place of `Host`.
+                "host" | ":authority" => self.uri.authority().map(ToString::to_string).unwrap_or_default(),
+                // AWS's C video producer signs these, and HTTP/2 and proxies then remove them.
+                "connection" => "keep-alive".to_owned(),
+                "transfer-encoding" => "chunked".to_owned(),
+                _ => String::new(),
+            };
         }
+
         let values = self.headers.get_all(name).iter().map(|value| String::from_utf8_lossy(value.as_bytes()));
         let values = values.map(|value| value.split_ascii_whitespace().collect::<Vec<_>>().join(" "));
         Vec::from_iter(values).join(",")

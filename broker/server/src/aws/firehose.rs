@@ -1,5 +1,6 @@
 //! Firehose's settings.
 
+use millrace_aws::Volumes;
 use millrace_config::BrokerConfig;
 use millrace_firehose::{AllowList, Settings, parse_url};
 
@@ -7,7 +8,7 @@ use millrace_firehose::{AllowList, Settings, parse_url};
 const BUCKETS: &str = "buckets";
 
 /// `region` is the one in ARNs.
-pub fn settings(config: &BrokerConfig, region: String) -> Result<Settings, String> {
+pub fn settings(config: &BrokerConfig, region: String, volumes: Volumes) -> Result<Settings, String> {
     let aws = &config.aws;
     let url = |setting, text: &Option<String>| text.as_deref().map(|text| parse_url(setting, text)).transpose();
     let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
@@ -23,6 +24,7 @@ pub fn settings(config: &BrokerConfig, region: String) -> Result<Settings, Strin
         glue_endpoint: url("aws.glue.endpoint", &aws.glue_endpoint)?,
         allowed_destinations: AllowList::parse(&aws.firehose_destinations)?,
         key_file: aws.secret_keys.clone(),
+        volumes,
         memory_bytes: aws.firehose_memory_bytes,
     })
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use millrace_api::dispatch::Dispatcher;
 use millrace_aws::cluster::Cluster;
-use millrace_aws::{Access, Authentication, Endpoint, MAX_CONNECTIONS_PER_ADDRESS, QuotaSource};
+use millrace_aws::{Access, Authentication, Endpoint, MAX_CONNECTIONS_PER_ADDRESS, QuotaSource, Volumes};
 use millrace_config::{AWS_LISTENER, BrokerConfig};
 use millrace_core::Broker;
 use millrace_core::clock::Clock;
@@ -68,17 +68,18 @@ impl AwsListeners {
         let stop = CancellationToken::new();
         let live = broker.config.clone();
         let events = usize::try_from(config.memory_limit / EVENT_MEMORY_DIVISOR).unwrap_or(usize::MAX);
-        let kinesis =
-            Kinesis::new(cluster.clone(), move || live.current().aws.kinesis_rate_limits, events, stop.clone());
+        let is_rate_limited = move || live.current().aws.kinesis_rate_limits;
+        let volumes = Volumes { is_encrypted: config.aws.volumes_encrypted };
+        let kinesis = Kinesis::new(cluster.clone(), volumes, is_rate_limited, events, stop.clone());
         tasks.spawn(restarting("kinesis-maintenance", kinesis.clone(), Kinesis::maintain));
 
-        let settings = firehose::settings(&config, access.location(None).region);
+        let settings = firehose::settings(&config, access.location(None).region, volumes);
         let firehose = settings.and_then(|settings| Firehose::new(cluster.clone(), settings));
         let firehose = firehose.map_err(|why| StartError::part("Firehose", why))?;
         tasks.spawn(restarting("firehose-supervisor", firehose.clone(), millrace_firehose::supervise));
         tasks.spawn(restarting("firehose-key-rotation", firehose.clone(), millrace_firehose::rotate_keys));
 
-        let video = Video::new(cluster, video_settings(&config), stop.clone());
+        let video = Video::new(cluster, video_settings(&config, volumes), stop.clone());
         let video = video.map_err(|why| StartError::part("video streams", why))?;
         tasks.spawn(restarting("video-key-rotation", video.clone(), millrace_video::rotate_keys));
 
@@ -135,11 +136,12 @@ fn address_limit(broker: &Broker) -> AddressLimit {
     })
 }
 
-fn video_settings(config: &BrokerConfig) -> millrace_video::Settings {
+fn video_settings(config: &BrokerConfig, volumes: Volumes) -> millrace_video::Settings {
     millrace_video::Settings {
         endpoint: config.aws.video_endpoint.clone(),
         ffmpeg: config.aws.video_ffmpeg.clone(),
         key_file: config.aws.video_keys.clone(),
+        volumes,
         memory_limit: usize::try_from(config.memory_limit).unwrap_or(usize::MAX),
     }
 }

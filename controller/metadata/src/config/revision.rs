@@ -31,7 +31,9 @@ pub struct Parts {
 
 /// Classifies validated properties. Skips anything that does not parse.
 pub fn parts(text: &str) -> Parts {
-    let given: Values = properties::parse(text).unwrap_or_default().into_iter().map(assignment).collect();
+    let mut given: Values = properties::parse(text).unwrap_or_default().into_iter().map(assignment).collect();
+    rename(&mut given);
+
     let mut parts = Parts::default();
     for (other, key, scale) in UNIT_SYNONYMS {
         if let Some(value) = given.get(*other) {
@@ -63,6 +65,19 @@ pub fn parts(text: &str) -> Parts {
     }
 
     parts
+}
+
+/// Gives the value of a renamed setting to its successors, unless they are set. Earlier releases accepted any value.
+fn rename(given: &mut Values) {
+    for (old, successors) in broker::RENAMED {
+        let is_valid = |value: &&String| successors.iter().all(|new| check_setting(new, value).is_ok());
+        let Some(value) = given.get(old).filter(is_valid).cloned() else { continue };
+
+        given.remove(old);
+        for new in successors {
+            given.entry((*new).to_owned()).or_insert_with(|| value.clone());
+        }
+    }
 }
 
 fn assignment(entry: properties::Entry) -> (String, String) {
@@ -107,6 +122,10 @@ fn check_setting(key: &str, value: &str) -> Result<(), String> {
     }
     if is_node_only(key) {
         return Err(format!("{key} belongs to a single node; set it in that node's own configuration"));
+    }
+
+    if let Some((_, successors)) = broker::RENAMED.iter().find(|(old, _)| *old == key) {
+        return successors.iter().try_for_each(|new| check_setting(new, value));
     }
 
     let Some(def) = broker::find(key) else {
@@ -164,6 +183,18 @@ mod tests {
         assert_eq!(why("# nothing"), "The properties set nothing.");
         assert!(why("num.partitions=1\nnum.partitions=2").contains("line 1 and again in line 2"));
         assert!(why(&format!("# {}", "x".repeat(REVISION_BYTES_MAX))).contains("the maximum is"));
+    }
+
+    #[test]
+    fn a_renamed_setting_applies_under_its_current_names() {
+        let text = "log.message.timestamp.difference.max.ms=60000\nlog.message.timestamp.after.max.ms=1";
+        let applied = parts(text).dynamic;
+        assert_eq!(applied["log.message.timestamp.before.max.ms"], "60000");
+        assert_eq!(applied["log.message.timestamp.after.max.ms"], "1");
+
+        let invalid = "log.message.timestamp.difference.max.ms=soon";
+        assert!(why(invalid).contains("=soon"));
+        assert_eq!(parts(invalid).without_effect, ["log.message.timestamp.difference.max.ms"]);
     }
 
     #[test]

@@ -88,6 +88,13 @@ def kinesis_rows(table, name):
         table.row("TagResource", ResourceARN=resource, Tags=TAG_MAP)
         table.row("ListTagsForResource", ResourceARN=resource)
         table.row("UntagResource", ResourceARN=resource, TagKeys=TAG_KEYS)
+        table.row("PutResourcePolicy", ResourceARN=resource, Policy='{"Statement": {"Effect": "Allow"}}')
+        table.row("GetResourcePolicy", ResourceARN=resource)
+        table.row("DeleteResourcePolicy", ResourceARN=resource)
+
+    key = {"StreamName": name, "EncryptionType": "KMS", "KeyId": "alias/aws/kinesis"}
+    table.row("StartStreamEncryption", "InvalidArgumentException", **key)
+    table.row("StopStreamEncryption", **key)
 
     kinesis_update_rows(table, arn)
     table.row("DeregisterStreamConsumer", ConsumerARN=consumer)

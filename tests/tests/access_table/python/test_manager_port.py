@@ -6,7 +6,7 @@ from pathlib import Path
 from urllib.parse import quote
 
 from test_support import HOME, ON, Manager, provisioned, wait_for
-from test_table import ACCOUNT, DENIED, FOREIGN, FOREIGN_ACCOUNT, REGION, Table, documented
+from test_table import ACCOUNT, DENIED, FOREIGN, FOREIGN_ACCOUNT, OK, REGION, Table, documented
 
 BAD_REQUEST, NOT_FOUND = "BadRequestException", "NotFoundException"
 ROLE = f"arn:aws:iam::{ACCOUNT}:role/service"
@@ -28,6 +28,8 @@ def test_msk():
         wait_for("the creation", lambda: manager.cluster(arn)["State"] == "ACTIVE")
 
         cluster_rows(table, arn)
+        attachment_rows(table, arn)
+        replicator_rows(table, arn)
         configuration = configuration_rows(table)
         update_rows(table, arn, configuration)
         for resource in (arn, configuration):
@@ -68,6 +70,42 @@ def cluster_rows(table, arn):
         assert code in (DENIED, NOT_FOUND), f"{alias}: {output}"
 
 
+def attachment_rows(table, arn):
+    topic = {"ClusterArn": arn, "TopicName": "orders"}
+    table.row("CreateTopic", **topic, PartitionCount=1, ReplicationFactor=1)
+    wait_for("the topic", lambda: table.call(table.control, "DescribeTopic", topic)[0] == OK)
+    table.row("UpdateTopic", **topic, PartitionCount=2)
+    table.row("DescribeTopic", **topic)
+    table.row("ListTopics", ClusterArn=arn)
+    table.row("DeleteTopic", **topic)
+
+    table.row("PutClusterPolicy", ClusterArn=arn, Policy='{"Statement": {"Effect": "Allow"}}')
+    table.row("GetClusterPolicy", ClusterArn=arn)
+    table.row("DeleteClusterPolicy", ClusterArn=arn)
+
+    # The cluster has no SCRAM listener, and no VPC connectivity.
+    table.row("BatchAssociateScramSecret", BAD_REQUEST, ClusterArn=arn, SecretArnList=["arn"])
+    table.row("BatchDisassociateScramSecret", ClusterArn=arn, SecretArnList=["arn"])
+    table.row("ListScramSecrets", ClusterArn=arn)
+
+    network = {"VpcId": "vpc", "ClientSubnets": ["a"], "SecurityGroups": ["sg"]}
+    absent = f"arn:aws:kafka:{REGION}:{ACCOUNT}:vpc-connection/absent/1"
+    table.row("CreateVpcConnection", BAD_REQUEST, TargetClusterArn=arn, Authentication="SASL_IAM", **network)
+    table.row("ListVpcConnections")
+    table.row("DescribeVpcConnection", NOT_FOUND, Arn=absent)
+    table.row("DeleteVpcConnection", NOT_FOUND, Arn=absent)
+
+
+def replicator_rows(table, arn):
+    absent = {"ReplicatorArn": f"arn:aws:kafka:{REGION}:{ACCOUNT}:replicator/absent/1"}
+    ends = {"SourceKafkaClusterArn": arn, "TargetKafkaClusterArn": arn}
+    table.row("CreateReplicator", BAD_REQUEST, ReplicatorName="incomplete")
+    table.row("ListReplicators")
+    table.row("DescribeReplicator", NOT_FOUND, **absent)
+    table.row("UpdateReplicationInfo", NOT_FOUND, **absent, **ends, CurrentVersion="1")
+    table.row("DeleteReplicator", NOT_FOUND, **absent)
+
+
 def configuration_rows(table):
     arn = table.row("CreateConfiguration", Name="settings", ServerProperties=b"num.partitions=2")["Arn"]
     table.row("UpdateConfiguration", Arn=arn, ServerProperties=b"num.partitions=3")
@@ -91,6 +129,9 @@ def update_rows(table, arn, configuration):
     update("UpdateClusterConfiguration", ConfigurationInfo={"Arn": configuration, "Revision": 1})
     update("UpdateMonitoring", EnhancedMonitoring="PER_BROKER")
     update("UpdateSecurity", ClientAuthentication={"Unauthenticated": ON})
+    update("UpdateClusterKafkaVersion", TargetKafkaVersion="4.3.x")
+    update("UpdateConnectivity", ConnectivityInfo={"PublicAccess": {"Type": "DISABLED"}})
+    update("UpdateRebalancing", Rebalancing={"Status": "PAUSED"})
 
 
 def test_msk_connect():
@@ -162,6 +203,19 @@ def application_rows(table):
     )
     table.row("ListApplicationOperations", **application)
     table.row("DescribeApplicationOperation", **application, OperationId=update["OperationId"])
+
+    def version(number):
+        return {**application, "CurrentApplicationVersionId": number}
+
+    option = {"LogStreamARN": f"arn:aws:logs:{REGION}:{ACCOUNT}:log-group:g:log-stream:s"}
+    added = table.row("AddApplicationCloudWatchLoggingOption", **version(2), CloudWatchLoggingOption=option)
+    option_id = added["CloudWatchLoggingOptionDescriptions"][0]["CloudWatchLoggingOptionId"]
+    table.row("DeleteApplicationCloudWatchLoggingOption", **version(3), CloudWatchLoggingOptionId=option_id)
+
+    vpc = {"SubnetIds": ["a"], "SecurityGroupIds": ["sg"]}
+    added = table.row("AddApplicationVpcConfiguration", **version(4), VpcConfiguration=vpc)
+    vpc_id = added["VpcConfigurationDescription"]["VpcConfigurationId"]
+    table.row("DeleteApplicationVpcConfiguration", **version(5), VpcConfigurationId=vpc_id)
 
     # The application has no code, so it never runs.
     snapshot = {**application, "SnapshotName": "absent"}

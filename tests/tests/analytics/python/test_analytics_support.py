@@ -3,8 +3,6 @@
 import json
 import os
 import subprocess
-import threading
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 from test_support import DATA, HOME, millrace, wait_for
@@ -57,28 +55,15 @@ def query(sql, *options):
 
 def jars():
     """Flink's jars in the cache, without the runner."""
-    lines = (ROOT / "admin-cli/manager/flink/jars.lock").read_text().splitlines()[1:]
+    lines = (ROOT / "admin-cli/manager/flink/2.2/jars.lock").read_text().splitlines()[1:]
     cache = Path(os.environ["MILLRACE_CACHE"], "jars")
     return [cache / digest[:16] / Path(path).name for digest, _, path in map(str.split, lines)]
 
 
-def s3(objects):
-    """Serves `objects` by path, and returns the variables that select it."""
-
-    class Handler(BaseHTTPRequestHandler):
-        def do_GET(self):
-            body = objects.get(self.path, b"")
-            self.send_response(200 if body else 404)
-            self.send_header("Content-Length", len(body))
-            self.send_header("Last-Modified", self.date_time_string())
-            self.send_header("ETag", '"1"')
-            self.end_headers()
-            self.wfile.write(body)
-
-    server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-    url = f"http://127.0.0.1:{server.server_port}"
-    return {"AWS_ENDPOINT_URL_S3": url, "AWS_ACCESS_KEY_ID": "dummy", "AWS_SECRET_ACCESS_KEY": "dummy"}
+def compile_java(source, class_path):
+    """Compiles a program of `tests/tests/analytics` into `classes`."""
+    options = ["-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", ":".join(map(str, class_path)), "-d", "classes"]
+    subprocess.run(["javac", *options, ROOT / "tests/tests/analytics" / source], check=True)
 
 
 def groups(**more):
@@ -87,7 +72,7 @@ def groups(**more):
 
 
 class Application:
-    def __init__(self, manager, name, content, **properties):
+    def __init__(self, manager, name, content, runtime="FLINK-2_2", **properties):
         self.api, self.name = manager.client("kinesisanalyticsv2", read_timeout=PATIENCE), name
         checkpoints = {"ConfigurationType": "CUSTOM", "CheckpointInterval": 1000, "MinPauseBetweenCheckpoints": 0}
         kind = "PLAINTEXT" if "TextContent" in content else "ZIPFILE"
@@ -96,7 +81,7 @@ class Application:
             "FlinkApplicationConfiguration": {"CheckpointConfiguration": checkpoints},
             "EnvironmentProperties": groups(**properties),
         }
-        required = {"RuntimeEnvironment": "FLINK-2_2", "ServiceExecutionRole": ROLE}
+        required = {"RuntimeEnvironment": runtime, "ServiceExecutionRole": ROLE}
         self.call("create_application", ApplicationConfiguration=configuration, **required)
 
     def call(self, method, **fields):

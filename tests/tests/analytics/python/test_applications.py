@@ -8,17 +8,16 @@ import time
 from test_analytics_support import (
     PATIENCE,
     ROLE,
-    ROOT,
     Application,
     Broker,
     committed,
+    compile_java,
     groups,
     jars,
     produce,
     query,
-    s3,
 )
-from test_support import DATA, HOME, Manager, fails, kill, millrace, wait_for
+from test_support import DATA, HOME, Manager, access_key, allow, fails, kill, millrace, s3, wait_for
 
 FOREST = "RANDOM_CUT_FOREST(TABLE readings PARTITION BY sensor, 10, 32, 1000, 2, DESCRIPTOR(level))"
 PIPELINE = f"""
@@ -143,10 +142,7 @@ def failures():
 
 
 def user_jar():
-    source, class_path = ROOT / "tests/tests/analytics/Upper.java", ":".join(map(str, jars()))
-    subprocess.run(
-        ["javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", class_path, "-d", "classes", source], check=True
-    )
+    compile_java("Upper.java", jars())
     subprocess.run(["jar", "cfe", "upper.jar", "Upper", "-C", "classes", "."], check=True)
     code = (HOME / "upper.jar").read_bytes()
     with Broker(), Manager(env=s3({"/code/upper.jar": code})) as manager:
@@ -165,6 +161,11 @@ def user_jar():
         application.delete()
 
 
+def reader(manager):
+    manager.set_users({"reader": [allow("kinesisanalytics:Describe*")]})
+    return manager.client("kinesisanalyticsv2", access_key("reader"))
+
+
 def requests():
     """Needs no Java."""
     with Manager() as manager:
@@ -179,7 +180,7 @@ def requests():
         for code, part, fields in [
             ("ValidationException", "applicationName", {"name": "../a"}),
             ("InvalidArgumentException", "invalid application name", {"name": ".."}),
-            ("InvalidArgumentException", "FLINK-2_2", {"runtime": "FLINK-1_15"}),
+            ("InvalidArgumentException", "FLINK-2_2", {"runtime": "FLINK-1_13"}),
             ("InvalidArgumentException", "SqlApplicationConfiguration", {"SqlApplicationConfiguration": {}}),
             (
                 "InvalidArgumentException",
@@ -200,13 +201,15 @@ def requests():
 
         detail = create(EnvironmentProperties=groups(db={"password": "hush"}))["ApplicationDetail"]
         create("b")
-        assert "hush" not in str(detail)
+        assert "hush" in str(detail)
+        masked = reader(manager).describe_application(ApplicationName="a")["ApplicationDetail"]
+        assert "hush" not in str(masked)
         pages = api.get_paginator("list_applications").paginate(PaginationConfig={"PageSize": 1})
         assert [[it["ApplicationName"] for it in page["ApplicationSummaries"]] for page in pages] == [["a"], ["b"]]
         api.tag_resource(ResourceARN=detail["ApplicationARN"], Tags=[{"Key": key, "Value": "v"} for key in "kl"])
         api.untag_resource(ResourceARN=detail["ApplicationARN"], TagKeys=["l"])
         assert api.list_tags_for_resource(ResourceARN=detail["ApplicationARN"])["Tags"] == [{"Key": "k", "Value": "v"}]
-        shown = detail["ApplicationConfigurationDescription"]["EnvironmentPropertyDescriptions"]
+        shown = masked["ApplicationConfigurationDescription"]["EnvironmentPropertyDescriptions"]
         update = {"EnvironmentPropertyUpdates": {"PropertyGroups": shown["PropertyGroupDescriptions"]}}
         api.update_application(
             ApplicationName="a", CurrentApplicationVersionId=1, ApplicationConfigurationUpdate=update
@@ -267,4 +270,5 @@ def requests_with_secrets():
 
         with fails("InvalidArgumentException", "password is masked"):
             create({"password": "********"})
-        assert "hush" not in str(create({"url": "jdbc:postgresql://db/x?password=hush", "api.key": "hush"}))
+        create({"url": "jdbc:postgresql://db/x?password=hush", "api.key": "hush"})
+        assert "hush" not in str(reader(manager).describe_application(ApplicationName="d"))

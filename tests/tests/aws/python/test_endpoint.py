@@ -12,13 +12,18 @@ DENIED = "AccessDeniedException"
 CBOR = {"Content-Type": "application/x-amz-cbor-1.1"}
 
 
+def decode_cbor(body):
+    """Kinesis puts milliseconds under the tag that the standard has for seconds."""
+    return cbor2.loads(body, semantic_decoders={1: lambda milliseconds, *_: cbor2.CBORTag(1, milliseconds)})
+
+
 def post(operation, body, headers=None, source="127.0.0.1"):
     connection = http.client.HTTPConnection(ENDPOINTS[0][7:], source_address=(source, 0))
     own = {"X-Amz-Target": f"Kinesis_20131202.{operation}", "Content-Type": "application/x-amz-json-1.1"}
     connection.request("POST", "/", body, own | (headers or {}))
     response = connection.getresponse()
     assert response.getheader("x-amzn-RequestId")
-    decode = cbor2.loads if "cbor" in response.getheader("Content-Type") else json.loads
+    decode = decode_cbor if "cbor" in response.getheader("Content-Type") else json.loads
     return response.status, decode(response.read())
 
 
@@ -54,7 +59,7 @@ def open_cbor_has_byte_strings_and_milliseconds():
     (record,) = call("GetRecords", **position)["Records"]
     created = call("DescribeStreamSummary")["StreamDescriptionSummary"]["StreamCreationTimestamp"]
     assert record["Data"] == b"\x00\xff" * 5000
-    assert now - 60_000 < created <= record["ApproximateArrivalTimestamp"] <= now
+    assert now - 60_000 < created.value <= record["ApproximateArrivalTimestamp"].value <= now
 
 
 def open_only_to_local_programs():
@@ -109,6 +114,7 @@ def every_call(admin, caller, stream):
         **{"StreamName": stream, "ResourceARN": arn, "Records": [record], "StartingPosition": {"Type": "LATEST"}},
         **{"Tags": {"a": "b"}, "TagKeys": ["a"], "NewStartingHashKey": "1", "TargetShardCount": 2},
         **{"ScalingType": "UNIFORM_SCALING", "RetentionPeriodHours": 24},
+        **{"EncryptionType": "KMS", "KeyId": "alias/aws/kinesis", "Policy": "{}"},
     }
     calls = {}
     for method, operation in caller.meta.method_to_api_mapping.items():
@@ -120,7 +126,7 @@ def every_call(admin, caller, stream):
             if refused.response["Error"]["Code"] == "UnsupportedOperationException":
                 continue
         calls[method] = lambda method=method, arguments=arguments: getattr(caller, method)(**arguments)
-    assert len(calls) == 31
+    assert len(calls) == 36
     return calls
 
 

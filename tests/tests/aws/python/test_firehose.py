@@ -110,7 +110,7 @@ def test_invalid_requests_are_refused():
         ("ValidationException", "BucketARN", {"BucketARN": "arn:aws:s3:::.."}),
         (INVALID, "folder name", {"Prefix": "../"}),
         (INVALID, "ErrorOutputPrefix is required", {"Prefix": "!{timestamp:yyyy}/"}),
-        (INVALID, "KMSEncryptionConfig is not supported", {"EncryptionConfiguration": {"KMSEncryptionConfig": {}}}),
+        ("ValidationException", "AWSKMSKeyARN", {"EncryptionConfiguration": {"KMSEncryptionConfig": {}}}),
         (INVALID, "requires an enabled MetadataExtraction", partitioned("!{partitionKeyFromQuery:key}/")),
         (
             INVALID,

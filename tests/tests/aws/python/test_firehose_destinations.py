@@ -40,7 +40,10 @@ serve(4443, TLS)
 def create(name, kind, **members):
     members = {"S3Configuration": s3(name)} | members
     firehose.create_delivery_stream(DeliveryStreamName=name, **{f"{kind}DestinationConfiguration": members})
-    assert SECRET not in str(describe(name))
+    described = describe(name)
+    splunk = described["Destinations"][0].get("SplunkDestinationDescription", {})
+    assert splunk.pop("HECToken", None) == members.get("HECToken")
+    assert SECRET not in str(described)
 
 
 def create_http(name, url, **members):

@@ -1,10 +1,12 @@
 """Keys and headers as an S3 server receives them."""
 
 import base64
+import gzip
 import json
 import zlib
 
-from test_firehose_support import create, partitioned, processors, put, routes, settle
+from test_firehose_support import create, errors, last_error, partitioned, processors, put, routes, settle
+from test_support import wait_for
 
 QUERY = processors(MetadataExtraction={"MetadataExtractionQuery": "{k: .k}", "JsonParsingEngine": "JQ-1.6"})
 KEYS = ["/aws/lambda/shop", "https://example.com/a?b=c#d", "a\\b\n%2e", "größe 1+", "x" * 300]
@@ -37,3 +39,41 @@ def test_s3_gets_each_key_unchanged():
 def test_a_key_that_the_server_refuses_is_escaped():
     folders = deliver("strict", lambda key: "//" in key)
     assert folders[KEYS[0]] == "logs/%2Faws/lambda/shop" and folders[KEYS[2]] == f"logs/{KEYS[2]}"
+
+
+def test_a_kms_key_must_be_confirmed():
+    key = "arn:aws:kms:eu-west-1:000000000000:key/ours"
+    confirmation = []
+
+    def store(request):
+        if request.command == "PUT":
+            assert request.headers["x-amz-server-side-encryption"] == "aws:kms"
+            assert request.headers["x-amz-server-side-encryption-aws-kms-key-id"] == key
+        return 200, b"", ("etag", '"1"'), *confirmation
+
+    routes["/s3/encrypted/"] = store
+    create("encrypted", EncryptionConfiguration={"KMSEncryptionConfig": {"AWSKMSKeyARN": key}})
+    put("encrypted", ["one"])
+    wait_for("the failure", lambda: "S3.KMS.NotApplied" in last_error("encrypted"))
+
+    confirmation.append(("x-amz-server-side-encryption", "aws:kms"))
+    settle("encrypted", 1)
+
+
+def test_an_error_record_has_the_compressed_data():
+    stored = {}
+
+    def store(request):
+        stored[request.path] = request.body
+        return 200, b"", ("etag", '"1"')
+
+    routes["/s3/zipped/"] = store
+    query = QUERY["ProcessingConfiguration"]["Processors"]
+    unzip = processors(Decompression={"CompressionFormat": "GZIP"})
+    unzip["ProcessingConfiguration"]["Processors"] += query
+    create("zipped", **unzip, **partitioned("!{partitionKeyFromQuery:k}/"))
+
+    record = gzip.compress(b"no JSON")
+    put("zipped", [record])
+    settle("zipped", 0, failed=1)
+    assert list(errors(stored)) == [record]

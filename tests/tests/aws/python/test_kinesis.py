@@ -86,7 +86,7 @@ def test_lifecycle_and_listing():
     assert summary("life")["StreamModeDetails"] == {"StreamMode": "PROVISIONED"}
     kinesis.update_stream_mode(StreamARN=arn, StreamModeDetails={"StreamMode": "ON_DEMAND"})
     assert summary("life")["StreamModeDetails"] == {"StreamMode": "ON_DEMAND"}
-    with fails("UnsupportedOperationException", "not encrypted"):
+    with fails("InvalidArgumentException", "does not encrypt"):
         kinesis.start_stream_encryption(StreamName="life", EncryptionType="KMS", KeyId="alias/aws/kinesis")
     old = iterator("life")
     kinesis.delete_stream(StreamName="life")

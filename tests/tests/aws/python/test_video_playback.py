@@ -60,6 +60,22 @@ def test_clips_and_playlists_have_the_same_frames():
         clip("libx264", 100, 200)
 
 
+def test_clips_hold_g711():
+    for law in ("alaw", "mulaw"):
+        sources = "-f lavfi -i testsrc2=size=160x120:rate=25 -f lavfi -i sine=sample_rate=8000 -t 2"
+        ffmpeg(*f"{sources} -c:v libx264 -pix_fmt yuv420p -g 25 -bf 0 -c:a pcm_{law} {law}.mkv".split())
+        media = Path(f"{law}.mkv").read_bytes()
+        create(law)
+        put(law, media)
+
+        Path(f"{law}.mp4").write_bytes(clip(law))
+        heard, sent = (ffmpeg("-i", f"{law}.{kind}", "-vn", "-f", "s16le", "-") for kind in ("mp4", "mkv"))
+        assert len(sent) > 30_000 and heard == sent
+        assert pictures(f"{law}.mp4") == pictures(media)
+        with fails("UnsupportedStreamMediaTypeException", "in a clip"):
+            hls_url(law)
+
+
 def test_uploads_join_into_one_timeline():
     create("joined")
     put("joined", recording())

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::Result;
 use millrace_tests::certs::Authority;
-use millrace_tests::harness::{kinesis_jars, node_modules, virtual_environment};
+use millrace_tests::harness::{kinesis_jars, node_modules, old_kpl_jars, require, virtual_environment};
 
 use super::fixture::{Aws, source};
 
@@ -24,7 +24,7 @@ fn compile(aws: &mut Aws, jars: &Path, classes: &[&str]) -> Result<String> {
     let class_path = format!("{}/*:.", jars.display());
     let mut javac = aws.command("javac");
     javac.args(["-J-XX:TieredStopAtLevel=1", "-encoding", "UTF-8", "-proc:none", "-d", ".", "-cp", &class_path]);
-    aws.run(javac.args(classes.iter().map(|class| source(&format!("sdks/java/{class}.java")))))?;
+    aws.run(javac.args(classes.iter().map(|class| source(&format!("sdks/{class}.java")))))?;
     Ok(class_path)
 }
 
@@ -43,7 +43,7 @@ fn javascript(nodes: i32) -> Result<()> {
 fn java(nodes: i32) -> Result<()> {
     let jars = kinesis_jars()?;
     let mut aws = Aws::start(nodes, |plan, _| Ok(plan))?;
-    let class_path = compile(&mut aws, &jars, &["Sdk"])?;
+    let class_path = compile(&mut aws, &jars, &["java/Sdk"])?;
     aws.run(aws.command("java").args([
         "-Xmx256m",
         "-XX:+UseSerialGC",
@@ -54,16 +54,28 @@ fn java(nodes: i32) -> Result<()> {
     ]))
 }
 
-/// The KPL speaks only TLS, and the workers use the same port without it.
-fn kpl_and_kcl(nodes: i32, test: &str) -> Result<()> {
-    let (jars, python, mut ca_file) = (kinesis_jars()?, python()?, String::new());
+/// The KPL speaks only TLS, and other clients use the same port without it.
+fn with_kpl(nodes: i32, jars: &Path, classes: &[&str], module: &str, test: &str) -> Result<()> {
+    let python = python()?;
+    let mut ca_file = String::new();
     let mut aws = Aws::start(nodes, |plan, dir| {
         let authority = Authority::new(dir, "ca");
         ca_file.clone_from(&authority.file);
+        let plan = plan.set("aws.s3.directory", &dir.join("buckets").to_string_lossy());
         Ok(plan.set("listener.name.aws.ssl.keystore.location", &authority.issue("broker")))
     })?;
-    let class_path = compile(&mut aws, &jars, &["Producer", "Worker"])?;
-    aws.run(script(&aws, &python, "test_kcl", test).env("CLASSPATH", class_path).env("CA_FILE", ca_file))
+
+    let class_path = compile(&mut aws, jars, classes)?;
+    aws.run(script(&aws, &python, module, test).env("CLASSPATH", class_path).env("CA_FILE", ca_file))
+}
+
+fn kpl_and_kcl(nodes: i32, test: &str) -> Result<()> {
+    with_kpl(nodes, &kinesis_jars()?, &["java/Producer", "java/Worker"], "test_kcl", test)
+}
+
+fn old_kpl() -> Result<()> {
+    require::program("openssl");
+    with_kpl(1, &old_kpl_jars()?, &["old_kpl/OldProducer"], "test_old_kpl", "test_")
 }
 
 macro_rules! tests {
@@ -87,6 +99,7 @@ mod full {
     use super::*;
 
     tests! {
+        the_old_kpl_finds_its_account: old_kpl();
         cli_commands_on_one_node: cli(1);
         java_clients_on_three_nodes: java(3);
         kcl_polling_on_one_node: kpl_and_kcl(1, "test_polling");

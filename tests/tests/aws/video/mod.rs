@@ -82,6 +82,15 @@ fn policies_decide() -> Result<()> {
 }
 
 #[test]
+fn requests_of_the_c_producer_work_over_both_http_versions() -> Result<()> {
+    require::program("curl");
+    let mut aws = start(1, with_policies)?;
+    let mut command = aws.command(&aws.python);
+    command.envs([("AWS_ACCESS_KEY_ID", "admin"), ("AWS_SECRET_ACCESS_KEY", "admin")]);
+    aws.run(command.arg(source("python/test_support.py")).args(["test_video_producer", "test_"]))
+}
+
+#[test]
 fn acls_decide_for_users_without_a_policy() -> Result<()> {
     let secure =
         |plan: Plan| plan.set("authorizer.class.name", AUTHORIZER).set("super.users", "User:ANONYMOUS;IAM:admin");

@@ -4,6 +4,7 @@ import json
 import os
 import re
 import shutil
+import signal
 import socket
 import subprocess
 from collections import Counter
@@ -115,6 +116,36 @@ def listeners():
         kcat += ["-X", f"ssl.key.location={files}/client.pem", "-X", f"ssl.certificate.location={files}/client.pem"]
         assert subprocess.check_output([*kcat, "-C", "-t", "t", "-e", "-q"], text=True) == "x\n" * 3
         assert not DATA.stat().st_mode & 0o077
+        manager.delete(arn)
+
+
+def two_brokers():
+    with Manager() as manager:
+        arn = manager.create("pair", brokers=2, subnets="ab")
+        servers = manager.bootstrap(arn).split(",")
+        millrace("-b", servers[0], "topic", "create", "t", "--partitions", 4)
+
+        def in_sync(server):
+            """Empty while the server restarts."""
+            topics = json.loads(attempt("-b", server, "topic", "describe", "t", "-o", "json").stdout or "[]")
+            return {len(partition["in_sync"]) for topic in topics for partition in topic["partitions"]}
+
+        written = []
+        for lost, survivor in [(1, servers[1]), (2, servers[0])]:
+            wait_for("both replicas", lambda server=survivor: in_sync(server) == {2})
+            pid = pids("pair")[lost]
+            os.kill(pid, signal.SIGSTOP)
+            wait_for("the failover", lambda server=survivor: in_sync(server) == {1})
+
+            records = [f"{lost}-{number}" for number in range(20)]
+            millrace("-b", survivor, "produce", "t", stdin="\n".join(records))
+            millrace("-b", survivor, "topic", "create", f"new-{lost}", "--replication-factor", 1)
+            written += records
+            consumed = millrace("-b", survivor, "consume", "t", "--group", f"group-{lost}").split()
+            assert sorted(consumed) == sorted(written)
+            kill(pid)
+
+        wait_for("both replicas", lambda: in_sync(servers[0]) == {2})
         manager.delete(arn)
 
 

@@ -103,7 +103,9 @@ def verify():
         wait_for("the records", lambda: attempt(*servers, "consume", "orders").stdout == "old\n")
         wait_for("the cluster", lambda: manager.cluster(cluster)["State"] == "ACTIVE")
         # Release 0.2.0 masked the secret for its creator too.
-        for request, recorded in json.loads(RESPONSES.read_text().replace(MASK, SECRET)):
+        responses = RESPONSES.read_text().replace(MASK, SECRET)
+        # It also described an unset ClientAuthentication, which MSK omits.
+        for request, recorded in json.loads(responses.replace('"ClientAuthentication": {}, ', "")):
             current = call(manager, *request)
             assert same(recorded, current), (request, recorded, current)
         connector = manager.connect.list_connectors()["connectors"][0]["connectorArn"]

@@ -40,7 +40,7 @@ def test_every_operation_needs_a_signature_and_a_permission():
             codes = error_codes(manager.client(service))
             served = {name for name, code in codes.items() if code != "UnsupportedOperationException"}
             assert {codes[name] for name in served} == {None, "BadRequestException", "NotFoundException"}, codes
-            assert len(served) == {"kafka": 32, "kafkaconnect": len(codes)}[service]
+            assert len(served) == {"kafka": 55, "kafkaconnect": len(codes)}[service]
             unsigned = error_codes(manager.client(service, signature_version=UNSIGNED))
             assert set(unsigned.values()) == {"MissingAuthenticationTokenException"}
             forged = error_codes(manager.client(service, {**keys[0], "SecretAccessKey": "guess"}))
@@ -73,7 +73,7 @@ def test_fields_that_cannot_be_honoured():
         for part, fields in cases:
             with fails("BadRequestException", part):
                 manager.kafka.create_cluster_v2(ClusterName="c", Provisioned=provisioned(**fields))
-        with fails("BadRequestException", "only provisioned"):
+        with fails("BadRequestException", "VpcConfigs"):
             manager.kafka.create_cluster_v2(ClusterName="c", Serverless={"VpcConfigs": []})
         for name in ["", "..", "../../escape", "/tmp/escape", "a b", "x" * 65]:
             with fails("BadRequestException", "name"):

@@ -6,8 +6,10 @@ import os
 import signal
 import subprocess
 import sys
+import threading
 import time
 from contextlib import contextmanager
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import boto3
@@ -28,8 +30,8 @@ DESCRIBE = ["kafka:Describe*", "kafka:List*", "kafkaconnect:Describe*", "kafkaco
 class Manager:
     """`millrace manager` on the default data directory, so that the `millrace` command uses it too."""
 
-    def __init__(self, *options, env=None):
-        self.options, self.env, self.listen = options, {**os.environ, **(env or {})}, "127.0.0.1:0"
+    def __init__(self, *options, env=None, listen="127.0.0.1:0"):
+        self.options, self.env, self.listen = options, {**os.environ, **(env or {})}, listen
         self.start()
         self.key = json.loads(self.key_file.read_text())["AccessKeys"][0]
         self.kafka, self.connect = self.client("kafka"), self.client("kafkaconnect")
@@ -190,6 +192,25 @@ def refused(part, *args, **options):
     done = attempt(*args, **options)
     assert done.returncode != 0 and part in done.stderr, (args, done.stdout, done.stderr)
     return done.stderr
+
+
+def s3(objects):
+    """Serves `objects` by path, and returns the variables that select it."""
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self):
+            body = objects.get(self.path, b"")
+            self.send_response(200 if body else 404)
+            self.send_header("Content-Length", len(body))
+            self.send_header("Last-Modified", self.date_time_string())
+            self.send_header("ETag", '"1"')
+            self.end_headers()
+            self.wfile.write(body)
+
+    server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    url = f"http://127.0.0.1:{server.server_port}"
+    return {"AWS_ENDPOINT_URL_S3": url, "AWS_ACCESS_KEY_ID": "dummy", "AWS_SECRET_ACCESS_KEY": "dummy"}
 
 
 def status(noun, name):

@@ -1,21 +1,24 @@
 //! Creates, describes, lists, updates and deletes applications.
 
 use millrace_aws::tags::{self, Tags};
-use millrace_aws::{Call, Empty, Error};
+use millrace_aws::{Call, Empty, Error, Volumes};
 use millrace_aws_model::analytics as model;
 
 use super::code::{self, Received};
-use super::configuration;
-use super::describe::{conditional_token, detail, summary};
+use super::describe::{detail, summary};
 use super::lifecycle::{check_complete, read_run_configuration};
-use super::request::{aws_error, check_created, one_of, page, refuse};
+use super::request::{aws_error, check_created, check_version, conditional_token, one_of, page};
+use super::{configuration, descriptive};
 use crate::analytics::application::{Application, Status};
 use crate::analytics::reconcile::Applications;
 use crate::analytics::spec::Spec;
 use crate::process::now_ms;
 
 const FIRST_JAR: u64 = 1;
-const READ_THE_LOG: &str = "the log is a file in the manager's data directory";
+
+fn volumes(service: &Applications) -> Result<Volumes, Error> {
+    service.clusters.volumes().map_err(aws_error)
+}
 
 /// Applies the settings to `spec`, and returns the new code. The slow check of the code comes last.
 async fn configure(
@@ -24,7 +27,7 @@ async fn configure(
     mut input: model::ApplicationConfiguration,
 ) -> Result<Option<Received>, Error> {
     let code = input.application_code_configuration.take();
-    configuration::apply(input, spec)?;
+    configuration::apply(input, spec, volumes(service)?)?;
     spec.check().map_err(aws_error)?;
     match code {
         Some(code) => code::receive(code, service, spec.code.as_ref()).await,
@@ -41,13 +44,14 @@ pub async fn create(
     service.store.check_new(&name).map_err(aws_error)?;
     input.application_mode.map(|mode| one_of("ApplicationMode", mode, &["STREAMING"])).transpose()?;
 
-    let logs_to_cloud_watch = input.cloud_watch_logging_options.is_some_and(|list| !list.is_empty());
-    refuse(logs_to_cloud_watch, "CloudWatchLoggingOptions", READ_THE_LOG)?;
     let mut tags = Tags::new();
     tags::add(&mut tags, input.tags.into_iter().map(|tag| (tag.key, tag.value)))?;
 
     let runtime = configuration::runtime(input.runtime_environment)?;
     let mut spec = Spec { runtime, role: input.service_execution_role, ..Spec::default() };
+    for option in input.cloud_watch_logging_options.unwrap_or_default() {
+        descriptive::add_log_stream(&mut spec.descriptive, option)?;
+    }
     let code = configure(service, &mut spec, input.application_configuration.unwrap_or_default()).await?;
     spec.code = code.as_ref().map(|code| code.code(FIRST_JAR));
 
@@ -66,7 +70,7 @@ pub async fn create(
         ..Application::default()
     };
 
-    let output = model::CreateApplicationResponse { application_detail: detail(call, &application) };
+    let output = model::CreateApplicationResponse { application_detail: detail(call, &application, volumes(service)?) };
     let install = |dir: &_| code.map_or(Ok(()), |code| code.install(dir, FIRST_JAR));
     service.store.create_with(&name, application, install).map_err(aws_error)?;
     Ok(output)
@@ -77,7 +81,7 @@ pub fn describe(
     call: &Call,
     input: model::DescribeApplicationRequest,
 ) -> Result<model::DescribeApplicationResponse, Error> {
-    let detail = detail(call, &service.store.get(&input.application_name).map_err(aws_error)?);
+    let detail = detail(call, &service.store.get(&input.application_name).map_err(aws_error)?, volumes(service)?);
     Ok(model::DescribeApplicationResponse { application_detail: detail })
 }
 
@@ -99,30 +103,24 @@ pub async fn update(
 ) -> Result<model::UpdateApplicationResponse, Error> {
     let name = &input.application_name;
     let current = service.store.get(name).map_err(aws_error)?;
-    let stale = || {
-        let message = format!("Application {name} has changed; describe it, and repeat the update with its version.");
-        Error::new("ConcurrentModificationException", message)
-    };
+    check_version(&current, input.current_application_version_id, input.conditional_token.as_deref())?;
     let token = conditional_token(&current);
-    match (input.current_application_version_id, &input.conditional_token) {
-        (None, None) => return Err(Error::invalid_argument("Give CurrentApplicationVersionId or ConditionalToken.")),
-        (Some(version), _) if version != current.version => return Err(stale()),
-        (_, Some(given)) if *given != token => return Err(stale()),
-        _ => {}
-    }
-    let logs_to_cloud_watch = input.cloud_watch_logging_option_updates.is_some_and(|list| !list.is_empty());
-    refuse(logs_to_cloud_watch, "CloudWatchLoggingOptionUpdates", READ_THE_LOG)?;
+    let volumes = volumes(service)?;
+
     let (restore, allow_non_restored_state) =
         read_run_configuration(input.run_configuration_update.unwrap_or_default())?;
     let mut spec = current.spec;
+    for update in input.cloud_watch_logging_option_updates.unwrap_or_default() {
+        descriptive::update_log_stream(&mut spec.descriptive, update)?;
+    }
     spec.runtime = input.runtime_environment_update.map_or(Ok(spec.runtime), configuration::runtime)?;
     spec.role = input.service_execution_role_update.unwrap_or(spec.role);
     let code = configure(service, &mut spec, input.application_configuration_update.unwrap_or_default()).await?;
 
     let updated = service.store.update(name, |application| {
         // Checking the code took time.
-        if conditional_token(application) != token {
-            return Ok(Err(stale()));
+        if let Err(stale) = check_version(application, None, Some(&token)) {
+            return Ok(Err(stale));
         }
         let number = application.counter + 1;
         spec.code = code.as_ref().map(|code| code.code(number)).or(spec.code);
@@ -136,7 +134,7 @@ pub async fn update(
         let operation = application.update(spec, restore, now_ms())?;
         code.map(|code| code.install(&service.store.dir(name), number)).transpose()?;
         Ok(Ok(model::UpdateApplicationResponse {
-            application_detail: detail(call, application),
+            application_detail: detail(call, application, volumes),
             operation_id: Some(operation.to_string()),
         }))
     });

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use super::request::{aws_error, one_of};
 use crate::analytics::reconcile::Applications;
-use crate::analytics::runner::{Job, Mode};
+use crate::analytics::runner::{Job, Mode, Release};
 use crate::analytics::session::{Event, Session};
 use crate::analytics::spec::{Code, JARS, jar_file};
 use crate::error::Context;
@@ -70,7 +70,9 @@ pub async fn receive(
     if files::blocking(check).await.map_err(aws_error)? {
         Ok(Some(Received::Jar { staged, bytes, source }))
     } else {
-        Err(invalid_code("The code is not a jar whose manifest has a Main-Class."))
+        Err(invalid_code(
+            "The code is not a jar whose manifest has a Main-Class. Python is not supported; send such a jar, or SQL.",
+        ))
     }
 }
 
@@ -115,7 +117,10 @@ fn has_main_class(jar: &Path) -> bool {
 /// Names are resolved at the start, because the topics need not exist yet.
 async fn check_syntax(service: &Applications, sql: &str) -> Result<(), Error> {
     // Not an internal failure, which SDKs would retry without showing what to install.
-    let runner = service.runner().await.map_err(|error| Error::new("InvalidRequestException", error.to_string()))?;
+    let runner = service
+        .runner(Release::V2_2)
+        .await
+        .map_err(|error| Error::new("InvalidRequestException", error.to_string()))?;
     let job = Job { mode: Mode::Parse, sql: Some(sql.to_owned()), ..Job::default() };
 
     let parse = async {

@@ -1,14 +1,16 @@
 //! Applies an `ApplicationConfiguration` to a spec. `ApplicationConfigurationUpdate` has the same shape under other names.
 
-use millrace_aws::Error;
+use millrace_aws::{Error, Volumes};
 use millrace_aws_model::analytics::{self as model, ConfigurationType};
 
-use super::request::{aws_error, one_of, refuse};
+use super::descriptive;
+use super::request::{aws_error, one_of};
 use crate::analytics::spec::{Checkpoints, Monitoring, Spec};
 use crate::secrets;
 use crate::settings::Settings;
 
-const RUNTIMES: [&str; 2] = ["FLINK-2_2", "SQL-1_0"];
+/// Flink 1.20 also runs the jars for its predecessors.
+const RUNTIMES: [&str; 6] = ["FLINK-2_2", "FLINK-1_20", "FLINK-1_19", "FLINK-1_18", "FLINK-1_15", "SQL-1_0"];
 
 pub fn runtime(value: String) -> Result<String, Error> {
     one_of("RuntimeEnvironment", value, &RUNTIMES)
@@ -33,8 +35,13 @@ fn custom<T: PartialEq>(
 }
 
 /// Applies all but the code.
-pub fn apply(input: model::ApplicationConfiguration, spec: &mut Spec) -> Result<(), Error> {
-    refuse(input.vpc_configurations.is_some_and(|list| !list.is_empty()), "VpcConfigurations", "remove it")?;
+pub fn apply(input: model::ApplicationConfiguration, spec: &mut Spec, volumes: Volumes) -> Result<(), Error> {
+    for vpc in input.vpc_configurations.unwrap_or_default() {
+        descriptive::set_vpc(&mut spec.descriptive, vpc)?;
+    }
+    if let Some(encryption) = input.application_encryption_configuration {
+        spec.descriptive.encryption = Some(descriptive::read_encryption(encryption, volumes)?);
+    }
 
     if let Some(flink) = input.flink_application_configuration {
         apply_flink(flink, spec)?;
@@ -90,9 +97,12 @@ fn apply_flink(flink: model::FlinkApplicationConfiguration, spec: &mut Spec) -> 
     }
 
     if let Some(input) = flink.parallelism_configuration {
-        refuse(input.auto_scaling_enabled == Some(true), "AutoScalingEnabled", "change Parallelism with an update")?;
         let new = input.parallelism.or(spec.parallelism).unwrap_or(1);
         spec.parallelism = custom("ParallelismConfiguration", input.configuration_type, spec.parallelism, new, 1)?;
+
+        let descriptive = &mut spec.descriptive;
+        descriptive.auto_scaling = input.auto_scaling_enabled.unwrap_or(descriptive.auto_scaling);
+        descriptive.parallelism_per_kpu = input.parallelism_per_kpu.or(descriptive.parallelism_per_kpu);
     }
 
     Ok(())

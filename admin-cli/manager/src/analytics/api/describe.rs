@@ -1,17 +1,14 @@
 //! An application as `ApplicationDetail`.
 
-use millrace_aws::Call;
+use millrace_aws::{Call, Volumes};
 use millrace_aws_model::analytics::{self as model, ApplicationRestoreType, CodeContentType, ConfigurationType};
 
-use super::request::{arn, timestamp};
+use super::descriptive;
+use super::request::{arn, conditional_token, timestamp};
 use crate::analytics::application::{Application, Restore};
 use crate::analytics::spec::{Code, Spec};
 use crate::secrets::mask;
-
-/// Changes whenever the version does.
-pub fn conditional_token(application: &Application) -> String {
-    format!("{}-{}", application.id, application.version)
-}
+use crate::source::Source;
 
 pub fn summary(call: &Call, application: &Application) -> model::ApplicationSummary {
     model::ApplicationSummary {
@@ -24,12 +21,17 @@ pub fn summary(call: &Call, application: &Application) -> model::ApplicationSumm
     }
 }
 
-pub fn detail(call: &Call, application: &Application) -> model::ApplicationDetail {
+pub fn detail(call: &Call, application: &Application, volumes: Volumes) -> model::ApplicationDetail {
     let spec = &application.spec;
+    // Terraform compares a description with what it sent. Such a caller can run code that reads the secrets anyway.
+    let shows_secrets = call.would_allow("CreateApplication", &arn(call, &application.name));
+
     let configuration = model::ApplicationConfigurationDescription {
         application_code_configuration_description: spec.code.as_ref().map(code),
         flink_application_configuration_description: Some(flink(spec)),
-        environment_property_descriptions: Some(groups(spec)),
+        environment_property_descriptions: Some(groups(spec, shows_secrets)),
+        application_encryption_configuration_description: descriptive::encryption(&spec.descriptive, volumes),
+        vpc_configuration_descriptions: Some(spec.descriptive.vpcs.iter().map(descriptive::vpc_description).collect()),
         application_snapshot_configuration_description: Some(model::ApplicationSnapshotConfiguration {
             snapshots_enabled: !spec.snapshots_disabled,
             snapshot_mode: None,
@@ -54,6 +56,7 @@ pub fn detail(call: &Call, application: &Application) -> model::ApplicationDetai
         last_update_timestamp: Some(timestamp(application.updated_ms)),
         conditional_token: Some(conditional_token(application)),
         application_configuration_description: Some(configuration),
+        cloud_watch_logging_option_descriptions: Some(descriptive::log_streams(&spec.descriptive)),
         ..Default::default()
     }
 }
@@ -87,7 +90,8 @@ fn code(code: &Code) -> model::ApplicationCodeConfigurationDescription {
             content.code_size = Some(*bytes);
             content.s3_application_code_location_description = source.as_ref().map(|source| {
                 let (bucket, key) = source.location();
-                model::S3ContentLocation { bucket_arn: Some(bucket), file_key: Some(key), object_version: None }
+                let object_version = if let Source::S3 { version, .. } = source { version.clone() } else { None };
+                model::S3ContentLocation { bucket_arn: Some(bucket), file_key: Some(key), object_version }
             });
             CodeContentType::Zipfile
         }
@@ -117,16 +121,16 @@ fn flink(spec: &Spec) -> model::FlinkApplicationConfigurationDescription {
             configuration_type: Some(kind(spec.parallelism.is_some())),
             parallelism: Some(spec.parallelism.unwrap_or(1)),
             current_parallelism: Some(spec.parallelism.unwrap_or(1)),
-            parallelism_per_kpu: None,
-            auto_scaling_enabled: Some(false),
+            parallelism_per_kpu: spec.descriptive.parallelism_per_kpu,
+            auto_scaling_enabled: Some(spec.descriptive.auto_scaling),
         }),
     }
 }
 
-fn groups(spec: &Spec) -> model::EnvironmentPropertyDescriptions {
-    let groups = spec
-        .groups
-        .iter()
-        .map(|(id, group)| model::PropertyGroup { property_group_id: id.clone(), property_map: mask(group).0 });
+fn groups(spec: &Spec, shows_secrets: bool) -> model::EnvironmentPropertyDescriptions {
+    let groups = spec.groups.iter().map(|(id, group)| model::PropertyGroup {
+        property_group_id: id.clone(),
+        property_map: if shows_secrets { group.clone() } else { mask(group) }.0,
+    });
     model::EnvironmentPropertyDescriptions { property_group_descriptions: Some(groups.collect()) }
 }

@@ -4,6 +4,7 @@ mod applications;
 mod code;
 mod configuration;
 mod describe;
+mod descriptive;
 mod lifecycle;
 mod operations;
 mod request;
@@ -18,6 +19,7 @@ use super::reconcile::Applications;
 
 /// A jar of 50 MiB in Base64, and the rest of the request.
 const MAX_UPLOAD_BYTES: usize = 68 << 20;
+const DESCRIPTIVE: &str = "Changes only the description.";
 const IN_SQL: &str = "Tables are declared in the SQL, and reference tables in the property group `references`.";
 
 const fn declared_in_sql(name: &'static str) -> Operation<Applications> {
@@ -44,6 +46,10 @@ pub static API: Api<Applications> = Api {
         row!("TagResource", tags::add),
         row!("UntagResource", tags::remove),
         row!("ListTagsForResource", tags::list),
+        row!("AddApplicationCloudWatchLoggingOption", descriptive::add_logging_option).note(DESCRIPTIVE),
+        row!("DeleteApplicationCloudWatchLoggingOption", descriptive::delete_logging_option).note(DESCRIPTIVE),
+        row!("AddApplicationVpcConfiguration", descriptive::add_vpc).note(DESCRIPTIVE),
+        row!("DeleteApplicationVpcConfiguration", descriptive::delete_vpc).note(DESCRIPTIVE),
         declared_in_sql("AddApplicationInput"),
         declared_in_sql("AddApplicationInputProcessingConfiguration"),
         declared_in_sql("AddApplicationOutput"),
@@ -52,12 +58,8 @@ pub static API: Api<Applications> = Api {
         declared_in_sql("DeleteApplicationOutput"),
         declared_in_sql("DeleteApplicationReferenceDataSource"),
         declared_in_sql("DiscoverInputSchema"),
-        Operation::not_implemented("AddApplicationCloudWatchLoggingOption"),
-        Operation::not_implemented("AddApplicationVpcConfiguration"),
         Operation::not_implemented("CreateApplicationPresignedUrl"),
         Operation::not_implemented("CreateSnapshot"),
-        Operation::not_implemented("DeleteApplicationCloudWatchLoggingOption"),
-        Operation::not_implemented("DeleteApplicationVpcConfiguration"),
         Operation::not_implemented("DeleteSnapshot"),
         Operation::not_implemented("DescribeApplicationVersion"),
         Operation::not_implemented("DescribeSnapshot"),

@@ -2,6 +2,7 @@
 
 use millrace_aws::{Call, Error, Location, Timestamp, check_name, paging};
 
+use crate::analytics::application::Application;
 use crate::name::MAX_NAME_BYTES;
 
 pub const SERVICE: &str = "kinesisanalytics";
@@ -37,6 +38,27 @@ pub fn one_of(field: &str, value: String, allowed: &[&str]) -> Result<String, Er
 
 pub fn refuse(is_given: bool, field: &str, remedy: &str) -> Result<(), Error> {
     if is_given { Err(Error::invalid_argument(format!("{field} is not supported; {remedy}."))) } else { Ok(()) }
+}
+
+/// Changes whenever the version does.
+pub fn conditional_token(application: &Application) -> String {
+    format!("{}-{}", application.id, application.version)
+}
+
+/// Checks that a request has seen the application's current version.
+pub fn check_version(application: &Application, version: Option<u64>, token: Option<&str>) -> Result<(), Error> {
+    if version.is_none() && token.is_none() {
+        return Err(Error::invalid_argument("Give CurrentApplicationVersionId or ConditionalToken."));
+    }
+    if version.is_none_or(|version| version == application.version)
+        && token.is_none_or(|token| token == conditional_token(application))
+    {
+        return Ok(());
+    }
+
+    let name = &application.name;
+    let message = format!("Application {name} has changed; describe it, and repeat the update with its version.");
+    Err(Error::new("ConcurrentModificationException", message))
 }
 
 pub fn timestamp(ms: u64) -> Timestamp {

@@ -55,10 +55,14 @@ macro_rules! on_application {
 
 on_application! {
     |input| &input.application_name;
+    AddApplicationCloudWatchLoggingOptionRequest,
+    AddApplicationVpcConfigurationRequest,
     CreateApplicationRequest,
     CreateApplicationSnapshotRequest,
+    DeleteApplicationCloudWatchLoggingOptionRequest,
     DeleteApplicationRequest,
     DeleteApplicationSnapshotRequest,
+    DeleteApplicationVpcConfigurationRequest,
     DescribeApplicationRequest,
     DescribeApplicationOperationRequest,
     DescribeApplicationSnapshotRequest,

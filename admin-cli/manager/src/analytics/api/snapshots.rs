@@ -20,6 +20,7 @@ fn details(application: &Application, snapshot: &Snapshot) -> model::SnapshotDet
         application_version_id: snapshot.version,
         snapshot_creation_timestamp: Some(timestamp(snapshot.created_ms)),
         runtime_environment: Some(application.spec.runtime.clone()),
+        application_encryption_configuration_description: None,
     }
 }
 

@@ -1,45 +1,53 @@
 //! Creates, describes, lists and deletes clusters.
 
-use millrace_aws::Call;
 use millrace_aws::tags::Tags;
-use millrace_aws_model::msk::{self, ClusterState, ClusterType};
+use millrace_aws::{Call, Volumes};
+use millrace_aws_model::msk::{self, ClusterType};
 
+use super::serverless;
 use crate::clusters::driver::Driver;
 use crate::clusters::record::Cluster;
 use crate::clusters::service::Clusters;
-use crate::clusters::spec::{Listener, Spec};
-use crate::error::{Result, ensure};
+use crate::clusters::spec::{KAFKA_VERSION, Listener, Spec};
+use crate::error::{Error, Result, ensure};
 use crate::resource::Meta;
 use crate::rest::{self, time};
 
 const MAX_NAME_BYTES: usize = 64;
-/// The version of Kafka whose protocol the brokers speak.
-const KAFKA_VERSION: &str = "4.3.x";
 
-pub fn create(clusters: &Clusters, call: &mut Call) -> Result<msk::CreateClusterV2Response> {
+pub async fn create(clusters: &Clusters, call: &mut Call) -> Result<msk::CreateClusterV2Response> {
     let mut input: msk::CreateClusterRequest = rest::input(call)?;
     let tags = input.tags.take().unwrap_or_default();
-    create_from(clusters, call, input.cluster_name.clone(), tags, input.into())
+    let cluster = plan(clusters, call, input.cluster_name.clone(), tags, input.into()).await?;
+    store(clusters, call, cluster)
 }
 
-pub fn create_v2(clusters: &Clusters, call: &mut Call) -> Result<msk::CreateClusterV2Response> {
-    let msk::CreateClusterV2Request { cluster_name, tags, provisioned } = rest::input(call)?;
-    let output = create_from(clusters, call, cluster_name, tags.unwrap_or_default(), provisioned.into())?;
-    Ok(msk::CreateClusterV2Response { cluster_type: Some(ClusterType::Provisioned), ..output })
+pub async fn create_v2(clusters: &Clusters, call: &mut Call) -> Result<msk::CreateClusterV2Response> {
+    let msk::CreateClusterV2Request { cluster_name, tags, provisioned, serverless } = rest::input(call)?;
+    let (spec, serverless_vpcs) = match (provisioned, serverless) {
+        (Some(provisioned), None) => (provisioned.into(), None),
+        (None, Some(serverless)) => serverless::read(serverless).map(|(spec, vpcs)| (spec, Some(vpcs)))?,
+        _ => return Err(Error::Invalid("set either Provisioned or Serverless".into())),
+    };
+
+    let cluster = plan(clusters, call, cluster_name, tags.unwrap_or_default(), spec).await?;
+    let cluster = Cluster { serverless_vpcs, ..cluster };
+    let cluster_type = Some(cluster_type(&cluster));
+    Ok(msk::CreateClusterV2Response { cluster_type, ..store(clusters, call, cluster)? })
 }
 
-fn create_from(
-    clusters: &Clusters,
-    call: &Call,
-    name: String,
-    tags: Tags,
-    spec: Spec,
-) -> Result<msk::CreateClusterV2Response> {
+async fn plan(clusters: &Clusters, call: &Call, name: String, tags: Tags, spec: Spec) -> Result<Cluster> {
     ensure!(name.len() <= MAX_NAME_BYTES, "a cluster name has at most {MAX_NAME_BYTES} characters");
     let driver = rest::query(call, "dockerImage").map(|image| Driver::Docker { image });
     let driver = driver.unwrap_or_else(|| clusters.placement.driver.clone());
     let meta = Meta::new(&call.location, "kafka", "cluster", name, tags)?;
-    let cluster = clusters.create(meta, driver, spec, rest::accept_dry_run(call))?;
+    clusters.plan(meta, driver, spec).await
+}
+
+fn store(clusters: &Clusters, call: &Call, cluster: Cluster) -> Result<msk::CreateClusterV2Response> {
+    if !rest::accept_dry_run(call) {
+        clusters.create(&cluster)?;
+    }
 
     call.name_resource(&cluster.meta.arn);
     Ok(msk::CreateClusterV2Response {
@@ -51,23 +59,31 @@ fn create_from(
 }
 
 pub fn describe(clusters: &Clusters, call: &mut Call) -> Result<msk::DescribeClusterResponse> {
-    Ok(msk::DescribeClusterResponse { cluster_info: Some(view(&clusters.store.find(call.label("arn"))?)) })
+    let cluster = clusters.store.find(call.label("arn"))?;
+    Ok(msk::DescribeClusterResponse { cluster_info: Some(view(&cluster, clusters.volumes()?)) })
 }
 
 pub fn describe_v2(clusters: &Clusters, call: &mut Call) -> Result<msk::DescribeClusterV2Response> {
-    Ok(msk::DescribeClusterV2Response { cluster_info: Some(view_v2(&clusters.store.find(call.label("arn"))?)) })
+    let cluster = clusters.store.find(call.label("arn"))?;
+    Ok(msk::DescribeClusterV2Response { cluster_info: Some(view_v2(&cluster, clusters.volumes()?)) })
 }
 
 pub fn list(clusters: &Clusters, call: &mut Call) -> Result<msk::ListClustersResponse> {
-    let page = rest::list(&clusters.store, call, "clusterNameFilter", view)?;
+    let volumes = clusters.volumes()?;
+    let page = rest::list(&clusters.store, call, "clusterNameFilter", |cluster| view(cluster, volumes))?;
     Ok(msk::ListClustersResponse { cluster_info_list: Some(page.items), next_token: page.next_token })
 }
 
 pub fn list_v2(clusters: &Clusters, call: &mut Call) -> Result<msk::ListClustersV2Response> {
-    if rest::query(call, "clusterTypeFilter").is_some_and(|kind| kind.eq_ignore_ascii_case("SERVERLESS")) {
-        return Ok(msk::ListClustersV2Response { cluster_info_list: Some(Vec::new()), next_token: None });
-    }
-    let page = rest::list(&clusters.store, call, "clusterNameFilter", view_v2)?;
+    let volumes = clusters.volumes()?;
+    let kind = rest::query(call, "clusterTypeFilter").and_then(|kind| ClusterType::parse(&kind.to_uppercase()));
+    let prefix = rest::query(call, "clusterNameFilter").unwrap_or_default();
+    let is_listed = |cluster: &Cluster| {
+        cluster.meta.name.starts_with(&prefix) && kind.is_none_or(|kind| kind == cluster_type(cluster))
+    };
+
+    let listed = clusters.store.list().into_iter().filter(is_listed);
+    let page = rest::page(call, listed.map(|cluster| (cluster.meta.name.clone(), view_v2(&cluster, volumes))))?;
     Ok(msk::ListClustersV2Response { cluster_info_list: Some(page.items), next_token: page.next_token })
 }
 
@@ -80,12 +96,7 @@ pub fn delete(clusters: &Clusters, call: &mut Call) -> Result<msk::DeleteCluster
 
 pub fn bootstrap_brokers(clusters: &Clusters, call: &mut Call) -> Result<msk::GetBootstrapBrokersResponse> {
     let cluster = clusters.store.find(call.label("arn"))?;
-    let name = &cluster.meta.name;
-    let state = cluster.state();
-    ensure!(
-        !matches!(state, ClusterState::Creating | ClusterState::Deleting | ClusterState::Failed),
-        "cluster {name} is {state}, so it has no bootstrap brokers"
-    );
+    cluster.check_serving()?;
 
     let mut output = msk::GetBootstrapBrokersResponse::default();
     for listener in cluster.spec.listeners() {
@@ -95,6 +106,16 @@ pub fn bootstrap_brokers(clusters: &Clusters, call: &mut Call) -> Result<msk::Ge
             Listener::Tls => output.bootstrap_broker_string_tls = servers,
             Listener::Scram => output.bootstrap_broker_string_sasl_scram = servers,
             Listener::Iam => output.bootstrap_broker_string_sasl_iam = servers,
+        }
+    }
+
+    for (_, listener) in cluster.spec.connectivity().unwrap_or_default().vpc_listeners() {
+        let servers = Some(cluster.bootstrap(listener));
+        match listener {
+            Listener::Plaintext => {}
+            Listener::Tls => output.bootstrap_broker_string_vpc_connectivity_tls = servers,
+            Listener::Scram => output.bootstrap_broker_string_vpc_connectivity_sasl_scram = servers,
+            Listener::Iam => output.bootstrap_broker_string_vpc_connectivity_sasl_iam = servers,
         }
     }
     Ok(output)
@@ -132,9 +153,9 @@ pub fn list_versions(_: &Clusters, call: &mut Call) -> Result<msk::ListKafkaVers
 }
 
 /// Version 1 has the members of version 2 in one structure.
-fn view(cluster: &Cluster) -> msk::ClusterInfo {
-    let view = view_v2(cluster);
-    let provisioned = view.provisioned.unwrap_or_default();
+fn view(cluster: &Cluster, volumes: Volumes) -> msk::ClusterInfo {
+    let view = view_v2(cluster, volumes);
+    let provisioned = provisioned(cluster.spec.clone(), volumes);
 
     msk::ClusterInfo {
         active_operation_arn: view.active_operation_arn,
@@ -158,13 +179,17 @@ fn view(cluster: &Cluster) -> msk::ClusterInfo {
     }
 }
 
-fn view_v2(cluster: &Cluster) -> msk::Cluster {
+fn cluster_type(cluster: &Cluster) -> ClusterType {
+    if cluster.serverless_vpcs.is_some() { ClusterType::Serverless } else { ClusterType::Provisioned }
+}
+
+fn view_v2(cluster: &Cluster, volumes: Volumes) -> msk::Cluster {
     let state = cluster.state();
     msk::Cluster {
         active_operation_arn: cluster.operation().map(|operation| operation.arn.clone()),
         cluster_arn: Some(cluster.meta.arn.clone()),
         cluster_name: Some(cluster.meta.name.clone()),
-        cluster_type: Some(ClusterType::Provisioned),
+        cluster_type: Some(cluster_type(cluster)),
         creation_time: Some(time(cluster.meta.created_ms)),
         current_version: Some(cluster.meta.version.clone()),
         state: Some(state),
@@ -172,11 +197,14 @@ fn view_v2(cluster: &Cluster) -> msk::Cluster {
             .detail()
             .map(|message| msk::StateInfo { code: Some(state.to_string()), message: Some(message.into()) }),
         tags: Some(cluster.meta.tags.clone()),
-        provisioned: Some(provisioned(cluster.spec.clone())),
+        provisioned: cluster.serverless_vpcs.is_none().then(|| provisioned(cluster.spec.clone(), volumes)),
+        serverless: cluster.serverless_vpcs.as_deref().map(serverless::view),
     }
 }
 
-fn provisioned(spec: Spec) -> msk::Provisioned {
+fn provisioned(mut spec: Spec, volumes: Volumes) -> msk::Provisioned {
+    spec.encryption_info.encryption_at_rest = volumes.shown(spec.encryption_info.encryption_at_rest);
+
     msk::Provisioned {
         current_broker_software_info: Some(software(&spec)),
         broker_node_group_info: spec.broker_node_group_info.into(),

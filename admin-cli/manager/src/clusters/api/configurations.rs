@@ -33,7 +33,7 @@ pub fn update(clusters: &Clusters, call: &mut Call) -> Result<msk::DescribeConfi
 }
 
 pub fn describe(clusters: &Clusters, call: &mut Call) -> Result<msk::DescribeConfigurationResponse> {
-    Ok(view(&clusters.configurations.find(call.label("arn"))?))
+    Ok(view(&find(clusters, call)?))
 }
 
 pub fn list(clusters: &Clusters, call: &mut Call) -> Result<msk::ListConfigurationsResponse> {
@@ -42,7 +42,7 @@ pub fn list(clusters: &Clusters, call: &mut Call) -> Result<msk::ListConfigurati
 }
 
 pub async fn delete(clusters: &Clusters, call: &mut Call) -> Result<msk::DeleteConfigurationResponse> {
-    let Meta { name, arn, .. } = clusters.configurations.find(call.label("arn"))?.meta;
+    let Meta { name, arn, .. } = find(clusters, call)?.meta;
     let uses = |cluster: &Cluster| {
         [&cluster.spec, cluster.goal()]
             .iter()
@@ -58,7 +58,7 @@ pub async fn delete(clusters: &Clusters, call: &mut Call) -> Result<msk::DeleteC
 }
 
 pub fn revision(clusters: &Clusters, call: &mut Call) -> Result<msk::DescribeConfigurationRevisionResponse> {
-    let configuration = clusters.configurations.find(call.label("arn"))?;
+    let configuration = find(clusters, call)?;
     let number = call.label("revision").parse().map_err(|_| Error::Invalid("a revision is a whole number".into()))?;
     let revision = configuration.revision(number)?;
 
@@ -72,10 +72,19 @@ pub fn revision(clusters: &Clusters, call: &mut Call) -> Result<msk::DescribeCon
 }
 
 pub fn list_revisions(clusters: &Clusters, call: &mut Call) -> Result<msk::ListConfigurationRevisionsResponse> {
-    let configuration = clusters.configurations.find(call.label("arn"))?;
+    let configuration = find(clusters, call)?;
     let revisions = (1..).zip(&configuration.revisions);
     let page = rest::page(call, revisions.map(|(number, revision)| (number, revision_view(number, revision))))?;
     Ok(msk::ListConfigurationRevisionsResponse { revisions: Some(page.items), next_token: page.next_token })
+}
+
+/// MSK's error for a missing configuration, which Terraform waits for after a deletion.
+fn find(clusters: &Clusters, call: &Call) -> Result<Configuration> {
+    let arn = call.label("arn");
+    clusters
+        .configurations
+        .find(arn)
+        .map_err(|_| Error::Invalid(format!("Configuration ARN does not exist: {arn:.300}")))
 }
 
 fn view(configuration: &Configuration) -> msk::DescribeConfigurationResponse {

@@ -13,7 +13,7 @@ impl From<msk::CreateClusterRequest> for Spec {
             broker_node_group_info: input.broker_node_group_info.into(),
             kafka_version: input.kafka_version,
             number_of_broker_nodes: input.number_of_broker_nodes,
-            client_authentication: input.client_authentication.into(),
+            client_authentication: input.client_authentication.unwrap_or_default().into(),
             configuration_info: input.configuration_info.map(Into::into),
             encryption_info: input.encryption_info.into(),
             enhanced_monitoring: input.enhanced_monitoring,
@@ -31,7 +31,7 @@ impl From<msk::ProvisionedRequest> for Spec {
             broker_node_group_info: input.broker_node_group_info.into(),
             kafka_version: input.kafka_version,
             number_of_broker_nodes: input.number_of_broker_nodes,
-            client_authentication: input.client_authentication.into(),
+            client_authentication: input.client_authentication.unwrap_or_default().into(),
             configuration_info: input.configuration_info.map(Into::into),
             encryption_info: input.encryption_info.into(),
             enhanced_monitoring: input.enhanced_monitoring,
@@ -60,7 +60,7 @@ impl From<msk::BrokerNodeGroupInfo> for NodeGroup {
 impl From<NodeGroup> for msk::BrokerNodeGroupInfo {
     fn from(group: NodeGroup) -> Self {
         Self {
-            broker_az_distribution: group.broker_az_distribution,
+            broker_az_distribution: group.broker_az_distribution.or_else(|| Some("DEFAULT".into())),
             client_subnets: group.client_subnets,
             instance_type: group.instance_type,
             security_groups: group.security_groups,
@@ -81,13 +81,14 @@ impl From<msk::ClientAuthentication> for Authentication {
     }
 }
 
-impl From<Authentication> for msk::ClientAuthentication {
+/// As in MSK, a description lacks it unless a request has set any part.
+impl From<Authentication> for Option<msk::ClientAuthentication> {
     fn from(auth: Authentication) -> Self {
-        Self {
+        (auth != Authentication::default()).then(|| msk::ClientAuthentication {
             sasl: auth.sasl.map(Into::into),
             tls: auth.tls.map(Into::into),
             unauthenticated: auth.unauthenticated.map(Into::into),
-        }
+        })
     }
 }
 

@@ -3,7 +3,7 @@
 use millrace_aws::Call;
 
 use crate::clusters::driver::Driver;
-use crate::clusters::record::Cluster;
+use crate::clusters::record::{Cluster, Node};
 use crate::clusters::service::Clusters;
 use crate::clusters::spec::Listener;
 use crate::clusters::{helm, properties};
@@ -34,7 +34,7 @@ pub fn helm_values(clusters: &Clusters, call: &mut Call) -> Result<helm::Values>
 
 fn status(clusters: &Clusters, cluster: &Cluster) -> Result<ClusterStatus> {
     let bootstrap = |listener| cluster.spec.listeners().contains(&listener).then(|| cluster.bootstrap(listener));
-    let brokers = cluster.nodes.iter().map(|node| {
+    let node_status = |node: &Node| {
         let process = clusters.process(cluster, node.id).status()?;
         Ok(BrokerStatus {
             id: node.id,
@@ -43,7 +43,7 @@ fn status(clusters: &Clusters, cluster: &Cluster) -> Result<ClusterStatus> {
             http_address: properties::http_address(node),
             last_exit: process.last_exit.map(|exit| exit.cause),
         })
-    });
+    };
 
     let operation = cluster.operations.last();
     Ok(ClusterStatus {
@@ -61,6 +61,7 @@ fn status(clusters: &Clusters, cluster: &Cluster) -> Result<ClusterStatus> {
         bootstrap_tls: bootstrap(Listener::Tls),
         bootstrap_scram: bootstrap(Listener::Scram),
         bootstrap_iam: bootstrap(Listener::Iam),
-        brokers: brokers.collect::<Result<_>>()?,
+        brokers: cluster.nodes.iter().map(node_status).collect::<Result<_>>()?,
+        dedicated_controller: cluster.dedicated_controller.as_ref().map(node_status).transpose()?,
     })
 }

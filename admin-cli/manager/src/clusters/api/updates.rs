@@ -1,14 +1,18 @@
 //! Requests that start an operation on a cluster.
 
+use std::collections::BTreeMap;
+
 use millrace_aws::Call;
 use millrace_aws_model::msk;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::clusters::operation::Kind;
 use crate::clusters::service::Clusters;
 use crate::clusters::spec::{Authentication, Encryption, MAX_BROKERS, Sasl, Spec, Switch};
 use crate::error::{Error, Result, ensure};
 use crate::rest;
+
+const NO_SECURITY_UPDATE: &str = ". The request does not include any updates to the security setting of the cluster.";
 
 /// The response of all these requests.
 type Started = msk::UpdateStorageResponse;
@@ -70,12 +74,15 @@ pub fn monitoring(clusters: &Clusters, call: &mut Call) -> Result<Started> {
 }
 
 /// What the request leaves out stays as it is. If `Unauthenticated` was never set, the first mechanism turns it off.
-pub fn security(clusters: &Clusters, call: &mut Call) -> Result<Started> {
+pub async fn security(clusters: &Clusters, call: &mut Call) -> Result<Started> {
     let input: msk::UpdateSecurityRequest = rest::input(call)?;
-    let given = Authentication::from(input.client_authentication);
+    let given = Authentication::from(input.client_authentication.unwrap_or_default());
     let encryption_info = Encryption::from(input.encryption_info);
+    ensure!(encryption_info.encryption_at_rest.is_none(), "EncryptionAtRest cannot change; leave it out");
 
-    update(clusters, call, &input.current_version, |spec| {
+    given.check_authorities()?;
+    let authorities = clusters.aws_secrets.authorities(given.authority_arns()).await?;
+    let edit = |spec: &mut Spec| {
         let auth = &mut spec.client_authentication;
         // Disabling the last mechanism must not open the cluster.
         if !auth.anonymous() {
@@ -91,10 +98,41 @@ pub fn security(clusters: &Clusters, call: &mut Call) -> Result<Started> {
 
         let encryption = &mut spec.encryption_info;
         let transit = encryption_info.encryption_in_transit;
-        replace(&mut encryption.encryption_at_rest, encryption_info.encryption_at_rest);
         replace(&mut encryption.encryption_in_transit.client_broker, transit.client_broker);
         replace(&mut encryption.encryption_in_transit.in_cluster, transit.in_cluster);
         Ok(Kind::UpdateSecurity)
+    };
+    update_with(clusters, call, &input.current_version, edit, authorities)
+}
+
+/// The brokers stay as they are, unless the configuration changes too.
+pub fn kafka_version(clusters: &Clusters, call: &mut Call) -> Result<Started> {
+    let input: msk::UpdateClusterKafkaVersionRequest = rest::input(call)?;
+    update(clusters, call, &input.current_version, |spec| {
+        spec.kafka_version = input.target_kafka_version;
+        replace(&mut spec.configuration_info, input.configuration_info.map(Into::into));
+        Ok(Kind::UpdateClusterKafkaVersion)
+    })
+}
+
+pub fn connectivity(clusters: &Clusters, call: &mut Call) -> Result<Started> {
+    let input: msk::UpdateConnectivityRequest = rest::input(call)?;
+    update(clusters, call, &input.current_version, |spec| {
+        let stored = spec.broker_node_group_info.connectivity_info.get_or_insert_with(|| Map::new().into());
+        match (stored, input.connectivity_info) {
+            (Value::Object(stored), Some(Value::Object(given))) => stored.extend(given),
+            (stored, Some(given)) => *stored = given,
+            (_, None) => {}
+        }
+        Ok(Kind::UpdateConnectivity)
+    })
+}
+
+pub fn rebalancing(clusters: &Clusters, call: &mut Call) -> Result<Started> {
+    let input: msk::UpdateRebalancingRequest = rest::input(call)?;
+    update(clusters, call, &input.current_version, |spec| {
+        spec.rebalancing = Some(input.rebalancing);
+        Ok(Kind::UpdateRebalancing)
     })
 }
 
@@ -116,17 +154,38 @@ fn update(
     version: &str,
     edit: impl FnOnce(&mut Spec) -> Result<Kind>,
 ) -> Result<Started> {
+    update_with(clusters, call, version, edit, BTreeMap::new())
+}
+
+/// As [`update`], and stores the certificates of the CAs that the specification names.
+fn update_with(
+    clusters: &Clusters,
+    call: &Call,
+    version: &str,
+    edit: impl FnOnce(&mut Spec) -> Result<Kind>,
+    authorities: BTreeMap<String, String>,
+) -> Result<Started> {
     let taken = clusters.ports();
     rest::change(&clusters.store, call, |cluster| {
+        let name = &cluster.meta.name;
         cluster.meta.check_version(version)?;
+        ensure!(cluster.serverless_vpcs.is_none(), "cluster {name} is serverless, so it has no settings to change");
+
         let mut target = cluster.spec.clone();
         let kind = edit(&mut target)?;
         clusters.check_configuration(&target)?;
+
+        let has_new_certificate = authorities.iter().any(|(arn, pem)| cluster.authorities.get(arn) != Some(pem));
+        // Terraform recognizes AWS's words.
+        let aws = if kind == Kind::UpdateSecurity { NO_SECURITY_UPDATE } else { "" };
         ensure!(
-            target != cluster.spec,
-            "the request changes nothing: cluster {} has these settings",
-            cluster.meta.name
+            target != cluster.spec || has_new_certificate,
+            "the request changes nothing: cluster {name} has these settings{aws}"
         );
+
+        // A rollback needs the current ones.
+        cluster.authorities.retain(|arn, _| cluster.spec.client_authentication.authority_arns().contains(arn));
+        cluster.authorities.extend(authorities);
         let operation = cluster.begin(kind, target, &[], taken)?;
         Ok(Started { cluster_arn: Some(cluster.meta.arn.clone()), cluster_operation_arn: Some(operation) })
     })

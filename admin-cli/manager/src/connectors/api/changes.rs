@@ -3,6 +3,7 @@
 use millrace_aws::Call;
 use millrace_aws_model::connect::{self, CustomPluginState, UpdateConnectorRequest, UpdateConnectorResponse};
 
+use super::capacity;
 use crate::connectors::record::{Connector, Kind};
 use crate::connectors::service::Connectors;
 use crate::connectors::spec::{ClientAuthentication, EncryptionInTransit, MAX_PLUGINS, Setup, Target};
@@ -116,8 +117,8 @@ fn begin(connector: &mut Connector, kind: Kind, target: Setup) -> Result<UpdateC
 
 /// Checks `changes`, and applies them to the setup of the connector `name`.
 fn apply(connectors: &Connectors, name: &str, mut setup: Setup, changes: UpdateConnectorRequest) -> Result<Setup> {
-    if let Some(connect::Capacity { provisioned_capacity: capacity }) = changes.capacity {
-        setup.set_capacity(capacity.worker_count, capacity.mcu_count)?;
+    if let Some(capacity) = changes.capacity {
+        capacity::apply(capacity, &mut setup)?;
     }
     if let Some(configuration) = changes.connector_configuration {
         setup.configuration = secrets::unmask(Settings(configuration), &setup.configuration)?;

@@ -1,5 +1,6 @@
 //! MSK Connect's API. The routes under `/millrace` are extensions for the `millrace` command.
 
+mod capacity;
 mod changes;
 mod convert;
 mod plugins;

@@ -5,6 +5,7 @@ use millrace_aws_model::connect::{
     self, DescribeConnectorOperationResponse, DescribeConnectorResponse, StateDescription,
 };
 
+use super::capacity;
 use crate::connectors::record::{Connector, Operation};
 use crate::connectors::service::Connectors;
 use crate::connectors::spec::Setup;
@@ -95,10 +96,8 @@ fn summary(connector: &Connector) -> DescribeConnectorResponse {
 }
 
 fn worker_setting(setup: &Setup) -> connect::WorkerSetting {
-    let provisioned_capacity =
-        connect::ProvisionedCapacity { mcu_count: Some(setup.worker.mcu_count), worker_count: setup.worker_count };
     connect::WorkerSetting {
-        capacity: Some(connect::Capacity { provisioned_capacity }),
+        capacity: Some(capacity::view(setup)),
         plugins: Some(setup.worker.plugins.iter().cloned().map(Into::into).collect()),
         worker_configuration: setup.worker.configuration.clone().map(Into::into),
     }

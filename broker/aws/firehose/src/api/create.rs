@@ -12,6 +12,7 @@ use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::ABSENT;
 use millrace_security::{FIREHOSE_ID_CHARS, Operation, ResourceKind};
 
+use super::encryption::check_key;
 use super::lookup::{alter, arn, authorize, authorize_source, check};
 use crate::config::destination::Destination;
 use crate::config_error::ConfigError;
@@ -42,7 +43,11 @@ pub async fn create(firehose: Arc<Firehose>, mut call: Call) -> Result<Response,
         destination: firehose.encrypt(&destination, &id)?,
         id,
         tags: initial_tags(&call, name, request.tags.unwrap_or_default())?,
+        encryption: request.delivery_stream_encryption_configuration_input,
     };
+    if let Some(key) = &stream.encryption {
+        check_key(&firehose, &stream.source.kind, key)?;
+    }
     let topic = authorize_source(&call, &stream.source.kind)?;
     check(&firehose, &stream, &destination)?;
     call.charge_partitions(usize::from(topic.is_none()))?;

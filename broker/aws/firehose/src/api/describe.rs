@@ -6,13 +6,13 @@ use std::time::Duration;
 use millrace_aws::cluster::parse;
 use millrace_aws::{Call, Error, Response, Timestamp, paging};
 use millrace_aws_model::firehose::{
-    DeliveryStreamDescription, DeliveryStreamEncryptionConfiguration, DeliveryStreamEncryptionStatus,
-    DeliveryStreamFailureType, DeliveryStreamStatus, DescribeDeliveryStreamInput, DescribeDeliveryStreamOutput,
-    FailureDescription, KinesisStreamSourceDescription, ListDeliveryStreamsInput, ListDeliveryStreamsOutput,
-    MskSourceDescription, SourceDescription,
+    DeliveryStreamDescription, DeliveryStreamFailureType, DeliveryStreamStatus, DescribeDeliveryStreamInput,
+    DescribeDeliveryStreamOutput, FailureDescription, KinesisStreamSourceDescription, ListDeliveryStreamsInput,
+    ListDeliveryStreamsOutput, MskSourceDescription, SourceDescription,
 };
 use millrace_security::Operation;
 
+use super::encryption;
 use super::lookup::{arn, authorize, find};
 use crate::config::destination::{DESTINATION_ID, Destination};
 use crate::delivery::source::Topic;
@@ -31,13 +31,12 @@ pub async fn describe(firehose: Arc<Firehose>, mut call: Call) -> Result<Respons
     let destination = is_listed.then(|| visible_destination(&firehose, &call, &stream));
     let failure_description = failure(&firehose, &stream).await?;
 
-    let encryption = DeliveryStreamEncryptionConfiguration { status: Some(DeliveryStreamEncryptionStatus::Disabled) };
     let delivery_stream_description = DeliveryStreamDescription {
         delivery_stream_arn: arn(&call, &name),
         delivery_stream_name: name,
         delivery_stream_status: DeliveryStreamStatus::Active,
         failure_description,
-        delivery_stream_encryption_configuration: Some(encryption),
+        delivery_stream_encryption_configuration: Some(encryption::description(&firehose, &stream)),
         delivery_stream_type: stream.source.kind.stream_type(),
         version_id: stream.version.to_string(),
         create_timestamp: Some(Timestamp(stream.created)),
@@ -49,7 +48,7 @@ pub async fn describe(firehose: Arc<Firehose>, mut call: Call) -> Result<Respons
     call.reply(&DescribeDeliveryStreamOutput { delivery_stream_description })
 }
 
-/// A caller who may create the delivery stream reads the query of its URL back, as Terraform needs.
+/// A caller who may create the delivery stream reads the query of its URL and its `HECToken` back, as Terraform needs.
 fn visible_destination(firehose: &Firehose, call: &Call, stream: &DeliveryStream) -> Destination {
     let may_create = match call.would_acls_allow(Operation::Create, &acl_name(&stream.name)) {
         Some(is_allowed) => is_allowed,

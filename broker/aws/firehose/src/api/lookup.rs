@@ -4,6 +4,7 @@ use millrace_aws::cluster::{ClusterError, put};
 use millrace_aws::{Call, Error, Location};
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::VIDEO_TOPIC_PREFIX;
+use millrace_metadata::features::{self, KEYS_AND_POLICIES};
 use millrace_security::{Operation, ResourceKind, is_protected_topic};
 
 use crate::config::destination::Destination;
@@ -79,7 +80,17 @@ pub fn check(firehose: &Firehose, stream: &DeliveryStream, destination: &Destina
     }
 
     let pipeline = Pipeline::new(destination, &stream.name, stream.version)?;
-    pipeline.check_settings(&firehose.outbound.settings).map_err(Error::invalid_argument)
+    pipeline.check_settings(&firehose.outbound.settings).map_err(Error::invalid_argument)?;
+    if pipeline.uses_kms() {
+        require_kms_keys(firehose)?;
+    }
+    Ok(())
+}
+
+/// Earlier releases would drop a key, and upload objects without it.
+pub fn require_kms_keys(firehose: &Firehose) -> Result<(), Error> {
+    features::require(&firehose.cluster.image(), KEYS_AND_POLICIES, "KMS keys").map_err(ClusterError::from)?;
+    Ok(())
 }
 
 pub fn not_found(call: &Call, name: &str) -> Error {

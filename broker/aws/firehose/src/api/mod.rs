@@ -2,6 +2,7 @@
 
 mod create;
 mod describe;
+mod encryption;
 mod lookup;
 mod put;
 mod tags;
@@ -27,9 +28,9 @@ pub static API: Api<Firehose> = Api {
         operation!("ListTagsForDeliveryStream", tags::list),
         operation!("PutRecord", put::record).produces().max_body(MAX_PUT_BODY_BYTES),
         operation!("PutRecordBatch", put::batch).produces().max_body(MAX_PUT_BODY_BYTES),
-        operation!("StartDeliveryStreamEncryption", update::start_encryption)
-            .note("Always refused, because Millrace does not encrypt stored records"),
-        operation!("StopDeliveryStreamEncryption", update::stop_encryption),
+        operation!("StartDeliveryStreamEncryption", encryption::start)
+            .note("Needs `aws.volumes.encrypted`, and encrypts nothing itself"),
+        operation!("StopDeliveryStreamEncryption", encryption::stop),
         operation!("TagDeliveryStream", tags::add),
         operation!("UntagDeliveryStream", tags::remove),
         operation!("UpdateDestination", update::destination),

@@ -10,6 +10,7 @@ use millrace_aws_model::firehose::{
 use millrace_records::BatchBuilder;
 use millrace_security::Operation;
 
+use super::encryption::is_encrypted;
 use super::lookup::{authorize, find};
 use crate::delivery::source::Topic;
 use crate::documents::{STREAMS, owned_topic};
@@ -24,7 +25,8 @@ const RECORD_FRAME_BYTES: usize = 16;
 pub async fn record(firehose: Arc<Firehose>, mut call: Call) -> Result<Response, Error> {
     let PutRecordInput { delivery_stream_name, record } = call.decode()?;
     let mut ids = append(&firehose, &call, &delivery_stream_name, vec![record]).await?;
-    call.reply(&PutRecordOutput { record_id: ids.pop().unwrap_or_default(), encrypted: Some(false) })
+    let encrypted = Some(is_encrypted(&firehose, &delivery_stream_name));
+    call.reply(&PutRecordOutput { record_id: ids.pop().unwrap_or_default(), encrypted })
 }
 
 pub async fn batch(firehose: Arc<Firehose>, mut call: Call) -> Result<Response, Error> {
@@ -34,7 +36,7 @@ pub async fn batch(firehose: Arc<Firehose>, mut call: Call) -> Result<Response, 
     let entries = ids.into_iter().map(|id| PutRecordBatchResponseEntry { record_id: Some(id), ..Default::default() });
     call.reply(&PutRecordBatchOutput {
         failed_put_count: 0,
-        encrypted: Some(false),
+        encrypted: Some(is_encrypted(&firehose, &delivery_stream_name)),
         request_responses: entries.collect(),
     })
 }

@@ -1,11 +1,9 @@
-//! UpdateDestination, DeleteDeliveryStream and the encryption calls.
+//! UpdateDestination and DeleteDeliveryStream.
 
 use std::sync::Arc;
 
 use millrace_aws::{Call, Empty, Error, Response, cluster};
-use millrace_aws_model::firehose::{
-    DeleteDeliveryStreamInput, StopDeliveryStreamEncryptionInput, UpdateDestinationInput,
-};
+use millrace_aws_model::firehose::{DeleteDeliveryStreamInput, UpdateDestinationInput};
 use millrace_aws_model::required;
 use millrace_security::Operation;
 
@@ -59,18 +57,5 @@ pub async fn delete(firehose: Arc<Firehose>, mut call: Call) -> Result<Response,
         Ok(vec![cluster::delete(&stream.key(), version)])
     };
     alter(&firehose, attempt).await?;
-    call.reply(&Empty {})
-}
-
-pub async fn start_encryption(firehose: Arc<Firehose>, call: Call) -> Result<Response, Error> {
-    stop_encryption(firehose, call).await?;
-    Err(Error::invalid_argument("Millrace does not encrypt stored records; encrypt the brokers' volumes instead."))
-}
-
-/// Encryption is always off, so this only checks the name and the caller.
-pub async fn stop_encryption(firehose: Arc<Firehose>, mut call: Call) -> Result<Response, Error> {
-    let StopDeliveryStreamEncryptionInput { delivery_stream_name: name } = call.decode()?;
-    authorize(&call, &name, Operation::Alter)?;
-    find(&firehose, &call, &name).await?;
     call.reply(&Empty {})
 }

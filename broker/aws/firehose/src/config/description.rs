@@ -1,5 +1,6 @@
 //! The `DestinationDescription` of a destination.
 
+use millrace_aws_model::Secret;
 use millrace_aws_model::firehose::{
     DestinationDescription, ElasticsearchDestinationConfiguration, ElasticsearchDestinationDescription,
     ExtendedS3DestinationConfiguration, ExtendedS3DestinationDescription, HttpEndpointDescription,
@@ -10,7 +11,7 @@ use millrace_aws_model::firehose::{
 use super::destination::{DESTINATION_ID, Destination, plain_s3};
 
 impl Destination {
-    /// It has no secrets other than the queries of URLs.
+    /// It has no secrets other than the queries of URLs and `HECToken`.
     pub fn describe(&self) -> DestinationDescription {
         let mut description =
             DestinationDescription { destination_id: DESTINATION_ID.to_owned(), ..Default::default() };
@@ -30,7 +31,8 @@ impl Destination {
                 description.amazonopensearchservice_destination_description = Some(elasticsearch(*members));
             }
             Destination::Splunk(members) => {
-                description.splunk_destination_description = Some(splunk(*members));
+                let hec_token = if let Destination::Splunk(own) = self { own.hec_token.clone() } else { None };
+                description.splunk_destination_description = Some(splunk(*members, hec_token));
             }
             Destination::HttpEndpoint(members) => {
                 description.http_endpoint_destination_description = Some(http_endpoint(*members));
@@ -94,9 +96,10 @@ fn elasticsearch(members: ElasticsearchDestinationConfiguration) -> Elasticsearc
     }
 }
 
-fn splunk(members: SplunkDestinationConfiguration) -> SplunkDestinationDescription {
+fn splunk(members: SplunkDestinationConfiguration, hec_token: Option<Secret>) -> SplunkDestinationDescription {
     SplunkDestinationDescription {
         hec_endpoint: Some(members.hec_endpoint),
+        hec_token,
         hec_endpoint_type: Some(members.hec_endpoint_type),
         hec_acknowledgment_timeout_in_seconds: members.hec_acknowledgment_timeout_in_seconds,
         retry_options: members.retry_options,

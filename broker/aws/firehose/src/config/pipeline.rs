@@ -10,6 +10,7 @@ use millrace_aws_model::firehose::{
 use super::destination::{Destination, plain_s3};
 use crate::config_error::ConfigError;
 use crate::destination::Endpoint;
+use crate::destination::buckets::LOCAL_KMS;
 use crate::destination::http::Http;
 use crate::destination::opensearch::OpenSearch;
 use crate::destination::redshift::Redshift;
@@ -198,8 +199,15 @@ impl Pipeline {
         }
     }
 
+    pub fn uses_kms(&self) -> bool {
+        self.backup.iter().chain([&self.s3]).any(|layout| layout.bucket.kms_key_arn.is_some())
+    }
+
     /// Checks that this broker's settings permit the pipeline. Deliveries check again for each request.
     pub fn check_settings(&self, settings: &Settings) -> Result<(), String> {
+        if self.uses_kms() && settings.s3_endpoint.is_none() {
+            settings.volumes.accept(LOCAL_KMS).map_err(|error| error.message)?;
+        }
         if let Some(lambda) = &self.processors.lambda {
             lambda.url(settings)?;
         }

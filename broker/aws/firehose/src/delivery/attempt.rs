@@ -176,7 +176,7 @@ impl Attempt<'_> {
 
     /// Stores an object in the current bucket, unless an earlier attempt stored it in the planned one. Returns its URL.
     async fn store(&self, planned: &Layout, current: &Layout, object: Object) -> Result<String, Failure> {
-        let url = |layout: &Layout| format!("s3://{}/{}", layout.bucket, object.key);
+        let url = |layout: &Layout| format!("s3://{}/{}", layout.bucket.name, object.key);
         if self.is_retry && self.firehose.buckets.contains(&planned.bucket, &object.key).await? {
             return Ok(url(planned));
         }
@@ -234,7 +234,7 @@ impl Attempt<'_> {
         retried.first().map_or(Ok(()), |(_, failure)| Err(Failure::clone(failure)))
     }
 
-    /// Returns the failures by position. After a request that can be retried fails, no further one is sent.
+    /// Returns the failures by position. If the last record of a request is to be retried, no further one is sent.
     async fn send_runs(
         &self,
         endpoint: &Endpoint,
@@ -245,26 +245,20 @@ impl Attempt<'_> {
         let mut first = 0;
         for run in runs(records, MAX_REQUEST_RECORDS, self.current.buffer_bytes) {
             let response = endpoint.send(&self.firehose.outbound, &self.stream.arn, &self.stream.id, run);
-            match memory.wait_for(response, &self.stats.is_endpoint_slow).await.flatten() {
-                Ok(failed) => {
-                    let failed_bytes: usize = failed.iter().map(|(index, _)| run[*index].data.len()).sum();
-                    self.count(Volume {
-                        records: run.len() - failed.len(),
-                        bytes: Volume::of(run).bytes - failed_bytes,
-                    });
-                    failures.extend(failed.into_iter().map(|(index, failure)| (first + index, Arc::new(failure))));
-                }
-                Err(failure) => {
-                    let end = if failure.retriable { records.len() } else { first + run.len() };
-                    let failure = Arc::new(failure);
-                    failures.extend((first..end).map(|position| (position, failure.clone())));
-                    if failure.retriable {
-                        break;
-                    }
-                }
-            }
+            let failed = match memory.wait_for(response, &self.stats.is_endpoint_slow).await.flatten() {
+                Ok(failed) => failed.into_iter().map(|(index, failure)| (index, Arc::new(failure))).collect(),
+                Err(failure) => Vec::from_iter((0..run.len()).zip(std::iter::repeat(Arc::new(failure)))),
+            };
 
+            let failed_bytes: usize = failed.iter().map(|(index, _)| run[*index].data.len()).sum();
+            self.count(Volume { records: run.len() - failed.len(), bytes: Volume::of(run).bytes - failed_bytes });
+            failures.extend(failed.into_iter().map(|(index, failure)| (first + index, failure)));
             first += run.len();
+
+            if let Some(failure) = failures.get(&(first - 1)).filter(|failure| failure.retriable).cloned() {
+                failures.extend((first..records.len()).map(|position| (position, failure.clone())));
+                break;
+            }
         }
 
         failures

@@ -4,6 +4,7 @@ mod attempt;
 mod buffering;
 mod event_source;
 mod objects;
+mod retention;
 mod scanner;
 pub mod source;
 mod staging;

@@ -64,6 +64,19 @@ impl Scanner {
         result
     }
 
+    /// Continues a backlog. It leaves a partition that fails to [`Scanner::scan`], which reports that.
+    pub async fn scan_ahead(&mut self, firehose: &Firehose, stream: &DeliveryStream, limits: Limits) {
+        let Ok(topic) = Topic::source_of(&firehose.cluster, stream) else { return };
+        while self.plan_length() == self.cutter.full.len()
+            && let Some(partition) = self.queue.pop_front()
+        {
+            let _permit = firehose.scans.acquire().await;
+            if self.read(&topic, stream, partition, limits).await.is_err() {
+                return self.queue.push_front(partition);
+            }
+        }
+    }
+
     async fn read(
         &mut self,
         topic: &Topic,

@@ -134,7 +134,7 @@ pub fn unpack(stream: &DeliveryStream, partition: i32, stored: millrace_client::
     let Some(data) = stored.value else { return };
     let arrival = if stored.timestamp > 0 { stored.timestamp } else { stream.created };
     let origin = Origin { partition, offset: stored.offset, arrival, ..Origin::default() };
-    let record = Record { origin, key: stored.key.unwrap_or_default(), data };
+    let record = Record { origin, key: stored.key.unwrap_or_default(), data, compressed: None };
     let is_stream = matches!(stream.source.kind, SourceKind::Stream(_));
     match is_stream.then(|| kpl::deaggregate(&record)).flatten() {
         Some(records) => out.extend(records),

@@ -62,7 +62,8 @@ fn encode(processed: Processed) -> Record {
         Processed::Ok(record, keys) => (record, keys, false),
         Processed::Failed(record) => (record, Vec::new(), true),
     };
-    Record { key: Header { origin: record.origin, partition_keys, failed }.encode_to_vec().into(), ..record }
+    let header = Header { origin: record.origin, partition_keys, failed };
+    Record { key: header.encode_to_vec().into(), compressed: None, ..record }
 }
 
 struct Stager<'a> {

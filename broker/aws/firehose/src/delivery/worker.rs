@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use millrace_aws::cluster::{ClusterError, Route, put};
+use millrace_aws::cluster::{ClusterError, put};
 use millrace_tasks::Backoff;
 use tokio::time::sleep;
 
 use super::attempt::{Attempt, Tasks};
 use super::buffering::Limits;
+use super::retention::{Retention, delete_before};
 use super::scanner::Scanner;
 use super::source::Topic;
 use super::staging::stage;
@@ -55,6 +56,7 @@ pub struct Worker {
     version: u64,
     configuration: Option<Arc<Configuration>>,
     scanner: Scanner,
+    retention: Retention,
     /// Buffers that are due and have no plan yet.
     due: Vec<Buffer>,
     tasks: Tasks,
@@ -78,6 +80,7 @@ impl Worker {
             progress,
             version,
             configuration: None,
+            retention: Retention::default(),
             due: Vec::new(),
             tasks: Tasks::new(),
             setback: None,
@@ -144,6 +147,9 @@ impl Worker {
         let due = self.scanner.take(stream, pipeline).map(|buffers| self.due = buffers);
         self.publish();
         if let Err(pause) = due {
+            if let Some((topic, delivered)) = self.own_source(stream) {
+                self.retention.release_if_due(&topic, delivered).await;
+            }
             sleep(pause).await;
         }
         Ok(())
@@ -190,7 +196,12 @@ impl Worker {
         let firehose = &*self.firehose;
         let stats = &*self.stats;
         let attempt = Attempt { firehose, stream, stats, plan, planned: &planned, current: pipeline, is_retry };
-        attempt.run(&mut self.tasks).await?;
+
+        // During a backlog, the next plan's records are measured while this one's uploads wait.
+        let limits = Limits::of(pipeline, &firehose.memory);
+        let (delivered, ()) =
+            tokio::join!(attempt.run(&mut self.tasks), self.scanner.scan_ahead(firehose, stream, limits));
+        delivered?;
         self.commit(stream).await
     }
 
@@ -215,13 +226,23 @@ impl Worker {
 
         self.save().await?;
         self.publish();
-        if matches!(stream.source.kind, SourceKind::DirectPut(_)) {
-            release(Topic::source_of(&self.firehose.cluster, stream).ok(), &plan.source).await;
+        if let Some((topic, delivered)) = self.own_source(stream) {
+            self.retention.release(&topic, delivered).await;
         }
-        if let Some(staged) = &plan.staged {
-            release(self.staging_topic(staged), &staged.buffers).await;
+        if let Some(staged) = &plan.staged
+            && let Some(topic) = self.staging_topic(staged)
+            && let Some(last) = staged.buffers.last().and_then(|buffer| buffer.ranges.last())
+        {
+            delete_before(&topic, last.to).await;
         }
         Ok(())
+    }
+
+    /// The topic of a DirectPut stream, and its first undelivered offset.
+    fn own_source(&self, stream: &DeliveryStream) -> Option<(Topic, i64)> {
+        let delivered =
+            self.progress.offsets.get(&0).filter(|_| matches!(stream.source.kind, SourceKind::DirectPut(_)))?;
+        Some((Topic::source_of(&self.firehose.cluster, stream).ok()?, *delivered))
     }
 
     fn staging_topic(&self, staged: &Staged) -> Option<Topic> {
@@ -309,14 +330,4 @@ impl Worker {
 /// The offsets that follow the plan's ranges, in the order of the scan.
 fn ends(plan: &Plan) -> impl Iterator<Item = (i32, i64)> {
     plan.source.iter().flat_map(|buffer| &buffer.ranges).map(|range| (range.partition, range.to))
-}
-
-/// Deletes the delivered records of a topic of our own. After a failure, the next commit deletes them.
-async fn release(topic: Option<Topic>, buffers: &[Buffer]) {
-    if let Some((topic, range)) = topic.zip(buffers.last().and_then(|buffer| buffer.ranges.last()).copied())
-        && let Err(error) =
-            topic.request(range.partition, |route: Route| async move { route.delete_before(range.to).await }).await
-    {
-        tracing::debug!(%error, "failed to delete delivered records");
-    }
 }

@@ -21,6 +21,13 @@ pub struct Object {
     pub content_encoding: Option<&'static str>,
 }
 
+#[derive(Debug, Clone)]
+pub struct Bucket {
+    pub name: String,
+    /// The key with which the server must encrypt new objects.
+    pub kms_key_arn: Option<String>,
+}
+
 /// What determines the keys of a buffer's objects, besides the configuration and the partition keys.
 #[derive(Debug, Clone)]
 pub struct Naming {
@@ -32,7 +39,7 @@ pub struct Naming {
 /// The bucket, keys and compression of an `S3DestinationConfiguration`.
 #[derive(Debug, Clone)]
 pub struct Layout {
-    pub bucket: String,
+    pub bucket: Bucket,
     pub prefix: Prefix,
     pub compression: Compression,
     error_prefix: Prefix,
@@ -65,8 +72,14 @@ impl Layout {
                 .ok_or_else(|| format!("CustomTimeZone {name} is unknown; use a name such as Asia/Tokyo"))?,
         };
 
+        let kms = members.encryption_configuration.kms_encryption_config.as_ref();
+        let bucket = Bucket {
+            name: members.bucket_arn.rsplit(':').next().unwrap_or_default().to_owned(),
+            kms_key_arn: kms.map(|kms| kms.awskms_key_arn.clone()),
+        };
+
         Ok(Layout {
-            bucket: members.bucket_arn.rsplit(':').next().unwrap_or_default().to_owned(),
+            bucket,
             prefix,
             compression: Compression::of(members.compression_format),
             error_prefix,

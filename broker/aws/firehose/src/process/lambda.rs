@@ -220,5 +220,5 @@ fn interpret(record: &Record, returned: &[&OutputRecord]) -> Result<Transformed,
         Some((name.clone(), text))
     });
 
-    Ok(Transformed::Ok(Record { data: data.into(), ..record.clone() }, keys.collect()))
+    Ok(Transformed::Ok(Record { data: data.into(), compressed: None, ..record.clone() }, keys.collect()))
 }

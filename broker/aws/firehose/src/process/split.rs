@@ -64,6 +64,8 @@ impl Unpacking {
             origin: Origin { part, ..record.origin },
             key: record.key.clone(),
             data: data.slice_ref(bytes),
+            // Each part would repeat all the others.
+            compressed: (self.gzip && self.sub_records.is_none()).then(|| record.data.clone()),
         };
         Ok(parts.into_iter().zip(0..).map(record).collect())
     }

@@ -61,7 +61,7 @@ pub async fn register(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response,
     let name = input.consumer_name.as_str();
     names::authorize_tags(&call, "kinesis:TagResource", stream_name, Operation::Read, input.tags.as_ref())?;
 
-    let mut consumer = Consumer { created_ms: Timestamp::now().0, tags: Tags::new() };
+    let mut consumer = Consumer { created_ms: Timestamp::now().0, tags: Tags::new(), policy: None };
     tags::add(&mut consumer.tags, input.tags.clone().unwrap_or_default())?;
     let add = |_: &View, stream: &mut Stream| match stream.consumers.insert(name.to_owned(), consumer.clone()) {
         Some(_) => Err(Error::in_use(format!("Consumer {name} of stream {stream_name} already exists."))),

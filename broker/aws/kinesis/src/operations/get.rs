@@ -12,12 +12,14 @@ use millrace_security::Operation;
 
 use super::names::{self, StreamRef, stop_dry_run};
 use super::shapes;
-use crate::reader::{Cursor, MAX_RECORDS, Page, RECORD_OVERHEAD};
+use crate::reader::{Cursor, MAX_RECORDS, Page, RECORD_OVERHEAD, encoded_bytes};
 use crate::service::Kinesis;
 use crate::stream::MAX_RECORD_BYTES;
 
 /// The first fetch of a call reserves no memory, and is small enough for a reader at the tip.
 const FIRST_FETCH_BYTES: usize = 256 << 10;
+/// What a response takes besides its records.
+const RESPONSE_OVERHEAD: usize = 512;
 
 pub async fn get_shard_iterator(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, Error> {
     let input: GetShardIteratorInput = call.decode()?;
@@ -36,7 +38,8 @@ pub async fn get_shard_iterator(kinesis: Arc<Kinesis>, mut call: Call) -> Result
 }
 
 fn parse_iterator(iterator: &str) -> Result<Cursor, Error> {
-    paging::parse_token(iterator).map_err(|error| match error {
+    // AWS's tutorial passes it with the quotes of the CLI's JSON output.
+    paging::parse_token(iterator.trim_matches('"')).map_err(|error| match error {
         TokenError::Invalid => Error::invalid_argument("Invalid ShardIterator; get one from GetShardIterator."),
         TokenError::Expired => Error::new(
             "ExpiredIteratorException",
@@ -77,10 +80,12 @@ pub async fn get_records(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Respon
         view.traffic(cursor.shard, |traffic| traffic.read_bytes.take(page.bytes, Instant::now()));
     }
 
-    call.reply(&GetRecordsOutput {
+    let response_bytes = page.records.iter().map(encoded_bytes).sum::<usize>() + RESPONSE_OVERHEAD;
+    let output = GetRecordsOutput {
         millis_behind_latest: Some(page.millis_behind()),
         next_shard_iterator: (!page.is_last).then(|| paging::token(&cursor)),
         child_shards: page.is_last.then(|| shapes::children(&view, cursor.shard)),
         records: page.records,
-    })
+    };
+    call.reply_with_capacity(&output, response_bytes)
 }

@@ -1,8 +1,10 @@
 //! The handlers, one file for each group of operations.
 
 pub mod consumers;
+pub mod encryption;
 pub mod get;
 mod names;
+pub mod policies;
 pub mod put;
 pub mod scaling;
 pub mod settings;

@@ -1,5 +1,7 @@
 //! How requests name streams, consumers and shards, and the authorization of those names.
 
+use std::collections::BTreeMap;
+
 use millrace_aws::tags::Tags;
 use millrace_aws::{Call, Error, Location, check_name};
 use millrace_security::{Operation, ResourceKind};
@@ -95,6 +97,39 @@ impl ConsumerRef {
     pub fn find<'a>(&self, view: &'a View) -> Result<&'a Consumer, Error> {
         let consumer = view.consumers.get(&self.name).filter(|consumer| consumer.created_ms / 1000 == self.created);
         consumer.ok_or_else(|| Error::not_found(format!("Consumer {} of stream {} not found.", self.name, self.stream)))
+    }
+}
+
+/// A stream or a consumer. Both have tags and a policy.
+pub struct Resource<'a> {
+    pub stream: &'a str,
+    pub consumer: Option<ConsumerRef>,
+}
+
+impl<'a> Resource<'a> {
+    pub fn parse(arn: &'a str) -> Result<Resource<'a>, Error> {
+        let (stream, consumer) = parse_arn(arn)?;
+        Ok(Resource { stream, consumer })
+    }
+
+    /// Returns the resource once the caller may perform the call on it.
+    pub fn authorize(self, call: &Call, operation: Operation) -> Result<Resource<'a>, Error> {
+        match &self.consumer {
+            Some(consumer) => consumer.authorize(call, operation)?,
+            None => authorize(call, self.stream, operation)?,
+        }
+        Ok(self)
+    }
+
+    /// `None` for a stream. `consumers` is a copy of the view's.
+    pub fn consumer_mut<'c>(
+        &self,
+        view: &View,
+        consumers: &'c mut BTreeMap<String, Consumer>,
+    ) -> Result<Option<&'c mut Consumer>, Error> {
+        let Some(consumer) = &self.consumer else { return Ok(None) };
+        consumer.find(view)?;
+        Ok(consumers.get_mut(&consumer.name))
     }
 }
 

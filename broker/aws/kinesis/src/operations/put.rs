@@ -55,12 +55,12 @@ pub async fn put_record(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Respons
 
     let entry =
         Entry { data: input.data, partition_key: input.partition_key, explicit_hash_key: input.explicit_hash_key };
-    let mut outcomes = put(&kinesis, name, &[entry], input.dry_run).await?;
+    let (mut outcomes, encryption_type) = put(&kinesis, name, &[entry], input.dry_run).await?;
     let (sequence_number, shard_id) = outcomes.remove(0)?;
     call.reply(&PutRecordOutput {
         sequence_number: SmallText::new(sequence_number),
         shard_id: shard_id.to_string(),
-        encryption_type: Some(EncryptionType::None),
+        encryption_type: Some(encryption_type),
     })
 }
 
@@ -68,11 +68,11 @@ pub async fn put_records(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Respon
     let input: PutRecordsInput = call.decode()?;
     let name = StreamRef::new(&input.stream_name, &input.stream_arn).authorize(&call, Operation::Write)?;
 
-    let outcomes = put(&kinesis, name, &input.records, input.dry_run).await?;
+    let (outcomes, encryption_type) = put(&kinesis, name, &input.records, input.dry_run).await?;
     call.reply(&PutRecordsOutput {
         failed_record_count: Some(outcomes.iter().filter(|outcome| outcome.is_err()).count()),
         records: outcomes.into_iter().map(result_entry).collect(),
-        encryption_type: Some(EncryptionType::None),
+        encryption_type: Some(encryption_type),
     })
 }
 
@@ -93,7 +93,12 @@ fn result_entry(outcome: Outcome) -> PutRecordsResultEntry {
 
 /// Invalid input refuses the whole call. A batch is retried only if it was certainly not appended, so no record is stored
 /// twice for one call.
-async fn put(kinesis: &Kinesis, name: &str, entries: &[Entry], dry_run: Option<bool>) -> Result<Vec<Outcome>, Error> {
+async fn put(
+    kinesis: &Kinesis,
+    name: &str,
+    entries: &[Entry],
+    dry_run: Option<bool>,
+) -> Result<(Vec<Outcome>, EncryptionType), Error> {
     let validate =
         |view: &View| entries.iter().map(|entry| check_entry(entry, view)).collect::<Result<Vec<u128>, Error>>();
     let mut view = kinesis.local(name, |_| Ok(())).await?;
@@ -126,7 +131,8 @@ async fn put(kinesis: &Kinesis, name: &str, entries: &[Entry], dry_run: Option<b
     };
 
     let unavailable = || Err(Error::internal(format!("The record was not stored: {failure}")));
-    Ok(outcomes.into_iter().map(|outcome| outcome.unwrap_or_else(unavailable)).collect())
+    let outcomes = outcomes.into_iter().map(|outcome| outcome.unwrap_or_else(unavailable));
+    Ok((outcomes.collect(), view.encryption_type()))
 }
 
 fn throttle(view: &View, hash: u128, bytes: usize) -> Option<Error> {

@@ -65,7 +65,7 @@ async fn set_retention(kinesis: &Kinesis, mut call: Call, refused: Ordering, ins
     call.reply(&Empty {})
 }
 
-async fn set(kinesis: &Kinesis, name: &str, change: impl Fn(&mut Stream)) -> Result<(), Error> {
+pub(super) async fn set(kinesis: &Kinesis, name: &str, change: impl Fn(&mut Stream)) -> Result<(), Error> {
     let edit = |_: &_, stream: &mut Stream| {
         change(stream);
         Ok(None)

@@ -7,8 +7,8 @@ use millrace_aws::tags;
 use millrace_aws::{Call, Empty, Error, Response, Timestamp, paging};
 use millrace_aws_model::kinesis::{
     CreateStreamInput, DeleteStreamInput, DescribeLimitsOutput, DescribeStreamInput, DescribeStreamOutput,
-    DescribeStreamSummaryInput, DescribeStreamSummaryOutput, EncryptionType, EnhancedMetrics, ListStreamsInput,
-    ListStreamsOutput, StreamDescription, StreamDescriptionSummary, StreamMode, StreamSummary,
+    DescribeStreamSummaryInput, DescribeStreamSummaryOutput, EnhancedMetrics, ListStreamsInput, ListStreamsOutput,
+    StreamDescription, StreamDescriptionSummary, StreamMode, StreamSummary,
 };
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::ABSENT;
@@ -137,8 +137,8 @@ pub async fn describe(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response,
         stream_creation_timestamp: Timestamp(view.created_ms),
         retention_period_hours: view.retention_hours(),
         enhanced_monitoring: monitoring(&view),
-        encryption_type: Some(EncryptionType::None),
-        key_id: None,
+        encryption_type: Some(view.encryption_type()),
+        key_id: view.shown_key_id().map(str::to_owned),
         shards,
         has_more_shards,
     };
@@ -158,7 +158,8 @@ pub async fn describe_summary(kinesis: Arc<Kinesis>, mut call: Call) -> Result<R
         stream_creation_timestamp: Timestamp(view.created_ms),
         retention_period_hours: view.retention_hours(),
         enhanced_monitoring: monitoring(&view),
-        encryption_type: Some(EncryptionType::None),
+        encryption_type: Some(view.encryption_type()),
+        key_id: view.shown_key_id().map(str::to_owned),
         open_shard_count: view.open_shards().len(),
         consumer_count: Some(view.consumers.len()),
         max_record_size_in_kib: Some(view.max_record_kib),

@@ -9,48 +9,36 @@ use millrace_aws_model::kinesis::{
 };
 use millrace_security::Operation;
 
-use super::names::{self, ConsumerRef, StreamRef};
+use super::names::{Resource, StreamRef};
 use crate::service::{Kinesis, View};
 use crate::stream::Stream;
 
 const PAGE: usize = 50;
-
-struct Tagged<'a> {
-    stream: &'a str,
-    /// Set if the tags are a consumer's.
-    consumer: Option<ConsumerRef>,
-}
 
 fn authorize<'a>(
     call: &Call,
     stream: StreamRef<'a>,
     resource_arn: Option<&'a str>,
     operation: Operation,
-) -> Result<Tagged<'a>, Error> {
-    let (stream, consumer) = match resource_arn.filter(|_| call.operation.ends_with("Resource")) {
-        Some(arn) => names::parse_arn(arn)?,
-        None => (stream.name()?, None),
+) -> Result<Resource<'a>, Error> {
+    let resource = match resource_arn.filter(|_| call.operation.ends_with("Resource")) {
+        Some(arn) => Resource::parse(arn)?,
+        None => Resource { stream: stream.name()?, consumer: None },
     };
-    match &consumer {
-        Some(consumer) => consumer.authorize(call, operation)?,
-        None => names::authorize(call, stream, operation)?,
-    }
-    Ok(Tagged { stream, consumer })
+    resource.authorize(call, operation)
 }
 
 async fn change(
     kinesis: &Kinesis,
     call: Call,
-    tagged: Tagged<'_>,
+    tagged: Resource<'_>,
     edit: impl Fn(&mut Tags) -> Result<(), Error>,
 ) -> Result<Response, Error> {
-    let Tagged { stream: name, consumer } = tagged;
     let edit = |view: &View, stream: &mut Stream| {
-        consumer.as_ref().map(|consumer| consumer.find(view)).transpose()?;
-        let of_consumer = consumer.as_ref().and_then(|consumer| stream.consumers.get_mut(&consumer.name));
+        let of_consumer = tagged.consumer_mut(view, &mut stream.consumers)?;
         edit(of_consumer.map_or(&mut stream.tags, |consumer| &mut consumer.tags)).map(|()| None)
     };
-    kinesis.update(name, edit).await?;
+    kinesis.update(tagged.stream, edit).await?;
     call.reply(&Empty {})
 }
 

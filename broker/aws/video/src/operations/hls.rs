@@ -59,7 +59,7 @@ pub async fn create_session(video: Arc<Video>, mut call: Call) -> Result<Respons
     let entries = stream.storage.select(selector, from, max_fragments).await?;
     let last = entries.last().filter(|last| mode != PlaybackMode::Live || last.is_recent(MAX_LIVE_AGE_MS));
     let (first, last) = entries.first().zip(last).ok_or_else(no_fragments)?;
-    stream.init_segment(first, None).await?;
+    stream.init_segment(first, mp4::Purpose::Hls).await?;
 
     let session = Session {
         user: Some(call.principal.to_string()),
@@ -131,7 +131,7 @@ async fn requested(video: &Video, call: &Call) -> Result<(OpenStream, Entry, i64
 pub async fn init(video: Arc<Video>, call: Call) -> Result<Response, Error> {
     let (stream, entry, _) = requested(&video, &call).await?;
     let _permit = video.connect(&stream)?;
-    respond(mp4::CONTENT_TYPE, whole(stream.init_segment(&entry, None).await?))
+    respond(mp4::CONTENT_TYPE, whole(stream.init_segment(&entry, mp4::Purpose::Hls).await?))
 }
 
 pub async fn segment(video: Arc<Video>, call: Call) -> Result<Response, Error> {

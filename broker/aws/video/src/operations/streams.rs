@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use millrace_aws::cluster::{self, ClusterError};
 use millrace_aws::tags::{self, Tags};
-use millrace_aws::{Call, Empty, Error, Location, Response, Timestamp, paging};
+use millrace_aws::{Call, Empty, Error, Location, Response, Timestamp, Volumes, paging};
 use millrace_aws_model::video::{
     ApiName, CreateStreamInput, CreateStreamOutput, DeleteStreamInput, DescribeStreamInput, DescribeStreamOutput,
     GetDataEndpointInput, GetDataEndpointOutput, ListStreamsInput, ListStreamsOutput, Status, StreamInfo,
@@ -12,7 +12,7 @@ use millrace_aws_model::video::{
 };
 use millrace_metadata::command::{DocumentChange, NewTopic};
 use millrace_metadata::document::ABSENT;
-use millrace_metadata::features::{self, VIDEO_STREAMS};
+use millrace_metadata::features::{self, KEYS_AND_POLICIES, VIDEO_STREAMS};
 use millrace_security::encryption::{KEY_BYTES, random};
 use millrace_security::{Operation, VIDEO_ID_CHARS};
 
@@ -26,18 +26,23 @@ use crate::stream::{RETENTION_CONFIG, Stream, View, acl_topic, document_key, res
 const DEFAULT_KEY_ALIAS: &str = "alias/aws/kinesisvideo";
 const MAX_PAGE: usize = 10_000;
 
-fn new_data_key(video: &Video, name: &str, requested: Option<&str>) -> Result<DataKey, Error> {
+/// The requested key, unless it stands for the master key. Any other needs encrypted volumes.
+fn foreign_key_id(video: &Video, requested: Option<String>) -> Result<Option<String>, Error> {
+    let Some(requested) = requested else { return Ok(None) };
     let keys = video.keys.read();
+    let is_master_key = |current: &str| requested == current || requested == DEFAULT_KEY_ALIAS;
+
     let setting = keys::SETTING;
-    match (requested, keys.current_id()) {
-        (Some(_), None) => {
-            Err(Error::invalid_argument(format!("KmsKeyId needs a master key; set {setting} on the brokers.")))
+    let why = match keys.current_id() {
+        Some(current) if is_master_key(current) => return Ok(None),
+        _ if video.settings.volumes.is_encrypted => {
+            features::require(&video.cluster.image(), KEYS_AND_POLICIES, "KMS keys").map_err(ClusterError::from)?;
+            return Ok(Some(requested));
         }
-        (Some(requested), Some(current)) if requested != current && requested != DEFAULT_KEY_ALIAS => Err(
-            Error::invalid_argument(format!("All streams use the first key of {setting}, {current}; omit KmsKeyId.")),
-        ),
-        _ => DataKey::wrap(&keys, name, &random::<[u8; KEY_BYTES]>()?),
-    }
+        Some(current) => format!("All streams use the first key of {setting}, {current}; omit KmsKeyId"),
+        None => format!("KmsKeyId needs a master key; set {setting} on the brokers"),
+    };
+    Err(Error::invalid_argument(format!("{why}, or encrypt the volumes and set {}=true.", Volumes::SETTING)))
 }
 
 /// The suffix separates long names, names that differ only in `.` and `_`, and successive streams of one name.
@@ -73,7 +78,8 @@ pub async fn create(video: Arc<Video>, mut call: Call) -> Result<Response, Error
         return Err(Error::invalid_argument("DefaultStorageTier must be HOT."));
     }
 
-    let data_key = new_data_key(&video, name, input.kms_key_id.as_deref())?;
+    let kms_key_id = foreign_key_id(&video, input.kms_key_id)?;
+    let data_key = DataKey::wrap(&video.keys.read(), name, &random::<[u8; KEY_BYTES]>()?)?;
     let mut stream = Stream {
         created_ms,
         version: new_version(),
@@ -81,6 +87,7 @@ pub async fn create(video: Arc<Video>, mut call: Call) -> Result<Response, Error
         media_type: input.media_type,
         tags: Tags::new(),
         data_key,
+        kms_key_id,
     };
     tags::add(&mut stream.tags, input.tags.unwrap_or_default())?;
     call.charge_partitions(PARTITIONS as usize)?;
@@ -103,14 +110,14 @@ pub async fn create(video: Arc<Video>, mut call: Call) -> Result<Response, Error
     call.reply(&CreateStreamOutput { stream_arn: Some(arn) })
 }
 
-fn info(view: View, location: &Location) -> StreamInfo {
+fn info(view: View, location: &Location, volumes: Volumes) -> StreamInfo {
     StreamInfo {
         stream_arn: Some(location.arn(SERVICE, view.resource())),
         data_retention_in_hours: Some(view.retention_hours()),
         stream_name: Some(view.name),
         device_name: view.stream.device_name,
         media_type: view.stream.media_type,
-        kms_key_id: view.stream.data_key.master_key_id,
+        kms_key_id: volumes.shown(view.stream.kms_key_id).or(view.stream.data_key.master_key_id),
         version: Some(view.stream.version),
         status: Some(Status::Active),
         creation_time: Some(Timestamp(view.stream.created_ms)),
@@ -121,7 +128,7 @@ pub async fn describe(video: Arc<Video>, mut call: Call) -> Result<Response, Err
     let input: DescribeStreamInput = call.decode()?;
     let target = StreamRef::new(&input.stream_name, &input.stream_arn);
     let view = target.authorize(&video, &call, Operation::Describe).await?;
-    let info = info(view, &call.location);
+    let info = info(view, &call.location, video.settings.volumes);
     call.reply(&DescribeStreamOutput { stream_info: Some(info) })
 }
 
@@ -143,7 +150,9 @@ pub async fn list(video: Arc<Video>, mut call: Call) -> Result<Response, Error> 
         let names = View::names(&image)
             .filter(|name| **name > *after && name.starts_with(&prefix) && is_visible(&acl_topic(name)));
         paging::page(
-            names.filter_map(|name| View::find(&image, name).ok()).map(|view| info(view, &call.location)),
+            names
+                .filter_map(|name| View::find(&image, name).ok())
+                .map(|view| info(view, &call.location, video.settings.volumes)),
             limit,
         )
     };

@@ -38,4 +38,6 @@ pub static TABLE: &[ConfigDef] = &[
         "The ffmpeg program that decodes frames for GetImages."),
     def("aws.video.keys.location", String, "", Check::Any,
         "File with the master keys that encrypt the data keys of video streams. Without it, data keys are stored in plain text.").null(),
+    def("aws.volumes.encrypted", Bool, "false", Check::Any,
+        "Declares that this node's volumes are encrypted, so that the AWS APIs accept and describe KMS options. Encrypts nothing."),
 ];

@@ -1,4 +1,16 @@
-//! Plug-in and removed settings that existing configuration files contain. Millrace ignores them.
+//! Plug-in, removed and renamed settings that existing configuration files contain.
+
+/// Settings and their successors.
+pub const RENAMED: [(&str, &[&str]); 5] = [
+    ("brokerid", &["broker.id"]),
+    ("delegation.token.master.key", &["delegation.token.secret.key"]),
+    ("log.file.size", &["log.segment.bytes"]),
+    (
+        "log.message.timestamp.difference.max.ms",
+        &["log.message.timestamp.after.max.ms", "log.message.timestamp.before.max.ms"],
+    ),
+    ("log.retention.size", &["log.retention.bytes"]),
+];
 
 /// Prefixes of plug-in and tool settings, which Kafka passes on without parsing.
 const PLUGIN_PREFIXES: &[&str] = &[

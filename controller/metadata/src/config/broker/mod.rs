@@ -16,7 +16,7 @@ pub mod transactions;
 
 use std::sync::LazyLock;
 
-pub use self::ignored::is_ignored;
+pub use self::ignored::{RENAMED, is_ignored};
 use super::def::{Check, ConfigDef, Dynamic, Kind, SetBy};
 
 /// A setting that only its node may set.

@@ -12,7 +12,7 @@ use reqwest::{Method, StatusCode, Url};
 
 use super::local::escape;
 use crate::failure::{Failure, blocking};
-use crate::format::layout::Object;
+use crate::format::layout::{Bucket, Object};
 use crate::outbound::{Outbound, RESERVED, Request, Response, Trust, headers};
 use crate::settings::join;
 
@@ -22,6 +22,9 @@ const MAX_RESPONSE_BYTES: usize = 64 * 1024;
 const RESERVED_IN_KEY: &AsciiSet = &RESERVED.remove(b'/');
 /// The ends of the error codes of servers that store objects as files.
 const REFUSED_KEY: [&str; 3] = ["InvalidObjectName</Code>", "KeyTooLongError</Code>", "InvalidURI</Code>"];
+const ENCRYPTION: &str = "x-amz-server-side-encryption";
+const KMS: &str = "aws:kms";
+pub const KMS_NOT_APPLIED: &str = "S3.KMS.NotApplied";
 
 pub struct Server {
     pub outbound: Arc<Outbound>,
@@ -29,7 +32,8 @@ pub struct Server {
 }
 
 impl Server {
-    pub async fn put(&self, bucket: &str, object: Object) -> Result<(), Failure> {
+    pub async fn put(&self, target: &Bucket, object: Object) -> Result<(), Failure> {
+        let bucket = target.name.as_str();
         let Object { key, body, content_encoding } = object;
         let summed = body.clone();
         // A bucket with Object Lock requires a checksum.
@@ -41,6 +45,9 @@ impl Server {
             ("x-amz-checksum-crc32", &checksum),
         ];
         pairs.extend(content_encoding.map(|encoding| ("content-encoding", encoding)));
+        if let Some(key_arn) = &target.kms_key_arn {
+            pairs.extend([(ENCRYPTION, KMS), ("x-amz-server-side-encryption-aws-kms-key-id", key_arn)]);
+        }
         let headers = headers(&pairs).map_err(Failure::internal)?;
 
         let mut response = self.send(Method::PUT, bucket, &key, headers.clone(), body.clone()).await?;
@@ -49,17 +56,30 @@ impl Server {
             tracing::warn!(bucket, ?key, "the S3 server refuses a key; storing the object under an escaped one");
             response = self.send(Method::PUT, bucket, &escape(&key), headers, body).await?;
         }
-        if is_object(&response) { Ok(()) } else { Err(failure(bucket, &response)) }
+
+        if !is_object(&response) {
+            return Err(failure(bucket, &response));
+        }
+        if !is_encrypted_as_asked(target, &response) {
+            let remedy = "use a server with SSE-KMS, or remove KMSEncryptionConfig";
+            return Err(Failure::new(KMS_NOT_APPLIED, format!("bucket {bucket} did not encrypt an object; {remedy}")));
+        }
+        Ok(())
     }
 
-    pub async fn contains(&self, bucket: &str, key: &str) -> Result<bool, Failure> {
-        let response = self.send(Method::HEAD, bucket, key, HeaderMap::new(), Bytes::new()).await?;
+    pub async fn contains(&self, bucket: &Bucket, key: &str) -> Result<bool, Failure> {
+        let escaped = escape(key);
+        Ok(self.head(bucket, key).await? || (escaped != key && self.head(bucket, &escaped).await?))
+    }
+
+    async fn head(&self, bucket: &Bucket, key: &str) -> Result<bool, Failure> {
+        let response = self.send(Method::HEAD, &bucket.name, key, HeaderMap::new(), Bytes::new()).await?;
         match response.status {
-            _ if is_object(&response) => Ok(true),
+            _ if is_object(&response) => Ok(is_encrypted_as_asked(bucket, &response)),
             // A bucket in another region, or with an invalid name, cannot have accepted the object.
             StatusCode::NOT_FOUND | StatusCode::FORBIDDEN | StatusCode::BAD_REQUEST => Ok(false),
             status if status.is_redirection() => Ok(false),
-            _ => Err(failure(bucket, &response)),
+            _ => Err(failure(&bucket.name, &response)),
         }
     }
 
@@ -96,6 +116,11 @@ fn crc32(body: &[u8]) -> String {
 /// Without an ETag, the server is not S3.
 fn is_object(response: &Response) -> bool {
     response.status.is_success() && response.headers.contains_key(ETAG)
+}
+
+fn is_encrypted_as_asked(bucket: &Bucket, response: &Response) -> bool {
+    let applied = response.headers.get(ENCRYPTION);
+    bucket.kms_key_arn.is_none() || applied.is_some_and(|kind| kind.as_bytes().starts_with(KMS.as_bytes()))
 }
 
 fn refuses_key(response: &Response) -> bool {

@@ -126,6 +126,24 @@ impl Events {
     }
 }
 
+/// Whatever the collector responds, the requests end, and stay within the records. Each of `responses` selects one.
+#[cfg(fuzzing)]
+pub fn fuzz_events(records: &[Record], responses: &[u8]) {
+    let bytes: usize = records.iter().map(|record| record.data.len()).sum();
+    let mut events = Events::of(records);
+    let mut responses = responses.iter().map(|response| usize::from(*response));
+
+    while let Some(request) = events.next_request() {
+        assert!(request.start < request.end && request.end <= bytes);
+        let failure = Failure::permanent("code", "");
+        match responses.next().unwrap_or_default() {
+            0..64 => events.accepted(),
+            64..80 => events.failed(&failure),
+            other => events.rejected(Rejection { number: other % 8, may_count_from_one: other & 8 > 0, failure }),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -15,6 +15,8 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
 use self::cookies::Cookies;
+#[cfg(fuzzing)]
+pub use self::events::fuzz_events;
 use self::events::{Events, Rejection};
 use crate::config_error::ConfigError;
 use crate::failure::{Failure, blocking};

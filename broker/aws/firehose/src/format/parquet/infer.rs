@@ -79,9 +79,7 @@ fn record_type(deserializer: &Deserializer, data: &[u8]) -> Result<Type, String>
     let mut own = Type::Unknown;
     let mut fields = 0;
     for object in json::objects(data) {
-        let object = object?;
-        check_keys(deserializer, &object)?;
-        include(&mut own, &object, 0, &mut fields, deserializer)?;
+        include(&mut own, &object?, 0, &mut fields, deserializer)?;
     }
     Ok(own)
 }
@@ -111,6 +109,7 @@ fn include(
             }
         }
         (Type::Struct(known), Val::Obj(members)) => {
+            check_keys(deserializer, value)?;
             for (key, value) in members.iter() {
                 let name = deserializer.column(key);
                 *fields += usize::from(known.position(&name).is_none());

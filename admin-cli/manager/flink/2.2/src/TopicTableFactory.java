@@ -5,6 +5,7 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.ServiceLoader;
 import java.util.Set;
 import millrace.flink.ValueFormat.Mismatch;
 import org.apache.flink.configuration.ConfigOption;
@@ -18,8 +19,10 @@ import org.apache.flink.table.catalog.ObjectIdentifier;
 import org.apache.flink.table.catalog.ResolvedCatalogTable;
 import org.apache.flink.table.connector.sink.DynamicTableSink;
 import org.apache.flink.table.connector.source.DynamicTableSource;
+import org.apache.flink.table.factories.DynamicTableFactory;
 import org.apache.flink.table.factories.DynamicTableSinkFactory;
 import org.apache.flink.table.factories.DynamicTableSourceFactory;
+import org.apache.flink.table.factories.Factory;
 import org.apache.flink.table.factories.FactoryUtil;
 import org.apache.flink.table.operations.ModifyOperation;
 import org.apache.flink.table.operations.SinkModifyOperation;
@@ -41,10 +44,13 @@ final class TopicTableFactory implements DynamicTableSourceFactory, DynamicTable
 
     private final Job job;
     private final Topics topics;
+    /** It gains the jars that the user adds. */
+    private final ClassLoader loader;
 
-    TopicTableFactory(Job job, Topics topics) {
+    TopicTableFactory(Job job, Topics topics, ClassLoader loader) {
         this.job = job;
         this.topics = topics;
+        this.loader = loader;
     }
 
     @Override
@@ -55,10 +61,14 @@ final class TopicTableFactory implements DynamicTableSourceFactory, DynamicTable
         if (reference != null && table.getOptions().isEmpty()) {
             return new ReferenceTable(reference, context.getPhysicalRowDataType());
         }
-        if (FIREHOSE.equals(table.getOptions().get("connector"))) {
-            throw new ValidationException(name.getObjectName() + " is a delivery stream, which cannot be read");
+        if (uses(table, LambdaTable.CONNECTOR)) {
+            throw new ValidationException(name.getObjectName() + " is a Lambda function, which cannot be read");
         }
-        Map<String, String> options = options(name, table);
+
+        Map<String, String> options = options(name, table, List.of());
+        if (uses(table, FIREHOSE) && job.mode() != Job.Mode.DRY_RUN) {
+            topics.keepDelivered(options.get("topic"));
+        }
         if (isKafka(options)) {
             addScanOptions(table, options);
             String topic = ownTopic(table, options);
@@ -123,13 +133,28 @@ final class TopicTableFactory implements DynamicTableSourceFactory, DynamicTable
 
     /** Such a declaration was written for Flink, and keeps its defaults. */
     private static boolean namesConnector(ResolvedCatalogTable table) {
-        return table.getOptions().containsKey("connector") && isKafka(table.getOptions());
+        String connector = table.getOptions().get("connector");
+        return connector != null && (isKafka(table.getOptions()) || KinesisTable.CONNECTORS.contains(connector));
+    }
+
+    /** Whether the table names this connector, and no jar of the user provides it. */
+    private boolean uses(ResolvedCatalogTable table, String connector) {
+        return connector.equals(table.getOptions().get("connector"))
+                && ServiceLoader.load(Factory.class, loader).stream()
+                        .map(ServiceLoader.Provider::get)
+                        .noneMatch(it -> it instanceof DynamicTableFactory
+                                && it.factoryIdentifier().equals(connector));
+    }
+
+    private boolean usesKinesis(ResolvedCatalogTable table) {
+        return KinesisTable.CONNECTORS.stream().anyMatch(connector -> uses(table, connector));
     }
 
     @Override
     public DynamicTableSink createDynamicTableSink(Context context) {
         ObjectIdentifier name = context.getObjectIdentifier();
-        Map<String, String> options = options(name, context.getCatalogTable());
+        ResolvedCatalogTable table = context.getCatalogTable();
+        Map<String, String> options = options(name, table, table.getPartitionKeys());
         if (isKafka(options) && job.transactionalId() != null) {
             options.putIfAbsent("sink.delivery-guarantee", "exactly-once");
             options.putIfAbsent("sink.transactional-id-prefix", job.transactionalId() + "-" + name.getObjectName());
@@ -138,14 +163,16 @@ final class TopicTableFactory implements DynamicTableSourceFactory, DynamicTable
             // Flink's default of one hour exceeds the broker's default `transaction.max.timeout.ms`.
             options.putIfAbsent("properties.transaction.timeout.ms", "900000");
         }
-        return FactoryUtil.createDynamicTableSink(
-                null,
+
+        DynamicTableSink sink = FactoryUtil.createDynamicTableSink(
+                uses(table, LambdaTable.CONNECTOR) ? new LambdaTable() : null,
                 name,
-                context.getCatalogTable().copy(options),
+                table.copy(options),
                 Map.of(),
                 context.getConfiguration(),
                 context.getClassLoader(),
                 context.isTemporary());
+        return usesKinesis(table) ? new KinesisTable.PartitionedSink(sink) : sink;
     }
 
     /** Creates the topics that `inserts` write to. */
@@ -164,8 +191,11 @@ final class TopicTableFactory implements DynamicTableSourceFactory, DynamicTable
                             "two INSERTs write to " + name.getObjectName() + "; combine them with UNION ALL");
                 }
                 ResolvedCatalogTable table = sink.getContextResolvedTable().getResolvedTable();
-                Map<String, String> options = options(name, table);
+                Map<String, String> options = options(name, table, List.of());
                 String topic = ownTopic(table, options);
+                if (topic != null && usesKinesis(table) && !topics.names().contains(topic)) {
+                    throw new ValidationException("the stream " + topic + " does not exist; create it first");
+                }
                 if (topic != null) {
                     topics.createIfMissing(topic, options.get("connector").equals(UPSERT));
                 }
@@ -173,9 +203,16 @@ final class TopicTableFactory implements DynamicTableSourceFactory, DynamicTable
         }
     }
 
-    private Map<String, String> options(ObjectIdentifier name, ResolvedCatalogTable table) {
+    private Map<String, String> options(ObjectIdentifier name, ResolvedCatalogTable table, List<String> partitionKeys) {
         Map<String, String> options = new HashMap<>(table.getOptions());
-        if (options.replace("connector", FIREHOSE, KAFKA)) {
+        if (uses(table, LambdaTable.CONNECTOR)) {
+            options.putIfAbsent("format", "json");
+        } else if (usesKinesis(table)) {
+            options.put("connector", KAFKA);
+            KinesisTable.translate(options, partitionKeys);
+        } else if (uses(table, FIREHOSE)) {
+            options.put("connector", KAFKA);
+            options.keySet().removeIf(key -> key.startsWith("aws."));
             String stream = Objects.requireNonNullElse(options.remove("delivery-stream"), name.getObjectName());
             options.put("topic", topics.ofDeliveryStream(stream));
         }

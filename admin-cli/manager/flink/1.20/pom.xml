@@ -3,9 +3,9 @@
   <groupId>millrace</groupId>
   <artifactId>flink-runner</artifactId>
   <version>1</version>
-  <description>The jars that run SQL. After a change, run tools/lock-jars.py on this file.</description>
+  <description>The jars that run jobs for Flink 1.15 to 1.20. After a change, run tools/lock-jars.py on this file.</description>
   <properties>
-    <flink.version>2.2.1</flink.version>
+    <flink.version>1.20.3</flink.version>
   </properties>
   <dependencies>
     <dependency>
@@ -65,14 +65,14 @@
       <version>${flink.version}</version>
     </dependency>
     <dependency>
-      <groupId>org.apache.flink</groupId>
-      <artifactId>flink-connector-kafka</artifactId>
-      <version>5.0.0-2.2</version>
+      <groupId>com.fasterxml.jackson.core</groupId>
+      <artifactId>jackson-databind</artifactId>
+      <version>2.18.2</version>
     </dependency>
     <dependency>
-      <groupId>software.amazon.randomcutforest</groupId>
-      <artifactId>randomcutforest-core</artifactId>
-      <version>4.4.0</version>
+      <groupId>com.amazonaws</groupId>
+      <artifactId>aws-kinesisanalytics-runtime</artifactId>
+      <version>1.2.0</version>
     </dependency>
     <dependency>
       <groupId>org.apache.logging.log4j</groupId>

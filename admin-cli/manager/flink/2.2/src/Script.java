@@ -26,6 +26,7 @@ import org.apache.flink.table.operations.ModifyOperation;
 import org.apache.flink.table.operations.Operation;
 import org.apache.flink.table.operations.QueryOperation;
 import org.apache.flink.table.operations.StatementSetOperation;
+import org.apache.flink.table.operations.command.AddJarOperation;
 import org.apache.flink.table.operations.command.SetOperation;
 import org.apache.flink.table.planner.calcite.FlinkPlannerImpl;
 import org.apache.flink.table.planner.delegation.PlannerBase;
@@ -59,8 +60,11 @@ final class Script {
         tables = (TableEnvironmentImpl) StreamTableEnvironment.create(
                 new StreamExecutionEnvironment(cluster, settings, Script.class.getClassLoader()),
                 EnvironmentSettings.newInstance().withConfiguration(settings).build());
+        job.extraJars().forEach(jar -> tables.executeInternal(new AddJarOperation(jar)));
+
         Topics topics = new Topics(job.kafka());
-        factory = new TopicTableFactory(job, topics);
+        ClassLoader loader = ((PlannerBase) tables.getPlanner()).getFlinkContext().getClassLoader();
+        factory = new TopicTableFactory(job, topics, loader);
         tables.registerCatalog(TopicCatalog.NAME, new TopicCatalog(job, topics, factory));
         tables.useCatalog(TopicCatalog.NAME);
         tables.createTemporarySystemFunction(RandomCutForestFunction.NAME, RandomCutForestFunction.class);

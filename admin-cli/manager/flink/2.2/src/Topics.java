@@ -12,11 +12,14 @@ import java.util.concurrent.Future;
 import java.util.regex.Pattern;
 import org.apache.flink.table.catalog.exceptions.CatalogException;
 import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.AlterConfigOp;
+import org.apache.kafka.clients.admin.ConfigEntry;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.errors.TopicExistsException;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 
@@ -27,6 +30,10 @@ final class Topics {
     private static final int MAX_SAMPLE_BYTES = 16 << 20;
     private static final Duration MAX_SAMPLE_TIME = Duration.ofSeconds(15);
     private static final Duration POLL_TIME = Duration.ofMillis(100);
+    /** Firehose's `delivery/retention.rs` reads it. */
+    private static final String KEEP_DELIVERED = "delete.retention.ms";
+
+    private static final Duration KEEP_DELIVERED_TIME = Duration.ofHours(24);
 
     private final Map<String, Object> settings = new HashMap<>();
     private Admin admin;
@@ -59,6 +66,22 @@ final class Topics {
                     + "; delete the others");
         }
         return found.get(0);
+    }
+
+    /** Makes a DirectPut delivery stream keep the records that it has delivered. A value that is set stays. */
+    void keepDelivered(String topic) {
+        ConfigResource resource = new ConfigResource(ConfigResource.Type.TOPIC, topic);
+        var settings = admin().describeConfigs(List.of(resource)).values().get(resource);
+        ConfigEntry current = await("describe the topic " + topic, settings).get(KEEP_DELIVERED);
+        if (current.source() == ConfigEntry.ConfigSource.DYNAMIC_TOPIC_CONFIG) {
+            return;
+        }
+
+        ConfigEntry entry = new ConfigEntry(KEEP_DELIVERED, String.valueOf(KEEP_DELIVERED_TIME.toMillis()));
+        AlterConfigOp change = new AlterConfigOp(entry, AlterConfigOp.OpType.SET);
+        await(
+                "set " + KEEP_DELIVERED + " of the topic " + topic,
+                admin().incrementalAlterConfigs(Map.of(resource, List.of(change))).all());
     }
 
     /** Uses the broker's defaults, and compaction for a table with a primary key. */

@@ -1,0 +1,72 @@
+//! A replicator's durable record. `crate::replicators` runs it.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::record::Vpc;
+use crate::error::{Result, ensure};
+use crate::resource::{Meta, resource};
+
+/// Characters of a cluster's id in its alias.
+const ALIAS_ID_CHARS: usize = 8;
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Replicator {
+    pub meta: Meta,
+    pub description: Option<String>,
+    /// Only descriptive, like `log_delivery`.
+    pub role: String,
+    pub log_delivery: Option<Value>,
+    /// In the order of the request.
+    pub(super) clusters: Vec<(String, Option<Vpc>)>,
+    pub source_arn: String,
+    pub target_arn: String,
+    /// MSK's `TargetCompressionType`.
+    pub compression: String,
+    pub starts_at_earliest: bool,
+    pub keeps_topic_names: bool,
+    pub topics: Selection,
+    pub copies_acls: bool,
+    pub copies_topic_settings: bool,
+    pub groups: Selection,
+    pub copies_group_offsets: bool,
+    pub phase: Phase,
+    /// What it waits for, or why it failed.
+    pub detail: Option<String>,
+}
+
+resource!(Replicator);
+
+/// Topics or groups, by regular expressions.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Selection {
+    pub included: Vec<String>,
+    pub excluded: Vec<String>,
+    pub detects_new: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Phase {
+    Creating,
+    Running,
+    Updating,
+    Failed,
+    Deleting,
+}
+
+impl Selection {
+    /// MirrorMaker splits its lists at commas, and Kafka Connect replaces placeholders.
+    pub fn new(included: Vec<String>, excluded: Vec<String>, detects_new: bool) -> Result<Selection> {
+        for pattern in included.iter().chain(&excluded) {
+            ensure!(!pattern.contains(',') && !pattern.contains("${"), "write {pattern:?} without a comma or ${{");
+        }
+        Ok(Selection { included, excluded, detects_new })
+    }
+}
+
+/// The prefix of a cluster's topics on another: its name and the start of its id. A dot would end the prefix.
+pub fn alias(cluster_arn: &str) -> String {
+    let mut parts = cluster_arn.split('/').skip(1);
+    let name = parts.next().unwrap_or_default().replace('.', "-");
+    format!("{name}-{:.ALIAS_ID_CHARS$}", parts.next().unwrap_or_default())
+}

@@ -1,0 +1,137 @@
+//! Runs each MSK replicator as two connectors of MirrorMaker 2: one for records, and one for group offsets.
+
+use std::sync::Arc;
+
+use millrace_aws_model::connect::ConnectorState;
+
+use crate::clusters::Clusters;
+use crate::clusters::replicator::{Phase, Replicator, Selection, alias};
+use crate::connectors::Connectors;
+use crate::error::Result;
+use crate::reconciler::{Next, Workload};
+use crate::settings::Settings;
+use crate::store::Store;
+
+const PACKAGE: &str = "org.apache.kafka.connect.mirror";
+const CONVERTER: &str = "org.apache.kafka.connect.converters.ByteArrayConverter";
+/// MirrorMaker's own defaults, which a list replaces.
+const INTERNAL_TOPICS: &str = r"mm2.*\.internal,.*\.replica,__.*";
+const INTERNAL_GROUPS: &str = "console-consumer-.*,connect-.*,__.*";
+/// How often new topics, groups, settings and offsets are copied.
+const INTERVAL_SECONDS: u32 = 10;
+
+pub struct Replicators {
+    pub clusters: Arc<Clusters>,
+    pub connectors: Arc<Connectors>,
+}
+
+impl Workload for Replicators {
+    type Record = Replicator;
+
+    fn store(&self) -> &Store<Replicator> {
+        &self.clusters.replicators
+    }
+
+    async fn reconcile(&self, name: &str, replicator: Replicator) -> Result<Next> {
+        let [records, groups] =
+            ["records", "groups"].map(|role| format!("replicator-{:.8}-{role}", replicator.meta.id()));
+        if replicator.phase == Phase::Deleting {
+            let remaining = [self.connectors.remove_owned(&records)?, self.connectors.remove_owned(&groups)?];
+            if !remaining.contains(&true) {
+                self.store().remove(name).await?;
+            }
+            return Ok(Next::Later);
+        }
+
+        let target = self.clusters.iam_client(&replicator.target_arn)?;
+        let servers = target.get("bootstrap.servers").unwrap_or_default();
+        let shared = shared_settings(&replicator, &self.clusters.iam_client(&replicator.source_arn)?, &target);
+        let ensure = |name, settings| self.connectors.ensure_owned(&replicator.meta, name, servers, settings);
+
+        let mut states = vec![ensure(&records, record_settings(&replicator, shared.clone()))?];
+        if replicator.copies_group_offsets {
+            states.push(ensure(&groups, group_settings(&replicator, shared))?);
+        } else {
+            self.connectors.remove_owned(&groups)?;
+        }
+
+        let failed = states.iter().find(|(state, _)| *state == ConnectorState::Failed);
+        let pending = states.iter().find(|(state, _)| *state != ConnectorState::Running);
+        let phase = match (failed, pending) {
+            (Some(_), _) => Phase::Failed,
+            (None, Some(_)) if replicator.phase == Phase::Creating => Phase::Creating,
+            (None, Some(_)) => Phase::Updating,
+            (None, None) => Phase::Running,
+        };
+
+        self.store().set(name, |stored| {
+            // The result says nothing about a request that arrived meanwhile.
+            if *stored == replicator {
+                stored.phase = phase;
+                stored.detail = failed.or(pending).and_then(|(_, detail)| detail.clone());
+            }
+        })?;
+        Ok(Next::Later)
+    }
+
+    fn blocked(replicator: &mut Replicator, cause: Option<String>) {
+        if cause.is_some() && replicator.phase != Phase::Deleting {
+            replicator.phase = Phase::Failed;
+            replicator.detail = cause;
+        }
+    }
+}
+
+fn shared_settings(replicator: &Replicator, source: &Settings, target: &Settings) -> Settings {
+    let mut settings = Settings::default();
+    for (role, arn, client) in [("source", &replicator.source_arn, source), ("target", &replicator.target_arn, target)]
+    {
+        settings.set(format!("{role}.cluster.alias"), alias(arn));
+        settings.0.extend(client.0.iter().map(|(key, value)| (format!("{role}.cluster.{key}"), value.clone())));
+    }
+
+    let policy = if replicator.keeps_topic_names { "Identity" } else { "Default" };
+    settings.set("replication.policy.class", format!("{PACKAGE}.{policy}ReplicationPolicy"));
+    settings.set("offset-syncs.topic.location", "target");
+    settings.set("key.converter", CONVERTER);
+    settings.set("value.converter", CONVERTER);
+    select(&mut settings, "topics", &replicator.topics, INTERNAL_TOPICS);
+    settings
+}
+
+fn record_settings(replicator: &Replicator, mut settings: Settings) -> Settings {
+    settings.set("connector.class", format!("{PACKAGE}.MirrorSourceConnector"));
+    settings.set("replication.factor", -1);
+    settings.set("offset-syncs.topic.replication.factor", -1);
+    settings
+        .set("source.consumer.auto.offset.reset", if replicator.starts_at_earliest { "earliest" } else { "latest" });
+    settings.set("source.consumer.isolation.level", "read_committed");
+    settings.set("producer.override.compression.type", replicator.compression.to_lowercase());
+
+    repeat(&mut settings, "sync.topic.acls", replicator.copies_acls);
+    repeat(&mut settings, "sync.topic.configs", replicator.copies_topic_settings);
+    settings
+}
+
+fn group_settings(replicator: &Replicator, mut settings: Settings) -> Settings {
+    settings.set("connector.class", format!("{PACKAGE}.MirrorCheckpointConnector"));
+    settings.set("checkpoints.topic.replication.factor", -1);
+    select(&mut settings, "groups", &replicator.groups, INTERNAL_GROUPS);
+
+    repeat(&mut settings, "emit.checkpoints", true);
+    repeat(&mut settings, "sync.group.offsets", true);
+    settings
+}
+
+fn select(settings: &mut Settings, kind: &str, selection: &Selection, internal: &str) {
+    let excluded: Vec<&str> = selection.excluded.iter().map(String::as_str).chain([internal]).collect();
+    settings.set(kind, selection.included.join(","));
+    settings.set(format!("{kind}.exclude"), excluded.join(","));
+    repeat(settings, &format!("refresh.{kind}"), selection.detects_new);
+}
+
+/// Switches one of MirrorMaker's periodic jobs.
+fn repeat(settings: &mut Settings, job: &str, is_enabled: bool) {
+    settings.set(format!("{job}.enabled"), is_enabled);
+    settings.set(format!("{job}.interval.seconds"), INTERVAL_SECONDS);
+}

@@ -1,0 +1,56 @@
+//! Deletes the delivered records of a delivery stream's own topics.
+
+use std::time::{Duration, Instant};
+
+use millrace_aws::cluster::{ClusterError, Route};
+
+use super::source::Topic;
+use crate::record::now_ms;
+
+/// If a DirectPut topic has this setting, its records stay for so long after their arrival, for other readers.
+const KEEP_CONFIG: &str = "delete.retention.ms";
+/// How often records that were kept are deleted.
+const INTERVAL: Duration = Duration::from_secs(60);
+
+/// For the topic of a DirectPut stream.
+#[derive(Default)]
+pub struct Retention {
+    /// When to look for kept records that are due. `None` at the start.
+    next_check: Option<Instant>,
+}
+
+impl Retention {
+    /// Deletes the records before the offset `delivered`, unless they are kept.
+    pub async fn release(&mut self, topic: &Topic, delivered: i64) {
+        self.next_check = Some(Instant::now() + INTERVAL);
+        match first_kept(topic).await {
+            Ok(kept) => delete_before(topic, kept.map_or(delivered, |kept| kept.min(delivered))).await,
+            Err(error) => tracing::debug!(%error, "failed to find the records to keep"),
+        }
+    }
+
+    /// Only a topic that keeps records has any to delete between deliveries.
+    pub async fn release_if_due(&mut self, topic: &Topic, delivered: i64) {
+        if self.next_check.is_none_or(|at| at <= Instant::now()) && keep_ms(topic).is_some() {
+            self.release(topic, delivered).await;
+        }
+    }
+}
+
+fn keep_ms(topic: &Topic) -> Option<i64> {
+    let name = &topic.image().ok()?.name;
+    topic.cluster.image().topic_config(name)?.get(KEEP_CONFIG)?.trim().parse().ok()
+}
+
+async fn first_kept(topic: &Topic) -> Result<Option<i64>, ClusterError> {
+    let Some(keep_ms) = keep_ms(topic) else { return Ok(None) };
+    let since = now_ms().saturating_sub(keep_ms).max(0);
+    topic.request(0, |route: Route| async move { route.offset_at(since).await }).await
+}
+
+/// These topics have one partition. After a failure, the next call deletes the records.
+pub async fn delete_before(topic: &Topic, offset: i64) {
+    if let Err(error) = topic.request(0, |route: Route| async move { route.delete_before(offset).await }).await {
+        tracing::debug!(%error, "failed to delete delivered records");
+    }
+}
