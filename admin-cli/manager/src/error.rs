@@ -13,6 +13,9 @@ pub enum Error {
     Invalid(String),
     #[error("{0}")]
     NotFound(String),
+    /// The caller lacks a right that the request needs besides its own operation.
+    #[error("{0}")]
+    Denied(String),
     /// The name is taken, or the resource's state does not allow the request.
     #[error("{0}")]
     Conflict(String),

@@ -103,8 +103,9 @@ fn record_settings(replicator: &Replicator, mut settings: Settings) -> Settings 
     settings.set("connector.class", format!("{PACKAGE}.MirrorSourceConnector"));
     settings.set("replication.factor", -1);
     settings.set("offset-syncs.topic.replication.factor", -1);
-    settings
-        .set("source.consumer.auto.offset.reset", if replicator.starts_at_earliest { "earliest" } else { "latest" });
+    // With `latest`, each restart of a task would skip records of the partitions that it has not copied from yet.
+    settings.set("source.consumer.group.id", replicator.start_group());
+    settings.set("source.consumer.auto.offset.reset", "earliest");
     settings.set("source.consumer.isolation.level", "read_committed");
     settings.set("producer.override.compression.type", replicator.compression.to_lowercase());
 

@@ -14,6 +14,8 @@ use crate::store::Store;
 
 const MAX_PAGE_ITEMS: usize = 100;
 const DEFAULT_LOG_LINES: usize = 100;
+/// The manager has no ACLs, so this only describes a denial.
+const MANAGING: (Operation, ResourceKind, &str) = (Operation::Alter, ResourceKind::Cluster, "kafka-cluster");
 
 /// A table row for a handler `fn(&S, &mut Call) -> Result<Output>`. The row authorizes the call, so no handler can forget to.
 /// A creation is authorized before its ARN exists, so its handler calls `Call::name_resource` for the audit log.
@@ -37,8 +39,12 @@ pub(crate) use row;
 
 pub fn authorize(call: &Call) -> Result<(), millrace_aws::Error> {
     let arn = Some(call.label("arn")).filter(|arn| !arn.is_empty()).unwrap_or("*");
-    call.authorize(arn, (Operation::Alter, ResourceKind::Cluster, "kafka-cluster"))
-        .map_err(|error| error.with_status(403))
+    call.authorize(arn, MANAGING).map_err(|error| error.with_status(403))
+}
+
+/// Authorizes a further action that the call depends on, such as `kafka-cluster:DeleteTopic`.
+pub fn require(call: &Call, action: &str, arn: &str) -> Result<()> {
+    call.authorize_action(action, arn, MANAGING).map_err(|error| Error::Denied(error.message))
 }
 
 pub fn reply(call: Call, output: Result<impl Serialize>) -> Result<Response, millrace_aws::Error> {
@@ -46,6 +52,7 @@ pub fn reply(call: Call, output: Result<impl Serialize>) -> Result<Response, mil
     match output {
         Ok(output) => call.reply(&output),
         Err(Error::Invalid(message)) => error("BadRequestException", 400, message),
+        Err(Error::Denied(message)) => error("AccessDeniedException", 403, message),
         Err(Error::NotFound(message)) => error("NotFoundException", 404, message),
         Err(Error::Conflict(message)) => error("ConflictException", 409, message),
         Err(Error::Failed(message)) => error("InternalServerErrorException", 500, message),

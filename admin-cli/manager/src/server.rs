@@ -107,6 +107,7 @@ impl Manager {
         let serving = millrace_aws::serve(self.listener, endpoint, self.tls, per_address, CancellationToken::new());
         tasks.spawn(critical("manager-listener", serving));
         tasks.spawn(critical("cluster-reconciler", reconciler::run(clusters.clone())));
+        tasks.spawn(critical("scram-reconciler", reconciler::run(Arc::new(clusters::ScramUsers(clusters.clone())))));
         tasks.spawn(critical("plugin-reconciler", reconciler::run(connectors.plugins.clone())));
         tasks.spawn(critical("connector-reconciler", reconciler::run(connectors.clone())));
         let replicators = Replicators { clusters: clusters.clone(), connectors: connectors.clone() };

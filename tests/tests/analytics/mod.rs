@@ -151,6 +151,11 @@ mod full {
     }
 
     #[test]
+    fn a_kinesis_table_skips_only_expired_records() -> Result<()> {
+        machine()?.python("managed_flink", "expired_position")
+    }
+
+    #[test]
     fn sql_takes_connectors_from_jars() -> Result<()> {
         require::program("javac");
         machine()?.python("managed_flink", "extra_jars")

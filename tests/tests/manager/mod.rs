@@ -41,6 +41,11 @@ fn scram_users_and_cas_come_from_files_or_endpoints() -> Result<()> {
 }
 
 #[test]
+fn topics_and_replicators_need_the_rights_of_what_they_reach() -> Result<()> {
+    Machine::isolated()?.python("topics", "rights")
+}
+
+#[test]
 fn two_brokers_survive_the_loss_of_either() -> Result<()> {
     Machine::isolated()?.python("clusters", "two_brokers")
 }
@@ -126,6 +131,11 @@ mod full {
     #[test]
     fn writes_stop_at_the_volume_size_until_it_grows() -> Result<()> {
         Machine::isolated()?.python("updates", "volume")
+    }
+
+    #[test]
+    fn a_replicator_copies_all_that_follows_its_creation() -> Result<()> {
+        Machine::with_connect()?.python("topics", "replication")
     }
 
     #[test]

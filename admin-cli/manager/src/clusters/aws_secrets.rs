@@ -79,7 +79,10 @@ impl AwsSecrets {
         let name = resource_name(&SECRETS_MANAGER, arn, "secret:")?;
         ensure!(name.starts_with(SECRET_PREFIX), "the name of a SCRAM secret must start with {SECRET_PREFIX}");
 
-        let without_suffix = name.rsplit_once('-').filter(|(_, suffix)| suffix.len() == SUFFIX_CHARS);
+        // `orders-writer` must not resolve to the file of `orders`.
+        let is_random =
+            |suffix: &str| suffix.len() == SUFFIX_CHARS && !suffix.bytes().all(|it| it.is_ascii_lowercase());
+        let without_suffix = name.rsplit_once('-').filter(|(_, suffix)| is_random(suffix));
         let stems = without_suffix.map(|(stem, _)| stem).into_iter().chain([name]).rev();
         let text = self.read(&SECRETS_MANAGER, arn, stems.map(|stem| format!("{stem}.json")).collect()).await?;
 

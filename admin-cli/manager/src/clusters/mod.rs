@@ -21,6 +21,7 @@ mod topics;
 mod vpc_connection;
 
 pub use driver::Driver;
+pub(crate) use scram_users::ScramUsers;
 pub use service::{Clusters, Placement};
 
 #[cfg(test)]

@@ -40,10 +40,6 @@ impl Workload for Clusters {
 
         let Some((operation, step)) = current else {
             let problem = self.probe_all(&cluster, "startedz").await?;
-            if problem.is_none() {
-                self.refresh_scram_users(&cluster).await?;
-            }
-
             let next = if problem.is_some() { Next::Soon } else { Next::Later };
             return self.store.set(name, |cluster| cluster.waits_for = problem).map(|()| next);
         };

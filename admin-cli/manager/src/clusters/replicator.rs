@@ -37,6 +37,13 @@ pub struct Replicator {
 
 resource!(Replicator);
 
+impl Replicator {
+    /// The source's group whose offsets say where a partition starts that has not been copied yet.
+    pub fn start_group(&self) -> String {
+        format!("__millrace_replicator_{}", self.meta.id())
+    }
+}
+
 /// Topics or groups, by regular expressions.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Selection {

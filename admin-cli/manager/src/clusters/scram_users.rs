@@ -1,5 +1,6 @@
 //! Keeps a cluster's SCRAM users equal to its secrets.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use millrace_security::sigv4::hash;
@@ -9,11 +10,31 @@ use super::certificates::node_name;
 use super::record::{Cluster, ScramUser};
 use super::service::Clusters;
 use crate::error::{Result, ensure};
+use crate::reconciler::{Next, Workload};
+use crate::store::Store;
 
 /// MSK's limit.
 const MAX_USERS: usize = 1000;
 /// How often secrets are read again, so that a rotated password applies.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Its own workload, so that a slow endpoint does not delay the restart of a broker.
+pub struct ScramUsers(pub Arc<Clusters>);
+
+impl Workload for ScramUsers {
+    type Record = Cluster;
+
+    fn store(&self) -> &Store<Cluster> {
+        &self.0.store
+    }
+
+    async fn reconcile(&self, _: &str, cluster: Cluster) -> Result<Next> {
+        if !cluster.scram_users.is_empty() && cluster.check_serving().is_ok() {
+            self.0.refresh_scram_users(&cluster).await;
+        }
+        Ok(Next::Later)
+    }
+}
 
 impl Clusters {
     /// Creates the secret's user, or updates it.
@@ -32,11 +53,7 @@ impl Clusters {
     }
 
     /// Completes interrupted changes, and applies changed secrets. A user whose secret is unreadable stays as it is.
-    pub(super) async fn refresh_scram_users(&self, cluster: &Cluster) -> Result<()> {
-        if cluster.scram_users.is_empty() {
-            return Ok(());
-        }
-
+    async fn refresh_scram_users(&self, cluster: &Cluster) {
         let mut refreshes = self.scram_refreshes.lock().await;
         refreshes.retain(|_, at| at.elapsed() < REFRESH_INTERVAL);
         let is_due = !refreshes.contains_key(cluster.meta.id());
@@ -48,7 +65,6 @@ impl Clusters {
                 tracing::warn!("cluster {}: failed to update a SCRAM user: {error}", cluster.meta.name);
             }
         }
-        Ok(())
     }
 
     async fn refresh_user(&self, cluster_arn: &str, secret_arn: &str) -> Result<()> {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use millrace_admin::configs::{self, Changes};
+use millrace_admin::groups::reset::{Plan, Target, TopicSelection};
 use millrace_admin::topics::Alteration;
 use millrace_client::admin::topics::NewTopic;
 use millrace_client::{check, name_of};
@@ -12,6 +13,9 @@ use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
 use super::admin::Admin;
 use crate::error::{Context, Error, Result};
 use crate::settings::Settings;
+
+/// The topics of brokers, streams and workers start with this.
+pub const INTERNAL_PREFIX: &str = "__";
 
 pub struct Topic {
     pub name: String,
@@ -54,6 +58,20 @@ impl Admin {
     pub async fn topic_settings(&self, name: &str) -> Result<Settings> {
         let all = configs::of_topics(&self.0, [name].into_iter()).await.context("failed to describe the topic")?;
         Ok(Settings(all.into_values().flatten().filter_map(|(key, value)| Some((key, value?))).collect()))
+    }
+
+    /// Commits the current end of each partition for `group`.
+    pub async fn commit_ends(&self, group: &str) -> Result<()> {
+        let names = self.topics().await?.into_keys().filter(|name| !name.starts_with(INTERNAL_PREFIX));
+        let topics: Vec<_> = names.map(|topic| TopicSelection { topic, partitions: None }).collect();
+        if topics.is_empty() {
+            return Ok(());
+        }
+
+        let coordinator = self.0.coordinator(group).await?;
+        let plan = Plan::new(&self.0, &coordinator, group, &topics, &Target::Latest).await;
+        let plan = plan.context("failed to find the ends of the topics")?;
+        plan.apply(&self.0, &coordinator, group).await.context("failed to store the ends of the topics")
     }
 
     pub async fn create_topic(&self, topic: &NewTopic) -> Result<()> {

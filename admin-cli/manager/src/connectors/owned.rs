@@ -60,5 +60,5 @@ fn new_connector(owner: &Meta, name: &str, servers: &str, configuration: Setting
 
     let mut setup = Setup { configuration, ..Setup::default() };
     setup.set_capacity(1, None)?;
-    Ok(Connector::new(meta, target, setup))
+    Ok(Connector { owner: Some(owner.arn.clone()), ..Connector::new(meta, target, setup) })
 }

@@ -34,6 +34,9 @@ pub struct Connector {
     pub failure: Option<String>,
     /// Why the last reconciliation failed.
     pub error: Option<String>,
+    /// The ARN of the resource that keeps it running.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
 }
 
 resource!(Connector);
@@ -118,6 +121,7 @@ impl Connector {
             waits_for: None,
             failure: None,
             error: None,
+            owner: None,
         }
     }
 

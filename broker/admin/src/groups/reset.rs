@@ -88,9 +88,10 @@ impl Plan {
         let is_share = idle(client, coordinator, group).await?;
         let before = client.positions(coordinator, group, is_share).await?.offsets;
         let (metadata, keys) = partitions(client, &before, chosen).await?;
-        let mut named =
-            chosen.iter().flat_map(|one| one.partitions.iter().flatten().map(|at| (one.topic.clone(), *at)));
-        if let Some((topic, partition)) = named.find(|key| !keys.contains(key)) {
+        let absent = (chosen.iter())
+            .flat_map(|one| one.partitions.iter().flatten().map(|at| (one.topic.clone(), *at)))
+            .find(|key| !keys.contains(key));
+        if let Some((topic, partition)) = absent {
             let remedy = format!("Run `millrace topic describe {topic}` to see its partitions.");
             return Err(Error::failed(format!("topic {topic} has no partition {partition}"), remedy));
         }

@@ -163,7 +163,12 @@ impl Call {
 
     /// Whether the user may call another operation of this service. ACLs do not count.
     pub fn would_allow(&self, operation: &str, arn: &str) -> bool {
-        self.authorizer.would_allow_action(self.subject(), &format!("{}:{operation}", self.service), arn)
+        self.would_allow_action(&format!("{}:{operation}", self.service), arn)
+    }
+
+    /// As [`Call::would_allow`], for an action of any service.
+    pub fn would_allow_action(&self, action: &str, arn: &str) -> bool {
+        self.authorizer.would_allow_action(self.subject(), action, arn)
     }
 
     /// Whether ACLs allow `operation` on a topic. `None` if a policy decides for the user. Does not audit.

@@ -107,6 +107,26 @@ def kinesis_tables():
         assert json.loads(records[0]["Data"]) == {"ticker": "TEA", "price": 1, "sold": "2026-01-31 08:00:00"}
 
 
+def expired_position():
+    sql = """CREATE TABLE numbers (n INT) WITH ('connector' = 'kinesis', 'stream' = 'numbers');
+        CREATE TABLE copies AS SELECT n FROM numbers"""
+    with Broker(*LISTENER), Manager() as manager:
+        client("kinesis").create_stream(StreamName="numbers", ShardCount=1)
+        put("numbers", {"n": 0})
+        application = Application(manager, "copy", {"TextContent": sql})
+        assert application.start() is None
+        put("numbers", {"n": 1})
+        wait_for("the output", lambda: committed("copies"), PATIENCE)
+
+        application.stop()
+        put("numbers", {"n": 2}, {"n": 3})
+        millrace("topic", "trim", "numbers", "--before", 3, "--partitions", 0, "--yes")
+        assert application.start() is None
+        wait_for("the output", lambda: len(committed("copies")) > 1, PATIENCE)
+        assert sorted(committed("copies")) == ['{"n":1}', '{"n":3}']
+        application.delete()
+
+
 def extra_jars():
     compile_java("Lines.java", jars())
     write_private(HOME / "classes/META-INF/services/org.apache.flink.table.factories.Factory", "Lines")

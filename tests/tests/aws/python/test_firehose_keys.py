@@ -43,9 +43,10 @@ def test_a_key_that_the_server_refuses_is_escaped():
 
 def test_a_kms_key_must_be_confirmed():
     key = "arn:aws:kms:eu-west-1:000000000000:key/ours"
-    confirmation = []
+    confirmation, methods = [], []
 
     def store(request):
+        methods.append(request.command)
         if request.command == "PUT":
             assert request.headers["x-amz-server-side-encryption"] == "aws:kms"
             assert request.headers["x-amz-server-side-encryption-aws-kms-key-id"] == key
@@ -55,6 +56,7 @@ def test_a_kms_key_must_be_confirmed():
     create("encrypted", EncryptionConfiguration={"KMSEncryptionConfig": {"AWSKMSKeyARN": key}})
     put("encrypted", ["one"])
     wait_for("the failure", lambda: "S3.KMS.NotApplied" in last_error("encrypted"))
+    assert methods[:2] == ["PUT", "DELETE"]
 
     confirmation.append(("x-amz-server-side-encryption", "aws:kms"))
     settle("encrypted", 1)

@@ -133,7 +133,7 @@ class Handler(BaseHTTPRequestHandler):
         if self.command != "HEAD":
             self.wfile.write(body)
 
-    do_POST = do_PUT = do_HEAD = do_GET = respond
+    do_DELETE = do_POST = do_PUT = do_HEAD = do_GET = respond
 
     def log_message(self, *_):
         pass

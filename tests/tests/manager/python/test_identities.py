@@ -42,6 +42,7 @@ def secret(user, password):
 
 def test_scram_secrets():
     write_private(DATA / "secrets/AmazonMSK_ann.json", secret("ann", "first"))
+    write_private(DATA / "secrets/AmazonMSK_cat.json", secret("cat", "hush"))
     write_private(DATA / "secrets/AmazonMSK_twin.json", secret("ann", "other"))
     write_private(DATA / "secrets/AmazonMSK_broken.json", '{"username": "eve", "password": hush}')
     write_private(DATA / "secrets/database.json", secret("eve", "hush"))
@@ -55,6 +56,7 @@ def test_scram_secrets():
 
         good = [SECRET.format(name) for name in ("ann", "bob")]
         bad = [SECRET.format(name) for name in ("twin", "broken", "absent", "/../database")]
+        bad.append(SECRET.format("cat").replace("a1B2c3", "writer"))
         bad.append(SECRET.replace("AmazonMSK_", "").format("database"))
         response = manager.kafka.batch_associate_scram_secret(ClusterArn=arn, SecretArnList=good + bad)
         assert [it["SecretArn"] for it in response["UnprocessedScramSecrets"]] == bad

@@ -7,6 +7,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.Set;
 import java.util.TimeZone;
+import java.util.stream.Collectors;
 import org.apache.flink.table.api.ValidationException;
 import org.apache.flink.table.connector.ChangelogMode;
 import org.apache.flink.table.connector.sink.DynamicTableSink;
@@ -83,6 +84,24 @@ final class KinesisTable {
         if (mode.equals("timestamp")) {
             options.put("scan.startup.timestamp-millis", String.valueOf(startMillis(options)));
         }
+    }
+
+    /**
+     * Replaces a start at the end or at a time with its offsets. From those two, the connector would also jump to the end
+     * when its next record has expired, and skip all that the stream still has.
+     */
+    static void pinStart(Map<String, String> options, Topics topics) {
+        if (options.get("scan.startup.mode").equals("earliest-offset")) {
+            return;
+        }
+
+        String millis = options.remove("scan.startup.timestamp-millis");
+        var offsets = topics.offsets(options.get("topic"), millis == null ? null : Long.valueOf(millis));
+        String listed = offsets.entrySet().stream()
+                .map(start -> "partition:" + start.getKey() + ",offset:" + start.getValue())
+                .collect(Collectors.joining(";"));
+        options.put("scan.startup.mode", "specific-offsets");
+        options.put("scan.startup.specific-offsets", listed);
     }
 
     /** The connectors take a date in a format of the user's choice, or seconds since 1970. */

@@ -77,6 +77,9 @@ final class TopicTableFactory implements DynamicTableSourceFactory, DynamicTable
                     && !topics.names().contains(topic)) {
                 throw new ValidationException("the topic " + topic + " does not exist");
             }
+            if (usesKinesis(table) && job.mode() != Job.Mode.DRY_RUN) {
+                KinesisTable.pinStart(options, topics);
+            }
         }
         DynamicTableSource source = FactoryUtil.createDynamicTableSource(
                 null,

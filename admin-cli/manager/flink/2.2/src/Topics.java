@@ -7,6 +7,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.TreeMap;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.regex.Pattern;
@@ -98,23 +99,8 @@ final class Topics {
 
     /** The newest committed values of each partition, or the oldest if the ends hold only tombstones or aborted data. */
     List<byte[]> sample(String topic) {
-        Map<String, Object> own = new HashMap<>(settings);
-        own.putAll(Map.of(
-                "isolation.level",
-                "read_committed",
-                "enable.auto.commit",
-                "false",
-                "fetch.max.wait.ms",
-                "50",
-                "allow.auto.create.topics",
-                "false",
-                "auto.offset.reset",
-                "earliest"));
-        own.remove("group.id");
-        try (var consumer = new KafkaConsumer<>(own, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
-            List<TopicPartition> partitions = consumer.partitionsFor(topic).stream()
-                    .map(info -> new TopicPartition(topic, info.partition()))
-                    .toList();
+        try (var consumer = consumer()) {
+            List<TopicPartition> partitions = partitions(consumer, topic);
             consumer.assign(partitions);
             Map<TopicPartition, Long> starts = consumer.beginningOffsets(partitions);
             Map<TopicPartition, Long> ends = consumer.endOffsets(partitions);
@@ -129,6 +115,52 @@ final class Topics {
         } catch (KafkaException error) {
             throw new CatalogException("failed to read the topic " + topic + ": " + error.getMessage(), error);
         }
+    }
+
+    /** By partition, the first offset at or after `millis`, or the end if there is none or `millis` is null. */
+    Map<Integer, Long> offsets(String topic, Long millis) {
+        try (var consumer = consumer()) {
+            Map<Integer, Long> offsets = new TreeMap<>();
+            Map<TopicPartition, Long> times = new HashMap<>();
+            consumer.endOffsets(partitions(consumer, topic)).forEach((partition, end) -> {
+                offsets.put(partition.partition(), end);
+                times.put(partition, millis);
+            });
+
+            if (millis != null) {
+                consumer.offsetsForTimes(times).forEach((partition, found) -> {
+                    if (found != null) {
+                        offsets.put(partition.partition(), found.offset());
+                    }
+                });
+            }
+            return offsets;
+        } catch (KafkaException error) {
+            throw new CatalogException("failed to find the offsets of " + topic + ": " + error.getMessage(), error);
+        }
+    }
+
+    private KafkaConsumer<byte[], byte[]> consumer() {
+        Map<String, Object> own = new HashMap<>(settings);
+        own.putAll(Map.of(
+                "isolation.level",
+                "read_committed",
+                "enable.auto.commit",
+                "false",
+                "fetch.max.wait.ms",
+                "50",
+                "allow.auto.create.topics",
+                "false",
+                "auto.offset.reset",
+                "earliest"));
+        own.remove("group.id");
+        return new KafkaConsumer<>(own, new ByteArrayDeserializer(), new ByteArrayDeserializer());
+    }
+
+    private static List<TopicPartition> partitions(KafkaConsumer<byte[], byte[]> consumer, String topic) {
+        return consumer.partitionsFor(topic).stream()
+                .map(info -> new TopicPartition(topic, info.partition()))
+                .toList();
     }
 
     private static List<byte[]> read(KafkaConsumer<byte[], byte[]> consumer, Map<TopicPartition, Long> ends) {

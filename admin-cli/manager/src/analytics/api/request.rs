@@ -23,6 +23,7 @@ pub fn aws_error(error: crate::Error) -> Error {
     match error {
         crate::Error::Invalid(message) => Error::invalid_argument(message),
         crate::Error::NotFound(message) => Error::not_found(message),
+        crate::Error::Denied(message) => Error::access_denied(message),
         crate::Error::Conflict(message) => Error::in_use(message),
         crate::Error::Failed(message) => Error::internal(message),
     }

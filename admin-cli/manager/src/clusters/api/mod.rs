@@ -22,6 +22,7 @@ use crate::rest::{self, row};
 
 const TOPICS: &str = "Use `millrace topic` or any Kafka client.";
 const POLICY: &str = "The policy is stored, and grants nothing. A Deny is refused.";
+const REPLACES: &str = "`Configs` replaces all settings that the topic overrides.";
 const DESCRIPTIVE: &str = "Changes only the description.";
 const VPC: &str = "Only descriptive: clients use the cluster's own listeners.";
 const EXTENSION: &str = "Millrace's own, for the `millrace` command.";
@@ -71,7 +72,7 @@ pub static API: Api<Clusters> = Api { signing_name: "kafka", target_prefix: "", 
     row!("GetClusterPolicy", "GET /v1/clusters/{arn}/policy", policies::get),
     row!("DeleteClusterPolicy", "DELETE /v1/clusters/{arn}/policy", policies::delete),
     row!("CreateTopic", "POST /v1/clusters/{arn}/topics", topics::create, await),
-    row!("UpdateTopic", "PUT /v1/clusters/{arn}/topics/{topic}", topics::update, await),
+    row!("UpdateTopic", "PUT /v1/clusters/{arn}/topics/{topic}", topics::update, await).note(REPLACES),
     row!("DeleteTopic", "DELETE /v1/clusters/{arn}/topics/{topic}", topics::delete, await),
     row!("DescribeTopic", "GET /v1/clusters/{arn}/topics/{topic}", topics::describe, await),
     row!("ListTopics", "GET /v1/clusters/{arn}/topics", topics::list, await),
@@ -79,7 +80,7 @@ pub static API: Api<Clusters> = Api { signing_name: "kafka", target_prefix: "", 
     row!("DescribeVpcConnection", "GET /v1/vpc-connection/{arn}", vpc_connections::describe),
     row!("ListVpcConnections", "GET /v1/vpc-connections", vpc_connections::list),
     row!("DeleteVpcConnection", "DELETE /v1/vpc-connection/{arn}", vpc_connections::delete, await),
-    row!("CreateReplicator", "POST /replication/v1/replicators", replicators::create),
+    row!("CreateReplicator", "POST /replication/v1/replicators", replicators::create, await),
     row!("DescribeReplicator", "GET /replication/v1/replicators/{arn}", replicators::describe),
     row!("ListReplicators", "GET /replication/v1/replicators", replicators::list),
     row!("UpdateReplicationInfo", "PUT /replication/v1/replicators/{arn}/replication-info", replicators::update),

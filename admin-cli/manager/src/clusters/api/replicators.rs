@@ -1,5 +1,7 @@
 //! Creates, describes, lists, updates and deletes replicators.
 
+use std::collections::BTreeSet;
+
 use millrace_aws::Call;
 use millrace_aws_model::msk::{
     self, ConsumerGroupOffsetSyncMode, ReplicationStartingPositionType as Position,
@@ -13,7 +15,13 @@ use crate::error::{Error, Result, ensure};
 use crate::resource::Meta;
 use crate::rest::{self, time};
 
-pub fn create(clusters: &Clusters, call: &mut Call) -> Result<msk::CreateReplicatorResponse> {
+/// A replicator reads and writes with the manager's own key, as a connector does.
+fn authorize_workers(call: &Call) -> Result<()> {
+    rest::require(call, "kafkaconnect:CreateConnector", "*")
+}
+
+pub async fn create(clusters: &Clusters, call: &mut Call) -> Result<msk::CreateReplicatorResponse> {
+    authorize_workers(call)?;
     let input: msk::CreateReplicatorRequest = rest::input(call)?;
     let name = input.replicator_name;
     let one = <[_; 1]>::try_from(input.replication_info_list);
@@ -50,7 +58,13 @@ pub fn create(clusters: &Clusters, call: &mut Call) -> Result<msk::CreateReplica
         phase: Phase::Creating,
         detail: None,
     };
+    clusters.replicators.check_new(&name)?;
     check_clusters(clusters, &replicator)?;
+
+    if !replicator.starts_at_earliest {
+        let source = clusters.store.find(&replicator.source_arn)?;
+        clusters.admin(&source).await?.commit_ends(&replicator.start_group()).await?;
+    }
     clusters.replicators.create(&name, replicator.clone())?;
 
     call.name_resource(&replicator.meta.arn);
@@ -76,24 +90,30 @@ fn check_clusters(clusters: &Clusters, replicator: &Replicator) -> Result<()> {
     clusters.iam_client(source_arn)?;
     clusters.iam_client(target_arn)?;
 
-    // MirrorMaker recognizes its own copies only by their prefix.
-    let unprefixed: Vec<Replicator> =
-        clusters.replicators.list().into_iter().filter(|it| it.keeps_topic_names).collect();
-    let mut reached = vec![target_arn];
-    let mut next = 0;
-    while let Some(arn) = reached.get(next).copied() {
-        let targets = unprefixed.iter().filter(|other| other.source_arn == *arn).map(|other| &other.target_arn);
-        reached.extend(targets.filter(|target| !reached.contains(target)).collect::<Vec<_>>());
-        next += 1;
-    }
     ensure!(
-        !replicator.keeps_topic_names || !reached.contains(&source_arn),
-        "replicators with IDENTICAL topic names would copy records in a circle; use prefixed names"
+        !closes_unprefixed_circle(replicator, &clusters.replicators.list()),
+        "a circle of replicators would copy records forever; give all of them prefixed topic names"
     );
     Ok(())
 }
 
+/// MirrorMaker recognizes its own copies only by their prefixes, so each replicator of a circle must add one.
+fn closes_unprefixed_circle(new: &Replicator, others: &[Replicator]) -> bool {
+    let mut reached = BTreeSet::new();
+    let mut pending = vec![(&new.target_arn, new.keeps_topic_names)];
+    while let Some((arn, is_unprefixed)) = pending.pop() {
+        if reached.insert((arn, is_unprefixed)) {
+            let onward = others.iter().filter(|other| other.source_arn == *arn);
+            pending.extend(onward.map(|other| (&other.target_arn, is_unprefixed || other.keeps_topic_names)));
+        }
+    }
+    reached.contains(&(&new.source_arn, true))
+}
+
 pub fn update(clusters: &Clusters, call: &mut Call) -> Result<msk::DeleteReplicatorResponse> {
+    authorize_workers(call)?;
+    call.name_resource(call.label("arn"));
+
     let input: msk::UpdateReplicationInfoRequest = rest::input(call)?;
     rest::change(&clusters.replicators, call, |replicator| {
         replicator.meta.check_version(&input.current_version)?;

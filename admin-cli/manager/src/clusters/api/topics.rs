@@ -1,4 +1,5 @@
-//! A cluster's topics. The manager changes them as the cluster's super user.
+//! A cluster's topics. The manager acts as the cluster's super user, so it first checks the caller's `kafka-cluster:`
+//! actions, as MSK does.
 
 use millrace_aws::{Blob, Call};
 use millrace_aws_model::msk::{self, TopicState};
@@ -6,12 +7,10 @@ use millrace_client::admin::topics::NewTopic;
 
 use crate::clusters::admin::Admin;
 use crate::clusters::service::Clusters;
+use crate::clusters::topics::INTERNAL_PREFIX;
 use crate::error::{Context, Result, ensure};
 use crate::rest;
 use crate::settings::Settings;
-
-/// The topics of brokers, streams and workers start with this.
-const INTERNAL_PREFIX: &str = "__";
 
 pub async fn create(clusters: &Clusters, call: &mut Call) -> Result<msk::CreateTopicResponse> {
     let input: msk::CreateTopicRequest = rest::input(call)?;
@@ -22,7 +21,7 @@ pub async fn create(clusters: &Clusters, call: &mut Call) -> Result<msk::CreateT
         configs: settings(input.configs)?.unwrap_or_default().0.into_iter().collect(),
     };
 
-    admin(clusters, call).await?.create_topic(&topic).await?;
+    admin(clusters, call, &topic.name, &["CreateTopic"]).await?.create_topic(&topic).await?;
     Ok(changed(call, &topic.name, TopicState::Active))
 }
 
@@ -32,7 +31,12 @@ pub async fn update(clusters: &Clusters, call: &mut Call) -> Result<msk::CreateT
     let settings = settings(input.configs)?;
     ensure!(settings.is_some() || input.partition_count.is_some(), "give Configs or PartitionCount");
 
-    let admin = admin(clusters, call).await?;
+    let actions = [
+        Some("DescribeTopic"),
+        input.partition_count.map(|_| "AlterTopic"),
+        settings.as_ref().map(|_| "AlterTopicDynamicConfiguration"),
+    ];
+    let admin = admin(clusters, call, name, &Vec::from_iter(actions.into_iter().flatten())).await?;
     let current = admin.topic(name).await?.partitions;
     admin.alter_topic(name, input.partition_count.filter(|count| *count != current), settings).await?;
     Ok(changed(call, name, TopicState::Active))
@@ -40,7 +44,7 @@ pub async fn update(clusters: &Clusters, call: &mut Call) -> Result<msk::CreateT
 
 pub async fn delete(clusters: &Clusters, call: &mut Call) -> Result<msk::CreateTopicResponse> {
     let name = changeable(call.label("topic"))?;
-    let admin = admin(clusters, call).await?;
+    let admin = admin(clusters, call, name, &["DescribeTopic", "DeleteTopic"]).await?;
     admin.topic(name).await?;
 
     admin.delete_topic(name).await?;
@@ -48,8 +52,9 @@ pub async fn delete(clusters: &Clusters, call: &mut Call) -> Result<msk::CreateT
 }
 
 pub async fn describe(clusters: &Clusters, call: &mut Call) -> Result<msk::DescribeTopicResponse> {
-    let admin = admin(clusters, call).await?;
-    let topic = admin.topic(call.label("topic")).await?;
+    let name = call.label("topic");
+    let admin = admin(clusters, call, name, &["DescribeTopic", "DescribeTopicDynamicConfiguration"]).await?;
+    let topic = admin.topic(name).await?;
     let settings = admin.topic_settings(&topic.name).await?;
     let configs = Blob(serde_json::to_vec(&settings).context("invalid settings")?.into());
 
@@ -66,24 +71,32 @@ pub async fn describe(clusters: &Clusters, call: &mut Call) -> Result<msk::Descr
 
 pub async fn list(clusters: &Clusters, call: &mut Call) -> Result<msk::ListTopicsResponse> {
     let prefix = rest::query(call, "topicNameFilter").unwrap_or_default();
-    let topics = admin(clusters, call).await?.topics().await?;
+    let topics = admin(clusters, call, "", &[]).await?.topics().await?;
+    let is_visible = |name: &str| call.would_allow_action("kafka-cluster:DescribeTopic", &arn(call, name));
 
-    let views = topics.into_iter().filter(|(name, _)| name.starts_with(&prefix)).map(|(name, topic)| {
-        let view = msk::TopicInfo {
-            topic_arn: Some(arn(call, &name)),
-            topic_name: Some(topic.name),
-            replication_factor: Some(topic.replication_factor),
-            partition_count: Some(topic.partitions),
-            out_of_sync_replica_count: Some(topic.out_of_sync_replicas),
-        };
-        (name, view)
-    });
+    let views =
+        topics.into_iter().filter(|(name, _)| name.starts_with(&prefix) && is_visible(name)).map(|(name, topic)| {
+            let view = msk::TopicInfo {
+                topic_arn: Some(arn(call, &name)),
+                topic_name: Some(topic.name),
+                replication_factor: Some(topic.replication_factor),
+                partition_count: Some(topic.partitions),
+                out_of_sync_replica_count: Some(topic.out_of_sync_replicas),
+            };
+            (name, view)
+        });
 
     let page = rest::page(call, views)?;
     Ok(msk::ListTopicsResponse { topics: Some(page.items), next_token: page.next_token })
 }
 
-async fn admin(clusters: &Clusters, call: &Call) -> Result<Admin> {
+/// Connects if the caller may do `actions` to `topic`.
+async fn admin(clusters: &Clusters, call: &Call, topic: &str, actions: &[&str]) -> Result<Admin> {
+    rest::require(call, "kafka-cluster:Connect", call.label("arn"))?;
+    for action in actions {
+        rest::require(call, &format!("kafka-cluster:{action}"), &arn(call, topic))?;
+    }
+
     let cluster = clusters.store.find(call.label("arn"))?;
     cluster.check_serving()?;
     clusters.admin(&cluster).await

@@ -8,7 +8,7 @@ use crate::connectors::record::{Connector, Kind};
 use crate::connectors::service::Connectors;
 use crate::connectors::spec::{ClientAuthentication, EncryptionInTransit, MAX_PLUGINS, Setup, Target};
 use crate::connectors::worker_configuration;
-use crate::error::{Result, ensure};
+use crate::error::{Error, Result, ensure};
 use crate::resource::Meta;
 use crate::settings::Settings;
 use crate::source::Source;
@@ -94,6 +94,7 @@ pub fn restart(connectors: &Connectors, call: &mut Call) -> Result<UpdateConnect
 
 pub fn delete(connectors: &Connectors, call: &mut Call) -> Result<connect::DeleteConnectorResponse> {
     rest::change(&connectors.store, call, |connector| {
+        check_unowned(connector)?;
         connector.deleting = true;
         Ok(connect::DeleteConnectorResponse {
             connector_arn: Some(connector.meta.arn.clone()),
@@ -107,12 +108,22 @@ fn control(connectors: &Connectors, call: &Call, kind: Kind) -> Result<UpdateCon
 }
 
 fn begin(connector: &mut Connector, kind: Kind, target: Setup) -> Result<UpdateConnectorResponse> {
+    if !matches!(kind, Kind::Restart { .. }) {
+        check_unowned(connector)?;
+    }
+
     let operation = connector.begin(kind, target)?;
     Ok(UpdateConnectorResponse {
         connector_arn: Some(connector.meta.arn.clone()),
         connector_state: Some(connector.state()),
         connector_operation_arn: Some(operation),
     })
+}
+
+/// Its owner would undo a change, and would create it again without its offsets.
+fn check_unowned(connector: &Connector) -> Result<()> {
+    let Some(owner) = &connector.owner else { return Ok(()) };
+    Err(Error::Invalid(format!("connector {} is part of {owner}; change or delete that instead", connector.meta.name)))
 }
 
 /// Checks `changes`, and applies them to the setup of the connector `name`.

@@ -34,7 +34,7 @@ pub struct Server {
 impl Server {
     pub async fn put(&self, target: &Bucket, object: Object) -> Result<(), Failure> {
         let bucket = target.name.as_str();
-        let Object { key, body, content_encoding } = object;
+        let Object { mut key, body, content_encoding } = object;
         let summed = body.clone();
         // A bucket with Object Lock requires a checksum.
         let checksum = blocking(move || crc32(&summed)).await?;
@@ -54,13 +54,16 @@ impl Server {
         if refuses_key(&response) && escape(&key) != key {
             // One record's partition key must not stop the delivery.
             tracing::warn!(bucket, ?key, "the S3 server refuses a key; storing the object under an escaped one");
-            response = self.send(Method::PUT, bucket, &escape(&key), headers, body).await?;
+            key = escape(&key);
+            response = self.send(Method::PUT, bucket, &key, headers, body).await?;
         }
 
         if !is_object(&response) {
             return Err(failure(bucket, &response));
         }
         if !is_encrypted_as_asked(target, &response) {
+            // If this fails too, the retry replaces the object.
+            let _ = self.send(Method::DELETE, bucket, &key, HeaderMap::new(), Bytes::new()).await;
             let remedy = "use a server with SSE-KMS, or remove KMSEncryptionConfig";
             return Err(Failure::new(KMS_NOT_APPLIED, format!("bucket {bucket} did not encrypt an object; {remedy}")));
         }

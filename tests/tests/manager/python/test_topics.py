@@ -1,0 +1,105 @@
+"""Topics and replicators through MSK's API."""
+
+from test_support import (
+    OFFLINE,
+    ON,
+    Manager,
+    access_key,
+    admin,
+    allow,
+    attempt,
+    fails,
+    millrace,
+    refused,
+    wait_for,
+)
+
+DENIED = "AccessDeniedException"
+IAM = {"brokers": 1, "ClientAuthentication": {"Sasl": {"Iam": ON}}, "EncryptionInfo": {}}
+
+
+def replicate(kafka, name, source, target, naming="IDENTICAL"):
+    topics = {"TopicsToReplicate": [".*"], "TopicNameConfiguration": {"Type": naming}}
+    info = {"SourceKafkaClusterArn": source, "TargetKafkaClusterArn": target, "TargetCompressionType": "NONE"}
+    info |= {"TopicReplication": topics, "ConsumerGroupReplication": {"ConsumerGroupsToReplicate": [".*"]}}
+    return kafka.create_replicator(
+        ReplicatorName=name,
+        KafkaClusters=[{"AmazonMskCluster": {"MskClusterArn": arn}} for arn in (source, target)],
+        ReplicationInfoList=[info],
+        ServiceExecutionRoleArn="arn:aws:iam::000000000000:role/unused",
+    )["ReplicatorArn"]
+
+
+def delete_replicator(manager, arn):
+    manager.kafka.delete_replicator(ReplicatorArn=arn)
+    wait_for("the deletion", lambda: not manager.kafka.list_replicators()["Replicators"])
+
+
+def rights():
+    with Manager(env=OFFLINE) as manager:
+        east, west = manager.create("east", **IAM), manager.create("west", **IAM)
+        for name in ("orders", "payments"):
+            millrace(*admin("east"), "topic", "create", name)
+
+        arn = replicate(manager.kafka, "out", east, west)
+        for naming in ("IDENTICAL", "PREFIXED_WITH_SOURCE_CLUSTER_ALIAS"):
+            with fails("BadRequestException", "circle"):
+                replicate(manager.kafka, "back", west, east, naming)
+        connector = wait_for("a connector", lambda: millrace("connector", "list", "-o", "name").split())[0]
+        refused(f"is part of {arn}", "connector", "delete", connector, "--yes")
+
+        hidden = {"Effect": "Deny", "Action": "kafka-cluster:*", "Resource": "arn:aws:kafka:*:*:topic/east/*/payments"}
+        manager.set_users({"planner": [allow("kafka:*")], "shop": [allow(["kafka:*", "kafka-cluster:*"]), hidden]})
+        planner, shop = (manager.client("kafka", access_key(user)) for user in ("planner", "shop"))
+
+        for kafka, name in [(planner, "orders"), (shop, "payments")]:
+            topic = {"ClusterArn": east, "TopicName": name}
+            for call, fields in [
+                (kafka.create_topic, {"PartitionCount": 1, "ReplicationFactor": 1}),
+                (kafka.update_topic, {"PartitionCount": 9}),
+                (kafka.describe_topic, {}),
+                (kafka.delete_topic, {}),
+            ]:
+                with fails(DENIED, "kafka-cluster:"):
+                    call(**topic, **fields)
+        listed = {topic["TopicName"] for topic in shop.list_topics(ClusterArn=east)["Topics"]}
+        assert "orders" in listed and "payments" not in listed
+
+        with fails(DENIED, "kafkaconnect:CreateConnector"):
+            replicate(shop, "leak", east, west)
+        with fails(DENIED, "kafkaconnect:CreateConnector"):
+            shop.update_replication_info(ReplicatorArn=arn, CurrentVersion="1")
+
+        delete_replicator(manager, arn)
+        for cluster in (east, west):
+            manager.delete(cluster)
+
+
+def replication():
+    """The default starting position is LATEST."""
+    with Manager() as manager:
+        east, west = manager.create("east", **IAM), manager.create("west", **IAM)
+
+        def produce(topic, text):
+            millrace(*admin("east"), "topic", "create", topic, "--partitions", 1, "--if-not-exists")
+            millrace(*admin("east"), "produce", topic, stdin=text)
+
+        def copied(topic):
+            return attempt(*admin("west"), "consume", topic).stdout.split()
+
+        produce("orders", "before")
+        arn = replicate(manager.kafka, "copy", east, west)
+        produce("orders", "after")
+        assert wait_for("the copy", lambda: copied("orders"), 300) == ["after"]
+
+        # No task reads it before the topic is found.
+        produce("refunds", "first")
+        assert wait_for("the new topic", lambda: copied("refunds"), 300) == ["first"]
+
+        millrace(*admin("east"), "consume", "refunds", "--group", "billing")
+        groups = lambda: millrace(*admin("west"), "group", "list", "-o", "name").split()  # noqa: E731
+        wait_for("the group's offsets", lambda: "billing" in groups(), 300)
+
+        delete_replicator(manager, arn)
+        for cluster in (east, west):
+            manager.delete(cluster)
