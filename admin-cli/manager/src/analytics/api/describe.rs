@@ -31,7 +31,9 @@ pub fn detail(call: &Call, application: &Application, volumes: Volumes) -> model
         flink_application_configuration_description: Some(flink(spec)),
         environment_property_descriptions: Some(groups(spec, shows_secrets)),
         application_encryption_configuration_description: descriptive::encryption(&spec.descriptive, volumes),
-        vpc_configuration_descriptions: Some(spec.descriptive.vpcs.iter().map(descriptive::vpc_description).collect()),
+        vpc_configuration_descriptions: Some(
+            spec.descriptive.vpcs.iter().map(|(id, vpc)| descriptive::vpc_description(id, vpc)).collect(),
+        ),
         application_snapshot_configuration_description: Some(model::ApplicationSnapshotConfiguration {
             snapshots_enabled: !spec.snapshots_disabled,
             snapshot_mode: None,

@@ -23,7 +23,7 @@ pub fn add_logging_option(
     call: &Call,
     input: model::AddApplicationCloudWatchLoggingOptionRequest,
 ) -> Result<LogStreamsChanged, Error> {
-    let version = (input.current_application_version_id, input.conditional_token);
+    let version = Version { id: input.current_application_version_id, token: input.conditional_token };
     let add = |descriptive: &mut Descriptive| add_log_stream(descriptive, input.cloud_watch_logging_option);
     change(service, call, &input.application_name, version, add).map(|changed| changed.log_streams(call))
 }
@@ -33,7 +33,7 @@ pub fn delete_logging_option(
     call: &Call,
     input: model::DeleteApplicationCloudWatchLoggingOptionRequest,
 ) -> Result<LogStreamsChanged, Error> {
-    let version = (input.current_application_version_id, input.conditional_token);
+    let version = Version { id: input.current_application_version_id, token: input.conditional_token };
     let id = &input.cloud_watch_logging_option_id;
     let remove =
         |descriptive: &mut Descriptive| descriptive.log_streams.remove(id).map(drop).ok_or_else(|| unknown(id));
@@ -45,12 +45,12 @@ pub fn add_vpc(
     call: &Call,
     input: model::AddApplicationVpcConfigurationRequest,
 ) -> Result<VpcsChanged, Error> {
-    let version = (input.current_application_version_id, input.conditional_token);
+    let version = Version { id: input.current_application_version_id, token: input.conditional_token };
     let mut id = String::new();
     let add = |descriptive: &mut Descriptive| set_vpc(descriptive, input.vpc_configuration).map(|new| id = new);
     let changed = change(service, call, &input.application_name, version, add)?;
 
-    let added = changed.application.spec.descriptive.vpcs.get_key_value(&id).map(vpc_description);
+    let added = changed.application.spec.descriptive.vpcs.get(&id).map(|vpc| vpc_description(&id, vpc));
     Ok(VpcsChanged { vpc_configuration_description: added, ..changed.vpcs(call) })
 }
 
@@ -59,10 +59,16 @@ pub fn delete_vpc(
     call: &Call,
     input: model::DeleteApplicationVpcConfigurationRequest,
 ) -> Result<VpcsChanged, Error> {
-    let version = (input.current_application_version_id, input.conditional_token);
+    let version = Version { id: input.current_application_version_id, token: input.conditional_token };
     let id = &input.vpc_configuration_id;
     let remove = |descriptive: &mut Descriptive| descriptive.vpcs.remove(id).map(drop).ok_or_else(|| unknown(id));
     change(service, call, &input.application_name, version, remove).map(|changed| changed.vpcs(call))
+}
+
+/// The version that a request expects to change.
+struct Version {
+    id: Option<u64>,
+    token: Option<String>,
 }
 
 struct Changed {
@@ -94,13 +100,13 @@ fn change(
     service: &Applications,
     call: &Call,
     name: &str,
-    (version, token): (Option<u64>, Option<String>),
+    version: Version,
     edit: impl FnOnce(&mut Descriptive) -> Result<(), Error>,
 ) -> Result<Changed, Error> {
     let changed = service.store.update(name, |application| {
         let mut descriptive = application.spec.descriptive.clone();
-        if let Err(error) = check_version(application, version, token.as_deref()).and_then(|()| edit(&mut descriptive))
-        {
+        let checked = check_version(application, version.id, version.token.as_deref());
+        if let Err(error) = checked.and_then(|()| edit(&mut descriptive)) {
             return Ok(Err(error));
         }
 
@@ -176,9 +182,9 @@ pub fn log_streams(descriptive: &Descriptive) -> Vec<model::CloudWatchLoggingOpt
     descriptive.log_streams.iter().map(description).collect()
 }
 
-pub fn vpc_description((id, vpc): (&String, &Vpc)) -> model::VpcConfigurationDescription {
+pub fn vpc_description(id: &str, vpc: &Vpc) -> model::VpcConfigurationDescription {
     model::VpcConfigurationDescription {
-        vpc_configuration_id: id.clone(),
+        vpc_configuration_id: id.to_owned(),
         vpc_id: VPC_ID.into(),
         subnet_ids: vpc.subnets.clone(),
         security_group_ids: vpc.security_groups.clone(),
