@@ -203,7 +203,7 @@ def helm_values():
     expected |= {"DEFAULT_REPLICATION_FACTOR": 2, "MIN_INSYNC_REPLICAS": 1}
     assert all(variables[f"KAFKA_{name}"] == str(value) for name, value in expected.items()), variables
     text, variables = render("controllers")
-    assert "replicas: 1\n" in text and "KAFKA_MEMORY_LIMIT" not in variables, text
+    assert "replicas: 3\n" in text and "KAFKA_MEMORY_LIMIT" not in variables, text
 
 
 def failed_creation():
