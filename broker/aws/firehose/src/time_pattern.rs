@@ -249,6 +249,7 @@ mod tests {
             ),
             ("VV z", ["UTC UTC", "Asia/Kolkata IST", "America/Los_Angeles PST"]),
             ("O OOOO", ["GMT GMT", "GMT+5:30 GMT+05:30", "GMT-8 GMT-08:00"]),
+            // Java's letter for a zone offset, in each of its five lengths.
             ("X XX XXX XXXX XXXXX", ["Z Z Z Z Z", "+0530 +0530 +05:30 +0530 +05:30", "-08 -0800 -08:00 -0800 -08:00"]),
             (
                 "x xx xxx xxxx xxxxx",
