@@ -185,9 +185,9 @@ impl Cluster {
         broker.kill9()
     }
 
-    /// Sends SIGSTOP. The process's connections stay open.
+    /// Returns once SIGSTOP has stopped the process. Its connections stay open.
     pub fn pause(&mut self, id: i32) -> anyhow::Result<()> {
-        proc::signal(self.process(id)?.pid(), Signal::STOP)?;
+        proc::suspend(self.process(id)?.pid())?;
         self.node_mut(id)?.paused = true;
         Ok(())
     }

@@ -17,6 +17,21 @@ pub fn signal(pid: u32, signal: Signal) -> anyhow::Result<()> {
     rustix::process::kill_process(pid, signal).context("kill")
 }
 
+/// Sends SIGSTOP, and waits for its effect. Until one thread has handled the signal, the others still serve requests.
+pub fn suspend(pid: u32) -> anyhow::Result<()> {
+    const TIMEOUT: Duration = Duration::from_secs(60);
+    signal(pid, Signal::STOP)?;
+
+    wait_for("a stopped process", TIMEOUT, || {
+        let threads = fs::read_dir(format!("/proc/{pid}/task"))?.flatten();
+        let stats = threads.filter_map(|thread| fs::read_to_string(thread.path().join("stat")).ok());
+        let states: String = stats.filter_map(|stat| stat.rsplit_once(") ")?.1.chars().next()).collect();
+
+        // A thread that waits for the disk stops when that call returns.
+        Ok((states.contains('T') && !states.contains(['R', 'S'])).then_some(()))
+    })
+}
+
 /// User and system CPU seconds that the process has used.
 pub fn cpu_seconds(pid: u32) -> anyhow::Result<f64> {
     stat_cpu_seconds(&fs::read_to_string(format!("/proc/{pid}/stat"))?)
