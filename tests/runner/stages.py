@@ -17,6 +17,7 @@ MAKE = ["make", "--no-print-directory"]
 APPLICATIONS = Path("tests/tests/applications")
 CONNECT_WORKER = Path("admin-cli/manager/connect")
 FLINK_RUNNER = Path("admin-cli/manager/flink")
+KCL_PROCESSOR = Path("tests/tests/aws/sdks/processor")
 FAST_START = "-XX:TieredStopAtLevel=1"
 UPGRADE = "test(/^upgrade::/)"
 # The full tier's end-to-end tests by module. The part `rust-other` runs the rest.
@@ -113,7 +114,9 @@ def lint() -> list[Result]:
         *javac(FLINK_RUNNER / "1.20/src", f"{FLINK_RUNNER}/1.20/pom.xml", shared=FLINK_RUNNER / "src"),
         *javac(FLINK_RUNNER / "2.2/src", f"{FLINK_RUNNER}/2.2/pom.xml", shared=FLINK_RUNNER / "src"),
         *javac(Path("tests/tests/analytics"), f"{FLINK_RUNNER}/2.2/pom.xml"),
-        *javac(Path("tests/tests/aws/sdks/java"), "tests/tests/aws/sdks/java/pom.xml"),
+        *javac(Path("tests/tests/aws/sdks/java"), "tests/tests/aws/sdks/java/pom.xml", shared=KCL_PROCESSOR),
+        *javac(Path("tests/tests/aws/sdks/kcl1"), "tests/tests/aws/sdks/kcl1/pom.xml"),
+        *javac(Path("tests/tests/aws/sdks/kcl2"), "tests/tests/aws/sdks/kcl2/pom.xml", shared=KCL_PROCESSOR),
         *javac(Path("tests/tests/analytics/kinesis"), "tests/tests/analytics/kinesis/pom.xml", "all,-deprecation"),
         *javac(Path("tests/tests/aws/sdks/old_kpl"), "tests/tests/aws/sdks/old_kpl/pom.xml"),
         *javac(Path("tests/tests/aws/video/java"), "tests/tests/aws/video/java/pom.xml"),

@@ -33,6 +33,7 @@ const CRATES: &[(&str, &str)] = &[
     ("broker/groups", "metadata records schema coordinator"),
     ("broker/transactions", "metadata records schema coordinator"),
     ("broker/share", "metadata records schema coordinator"),
+    ("broker/leases", "metadata coordinator"),
     ("broker/security", "tasks metadata"),
     ("broker/client", "metadata records wire share security"),
     ("broker/admin", "metadata wire security client"),
@@ -45,21 +46,26 @@ const CRATES: &[(&str, &str)] = &[
     ("broker/aws/client", "security aws-model"),
     (
         "broker/core",
-        "tasks metadata controller records wire store log replica coordinator groups transactions share security client \
-         config net aws-client",
+        "tasks metadata controller records wire store log replica coordinator groups transactions share leases security \
+         client config net aws-client",
     ),
     (
         "broker/api",
-        "metadata state controller records wire log replica groups transactions share security config net core",
+        "metadata state controller records wire log replica groups transactions share leases security config net core",
     ),
-    ("broker/aws/protocol", "metadata records wire security client http aws-model"),
+    ("broker/aws/protocol", "metadata records wire coordinator security client http aws-model"),
     ("broker/aws/kinesis", "metadata records wire security client http aws-model aws"),
-    ("broker/aws/firehose", "tasks metadata records wire security client aws-model aws-client aws kinesis"),
+    ("broker/aws/delivery", "tasks metadata security client aws-client aws kinesis"),
+    ("broker/aws/firehose", "tasks metadata records wire security client aws-model aws-client aws kinesis delivery"),
+    ("broker/aws/lambda", "tasks metadata records wire security client aws-model aws kinesis delivery"),
+    ("broker/aws/dynamodb", "metadata wire leases security aws-model aws kinesis"),
+    ("broker/aws/cloudwatch", "aws-model aws"),
     ("broker/aws/video", "metadata records wire security client http aws-model aws"),
     (
         "broker/server",
         "tasks metadata state kv controller records wire store log replica coordinator groups transactions share security \
-         files client http admin console config net core api aws kinesis firehose video",
+         files client http admin console config net core api aws kinesis firehose video leases delivery lambda dynamodb \
+         cloudwatch",
     ),
     ("admin-cli/agent", "tasks metadata records wire security client admin files aws-model aws-client"),
     ("admin-cli/manager", "tasks metadata records wire security client http admin files aws-model aws-client aws"),
@@ -77,6 +83,7 @@ const PURE: &[&str] = &[
     "broker/groups",
     "broker/transactions",
     "broker/share",
+    "broker/leases",
 ];
 const HANDLERS: &str = "broker/api/src/handlers/";
 const CLOCKS: [&str; 7] =

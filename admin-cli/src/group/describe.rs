@@ -1,7 +1,7 @@
 //! `millrace group describe`.
 
 use clap::Args;
-use millrace_admin::groups::Uncommitted;
+use millrace_admin::groups::{Uncommitted, aws, list};
 use millrace_client::admin::groups;
 use millrace_client::admin::offsets::LATEST;
 use millrace_client::admin::share_groups::Positions;
@@ -9,6 +9,7 @@ use millrace_client::{Broker, Client};
 use serde::Serialize;
 
 use super::READ;
+use super::aws_consumer::DescribedConsumer;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Columns, Each, Page, Render, Row};
@@ -16,7 +17,7 @@ use crate::output::{Columns, Each, Page, Render, Row};
 /// Show members, committed offsets and lag of groups.
 #[derive(Debug, Args)]
 pub struct Describe {
-    /// Group names
+    /// Names of groups or KCL applications, or UUIDs of event source mappings
     #[arg(required = true)]
     groups: Vec<String>,
 }
@@ -109,19 +110,57 @@ impl Render for Described {
     }
 }
 
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+pub enum Found {
+    Group(Described),
+    Consumer(DescribedConsumer),
+}
+
+impl Render for Found {
+    fn page(&self, page: &mut Page) {
+        match self {
+            Found::Group(group) => group.page(page),
+            Found::Consumer(consumer) => consumer.page(page),
+        }
+    }
+
+    fn names(&self) -> Vec<String> {
+        match self {
+            Found::Group(group) => group.names(),
+            Found::Consumer(consumer) => consumer.names(),
+        }
+    }
+}
+
 impl Subcommand for Describe {
-    type Output = Each<Described>;
+    type Output = Each<Found>;
 
     const EXAMPLES: &'static [Example] = &[example("millrace group describe billing").given(READ)];
 
-    async fn run(self, cx: &mut Cx) -> Result<Each<Described>, Error> {
+    async fn run(self, cx: &mut Cx) -> Result<Each<Found>, Error> {
         let client = cx.cluster().await?;
-        let mut described = Vec::new();
-        for group in self.groups {
-            described.push(describe(client, &client.coordinator(&group).await?, group).await?);
+        let mut all = Vec::new();
+        for name in self.groups {
+            let consumers = aws::describe(client, Some(&name)).await?;
+            if consumers.found.is_empty() || is_listed(client, &name).await {
+                let described = describe(client, &client.coordinator(&name).await?, name).await;
+                all.push(Found::Group(described.map_err(|error| consumers.error.unwrap_or(error))?));
+            }
+            all.extend(consumers.found.into_iter().map(DescribedConsumer::new).map(Found::Consumer));
         }
-        Ok(Each(described))
+        Ok(Each(all))
     }
+}
+
+/// Whether a Kafka group has the name. FindCoordinator would create the offsets topic.
+async fn is_listed(client: &Client, name: &str) -> bool {
+    for broker in client.brokers().await.unwrap_or_default() {
+        if list(client, &broker).await.is_ok_and(|groups| groups.iter().any(|group| group.name == name)) {
+            return true;
+        }
+    }
+    false
 }
 
 pub async fn describe(client: &Client, coordinator: &Broker, name: String) -> Result<Described, Error> {

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use futures::StreamExt;
-use millrace_admin::groups::{Listing, OFFSETS_TOPIC as OFFSETS, leaderless_partitions, list};
+use millrace_admin::groups::{Listing, OFFSETS_TOPIC as OFFSETS, aws, leaderless_partitions, list};
 use millrace_client::{Broker, Client};
 use serde::Serialize;
 
@@ -14,7 +14,7 @@ use crate::output::{Columns, Format, Row};
 /// Groups that are described at the same time.
 const CONCURRENT_GROUPS: usize = 16;
 
-/// List groups with their member counts and lag.
+/// List groups, KCL applications and event source mappings with their member counts and lag.
 #[derive(Debug, Args)]
 pub struct List {}
 
@@ -32,6 +32,15 @@ pub struct Listed {
     members: Option<usize>,
     /// The total lag; null if the group has no offsets, or if any lag is unknown.
     lag: Option<i64>,
+}
+
+impl Listed {
+    fn of_consumer(consumer: aws::Consumer) -> Listed {
+        let members = Some(consumer.owners().len());
+        let lag = consumer.lag();
+        let Listing { name, kind, protocol, state } = consumer.listing;
+        Listed { name, kind, protocol, state, coordinator: consumer.coordinator, members, lag }
+    }
 }
 
 impl Row for Listed {
@@ -68,7 +77,15 @@ impl Subcommand for List {
             }
         }
 
+        let consumers = aws::describe(client, None)
+            .await
+            .unwrap_or_else(|error| aws::Consumers { found: Vec::new(), error: Some(error) });
+        groups.extend(consumers.found.into_iter().map(Listed::of_consumer));
+
         let leaderless = leaderless_partitions(client).await?;
+        if let Some(error) = &consumers.error {
+            cx.report_error(error);
+        }
         for (id, error) in failures {
             cx.report_error(&error);
             eprintln!("  The groups that broker {id} coordinates are not listed.");

@@ -1,5 +1,6 @@
 //! `millrace group`.
 
+mod aws_consumer;
 mod delete;
 mod delete_offsets;
 mod describe;

@@ -101,6 +101,11 @@ impl Cx {
     /// # Errors
     /// `GROUP_AUTHORIZATION_FAILED`
     pub fn authorize_group(&self, operation: Operation, group: &str) -> Result<Granted<&GroupCoordinator>, ErrorCode> {
+        if self.is_front_end()
+            && let Some(cluster) = self.cluster_wide_grant(Operation::ClusterAction)
+        {
+            return Ok(cluster.map(|_| &self.broker.groups));
+        }
         if self.denies_control(operation, ResourceKind::Group, group) {
             return Err(ErrorCode::GroupAuthorizationFailed);
         }
@@ -216,7 +221,8 @@ impl<N: Node + ?Sized> Cx<N> {
         self.node().authorizer().would_allow(self.subject(), Operation::Describe, ResourceKind::Topic, topic)
     }
 
-    fn is_group_visible(&self, group: &str) -> bool {
+    /// As [`Cx::is_topic_visible`].
+    pub fn is_group_visible(&self, group: &str) -> bool {
         self.node().authorizer().would_allow(self.subject(), Operation::Describe, ResourceKind::Group, group)
     }
 

@@ -82,6 +82,15 @@ pub struct Fetched {
     pub next_offset: i64,
     /// The last stable offset.
     pub end_offset: i64,
+    /// Whether the leader assigned the timestamps of the last batch.
+    pub has_append_times: bool,
+}
+
+impl Fetched {
+    /// The result of a read at the end of a partition.
+    pub fn at_end(end_offset: i64) -> Fetched {
+        Fetched { next_offset: end_offset, end_offset, ..Fetched::default() }
+    }
 }
 
 impl Leader<'_> {
@@ -155,7 +164,7 @@ impl Leader<'_> {
         let Read { from, max_bytes, .. } = read;
         let data = self.fetch_data(read, IsolationLevel::ReadCommitted).await?;
         let mut aborted = AbortedFilter::new(data.aborted_transactions.unwrap_or_default());
-        let mut fetched = Fetched { records: Vec::new(), next_offset: from, end_offset: data.last_stable_offset };
+        let mut fetched = Fetched { next_offset: from, ..Fetched::at_end(data.last_stable_offset) };
         let mut bytes = 0;
 
         for batch in Batches::new(data.records.unwrap_or_default()) {
@@ -169,6 +178,7 @@ impl Leader<'_> {
                 bytes += records.iter().map(estimated_size).sum::<usize>();
                 let resume_at = records.last().filter(|_| is_partial).map(|last| last.offset + 1);
                 fetched.records.extend(records);
+                fetched.has_append_times = batch.view().is_log_append_time();
                 if let Some(next_offset) = resume_at {
                     return Ok(Fetched { next_offset, ..fetched });
                 }

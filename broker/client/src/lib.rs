@@ -12,6 +12,7 @@ mod connection;
 pub mod consumer;
 mod coordinator;
 mod error;
+mod group_offsets;
 pub mod inter_broker;
 pub mod leader;
 mod metadata;

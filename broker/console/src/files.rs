@@ -19,7 +19,7 @@ pub static ASSET_VERSION: LazyLock<String> =
     LazyLock::new(|| format!("{:x}", BuildHasherDefault::<DefaultHasher>::new().hash_one(ASSETS)));
 
 pub const TEMPLATES: Files = embed!("templates":
-    "acls.html" "delivery_streams.html" "error.html" "group.html" "groups.html" "health.html" "layout.html"
+    "acls.html" "aws_consumer.html" "delivery_streams.html" "error.html" "group.html" "groups.html" "health.html" "layout.html"
     "macros.html" "overview.html" "plots.html" "quotas.html" "record.html" "records.html" "reset_offsets.html"
     "sign_in.html" "stream.html" "streams.html" "topic.html" "topic_consumers.html" "topic_layout.html"
     "topic_settings.html" "topics.html" "transactions.html" "users.html" "video.html" "video_streams.html"

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use millrace_admin::error::Error;
-use millrace_admin::groups::{Listing, list, offsets_of_all};
+use millrace_admin::groups::{Listing, aws, list, offsets_of_all};
 use millrace_client::admin::offsets::LATEST;
 use millrace_client::{Broker, Client};
 
@@ -63,6 +63,17 @@ pub async fn fetch(client: &Client) -> Result<Lags, Error> {
             *sum = add(*sum, positions.lags.get(key).copied().or(behind));
         }
         lags.groups.push(GroupLag { listing, topics });
+    }
+
+    let consumers = aws::describe(client, None).await?;
+    lags.errors.extend(consumers.error);
+    for consumer in consumers.found {
+        let mut topics = BTreeMap::new();
+        for (topic, lag) in consumer.shards.into_iter().filter_map(|shard| Some((shard.topic?, shard.lag))) {
+            let sum = topics.entry(topic).or_insert(Some(0));
+            *sum = add(*sum, lag);
+        }
+        lags.groups.push(GroupLag { listing: consumer.listing, topics });
     }
 
     lags.groups.sort_by(|a, b| a.listing.name.cmp(&b.listing.name));

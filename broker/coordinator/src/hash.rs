@@ -6,6 +6,11 @@ pub fn java_string_hash(text: &str) -> i32 {
     text.encode_utf16().fold(0, step)
 }
 
+/// The partition of `__consumer_offsets` that has a group.
+pub fn group_partition(group_id: &str, partitions: i32) -> i32 {
+    (java_string_hash(group_id) & i32::MAX) % partitions
+}
+
 #[cfg(test)]
 mod tests {
     use super::java_string_hash;

@@ -10,7 +10,7 @@ mod storage;
 mod timers;
 
 pub use effects::{DeferredResponse, Effects, Records, Release};
-pub use hash::java_string_hash;
+pub use hash::{group_partition, java_string_hash};
 pub use millrace_records::Marker;
 pub use millrace_schema::codec;
 pub use runtime::{PartitionHandle, Runtime, Uncommitted};

@@ -2,6 +2,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod auto_create_topics;
+pub mod aws_consumers;
 pub mod backup;
 pub mod broker;
 pub mod client_telemetry;

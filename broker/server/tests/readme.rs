@@ -60,3 +60,13 @@ fn the_manual_lists_the_video_operations() {
 fn the_manual_lists_the_firehose_operations() {
     check("firehose.md", "operations", &millrace_firehose::API.markdown());
 }
+
+#[test]
+fn the_manual_lists_the_dynamodb_operations() {
+    check("kcl.md", "operations", &millrace_dynamodb::API.markdown());
+}
+
+#[test]
+fn the_manual_lists_the_lambda_operations() {
+    check("lambda.md", "operations", &millrace_lambda::API.markdown());
+}

@@ -25,6 +25,12 @@ pub const FIREHOSE_PROGRESS_PREFIX: &str = "firehose-progress/";
 pub const FIREHOSE_STAGING_PREFIX: &str = "firehose-staging/";
 /// The names of a delivery stream's topics start with this.
 pub const FIREHOSE_TOPIC_PREFIX: &str = "__firehose.";
+/// The key of the document that owns the topic of the lease tables.
+pub const LEASE_TABLES_KEY: &str = "lease-tables";
+/// The key of an event source mapping's document is this followed by the mapping's UUID.
+pub const MAPPING_KEY_PREFIX: &str = "lambda/";
+/// As above, for the state of its delivery.
+pub const MAPPING_PROGRESS_PREFIX: &str = "lambda-progress/";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Document {

@@ -58,6 +58,8 @@ pub const PROVISIONAL_ELECTIONS: i16 = ENCRYPTED_SECRETS;
 pub const BATCH_PLACES: i16 = 12;
 /// The [`MILLRACE_VERSION`] level that stores KMS keys and resource policies in documents.
 pub const KEYS_AND_POLICIES: i16 = 13;
+/// The [`MILLRACE_VERSION`] level that adds lease tables, event source mappings and stream tags in sequence numbers.
+pub const STREAM_CONSUMERS: i16 = 14;
 
 /// Kafka's feature for consumer groups (KIP-848). Earlier versions would ignore their records.
 pub const GROUP_VERSION: &str = "group.version";
@@ -74,7 +76,7 @@ pub const TABLE: &[Feature] = &[
     Feature { name: ELIGIBLE_LEADER_REPLICAS, min: 0, max: 1, default: 1 },
     Feature { name: GROUP_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: METADATA_VERSION, min: 7, max: 30, default: 30 },
-    Feature { name: MILLRACE_VERSION, min: 0, max: KEYS_AND_POLICIES, default: KEYS_AND_POLICIES },
+    Feature { name: MILLRACE_VERSION, min: 0, max: STREAM_CONSUMERS, default: STREAM_CONSUMERS },
     Feature { name: SHARE_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: STREAMS_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: TRANSACTION_VERSION, min: 0, max: 2, default: 2 },

@@ -10,7 +10,7 @@ use rpds::{QueueSync, RedBlackTreeMapSync};
 use crate::acl_set::AclSet;
 pub use crate::config::ConfigMap;
 use crate::delegation_token::DelegationTokens;
-use crate::document::{Document, Documents, TopicOwner};
+use crate::document::{Document, Documents, LEASE_TABLES_KEY, TopicOwner};
 use crate::ids::{DirId, IncarnationId, NodeId, TopicId};
 use crate::limits::DELETED_TOPICS_KEPT;
 use crate::named_config::{Configurations, RevisionId};
@@ -130,6 +130,11 @@ impl Image {
 
     pub fn topic_by_id(&self, id: &TopicId) -> Option<&Arc<TopicImage>> {
         self.topics.get(id)
+    }
+
+    /// The topic of the lease tables. One of that name that a client created is not it.
+    pub fn lease_topic(&self) -> Option<&Arc<TopicImage>> {
+        self.topic_by_id(&self.documents().get(LEASE_TABLES_KEY)?.topic?)
     }
 
     pub fn topic_id(&self, name: &str) -> Option<TopicId> {

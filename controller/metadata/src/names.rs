@@ -17,10 +17,12 @@ pub const CONSUMER_OFFSETS: &str = "__consumer_offsets";
 pub const TRANSACTION_STATE: &str = "__transaction_state";
 /// Holds the state of share groups.
 pub const SHARE_GROUP_STATE: &str = "__share_group_state";
+/// Holds the lease tables of KCL applications.
+pub const LEASE_TABLES: &str = "__lease_tables";
 
 /// Whether clients see the topic as internal.
 pub fn is_internal(name: &str) -> bool {
-    matches!(name, CONSUMER_OFFSETS | TRANSACTION_STATE | SHARE_GROUP_STATE)
+    matches!(name, CONSUMER_OFFSETS | TRANSACTION_STATE | SHARE_GROUP_STATE | LEASE_TABLES)
 }
 
 /// Validates a topic name as Kafka does (`clients/…/common/internals/Topic.java`).

@@ -1,13 +1,17 @@
 //! AlterDocuments: compare-and-swap of documents, and of the topics that they own.
 
 use millrace_metadata::command::{DocumentChange, Layout, NewPartitions};
-use millrace_metadata::document::{ABSENT, Document, FIREHOSE_PROGRESS_PREFIX, FIREHOSE_STAGING_PREFIX};
+use millrace_metadata::document::{
+    ABSENT, Document, FIREHOSE_PROGRESS_PREFIX, FIREHOSE_STAGING_PREFIX, MAPPING_PROGRESS_PREFIX,
+};
 use millrace_metadata::limits::{DELIVERY_RESERVE_BYTES, DOCUMENT_BYTES_MAX, DOCUMENTS_BYTES_MAX};
 use millrace_metadata::record::PartitionDelta;
 use millrace_metadata::{ApiError, ErrorCode, Record, TopicId, features};
 
 use crate::validation::{invalid_request, limit_reached};
 use crate::{Cx, Draft, create_partitions, create_topics};
+
+const DELIVERY_STATE_PREFIXES: [&str; 3] = [FIREHOSE_PROGRESS_PREFIX, FIREHOSE_STAGING_PREFIX, MAPPING_PROGRESS_PREFIX];
 
 pub(crate) fn alter(draft: &mut Draft, changes: &[DocumentChange], cx: &mut Cx<'_>) -> Result<(), ApiError> {
     features::require_documents(draft.image())?;
@@ -45,7 +49,7 @@ fn alter_one(draft: &mut Draft, change: &DocumentChange, cx: &mut Cx<'_>) -> Res
     let document = Document { key: key.clone(), version: *version, value: value.clone(), topic, shards };
     draft.push(Record::Document(Box::new(document)));
 
-    let is_delivery_state = key.starts_with(FIREHOSE_PROGRESS_PREFIX) || key.starts_with(FIREHOSE_STAGING_PREFIX);
+    let is_delivery_state = DELIVERY_STATE_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
     let limit = DOCUMENTS_BYTES_MAX + if is_delivery_state { DELIVERY_RESERVE_BYTES } else { 0 };
     if draft.image().documents().bytes() > before.max(limit) {
         let why = format!("The descriptions of all streams would exceed {limit} bytes; delete some.");

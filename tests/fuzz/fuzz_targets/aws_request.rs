@@ -39,6 +39,10 @@ impl Node for Alone {
         async { Err(ErrorCode::NotController.into()) }.boxed()
     }
 
+    fn confirm_current(&self) -> BoxFuture<'_, ()> {
+        async {}.boxed()
+    }
+
     fn connect(&self, _: NodeId) -> BoxFuture<'_, Result<Connection, String>> {
         async { Err(String::new()) }.boxed()
     }

@@ -1,4 +1,4 @@
-//! Runs the real group and transaction coordinators on their replicated topics.
+//! Runs the real coordinators of groups, transactions and lease tables on their replicated topics.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,9 +10,10 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 use millrace_coordinator::{Bounds, Clock, CoordinatorLog, LogError, Now};
 use millrace_groups::{Dependencies, GroupCoordinator, GroupSettings, OFFSETS_TOPIC, UuidFactory};
+use millrace_leases::{LeaseCoordinator, Settings};
 use millrace_log::Origin;
 use millrace_metadata::ErrorCode;
-use millrace_metadata::names::TRANSACTION_STATE;
+use millrace_metadata::names::{LEASE_TABLES, TRANSACTION_STATE};
 use millrace_records::BatchView;
 use millrace_records::LOG_OVERHEAD;
 use millrace_replica::{
@@ -98,6 +99,28 @@ impl Transactions {
         let (coordinator, tasks) =
             TransactionCoordinator::start(settings, log, clock(now_ms.clone()), tokio::time::Instant::now);
         Transactions { coordinator, now_ms, waits: Vec::new(), tasks, sending: BTreeMap::new() }
+    }
+}
+
+/// The coordinator of the lease tables with its clock and pending calls.
+pub struct Leases {
+    pub coordinator: LeaseCoordinator,
+    pub now_ms: Arc<AtomicI64>,
+    pub waits: Vec<(CallId, BoxFuture<'static, Response>)>,
+}
+
+impl Leases {
+    pub fn start(manager: Arc<ReplicaManager>, now_ms: i64) -> Leases {
+        let now_ms = Arc::new(AtomicI64::new(now_ms));
+        let log = Arc::new(InternalLog { topic: LEASE_TABLES, manager, now_ms: now_ms.clone() });
+        Leases { coordinator: LeaseCoordinator::new(log, clock(now_ms.clone())), now_ms, waits: Vec::new() }
+    }
+
+    pub fn follow_leadership(&self, led_since: Option<i32>) {
+        match led_since {
+            Some(epoch) => self.coordinator.lead(epoch, Settings { commit_timeout: FOREVER, max_batch_bytes: 1 << 20 }),
+            None => self.coordinator.resign(),
+        }
     }
 }
 

@@ -1,7 +1,8 @@
 //! Mutation test of the checker: it must detect every injected bug within a bounded number of seeds.
 
+use crate::lease_counter::LINEARIZABLE;
 use crate::mutation::{ALL, CONSUMER_GROUPS, MIXED, Mutation, TRANSACTIONAL};
-use crate::plan::{CONSUMER_GROUP_SEEDS, MIXED_SEEDS, TRANSACTIONAL_SEEDS};
+use crate::plan::{CONSUMER_GROUP_SEEDS, LEASE_SEEDS, MIXED_SEEDS, TRANSACTIONAL_SEEDS};
 use crate::run::run;
 
 /// A mutation that survives this many seeds counts as undetected.
@@ -33,6 +34,11 @@ fn every_mutation_of_consumer_groups_breaks_its_rule() {
 #[test]
 fn every_mixed_mutation_breaks_its_rule() {
     assert_rules_break(MIXED_SEEDS, &MIXED);
+}
+
+#[test]
+fn a_stale_read_of_a_lease_table_is_detected() {
+    assert_rules_break(LEASE_SEEDS, &[(Mutation::ReadsWithoutBarrier, LINEARIZABLE)]);
 }
 
 fn assert_rules_break(first_seed: u64, mutations: &[(Mutation, &str)]) {

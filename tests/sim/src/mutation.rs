@@ -63,6 +63,8 @@ pub enum Mutation {
     ForgetsMembers,
     /// A coordinator does not repeat the assignment after a lost response.
     OmitsAssignment,
+    /// The coordinator of the lease tables serves a consistent read without verifying its leadership.
+    ReadsWithoutBarrier,
 }
 
 /// Each mutation of consumer groups, and a rule that it must break.

@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use millrace_groups::OFFSETS_TOPIC;
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::ids::IncarnationId;
-use millrace_metadata::names::TRANSACTION_STATE;
+use millrace_metadata::names::{LEASE_TABLES, TRANSACTION_STATE};
 use millrace_metadata::record::BrokerRegistration;
 use millrace_metadata::{DirId, Image, NodeId, features};
 use millrace_replica::{
@@ -17,7 +17,7 @@ use millrace_replica::{
 use millrace_state::Defaults;
 use millrace_store::MemoryStore;
 
-use crate::coordinator::{Groups, Transactions};
+use crate::coordinator::{Groups, Leases, Transactions};
 use crate::disk::Disk;
 use crate::fetch_session::Session;
 use crate::mirror::{Mirror, SharedCoverage};
@@ -86,6 +86,7 @@ pub struct Process {
     pub elections: ElectionReports,
     pub manager: Arc<ReplicaManager>,
     pub groups: Groups,
+    pub leases: Leases,
     pub transactions: Transactions,
     /// This broker's metadata image.
     pub image: Arc<Image>,
@@ -172,6 +173,7 @@ impl Node {
             stale_leaders: StaleLeaders::default(),
             elections: ElectionReports::default(),
             groups: Groups::start(manager.clone(), now_ms),
+            leases: Leases::start(manager.clone(), now_ms),
             transactions: Transactions::start(manager.clone(), now_ms),
             manager,
             image: Arc::new(Image::default()),
@@ -204,6 +206,12 @@ impl Node {
 }
 
 impl Process {
+    pub fn shut_down_coordinators(&self) {
+        self.groups.coordinator.shutdown();
+        self.transactions.coordinator.shutdown();
+        self.leases.coordinator.shutdown();
+    }
+
     /// Applies the image to the replicas and the coordinators.
     pub fn apply(&mut self, image: Arc<Image>) {
         let defaults = Defaults::default();
@@ -219,6 +227,7 @@ impl Process {
         let led_since = |topic| move |index| manager.partition(topic, index).ok()?.led_since();
         self.groups.coordinator.follow_leadership(count(OFFSETS_TOPIC), led_since(OFFSETS_TOPIC));
         self.transactions.coordinator.follow_leadership(count(TRANSACTION_STATE), led_since(TRANSACTION_STATE));
+        self.leases.follow_leadership(led_since(LEASE_TABLES)(millrace_leases::PARTITION));
         self.image = image;
     }
 }

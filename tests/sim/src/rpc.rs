@@ -2,6 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use millrace_groups::types::{ConsumerHeartbeat, ConsumerHeartbeatResponse};
+use millrace_leases::{Outcome, Refusal};
 use millrace_metadata::command::IsrChange;
 use millrace_metadata::{Command, ErrorCode, NodeId, Reply, TopicId};
 use millrace_records::Marker;
@@ -60,6 +61,7 @@ pub enum Request {
     },
     /// The next request of a member in this state.
     Participant(Box<Participant>),
+    Leases(Box<millrace_leases::Command>),
     /// A request to the transaction coordinator.
     Txn(Writer, TxnRequest),
     TxnProduce(TxnWrite),
@@ -139,6 +141,7 @@ pub enum Response {
         result: Result<ConsumerHeartbeatResponse, ErrorCode>,
     },
     Participant(Result<Box<Participant>, ErrorCode>),
+    Leases(Result<Result<Outcome, Refusal>, ErrorCode>),
     /// The producer's identity from now on.
     Txn(Result<ProducerEpoch, ErrorCode>),
     /// There is no active controller.

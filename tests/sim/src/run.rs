@@ -116,6 +116,7 @@ fn count(world: &mut World) {
         committed: world.outcomes.committed().count() as u64,
         handovers: world.ownership.handovers,
         failovers: world.ownership.failovers,
+        lease_writes: world.counter.won.len() as u64,
         partitions: check.histories.len() as u64,
         excused: check.histories.keys().filter(is_excused).count() as u64,
         recovery_ms: (world.now / 1000).saturating_sub(world.plan.faults_ms),

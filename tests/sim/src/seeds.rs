@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 use crate::mirror::SharedCoverage;
-use crate::plan::{CONSUMER_GROUP_SEEDS, MIXED_SEEDS, Plan, TRANSACTIONAL_SEEDS};
+use crate::plan::{CONSUMER_GROUP_SEEDS, LEASE_SEEDS, MIXED_SEEDS, Plan, TRANSACTIONAL_SEEDS};
 use crate::run::{Failure, run, run_plan, shrink};
 use crate::stats::Stats;
 
@@ -100,7 +100,9 @@ fn seeds() {
 
 #[test]
 fn mixed_seeds() {
-    run_many(MIXED_SEEDS, number("SIM_MIXED_SEEDS").unwrap_or(MIXED_COUNT));
+    let count = number("SIM_MIXED_SEEDS").unwrap_or(MIXED_COUNT);
+    run_many(MIXED_SEEDS, count);
+    run_many(LEASE_SEEDS, count.div_ceil(2));
 }
 
 #[test]
@@ -159,6 +161,7 @@ fn run_many(from: u64, count: u64) {
         assert!(stats.removed_tombstones > runs * 5 && stats.removed_markers > runs * 5, "{stats:?}");
         assert!(stats.damaged_batches.min(stats.rollbacks).min(stats.restores) >= runs / 20, "{stats:?}");
         assert!(stats.excused < stats.partitions / 4, "{stats:?}");
+        assert!(from < LEASE_SEEDS || stats.lease_writes > runs * 5, "{stats:?}");
     } else if from >= CONSUMER_GROUP_SEEDS {
         return assert!(stats.handovers > runs * 5 && stats.failovers > runs / 2, "{stats:?}");
     }
@@ -174,7 +177,7 @@ fn add(sum: &mut (Stats, u64), stats: Stats) {
 #[test]
 fn runs_are_deterministic() {
     for seed in
-        (1..6).flat_map(|seed| [seed, TRANSACTIONAL_SEEDS + seed, CONSUMER_GROUP_SEEDS + seed, MIXED_SEEDS + seed])
+        (1..6).flat_map(|seed| [seed, TRANSACTIONAL_SEEDS + seed, CONSUMER_GROUP_SEEDS + seed, LEASE_SEEDS + seed])
     {
         let once = run(seed, None, false).map(|s| format!("{s:?}")).map_err(|f| f.to_string());
         let again = run(seed, None, true).map(|s| format!("{s:?}")).map_err(|f| f.to_string());

@@ -9,6 +9,7 @@ mod fetch_session;
 mod group_member;
 mod invariants;
 mod isolation;
+mod lease_counter;
 mod mirror;
 mod mistakes;
 mod mutation;

@@ -13,6 +13,8 @@ pub struct Stats {
     /// Partitions that moved between members of a consumer group, and changes of such a group's coordinator.
     pub handovers: u64,
     pub failovers: u64,
+    /// Acknowledged writes to the lease table.
+    pub lease_writes: u64,
     pub removed_tombstones: u64,
     pub removed_markers: u64,
     pub damaged_batches: u64,
@@ -35,6 +37,7 @@ impl AddAssign for Stats {
         self.committed += other.committed;
         self.handovers += other.handovers;
         self.failovers += other.failovers;
+        self.lease_writes += other.lease_writes;
         self.removed_tombstones += other.removed_tombstones;
         self.removed_markers += other.removed_markers;
         self.damaged_batches += other.damaged_batches;

@@ -10,7 +10,7 @@ use super::scenarios::{Bench, Row, TOPIC};
 use super::{GB, MIB, Meter, Variant};
 use crate::harness::{Broker, SeaweedFs, conda_package, free_port, metrics, proc};
 use crate::raw::Conn;
-use crate::raw::firehose::create_delivery_stream;
+use crate::raw::aws::AwsPort;
 
 /// Row names for the command line.
 pub const ROWS: [Row; 3] = [
@@ -57,7 +57,9 @@ impl Bench {
         Conn::open(broker.port())?.create_and_wait(TOPIC, PARTITIONS, &[])?;
         let total = (self.produce_on(&broker, 128 << 10, case.gigabytes)?.values * case.streams) as f64;
         let meter = Meter::start(&broker)?;
-        (0..case.streams).try_for_each(|index| create_delivery_stream(aws, &request(index, case.buffer_mib)))?;
+        for index in 0..case.streams {
+            AwsPort::open(aws)?.create_delivery_stream(&request(index, case.buffer_mib))?;
+        }
         let mut peak = 0;
         while delivered_bytes(http)? < total {
             ensure!(meter.stop()?.wall < TIMEOUT.as_secs_f64(), "the records were not delivered");

@@ -24,6 +24,7 @@ pub mod report;
 pub mod scenarios;
 pub mod share_groups;
 pub mod shared_files;
+pub mod stream_consumers;
 pub mod tools;
 pub mod transactions;
 pub mod video;

@@ -75,6 +75,16 @@ pub fn kinesis_jars() -> anyhow::Result<PathBuf> {
     download("tests/tests/aws/sdks/java/pom.xml", &format!("kcl-{KCL_VERSION}"), &marker)
 }
 
+/// The directory with the jars of the KCL 1.
+pub fn kcl1_jars() -> anyhow::Result<PathBuf> {
+    download("tests/tests/aws/sdks/kcl1/pom.xml", "kcl-1.15.3", "amazon-kinesis-client-1.15.3.jar")
+}
+
+/// The directory with the jars of the KCL 2.
+pub fn kcl2_jars() -> anyhow::Result<PathBuf> {
+    download("tests/tests/aws/sdks/kcl2/pom.xml", "kcl-2.7.2", "amazon-kinesis-client-2.7.2.jar")
+}
+
 /// The directory with the jars of the KPL's last release for version 1 of the AWS SDK.
 pub fn old_kpl_jars() -> anyhow::Result<PathBuf> {
     download("tests/tests/aws/sdks/old_kpl/pom.xml", "kpl-0.15.12", "amazon-kinesis-producer-0.15.12.jar")

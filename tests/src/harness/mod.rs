@@ -3,10 +3,11 @@
 
 mod broker;
 mod conda;
+mod go;
 mod kafka;
 pub use kafka::{
-    connect_jars, debezium_jars, flink_jars, jars as kafka_jars, kinesis_jars, msk_jars, msk_tool, old_flink_jars,
-    old_kpl_jars, older_client_jars, perf_tool, tool as kafka_tool, video_jars, worker_jars,
+    connect_jars, debezium_jars, flink_jars, jars as kafka_jars, kcl1_jars, kcl2_jars, kinesis_jars, msk_jars,
+    msk_tool, old_flink_jars, old_kpl_jars, older_client_jars, perf_tool, tool as kafka_tool, video_jars, worker_jars,
 };
 mod logs;
 mod node;
@@ -19,6 +20,7 @@ mod spec;
 
 pub use broker::{Broker, Launch, millrace_binary, program};
 pub use conda::conda_package;
+pub use go::lambda_emulator;
 pub use logs::{LogScan, Problem};
 pub use node::{node_modules, playwright};
 pub use ports::free_port;

@@ -2,10 +2,10 @@
 //! non-flexible versions, which are simpler to write. Admin requests use the generated messages ([`Conn::request`]).
 
 mod acls;
+pub mod aws;
 mod batch;
 pub mod calls;
 mod codec;
-pub mod firehose;
 mod groups;
 pub mod kinesis;
 mod records;

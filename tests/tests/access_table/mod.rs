@@ -30,6 +30,7 @@ fn secure(plan: Plan, dir: &Path) -> Result<Plan> {
         .set("authorizer.class.name", AUTHORIZER)
         .set("super.users", "User:ANONYMOUS")
         .set("sasl.aws.msk.iam.keys.location", &keys.to_string_lossy())
+        .set("aws.lambda.endpoint", "http://127.0.0.1:1")
         .set("aws.s3.directory", &buckets.to_string_lossy()))
 }
 

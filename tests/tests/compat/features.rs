@@ -11,6 +11,8 @@ use std::time::UNIX_EPOCH;
 use anyhow::{Context, Result, ensure};
 use millrace_tests::cluster::Clock;
 use millrace_tests::harness::{Broker, free_port, metrics, repo_root, require};
+use millrace_tests::raw::aws::AwsPort;
+use serde_json::json;
 
 use super::data::same;
 use super::node::Node;
@@ -57,6 +59,28 @@ fn the_directory_and_the_backup_open_whole() -> Result<()> {
         broker.stop()?;
     }
     check_list("feature-metrics.txt", &metric_names)
+}
+
+#[test]
+fn lease_tables_and_mappings_wait_for_their_level_after_an_upgrade() -> Result<()> {
+    require::loopback_only();
+    let mut steps = prepare(AGE_SECONDS)?;
+    archive::unpack(&repo_root().join("tests/compat/8babb661/features.tar.zst"), steps.node.dir())?;
+    steps.node.spec = steps.node.spec.set("aws.lambda.endpoint", "http://127.0.0.1:1").expect_log("mapping fails");
+    let broker = steps.node.start()?;
+    let mut aws = AwsPort::open(steps.aws_port)?;
+    let shards = |aws: &mut AwsPort| aws.call("Kinesis_20131202.ListShards", &json!({"StreamName": "clicks"}));
+    let before = shards(&mut aws)?;
+
+    for refused in [aws.create_lease_table("application"), aws.create_mapping("clicks")] {
+        assert!(refused.is_err_and(|error| error.to_string().contains("need millrace.version at level 14")));
+    }
+    assert_eq!(steps.node.connect()?.update_feature("millrace.version", 14)?.0, 0);
+    aws.create_lease_table("application")?;
+    aws.create_mapping("clicks")?;
+
+    assert_eq!(shards(&mut aws)?, before, "an existing stream keeps its sequence numbers");
+    broker.stop().map(drop)
 }
 
 fn record(directory: &Path, backup: &Path) -> Result<()> {

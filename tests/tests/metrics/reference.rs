@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use millrace_tests::certs::Authority;
 use millrace_tests::harness::{Broker, Peer, Spec, free_port, metrics, proc, repo_root};
+use millrace_tests::raw::aws::AwsPort;
 use millrace_tests::raw::kinesis::Kinesis;
 use millrace_tests::raw::{Conn, FetchPart};
 use serde_json::json;
@@ -62,22 +63,31 @@ fn found() -> Listed {
         }
     }
     broker.stop().unwrap();
-    found.extend(firehose());
+    found.extend(aws_services());
     found
 }
 
-/// The series of a broker that runs a delivery.
-fn firehose() -> Listed {
-    let (http, aws) = (free_port().unwrap(), free_port().unwrap());
+/// The series of a broker with a delivery stream, a mapping, and metrics that a client has put.
+fn aws_services() -> Listed {
+    const PREFIXES: [&str; 4] =
+        ["millrace_firehose_", "millrace_lambda_", "millrace_cloudwatch_", "millrace_group_shard_"];
+    let (http, port) = (free_port().unwrap(), free_port().unwrap());
     let spec = Spec::new(Peer::Millrace).unwrap().set("http.listeners", &format!("127.0.0.1:{http}"));
-    let broker = Broker::start(&spec.set("aws.listeners", &format!("127.0.0.1:{aws}"))).unwrap();
-    let bucket = serde_json::json!({"RoleARN": "arn:aws:iam::000000000000:role/r", "BucketARN": "arn:aws:s3:::b"});
-    let request = serde_json::json!({"DeliveryStreamName": "d", "S3DestinationConfiguration": bucket});
-    millrace_tests::raw::firehose::create_delivery_stream(aws, &request).unwrap();
-    let running = || Ok(Some(metrics(http)?).filter(|page| page.contains("millrace_firehose_failing")));
-    let page = proc::wait_for("the delivery", TIMEOUT, running).unwrap();
+    // The stream stays empty, so the function is never called.
+    let spec = spec.set("aws.lambda.endpoint", &format!("http://127.0.0.1:{port}"));
+    let broker = Broker::start(&spec.set("aws.listeners", &format!("127.0.0.1:{port}"))).unwrap();
+
+    let mut aws = AwsPort::open(port).unwrap();
+    let bucket = json!({"RoleARN": "arn:aws:iam::000000000000:role/r", "BucketARN": "arn:aws:s3:::b"});
+    aws.create_delivery_stream(&json!({"DeliveryStreamName": "d", "S3DestinationConfiguration": bucket})).unwrap();
+    aws.call("Kinesis_20131202.CreateStream", &json!({"StreamName": "s", "ShardCount": 1})).unwrap();
+    aws.create_mapping("s").unwrap();
+    aws.put_metric_data(&json!({"Namespace": "n", "MetricData": [{"MetricName": "m", "Value": 1}]})).unwrap();
+
+    let is_running = |page: &String| ["firehose_failing", "lambda_failing"].iter().all(|name| page.contains(name));
+    let page = proc::wait_for("the deliveries", TIMEOUT, || Ok(Some(metrics(http)?).filter(is_running))).unwrap();
     broker.stop().unwrap();
-    let own = scraped(&page).into_iter().filter(|(name, _)| name.starts_with("millrace_firehose_"));
+    let own = scraped(&page).into_iter().filter(|(name, _)| PREFIXES.iter().any(|prefix| name.starts_with(prefix)));
     own.map(|(name, help)| (name, (LEVELS[0].to_owned(), help))).collect()
 }
 

@@ -33,6 +33,11 @@ mod full {
     }
 
     #[test]
+    fn mappings_and_lease_tables_have_a_life_cycle() -> Result<()> {
+        run(Machine::isolated, "consumers")
+    }
+
+    #[test]
     fn delivery_streams_have_a_life_cycle() -> Result<()> {
         run(Machine::isolated, "delivery_streams")
     }

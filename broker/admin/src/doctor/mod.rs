@@ -5,6 +5,7 @@ mod connectivity;
 mod controllers;
 mod disks;
 mod finding;
+mod mappings;
 mod replicas;
 mod shards;
 mod share_groups;
@@ -75,6 +76,12 @@ pub async fn diagnose(client: &Client) -> Result<Report, Error> {
     if !streams.is_empty() {
         report.add("Kinesis shards", shards::check(client, &streams).await);
     }
+
+    let mappings = mappings::list(client).await;
+    if !mappings.is_empty() {
+        report.add("event source mappings", Ok(mappings::findings(&mappings)));
+    }
+
     report.findings.sort_by_key(|finding| finding.severity);
     controllers::prioritize_lost_quorum(&mut report.findings, &reached);
     report.well = report.findings.iter().all(|finding| finding.severity == Severity::Note);

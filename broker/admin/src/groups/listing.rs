@@ -19,7 +19,7 @@ const OFFSET_FETCH_VERSION: i16 = 9;
 #[derive(Debug, Clone, Serialize)]
 pub struct Listing {
     pub name: String,
-    /// classic, consumer, share or streams.
+    /// classic, consumer, share or streams; kcl or lambda for a consumer of the AWS APIs.
     pub kind: String,
     pub protocol: String,
     pub state: String,

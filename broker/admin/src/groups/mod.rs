@@ -1,5 +1,6 @@
 //! Lists groups, measures their lag and resets their offsets.
 
+pub mod aws;
 mod listing;
 mod positions;
 pub mod reset;

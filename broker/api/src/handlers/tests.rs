@@ -133,6 +133,8 @@ fn extension_api_errors_encode() {
     check(&DescribeOperationsRequest::default(), describe_operations::refuse);
     check(&AlterOperationsRequest::default(), alter_operations::refuse);
     check(&BackupRequest::default(), backup::refuse);
+    check(&LeaseTablesRequest::default(), lease_tables::refuse);
+    check(&DescribeAwsConsumersRequest::default(), describe_aws_consumers::refuse);
 }
 
 #[test]

@@ -2,8 +2,7 @@
 
 use millrace_aws::Error;
 use millrace_aws_model::{InputError, Problem};
-
-use crate::failure::Failure;
+use millrace_delivery::failure::Failure;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {

@@ -9,21 +9,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use millrace_aws::cluster::{ClusterError, parse};
 use millrace_aws::tags::Tags;
 use millrace_aws_model::firehose::{
     DeliveryStreamEncryptionConfigurationInput, DeliveryStreamType, DirectPutSourceConfiguration,
     KinesisStreamSourceConfiguration, MskSourceConfiguration,
 };
+use millrace_delivery::failure::LastError;
+use millrace_delivery::tenure::Owner;
 use millrace_metadata::document::{
     FIREHOSE_KEY_PREFIX, FIREHOSE_PROGRESS_PREFIX, FIREHOSE_STAGING_PREFIX, FIREHOSE_TOPIC_PREFIX,
 };
-use millrace_metadata::{Image, NodeId, TopicImage};
-use serde::de::DeserializeOwned;
+use millrace_metadata::{Image, TopicImage};
 use serde::{Deserialize, Serialize};
 
 use crate::config::stored::StoredDestination;
-use crate::failure::Code;
 
 pub const STREAMS: &str = FIREHOSE_KEY_PREFIX;
 pub const PROGRESS: &str = FIREHOSE_PROGRESS_PREFIX;
@@ -42,12 +41,6 @@ pub const TOPIC_CONFIGS: [(&str, &str); 6] = [
 /// The topic name in the ACLs of a delivery stream. The names of its topics start with it.
 pub fn acl_name(stream: &str) -> String {
     format!("{FIREHOSE_TOPIC_PREFIX}{stream}")
-}
-
-/// A document's value and version.
-pub fn load<T: DeserializeOwned>(image: &Image, prefix: &str, name: &str) -> Result<Option<(T, u64)>, ClusterError> {
-    let document = image.documents().get(&format!("{prefix}{name}"));
-    document.map(|document| Ok((parse(document)?, document.version))).transpose()
 }
 
 /// The topic that the document with this key owns.
@@ -125,13 +118,6 @@ impl DeliveryStream {
     }
 }
 
-/// The broker that runs a delivery, in one of its incarnations.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Owner {
-    pub broker: NodeId,
-    pub epoch: i64,
-}
-
 /// The offsets `from..to` of a partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Range {
@@ -171,14 +157,6 @@ pub struct Plan {
     pub staged: Option<Staged>,
     /// The Glue table's columns, as a Hive type.
     pub schema: Option<String>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LastError {
-    pub code: Code,
-    pub message: String,
-    /// When the failures began, in ms since 1970.
-    pub since: i64,
 }
 
 /// Only the owner changes it, until another broker takes over. The document's version then fences the former owner.

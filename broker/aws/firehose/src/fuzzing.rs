@@ -1,11 +1,10 @@
 //! Entry points for `tests/fuzz`. Each panics if an invariant does not hold.
 
 use jiff::tz::TimeZone;
+use millrace_delivery::buckets::escape;
 
-use crate::destination::buckets::escape;
 use crate::destination::splunk::fuzz_events;
 use crate::format::parquet::Conversion;
-use crate::kpl;
 use crate::prefix::{Prefix, Values};
 use crate::process::jq::Query;
 use crate::record::Record;
@@ -32,8 +31,8 @@ pub fn prefix(input: &str) {
 
 /// The input as a record, and as the protobuf of an aggregate with a correct checksum.
 pub fn aggregate(input: &[u8]) {
-    for record in [Record { data: input.to_vec().into(), ..Record::default() }, kpl::frame(input)] {
-        let records = kpl::deaggregate(&record).unwrap_or_default();
+    for data in [input.to_vec().into(), millrace_delivery::kpl::frame(input)] {
+        let records = millrace_delivery::kpl::deaggregate(&data).unwrap_or_default();
         assert!(records.iter().map(|record| record.data.len() + 1).sum::<usize>() <= input.len());
     }
 }

@@ -6,11 +6,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use millrace_aws::cluster::{parse, put};
+use millrace_delivery::failure::{Failure, blocking};
 use millrace_metadata::document::Document;
 use millrace_security::encryption::MasterKeys;
 
 use crate::documents::{DeliveryStream, STREAMS};
-use crate::failure::{Failure, blocking};
 use crate::service::Firehose;
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);

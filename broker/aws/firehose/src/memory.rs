@@ -4,10 +4,9 @@ use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use millrace_delivery::failure::{Code, Failure};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 use tokio::time::timeout;
-
-use crate::failure::{Code, Failure};
 
 const PERMIT_BYTES: usize = 1024;
 /// One reservation takes at most the external pool divided by this.

@@ -3,9 +3,9 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use millrace_delivery::failure::{Code, Failure};
 use serde::Serialize;
 
-use crate::failure::{Code, Failure};
 use crate::payload;
 
 /// Memory that a record takes beyond its key and data.

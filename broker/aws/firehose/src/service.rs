@@ -4,6 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use millrace_aws::cluster::Cluster;
+use millrace_delivery::Outputs;
+use millrace_delivery::buckets::Buckets;
+use millrace_delivery::failure::Failure;
+use millrace_delivery::function::Invoker;
+use millrace_delivery::outbound::Outbound;
 use millrace_metadata::features::{ENCRYPTED_SECRETS, MILLRACE_VERSION};
 use millrace_security::encryption::{EncryptError, MasterKeys};
 use parking_lot::{Mutex, RwLock};
@@ -11,12 +16,8 @@ use tokio::sync::Semaphore;
 
 use crate::config::destination::Destination;
 use crate::config::stored::StoredDestination;
-use crate::destination::buckets::Buckets;
-use crate::failure::Failure;
 use crate::memory::Memory;
-use crate::outbound::Outbound;
 use crate::process::query_pool::QueryPool;
-use crate::settings::Settings;
 use crate::stats::Stats;
 
 /// Reads that measure buffers. Each holds one response, outside of [`Memory`].
@@ -27,7 +28,8 @@ const MAX_CONCURRENT_CONVERSIONS: usize = 2;
 pub struct Firehose {
     pub(crate) cluster: Cluster,
     pub(crate) outbound: Arc<Outbound>,
-    pub(crate) buckets: Buckets,
+    pub(crate) buckets: Arc<Buckets>,
+    pub(crate) functions: Arc<Invoker>,
     pub(crate) memory: Memory,
     pub(crate) scans: Semaphore,
     pub(crate) conversions: Semaphore,
@@ -37,22 +39,23 @@ pub struct Firehose {
 }
 
 impl Firehose {
-    /// Deliveries run in [`supervise`](crate::supervise).
+    /// Deliveries run in [`supervise`](millrace_delivery::scheduler::supervise).
     ///
     /// # Errors
-    /// The `AWS_*` environment variables are inconsistent, or the key file cannot be used.
-    pub fn new(cluster: Cluster, settings: Settings) -> Result<Arc<Firehose>, String> {
+    /// The key file cannot be used.
+    pub fn new(cluster: Cluster, outputs: Outputs) -> Result<Arc<Firehose>, String> {
+        let Outputs { outbound, buckets, functions } = outputs;
+        let settings = &outbound.settings;
         let memory = Memory::new(settings.memory_bytes);
         let keys = settings.key_file.as_deref().map(MasterKeys::load).transpose();
         let keys = keys.map_err(|why| format!("secrets.keys.location or aws.video.keys.location={why}"))?;
-        let outbound = Arc::new(Outbound::new(settings)?);
-        let buckets = Buckets::new(outbound.clone(), cluster.node_id());
         let scans = Semaphore::new(MAX_CONCURRENT_SCANS);
 
         Ok(Arc::new(Firehose {
             cluster,
             outbound,
             buckets,
+            functions,
             memory,
             scans,
             conversions: Semaphore::new(MAX_CONCURRENT_CONVERSIONS),

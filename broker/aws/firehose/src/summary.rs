@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use millrace_aws::cluster::load;
+use millrace_delivery::failure::LastError;
 use millrace_metadata::{Image, NodeId};
 
-use crate::documents::{DeliveryStream, LastError, PROGRESS, Progress, STREAMS, load};
+use crate::documents::{DeliveryStream, PROGRESS, Progress, STREAMS};
 
 pub struct StreamSummary {
     /// The `DeliveryStreamType`.

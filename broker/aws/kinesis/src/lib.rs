@@ -16,8 +16,9 @@ mod summary;
 mod traffic;
 
 pub use api::API;
+pub use reader::partition_key;
 pub use service::Kinesis;
-pub use shards::Shards;
-pub use stream::{MAX_RECORD_BYTES, document_key};
+pub use shards::{Run, Shards};
+pub use stream::{MAX_RECORD_BYTES, ShardId, document_key};
 pub use summary::{ShardSummary, StreamSummary};
 pub use traffic::Counters;

@@ -5,12 +5,11 @@ use std::time::Duration;
 use md5::{Digest, Md5};
 use millrace_aws::cluster::{ClusterError, Route};
 use millrace_aws::{Blob, Error, Timestamp};
-use millrace_aws_model::kinesis::{EncryptionType, Record, ShardIteratorType, StartingPosition};
+use millrace_aws_model::kinesis::{Record, ShardIteratorType, StartingPosition};
 use millrace_aws_model::{ResponseBlob, SmallText};
 use millrace_client::leader::{Fetched, Read};
 use serde::{Deserialize, Serialize};
 
-use crate::sequence::SequenceNumber;
 use crate::service::{Kinesis, View};
 use crate::stream::{MAX_RECORD_BYTES, Shard, ShardId, State};
 
@@ -81,7 +80,7 @@ fn start_of(position: &StartingPosition, view: &View, shard: &Shard) -> Result<S
             Err(Error::invalid_argument("The timestamp is in the future; its unit is seconds."))
         }
         (AtSequenceNumber | AfterSequenceNumber, Some(text), _) => {
-            let number = SequenceNumber::parse(text).filter(|number| number.belongs_to(view.created_ms, shard.id));
+            let number = view.parse_sequence(shard.id, text);
             let offset = number.map(|number| number.offset(position.kind == AfterSequenceNumber));
             let range = shard.first_offset..=shard.end_offset().unwrap_or(i64::MAX);
             offset.filter(|offset| range.contains(offset)).map(Start::Offset).ok_or_else(|| {
@@ -153,14 +152,15 @@ impl Cursor {
             match fetch(&view, shard, Read { from: self.offset.max(shard.first_offset), max_bytes, wait }).await {
                 Err(ClusterError::Retriable(_)) if retries.wait().await => {}
                 fetched => {
-                    self.advance(shard, view.encryption_type(), fetched?, page, limit);
+                    self.advance(&view, shard, fetched?, page, limit);
                     return Ok(view);
                 }
             }
         }
     }
 
-    fn advance(&mut self, shard: &Shard, encryption: EncryptionType, fetched: Fetched, page: &mut Page, limit: usize) {
+    fn advance(&mut self, view: &View, shard: &Shard, fetched: Fetched, page: &mut Page, limit: usize) {
+        let encryption = view.encryption_type();
         let end = shard.end_offset().unwrap_or(i64::MAX);
         self.offset = fetched.next_offset.min(end);
         page.records.reserve(fetched.records.len().min(limit));
@@ -175,7 +175,7 @@ impl Cursor {
 
             page.bytes = bytes;
             page.records.push(Record {
-                sequence_number: SmallText::new(SequenceNumber::of_record(self.created_ms, shard.id, record.offset)),
+                sequence_number: SmallText::new(view.sequence_of(shard.id, record.offset)),
                 approximate_arrival_timestamp: Timestamp(record.timestamp),
                 data: ResponseBlob(Blob(data)),
                 partition_key: key,
@@ -189,7 +189,7 @@ impl Cursor {
 }
 
 /// Replaces a Kafka key that is not a valid partition key. Equal keys stay equal.
-fn partition_key(key: Option<&[u8]>, offset: i64) -> SmallText {
+pub fn partition_key(key: Option<&[u8]>, offset: i64) -> SmallText {
     let Some(key) = key.filter(|key| !key.is_empty()) else { return SmallText::new(offset) };
     match str::from_utf8(key) {
         Ok(text) if text.len() <= MAX_KEY_CHARS || text.chars().nth(MAX_KEY_CHARS).is_none() => SmallText::new(text),
@@ -230,7 +230,7 @@ async fn resolve(view: &View, shard: &Shard, start: Start) -> Result<i64, Cluste
 async fn fetch(view: &View, shard: &Shard, mut read: Read) -> Result<Fetched, ClusterError> {
     let end = shard.end_offset().unwrap_or(i64::MAX);
     let Some(route) = route(view, shard)?.filter(|_| read.from < end) else {
-        return Ok(Fetched { records: Vec::new(), next_offset: end, end_offset: end });
+        return Ok(Fetched::at_end(end));
     };
 
     match route.read(read).await {
@@ -238,8 +238,7 @@ async fn fetch(view: &View, shard: &Shard, mut read: Read) -> Result<Fetched, Cl
         Err(ClusterError::OutOfRange) => {
             let start = route.start().await?;
             if start <= read.from {
-                let next_offset = shard.end_offset().unwrap_or(route.end().await?);
-                return Ok(Fetched { records: Vec::new(), next_offset, end_offset: next_offset });
+                return Ok(Fetched::at_end(shard.end_offset().unwrap_or(route.end().await?)));
             }
             read.from = start;
             route.read(read).await

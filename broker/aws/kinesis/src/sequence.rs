@@ -1,9 +1,10 @@
 //! Sequence numbers: 186 bits, written as 56 decimal digits. The KCL's validator decodes the version and the low shard.
 //!
 //! ```text
-//!  185 184 │ 183      148 │ 147 116 │ 115   36 │ 35    4 │ 3 0
-//!  version │ created, s   │ shard   │ position │ shard   │ version
+//!  185 184 │ 183      148 │ 147 116 │ 115 100 │ 99    36 │ 35    4 │ 3 0
+//!  version │ created, s   │ shard   │ tag     │ position │ shard   │ version
 //! ```
+//! The tag distinguishes streams that were created in the same second, so that a KCL checkpoint identifies its stream.
 //! A child has a higher shard id than its parents, and therefore higher numbers. The record at offset `o` has position
 //! `2o + 1`. The even positions lie between records, so that AT and AFTER agree on a shard's ends and on a continuation.
 
@@ -18,6 +19,7 @@ const CHUNK: u128 = 10_000_000_000_000_000_000;
 pub struct SequenceNumber {
     /// When the stream was created, in seconds.
     created: u64,
+    tag: u16,
     shard: u32,
     position: u64,
 }
@@ -26,7 +28,7 @@ impl SequenceNumber {
     /// Lies just before the record at `offset`.
     pub fn before(created_ms: i64, shard: u32, offset: i64) -> SequenceNumber {
         let created = (created_ms.unsigned_abs() / 1000) & CREATED_MASK;
-        SequenceNumber { created, shard, position: 2 * offset.max(0).unsigned_abs() }
+        SequenceNumber { created, tag: 0, shard, position: 2 * offset.max(0).unsigned_abs() }
     }
 
     pub fn of_record(created_ms: i64, shard: u32, offset: i64) -> SequenceNumber {
@@ -34,8 +36,14 @@ impl SequenceNumber {
         SequenceNumber { position: before.position + 1, ..before }
     }
 
-    pub fn belongs_to(self, created_ms: i64, shard: u32) -> bool {
-        SequenceNumber { position: 0, ..self } == SequenceNumber::before(created_ms, shard, 0)
+    #[must_use]
+    pub fn tagged(self, tag: u16) -> SequenceNumber {
+        SequenceNumber { tag, ..self }
+    }
+
+    /// Whether both numbers come from the same shard of the same stream.
+    pub fn shares_shard_with(self, other: SequenceNumber) -> bool {
+        SequenceNumber { position: other.position, ..self } == other
     }
 
     /// The first offset at this number, or after it.
@@ -46,7 +54,11 @@ impl SequenceNumber {
     /// The upper 64 bits and the lower 128.
     fn bits(self) -> (u64, u128) {
         let shard = u128::from(self.shard);
-        let low = shard << 116 | u128::from(self.position) << 36 | shard << 4 | u128::from(VERSION);
+        let low = shard << 116
+            | u128::from(self.tag) << 100
+            | u128::from(self.position) << 36
+            | shard << 4
+            | u128::from(VERSION);
         (VERSION << 56 | self.created << 20 | u64::from(self.shard) >> 12, low)
     }
 
@@ -69,6 +81,7 @@ impl SequenceNumber {
         let low = u128::from(limbs[1]) << 64 | u128::from(limbs[2]);
         let number = SequenceNumber {
             created: high >> 20 & CREATED_MASK,
+            tag: (low >> 100) as u16,
             shard: (low >> 4) as u32,
             position: (low >> 36) as u64,
         };
@@ -103,12 +116,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn text_round_trips_and_sorts_by_shard_then_offset(a: (u32, u32), b: (u32, u32), created in 0..1_i64 << 45) {
-            let text = |(shard, offset): (u32, u32)| SequenceNumber::of_record(created, shard, i64::from(offset) << 30).to_string();
+        fn text_round_trips_and_sorts_by_shard_then_offset(a: (u32, u32), b: (u32, u32), tag: u16, created in 0..1_i64 << 45) {
+            let text = |(shard, offset): (u32, u32)| SequenceNumber::of_record(created, shard, i64::from(offset) << 30).tagged(tag).to_string();
             prop_assert_eq!(text(a).len(), 56);
             prop_assert_eq!(text(a).cmp(&text(b)), a.cmp(&b));
             let parsed = SequenceNumber::parse(&text(a)).unwrap();
-            prop_assert!(parsed.belongs_to(created, a.0));
+            let start = SequenceNumber::before(created, a.0, 0);
+            prop_assert!(parsed.shares_shard_with(start.tagged(tag)) && !parsed.shares_shard_with(start.tagged(!tag)));
             prop_assert_eq!((parsed.offset(false), parsed.offset(true)), (i64::from(a.1) << 30, (i64::from(a.1) << 30) + 1));
         }
     }

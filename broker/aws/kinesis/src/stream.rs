@@ -44,6 +44,9 @@ pub struct Stream {
     pub kms_key_id: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy: Option<String>,
+    /// Part of the sequence numbers of a stream that was created at `millrace.version` 14 or later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sequence_tag: Option<u16>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -109,8 +112,17 @@ impl Stream {
         if self.pending.is_empty() { StreamStatus::Active } else { StreamStatus::Updating }
     }
 
-    pub fn sequence_before(&self, shard: &Shard, offset: i64) -> SequenceNumber {
-        SequenceNumber::before(self.created_ms, shard.id, offset)
+    pub fn sequence_before(&self, shard: u32, offset: i64) -> SequenceNumber {
+        SequenceNumber::before(self.created_ms, shard, offset).tagged(self.sequence_tag.unwrap_or(0))
+    }
+
+    pub fn sequence_of(&self, shard: u32, offset: i64) -> SequenceNumber {
+        SequenceNumber::of_record(self.created_ms, shard, offset).tagged(self.sequence_tag.unwrap_or(0))
+    }
+
+    /// `None` unless the text is a sequence number of this shard.
+    pub fn parse_sequence(&self, shard: u32, text: &str) -> Option<SequenceNumber> {
+        SequenceNumber::parse(text).filter(|number| number.shares_shard_with(self.sequence_before(shard, 0)))
     }
 
     /// The topic's partitions. A pending shard's partition is already open for Kafka producers.

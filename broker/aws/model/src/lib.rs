@@ -14,9 +14,12 @@ mod types;
 mod values;
 
 pub mod analytics;
+pub mod cloudwatch;
 pub mod connect;
+pub mod dynamodb;
 pub mod firehose;
 pub mod kinesis;
+pub mod lambda;
 pub mod msk;
 pub mod video;
 pub mod video_archive;

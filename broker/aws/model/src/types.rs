@@ -24,11 +24,41 @@ macro_rules! unbounded {
 
 unbounded! {
     bool: "true or false",
-    f64: "a number",
     Timestamp: "a number of seconds since 1970",
     IsoTimestamp: "a time in ISO 8601",
     ResponseBlob: Blob::EXPECTED,
     serde_json::Value: "JSON",
+}
+
+/// In CBOR, Java's SDK writes a whole number as an integer.
+impl Decode for f64 {
+    const EXPECTED: &'static str = "a number";
+
+    fn decode<'de, D: Deserializer<'de>>(deserializer: D, _: Place<'_>) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(AnyNumber)
+    }
+}
+
+struct AnyNumber;
+
+impl Visitor<'_> for AnyNumber {
+    type Value = f64;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(f64::EXPECTED)
+    }
+
+    fn visit_f64<E>(self, number: f64) -> Result<f64, E> {
+        Ok(number)
+    }
+
+    fn visit_i64<E>(self, number: i64) -> Result<f64, E> {
+        Ok(number as f64)
+    }
+
+    fn visit_u64<E>(self, number: u64) -> Result<f64, E> {
+        Ok(number as f64)
+    }
 }
 
 macro_rules! integers {

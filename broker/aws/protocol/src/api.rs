@@ -6,8 +6,9 @@ use futures::future::BoxFuture;
 use http::request::Parts;
 use percent_encoding::percent_decode_str;
 
-use crate::call::{Call, Response};
+use crate::call::Call;
 use crate::error::Error;
+use crate::response::Response;
 use crate::row::{Kind, Row, Traffic};
 
 const DEFAULT_MAX_BODY: usize = 1 << 20;
@@ -39,6 +40,7 @@ impl<S> Operation<S> {
                 note: "",
                 kind: Kind::Buffered,
                 traffic: Traffic::None,
+                is_routine: false,
             },
             handler,
         }
@@ -75,6 +77,13 @@ impl<S> Operation<S> {
     #[must_use]
     pub const fn consumes(mut self) -> Self {
         self.row.traffic = Traffic::Consume;
+        self
+    }
+
+    /// Like an offset commit, the change is not written to the audit log. A denial is.
+    #[must_use]
+    pub const fn routine(mut self) -> Self {
+        self.row.is_routine = true;
         self
     }
 

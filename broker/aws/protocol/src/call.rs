@@ -1,15 +1,11 @@
-//! What a handler receives and returns.
+//! What a handler receives.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
-use http::header::CONTENT_TYPE;
+use http::StatusCode;
 use http::request::Parts;
-use http::{HeaderValue, StatusCode};
-use http_body::Frame;
-use http_body_util::combinators::UnsyncBoxBody;
-use http_body_util::{BodyExt, Full, StreamBody};
 use millrace_aws_model::{Decode, Empty, InputError};
 use millrace_http::{Budget, Holder, Peer, Reservation, origin};
 use millrace_security::audit::{self, Entry, Event, Outcome};
@@ -24,23 +20,16 @@ use crate::change::Change;
 use crate::encoding::Encoding;
 use crate::error::Error;
 use crate::event_stream;
+use crate::query_protocol;
 use crate::quotas::Quota;
+use crate::response::{ErrorBody, Response, error_body, full, response, status_code, streaming_response, with_error};
 use crate::row::Row;
 use crate::upload::Upload;
-
-pub type Response = http::Response<UnsyncBoxBody<Bytes, Error>>;
 
 /// A smaller response fits in the buffer of its connection, and reserves no memory.
 const SMALL_RESPONSE_BYTES: usize = 16 << 10;
 /// Every AWS SDK sends it.
 const SDK_HEADER: &str = "amz-sdk-invocation-id";
-
-#[derive(Serialize)]
-struct ErrorBody<'a> {
-    #[serde(rename = "__type")]
-    code: &'a str,
-    message: &'a str,
-}
 
 /// An authenticated request. The handler must authorize it.
 pub struct Call {
@@ -67,11 +56,21 @@ pub struct Call {
 impl Call {
     /// Decodes and validates the body, and releases it.
     pub fn decode<T: Decode>(&mut self) -> Result<T, InputError> {
-        let body = std::mem::take(&mut self.body);
-        match self.encoding {
-            Encoding::Json | Encoding::RestJson => millrace_aws_model::from_json(&body),
-            Encoding::Cbor => millrace_aws_model::from_cbor(&body),
-        }
+        self.encoding.decode_input(&self.take_body())
+    }
+
+    /// For a body that [`Call::decode`] cannot read.
+    pub fn take_body(&mut self) -> Bytes {
+        std::mem::take(&mut self.body)
+    }
+
+    pub fn encoding(&self) -> Encoding {
+        self.encoding
+    }
+
+    /// Whether the request is a form, and expects XML.
+    pub fn is_form(&self) -> bool {
+        query_protocol::is_form(&self.request.headers)
     }
 
     /// The body of an [`upload`](crate::Operation::upload) operation.
@@ -116,6 +115,11 @@ impl Call {
         Subject { principal: &self.principal, host: self.peer.address.ip(), api: self.operation }
     }
 
+    /// Whether ACLs, and not a policy, decide for the user.
+    pub fn uses_acls(&self) -> bool {
+        self.authorizer.uses_acls(self.subject())
+    }
+
     /// Authorizes this operation on the resource `arn`. For a user without a policy, ACLs decide on `acl`.
     pub fn authorize(&self, arn: &str, acl: (Operation, ResourceKind, &str)) -> Result<(), Error> {
         self.authorize_action(&format!("{}:{}", self.service, self.operation), arn, acl)
@@ -129,7 +133,7 @@ impl Call {
             return Ok(());
         }
 
-        let missing = if self.authorizer.uses_acls(self.subject()) {
+        let missing = if self.uses_acls() {
             format!("no ACL allows {operation:?} on {kind:?} {name}")
         } else {
             "no IAM policy allows it".to_owned()
@@ -140,25 +144,49 @@ impl Call {
         )))
     }
 
+    /// Authorizes an action that needs no ACL. A policy must still allow it.
+    pub fn authorize_by_policy(&self, action: &str) -> Result<(), Error> {
+        if self.uses_acls() {
+            return Ok(());
+        }
+        self.authorize_action(action, "*", (Operation::Describe, ResourceKind::Topic, "*"))
+    }
+
     /// Authorizes `operation` on a topic as for a Kafka client, by the user's policy or by ACLs.
     pub fn authorize_topic(&self, operation: Operation, topic: &str) -> Result<(), Error> {
-        if self.authorizer.allows(self.subject(), operation, ResourceKind::Topic, topic) {
+        self.authorize_as_kafka_client(operation, ResourceKind::Topic, "topic", topic)
+    }
+
+    /// As [`Call::authorize_topic`].
+    pub fn authorize_group(&self, operation: Operation, group: &str) -> Result<(), Error> {
+        self.authorize_as_kafka_client(operation, ResourceKind::Group, "group", group)
+    }
+
+    fn authorize_as_kafka_client(
+        &self,
+        operation: Operation,
+        kind: ResourceKind,
+        noun: &str,
+        name: &str,
+    ) -> Result<(), Error> {
+        if self.authorizer.allows(self.subject(), operation, kind, name) {
             return Ok(());
         }
         let user = &self.principal;
-        Err(Error::access_denied(format!("User: {user} is not authorized to {operation:?} the topic {topic}.")))
+        Err(Error::access_denied(format!("User: {user} is not authorized to {operation:?} the {noun} {name}.")))
     }
 
     /// Authorizes a listing. Returns which topics it may show: all under a policy, as in AWS, and else those that ACLs
     /// let the user describe.
     pub fn authorize_listing(&self) -> Result<impl Fn(&str) -> bool, Error> {
-        let uses_acls = self.authorizer.uses_acls(self.subject());
-        if !uses_acls {
-            self.authorize("*", (Operation::Describe, ResourceKind::Topic, "*"))?;
-        }
-        Ok(move |topic: &str| {
-            !uses_acls || self.authorizer.would_allow(self.subject(), Operation::Describe, ResourceKind::Topic, topic)
-        })
+        self.authorize_listing_of(ResourceKind::Topic)
+    }
+
+    /// As [`Call::authorize_listing`], for ACLs on another kind of resource.
+    pub fn authorize_listing_of(&self, kind: ResourceKind) -> Result<impl Fn(&str) -> bool, Error> {
+        self.authorize_by_policy(&format!("{}:{}", self.service, self.operation))?;
+        let uses_acls = self.uses_acls();
+        Ok(move |name: &str| !uses_acls || self.authorizer.would_allow(self.subject(), Operation::Describe, kind, name))
     }
 
     /// Whether the user may call another operation of this service. ACLs do not count.
@@ -173,7 +201,7 @@ impl Call {
 
     /// Whether ACLs allow `operation` on a topic. `None` if a policy decides for the user. Does not audit.
     pub fn would_acls_allow(&self, operation: Operation, topic: &str) -> Option<bool> {
-        let uses_acls = self.authorizer.uses_acls(self.subject());
+        let uses_acls = self.uses_acls();
         uses_acls.then(|| self.authorizer.would_allow(self.subject(), operation, ResourceKind::Topic, topic))
     }
 
@@ -231,6 +259,25 @@ impl Call {
         self.reply_with_capacity(output, 0)
     }
 
+    pub fn reply_with_status(self, status: u16, output: &impl Serialize) -> Result<Response, Error> {
+        let mut response = self.reply(output)?;
+        *response.status_mut() = status_code(status);
+        Ok(response)
+    }
+
+    /// A response with status 204.
+    pub fn reply_without_content(self) -> Result<Response, Error> {
+        let mut response = response(self.encoding.content_type(), full(Bytes::new()));
+        *response.status_mut() = StatusCode::NO_CONTENT;
+        Ok(response)
+    }
+
+    /// Responds with an error that has further members.
+    pub fn reply_with_error(self, error: &Error, members: &impl Serialize) -> Result<Response, Error> {
+        let body = self.encoding.encode(&ErrorBody { code: error.code, message: &error.message, members })?;
+        Ok(with_error(response(self.encoding.content_type(), full(body.into())), error))
+    }
+
     /// As [`Call::reply`], for a response of up to about `bytes`, which then needs one allocation.
     pub fn reply_with_capacity(mut self, output: &impl Serialize, bytes: usize) -> Result<Response, Error> {
         let body = self.encoding.encode_with_capacity(output, bytes)?;
@@ -262,37 +309,4 @@ impl Call {
         });
         Ok(streaming_response(event_stream::CONTENT_TYPE, stream::once(async { initial }).chain(frames).map(Ok)))
     }
-}
-
-/// A response that is polled only as fast as the client reads. An error aborts it, so that the client cannot take it
-/// for complete.
-pub fn streaming_response(
-    content_type: &'static str,
-    body: impl Stream<Item = Result<Bytes, Error>> + Send + 'static,
-) -> Response {
-    response(content_type, StreamBody::new(body.map(|bytes| bytes.map(Frame::data))))
-}
-
-pub(crate) fn full(bytes: Bytes) -> impl http_body::Body<Data = Bytes, Error = Error> {
-    Full::new(bytes).map_err(|never| match never {})
-}
-
-pub(crate) fn response(
-    content_type: &'static str,
-    body: impl http_body::Body<Data = Bytes, Error = Error> + Send + 'static,
-) -> Response {
-    let mut response = http::Response::new(body.boxed_unsync());
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
-    response
-}
-
-fn error_body(error: &Error, encoding: Encoding) -> Vec<u8> {
-    encoding.encode(&ErrorBody { code: error.code, message: &error.message }).unwrap_or_default()
-}
-
-pub(crate) fn error_response(error: &Error, encoding: Encoding) -> Response {
-    let mut response = response(encoding.content_type(), full(error_body(error, encoding).into()));
-    *response.status_mut() = StatusCode::from_u16(error.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    response.headers_mut().insert("x-amzn-errortype", HeaderValue::from_static(error.code));
-    response
 }

@@ -5,7 +5,7 @@ use std::io;
 use base64::Engine;
 use http::HeaderMap;
 use http::header::CONTENT_TYPE;
-use millrace_aws_model::{BASE64, MAX_CBOR_DEPTH};
+use millrace_aws_model::{BASE64, Decode, InputError, MAX_CBOR_DEPTH};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::ser::{Formatter, Serializer};
@@ -13,6 +13,7 @@ use serde_json::ser::{Formatter, Serializer};
 use crate::error::Error;
 use crate::parsed_size::ParsedSize;
 
+pub(crate) const SMITHY_PROTOCOL: &str = "smithy-protocol";
 /// A parser's message can quote the input.
 const MAX_MESSAGE_CHARS: usize = 300;
 /// A multiple of 4, so that only the last chunk has padding.
@@ -25,6 +26,8 @@ pub enum Encoding {
     Cbor,
     /// JSON, with the operation in the method and the path.
     RestJson,
+    /// Smithy's RPC v2: CBOR, with the operation in the path.
+    RpcCbor,
 }
 
 impl Encoding {
@@ -32,6 +35,7 @@ impl Encoding {
         let is_cbor = |value: &http::HeaderValue| value.as_bytes().starts_with(b"application/x-amz-cbor");
         match headers.get(CONTENT_TYPE) {
             Some(value) if is_cbor(value) => Encoding::Cbor,
+            _ if headers.contains_key(SMITHY_PROTOCOL) => Encoding::RpcCbor,
             _ if headers.contains_key("x-amz-target") => Encoding::Json,
             _ => Encoding::RestJson,
         }
@@ -42,6 +46,15 @@ impl Encoding {
             Encoding::Json => "application/x-amz-json-1.1",
             Encoding::Cbor => "application/x-amz-cbor-1.1",
             Encoding::RestJson => "application/json",
+            Encoding::RpcCbor => "application/cbor",
+        }
+    }
+
+    /// Decodes and validates the input of an operation.
+    pub fn decode_input<T: Decode>(self, body: &[u8]) -> Result<T, InputError> {
+        match self {
+            Encoding::Json | Encoding::RestJson => millrace_aws_model::from_json(body),
+            Encoding::Cbor | Encoding::RpcCbor => millrace_aws_model::from_cbor(body),
         }
     }
 
@@ -50,12 +63,11 @@ impl Encoding {
         let decoded = match self {
             _ if body.is_empty() => serde_json::from_str("{}").map_err(|error| error.to_string()),
             Encoding::Json | Encoding::RestJson => serde_json::from_slice(body).map_err(|error| error.to_string()),
-            Encoding::Cbor => {
-                ciborium::de::from_reader_with_recursion_limit(body, MAX_CBOR_DEPTH).map_err(|error| match error {
+            Encoding::Cbor | Encoding::RpcCbor => ciborium::de::from_reader_with_recursion_limit(body, MAX_CBOR_DEPTH)
+                .map_err(|error| match error {
                     ciborium::de::Error::Semantic(_, message) => message,
                     error => format!("invalid CBOR: {error}"),
-                })
-            }
+                }),
         };
 
         decoded.map_err(|message| {
@@ -89,7 +101,9 @@ impl Encoding {
                 let mut serializer = Serializer::with_formatter(&mut bytes, Base64Bytes([0; BASE64_CHUNK_BYTES]));
                 value.serialize(&mut serializer).map_err(|error| error.to_string())
             }
-            Encoding::Cbor => ciborium::into_writer(value, &mut bytes).map_err(|error| error.to_string()),
+            Encoding::Cbor | Encoding::RpcCbor => {
+                ciborium::into_writer(value, &mut bytes).map_err(|error| error.to_string())
+            }
         };
         encoded.map(|()| bytes).map_err(|why| Error::internal(format!("Failed to encode the response: {why}")))
     }

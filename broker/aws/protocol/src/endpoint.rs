@@ -19,12 +19,14 @@ use parking_lot::Mutex;
 use crate::access::Access;
 use crate::admission::{Admission, Arrival};
 use crate::api::{BoundHandler, Selected, Service};
-use crate::call::{Call, Response, error_response};
+use crate::call::Call;
 use crate::caller::Caller;
 use crate::change::Change;
-use crate::encoding::Encoding;
+use crate::encoding::{Encoding, SMITHY_PROTOCOL};
 use crate::error::Error;
+use crate::query_protocol;
 use crate::quotas::{Charge, Quota, QuotaSource};
+use crate::response::{Response, error_response};
 use crate::row::{Kind, Traffic};
 use crate::sts;
 use crate::upload::Upload;
@@ -72,16 +74,21 @@ impl Endpoint {
     pub async fn handle(&self, request: Request<impl Body<Data = Bytes> + Send + 'static>, peer: Peer) -> Response {
         let (request, body) = request.into_parts();
         let encoding = Encoding::of(&request.headers);
-        let is_sts = Authorization::parse(&request.headers).is_ok_and(|scope| scope.service == sts::SIGNING_NAME);
+        let signed_for = Authorization::parse(&request.headers).ok().map(|scope| scope.service);
+        let query_service = signed_for.and_then(query_protocol::Service::named);
+        let query_service = query_service.filter(|_| query_protocol::is_form(&request.headers));
 
         let mut response = self.dispatch(request, Upload::new(body), &peer).await.unwrap_or_else(|error| {
             if error.status == 403 && self.log_limit.allows() {
                 tracing::info!(target: "millrace::audit", host = %peer.address.ip(), reason = %error, "authentication failed");
             }
             peer.close_unless_authenticated();
-            if is_sts { sts::error_response(&error) } else { error_response(&error, encoding) }
+            query_service.map_or_else(|| error_response(&error, encoding), |service| service.error_response(&error))
         });
 
+        if encoding == Encoding::RpcCbor {
+            response.headers_mut().insert(SMITHY_PROTOCOL, HeaderValue::from_static("rpc-v2-cbor"));
+        }
         if let Ok(id) = HeaderValue::try_from(uuid::Uuid::new_v4().to_string()) {
             response.headers_mut().insert("x-amzn-requestid", id);
         }
@@ -125,7 +132,7 @@ impl Endpoint {
         let _memory = self.admission.reserve(&selected, &request, &body, &caller.holder).await?;
         drop(arrival);
 
-        let is_audited = audit::is_enabled() && row.traffic == Traffic::None && !row.is_read_only();
+        let is_audited = audit::is_enabled() && row.traffic == Traffic::None && !row.is_routine && !row.is_read_only();
         let entry = || Entry::new(Event::Change, row.name, peer.address.ip(), Outcome::Unknown).by(&principal);
         let call = Call {
             operation: row.name,
@@ -187,14 +194,19 @@ impl Endpoint {
     /// Only the signing name distinguishes some REST routes.
     fn select(&self, request: &Parts, signing_name: Option<&str>) -> Result<Selected<'_>, Error> {
         let is_named = |service: &&Service| signing_name.is_none_or(|name| name == service.signing_name);
-        // An unsigned request for `/` is not meant for STS.
-        let mut services = self.services.iter().chain(signing_name.map(|_| &self.sts)).filter(is_named);
+        // An unsigned request for `/` is not meant for the query protocol.
+        let is_meant = |service: &&Service| {
+            signing_name.is_some() || query_protocol::Service::named(service.signing_name).is_none()
+        };
+        let mut services = self.services.iter().chain([&self.sts]).filter(is_named).filter(is_meant);
         services.find_map(|service| service.select(request)).ok_or_else(|| {
             let target = request.headers.get("x-amz-target").map(|target| String::from_utf8_lossy(target.as_bytes()));
             let status = if target.is_some() { 400 } else { 404 };
             let target = target.unwrap_or_else(|| format!("{} {}", request.method, request.uri.path()).into());
             let signed = signing_name.map(|name| format!(", signed for {name:.40},")).unwrap_or_default();
-            let served = self.services.iter().map(|service| service.signing_name).collect::<Vec<_>>().join(", ");
+            let mut served: Vec<_> = self.services.iter().map(|service| service.signing_name).collect();
+            served.dedup();
+            let served = served.join(", ");
             let message = format!("{target:.200}{signed} is not implemented here. This endpoint serves: {served}.");
             Error::new("UnknownOperationException", message).with_status(status)
         })

@@ -25,6 +25,12 @@ impl Error {
         Error { status, ..self }
     }
 
+    /// For a service that has another name for the error `from`.
+    #[must_use]
+    pub fn renamed(self, from: &str, to: &'static str) -> Error {
+        if self.code == from { Error { code: to, ..self } } else { self }
+    }
+
     /// The input violates a bound of the service model.
     pub fn validation(message: impl Into<String>) -> Error {
         Error::new("ValidationException", message)
@@ -53,7 +59,7 @@ impl Error {
     /// Nothing happened, and the client should retry after a backoff. `service` is a signing name.
     pub fn throttled(service: &str, message: impl Into<String>) -> Error {
         let (code, status) = match service {
-            "kinesis" => ("ProvisionedThroughputExceededException", 400),
+            "kinesis" | "dynamodb" => ("ProvisionedThroughputExceededException", 400),
             "firehose" => ("ServiceUnavailableException", 503),
             "kinesisvideo" => ("ClientLimitExceededException", 400),
             _ => ("TooManyRequestsException", 429),

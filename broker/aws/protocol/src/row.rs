@@ -8,13 +8,15 @@ pub(crate) struct Row {
     pub note: &'static str,
     pub kind: Kind,
     pub traffic: Traffic,
+    /// Whether clients make the change all the time, so that the audit log omits it.
+    pub is_routine: bool,
 }
 
 impl Row {
     /// Whether the operation changes nothing. AWS's names say so.
     pub fn is_read_only(&self) -> bool {
         self.traffic == Traffic::Consume
-            || ["Describe", "Discover", "Get", "List"].iter().any(|verb| self.name.starts_with(verb))
+            || ["Describe", "Discover", "Get", "List", "Query", "Scan"].iter().any(|verb| self.name.starts_with(verb))
     }
 }
 

@@ -1,21 +1,18 @@
-//! STS's GetCallerIdentity, with which Terraform and the KPL learn their account. STS takes forms, and returns XML.
+//! STS's GetCallerIdentity, with which Terraform and the KPL learn their account.
 
 use std::sync::Arc;
 
-use http::StatusCode;
-
 use crate::api::{Api, Service};
-use crate::call::{Call, Response, full, response};
+use crate::call::Call;
 use crate::error::Error;
 use crate::operation;
+use crate::query_protocol::{STS, element};
+use crate::response::Response;
 
-pub(crate) const SIGNING_NAME: &str = "sts";
-const NAMESPACE: &str = "https://sts.amazonaws.com/doc/2011-06-15/";
-const CONTENT_TYPE: &str = "text/xml";
 const MAX_BODY_BYTES: usize = 16 << 10;
 
 static API: Api<()> = Api {
-    signing_name: SIGNING_NAME,
+    signing_name: STS.signing_name,
     target_prefix: "",
     operations: &[
         operation!("GetCallerIdentity", caller_identity).route("POST /").max_body(MAX_BODY_BYTES),
@@ -48,30 +45,5 @@ async fn caller_identity(_: Arc<()>, call: Call) -> Result<Response, Error> {
     ];
 
     let result = format!("<GetCallerIdentityResult>{}</GetCallerIdentityResult>", result.concat());
-    Ok(document("GetCallerIdentityResponse", &result))
-}
-
-pub(crate) fn error_response(error: &Error) -> Response {
-    let kind = if error.status < 500 { "Sender" } else { "Receiver" };
-    let code = match error.code {
-        "InvalidSignatureException" => "SignatureDoesNotMatch",
-        "UnrecognizedClientException" => "InvalidClientTokenId",
-        "TooManyRequestsException" => "Throttling",
-        other => other.trim_end_matches("Exception"),
-    };
-
-    let members = [element("Type", kind), element("Code", code), element("Message", &error.message)];
-    let mut response = document("ErrorResponse", &format!("<Error>{}</Error>", members.concat()));
-    *response.status_mut() = StatusCode::from_u16(error.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-    response
-}
-
-fn document(root: &str, content: &str) -> Response {
-    response(CONTENT_TYPE, full(format!(r#"<{root} xmlns="{NAMESPACE}">{content}</{root}>"#).into()))
-}
-
-/// XML cannot hold control characters.
-fn element(name: &str, text: &str) -> String {
-    let escaped = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace(char::is_control, " ");
-    format!("<{name}>{escaped}</{name}>")
+    Ok(STS.document("GetCallerIdentityResponse", &result))
 }

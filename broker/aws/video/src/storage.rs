@@ -136,15 +136,13 @@ impl Storage {
             match route.read(read).await {
                 Err(ClusterError::OutOfRange) => match route.start().await? {
                     start if start > read.from => route.read(Read { from: start, ..read }).await,
-                    _ => {
-                        route.end().await.map(|end| Fetched { records: Vec::new(), next_offset: end, end_offset: end })
-                    }
+                    _ => route.end().await.map(Fetched::at_end),
                 },
                 result => result,
             }
         };
 
-        let Fetched { records, next_offset, end_offset } = self.request(INDEX_PARTITION, fetch).await?;
+        let Fetched { records, next_offset, end_offset, .. } = self.request(INDEX_PARTITION, fetch).await?;
         let horizon_ms = self.view.horizon_ms();
         let mut entries = Vec::new();
         for record in records.into_iter().filter(|record| record.timestamp >= horizon_ms) {

@@ -6,8 +6,7 @@ use millrace_metadata::ErrorCode;
 use millrace_wire::extensions::{GroupRebalance, Tagged};
 use millrace_wire::kp::messages::consumer_group_describe_response::{Assignment, Member as ConsumerMember};
 use millrace_wire::kp::messages::describe_groups_response::DescribedGroupMember;
-use millrace_wire::kp::messages::offset_fetch_request::OffsetFetchRequestGroup;
-use millrace_wire::kp::messages::{ConsumerGroupDescribeRequest, DescribeGroupsRequest, OffsetFetchRequest};
+use millrace_wire::kp::messages::{ConsumerGroupDescribeRequest, DescribeGroupsRequest};
 use millrace_wire::messages::{
     ShareGroupDescribeRequest, StreamsGroupDescribeRequest, streams_group_describe_response as streams,
 };
@@ -16,10 +15,8 @@ use crate::client::Client;
 use crate::coordinator::retry_while_loading;
 use crate::error::{Error, check};
 use crate::metadata::Broker;
-use crate::protocol::{CONSUMER_PROTOCOL, LAST_OFFSET_VERSION_WITH_TOPIC_NAMES, Offsets, decode_assignment, group_id};
+use crate::protocol::{CONSUMER_PROTOCOL, Offsets, decode_assignment, group_id};
 
-/// First version of OffsetFetch that takes several groups (KIP-709).
-const FIRST_BATCHED_VERSION: i16 = 8;
 /// The state by which older DescribeGroups versions report a group that does not exist.
 const DEAD: &str = "Dead";
 
@@ -157,41 +154,7 @@ impl Client {
 
     /// All of a group's committed offsets.
     pub async fn committed_offsets(&self, coordinator: &Broker, group: &str) -> Result<Offsets, Error> {
-        retry_while_loading(|| self.fetch_offsets(coordinator, group)).await
-    }
-
-    async fn fetch_offsets(&self, coordinator: &Broker, group: &str) -> Result<Offsets, Error> {
-        let connection = self.broker(coordinator).connection().await?;
-        let version = connection.version::<OffsetFetchRequest>()?.min(LAST_OFFSET_VERSION_WITH_TOPIC_NAMES);
-        let mut request = OffsetFetchRequest::default();
-        if version >= FIRST_BATCHED_VERSION {
-            request.groups = vec![OffsetFetchRequestGroup::default().with_group_id(group_id(group)).with_topics(None)];
-        } else {
-            request.group_id = group_id(group);
-            request.topics = None;
-        }
-
-        let response = connection.send_version(version, &request).await?;
-        let resource = format!("offsets of group {group}");
-        check(&resource, response.error_code, None)?;
-
-        let mut offsets = Offsets::new();
-        for topic in &response.topics {
-            for partition in &topic.partitions {
-                offsets.insert((topic.name.to_string(), partition.partition_index), partition.committed_offset);
-            }
-        }
-
-        for result in &response.groups {
-            check(&resource, result.error_code, None)?;
-            for topic in &result.topics {
-                for partition in &topic.partitions {
-                    offsets.insert((topic.name.to_string(), partition.partition_index), partition.committed_offset);
-                }
-            }
-        }
-
-        Ok(offsets)
+        retry_while_loading(|| async { self.broker(coordinator).connection().await?.fetch_offsets(group).await }).await
     }
 }
 

@@ -1,6 +1,7 @@
 //! Groups of every type: their lag and members, offset resets, and deletion.
 
 use millrace_admin::error::{Error, check};
+use millrace_admin::groups::aws::{self, Consumer, ShardLag};
 use millrace_admin::groups::reset::{Moved, Plan, Target, TopicSelection};
 use millrace_admin::groups::{self, Listing, OFFSETS_TOPIC, PartitionOffsets, leaderless_partitions, positions};
 use millrace_client::{Broker, Client};
@@ -40,6 +41,17 @@ struct GroupPage<'a> {
     uncommitted: Option<String>,
     members: Vec<MemberRow<'a>>,
     table: Table<&'a PartitionOffsets>,
+}
+
+#[derive(Serialize)]
+struct ConsumerPage<'a> {
+    group: &'a Listing,
+    coordinator: i32,
+    function: Option<&'a str>,
+    error: Option<&'a str>,
+    owners: usize,
+    lag: Option<i64>,
+    table: Table<&'a ShardLag>,
 }
 
 #[derive(Serialize)]
@@ -94,7 +106,16 @@ async fn find(client: &Client, name: &str) -> Result<(Broker, Listing), Error> {
 
 pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
     let name = cx.params.required("name")?;
-    let (coordinator, listing) = find(&cx.client, name).await?;
+    // A KCL application can have the name of a group.
+    let wants_consumer = cx.params.get("kind") == Some("kcl");
+    let found = find(&cx.client, name).await;
+    if (wants_consumer || found.is_err())
+        && let Some(consumer) = aws::describe(&cx.client, Some(name)).await?.found.first()
+    {
+        return show_consumer(cx, consumer);
+    }
+
+    let (coordinator, listing) = found?;
     let group = cx.client.describe_group(&coordinator, name).await?;
     let committed = cx.client.positions(&coordinator, name, group.is_share).await?;
     let (mut partitions, uncommitted) = positions(&cx.client, &group, &committed.offsets).await?;
@@ -125,6 +146,19 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
         table: Table::new(partitions.iter().collect(), cx.params, "topic")?,
     };
     Reply::page("group.html", page)
+}
+
+fn show_consumer(cx: &Cx<'_>, consumer: &Consumer) -> Result<Reply, Error> {
+    let page = ConsumerPage {
+        group: &consumer.listing,
+        coordinator: consumer.coordinator,
+        function: consumer.function.as_deref(),
+        error: consumer.error.as_deref(),
+        owners: consumer.owners().len(),
+        lag: consumer.lag(),
+        table: Table::new(consumer.shards.iter().collect(), cx.params, "topic")?,
+    };
+    Reply::page("aws_consumer.html", page)
 }
 
 fn target(params: &Params) -> Result<Target, Error> {

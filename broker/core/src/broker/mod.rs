@@ -9,6 +9,7 @@ use millrace_client::Connection;
 use millrace_config::LiveConfig;
 use millrace_controller::ControllerLink;
 use millrace_groups::GroupCoordinator;
+use millrace_leases::LeaseCoordinator;
 use millrace_metadata::config::CompressionType;
 use millrace_metadata::{ApiError, Command, ErrorCode, Image, Reply};
 use millrace_net::ResponseMemory;
@@ -21,6 +22,7 @@ use millrace_share::{Rules, ShareCoordinator};
 use millrace_transactions::{ProducerIds, TransactionCoordinator};
 use tokio::sync::{Semaphore, watch};
 
+use crate::aws_consumers::AwsConsumers;
 use crate::clock::Clock;
 use crate::fetch_sessions::FetchSessions;
 use crate::logging::Loggers;
@@ -53,6 +55,8 @@ pub struct Broker {
     pub transactions: TransactionCoordinator,
     pub share_coordinator: ShareCoordinator,
     pub share_partitions: Registry,
+    pub leases: LeaseCoordinator,
+    pub aws_consumers: Box<dyn AwsConsumers>,
     pub peers: Peers,
     pub producer_ids: ProducerIds,
     pub sessions: FetchSessions,

@@ -17,7 +17,19 @@ pub const LOGGERS: &[(&str, &[&str])] = &[
     ("millrace::audit", &[]),
     (BROKER, &["millrace_client", "millrace_core"]),
     ("millrace_broker::api", &["millrace_api"]),
-    ("millrace_broker::aws", &["millrace_aws", "millrace_firehose", "millrace_kinesis", "millrace_video"]),
+    (
+        "millrace_broker::aws",
+        &[
+            "millrace_aws",
+            "millrace_delivery",
+            "millrace_dynamodb",
+            "millrace_firehose",
+            "millrace_kinesis",
+            "millrace_lambda",
+            "millrace_leases",
+            "millrace_video",
+        ],
+    ),
     ("millrace_broker::config", &["millrace_config"]),
     (
         "millrace_broker::glue",

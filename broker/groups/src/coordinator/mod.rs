@@ -7,7 +7,7 @@ mod state_machine;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
 
-use millrace_coordinator::{Clock, CoordinatorLog, Runtime, java_string_hash};
+use millrace_coordinator::{Clock, CoordinatorLog, Runtime, group_partition};
 use millrace_metadata::Image;
 use tokio::sync::watch;
 
@@ -70,8 +70,7 @@ impl GroupCoordinator {
     /// It masks the sign bit where Kafka takes the absolute value, so half of the groups map differently. Clients use
     /// FindCoordinator and do not notice.
     pub fn partition_for(&self, group_id: &str) -> i32 {
-        let partitions = self.inner.partition_count.load(Ordering::Relaxed);
-        (java_string_hash(group_id) & i32::MAX) % partitions
+        group_partition(group_id, self.inner.partition_count.load(Ordering::Relaxed))
     }
 
     /// Sets the partition count of the topic.

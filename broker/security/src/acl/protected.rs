@@ -3,9 +3,10 @@
 use millrace_metadata::Image;
 use millrace_metadata::acl::ResourceKind;
 use millrace_metadata::document::{
-    FIREHOSE_KEY_PREFIX, FIREHOSE_STAGING_PREFIX, FIREHOSE_TOPIC_PREFIX, VIDEO_KEY_PREFIX, VIDEO_TOPIC_PREFIX,
+    FIREHOSE_KEY_PREFIX, FIREHOSE_STAGING_PREFIX, FIREHOSE_TOPIC_PREFIX, LEASE_TABLES_KEY, VIDEO_KEY_PREFIX,
+    VIDEO_TOPIC_PREFIX,
 };
-use millrace_metadata::names::CONNECT_PREFIX;
+use millrace_metadata::names::{CONNECT_PREFIX, LEASE_TABLES};
 
 /// The hexadecimal digits that follow the stream's name in the name of its topic.
 pub const FIREHOSE_ID_CHARS: usize = 12;
@@ -17,7 +18,7 @@ pub fn is_protected_topic(topic: &str) -> bool {
 }
 
 pub(super) fn may_be_backing_topic(topic: &str) -> bool {
-    topic.starts_with(FIREHOSE_TOPIC_PREFIX) || topic.starts_with(VIDEO_TOPIC_PREFIX)
+    topic.starts_with(FIREHOSE_TOPIC_PREFIX) || topic.starts_with(VIDEO_TOPIC_PREFIX) || topic == LEASE_TABLES
 }
 
 /// Whoever writes to such a topic, or joins such a group, configures a Kafka Connect worker.
@@ -25,7 +26,7 @@ pub(super) fn is_control(kind: ResourceKind, name: &str) -> bool {
     matches!(kind, ResourceKind::Topic | ResourceKind::Group) && name.starts_with(CONNECT_PREFIX)
 }
 
-/// The topic of a delivery stream or a video stream.
+/// The topic of a delivery stream, of a video stream, or of the lease tables.
 #[derive(Debug, PartialEq, Eq)]
 pub struct BackingTopic {
     /// The topic name in the ACLs of its stream.
@@ -40,6 +41,9 @@ impl BackingTopic {
         let Some(existing) = image.topic(topic) else { return BackingTopic::of_delivery_stream(topic) };
         let key = &existing.owner.as_ref()?.key;
 
+        if key == LEASE_TABLES_KEY {
+            return BackingTopic::from_name(topic);
+        }
         if let Some(stream) = key.strip_prefix(VIDEO_KEY_PREFIX) {
             return Some(BackingTopic { owner: format!("{VIDEO_TOPIC_PREFIX}{stream}"), is_private: true });
         }
@@ -66,6 +70,10 @@ impl BackingTopic {
     /// For clients, which do not see owners. The topic must exist, because `__video.STREAM.ID` can also be the name in
     /// the ACLs of another stream.
     pub fn from_name(topic: &str) -> Option<BackingTopic> {
+        if topic == LEASE_TABLES {
+            return Some(BackingTopic { owner: topic.to_owned(), is_private: true });
+        }
+
         let video = strip_id(topic, VIDEO_ID_CHARS).filter(|owner| owner.starts_with(VIDEO_TOPIC_PREFIX));
         match video {
             Some(owner) => Some(BackingTopic { owner: owner.to_owned(), is_private: true }),

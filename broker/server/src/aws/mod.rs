@@ -1,6 +1,7 @@
 //! Starts and stops the AWS APIs on `aws.listeners`. Without that setting, nothing here runs.
 
-mod firehose;
+mod consumers;
+mod delivery;
 mod node;
 
 use std::sync::Arc;
@@ -8,12 +9,17 @@ use std::sync::Arc;
 use millrace_api::dispatch::Dispatcher;
 use millrace_aws::cluster::Cluster;
 use millrace_aws::{Access, Authentication, Endpoint, MAX_CONNECTIONS_PER_ADDRESS, QuotaSource, Volumes};
+use millrace_cloudwatch::CloudWatch;
 use millrace_config::{AWS_LISTENER, BrokerConfig};
 use millrace_core::Broker;
 use millrace_core::clock::Clock;
+use millrace_delivery::Outputs;
+use millrace_delivery::scheduler::supervise;
+use millrace_dynamodb::DynamoDb;
 use millrace_firehose::Firehose;
 use millrace_http::AddressLimit;
 use millrace_kinesis::Kinesis;
+use millrace_lambda::Lambda;
 use millrace_net::Server;
 use millrace_security::iam::AccessKeys;
 use millrace_security::tls::NodeAuth;
@@ -23,6 +29,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+pub use self::consumers::StoredConsumers;
 use self::node::LocalNode;
 use crate::error::StartError;
 use crate::metrics::AwsSources;
@@ -73,18 +80,30 @@ impl AwsListeners {
         let kinesis = Kinesis::new(cluster.clone(), volumes, is_rate_limited, events, stop.clone());
         tasks.spawn(restarting("kinesis-maintenance", kinesis.clone(), Kinesis::maintain));
 
-        let settings = firehose::settings(&config, access.location(None).region, volumes);
-        let firehose = settings.and_then(|settings| Firehose::new(cluster.clone(), settings));
-        let firehose = firehose.map_err(|why| StartError::part("Firehose", why))?;
-        tasks.spawn(restarting("firehose-supervisor", firehose.clone(), millrace_firehose::supervise));
+        let settings = delivery::settings(&config, access.location(None).region, volumes);
+        let outputs = settings.and_then(|settings| Outputs::new(settings, broker.node_id));
+        let outputs = outputs.map_err(|why| StartError::part("Firehose", why))?;
+        let lambda = Lambda::new(cluster.clone(), outputs.clone(), config.aws.lambda_memory_bytes);
+        tasks.spawn(restarting("lambda-supervisor", lambda.clone(), supervise));
+
+        let firehose = Firehose::new(cluster.clone(), outputs).map_err(|why| StartError::part("Firehose", why))?;
+        tasks.spawn(restarting("firehose-supervisor", firehose.clone(), supervise));
         tasks.spawn(restarting("firehose-key-rotation", firehose.clone(), millrace_firehose::rotate_keys));
 
-        let video = Video::new(cluster, video_settings(&config, volumes), stop.clone());
+        let video = Video::new(cluster.clone(), video_settings(&config, volumes), stop.clone());
         let video = video.map_err(|why| StartError::part("video streams", why))?;
         tasks.spawn(restarting("video-key-rotation", video.clone(), millrace_video::rotate_keys));
 
-        let mut services = vec![millrace_kinesis::API.serve(&kinesis), millrace_firehose::API.serve(&firehose)];
-        services.push(millrace_video::API.serve(&video));
+        let cloudwatch = Arc::new(CloudWatch::default());
+        let services = vec![
+            millrace_kinesis::API.serve(&kinesis),
+            millrace_firehose::API.serve(&firehose),
+            millrace_video::API.serve(&video),
+            millrace_dynamodb::API.serve(&DynamoDb::new(cluster, min_lease_replicas(&config))),
+            millrace_lambda::API.serve(&lambda),
+            millrace_cloudwatch::API.serve(&cloudwatch),
+            millrace_cloudwatch::ROUTES.serve(&cloudwatch),
+        ];
         let memory = usize::try_from(config.memory_limit).unwrap_or(usize::MAX);
         let endpoint = Arc::new(Endpoint::new(services, access, memory).with_quotas(quota_source(broker)));
         let tls = broker.tls.get(AWS_LISTENER).cloned().map(crate::http::tls_source);
@@ -97,7 +116,13 @@ impl AwsListeners {
                 millrace_aws::serve(listener, endpoint.clone(), tls.clone(), address_limit(broker), stop.clone());
             listeners.spawn(critical("aws-listener", serve));
         }
-        Ok(Some(AwsServer { services: AwsSources { kinesis, firehose }, video, listeners, tasks, stop }))
+        Ok(Some(AwsServer {
+            services: AwsSources { kinesis, firehose, lambda, cloudwatch },
+            video,
+            listeners,
+            tasks,
+            stop,
+        }))
     }
 
     fn authentication(&self, broker: &Broker, config: &BrokerConfig, keys: Option<Arc<AccessKeys>>) -> Authentication {
@@ -164,4 +189,10 @@ impl AwsServer {
         while self.listeners.join_next().await.is_some() {}
         self.tasks.shutdown().await;
     }
+}
+
+/// As for `__consumer_offsets`, only a node that is the only controller does not wait for further brokers.
+fn min_lease_replicas(config: &BrokerConfig) -> i16 {
+    let wanted = i16::try_from(config.aws.replication_factor).unwrap_or(i16::MAX);
+    if config.is_only_controller() { 1 } else { wanted.min(config.groups.offsets_replication_factor) }
 }

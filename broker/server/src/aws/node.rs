@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use millrace_api::dispatch::Dispatcher;
@@ -12,7 +13,11 @@ use millrace_core::{Broker, peers};
 use millrace_metadata::names::FRONT_END_CLIENT_ID;
 use millrace_metadata::{ApiError, Command, Image, NodeId, Reply};
 use millrace_net::Server;
+use millrace_tasks::Backoff;
 use tokio::sync::watch;
+
+const FIRST_LEASE_POLL: Duration = Duration::from_millis(1);
+const MAX_LEASE_POLL: Duration = Duration::from_millis(100);
 
 pub struct LocalNode {
     broker: Arc<Broker>,
@@ -46,6 +51,30 @@ impl Node for LocalNode {
 
     fn submit(&self, command: Command) -> BoxFuture<'_, Result<Reply, ApiError>> {
         Box::pin(self.broker.submit_and_apply(command))
+    }
+
+    fn confirm_current(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            // The lease lapses briefly whenever this broker applies an image.
+            let regained = async {
+                let mut backoff = Backoff::new(FIRST_LEASE_POLL, MAX_LEASE_POLL);
+                while !self.broker.has_lease() {
+                    tokio::time::sleep(backoff.next_delay()).await;
+                }
+            };
+            // Heartbeats can be too rare to keep a lease.
+            let confirmed = async {
+                while !self.broker.confirm_metadata_current().await {
+                    tokio::time::sleep(MAX_LEASE_POLL).await
+                }
+            };
+
+            tokio::select! {
+                biased;
+                () = regained => {}
+                () = confirmed => {}
+            }
+        })
     }
 
     fn connect(&self, id: NodeId) -> BoxFuture<'_, Result<Connection, String>> {

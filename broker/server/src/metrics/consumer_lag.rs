@@ -58,7 +58,7 @@ const OFFSET: Series =
     Series::foreign("kafka", EXPORTER, "kafka_consumergroup_current_offset").at(Level::PerTopicPerPartition);
 
 /// Topic and partition.
-type PartitionKey = (TopicId, i32);
+pub type PartitionKey = (TopicId, i32);
 
 /// The cached timestamp of a group's first uncommitted record.
 #[derive(Debug, Clone, Copy)]
@@ -69,6 +69,14 @@ struct CachedTimestamp {
     ms: Option<i64>,
     /// Number of the scrape that looked it up.
     scrape: u64,
+}
+
+/// The offsets of a KCL application or an event source mapping in one topic.
+pub struct AwsReport {
+    pub group: Arc<str>,
+    pub topic: TopicReport,
+    /// Whether a Kafka group has the same labels.
+    pub is_shadowed: bool,
 }
 
 /// State kept between scrapes.
@@ -102,8 +110,15 @@ struct Row<'a> {
 }
 
 impl Lags {
-    /// Adds the lag of each group in each topic.
-    pub fn collect(&mut self, page: &mut Page<'_>, broker: &Broker, groups: &[GroupReport], shared: &[ShareReport]) {
+    /// Adds the lag of each group in each topic. Returns the end offsets of the partitions that `aws` reads.
+    pub fn collect(
+        &mut self,
+        page: &mut Page<'_>,
+        broker: &Broker,
+        groups: &[GroupReport],
+        shared: &[ShareReport],
+        aws: &[AwsReport],
+    ) -> BTreeMap<PartitionKey, i64> {
         let image = broker.image();
         let mut rows = Vec::new();
         let mut uncommitted = Vec::new();
@@ -122,7 +137,20 @@ impl Lags {
             let positions = positions(broker, &image, topic);
             rows.push(Row { group, topic: &topic.topic, positions, finished: Some(finished) });
         }
+        let first_aws_row = rows.len();
+        for AwsReport { group, topic, .. } in aws {
+            rows.push(Row { group, topic: &topic.topic, positions: positions(broker, &image, topic), finished: None });
+        }
+
         self.query_remote_leaders(broker, &mut rows);
+        let of_aws = rows[first_aws_row..].iter().flat_map(|row| &row.positions);
+        let ends = of_aws.map(|position| (position.key, position.offset + position.lag)).collect();
+        for (row, _) in
+            rows[first_aws_row..].iter_mut().zip(aws).filter(|(row, it)| it.is_shadowed || !page.shows_topic(row.topic))
+        {
+            row.positions.clear();
+        }
+
         for Row { positions, finished, .. } in &mut rows {
             for position in positions {
                 position.lag = (position.lag - finished.and_then(|all| all.get(&position.key.1)).unwrap_or(&0)).max(0);
@@ -133,6 +161,7 @@ impl Lags {
         self.resolve_timestamps(&mut rows);
         write_series(page, &rows, broker.clock.now_ms());
         page.many(&UNCOMMITTED, |out| uncommitted.iter().for_each(|(labels, count)| out.put(labels, *count as f64)));
+        ends
     }
 
     /// Queries the leaders of partitions without a local replica, and drops the partitions that they do not report.

@@ -9,7 +9,7 @@ use super::jmx_names::Aliases;
 use super::series::{Budget, Kind, Series, family, label, set_value};
 
 /// Label names and values.
-pub type Labels<'a> = &'a [(&'static str, &'a str)];
+pub type Labels<'a> = &'a [(&'a str, &'a str)];
 
 /// A histogram's lines besides its bounded buckets: `+Inf`, sum and count.
 const HISTOGRAM_EXTRA_LINES: usize = 3;

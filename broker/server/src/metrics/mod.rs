@@ -2,8 +2,10 @@
 //!
 //! Components count in atomics. A scrape reads those and queries the components for the rest; no request waits for it.
 
+mod aws_consumers;
 mod cleaner;
 mod clients;
+mod cloudwatch;
 mod consumer_lag;
 mod controller;
 mod exposition;
@@ -12,6 +14,7 @@ mod groups;
 mod history;
 mod jmx_names;
 mod kinesis;
+mod lambda;
 mod network;
 mod partition_counts;
 mod partitions;

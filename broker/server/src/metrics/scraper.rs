@@ -6,11 +6,13 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use millrace_api::dispatch::Dispatcher;
+use millrace_cloudwatch::CloudWatch;
 use millrace_config::LiveConfig;
 use millrace_controller::ControllerLink;
 use millrace_core::Broker;
 use millrace_firehose::Firehose;
 use millrace_kinesis::Kinesis;
+use millrace_lambda::Lambda;
 use millrace_net::Server;
 use millrace_net::tls::TlsListeners;
 use parking_lot::Mutex;
@@ -24,8 +26,8 @@ use super::partition_counts::{BrokerCounts, ClusterCounts, PerImage};
 use super::process::Process;
 use super::series::Series;
 use super::{
-    cleaner, clients, controller, firehose, groups, kinesis, network, partitions, replication, requests, security,
-    share_groups, storage, topics, transactions,
+    aws_consumers, cleaner, clients, cloudwatch, controller, firehose, groups, kinesis, lambda, network, partitions,
+    replication, requests, security, share_groups, storage, topics, transactions,
 };
 
 const SECONDS: Series = Series::gauge("millrace_scrape_seconds", "Duration of the previous scrape.");
@@ -51,6 +53,8 @@ pub struct BrokerSources {
 pub struct AwsSources {
     pub kinesis: Arc<Kinesis>,
     pub firehose: Arc<Firehose>,
+    pub lambda: Arc<Lambda>,
+    pub cloudwatch: Arc<CloudWatch>,
 }
 
 /// The sources that exist in every role.
@@ -139,16 +143,23 @@ impl Scraper {
             let reports = broker.groups.reports();
             groups::collect(&mut page, &reports);
             let shared = share_groups::collect(&mut page, broker);
-            state.lags.collect(&mut page, broker, &reports, &shared);
+            let consumers = aws_consumers::hosted(broker, &image);
+            let as_groups = aws_consumers::reports(&image, &consumers, &reports);
+            let ends = state.lags.collect(&mut page, broker, &reports, &shared, &as_groups);
+            aws_consumers::collect(&mut page, &image, &consumers, &ends);
             if let Some(aws) = aws {
                 kinesis::collect(&mut page, &aws.kinesis);
                 firehose::collect(&mut page, &aws.firehose);
+                lambda::collect(&mut page, &aws.lambda);
             }
 
             // The most numerous series come last, so that the series limit cuts them first.
             topics::collect(&mut page, broker);
             partitions::collect(&mut page, broker);
             clients::collect(&mut page, broker);
+            if let Some(aws) = aws {
+                cloudwatch::collect(&mut page, &aws.cloudwatch);
+            }
         }
 
         let left_out = page.left_out();

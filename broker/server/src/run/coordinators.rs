@@ -1,4 +1,4 @@
-//! Starts the group, transaction and share coordinators, and keeps them in line with the metadata.
+//! Starts the group, transaction, share and lease coordinators, and keeps them in line with the metadata.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -8,8 +8,9 @@ use millrace_coordinator::Now;
 use millrace_core::clock::Clock;
 use millrace_core::coordinator::InternalLog;
 use millrace_groups::{Dependencies, GroupCoordinator};
+use millrace_leases::LeaseCoordinator;
 use millrace_metadata::config::TopicConfig;
-use millrace_metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
+use millrace_metadata::names::{CONSUMER_OFFSETS, LEASE_TABLES, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use millrace_metadata::{Image, diff};
 use millrace_replica::ReplicaManager;
 use millrace_share::{CoordinatorSettings, ShareCoordinator};
@@ -18,11 +19,15 @@ use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::options::group_settings;
 
+/// How long a command on the lease tables waits for its commit. An unresponsive follower is fenced sooner.
+const LEASE_COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
+
 #[derive(Clone)]
 pub struct Coordinators {
     pub groups: GroupCoordinator,
     pub transactions: TransactionCoordinator,
     pub share: ShareCoordinator,
+    pub leases: LeaseCoordinator,
 }
 
 impl Coordinators {
@@ -44,10 +49,11 @@ impl Coordinators {
         });
 
         let share = ShareCoordinator::new(log(SHARE_GROUP_STATE), clock.clone());
+        let leases = LeaseCoordinator::new(log(LEASE_TABLES), clock.clone());
         let settings = transaction_settings(config, &config.topic_defaults.0);
         let (transactions, marker_tasks) =
             TransactionCoordinator::start(settings, log(TRANSACTION_STATE), clock, tokio::time::Instant::now);
-        (Coordinators { groups, transactions, share }, marker_tasks)
+        (Coordinators { groups, transactions, share, leases }, marker_tasks)
     }
 
     /// Loads and unloads shards to match the leadership of the internal topics. Leadership comes from the replicas,
@@ -69,6 +75,14 @@ impl Coordinators {
         }
         self.groups.follow_leadership(count(CONSUMER_OFFSETS), |index| led_since(CONSUMER_OFFSETS, index));
         self.transactions.follow_leadership(count(TRANSACTION_STATE), |index| led_since(TRANSACTION_STATE, index));
+
+        let lease_epoch = image.lease_topic().and_then(|_| led_since(LEASE_TABLES, millrace_leases::PARTITION));
+        if lease_epoch.is_none() || before.topic_id(LEASE_TABLES) != image.topic_id(LEASE_TABLES) {
+            self.leases.resign();
+        }
+        if let Some(epoch) = lease_epoch {
+            self.leases.lead(epoch, lease_settings(&live.topic_config(image, LEASE_TABLES)));
+        }
 
         let settings = || share_settings(&config, &live.topic_config(image, SHARE_GROUP_STATE));
         self.share.follow(image, settings, |index| led_since(SHARE_GROUP_STATE, index));
@@ -103,6 +117,13 @@ fn share_settings(config: &BrokerConfig, topic: &TopicConfig) -> CoordinatorSett
     CoordinatorSettings {
         updates_per_snapshot: config.share.updates_per_snapshot,
         write_timeout: Duration::from_millis(config.share.write_timeout_ms),
+        max_batch_bytes: usize::try_from(topic.max_message_bytes.min(topic.segment_bytes)).unwrap_or_default(),
+    }
+}
+
+fn lease_settings(topic: &TopicConfig) -> millrace_leases::Settings {
+    millrace_leases::Settings {
+        commit_timeout: LEASE_COMMIT_TIMEOUT,
         max_batch_bytes: usize::try_from(topic.max_message_bytes.min(topic.segment_bytes)).unwrap_or_default(),
     }
 }

@@ -58,7 +58,7 @@ use super::readiness::BrokerReadiness;
 use super::stale_store::Recorder;
 use super::stores::{self, Opened};
 use super::{StartError, ballast, options};
-use crate::aws::{AwsListeners, AwsServer};
+use crate::aws::{AwsListeners, AwsServer, StoredConsumers};
 use crate::http::HttpServer;
 use crate::metrics::{BrokerSources, NodeSources, Scraper};
 use crate::revisions;
@@ -449,9 +449,10 @@ fn assemble(
     base: &Components,
     metadata: Metadata,
     epoch: watch::Receiver<i64>,
-    Coordinators { groups, transactions, share }: Coordinators,
+    coordinators: Coordinators,
     loggers: Arc<Loggers>,
 ) -> Broker {
+    let Coordinators { groups, transactions, share, leases } = coordinators;
     let config = &base.config;
     let answers = usize::try_from(config.memory_limit).unwrap_or(usize::MAX) / RESPONSE_MEMORY_DIVISOR;
     Broker {
@@ -469,6 +470,8 @@ fn assemble(
         transactions,
         share_coordinator: share,
         share_partitions: Default::default(),
+        leases,
+        aws_consumers: Box::new(StoredConsumers),
         peers: Default::default(),
         sessions: FetchSessions::new(config.fetch_session_slots, rand::random()),
         clock: Clock,
@@ -579,6 +582,7 @@ impl Running {
         self.broker.transactions.shutdown();
         self.broker.share_partitions.shutdown();
         self.broker.share_coordinator.shutdown();
+        self.broker.leases.shutdown();
         for task in std::mem::take(&mut self.tasks.0) {
             task.abort();
             // The cancellation error is expected.

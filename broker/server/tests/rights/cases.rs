@@ -42,7 +42,7 @@ pub struct Case {
 }
 
 impl Case {
-    fn or(mut self, grant: Grant) -> Self {
+    pub fn or(mut self, grant: Grant) -> Self {
         self.alternatives.push(grant);
         self
     }

@@ -2,6 +2,7 @@
 //! exactly the required ones. The test fails if the API table lists a permission that has no case in `cases.rs`.
 //! `unauthorized.rs` adds the callers that must be denied under both ACL defaults.
 
+mod aws_cases;
 mod cases;
 mod share_cases;
 mod unauthorized;
@@ -239,8 +240,11 @@ async fn call_every_api(default: AclDefault) {
         assert!(started.elapsed() < TIMEOUT, "the share group got no assignment");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
+    aws_cases::prepare(&broker).await;
+
     // Before the cases that delete groups and topics.
     let mut cases = share_cases::cases(broker.image().topic_id(cases::TOPIC).unwrap().0);
+    cases.extend(aws_cases::cases());
     cases.extend(self::cases());
     let (served, tested): (BTreeSet<i16>, BTreeSet<i16>) =
         (ROWS.iter().map(|row| row.key).collect(), cases.iter().map(|case| case.key).collect());

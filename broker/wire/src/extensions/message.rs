@@ -16,6 +16,8 @@ apis! {
     DescribeOperations: DescribeOperationsRequest => DescribeOperationsResponse, FIRST_KEY + 2, 0..=0, 0;
     AlterOperations: AlterOperationsRequest => AlterOperationsResponse, FIRST_KEY + 3, 0..=0, 0;
     Backup: BackupRequest => BackupResponse, FIRST_KEY + 4, 0..=0, 0;
+    LeaseTables: LeaseTablesRequest => LeaseTablesResponse, FIRST_KEY + 5, 0..=0, 0;
+    DescribeAwsConsumers: DescribeAwsConsumersRequest => DescribeAwsConsumersResponse, FIRST_KEY + 6, 0..=0, 0;
 }
 
 structure! {
@@ -395,5 +397,86 @@ structure! {
         brokers: Vec<i32> as 0,
         /// For `CUT`: the partitions, as `topic-index`, of which no snapshot is known to have all committed records.
         incomplete: Vec<String> as 1,
+    }
+}
+
+structure! {
+    /// A command of an AWS front end for the coordinator of the lease tables. `broker/leases` defines the encoding.
+    LeaseTablesRequest {
+        command: Bytes,
+    }
+}
+
+structure! {
+    /// The response to [`LeaseTablesRequest`]. After `REQUEST_TIMED_OUT` the command may have taken effect. After any other
+    /// error it has not.
+    LeaseTablesResponse {
+        throttle_time_ms: i32,
+        error_code: i16,
+        outcome: Bytes,
+    }
+}
+
+structure! {
+    /// Describes the KCL applications and event source mappings that the client may describe.
+    DescribeAwsConsumersRequest {
+        /// Null for all.
+        name: Option<String>,
+    }
+}
+
+/// Values of [`AwsConsumer::kind`].
+pub mod consumer_kind {
+    pub const KCL: &str = "kcl";
+    pub const LAMBDA: &str = "lambda";
+}
+
+structure! {
+    /// A consumer's position in a shard, or in a partition of a plain topic.
+    ShardPosition {
+        /// Null if no checkpoint identifies the stream.
+        topic: Option<String>,
+        /// Null for a plain topic.
+        shard: Option<String>,
+        /// -1 if it is unknown, or if the shard never had records.
+        partition: i32,
+        /// The KCL worker or the broker that reads it.
+        owner: Option<String>,
+        /// The next offset to read; -1 if there is none.
+        offset: i64,
+        /// The end of a closed shard; -1 for an open one.
+        end_offset: i64,
+        is_finished: bool,
+    }
+}
+
+structure! {
+    /// A KCL application, or an event source mapping.
+    AwsConsumer {
+        /// The lease table's name, or the mapping's UUID.
+        name: String,
+        /// One of [`consumer_kind`].
+        kind: String,
+        /// The leader of the lease tables, or the broker that runs the mapping; -1 if there is none.
+        coordinator: i32,
+        /// The name of a mapping's function.
+        function: Option<String>,
+        is_enabled: bool,
+        /// Why a mapping's last invocation failed.
+        error: Option<String>,
+        error_since_ms: i64,
+        shards: Vec<ShardPosition>,
+    }
+}
+
+structure! {
+    /// The response to [`DescribeAwsConsumersRequest`].
+    DescribeAwsConsumersResponse {
+        throttle_time_ms: i32,
+        /// After an error, `consumers` has the mappings but not the KCL applications.
+        error_code: i16,
+        /// The leader of the lease tables, to ask after `NOT_COORDINATOR`; -1 if there is none.
+        coordinator: i32,
+        consumers: Vec<AwsConsumer>,
     }
 }

@@ -48,6 +48,8 @@ mod tests {
             DescribeOperationsRequest::KEY,
             AlterOperationsRequest::KEY,
             BackupRequest::KEY,
+            LeaseTablesRequest::KEY,
+            DescribeAwsConsumersRequest::KEY,
         ];
         assert!(APIS.iter().map(|api| api.schema.api_key).eq(keys));
     }

@@ -1,11 +1,11 @@
 //! Plans in which every kind of load runs at once, and any fault may meet any other.
 
 use millrace_groups::OFFSETS_TOPIC;
-use millrace_metadata::names::TRANSACTION_STATE;
+use millrace_metadata::names::{LEASE_TABLES, TRANSACTION_STATE};
 use rand::Rng;
 use rand::rngs::StdRng;
 
-use super::{COMPACTED, Fault, Plan, Planned, SHARED, durable_topic, pick};
+use super::{COMPACTED, Fault, Plan, Planned, SHARED, TopicPlan, durable_topic, pick};
 
 /// Indexes into the plan's topics. Compaction interacts with the most faults.
 const DATA_TOPICS: [usize; 3] = [0, 1, 1];
@@ -30,6 +30,12 @@ pub fn plan(base: Plan, rng: &mut StdRng) -> Plan {
     for topic in &mut plan.topics[..2] {
         topic.unclean = rng.random_bool(0.1);
         topic.factor = *pick(&[2, 3, 3, 3], rng);
+    }
+
+    if plan.lease_clients > 0 {
+        // The offsets topic stays the last.
+        let topic = TopicPlan { partitions: 1, ..durable_topic(LEASE_TABLES, rng) };
+        plan.topics.insert(plan.topics.len() - 1, topic);
     }
 
     for _ in 0..rng.random_range(2..=12) {

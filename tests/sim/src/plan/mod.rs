@@ -4,7 +4,7 @@ mod mixed;
 
 use millrace_groups::OFFSETS_TOPIC;
 use millrace_metadata::NodeId;
-use millrace_metadata::names::TRANSACTION_STATE;
+use millrace_metadata::names::{LEASE_TABLES, TRANSACTION_STATE};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
@@ -19,12 +19,14 @@ pub const TRANSACTIONAL_SEEDS: u64 = 1_000_000_000;
 pub const CONSUMER_GROUP_SEEDS: u64 = 2_000_000_000;
 /// Seeds from this one on run everything at once: see `mixed.rs`.
 pub const MIXED_SEEDS: u64 = 3_000_000_000;
+/// Mixed seeds from this one on also write to a lease table.
+pub const LEASE_SEEDS: u64 = 4_000_000_000;
 /// The topics that transactions write to. The first also has other producers.
 pub const SHARED: &str = "shared";
 pub const COMPACTED: &str = "compacted";
 
 pub fn is_compacted(topic: &str) -> bool {
-    [COMPACTED, TRANSACTION_STATE, OFFSETS_TOPIC].contains(&topic)
+    [COMPACTED, TRANSACTION_STATE, OFFSETS_TOPIC, LEASE_TABLES].contains(&topic)
 }
 
 #[derive(Debug, Clone)]
@@ -201,6 +203,7 @@ pub struct Plan {
     pub members: usize,
     /// Members of each of the classic, share and streams groups.
     pub participants: usize,
+    pub lease_clients: usize,
     pub transactional_ids: usize,
     /// Log directories per broker.
     pub dirs: usize,
@@ -241,6 +244,7 @@ impl Plan {
             groups: *pick(&[0, 1, 2], rng),
             members: 0,
             participants: 0,
+            lease_clients: if seed >= LEASE_SEEDS { 3 } else { 0 },
             transactional_ids: 0,
             dirs: 1,
             mirrors: None,

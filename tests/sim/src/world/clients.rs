@@ -10,6 +10,7 @@ use rand::Rng;
 
 use crate::group_member::GroupMember;
 use crate::invariants::Violation;
+use crate::lease_counter::Step;
 use crate::net::Addr;
 use crate::participant::{GroupType, Participant};
 use crate::payload;
@@ -37,6 +38,7 @@ pub enum Work {
     Group(Committer),
     Member(Box<GroupMember>),
     Participant(Box<Participant>),
+    Leases(Step),
 }
 
 /// Commits increasing offsets for a group and fetches them. A commit with an unknown outcome may still arrive at any
@@ -155,6 +157,9 @@ impl World {
         for group_type in GroupType::ALL.repeat(self.plan.participants) {
             self.start_participant(group_type);
         }
+        for _ in 0..self.plan.lease_clients {
+            self.start_lease_client();
+        }
         for number in 0..self.plan.members {
             let instance = self.rng.random_bool(0.3).then(|| format!("instance-{number}"));
             self.start_member(format!("consumers-{}", number / MEMBERS_PER_GROUP), instance);
@@ -185,6 +190,9 @@ impl World {
         }
         if matches!(self.clients[client].work, Work::Transact(_)) {
             return self.transactional_turn(client);
+        }
+        if let Work::Leases(step) = self.clients[client].work {
+            return self.lease_turn(client, step);
         }
         let group = self.choose_group(client);
         if group.is_some() || self.clients[client].leader.is_none() {
@@ -217,7 +225,7 @@ impl World {
             Work::Consume { position, read_committed } => {
                 Request::Consume { tp, offset: *position, anywhere, read_committed: *read_committed }
             }
-            Work::Transact(_) | Work::Member(_) | Work::Participant(_) => return,
+            Work::Transact(_) | Work::Member(_) | Work::Participant(_) | Work::Leases(_) => return,
             Work::Group(committer) => {
                 if committer.request.commit.is_some() {
                     committer.request.commit = Some(self.offsets.send(&committer.request.group));
@@ -233,6 +241,9 @@ impl World {
     pub fn on_client_response(&mut self, at: usize, response: Option<Response>) -> Result<(), Violation> {
         if matches!(self.clients[at].work, Work::Member(_)) {
             return self.on_member_response(at, response);
+        }
+        if let Work::Leases(step) = self.clients[at].work {
+            return self.on_lease_response(at, step, response);
         }
         if matches!(self.clients[at].work, Work::Participant(_)) {
             return self.on_participant_response(at, response);

@@ -71,8 +71,7 @@ impl World {
         }
         if let Some(process) = self.node(id).process.take() {
             process.stores.iter().for_each(|store| store.crash_keeping(keep));
-            process.groups.coordinator.shutdown();
-            process.transactions.coordinator.shutdown();
+            process.shut_down_coordinators();
         }
         if self.mutation == Some(Mutation::LosesDisk) {
             self.node(id).disks[0].data = MemoryDisk::new();
@@ -131,8 +130,7 @@ impl World {
         }
         self.check.died(&self.nodes[id as usize - 1]);
         if let Some(process) = self.node(id).process.take() {
-            process.groups.coordinator.shutdown();
-            process.transactions.coordinator.shutdown();
+            process.shut_down_coordinators();
         }
         self.on_process_exit(id);
         Ok(())

@@ -8,6 +8,7 @@ mod faults;
 mod fetches;
 mod groups;
 mod integrity;
+mod lease_tables;
 mod lifecycle;
 mod maintenance;
 mod markers;
@@ -37,6 +38,7 @@ use crate::checker::Checker;
 use crate::controller::Controller;
 use crate::invariants::Violation;
 use crate::isolation::Outcomes;
+use crate::lease_counter::Counter;
 use crate::mutation::Mutation;
 use crate::net::{Addr, Net, Route};
 use crate::node::Node;
@@ -119,6 +121,7 @@ pub struct World {
     pub clients: Vec<Client>,
     pub check: Checker,
     pub offsets: OffsetBounds,
+    pub counter: Counter,
     pub outcomes: Outcomes,
     pub ownership: Ownership,
     backup: Option<Backup>,
@@ -151,6 +154,7 @@ impl World {
             clients: Vec::new(),
             check: Checker::default(),
             offsets: OffsetBounds::default(),
+            counter: Counter::default(),
             outcomes: Outcomes::default(),
             ownership: Ownership::default(),
             backup: None,

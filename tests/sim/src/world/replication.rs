@@ -48,6 +48,7 @@ impl World {
             }
             Request::DeleteRecords { tp, offset } => self.serve_delete_records(id, call, (tp, offset)),
             Request::ConsumerHeartbeat { number, heartbeat } => self.serve_heartbeat(id, call, (number, *heartbeat)),
+            Request::Leases(command) => self.serve_leases(id, call, *command),
             Request::Participant(member) => self.serve_participant(id, call, *member),
             Request::Group(offset_request) => self.serve_groups(id, call, offset_request),
             Request::Command(_) => {}
@@ -146,6 +147,7 @@ impl World {
         for _ in 0..ROUNDS_MAX {
             self.check.observe(&self.nodes[id as usize - 1])?;
             self.pump_groups(id);
+            self.pump_leases(id);
             self.pump_transactions(id);
             if !self.settle_waits(id) {
                 break;

@@ -1,4 +1,4 @@
-"""Kinesis, Firehose and Video. Each table runs on a stream that no ACL covers, and on one with ACLs."""
+"""The services of `aws.listeners`. Each table runs on a resource that no ACL covers, and on one with ACLs."""
 
 import re
 from urllib.parse import parse_qs, urlsplit
@@ -6,6 +6,7 @@ from urllib.parse import parse_qs, urlsplit
 from test_support import ENDPOINTS, millrace, wait_for
 from test_table import (
     ACCOUNT,
+    DENIED,
     FOREIGN_ACCOUNT,
     OK,
     PERMITTED,
@@ -27,12 +28,12 @@ def administer(*arguments, stdin=""):
     assert done.returncode == 0, (arguments, done.stderr)
 
 
-def run(rows, services, page, topic_prefix):
-    topic = f"{topic_prefix}covered"
+def run(rows, services, page, prefix, kind="topic"):
+    resource = f"{prefix}covered"
     # The last two have policies, which no ACL may override.
     for user in ("permitted-by-acl", "denied-by-acl", "denied", "foreign"):
-        administer("acl", "add", f"IAM:{user}", "all", "topic", topic)
-    administer("acl", "add", "IAM:denied-by-acl", "all", "topic", topic, "--deny")
+        administer("acl", "add", f"IAM:{user}", "all", kind, resource)
+    administer("acl", "add", "IAM:denied-by-acl", "all", kind, resource, "--deny")
 
     for name, control in [("covered", PERMITTED_BY_ACL), ("uncovered", PERMITTED)]:
         table = Table(ENDPOINTS[0], services, documented(page), control)
@@ -51,6 +52,78 @@ def test_firehose():
 def test_video():
     services = [CONTROL, MEDIA, ARCHIVE, "kinesis-video-signaling", "kinesis-video-webrtc-storage"]
     run(video_rows, services, "video.md", "__video.")
+
+
+def test_lease_tables():
+    run(lease_table_rows, ["dynamodb"], "kcl.md", "", "group")
+
+
+def test_mappings():
+    administer("acl", "add", "IAM:permitted-by-acl", "read", "topic", "source")
+    client(ENDPOINTS[0], "kinesis").create_stream(StreamName="source", ShardCount=1)
+    run(mapping_rows, ["lambda"], "lambda.md", "__lambda.", "group")
+
+
+def test_metric_data():
+    """No ACL applies, so only a policy refuses a known key."""
+    table = Table(ENDPOINTS[0], ["cloudwatch"], {})
+    data = {"Namespace": "n", "MetricData": [{"MetricName": "m", "Value": 1}]}
+    for who, caller in UNAUTHORIZED.items():
+        code, output = table.call(caller, "PutMetricData", data)
+        assert code == (OK if caller.uses_acls else caller.refusal), f"as {who}: got {code}: {output}"
+    assert table.call(PERMITTED, "PutMetricData", data)[0] == OK
+
+
+def lease_table_rows(table, name):
+    named = {"TableName": name}
+    key = {"leaseKey": {"S": "a"}}
+    schema = {
+        "KeySchema": [{"AttributeName": "leaseKey", "KeyType": "HASH"}],
+        "AttributeDefinitions": [{"AttributeName": "leaseKey", "AttributeType": "S"}],
+    }
+    arn = table.row("CreateTable", **named, **schema, BillingMode="PAY_PER_REQUEST")["TableDescription"]["TableArn"]
+    table.row("DescribeTable", **named)
+    table.row("DescribeTable", TableName=arn.replace(ACCOUNT, FOREIGN_ACCOUNT))
+    table.listing_row("ListTables", "TableNames")
+    table.row("UpdateTable", **named, DeletionProtectionEnabled=False)
+    table.row("DescribeTimeToLive", **named)
+    table.row("DescribeContinuousBackups", **named)
+    table.row("UpdateContinuousBackups", **named, PointInTimeRecoverySpecification={"PointInTimeRecoveryEnabled": True})
+
+    table.row("TagResource", ResourceArn=arn, Tags=TAG_LIST)
+    table.row("ListTagsOfResource", ResourceArn=arn)
+    table.row("UntagResource", ResourceArn=arn, TagKeys=TAG_KEYS)
+
+    table.row("PutItem", **named, Item=key)
+    table.row("UpdateItem", **named, Key=key)
+    table.row("GetItem", **named, Key=key)
+    table.row("Scan", **named)
+    values = {":k": key["leaseKey"]}
+    table.row("Query", **named, KeyConditionExpression="leaseKey = :k", ExpressionAttributeValues=values)
+    table.row("DeleteItem", **named, Key=key)
+
+    put_item = {"Put": {**named, "Item": key}}
+    table.row("TransactWriteItems", TransactItems=[put_item])
+    check = {"ConditionCheck": {"TableName": "other", "Key": key, "ConditionExpression": "attribute_exists(a)"}}
+    assert table.call(PERMITTED_BY_ACL, "TransactWriteItems", {"TransactItems": [put_item, check]})[0] == DENIED
+    table.row("DeleteTable", **named)
+
+
+def mapping_rows(table, name):
+    source = f"arn:aws:kinesis:{REGION}:{ACCOUNT}:stream/source"
+    created = table.row("CreateEventSourceMapping", EventSourceArn=source, FunctionName=name, StartingPosition="LATEST")
+    uuid = created["UUID"]
+    arn = created["EventSourceMappingArn"]
+    table.row("GetEventSourceMapping", UUID=uuid)
+    table.listing_row("ListEventSourceMappings", "EventSourceMappings")
+    table.row("UpdateEventSourceMapping", UUID=uuid, BatchSize=5)
+    table.row("UpdateEventSourceMapping", UUID=uuid, Enabled=False)
+
+    table.row("TagResource", Resource=arn, Tags=TAG_MAP)
+    table.row("ListTags", Resource=arn)
+    table.row("ListTags", Resource=arn.replace(ACCOUNT, FOREIGN_ACCOUNT))
+    table.row("UntagResource", Resource=arn, TagKeys=TAG_KEYS)
+    table.row("DeleteEventSourceMapping", UUID=uuid)
 
 
 def shard(number):

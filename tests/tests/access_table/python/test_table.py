@@ -131,7 +131,9 @@ class Table:
         for operation in sorted(self.operations.keys() - self.called):
             members = self.models[self.service_of(operation)].operation_model(operation).input_shape.members
             path = {name: "1" for name, shape in members.items() if shape.serialization.get("location") == "uri"}
-            self.row(operation, UNSUPPORTED, **path)
+            # botocore reads the keys of this map to choose DynamoDB's endpoint.
+            tables = {"RequestItems": {}} if "RequestItems" in members else {}
+            self.row(operation, UNSUPPORTED, **path, **tables)
 
     def service_of(self, operation):
         return next(service for service, model in self.models.items() if operation in model.operation_names)

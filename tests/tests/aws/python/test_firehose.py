@@ -1,7 +1,6 @@
 """Firehose's operations and sources, and its objects in local buckets."""
 
 import gzip
-import hashlib
 import io
 import json
 import re
@@ -17,6 +16,7 @@ import pyarrow
 from test_firehose_support import (
     INVALID,
     ROLE,
+    aggregate,
     create,
     deploy,
     describe,
@@ -265,14 +265,6 @@ def test_lambda_results_and_the_backup():
     settle("broken", 0, 1)
     error = errors(objects("broken", "processing-failed/"))[b"kept"]
     assert (error["attemptsMade"], error["errorCode"]) == (2, "Lambda.FunctionError") and "boom" in last_error("broken")
-
-
-def aggregate(key, records):
-    def field(tag, data):
-        return bytes([tag, len(data)]) + data
-
-    message = field(0x0A, key) + b"".join(field(0x1A, b"\x08\x00" + field(0x1A, data)) for data in records)
-    return b"\xf3\x89\x9a\xc2" + message + hashlib.md5(message).digest()
 
 
 def test_a_stream_source_is_deaggregated_across_a_split():

@@ -1,6 +1,7 @@
 """Shared by the Firehose tests: calls, local buckets, and stand-ins on fixed ports of the test's network namespace."""
 
 import base64
+import hashlib
 import json
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -63,6 +64,14 @@ def put(name, records, through=firehose):
 
     entries = [{"Data": encode(record)} for record in records]
     return through.put_record_batch(DeliveryStreamName=name, Records=entries)
+
+
+def aggregate(key, records):
+    def field(tag, data):
+        return bytes([tag, len(data)]) + data
+
+    message = field(0x0A, key) + b"".join(field(0x1A, b"\x08\x00" + field(0x1A, data)) for data in records)
+    return b"\xf3\x89\x9a\xc2" + message + hashlib.md5(message).digest()
 
 
 def describe(name, through=firehose):

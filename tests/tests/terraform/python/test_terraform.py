@@ -67,6 +67,14 @@ def streams():
         assert client("kinesisvideo").list_streams()["StreamInfoList"] == []
 
 
+def consumers():
+    with services("aws.lambda.endpoint=http://127.0.0.1:4000") as manager:
+        millrace("topic", "create", "orders")
+        life_cycle(definition(manager, "consumers"))
+        assert client("lambda").list_event_source_mappings()["EventSourceMappings"] == []
+        assert client("dynamodb").list_tables()["TableNames"] == []
+
+
 def delivery_streams():
     endpoints = [f"aws.{service}.endpoint=http://127.0.0.1:4000" for service in ("lambda", "opensearch", "glue")]
     with services("aws.firehose.allowed.destinations=127.0.0.1", *endpoints) as manager:

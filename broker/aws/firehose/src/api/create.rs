@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use millrace_aws::cluster::{Route, put};
+use millrace_aws::cluster::put;
 use millrace_aws::tags::{self, Tags};
 use millrace_aws::{Call, Error, Response};
 use millrace_aws_model::firehose::{CreateDeliveryStreamInput, CreateDeliveryStreamOutput, DeliveryStreamType, Tag};
+use millrace_delivery::topic::Topic;
 use millrace_kinesis::Shards;
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::ABSENT;
@@ -16,7 +17,6 @@ use super::encryption::check_key;
 use super::lookup::{alter, arn, authorize, authorize_source, check};
 use crate::config::destination::Destination;
 use crate::config_error::ConfigError;
-use crate::delivery::source::Topic;
 use crate::documents::{DeliveryStream, PROGRESS, Progress, Source, SourceKind, TOPIC_CONFIGS, acl_name};
 use crate::record::now_ms;
 use crate::service::Firehose;
@@ -56,7 +56,7 @@ pub async fn create(firehose: Arc<Firehose>, mut call: Call) -> Result<Response,
     if let Some(topic) = topic {
         let topic = find_source(&firehose, &stream.source.kind, topic).await?;
         let read_from = request.msk_source_configuration.and_then(|source| source.read_from_timestamp);
-        offsets = start_offsets(&topic, read_from).await?;
+        offsets = topic.start_offsets(read_from.map(|seconds| (seconds * 1000.0).round() as i64)).await?;
         stream.source.topic = Some(topic.id.to_string());
     }
     let progress = Progress { stream_id: stream.id.clone(), owner: None, offsets, plan: None, error: None };
@@ -130,18 +130,4 @@ async fn find_source(firehose: &Firehose, kind: &SourceKind, name: &str) -> Resu
     let topic =
         topic.ok_or_else(|| Error::invalid_argument(format!("The {what} {name} does not exist; create it first.")))?;
     Ok(Topic { cluster: firehose.cluster.clone(), id: topic.id })
-}
-
-/// The first offsets at `seconds` since 1970, or else the end offsets.
-async fn start_offsets(topic: &Topic, seconds: Option<f64>) -> Result<BTreeMap<i32, i64>, Error> {
-    let start = |route: Route| async move {
-        let end = route.end().await?;
-        let Some(seconds) = seconds else { return Ok(end) };
-        Ok(route.offset_at((seconds * 1000.0).round() as i64).await?.unwrap_or(end))
-    };
-    let mut offsets = BTreeMap::new();
-    for partition in topic.partitions() {
-        offsets.insert(partition, topic.request(partition, start).await?);
-    }
-    Ok(offsets)
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use millrace_aws::cluster::parse;
+use millrace_aws::cluster::{load, parse};
 use millrace_aws::{Call, Error, Response, Timestamp, paging};
 use millrace_aws_model::firehose::{
     DeliveryStreamDescription, DeliveryStreamFailureType, DeliveryStreamStatus, DescribeDeliveryStreamInput,
@@ -15,8 +15,8 @@ use millrace_security::Operation;
 use super::encryption;
 use super::lookup::{arn, authorize, find};
 use crate::config::destination::{DESTINATION_ID, Destination};
-use crate::delivery::source::Topic;
-use crate::documents::{DeliveryStream, PROGRESS, Progress, STREAMS, SourceKind, acl_name, load};
+use crate::delivery::source::source_of;
+use crate::documents::{DeliveryStream, PROGRESS, Progress, STREAMS, SourceKind, acl_name};
 use crate::service::Firehose;
 
 /// After this long, the description omits the lag.
@@ -97,7 +97,7 @@ async fn failure(firehose: &Firehose, stream: &DeliveryStream) -> Result<Option<
 
     let since = jiff::Timestamp::from_second(error.since / 1000).unwrap_or_default();
     let mut details = format!("{}: {}. Failing since {since}.", error.code, error.message.trim_end_matches('.'));
-    if let Ok(topic) = Topic::source_of(&firehose.cluster, stream)
+    if let Ok(topic) = source_of(&firehose.cluster, stream)
         && let Ok(ends) = tokio::time::timeout(LAG_TIMEOUT, topic.ends()).await
     {
         details += &format!(" Lag: {} records.", progress.lag(&ends));

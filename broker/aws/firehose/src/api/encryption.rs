@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use millrace_aws::cluster::load;
 use millrace_aws::{Call, Empty, Error, Response};
 use millrace_aws_model::firehose::{
     DeliveryStreamEncryptionConfiguration, DeliveryStreamEncryptionConfigurationInput, DeliveryStreamEncryptionStatus,
@@ -10,7 +11,7 @@ use millrace_aws_model::firehose::{
 use millrace_security::Operation;
 
 use super::lookup::{authorize, find, modify, require_kms_keys};
-use crate::documents::{DeliveryStream, STREAMS, SourceKind, load};
+use crate::documents::{DeliveryStream, STREAMS, SourceKind};
 use crate::service::Firehose;
 
 pub async fn start(firehose: Arc<Firehose>, mut call: Call) -> Result<Response, Error> {

@@ -1,6 +1,6 @@
 //! What the handlers share: authorization, and reading and changing a delivery stream's document.
 
-use millrace_aws::cluster::{ClusterError, put};
+use millrace_aws::cluster::{ClusterError, load, put};
 use millrace_aws::{Call, Error, Location};
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::VIDEO_TOPIC_PREFIX;
@@ -9,7 +9,7 @@ use millrace_security::{Operation, ResourceKind, is_protected_topic};
 
 use crate::config::destination::Destination;
 use crate::config::pipeline::Pipeline;
-use crate::documents::{DeliveryStream, STREAMS, SourceKind, acl_name, load};
+use crate::documents::{DeliveryStream, STREAMS, SourceKind, acl_name};
 use crate::service::Firehose;
 
 /// As JSON.

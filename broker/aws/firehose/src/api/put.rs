@@ -7,12 +7,12 @@ use millrace_aws::{Call, Error, Response};
 use millrace_aws_model::firehose::{
     PutRecordBatchInput, PutRecordBatchOutput, PutRecordBatchResponseEntry, PutRecordInput, PutRecordOutput, Record,
 };
+use millrace_delivery::topic::Topic;
 use millrace_records::BatchBuilder;
 use millrace_security::Operation;
 
 use super::encryption::is_encrypted;
 use super::lookup::{authorize, find};
-use crate::delivery::source::Topic;
 use crate::documents::{STREAMS, owned_topic};
 use crate::record::now_ms;
 use crate::service::Firehose;

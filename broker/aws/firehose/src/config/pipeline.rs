@@ -6,11 +6,12 @@ use millrace_aws_model::firehose::{
     ElasticsearchS3BackupMode, HttpEndpointS3BackupMode, ProcessingConfiguration, S3BackupMode,
     S3DestinationConfiguration, SecretsManagerConfiguration, SplunkS3BackupMode,
 };
+use millrace_delivery::buckets::LOCAL_KMS;
+use millrace_delivery::settings::Settings;
 
 use super::destination::{Destination, plain_s3};
 use crate::config_error::ConfigError;
 use crate::destination::Endpoint;
-use crate::destination::buckets::LOCAL_KMS;
 use crate::destination::http::Http;
 use crate::destination::opensearch::OpenSearch;
 use crate::destination::redshift::Redshift;
@@ -20,7 +21,6 @@ use crate::format::layout::Layout;
 use crate::format::parquet::Conversion;
 use crate::prefix::KeySource;
 use crate::process::Processors;
-use crate::settings::Settings;
 
 const MIB: usize = 1024 * 1024;
 

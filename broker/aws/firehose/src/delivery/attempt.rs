@@ -6,17 +6,20 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use futures::{StreamExt, TryStreamExt, stream};
+use millrace_delivery::buckets::Object;
+use millrace_delivery::failure::{Code, Failure, blocking};
+use millrace_delivery::tenure::Tenure;
+use millrace_delivery::topic::Topic;
 
 use super::buffering::{COPIES, pool};
 use super::objects::{self, Output, Volume};
-use super::source::{RangeReader, Topic, unpack};
+use super::source::{RangeReader, source_of, unpack};
 use super::staging;
 use crate::config::pipeline::{Pipeline, Target};
 use crate::destination::redshift::{Redshift, manifest};
 use crate::destination::{Endpoint, MAX_REQUEST_RECORDS};
 use crate::documents::{Buffer, DeliveryStream, Plan};
-use crate::failure::{Code, Failure, blocking};
-use crate::format::layout::{Layout, Naming, Object};
+use crate::format::layout::{Layout, Naming};
 use crate::memory::{Pool, Reservation};
 use crate::process::Keys;
 use crate::record::{Processed, Record, runs};
@@ -51,6 +54,7 @@ pub type Tasks = BTreeMap<(Role, usize), Task>;
 
 pub struct Attempt<'a> {
     pub firehose: &'a Firehose,
+    pub tenure: &'a Tenure,
     pub stream: &'a DeliveryStream,
     pub stats: &'a Stats,
     pub plan: &'a Plan,
@@ -144,7 +148,7 @@ impl Attempt<'_> {
     }
 
     async fn load_source(&self, buffer: &Buffer) -> Result<Vec<Record>, Failure> {
-        let topic = Topic::source_of(&self.firehose.cluster, self.stream)?;
+        let topic = source_of(&self.firehose.cluster, self.stream)?;
         let mut records = Vec::new();
         let mut reader = RangeReader::new(&topic, std::slice::from_ref(buffer));
         while let Some((partition, stored)) = reader.next().await? {
@@ -244,6 +248,7 @@ impl Attempt<'_> {
         let mut failures = BTreeMap::new();
         let mut first = 0;
         for run in runs(records, MAX_REQUEST_RECORDS, self.current.buffer_bytes) {
+            self.tenure.confirm().await;
             let response = endpoint.send(&self.firehose.outbound, &self.stream.arn, &self.stream.id, run);
             let failed = match memory.wait_for(response, &self.stats.is_endpoint_slow).await.flatten() {
                 Ok(failed) => failed.into_iter().map(|(index, failure)| (index, Arc::new(failure))).collect(),

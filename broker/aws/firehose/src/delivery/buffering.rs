@@ -73,6 +73,11 @@ impl Cutter {
         }
     }
 
+    /// Puts all later offsets behind those that were added so far, whatever their partition.
+    pub fn fix_order(&mut self) {
+        self.last.clear();
+    }
+
     /// Makes the open buffer a full one, unless it is empty.
     pub fn close(&mut self) {
         if !self.open.ranges.is_empty() {

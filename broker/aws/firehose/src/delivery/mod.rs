@@ -6,7 +6,7 @@ mod event_source;
 mod objects;
 mod retention;
 mod scanner;
+mod scheduling;
 pub mod source;
 mod staging;
-pub mod supervisor;
 mod worker;

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use millrace_delivery::buckets::Object;
+use millrace_delivery::failure::Failure;
+
 use crate::config::pipeline::{Pipeline, Target};
-use crate::failure::Failure;
-use crate::format::layout::{Naming, Object};
+use crate::format::layout::Naming;
 use crate::record::{Processed, Record};
 
 /// Dynamic partitions per buffer: AWS's default quota of active partitions.

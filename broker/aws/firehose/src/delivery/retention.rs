@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use millrace_aws::cluster::{ClusterError, Route};
+use millrace_delivery::topic::Topic;
 
-use super::source::Topic;
 use crate::record::now_ms;
 
 /// If a DirectPut topic has this setting, its records stay for so long after their arrival, for other readers.

@@ -3,13 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
-use millrace_aws::cluster::{ClusterError, Route};
+use millrace_aws::cluster::ClusterError;
+use millrace_delivery::failure::{Code, Failure};
+use millrace_delivery::key_order::{KeyOrder, Ordered};
+use millrace_delivery::topic::{Topic, expired};
+use millrace_kinesis::ShardId;
 
 use super::buffering::{Cutter, Limits};
-use super::source::{Topic, expired, unpack};
+use super::source::{read_from, source_of, unpack};
 use crate::config::pipeline::Pipeline;
 use crate::documents::{Buffer, DeliveryStream, SourceKind};
-use crate::failure::{Code, Failure};
 use crate::record::now_ms;
 use crate::service::Firehose;
 
@@ -24,10 +27,16 @@ const MAX_POLL: Duration = Duration::from_secs(1);
 /// Shorter read failures are leader elections, and are not reported.
 const GRACE: Duration = Duration::from_secs(15);
 
+#[derive(Default)]
 pub struct Scanner {
     /// The first offset of each partition that is in no buffer.
     positions: BTreeMap<i32, i64>,
     pub ends: BTreeMap<i32, i64>,
+    order: KeyOrder,
+    /// The shard that was last read from each partition.
+    shards: BTreeMap<i32, ShardId>,
+    /// The partitions that wait for a parent shard.
+    waiting: BTreeSet<i32>,
     cutter: Cutter,
     /// When the open buffer got its first offset.
     opened: Option<Instant>,
@@ -38,13 +47,12 @@ pub struct Scanner {
 
 impl Scanner {
     pub fn new(positions: BTreeMap<i32, i64>) -> Scanner {
-        let (ends, queue, failing_since) = Default::default();
-        Scanner { positions, ends, cutter: Cutter::default(), opened: None, queue, failing_since }
+        Scanner { positions, ..Scanner::default() }
     }
 
     /// Reads until there is enough for a plan or nothing more. A partition that fails does not stop the others.
     pub async fn scan(&mut self, firehose: &Firehose, stream: &DeliveryStream, limits: Limits) -> Result<(), Failure> {
-        let topic = Topic::source_of(&firehose.cluster, stream)?;
+        let topic = source_of(&firehose.cluster, stream)?;
         let queued: BTreeSet<i32> = self.queue.iter().copied().collect();
         self.queue.extend(topic.partitions().filter(|partition| !queued.contains(partition)));
 
@@ -66,7 +74,7 @@ impl Scanner {
 
     /// Continues a backlog. It leaves a partition that fails to [`Scanner::scan`], which reports that.
     pub async fn scan_ahead(&mut self, firehose: &Firehose, stream: &DeliveryStream, limits: Limits) {
-        let Ok(topic) = Topic::source_of(&firehose.cluster, stream) else { return };
+        let Ok(topic) = source_of(&firehose.cluster, stream) else { return };
         while self.plan_length() == self.cutter.full.len()
             && let Some(partition) = self.queue.pop_front()
         {
@@ -84,8 +92,22 @@ impl Scanner {
         partition: i32,
         limits: Limits,
     ) -> Result<(), ClusterError> {
-        let from = self.positions.get(&partition).copied().unwrap_or_default();
-        let fetched = topic.read(partition, from).await?;
+        let scanned = |partition| self.positions.get(&partition).copied().unwrap_or_default();
+        let from = scanned(partition);
+        let Some(Ordered { fetched, shard, shard_end }) =
+            self.order.read(topic, partition, read_from(from), scanned).await?
+        else {
+            self.waiting.insert(partition);
+            return Ok(());
+        };
+
+        self.waiting.remove(&partition);
+        if let Some((_, shard)) = shard
+            && self.shards.insert(partition, shard) != Some(shard)
+        {
+            self.cutter.fix_order();
+        }
+
         let mut position = from;
         let mut records = Vec::new();
         let full = self.cutter.full.len();
@@ -104,15 +126,18 @@ impl Scanner {
         if from < fetched.next_offset && fetched.next_offset < fetched.end_offset {
             self.queue.push_back(partition);
         }
+        if shard_end == Some(fetched.next_offset) {
+            let queued: BTreeSet<i32> = self.queue.iter().copied().collect();
+            self.queue.extend(std::mem::take(&mut self.waiting).difference(&queued));
+        }
         Ok(())
     }
 
     /// Continues at the nearest offset that exists, after retention or an unclean election removed the position.
     async fn reset(&mut self, topic: &Topic, partition: i32) -> Result<(), Failure> {
-        let bounds = |route: Route| async move { Ok((route.start().await?, route.end().await?)) };
-        let (start, end) = topic.request(partition, bounds).await?;
         let position = self.positions.entry(partition).or_default();
-        Err(expired(partition, std::mem::replace(position, (*position).min(end).max(start))))
+        let nearest = topic.nearest(partition, *position).await?;
+        Err(expired(partition, std::mem::replace(position, nearest)))
     }
 
     /// How many of the full buffers fit in a plan.

@@ -1,83 +1,36 @@
 //! Reads a source or staging topic.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use millrace_aws::cluster::{Cluster, ClusterError, Route};
+use millrace_aws::cluster::{Cluster, ClusterError};
 use millrace_client::leader::{Fetched, Read};
-use millrace_metadata::{TopicId, TopicImage};
+use millrace_delivery::failure::Failure;
+use millrace_delivery::kpl::{self, UserRecord};
+use millrace_delivery::topic::{Topic, expired};
 
 use crate::documents::{Buffer, DeliveryStream, Range, SourceKind};
-use crate::failure::{Code, Failure};
-use crate::kpl;
 use crate::record::{Origin, Record};
 
 const READ_BYTES: usize = 2 * 1024 * 1024;
 
-#[derive(Clone)]
-pub struct Topic {
-    pub cluster: Cluster,
-    pub id: TopicId,
+pub fn source_of(cluster: &Cluster, stream: &DeliveryStream) -> Result<Topic, Failure> {
+    let deleted = || Failure::new("Source.NotFound", "the source was deleted; create a new delivery stream");
+    Ok(Topic { cluster: cluster.clone(), id: stream.source_topic(&cluster.image()).ok_or_else(deleted)?.id })
 }
 
-impl Topic {
-    pub fn source_of(cluster: &Cluster, stream: &DeliveryStream) -> Result<Topic, Failure> {
-        let deleted = || Failure::new("Source.NotFound", "the source was deleted; create a new delivery stream");
-        Ok(Topic { cluster: cluster.clone(), id: stream.source_topic(&cluster.image()).ok_or_else(deleted)?.id })
-    }
-
-    pub fn image(&self) -> Result<Arc<TopicImage>, ClusterError> {
-        let topic = self.cluster.image().topic_by_id(&self.id).cloned();
-        topic.ok_or_else(|| ClusterError::Retriable(format!("the topic {} does not exist", self.id)))
-    }
-
-    pub fn partitions(&self) -> std::ops::Range<i32> {
-        0..self.image().map_or(0, |topic| topic.partitions.len() as i32)
-    }
-
-    /// Sends a request to the partition's leader, and again while the leader changes.
-    pub async fn request<T, F: Future<Output = Result<T, ClusterError>>>(
-        &self,
-        partition: i32,
-        send: impl Fn(Route) -> F,
-    ) -> Result<T, ClusterError> {
-        let send = &send;
-        self.cluster.retry(|_| async move { send(self.cluster.route(&self.image()?, partition)).await }).await
-    }
-
-    /// The end offsets of the partitions that have a leader.
-    pub async fn ends(&self) -> BTreeMap<i32, i64> {
-        let mut ends = BTreeMap::new();
-        let Ok(topic) = self.image() else { return ends };
-        for partition in self.partitions() {
-            ends.extend(self.cluster.route(&topic, partition).end().await.map(|end| (partition, end)));
-        }
-        ends
-    }
-
-    /// Reads once, without waiting for records.
-    pub async fn read(&self, partition: i32, from: i64) -> Result<Fetched, ClusterError> {
-        let read = Read { from, max_bytes: READ_BYTES, wait: Duration::ZERO };
-        self.cluster.route(&self.image()?, partition).read(read).await
-    }
-
-    /// Drops the offsets that were deleted from the buffers.
-    pub async fn trim(&self, buffers: &mut [Buffer]) -> Result<(), ClusterError> {
-        for range in buffers.iter_mut().flat_map(|buffer| &mut buffer.ranges) {
-            let start = self.request(range.partition, |route| async move { route.start().await }).await?;
-            range.from = start.clamp(range.from, range.to);
-        }
-        Ok(())
-    }
+/// A read that does not wait for records.
+pub fn read_from(from: i64) -> Read {
+    Read { from, max_bytes: READ_BYTES, wait: Duration::ZERO }
 }
 
-pub fn expired(partition: i32, offset: i64) -> Failure {
-    let message = format!(
-        "offset {offset} of partition {partition} was deleted before its delivery; raise the source's retention"
-    );
-    Failure::new(Code::RecordsExpired, message)
+/// Drops the offsets that were deleted from the buffers.
+pub async fn trim(topic: &Topic, buffers: &mut [Buffer]) -> Result<(), ClusterError> {
+    for range in buffers.iter_mut().flat_map(|buffer| &mut buffer.ranges) {
+        let start = topic.request(range.partition, |route| async move { route.start().await }).await?;
+        range.from = start.clamp(range.from, range.to);
+    }
+    Ok(())
 }
 
 /// Reads exactly the offsets of some ranges.
@@ -96,7 +49,7 @@ impl<'a> RangeReader<'a> {
     /// The next records, with their partition.
     ///
     /// # Errors
-    /// [`Code::RecordsExpired`] if an offset was deleted. Skipping it would let a former owner replace an object
+    /// `Source.RecordsExpired` if an offset was deleted. Skipping it would let a former owner replace an object
     /// with a shorter one.
     pub async fn next(&mut self) -> Result<Option<(i32, Vec<millrace_client::Record>)>, Failure> {
         let Some(range) = self.remaining.pop() else { return Ok(None) };
@@ -104,7 +57,8 @@ impl<'a> RangeReader<'a> {
         let topic = self.topic;
         let read = |_| async move {
             let behind = || ClusterError::Retriable(format!("partition {partition} has not committed offset {from}"));
-            Some(topic.read(partition, from).await?).filter(|fetched| fetched.next_offset > from).ok_or_else(behind)
+            let fetched = topic.cluster.route(&topic.image()?, partition).read(read_from(from)).await?;
+            Some(fetched).filter(|fetched| fetched.next_offset > from).ok_or_else(behind)
         };
         let Fetched { mut records, next_offset, .. } = match topic.cluster.retry(read).await {
             Err(ClusterError::OutOfRange) => return Err(expired(partition, from)),
@@ -134,10 +88,16 @@ pub fn unpack(stream: &DeliveryStream, partition: i32, stored: millrace_client::
     let Some(data) = stored.value else { return };
     let arrival = if stored.timestamp > 0 { stored.timestamp } else { stream.created };
     let origin = Origin { partition, offset: stored.offset, arrival, ..Origin::default() };
-    let record = Record { origin, key: stored.key.unwrap_or_default(), data, compressed: None };
+    let record = |(UserRecord { key, data }, subsequence)| Record {
+        origin: Origin { subsequence, ..origin },
+        key,
+        data,
+        compressed: None,
+    };
+
     let is_stream = matches!(stream.source.kind, SourceKind::Stream(_));
-    match is_stream.then(|| kpl::deaggregate(&record)).flatten() {
-        Some(records) => out.extend(records),
-        None => out.push(record),
+    match is_stream.then(|| kpl::deaggregate(&data)).flatten() {
+        Some(records) => out.extend(records.into_iter().zip(0..).map(record)),
+        None => out.push(record((UserRecord { key: stored.key.unwrap_or_default(), data }, 0))),
     }
 }

@@ -10,6 +10,8 @@ use std::sync::atomic::Ordering;
 use futures::{StreamExt, stream};
 use millrace_aws::Empty;
 use millrace_aws::cluster::{ClusterError, Route, put};
+use millrace_delivery::failure::{Failure, blocking};
+use millrace_delivery::topic::Topic;
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::ABSENT;
 use millrace_records::BatchBuilder;
@@ -17,10 +19,9 @@ use prost::Message;
 
 use super::buffering::{Cutter, Limits};
 use super::event_source::StreamEvents;
-use super::source::{RangeReader, Topic, unpack};
+use super::source::{RangeReader, source_of, unpack};
 use crate::config::pipeline::Pipeline;
 use crate::documents::{Buffer, DeliveryStream, Staged, TOPIC_CONFIGS, owned_topic};
-use crate::failure::{Failure, blocking};
 use crate::memory::{Pool, Reservation};
 use crate::process::Keys;
 use crate::process::lambda::{self, Transformed};
@@ -87,7 +88,7 @@ pub async fn stage(
     buffers: &[Buffer],
     stats: &Stats,
 ) -> Result<(Staged, Option<Failure>), Failure> {
-    let source = Topic::source_of(&firehose.cluster, stream)?;
+    let source = source_of(&firehose.cluster, stream)?;
     let topic = staging_topic(firehose, stream).await?;
     let weight: usize = buffers.iter().map(|buffer| buffer.weight).sum();
     let expansion = if pipeline.processors.unpacking.gzip { GZIP_EXPANSION } else { EXPANSION };
@@ -168,7 +169,7 @@ impl Stager<'_> {
             return self.finish(records.into_iter().map(|it| Transformed::Ok(it, BTreeMap::new())).collect()).await;
         };
 
-        let invoke = |run| function.transform(&self.firehose.outbound, &self.events, run);
+        let invoke = |run| function.transform(&self.firehose.functions, &self.events, run);
         let invocations: Vec<_> = runs(&records, lambda::MAX_RECORDS, function.buffer_bytes).map(invoke).collect();
         let responses = stream::iter(invocations).buffered(MAX_CONCURRENT_INVOCATIONS).collect();
         let results: Vec<_> = self.memory.wait_for(responses, &self.stats.is_lambda_slow).await?;

@@ -4,7 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use millrace_aws::cluster::{ClusterError, put};
+use millrace_aws::cluster::load;
+use millrace_delivery::failure::{Code, Failure, LastError};
+use millrace_delivery::tenure::{Deposed, Tenure};
+use millrace_delivery::topic::Topic;
 use millrace_tasks::Backoff;
 use tokio::time::sleep;
 
@@ -12,13 +15,10 @@ use super::attempt::{Attempt, Tasks};
 use super::buffering::Limits;
 use super::retention::{Retention, delete_before};
 use super::scanner::Scanner;
-use super::source::Topic;
+use super::source::{source_of, trim};
 use super::staging::stage;
 use crate::config::pipeline::{Pipeline, Target};
-use crate::documents::{
-    Buffer, DeliveryStream, LastError, PROGRESS, Plan, Progress, STREAMS, SourceKind, Staged, load,
-};
-use crate::failure::{Code, Failure};
+use crate::documents::{Buffer, DeliveryStream, Plan, Progress, STREAMS, SourceKind, Staged};
 use crate::record::now_ms;
 use crate::service::Firehose;
 use crate::stats::{Stats, add};
@@ -52,8 +52,7 @@ pub struct Worker {
     name: String,
     stats: Arc<Stats>,
     progress: Progress,
-    /// The version of the progress document.
-    version: u64,
+    tenure: Tenure,
     configuration: Option<Arc<Configuration>>,
     scanner: Scanner,
     retention: Retention,
@@ -68,7 +67,7 @@ pub struct Worker {
 }
 
 impl Worker {
-    pub fn new(firehose: Arc<Firehose>, name: String, progress: Progress, version: u64) -> Worker {
+    pub fn new(firehose: Arc<Firehose>, name: String, progress: Progress, tenure: Tenure) -> Worker {
         let mut positions = progress.offsets.clone();
         positions.extend(progress.plan.iter().flat_map(ends));
         Worker {
@@ -78,7 +77,7 @@ impl Worker {
             firehose,
             name,
             progress,
-            version,
+            tenure,
             configuration: None,
             retention: Retention::default(),
             due: Vec::new(),
@@ -195,7 +194,8 @@ impl Worker {
         let is_retry = std::mem::replace(&mut self.is_retry, true);
         let firehose = &*self.firehose;
         let stats = &*self.stats;
-        let attempt = Attempt { firehose, stream, stats, plan, planned: &planned, current: pipeline, is_retry };
+        let tenure = &self.tenure;
+        let attempt = Attempt { firehose, tenure, stream, stats, plan, planned: &planned, current: pipeline, is_retry };
 
         // During a backlog, the next plan's records are measured while this one's uploads wait.
         let limits = Limits::of(pipeline, &firehose.memory);
@@ -242,7 +242,7 @@ impl Worker {
     fn own_source(&self, stream: &DeliveryStream) -> Option<(Topic, i64)> {
         let delivered =
             self.progress.offsets.get(&0).filter(|_| matches!(stream.source.kind, SourceKind::DirectPut(_)))?;
-        Some((Topic::source_of(&self.firehose.cluster, stream).ok()?, *delivered))
+        Some((source_of(&self.firehose.cluster, stream).ok()?, *delivered))
     }
 
     fn staging_topic(&self, staged: &Staged) -> Option<Topic> {
@@ -254,7 +254,7 @@ impl Worker {
     async fn recover(&mut self, failure: &Failure) -> Result<(), Stop> {
         self.report(failure).await?;
         let configuration = self.configuration()?;
-        let source = Topic::source_of(&self.firehose.cluster, &configuration.stream)?;
+        let source = source_of(&self.firehose.cluster, &configuration.stream)?;
         self.scanner.ends.extend(source.ends().await);
         self.publish();
         if failure.code != Code::RecordsExpired {
@@ -262,14 +262,14 @@ impl Worker {
         }
 
         self.setback = Some(failure.clone());
-        source.trim(&mut self.due).await?;
+        trim(&source, &mut self.due).await?;
         let Some(mut plan) = self.progress.plan.clone() else { return Ok(()) };
 
-        source.trim(&mut plan.source).await?;
+        trim(&source, &mut plan.source).await?;
         if let Some(staged) = &mut plan.staged
             && let Some(topic) = self.staging_topic(staged)
         {
-            topic.trim(&mut staged.buffers).await?;
+            trim(&topic, &mut staged.buffers).await?;
         }
 
         // A former owner also finds its records deleted. It fails to store the shorter plan.
@@ -297,25 +297,10 @@ impl Worker {
         true
     }
 
-    /// Stores the progress. Nothing else may happen until the outcome is known, so it retries without limit.
+    /// Stores the progress. Nothing else may happen until the outcome is known.
     async fn save(&mut self) -> Result<(), Stop> {
-        let change =
-            put(&format!("{PROGRESS}{}", self.name), self.version, &self.progress).map_err(|_| Stop::Deposed)?;
-        loop {
-            match self.firehose.cluster.alter(vec![change.clone()]).await {
-                Ok(()) => break,
-                Err(ClusterError::Conflict) => return Err(Stop::Deposed),
-                Err(ClusterError::Rejected(error)) => {
-                    tracing::warn!(stream = self.name, "failed to store the delivery's progress: {}", error.message);
-                    self.stats.is_failing.store(true, Ordering::Relaxed);
-                    sleep(MAX_BACKOFF).await;
-                }
-                Err(_) => sleep(FIRST_BACKOFF).await,
-            }
-        }
-
-        self.version = change.version;
-        Ok(())
+        let on_rejection = || self.stats.is_failing.store(true, Ordering::Relaxed);
+        self.tenure.store(&self.progress, on_rejection).await.map_err(|Deposed| Stop::Deposed)
     }
 
     fn publish(&self) {

@@ -6,17 +6,17 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use millrace_aws_model::firehose::{ContentEncoding, HttpEndpointDestinationConfiguration};
+use millrace_delivery::failure::{Failure, blocking};
+use millrace_delivery::outbound::{Outbound, Request, Trust, headers};
+use millrace_delivery::settings::parse_url;
 use reqwest::header::HeaderMap;
 use reqwest::{StatusCode, Url};
 use serde::{Deserialize, Serialize};
 
 use crate::config_error::ConfigError;
-use crate::failure::{Failure, blocking};
 use crate::format::compression::Compression;
-use crate::outbound::{Outbound, Request, Trust, headers};
 use crate::payload;
 use crate::record::{Record, derived_uuid, now_ms};
-use crate::settings::parse_url;
 
 const TIMEOUT: Duration = Duration::from_secs(180);
 const MAX_RESPONSE_BYTES: usize = 1024 * 1024;

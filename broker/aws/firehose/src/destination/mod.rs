@@ -1,6 +1,5 @@
 //! The systems that receive records.
 
-pub mod buckets;
 pub mod http;
 pub mod opensearch;
 pub mod redshift;
@@ -10,10 +9,10 @@ mod sql;
 use self::http::Http;
 use self::opensearch::OpenSearch;
 use self::splunk::Splunk;
-use crate::failure::Failure;
-use crate::outbound::Outbound;
 use crate::record::{ErrorDetails, Record};
-use crate::settings::Settings;
+use millrace_delivery::failure::Failure;
+use millrace_delivery::outbound::Outbound;
+use millrace_delivery::settings::Settings;
 
 /// AWS's limit for an HTTP endpoint. It also bounds the size of OpenSearch's response.
 pub const MAX_REQUEST_RECORDS: usize = 10_000;

@@ -7,17 +7,17 @@ use jiff::tz::TimeZone;
 use millrace_aws_model::firehose::{
     DefaultDocumentIdFormat, ElasticsearchDestinationConfiguration, ElasticsearchIndexRotationPeriod as Rotation,
 };
+use millrace_delivery::failure::Failure;
+use millrace_delivery::outbound::{Outbound, Request, Trust, headers};
+use millrace_delivery::settings::{Settings, join, parse_url};
 use reqwest::{StatusCode, Url};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::config_error::ConfigError;
-use crate::failure::Failure;
 use crate::json;
-use crate::outbound::{Outbound, Request, Trust, headers};
 use crate::payload;
 use crate::record::{ErrorDetails, Record};
-use crate::settings::{Settings, join, parse_url};
 use crate::time_pattern::{TimePattern, zoned};
 
 const TIMEOUT: Duration = Duration::from_secs(180);

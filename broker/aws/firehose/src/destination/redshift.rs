@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use millrace_aws_client::http::root_cause;
 use millrace_aws_model::firehose::RedshiftDestinationConfiguration;
+use millrace_delivery::failure::Failure;
+use millrace_delivery::outbound::Outbound;
 use reqwest::Url;
 use serde::Serialize;
 use tokio_postgres::config::SslMode;
@@ -11,8 +13,6 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::sql;
 use crate::config_error::ConfigError;
-use crate::failure::Failure;
-use crate::outbound::Outbound;
 use crate::payload;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);

@@ -1,32 +1,18 @@
 //! Turns records into S3 objects. The same [`Naming`] always gives the same keys.
 
-use bytes::Bytes;
 use jiff::tz::TimeZone;
 use millrace_aws_model::firehose::{ExtendedS3DestinationConfiguration, S3DestinationConfiguration};
+use millrace_delivery::buckets::{Bucket, Object};
+use millrace_delivery::failure::Failure;
 
 use super::compression::Compression;
 use crate::config_error::ConfigError;
-use crate::failure::Failure;
 use crate::prefix::{Prefix, Values};
 use crate::record::{Record, concatenate, derived_uuid};
 use crate::time_pattern::zoned;
 
 const PARQUET_EXTENSION: &str = ".parquet";
 const MANIFEST_EXTENSION: &str = ".manifest";
-
-#[derive(Debug, Clone)]
-pub struct Object {
-    pub key: String,
-    pub body: Bytes,
-    pub content_encoding: Option<&'static str>,
-}
-
-#[derive(Debug, Clone)]
-pub struct Bucket {
-    pub name: String,
-    /// The key with which the server must encrypt new objects.
-    pub kms_key_arn: Option<String>,
-}
 
 /// What determines the keys of a buffer's objects, besides the configuration and the partition keys.
 #[derive(Debug, Clone)]

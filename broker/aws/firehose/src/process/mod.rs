@@ -22,9 +22,9 @@ use self::lambda::Lambda;
 use self::parameters::Parameters;
 use self::split::{SubRecords, Unpacking};
 use crate::config_error::ConfigError;
-use crate::failure::Failure;
 use crate::prefix::{KeySource, Prefix};
 use crate::record::{Processed, Record};
+use millrace_delivery::failure::Failure;
 
 #[derive(Default)]
 pub struct Processors {

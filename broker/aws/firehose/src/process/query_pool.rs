@@ -5,13 +5,13 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::{ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
+use millrace_delivery::failure::Failure;
 use rustix::process::Signal;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, BufWriter};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::sync::Semaphore;
 
 use super::query_worker::{CPU_SECONDS, Job, MEMORY_BYTES, QueryResult};
-use crate::failure::Failure;
 use crate::prefix::{KeySource, Prefix};
 
 const MAX_PROCESSES: usize = 2;

@@ -4,9 +4,9 @@ use std::io::Read;
 
 use bytes::Bytes;
 use flate2::read::MultiGzDecoder;
+use millrace_delivery::failure::Failure;
 use serde::Deserialize;
 
-use crate::failure::Failure;
 use crate::json;
 use crate::record::{Origin, Record};
 

@@ -176,8 +176,7 @@ async fn append_remaining(
                     traffic.counters.incoming_records += indexes.len() as u64;
                 });
                 for (index, offset) in indexes.into_iter().zip(base_offset..) {
-                    outcomes[index] =
-                        Some(Ok((SequenceNumber::of_record(view.created_ms, shard, offset), ShardId(shard))));
+                    outcomes[index] = Some(Ok((view.sequence_of(shard, offset), ShardId(shard))));
                 }
             }
             Err(ClusterError::Retriable(why)) => cause = Some(why),

@@ -32,8 +32,8 @@ pub fn shard(stream: &Stream, shard: &stream::Shard) -> Shard {
         adjacent_parent_shard_id: shard.parents.get(1).copied().map(shard_id),
         hash_key_range: hash_key_range(shard),
         sequence_number_range: SequenceNumberRange {
-            starting_sequence_number: SmallText::new(stream.sequence_before(shard, shard.first_offset)),
-            ending_sequence_number: shard.end_offset().map(|end| SmallText::new(stream.sequence_before(shard, end))),
+            starting_sequence_number: SmallText::new(stream.sequence_before(shard.id, shard.first_offset)),
+            ending_sequence_number: shard.end_offset().map(|end| SmallText::new(stream.sequence_before(shard.id, end))),
         },
     }
 }

@@ -12,12 +12,14 @@ use millrace_aws_model::kinesis::{
 };
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::ABSENT;
+use millrace_metadata::features::{MILLRACE_VERSION, STREAM_CONSUMERS};
 use millrace_metadata::names::is_internal;
 use millrace_security::{Operation, is_protected_topic};
 
 use super::names::{self, StreamRef, stream_arn};
 use super::shapes;
 use crate::plan;
+use crate::reader::hash_key;
 use crate::service::{HOUR_MS, Kinesis, RETENTION_CONFIG, View};
 use crate::stream::{DEFAULT_MAX_RECORD_KIB, MAX_RECORD_BYTES, MAX_SHARDS, ShardId, Stream, document_key};
 
@@ -62,7 +64,10 @@ pub async fn create(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, E
         return Err(Error::invalid_argument(format!("{name} is the name of an internal topic; choose another.")));
     }
 
-    let stream = new_stream(input)?;
+    let mut stream = new_stream(input)?;
+    if kinesis.cluster.image().level(MILLRACE_VERSION) >= STREAM_CONSUMERS {
+        stream.sequence_tag = Some(hash_key(name.as_bytes()) as u16);
+    }
     let layout = stream.layout();
     call.charge_partitions(layout.shards.len())?;
 

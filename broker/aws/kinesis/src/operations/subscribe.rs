@@ -14,7 +14,6 @@ use tokio::time::{sleep, timeout};
 use super::names::{self, ConsumerRef, stop_dry_run};
 use super::shapes;
 use crate::reader::{Cursor, MAX_RECORDS, Page, encoded_bytes};
-use crate::sequence::SequenceNumber;
 use crate::service::{Kinesis, View};
 use crate::stream::document_key;
 use crate::subscriptions::Lease;
@@ -114,13 +113,12 @@ impl Subscription {
             self.wait = Duration::ZERO;
         }
 
-        let Cursor { created_ms, shard, offset, .. } = self.cursor;
+        let Cursor { shard, offset, .. } = self.cursor;
         page.count(&view, shard);
         self.rate.take(if is_rate_limited { page.bytes } else { 0 }, Instant::now());
         Ok(SubscribeToShardEvent {
             millis_behind_latest: page.millis_behind(),
-            continuation_sequence_number: (!page.is_last)
-                .then(|| SmallText::new(SequenceNumber::before(created_ms, shard, offset))),
+            continuation_sequence_number: (!page.is_last).then(|| SmallText::new(view.sequence_before(shard, offset))),
             child_shards: page.is_last.then(|| shapes::children(&view, shard)),
             records: page.records,
         })

@@ -2,7 +2,7 @@
 
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::{ABSENT, Document};
-use millrace_metadata::{ApiError, ErrorCode};
+use millrace_metadata::{ApiError, ErrorCode, Image};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -17,6 +17,12 @@ fn invalid(key: &str, error: &serde_json::Error) -> ClusterError {
 
 pub fn parse<T: DeserializeOwned>(document: &Document) -> Result<T, ClusterError> {
     serde_json::from_str(&document.value).map_err(|error| invalid(&document.key, &error))
+}
+
+/// A document's value and version.
+pub fn load<T: DeserializeOwned>(image: &Image, prefix: &str, name: &str) -> Result<Option<(T, u64)>, ClusterError> {
+    let document = image.documents().get(&format!("{prefix}{name}"));
+    document.map(|document| Ok((parse(document)?, document.version))).transpose()
 }
 
 /// The change that stores `value`, if the document has the version `expected`, which may be [`ABSENT`].

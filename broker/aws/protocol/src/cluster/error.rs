@@ -35,10 +35,17 @@ impl From<ApiError> for ClusterError {
     }
 }
 
+const ALSO_TRANSIENT: [ErrorCode; 4] = [
+    ErrorCode::NotEnoughReplicas,
+    ErrorCode::NotCoordinator,
+    ErrorCode::CoordinatorNotAvailable,
+    ErrorCode::CoordinatorLoadInProgress,
+];
+
 /// For requests that change nothing.
 impl From<millrace_client::Error> for ClusterError {
     fn from(error: millrace_client::Error) -> ClusterError {
-        let is_transient = |code| millrace_client::is_retriable(code) || code == ErrorCode::NotEnoughReplicas;
+        let is_transient = |code| millrace_client::is_retriable(code) || ALSO_TRANSIENT.contains(&code);
         match error.code() {
             Some(ErrorCode::OffsetOutOfRange) => ClusterError::OutOfRange,
             Some(code @ ErrorCode::TopicAuthorizationFailed) => {

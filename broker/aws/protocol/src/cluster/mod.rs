@@ -4,6 +4,7 @@
 
 mod documents;
 mod error;
+mod groups;
 mod pool;
 mod route;
 
@@ -16,7 +17,7 @@ use millrace_metadata::{Command, Image, NodeId, Reply, TopicImage};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-pub use self::documents::{delete, parse, put};
+pub use self::documents::{delete, load, parse, put};
 pub use self::error::ClusterError;
 pub use self::pool::Node;
 use self::pool::Pool;
@@ -58,6 +59,11 @@ impl Cluster {
     pub async fn current_image(&self) -> Arc<Image> {
         let _ = timeout(SYNC_TIMEOUT, self.node.submit(Command::BARRIER)).await;
         self.image()
+    }
+
+    /// See [`Node::confirm_current`].
+    pub async fn confirm_current(&self) {
+        self.node.confirm_current().await;
     }
 
     /// Returns once [`Cluster::image`] shows the result.

@@ -26,6 +26,9 @@ pub trait Node: Send + Sync {
     /// Resolves once [`Node::images`] shows the result.
     fn submit(&self, command: Command) -> BoxFuture<'_, Result<Reply, ApiError>>;
 
+    /// Resolves once [`Node::images`] is known to be current, and so not while the controllers are unreachable.
+    fn confirm_current(&self) -> BoxFuture<'_, ()>;
+
     /// Connects to a broker, which may be this one, with the client id of front ends.
     fn connect(&self, broker: NodeId) -> BoxFuture<'_, Result<Connection, String>>;
 }

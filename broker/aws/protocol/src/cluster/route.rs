@@ -8,6 +8,7 @@ use futures::future::BoxFuture;
 use millrace_client::leader::{Fetched, Leader, Produced, Read};
 use millrace_metadata::limits::FRONT_END_WAITING_FETCH_BYTES;
 use millrace_metadata::{Image, TopicImage};
+use millrace_wire::extensions::{LeaseTablesRequest, LeaseTablesResponse};
 
 use super::error::ClusterError;
 use super::pool::Pool;
@@ -78,8 +79,16 @@ impl Route {
         Ok(self.send(ClusterError::Retriable, |leader| Box::pin(leader.delete_before(offset))).await??)
     }
 
+    /// For the partition of the lease tables. A lost response is [`ClusterError::Indeterminate`].
+    pub async fn lease_tables(&self, request: LeaseTablesRequest) -> Result<LeaseTablesResponse, ClusterError> {
+        let sent = self.send(ClusterError::Indeterminate, |leader| {
+            Box::pin(async move { leader.connection.send(&request).await })
+        });
+        sent.await?.map_err(|error| ClusterError::Indeterminate(error.to_string()))
+    }
+
     /// Gives up with `abandoned` as soon as the leader is fenced or restarts.
-    async fn send<T>(
+    pub(super) async fn send<T>(
         &self,
         abandoned: fn(String) -> ClusterError,
         request: impl for<'a> FnOnce(Leader<'a>) -> BoxFuture<'a, T>,

@@ -25,7 +25,6 @@ public final class Producer {
             .setKinesisEndpoint("localhost").setKinesisPort(port)
             .setCloudwatchEndpoint("localhost").setCloudwatchPort(port)
             .setStsEndpoint("localhost").setStsPort(port)
-            .setMetricsLevel("none")
             .setCaCertFile(args[2])
             .setRecordTtl(120_000)
             .setTempDirectory(System.getProperty("java.io.tmpdir"));

@@ -5,7 +5,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use crate::failure::Failure;
+use millrace_delivery::failure::Failure;
+
 use crate::json;
 use crate::record::Record;
 

@@ -19,11 +19,11 @@ use self::cookies::Cookies;
 pub use self::events::fuzz_events;
 use self::events::{Events, Rejection};
 use crate::config_error::ConfigError;
-use crate::failure::{Failure, blocking};
-use crate::outbound::{Outbound, Request, Response, Trust, headers};
 use crate::payload;
 use crate::record::{Record, concatenate, derived_uuid};
-use crate::settings::{join, parse_url};
+use millrace_delivery::failure::{Failure, blocking};
+use millrace_delivery::outbound::{Outbound, Request, Response, Trust, headers};
+use millrace_delivery::settings::{join, parse_url};
 
 const COLLECTOR: &str = "/services/collector";
 const TIMEOUT: Duration = Duration::from_secs(60);

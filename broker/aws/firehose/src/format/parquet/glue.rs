@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use millrace_aws_model::firehose::SchemaConfiguration;
+use millrace_delivery::failure::Failure;
+use millrace_delivery::outbound::{Outbound, Request, Trust, headers};
 use reqwest::{StatusCode, Url};
 use serde::{Deserialize, Serialize};
 
-use crate::failure::Failure;
-use crate::outbound::{Outbound, Request, Trust, headers};
 use crate::payload;
 
 const TIMEOUT: Duration = Duration::from_secs(30);

@@ -18,10 +18,10 @@ use self::deserializer::Deserializer;
 use self::schema::{MAX_COLUMNS, Type};
 use self::writer::Writer;
 use crate::config_error::ConfigError;
-use crate::failure::Failure;
-use crate::outbound::Outbound;
 use crate::record::{ErrorDetails, Record};
-use crate::settings::Settings;
+use millrace_delivery::failure::Failure;
+use millrace_delivery::outbound::Outbound;
+use millrace_delivery::settings::Settings;
 
 const DEFAULT_PAGE_BYTES: i32 = 1024 * 1024;
 

@@ -1,0 +1,79 @@
+//! A topic that a delivery reads. Another topic of the same name is not it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use millrace_aws::cluster::{Cluster, ClusterError, Route};
+use millrace_metadata::{Image, TopicId, TopicImage};
+
+use crate::failure::{Code, Failure};
+
+#[derive(Clone)]
+pub struct Topic {
+    pub cluster: Cluster,
+    pub id: TopicId,
+}
+
+impl Topic {
+    pub fn image(&self) -> Result<Arc<TopicImage>, ClusterError> {
+        self.image_in(&self.cluster.image())
+    }
+
+    pub(crate) fn image_in(&self, image: &Image) -> Result<Arc<TopicImage>, ClusterError> {
+        let topic = image.topic_by_id(&self.id).cloned();
+        topic.ok_or_else(|| ClusterError::Retriable(format!("the topic {} does not exist", self.id)))
+    }
+
+    pub fn partitions(&self) -> std::ops::Range<i32> {
+        0..self.image().map_or(0, |topic| topic.partitions.len() as i32)
+    }
+
+    /// Sends a request to the partition's leader, and again while the leader changes.
+    pub async fn request<T, F: Future<Output = Result<T, ClusterError>>>(
+        &self,
+        partition: i32,
+        send: impl Fn(Route) -> F,
+    ) -> Result<T, ClusterError> {
+        let send = &send;
+        self.cluster.retry(|_| async move { send(self.cluster.route(&self.image()?, partition)).await }).await
+    }
+
+    /// The end offsets of the partitions that have a leader.
+    pub async fn ends(&self) -> BTreeMap<i32, i64> {
+        let mut ends = BTreeMap::new();
+        let Ok(topic) = self.image() else { return ends };
+        for partition in self.partitions() {
+            ends.extend(self.cluster.route(&topic, partition).end().await.map(|end| (partition, end)));
+        }
+        ends
+    }
+
+    /// The first offsets at or after a time in ms since 1970, or else the end offsets.
+    pub async fn start_offsets(&self, time_ms: Option<i64>) -> Result<BTreeMap<i32, i64>, ClusterError> {
+        let start = |route: Route| async move {
+            // In this order, a record that arrives in between is not skipped.
+            let end = route.end().await?;
+            let Some(time_ms) = time_ms else { return Ok(end) };
+            Ok(route.offset_at(time_ms).await?.unwrap_or(end))
+        };
+
+        let mut offsets = BTreeMap::new();
+        for partition in self.partitions() {
+            offsets.insert(partition, self.request(partition, start).await?);
+        }
+        Ok(offsets)
+    }
+
+    /// The offset nearest to `offset` that exists, after retention or an unclean election removed that one.
+    pub async fn nearest(&self, partition: i32, offset: i64) -> Result<i64, ClusterError> {
+        let nearest = |route: Route| async move { Ok(offset.min(route.end().await?).max(route.start().await?)) };
+        self.request(partition, nearest).await
+    }
+}
+
+pub fn expired(partition: i32, offset: i64) -> Failure {
+    let message = format!(
+        "offset {offset} of partition {partition} was deleted before its delivery; raise the source's retention"
+    );
+    Failure::new(Code::RecordsExpired, message)
+}

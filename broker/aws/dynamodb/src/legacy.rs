@@ -1,0 +1,80 @@
+//! `Expected` and `AttributeUpdates`, which preceded expressions. Every KCL uses them.
+
+use std::collections::BTreeMap;
+
+use millrace_aws::Error;
+use millrace_aws_model::dynamodb::{
+    AttributeAction, AttributeValueUpdate, ComparisonOperator, ConditionalOperator, ExpectedAttributeValue,
+};
+use millrace_leases::{Action, Comparator, Condition, Update};
+
+use crate::values::value;
+
+pub type Expected = BTreeMap<String, ExpectedAttributeValue>;
+
+pub fn condition(expected: Expected, operator: Option<ConditionalOperator>) -> Result<Condition, Error> {
+    let all: Vec<_> = expected.into_iter().map(|(name, one)| expectation(name, one)).collect::<Result<_, _>>()?;
+    Ok(if operator == Some(ConditionalOperator::Or) && !all.is_empty() {
+        Condition::Any(all)
+    } else {
+        Condition::All(all)
+    })
+}
+
+fn expectation(name: String, expected: ExpectedAttributeValue) -> Result<Condition, Error> {
+    let invalid = |why: &str| Error::validation(format!("Expected is invalid for attribute {name:.100}: {why}"));
+    let mut operands = expected.value.into_iter().chain(expected.attribute_value_list.into_iter().flatten());
+    let operand = operands.next().map(value).transpose()?;
+
+    let operator = match (expected.comparison_operator, expected.exists) {
+        (Some(_), Some(_)) => return Err(invalid("Exists and ComparisonOperator cannot be used together")),
+        (Some(operator), None) => operator,
+        (None, Some(false)) => ComparisonOperator::Null,
+        (None, Some(true) | None) => ComparisonOperator::Eq,
+    };
+    let comparator = match operator {
+        ComparisonOperator::Null | ComparisonOperator::NotNull if operand.is_some() => {
+            return Err(invalid("a value cannot be used with a test for existence"));
+        }
+        ComparisonOperator::Null => return Ok(Condition::absent(name)),
+        ComparisonOperator::NotNull => return Ok(Condition::Exists(name)),
+        ComparisonOperator::Eq => Comparator::Equal,
+        ComparisonOperator::Ne => Comparator::NotEqual,
+        ComparisonOperator::Lt => Comparator::Less,
+        ComparisonOperator::Le => Comparator::LessOrEqual,
+        ComparisonOperator::Gt => Comparator::Greater,
+        ComparisonOperator::Ge => Comparator::GreaterOrEqual,
+        ComparisonOperator::In
+        | ComparisonOperator::Between
+        | ComparisonOperator::Contains
+        | ComparisonOperator::NotContains
+        | ComparisonOperator::BeginsWith => return Err(invalid(&format!("lease tables do not support {operator}"))),
+    };
+
+    match operand.filter(|_| operands.next().is_none()) {
+        Some(operand) => Ok(Condition::Compare(name, comparator, operand)),
+        None => Err(invalid("exactly one value must be provided")),
+    }
+}
+
+pub fn action(updates: BTreeMap<String, AttributeValueUpdate>) -> Result<Action, Error> {
+    let mut all = BTreeMap::new();
+    for (name, update) in updates {
+        let invalid =
+            |why: &str| Error::validation(format!("AttributeUpdates is invalid for attribute {name:.100}: {why}"));
+        let update = match (update.action.unwrap_or(AttributeAction::Put), update.value.map(value).transpose()?) {
+            _ if name.is_empty() => return Err(invalid("its name is empty")),
+            (AttributeAction::Put, Some(value)) => Update::Set(value),
+            (AttributeAction::Add, Some(value)) => Update::Add(value),
+            (AttributeAction::Delete, None) => Update::Remove,
+            (AttributeAction::Delete, Some(_)) => return Err(invalid("lease tables do not support DELETE from a set")),
+            (AttributeAction::Put | AttributeAction::Add, None) => {
+                return Err(invalid("only DELETE may omit the value"));
+            }
+        };
+        all.insert(name, update);
+    }
+
+    let only_deletes = !all.is_empty() && all.values().all(|update| *update == Update::Remove);
+    Ok(if only_deletes { Action::Amend(all) } else { Action::Update(all) })
+}

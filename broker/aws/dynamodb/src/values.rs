@@ -1,0 +1,89 @@
+//! Converts between DynamoDB's attribute values and the coordinator's.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use millrace_aws::{Blob, Error};
+use millrace_aws_model::dynamodb::AttributeValue;
+use millrace_leases::{EncodedItem, Item, NumberError, Value};
+
+/// DynamoDB's limit for lists and maps.
+const MAX_DEPTH: usize = 32;
+
+pub type Attributes = BTreeMap<String, AttributeValue>;
+
+fn invalid(why: &str) -> Error {
+    Error::validation(format!("One or more parameter values were invalid: {why}"))
+}
+
+pub fn item(attributes: Attributes) -> Result<Item, Error> {
+    if attributes.contains_key("") {
+        return Err(invalid("An attribute's name may not be empty"));
+    }
+    map(attributes, 0)
+}
+
+pub fn value(attribute: AttributeValue) -> Result<Value, Error> {
+    nested(attribute, 0)
+}
+
+fn map(attributes: Attributes, depth: usize) -> Result<Item, Error> {
+    attributes.into_iter().map(|(name, attribute)| Ok((name, nested(attribute, depth)?))).collect()
+}
+
+fn nested(attribute: AttributeValue, depth: usize) -> Result<Value, Error> {
+    if depth >= MAX_DEPTH {
+        return Err(Error::validation(format!("Nesting Levels have exceeded supported limits: {MAX_DEPTH}")));
+    }
+
+    let AttributeValue { s, n, b, ss, m, l, null, bool } = attribute;
+    let number = |text: String| text.parse().map_err(|error: NumberError| Error::validation(error.to_string()));
+    let list = |list: Vec<_>| list.into_iter().map(|member| nested(member, depth + 1)).collect::<Result<_, _>>();
+    let given = [
+        s.map(|text| Ok(Value::Text(text))),
+        n.map(|text| number(text).map(Value::Number)),
+        b.map(|blob| Ok(Value::Binary(blob.0))),
+        ss.map(text_set),
+        m.map(|members| map(members, depth + 1).map(Value::Map)),
+        l.map(|members| list(members).map(Value::List)),
+        null.map(|is_null| is_null.then_some(Value::Null).ok_or_else(|| invalid("NULL must have the value true"))),
+        bool.map(|flag| Ok(Value::Bool(flag))),
+    ];
+
+    let mut given = given.into_iter().flatten();
+    match (given.next(), given.next()) {
+        (Some(value), None) => value,
+        _ => Err(invalid("An AttributeValue must contain exactly one of the supported datatypes")),
+    }
+}
+
+fn text_set(members: Vec<String>) -> Result<Value, Error> {
+    let count = members.len();
+    let set: BTreeSet<String> = members.into_iter().collect();
+    if set.is_empty() || set.len() < count {
+        return Err(invalid("A string set may not be empty, or contain duplicates"));
+    }
+    Ok(Value::TextSet(set))
+}
+
+pub fn decode(item: &EncodedItem) -> Result<Item, Error> {
+    item.decode().map_err(|error| Error::internal(format!("A stored item has an {error}")))
+}
+
+pub fn attributes(item: Item) -> Attributes {
+    item.into_iter().map(|(name, value)| (name, attribute(value))).collect()
+}
+
+fn attribute(value: Value) -> AttributeValue {
+    let mut attribute = AttributeValue::default();
+    match value {
+        Value::Text(text) => attribute.s = Some(text),
+        Value::Number(number) => attribute.n = Some(number.to_string()),
+        Value::Binary(bytes) => attribute.b = Some(Blob(bytes)),
+        Value::Bool(flag) => attribute.bool = Some(flag),
+        Value::Null => attribute.null = Some(true),
+        Value::TextSet(set) => attribute.ss = Some(set.into_iter().collect()),
+        Value::List(list) => attribute.l = Some(list.into_iter().map(self::attribute).collect()),
+        Value::Map(map) => attribute.m = Some(attributes(map)),
+    }
+    attribute
+}

@@ -1,0 +1,105 @@
+//! The members that both a creation and an update set, and the checks of the result.
+
+use millrace_aws::cluster::parse;
+use millrace_aws::{Call, Error, Timestamp};
+use millrace_aws_model::lambda::UpdateEventSourceMappingRequest;
+use millrace_metadata::Image;
+use millrace_security::Operation;
+
+use super::lookup::{conflict, invalid, translated};
+use super::source::{Source, check_plain};
+use crate::documents::{MAPPINGS, Mapping};
+use crate::rules::{Destination, Rules};
+use crate::service::Lambda;
+
+/// The ARN for a name, a partial ARN or an ARN, each with an optional version.
+pub fn function_arn(call: &Call, given: &str) -> String {
+    match given.split_once(":function:") {
+        _ if given.starts_with("arn:") => given.to_owned(),
+        Some((account, name)) => format!("arn:aws:lambda:{}:{account}:function:{name}", call.location.region),
+        None => call.location.arn("lambda", format_args!("function:{}", given.trim_start_matches("function:"))),
+    }
+}
+
+pub fn apply(
+    lambda: &Lambda,
+    call: &Call,
+    mapping: &mut Mapping,
+    request: UpdateEventSourceMappingRequest,
+) -> Result<(), Error> {
+    let settings = &mut mapping.configuration;
+    if let Some(given) = &request.function_name {
+        // A client may send back the ARN that this cluster made of a name.
+        let arn = Some(function_arn(call, given));
+        let is_unchanged = settings.function_arn == arn;
+        mapping.is_function_local = !given.contains(":function:") || (is_unchanged && mapping.is_function_local);
+        settings.function_arn = arn;
+    }
+    if request.kms_key_arn.as_ref().is_some_and(|key| !key.is_empty()) {
+        lambda.outputs.outbound.settings.volumes.accept("KMSKeyArn").map_err(translated)?;
+    }
+
+    macro_rules! replace {
+        ($($member:ident),*) => {$(
+            settings.$member = request.$member.or(settings.$member.take());
+        )*};
+    }
+    replace!(batch_size, maximum_batching_window_in_seconds, parallelization_factor, tumbling_window_in_seconds);
+    replace!(maximum_record_age_in_seconds, maximum_retry_attempts, bisect_batch_on_function_error);
+    replace!(filter_criteria, function_response_types, destination_config, kms_key_arn);
+    replace!(logging_config, metrics_config, provisioned_poller_config, source_access_configurations);
+
+    // An empty value removes a setting.
+    settings.kms_key_arn.take_if(|key| key.is_empty());
+    settings.filter_criteria.take_if(|criteria| criteria.filters.as_ref().is_none_or(Vec::is_empty));
+    settings.metrics_config.take_if(|config| config.metrics.as_ref().is_none_or(Vec::is_empty));
+    settings.provisioned_poller_config.take_if(|config| *config == Default::default());
+    let destination = settings.destination_config.get_or_insert_default().on_failure.get_or_insert_default();
+    destination.destination.take_if(|arn| arn.is_empty());
+
+    settings.last_modified = Some(Timestamp::now());
+    mapping.is_enabled = request.enabled.unwrap_or(mapping.is_enabled);
+    Ok(())
+}
+
+/// Checks the mapping, and that the caller may read its source and write what it writes.
+pub fn check(lambda: &Lambda, call: &Call, image: &Image, mapping: &Mapping) -> Result<(), Error> {
+    let rules = Rules::new(mapping.clone()).map_err(invalid)?;
+    let source = Source::of(mapping)?;
+    source.authorize(call)?;
+    if let Some(group) = mapping.consumer_group() {
+        call.authorize_group(Operation::Read, group)?;
+    }
+
+    if let Some(Destination::Topic(name)) = &rules.destination {
+        call.authorize_topic(Operation::Write, name)?;
+        check_plain(name)?;
+        if name == source.name() || image.topic(name).is_none_or(|topic| topic.owner.is_some()) {
+            return Err(invalid(format!(
+                "The destination {name} must be an existing topic that is neither the source nor a stream."
+            )));
+        }
+    }
+    if lambda.outputs.outbound.settings.lambda_endpoint.is_none() {
+        return Err(invalid("An event source mapping requires the broker setting aws.lambda.endpoint."));
+    }
+    check_unique(image, mapping)
+}
+
+fn check_unique(image: &Image, mapping: &Mapping) -> Result<(), Error> {
+    let others = image.documents().under(MAPPINGS).filter_map(|document| parse::<Mapping>(document).ok());
+    for other in others.filter(|other| other.uuid() != mapping.uuid()) {
+        let is_same_function = other.configuration.function_arn == mapping.configuration.function_arn;
+        if is_same_function && other.source_arn() == mapping.source_arn() && other.topic == mapping.topic {
+            let why = format!(
+                "The event source and function are already mapped. Please update or delete the existing mapping with UUID {}",
+                other.uuid()
+            );
+            return Err(conflict(why));
+        }
+        if let Some(group) = mapping.consumer_group().filter(|group| other.consumer_group() == Some(group)) {
+            return Err(conflict(format!("Another mapping has the ConsumerGroupId {group}.")));
+        }
+    }
+    Ok(())
+}

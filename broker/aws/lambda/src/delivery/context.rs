@@ -1,0 +1,170 @@
+//! What the readers of one mapping share.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+use millrace_aws::Timestamp;
+use millrace_aws::cluster::parse;
+use millrace_delivery::failure::{Failure, LastError};
+use millrace_delivery::function::{InvokeError, Slot};
+use millrace_delivery::key_order::KeyOrder;
+use millrace_delivery::tenure::Tenure;
+use millrace_delivery::topic::Topic;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use crate::documents::{MAPPINGS, Progress};
+use crate::memory::Share;
+use crate::rules::Rules;
+use crate::service::{Lambda, Stats};
+
+/// Lambda's longest timeout, and the time to start the function.
+const INVOCATION_TIMEOUT: Duration = Duration::from_secs(15 * 60 + 30);
+/// Successes do not hide a loss of records for this long, and further losses are not logged.
+const LOSS_SHOWN: Duration = Duration::from_secs(60);
+
+pub struct Context {
+    pub lambda: Arc<Lambda>,
+    pub uuid: String,
+    pub tenure: Tenure,
+    pub order: KeyOrder,
+    pub memory: Share,
+    pub stats: Arc<Stats>,
+    /// Notified when the checkpoint passes the end of a shard.
+    pub shard_finished: Notify,
+    /// With the version of the mapping's document.
+    rules: Mutex<Option<(u64, Arc<Rules>)>>,
+    state: Mutex<State>,
+}
+
+struct State {
+    /// Its `error` is the last failure since the last success.
+    progress: Progress,
+    /// The failures that stop a partition.
+    blocked: BTreeMap<i32, Failure>,
+    /// When the mapping last logged a loss of records.
+    lost: Option<Instant>,
+}
+
+impl State {
+    fn shows_loss(&self) -> bool {
+        self.lost.is_some_and(|time| time.elapsed() < LOSS_SHOWN)
+    }
+}
+
+impl Context {
+    pub fn new(lambda: Arc<Lambda>, uuid: String, progress: Progress, tenure: Tenure) -> Context {
+        let stats = lambda.stats.lock().entry(uuid.clone()).or_default().clone();
+        Context {
+            memory: lambda.memory.share(),
+            lambda,
+            uuid,
+            tenure,
+            order: KeyOrder::default(),
+            stats,
+            shard_finished: Notify::new(),
+            rules: Mutex::default(),
+            state: Mutex::new(State { progress, blocked: BTreeMap::new(), lost: None }),
+        }
+    }
+
+    /// The same `Arc` until the mapping is updated.
+    pub fn rules(&self) -> Result<Arc<Rules>, Failure> {
+        let image = self.lambda.cluster.image();
+        let document = image.documents().get(&format!("{MAPPINGS}{}", self.uuid));
+        let document = document.ok_or_else(|| Failure::internal("the mapping is deleted"))?;
+
+        let mut known = self.rules.lock();
+        if let Some((_, rules)) = known.as_ref().filter(|(version, _)| *version == document.version) {
+            return Ok(rules.clone());
+        }
+        let rules = Arc::new(Rules::new(parse(document)?).map_err(Failure::internal)?);
+        self.stats.function.lock().clone_from(&rules.function.name);
+        *known = Some((document.version, rules.clone()));
+        Ok(rules)
+    }
+
+    pub fn is_current(&self, rules: &Rules) -> bool {
+        self.rules().is_ok_and(|current| std::ptr::eq(&*current, rules))
+    }
+
+    pub fn source(&self, rules: &Rules) -> Result<Topic, Failure> {
+        let deleted = || Failure::new("Source.NotFound", "the source was deleted; create a new mapping");
+        let cluster = self.lambda.cluster.clone();
+        Ok(Topic { id: rules.mapping.source(&cluster.image()).ok_or_else(deleted)?.id, cluster })
+    }
+
+    /// Waits for the function's turn. `None` if the mapping was updated or deleted in the meantime.
+    pub async fn slot<'a>(&'a self, rules: &'a Rules) -> Option<Slot<'a>> {
+        let slot = self.lambda.outputs.functions.slot(&rules.function).await;
+        self.confirm(rules).await.then_some(slot)
+    }
+
+    /// Waits until this broker is known to own the mapping, and returns whether the rules still apply.
+    pub async fn confirm(&self, rules: &Rules) -> bool {
+        self.tenure.confirm().await;
+        self.is_current(rules)
+    }
+
+    pub async fn invoke(&self, slot: Slot<'_>, event: Vec<u8>) -> Result<Vec<u8>, InvokeError> {
+        self.stats.invocations.fetch_add(1, Relaxed);
+        slot.invoke(event.into(), INVOCATION_TIMEOUT).await
+    }
+
+    /// The offset from which a new owner would continue.
+    pub fn checkpoint(&self, partition: i32) -> i64 {
+        self.state.lock().progress.offset(partition)
+    }
+
+    pub fn set_checkpoint(&self, partition: i32, offset: i64) {
+        self.state.lock().progress.offsets.insert(partition, offset);
+    }
+
+    pub fn succeeded(&self, records: usize) {
+        self.stats.delivered_records.fetch_add(records as u64, Relaxed);
+        let mut state = self.state.lock();
+        state.progress.has_succeeded = true;
+        if state.blocked.is_empty() && !state.shows_loss() {
+            state.progress.error = None;
+        }
+    }
+
+    /// The mapping shows the failure until the next success.
+    pub fn failed(&self, failure: &Failure) {
+        self.stats.errors.fetch_add(1, Relaxed);
+        let error = &mut self.state.lock().progress.error;
+        let since = error.as_ref().map_or_else(|| Timestamp::now().0, |error| error.since);
+        *error = Some(LastError { code: failure.code.clone(), message: failure.message.clone(), since });
+    }
+
+    /// As [`Context::failed`], for records that reach neither the function nor a destination.
+    pub fn lost(&self, failure: &Failure) {
+        self.failed(failure);
+        let mut state = self.state.lock();
+        if !state.shows_loss() {
+            state.lost = Some(Instant::now());
+            tracing::warn!(mapping = self.uuid, "an event source mapping skipped records: {failure}");
+        }
+    }
+
+    /// While a partition is blocked, the successes of others do not hide its failure.
+    pub fn block(&self, partition: i32, failure: Failure) {
+        self.failed(&failure);
+        self.state.lock().blocked.insert(partition, failure);
+    }
+
+    /// Removes the failure that blocked the partition, unless a later one has replaced it.
+    pub fn unblock(&self, partition: i32) {
+        let mut state = self.state.lock();
+        let Some(failure) = state.blocked.remove(&partition) else { return };
+        if state.blocked.is_empty() {
+            state.progress.error.take_if(|error| error.code == failure.code);
+        }
+    }
+
+    pub fn progress(&self) -> Progress {
+        self.state.lock().progress.clone()
+    }
+}

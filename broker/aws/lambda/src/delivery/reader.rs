@@ -1,0 +1,220 @@
+//! Delivers one partition, shard after shard: gathers records, spreads them over the lanes, and moves the checkpoint.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use millrace_aws::Timestamp;
+use millrace_client::Record;
+use millrace_delivery::failure::Failure;
+use millrace_delivery::kpl;
+use millrace_delivery::topic::Topic;
+use millrace_tasks::Backoff;
+use parking_lot::Mutex;
+use tokio::time::sleep;
+
+use super::context::Context;
+use super::gather::{Found, Gather, Gathered};
+use super::lane::{Lane, Pass};
+use super::window::{Window, span_of};
+use crate::event::Kind;
+use crate::rules::Rules;
+
+const FIRST_BACKOFF: Duration = Duration::from_millis(100);
+const MAX_BACKOFF: Duration = Duration::from_secs(10);
+/// How long a read waits for a record.
+const IDLE_WAIT: Duration = Duration::from_secs(5);
+/// The same while a tumbling window is open, whose end must be noticed.
+const WINDOW_WAIT: Duration = Duration::from_millis(250);
+
+pub struct Reader {
+    cx: Arc<Context>,
+    partition: i32,
+    /// A key always has the same lane. Their number changes only while all are at the same offset.
+    lanes: Vec<Lane>,
+    window: Option<Window>,
+    /// Whether the last read reached the end of the partition.
+    is_at_end: bool,
+}
+
+impl Reader {
+    pub fn new(cx: Arc<Context>, partition: i32) -> Reader {
+        Reader { lanes: vec![Lane::at(cx.checkpoint(partition))], cx, partition, window: None, is_at_end: false }
+    }
+
+    pub async fn run(mut self) {
+        let mut backoff = Backoff::new(FIRST_BACKOFF, MAX_BACKOFF);
+        loop {
+            let before = self.position();
+            let stepped = self.step().await;
+            if stepped.is_ok() || self.position() != before {
+                backoff.reset();
+            }
+
+            match stepped {
+                Ok(()) if self.lanes.iter().any(Lane::is_retrying) => {}
+                Ok(()) => self.cx.unblock(self.partition),
+                Err(failure) => {
+                    self.cx.block(self.partition, failure);
+                    sleep(backoff.next_delay()).await;
+                }
+            }
+        }
+    }
+
+    fn position(&self) -> i64 {
+        self.lanes.iter().map(|lane| lane.next).min().unwrap_or_default()
+    }
+
+    async fn step(&mut self) -> Result<(), Failure> {
+        let rules = self.enabled_rules().await?;
+        let topic = self.cx.source(&rules)?;
+        if self.window.as_ref().is_some_and(|window| self.must_close(window, &rules, &topic)) {
+            return self.close_window(&rules).await;
+        }
+
+        let is_retry = self.lanes.iter().any(Lane::is_retrying);
+        let wait = match self.window {
+            _ if is_retry || !self.is_at_end => Duration::ZERO,
+            Some(_) => WINDOW_WAIT,
+            None => IDLE_WAIT,
+        };
+        let window = if is_retry { Duration::ZERO } else { rules.batching_window };
+        let gather = Gather { cx: &self.cx, rules: &rules, topic, partition: self.partition, wait, window };
+
+        let began_ms = Timestamp::now().0;
+        match gather.run(self.position()).await? {
+            // A record that arrived after an update must not be skipped by the filters before it.
+            Found::Records(_) if !rules.filters.is_empty() && !self.cx.confirm(&rules).await => {}
+            Found::Records(gathered) => return self.deliver(&rules, gathered, began_ms).await,
+            Found::Nothing => {}
+            Found::Moved(offset) => {
+                self.lanes = vec![Lane::at(offset)];
+                self.publish(offset);
+            }
+        }
+        Ok(())
+    }
+
+    async fn enabled_rules(&self) -> Result<Arc<Rules>, Failure> {
+        let mut images = self.cx.lambda.cluster.images();
+        loop {
+            images.mark_unchanged();
+            let rules = self.cx.rules()?;
+            if rules.mapping.is_enabled {
+                return Ok(rules);
+            }
+            images.changed().await.map_err(Failure::internal)?;
+        }
+    }
+
+    async fn deliver(&mut self, rules: &Rules, mut gathered: Gathered, began_ms: i64) -> Result<(), Failure> {
+        let from = self.position();
+        if !self.fit_to_window(rules, &mut gathered) {
+            drop(gathered);
+            return self.close_window(rules).await;
+        }
+        self.choose_lanes(rules, &mut gathered);
+        // A read that found nothing must not be repeated at once.
+        self.is_at_end = gathered.is_at_end || gathered.to == from;
+
+        self.run_lanes(rules, &gathered).await?;
+        if gathered.shard_end == Some(self.cx.checkpoint(self.partition)) {
+            self.cx.shard_finished.notify_waiters();
+        }
+
+        let has_all = gathered.is_at_end && self.position() == gathered.to;
+        drop(gathered);
+        if has_all && self.window.as_ref().is_some_and(|window| window.is_over_at(began_ms)) {
+            return self.close_window(rules).await;
+        }
+        Ok(())
+    }
+
+    async fn run_lanes(&mut self, rules: &Rules, gathered: &Gathered) -> Result<(), Failure> {
+        let count = self.lanes.len();
+        let mut shares: Vec<Vec<&Record>> = vec![Vec::new(); count];
+        for record in &gathered.records {
+            let hash = || record.key.as_deref().map_or(record.offset as u32, crc32fast::hash) as usize;
+            shares[if count == 1 { 0 } else { hash() % count }].push(record);
+        }
+
+        let cx = &*self.cx;
+        let partition = self.partition;
+        let has_window = self.window.is_some();
+        let positions = Mutex::new(self.lanes.iter().map(|lane| lane.next).collect::<Vec<_>>());
+        let report = &|index: usize, next: i64| {
+            let mut positions = positions.lock();
+            positions[index] = next;
+            if !has_window {
+                cx.set_checkpoint(partition, positions.iter().copied().min().unwrap_or(next));
+            }
+        };
+
+        let mut window = self.window.as_mut();
+        let passes = self.lanes.iter_mut().zip(&shares).enumerate().map(|(index, (lane, records))| {
+            let pass = Pass { cx, rules, origin: &gathered.origin, window: window.take() };
+            lane.deliver(pass, records, gathered.to, move |next| report(index, next))
+        });
+        let passes: Vec<_> = passes.collect();
+        join_all(passes).await.into_iter().collect()
+    }
+
+    /// An aggregate holds records of any keys, so it is delivered with nothing beside it.
+    fn choose_lanes(&mut self, rules: &Rules, gathered: &mut Gathered) {
+        let is_aggregate = |record: &Record| record.value.as_ref().is_some_and(|data| data.starts_with(&kpl::MAGIC));
+        let first_aggregate = gathered.records.iter().position(is_aggregate);
+
+        let position = self.position();
+        let wanted = if first_aggregate.is_some() { 1 } else { rules.lanes };
+        let are_level = self.lanes.iter().all(|lane| lane.next == position && !lane.is_retrying());
+        // A lane that passed an aggregate under another filter repeats its records.
+        if wanted != self.lanes.len() && (are_level || first_aggregate == Some(0)) {
+            self.lanes = vec![Lane::at(position); wanted];
+        }
+
+        if let Some(index) = first_aggregate.filter(|_| self.lanes.len() > 1) {
+            gathered.keep(index);
+        }
+    }
+
+    /// Keeps the records of one tumbling window, and opens it. Returns false if the open window must be closed first.
+    fn fit_to_window(&mut self, rules: &Rules, gathered: &mut Gathered) -> bool {
+        let (Some(length_ms), Kind::Stream(_, shard)) = (rules.tumbling_ms, &gathered.origin.kind) else { return true };
+        let Some(first) = gathered.records.first() else { return true };
+        if self.lanes.len() > 1 {
+            // An update has just added the window.
+            self.lanes = vec![Lane::at(self.position())];
+        }
+
+        let window = self.window.get_or_insert_with(|| Window::new(span_of(first.timestamp, length_ms), *shard));
+        let within = gathered.records.iter().take_while(|record| record.timestamp < window.end_ms()).count();
+        gathered.keep(within);
+        within > 0
+    }
+
+    fn must_close(&self, window: &Window, rules: &Rules, topic: &Topic) -> bool {
+        let is_shard_finished = self.cx.order.end_of(topic, window.shard).is_some_and(|end| end <= self.position());
+        window.is_terminated_early || is_shard_finished || rules.tumbling_ms != Some(window.length_ms())
+    }
+
+    /// As in AWS, the shard waits until the final invocation succeeds.
+    async fn close_window(&mut self, rules: &Rules) -> Result<(), Failure> {
+        if let Some(window) = self.window.as_ref().filter(|window| window.has_state()) {
+            let Some(slot) = self.cx.slot(rules).await else { return Ok(()) };
+            self.cx.invoke(slot, window.final_event(rules.mapping.source_arn())).await?;
+            self.cx.succeeded(0);
+        }
+
+        self.window = None;
+        self.publish(self.position());
+        Ok(())
+    }
+
+    fn publish(&self, position: i64) {
+        if self.window.is_none() {
+            self.cx.set_checkpoint(self.partition, position);
+            self.cx.shard_finished.notify_waiters();
+        }
+    }
+}

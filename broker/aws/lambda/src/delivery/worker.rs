@@ -1,0 +1,142 @@
+//! Runs one mapping on its owner: a reader for each partition, and the checkpoints.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use millrace_aws::cluster::Cluster;
+use millrace_delivery::failure::LastError;
+use millrace_delivery::scheduler::{Deliveries, Service};
+use millrace_delivery::tenure::{Deposed, Owner, Tenure};
+use millrace_metadata::Image;
+use millrace_metadata::command::DocumentChange;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use super::context::Context;
+use super::reader::Reader;
+use crate::documents::{MAPPINGS, PROGRESS, Progress};
+use crate::service::Lambda;
+
+/// For each hundred mappings of the cluster, or part of it. Each checkpoint is a write to the metadata log.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
+const MAPPINGS_PER_INTERVAL: usize = 100;
+/// The key of a failure that stops all partitions.
+const WHOLE_MAPPING: i32 = -1;
+
+impl Service for Lambda {
+    const DEFINITIONS: &'static str = MAPPINGS;
+    const PROGRESS: &'static str = PROGRESS;
+    const TASK: &'static str = "lambda-mapping";
+
+    type Progress = Progress;
+
+    fn owner(progress: &mut Progress) -> &mut Option<Owner> {
+        &mut progress.owner
+    }
+
+    fn cluster(&self) -> &Cluster {
+        &self.cluster
+    }
+
+    fn can_deliver(&self) -> bool {
+        self.outputs.outbound.settings.lambda_endpoint.is_some()
+    }
+
+    async fn deliver(self: Arc<Self>, uuid: String, progress: Progress, tenure: Tenure) {
+        let cx = Arc::new(Context::new(self, uuid, progress.clone(), tenure));
+        tokio::select! {
+            () = run_readers(&cx) => {}
+            Deposed = store_progress(&cx, progress) => {}
+            () = commit_to_group(&cx) => {}
+        }
+    }
+
+    fn maintain(&self, _: &Image, deliveries: &Deliveries) -> Vec<DocumentChange> {
+        self.stats.lock().retain(|uuid, _| deliveries.runs_here(uuid));
+        Vec::new()
+    }
+}
+
+async fn run_readers(cx: &Arc<Context>) {
+    let mut images = cx.lambda.cluster.images();
+    let mut readers = JoinSet::new();
+    loop {
+        match cx.rules().and_then(|rules| cx.source(&rules)) {
+            Ok(topic) => {
+                for partition in topic.partitions().skip(readers.len()) {
+                    readers.spawn(Reader::new(cx.clone(), partition).run());
+                }
+            }
+            Err(failure) => cx.block(WHOLE_MAPPING, failure),
+        }
+
+        tokio::select! {
+            // A reader ends only by a panic. The scheduler restarts the mapping from its checkpoint.
+            Some(Err(error)) = readers.join_next() => match error.try_into_panic() {
+                Ok(panic) => std::panic::resume_unwind(panic),
+                Err(_) => return,
+            },
+            changed = images.changed() => if changed.is_err() {
+                return;
+            },
+        }
+    }
+}
+
+async fn store_progress(cx: &Context, mut stored: Progress) -> Deposed {
+    loop {
+        let mappings = cx.lambda.cluster.image().documents().under(MAPPINGS).count();
+        sleep(CHECKPOINT_INTERVAL * mappings.div_ceil(MAPPINGS_PER_INTERVAL).max(1) as u32).await;
+
+        let progress = cx.progress();
+        cx.stats.is_failing.store(progress.error.is_some(), Relaxed);
+        if progress == stored {
+            continue;
+        }
+
+        log_change(&cx.uuid, stored.error.as_ref(), progress.error.as_ref());
+        if let Err(deposed) = cx.tenure.store(&progress, || cx.stats.is_failing.store(true, Relaxed)).await {
+            return deposed;
+        }
+        stored = progress;
+    }
+}
+
+fn log_change(mapping: &str, before: Option<&LastError>, now: Option<&LastError>) {
+    match now {
+        Some(LastError { code, message, .. }) if before.is_none_or(|before| before.code != *code) => {
+            tracing::warn!(mapping, "an event source mapping fails: {code}: {message}");
+        }
+        None if before.is_some() => tracing::info!(mapping, "an event source mapping resumed"),
+        Some(_) | None => {}
+    }
+}
+
+/// Keeps the offsets of the group that `ConsumerGroupId` names, from which a later mapping or consumer continues.
+async fn commit_to_group(cx: &Context) {
+    let mut committed = BTreeMap::new();
+    let mut has_warned = false;
+    loop {
+        sleep(CHECKPOINT_INTERVAL).await;
+        let Ok(rules) = cx.rules() else { continue };
+        let Some((group, topic)) = rules.mapping.consumer_group().zip(rules.mapping.kafka_topic()) else {
+            return std::future::pending().await;
+        };
+
+        let offsets = cx.progress().offsets;
+        if offsets == committed || cx.source(&rules).is_err() {
+            continue;
+        }
+        cx.tenure.confirm().await;
+        match cx.lambda.cluster.commit_offsets(group, topic, offsets.clone()).await {
+            Ok(()) => committed = offsets,
+            Err(_) if has_warned => {}
+            Err(error) => {
+                has_warned = true;
+                tracing::warn!(mapping = cx.uuid, group, %error, "failed to commit a mapping's offsets to its group; retrying");
+            }
+        }
+    }
+}

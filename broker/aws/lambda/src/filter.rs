@@ -1,0 +1,276 @@
+//! Filter criteria: the JSON patterns of EventBridge.
+
+use std::ops::{Bound, RangeBounds};
+
+use serde_json::{Map, Value};
+
+const MAX_DEPTH: usize = 16;
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("Invalid filter pattern definition: {0}")]
+pub struct PatternError(String);
+
+fn invalid(why: impl Into<String>) -> PatternError {
+    PatternError(why.into())
+}
+
+/// Matches an object if all of its rules do.
+#[derive(Debug)]
+pub struct Pattern(Vec<Rule>);
+
+#[derive(Debug)]
+enum Rule {
+    Or(Vec<Pattern>),
+    Nested(String, Pattern),
+    /// Matches if any test does.
+    Leaf(String, Vec<Test>),
+}
+
+#[derive(Debug)]
+enum Test {
+    Exists(bool),
+    Equals(Value),
+    Text {
+        place: Place,
+        text: String,
+        ignores_case: bool,
+    },
+    /// The text between the stars.
+    Wildcard(Vec<String>),
+    Numeric(Vec<(Bound<f64>, Bound<f64>)>),
+    AnythingBut(Vec<Test>),
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Place {
+    Whole,
+    Prefix,
+    Suffix,
+}
+
+/// What a pattern expects of a member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Expectation {
+    Object,
+    Text,
+}
+
+impl Pattern {
+    pub fn parse(text: &str) -> Result<Pattern, PatternError> {
+        Pattern::of(&serde_json::from_str(text).map_err(|error| invalid(error.to_string()))?, 0)
+    }
+
+    fn of(pattern: &Value, depth: usize) -> Result<Pattern, PatternError> {
+        let members = pattern.as_object().filter(|members| depth == 0 || !members.is_empty());
+        let members = members.ok_or_else(|| invalid("a pattern must be an object with members"))?;
+        if depth > MAX_DEPTH {
+            return Err(invalid(format!("it has more than {MAX_DEPTH} levels")));
+        }
+
+        let rule = |(name, value): (&String, &Value)| match value {
+            Value::Array(list) if list.is_empty() => Err(invalid(format!("the list of {name} is empty"))),
+            Value::Array(list) if name == "$or" => {
+                list.iter().map(|it| Pattern::of(it, depth + 1)).collect::<Result<_, _>>().map(Rule::Or)
+            }
+            Value::Array(list) => Ok(Rule::Leaf(name.clone(), list.iter().map(Test::of).collect::<Result<_, _>>()?)),
+            Value::Object(_) => Ok(Rule::Nested(name.clone(), Pattern::of(value, depth + 1)?)),
+            _ => Err(invalid(format!("{name} must be an object or a list"))),
+        };
+        members.iter().map(rule).collect::<Result<_, _>>().map(Pattern)
+    }
+
+    /// Whether a rule at the top, or below `$or`, expects this of the member `name`.
+    pub fn expects(&self, name: &str, expectation: Expectation) -> bool {
+        self.0.iter().any(|rule| match rule {
+            Rule::Or(alternatives) => alternatives.iter().any(|pattern| pattern.expects(name, expectation)),
+            Rule::Nested(member, _) => member == name && expectation == Expectation::Object,
+            Rule::Leaf(member, _) => member == name && expectation == Expectation::Text,
+        })
+    }
+
+    /// The rules for a top-level member pass if `is_skipped` holds for it.
+    pub fn matches(&self, event: &Value, is_skipped: &dyn Fn(&str, Expectation) -> bool) -> bool {
+        self.0.iter().all(|rule| match rule {
+            Rule::Or(alternatives) => alternatives.iter().any(|pattern| pattern.matches(event, is_skipped)),
+            Rule::Nested(name, pattern) => {
+                let nested = |value: &Value| pattern.matches(value, &|_, _| false);
+                is_skipped(name, Expectation::Object) || any_element(event.get(name).unwrap_or(&Value::Null), &nested)
+            }
+            Rule::Leaf(name, tests) => {
+                is_skipped(name, Expectation::Text) || tests.iter().any(|test| test.passes(event.get(name)))
+            }
+        })
+    }
+}
+
+/// A list matches if one of its elements does.
+fn any_element(value: &Value, matches: &dyn Fn(&Value) -> bool) -> bool {
+    match value {
+        Value::Array(list) => list.iter().any(|element| any_element(element, matches)),
+        single => matches(single),
+    }
+}
+
+impl Test {
+    fn of(test: &Value) -> Result<Test, PatternError> {
+        let (operator, operand) = match test {
+            Value::Object(members) => only_member(members)?,
+            Value::Array(_) => return Err(invalid("a list cannot hold a list")),
+            literal => return Ok(Test::Equals(literal.clone())),
+        };
+
+        let wrong_operand = || invalid(format!("the operand of {operator} has the wrong type"));
+        let text = |operand: &Value| operand.as_str().map(str::to_owned).ok_or_else(wrong_operand);
+        let affix = |place| match operand.get("equals-ignore-case") {
+            Some(inner) => Ok(Test::Text { place, text: text(inner)?.to_lowercase(), ignores_case: true }),
+            None => Ok(Test::Text { place, text: text(operand)?, ignores_case: false }),
+        };
+
+        match operator {
+            "exists" => operand.as_bool().map(Test::Exists).ok_or_else(wrong_operand),
+            "prefix" => affix(Place::Prefix),
+            "suffix" => affix(Place::Suffix),
+            "equals-ignore-case" => {
+                Ok(Test::Text { place: Place::Whole, text: text(operand)?.to_lowercase(), ignores_case: true })
+            }
+            "wildcard" => Ok(Test::Wildcard(wildcard_parts(&text(operand)?))),
+            "numeric" => ranges(operand).map(Test::Numeric).ok_or_else(wrong_operand),
+            "anything-but" => excluded(operand).map(Test::AnythingBut),
+            other => Err(invalid(format!("the operator {other} is not supported"))),
+        }
+    }
+
+    fn passes(&self, member: Option<&Value>) -> bool {
+        let has_leaf = |test: &dyn Fn(&Value) -> bool| {
+            member.is_some_and(|it| any_element(it, &|leaf| !leaf.is_object() && test(leaf)))
+        };
+        match self {
+            Test::Exists(exists) => has_leaf(&|_| true) == *exists,
+            _ => has_leaf(&|leaf| self.accepts(leaf)),
+        }
+    }
+
+    fn accepts(&self, leaf: &Value) -> bool {
+        match self {
+            Test::Exists(exists) => *exists,
+            Test::Equals(literal) if literal.is_f64() || leaf.is_f64() => literal.as_f64() == leaf.as_f64(),
+            Test::Equals(literal) => literal == leaf,
+            Test::Text { place, text, ignores_case } => leaf.as_str().is_some_and(|found| {
+                let lower = ignores_case.then(|| found.to_lowercase());
+                let found = lower.as_deref().unwrap_or(found);
+                match place {
+                    Place::Whole => found == text,
+                    Place::Prefix => found.starts_with(text),
+                    Place::Suffix => found.ends_with(text),
+                }
+            }),
+            Test::Wildcard(parts) => leaf.as_str().is_some_and(|found| matches_wildcard(parts, found)),
+            Test::Numeric(ranges) => {
+                leaf.as_f64().is_some_and(|number| ranges.iter().all(|range| range.contains(&number)))
+            }
+            Test::AnythingBut(tests) => !tests.iter().any(|test| test.accepts(leaf)),
+        }
+    }
+}
+
+fn only_member(members: &Map<String, Value>) -> Result<(&str, &Value), PatternError> {
+    let only = members.iter().next().filter(|_| members.len() == 1);
+    only.map(|(name, value)| (name.as_str(), value)).ok_or_else(|| invalid("a comparison must have one operator"))
+}
+
+/// The operand of `anything-but`: literals, or a text operator with one operand or a list of them.
+fn excluded(operand: &Value) -> Result<Vec<Test>, PatternError> {
+    let each = |value: &Value| value.as_array().cloned().unwrap_or_else(|| vec![value.clone()]);
+    let Value::Object(members) = operand else { return Ok(each(operand).into_iter().map(Test::Equals).collect()) };
+
+    let (operator, operands) = only_member(members)?;
+    if !matches!(operator, "prefix" | "suffix" | "equals-ignore-case" | "wildcard") {
+        return Err(invalid(format!("anything-but does not take {operator}")));
+    }
+    each(operands)
+        .into_iter()
+        .map(|one| Test::of(&Value::Object(Map::from_iter([(operator.to_owned(), one)]))))
+        .collect()
+}
+
+/// From `[">", 0, "<=", 5]`.
+fn ranges(operand: &Value) -> Option<Vec<(Bound<f64>, Bound<f64>)>> {
+    let range = |pair: &[Value]| {
+        let number = pair.get(1)?.as_f64()?;
+        match pair[0].as_str()? {
+            "=" => Some((Bound::Included(number), Bound::Included(number))),
+            "<" => Some((Bound::Unbounded, Bound::Excluded(number))),
+            "<=" => Some((Bound::Unbounded, Bound::Included(number))),
+            ">" => Some((Bound::Excluded(number), Bound::Unbounded)),
+            ">=" => Some((Bound::Included(number), Bound::Unbounded)),
+            _ => None,
+        }
+    };
+    operand.as_array().filter(|list| matches!(list.len(), 2 | 4))?.chunks(2).map(range).collect()
+}
+
+/// A backslash escapes the next character.
+fn wildcard_parts(pattern: &str) -> Vec<String> {
+    let mut parts = Vec::new();
+    let mut part = String::new();
+    let mut chars = pattern.chars();
+    while let Some(c) = chars.next() {
+        match c {
+            '*' => parts.push(std::mem::take(&mut part)),
+            '\\' => part.extend(chars.next()),
+            c => part.push(c),
+        }
+    }
+    parts.push(part);
+    parts
+}
+
+fn matches_wildcard(parts: &[String], text: &str) -> bool {
+    let [first, middle @ .., last] = parts else { return parts.concat() == text };
+    let between = text.strip_prefix(first.as_str()).and_then(|rest| rest.strip_suffix(last.as_str()));
+    between
+        .and_then(|rest| middle.iter().try_fold(rest, |rest, part| Some(rest.split_once(part.as_str())?.1)))
+        .is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn operators_match_as_in_eventbridge() {
+        let event =
+            r#"{"s": "Photo.PNG", "n": 5, "f": 3.0e2, "z": null, "e": "", "l": ["a", 7], "o": {"k": [{"x": true}]}}"#;
+        let event: Value = serde_json::from_str(event).unwrap();
+        for (pattern, matches) in [
+            (r#"{"s": ["x", "Photo.PNG"], "z": [null], "e": [""], "l": [7], "f": [300]}"#, true),
+            (r#"{"s": ["Photo.PNG"], "n": ["5"]}"#, false),
+            (r#"{"absent": [null]}"#, false),
+            (r#"{"s": [{"prefix": "Pho"}], "o": {"k": {"x": [true]}}}"#, true),
+            (r#"{"s": [{"suffix": ".png"}]}"#, false),
+            (r#"{"s": [{"suffix": {"equals-ignore-case": ".png"}}]}"#, true),
+            (r#"{"s": [{"equals-ignore-case": "photo.png"}]}"#, true),
+            (r#"{"s": [{"wildcard": "P*t*.PNG"}]}"#, true),
+            (r#"{"s": [{"wildcard": "Photo*o.PNG"}]}"#, false),
+            (r#"{"n": [{"numeric": [">", 0, "<=", 5]}]}"#, true),
+            (r#"{"n": [{"numeric": ["<", 5]}]}"#, false),
+            (r#"{"n": [{"anything-but": [4, 6]}], "l": [{"anything-but": "a"}]}"#, true),
+            (r#"{"s": [{"anything-but": {"prefix": ["x", "P"]}}]}"#, false),
+            (r#"{"absent": [{"anything-but": "a"}]}"#, false),
+            (r#"{"z": [{"exists": true}], "o": [{"exists": false}], "absent": {"x": [{"exists": false}]}}"#, true),
+            (r#"{"$or": [{"n": [6]}, {"e": [""]}]}"#, true),
+            (r#"{"$or": [{"n": [6]}, {"e": ["x"]}]}"#, false),
+        ] {
+            assert_eq!(Pattern::parse(pattern).unwrap().matches(&event, &|_, _| false), matches, "{pattern}");
+        }
+    }
+
+    #[test]
+    fn invalid_patterns_are_refused() {
+        for pattern in
+            ["", "[]", r#"{"a": 1}"#, r#"{"a": []}"#, r#"{"a": [{"cidr": "::/0"}]}"#, r#"{"a": [{"numeric": [">"]}]}"#]
+        {
+            assert!(Pattern::parse(pattern).is_err(), "{pattern}");
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! Works out what a write would change, without changing it.
+
+use std::collections::BTreeMap;
+
+use crate::command::{Action, Refusal, Write};
+use crate::expression::Update;
+use crate::item::{EncodedItem, Item, Value, item_bytes};
+use crate::limits::{MAX_ENCODED_ITEM_BYTES, MAX_ITEM_BYTES};
+use crate::table::{Table, is_valid_key};
+
+/// An item, encoded and decoded.
+#[derive(Clone)]
+pub struct Version {
+    pub encoded: EncodedItem,
+    pub decoded: Item,
+}
+
+pub struct Prepared<'a> {
+    pub write: &'a Write,
+    pub key: &'a str,
+    pub old: Option<Version>,
+    /// The same as `old` if the condition fails.
+    pub new: Option<Version>,
+    pub is_condition_met: bool,
+}
+
+impl Prepared<'_> {
+    pub fn old_item(&self) -> Option<&EncodedItem> {
+        self.old.as_ref().map(|version| &version.encoded)
+    }
+
+    pub fn new_item(&self) -> Option<&EncodedItem> {
+        self.new.as_ref().map(|version| &version.encoded)
+    }
+}
+
+pub fn prepare<'a>(table: &Table, write: &'a Write) -> Result<Prepared<'a>, Refusal> {
+    let key = if write.action == Action::Put { table.key_in(&write.item) } else { table.only_key_in(&write.item) }?;
+    let stored = table.items.get(key);
+    let old = stored.map(|encoded| Version { encoded: encoded.clone(), decoded: encoded.decode().unwrap_or_default() });
+    let old_item = old.as_ref().map(|version| &version.decoded);
+
+    let is_condition_met = write.condition.holds(old_item.unwrap_or(&Item::new()));
+    let new = match &write.action {
+        _ if !is_condition_met => old.clone(),
+        Action::Check => old.clone(),
+        Action::Delete => None,
+        Action::Put => Some(checked(table, write.item.clone())?),
+        Action::Update(updates) | Action::Amend(updates) if updates.contains_key(&table.definition.key) => {
+            return Err(Refusal::KeyUpdated(table.definition.key.clone()));
+        }
+        Action::Amend(_) if old.is_none() => None,
+        Action::Update(updates) | Action::Amend(updates) => {
+            Some(checked(table, updated(old_item.unwrap_or(&write.item).clone(), updates)?)?)
+        }
+    };
+
+    Ok(Prepared { write, key, old, new, is_condition_met })
+}
+
+fn updated(mut item: Item, updates: &BTreeMap<String, Update>) -> Result<Item, Refusal> {
+    for (name, update) in updates {
+        let new = match (update, item.remove(name)) {
+            (Update::Remove, _) => continue,
+            (Update::Set(value), _) | (Update::Add(value @ (Value::Number(_) | Value::TextSet(_))), None) => {
+                value.clone()
+            }
+            (Update::Add(Value::Number(added)), Some(Value::Number(old))) => {
+                Value::Number(old.checked_add(*added).map_err(Refusal::Number)?)
+            }
+            (Update::Add(Value::TextSet(added)), Some(Value::TextSet(old))) => Value::TextSet(&old | added),
+            (Update::Add(_), _) => return Err(Refusal::TypeMismatch(name.clone())),
+        };
+        item.insert(name.clone(), new);
+    }
+    Ok(item)
+}
+
+fn checked(table: &Table, item: Item) -> Result<Version, Refusal> {
+    let encoded = EncodedItem::new(&item);
+    if item_bytes(&item) > MAX_ITEM_BYTES || encoded.0.len() > MAX_ENCODED_ITEM_BYTES {
+        return Err(Refusal::ItemTooLarge);
+    }
+    if let Some(index) = &table.definition.index
+        && item.get(&index.attribute).is_some_and(|value| !value.as_text().is_some_and(is_valid_key))
+    {
+        return Err(Refusal::InvalidKey(index.attribute.clone()));
+    }
+
+    Ok(Version { encoded, decoded: item })
+}

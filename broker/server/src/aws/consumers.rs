@@ -1,0 +1,23 @@
+//! Lets a broker describe the consumers of the AWS front ends, whether or not it runs those.
+
+use millrace_core::aws_consumers::AwsConsumers;
+use millrace_leases::LeaseCoordinator;
+use millrace_metadata::{ErrorCode, Image};
+use millrace_wire::extensions::AwsConsumer;
+
+pub struct StoredConsumers;
+
+impl AwsConsumers for StoredConsumers {
+    fn applications(
+        &self,
+        image: &Image,
+        leases: &LeaseCoordinator,
+        is_wanted: &dyn Fn(&str) -> bool,
+    ) -> Result<Vec<AwsConsumer>, ErrorCode> {
+        millrace_dynamodb::applications(image, leases, is_wanted)
+    }
+
+    fn mappings(&self, image: &Image, name: Option<&str>) -> Vec<(String, AwsConsumer)> {
+        millrace_lambda::mappings(image, name)
+    }
+}

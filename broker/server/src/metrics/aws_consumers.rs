@@ -1,0 +1,72 @@
+//! KCL applications and event source mappings, as groups and by shard. Their coordinator reports them.
+
+use std::collections::BTreeMap;
+
+use millrace_core::Broker;
+use millrace_groups::types::{GroupReport, TopicReport};
+use millrace_metadata::Image;
+use millrace_wire::extensions::{AwsConsumer, ShardPosition};
+
+use super::consumer_lag::{AwsReport, PartitionKey};
+use super::exposition::Page;
+use super::series::Series;
+
+const SHARD_LAG: Series = Series::gauge(
+    "millrace_group_shard_lag",
+    "Records of a shard behind the checkpoint of a KCL application or an event source mapping, with the shard's owner.",
+);
+
+pub fn hosted(broker: &Broker, image: &Image) -> Vec<AwsConsumer> {
+    let applications = broker.aws_consumers.applications(image, &broker.leases, &|_| true).unwrap_or_default();
+    let mappings = broker.aws_consumers.mappings(image, None).into_iter().map(|(_, mapping)| mapping);
+    applications.into_iter().chain(mappings).filter(|consumer| consumer.coordinator == broker.node_id).collect()
+}
+
+/// Each with its topic.
+fn measurable(consumer: &AwsConsumer) -> impl Iterator<Item = (&str, &ShardPosition)> {
+    let shards = consumer.shards.iter().filter(|shard| !shard.is_finished && shard.offset >= 0);
+    shards.filter_map(|shard| Some((shard.topic.as_deref()?, shard)))
+}
+
+/// The shards of a partition follow each other, so the lowest offset gives their total lag.
+pub fn reports(image: &Image, consumers: &[AwsConsumer], groups: &[GroupReport]) -> Vec<AwsReport> {
+    let mut reports = Vec::new();
+    for consumer in consumers {
+        let mut lowest: BTreeMap<&str, BTreeMap<i32, i64>> = BTreeMap::new();
+        for (topic, shard) in measurable(consumer) {
+            let offset = lowest.entry(topic).or_default().entry(shard.partition).or_insert(shard.offset);
+            *offset = shard.offset.min(*offset);
+        }
+
+        let is_shadowed = groups.iter().any(|group| *group.group_id == consumer.name);
+        for (topic, offsets) in lowest {
+            let id = image.topic_id(topic).unwrap_or_default();
+            let offsets = offsets.into_iter().map(|(partition, offset)| (partition, id, offset)).collect();
+            let topic = TopicReport { topic: topic.into(), offsets };
+            reports.push(AwsReport { group: consumer.name.as_str().into(), topic, is_shadowed });
+        }
+    }
+    reports
+}
+
+pub fn collect(page: &mut Page<'_>, image: &Image, consumers: &[AwsConsumer], ends: &BTreeMap<PartitionKey, i64>) {
+    let mut samples = BTreeMap::new();
+    for consumer in consumers {
+        for (topic, shard) in measurable(consumer).filter(|(topic, _)| page.shows_topic(topic)) {
+            let open_end = || ends.get(&(image.topic_id(topic)?, shard.partition)).copied();
+            if let Some((id, end)) =
+                shard.shard.as_deref().zip(Some(shard.end_offset).filter(|end| *end >= 0).or_else(open_end))
+            {
+                let owner = shard.owner.as_deref().unwrap_or_default();
+                let labels = [("group", &*consumer.name), ("topic", topic), ("shard", id), ("owner", owner)];
+                samples.insert(labels, (end - shard.offset).max(0));
+            }
+        }
+    }
+
+    page.many(&SHARD_LAG, |out| {
+        for (labels, lag) in samples {
+            out.put(&labels, lag);
+        }
+    });
+}

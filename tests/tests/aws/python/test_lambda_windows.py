@@ -1,0 +1,111 @@
+"""Tumbling windows: their state, their final invocation, and what ends them."""
+
+import threading
+from datetime import datetime
+
+from test_lambda_support import (
+    Function,
+    HandlerError,
+    as_group,
+    batch_of,
+    create,
+    put,
+    reshard,
+    result,
+    shard,
+    stream,
+    stream_arn,
+    wait_for_checkpoint,
+)
+from test_support import control, wait_for
+
+LONG = 900
+
+
+def collect(event):
+    return {"state": {"seen": event["state"].get("seen", "") + "".join(batch_of(event))}}
+
+
+def finals(function):
+    return [event for event in function.events if event["isFinalInvokeForWindow"]]
+
+
+def totals(function):
+    return "".join(event["state"]["seen"] for event in finals(function))
+
+
+def test_a_window_ends_with_a_final_invocation():
+    function = Function("short", collect)
+    stream("short", *"abc")
+    uuid = create("short", TumblingWindowInSeconds=2, BatchSize=2)
+    wait_for_checkpoint(uuid)
+
+    first, second, final = function.events
+    assert [event["state"] for event in function.events] == [{}, {"seen": "ab"}, {"seen": "abc"}]
+    assert first["window"] == second["window"] == final["window"]
+    start, end = (datetime.fromisoformat(final["window"][name]).timestamp() for name in ("start", "end"))
+    assert end - start == 2 and start <= first["Records"][0]["kinesis"]["approximateArrivalTimestamp"] < end
+    assert final == {
+        "Records": [],
+        "window": first["window"],
+        "state": {"seen": "abc"},
+        "shardId": shard(0),
+        "eventSourceARN": stream_arn("short"),
+        "isFinalInvokeForWindow": True,
+        "isWindowTerminatedEarly": False,
+    }
+
+    put("short", "d")
+    wait_for("the next window", lambda: [event["state"]["seen"] for event in finals(function)] == ["abc", "d"])
+
+
+def test_a_failed_final_invocation_is_repeated():
+    def handler(event):
+        if event["isFinalInvokeForWindow"] and not repaired.is_set():
+            raise HandlerError("the database is down")
+        return collect(event)
+
+    repaired = threading.Event()
+    function = Function("final", handler)
+    stream("final", "a")
+    uuid = create("final", TumblingWindowInSeconds=1)
+    wait_for("the problem", lambda: "the database is down" in result(uuid))
+    assert as_group(uuid)["lag"] == 1
+
+    repaired.set()
+    wait_for_checkpoint(uuid)
+    assert {event["state"]["seen"] for event in finals(function)} == {"a"}
+
+
+def test_a_function_must_return_a_state():
+    Function("stateless")
+    stream("stateless", "a")
+    uuid = create("stateless", TumblingWindowInSeconds=1)
+    wait_for("the problem", lambda: "must return a state" in result(uuid))
+
+
+def test_a_large_state_ends_the_window_early():
+    function = Function("large", lambda _: {"state": {"seen": "x" * (1 << 20)}})
+    stream("large", "a", "b")
+    wait_for_checkpoint(create("large", TumblingWindowInSeconds=LONG, BatchSize=1))
+
+    assert function.batches() == [["a"], [], ["b"], []]
+    assert all(event["isWindowTerminatedEarly"] for event in finals(function))
+
+
+def test_a_restart_rebuilds_the_state_and_a_split_ends_the_window():
+    function = Function("restarted", collect)
+    stream("restarted", "a", "b")
+    create("restarted", TumblingWindowInSeconds=LONG)
+    function.receives("a", "b")
+
+    control("kill", 1)
+    control("start", 1)
+    put("restarted", "c")
+    reshard("split_shard", "restarted", ShardToSplit=shard(0), NewStartingHashKey="1")
+    put("restarted", "d")
+
+    wait_for("the child's record", lambda: "d" in function.data())
+    assert totals(function) == "abc"
+    child = next(event for event in function.events if batch_of(event) == ["d"])
+    assert (child["state"], child["shardId"]) == ({}, shard(2))
