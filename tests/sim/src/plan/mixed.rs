@@ -5,7 +5,7 @@ use millrace_metadata::names::{LEASE_TABLES, TRANSACTION_STATE};
 use rand::Rng;
 use rand::rngs::StdRng;
 
-use super::{COMPACTED, Fault, Plan, Planned, SHARED, TopicPlan, durable_topic, pick};
+use super::{COMPACTED, Fault, Peer, Plan, Planned, SHARED, TopicPlan, durable_topic, pick};
 
 /// Indexes into the plan's topics. Compaction interacts with the most faults.
 const DATA_TOPICS: [usize; 3] = [0, 1, 1];
@@ -36,6 +36,11 @@ pub fn plan(base: Plan, rng: &mut StdRng) -> Plan {
         // The offsets topic stays the last.
         let topic = TopicPlan { partitions: 1, ..durable_topic(LEASE_TABLES, rng) };
         plan.topics.insert(plan.topics.len() - 1, topic);
+
+        // This deposes a leader that clients still reach.
+        let node = rng.random_range(1..=plan.brokers);
+        let fault = Fault::Cut { node, peer: Peer::Controller, outgoing: true, incoming: true, ms: 2_500 };
+        plan.faults.push(Planned { at_ms: rng.random_range(300..plan.faults_ms - 3_000), fault });
     }
 
     for _ in 0..rng.random_range(2..=12) {

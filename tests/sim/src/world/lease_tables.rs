@@ -13,11 +13,16 @@ use crate::invariants::Violation;
 use crate::lease_counter::Step;
 use crate::mutation::Mutation;
 use crate::net::Addr;
-use crate::rpc::{CallId, Purpose, Request, Response};
+use crate::rpc::{CallId, Purpose, Request, Response, Tp};
 use crate::world::{Event, World};
 
 const MAX_PAUSE_US: u64 = 80_000;
 const TIMEOUT_US: u64 = 1_200_000;
+
+/// Such a client stays with its leader, and so reads from a former one while the others write to the next.
+fn only_reads(client: usize) -> bool {
+    client.is_multiple_of(3)
+}
 
 impl World {
     pub fn start_lease_client(&mut self) {
@@ -26,8 +31,12 @@ impl World {
     }
 
     pub fn lease_turn(&mut self, at: usize, step: Step) {
-        if self.clients[at].leader.is_none() {
+        // A write that reaches a former leader delays the reads after it, so writers know the current one.
+        let current = self.controller.image().partition(LEASE_TABLES, PARTITION).map(|partition| partition.leader);
+        let is_outdated = |(leader, _): (NodeId, Tp)| !only_reads(at) && current != Some(leader);
+        if self.clients[at].leader.is_none_or(is_outdated) {
             self.find_leader(at);
+            self.clients[at].leader.take_if(|leader| is_outdated(*leader));
         }
         let Some((leader, _)) = self.clients[at].leader else { return self.after(MAX_PAUSE_US, Event::Client(at)) };
 
@@ -79,7 +88,8 @@ impl World {
         let is_lost = topic.is_some_and(|topic| self.check.is_loss_allowed(&(topic, PARTITION)));
         match response {
             Some(Response::Leases(Ok(result))) if !is_lost => {
-                self.clients[at].work = Work::Leases(self.counter.check(step, result)?);
+                let next = self.counter.check(step, result)?;
+                self.clients[at].work = Work::Leases(if only_reads(at) { Step::Read(0) } else { next });
             }
             _ => {
                 self.clients[at].leader = None;
