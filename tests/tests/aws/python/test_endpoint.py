@@ -42,7 +42,7 @@ def open_malformed_requests():
     assert error("PutRecords", b" " * (17 << 20)) == (400, "ValidationException")
     assert error("Teleport", b"{}") == (400, "UnknownOperationException")
     with fails("UnknownOperationException", "This endpoint serves"):
-        client("dynamodb").list_tables()
+        client("sqs").list_queues()
 
 
 def open_cbor_has_byte_strings_and_milliseconds():

@@ -106,11 +106,12 @@ def test_fan_out():
 def test_million():
     """KCL 1 polls, and the others use fan-out, which is their default."""
     with scene_with_logs(keys=5000) as scene:
-        _, second = start_two_workers(scene, "fan-out")
+        workers = dict(zip(["first", "second"], start_two_workers(scene, "fan-out"), strict=True))
         scene.split_and_merge()
 
-        scene.wait("a lease for each worker", lambda: owners() == {"first", "second"})
-        scene.under_load("killed worker", lambda: scene.kill(second))
+        # The KCL also balances finished leases, so one worker can have both open shards.
+        busy = max(scene.wait("an owner", lambda: owners() - {None}))
+        scene.under_load("killed worker", lambda: scene.kill(workers[busy]))
         start_worker(scene, "third", ENDPOINTS[-1], "fan-out")
         scene.under_load("killed broker", lambda: crash(as_group()["coordinator"]))
 

@@ -7,7 +7,8 @@ from pathlib import Path
 from urllib.parse import urlparse
 
 from test_firehose_support import create, lines, objects, processors, settle, stream_source
-from test_support import ENDPOINTS, client
+from test_scene import has_metrics
+from test_support import ENDPOINTS, client, wait_for
 
 COUNT = 2000
 
@@ -21,7 +22,9 @@ def test_records_arrive():
     shutil.copy(os.environ["CA_FILE"], "trusted/ca.pem")
     subprocess.run(["openssl", "rehash", "trusted"], check=True)
     arguments = ["orders", urlparse(ENDPOINTS[0]).port, Path("trusted").absolute(), COUNT]
-    subprocess.run(["java", "-Xmx256m", "OldProducer", *map(str, arguments)], check=True, timeout=180)
+    with subprocess.Popen(["java", "-Xmx256m", "OldProducer", *map(str, arguments)], stdin=subprocess.PIPE) as producer:
+        wait_for("the KPL's metrics", lambda: has_metrics("KinesisProducerLibrary"), 180)
+    assert producer.returncode == 0
 
     settle("orders", COUNT)
     assert sorted(map(int, lines(objects("orders")))) == list(range(COUNT))

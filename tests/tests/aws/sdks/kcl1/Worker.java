@@ -35,6 +35,8 @@ public final class Worker implements IRecordProcessor {
         this.output = output;
     }
 
+    // The only constructor of the configuration that is not deprecated takes every setting.
+    @SuppressWarnings("deprecation")
     public static void main(String[] args) throws Exception {
         var endpoint = new EndpointConfiguration(args[2], System.getenv("AWS_REGION"));
         var keys = new EnvironmentVariableCredentialsProvider();

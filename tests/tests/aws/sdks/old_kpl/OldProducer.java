@@ -5,7 +5,10 @@ import java.nio.charset.StandardCharsets;
 import java.util.concurrent.Future;
 import java.util.stream.IntStream;
 
-/** The KPL 0.15: {@code OldProducer STREAM PORT CA_FILE COUNT}. It puts the numbers below COUNT, each as its own key. */
+/**
+ * The KPL 0.15: {@code OldProducer STREAM PORT CA_FILE COUNT}. It puts the numbers below COUNT, each as its own key, and
+ * exits when its input ends.
+ */
 public final class OldProducer {
     private OldProducer() {}
 
@@ -21,7 +24,7 @@ public final class OldProducer {
                 .setCloudwatchEndpoint("localhost")
                 .setCloudwatchPort(port)
                 .setCaCertPath(args[2])
-                .setMetricsLevel("none")
+                .setMetricsUploadDelay(1000)
                 .setTempDirectory("."));
 
         var results = IntStream.range(0, Integer.parseInt(args[3]))
@@ -32,6 +35,7 @@ public final class OldProducer {
             for (Future<?> result : results) {
                 result.get();
             }
+            System.in.readAllBytes();
         } finally {
             producer.destroy();
         }
