@@ -1,9 +1,11 @@
-//! How `millrace group describe` shows a KCL application or an event source mapping.
+//! KCL applications and event source mappings in `millrace group`.
 
-use millrace_admin::groups::Listing;
-use millrace_admin::groups::aws::{Consumer, ShardLag};
+use millrace_admin::groups::aws::{self, Consumer, ShardLag};
+use millrace_admin::groups::{Listing, list};
+use millrace_client::Client;
 use serde::Serialize;
 
+use crate::error::Error;
 use crate::output::{Columns, Page, Render, Row};
 
 #[derive(Debug, Serialize)]
@@ -63,11 +65,38 @@ impl Render for DescribedConsumer {
         ]);
         page.section(shards);
         if shards.iter().any(|shard| shard.committed.is_none() && !shard.finished) {
-            page.line("A shard's lag is known once the application has stored a checkpoint.");
+            page.line("A shard's lag is known once its checkpoint is a sequence number of a stream in this cluster.");
         }
     }
 
     fn names(&self) -> Vec<String> {
         vec![self.name.clone()]
     }
+}
+
+/// Whether a Kafka group has the name. FindCoordinator would create the offsets topic.
+pub async fn is_listed(client: &Client, name: &str) -> bool {
+    for broker in client.brokers().await.unwrap_or_default() {
+        if list(client, &broker).await.is_ok_and(|groups| groups.iter().any(|group| group.name == name)) {
+            return true;
+        }
+    }
+    false
+}
+
+/// Refuses a name that only a KCL application or a mapping has, because their checkpoints are not a group's offsets.
+pub async fn require_kafka_group(client: &Client, name: &str) -> Result<(), Error> {
+    let consumers = aws::describe(client, Some(name)).await.unwrap_or_default().found;
+    let Some(consumer) = consumers.first() else { return Ok(()) };
+    if is_listed(client, name).await {
+        return Ok(());
+    }
+
+    let (kind, remedy) = match consumer.function {
+        Some(_) => {
+            ("an event source mapping", "Run `aws lambda delete-event-source-mapping`, and create another if needed.")
+        }
+        None => ("a KCL application", "To start it again, stop its workers and run `aws dynamodb delete-table`."),
+    };
+    Err(Error::failed(format!("{name} is {kind}, and has no Kafka offsets"), remedy))
 }

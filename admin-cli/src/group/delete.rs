@@ -5,6 +5,7 @@ use millrace_admin::groups::delete;
 use serde::Serialize;
 
 use super::READ;
+use super::aws_consumer::require_kafka_group;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Each, Summary, listed};
@@ -40,6 +41,7 @@ impl Subcommand for Delete {
         let mut to_delete = Vec::new();
         for name in self.groups {
             let client = cx.cluster().await?;
+            require_kafka_group(client, &name).await?;
             let coordinator = client.coordinator(&name).await?;
             let group = client.describe_group(&coordinator, &name).await?;
             let members = group.members.len();

@@ -1,7 +1,7 @@
 //! `millrace group describe`.
 
 use clap::Args;
-use millrace_admin::groups::{Uncommitted, aws, list};
+use millrace_admin::groups::{Uncommitted, aws};
 use millrace_client::admin::groups;
 use millrace_client::admin::offsets::LATEST;
 use millrace_client::admin::share_groups::Positions;
@@ -9,7 +9,7 @@ use millrace_client::{Broker, Client};
 use serde::Serialize;
 
 use super::READ;
-use super::aws_consumer::DescribedConsumer;
+use super::aws_consumer::{DescribedConsumer, is_listed};
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Columns, Each, Page, Render, Row};
@@ -151,16 +151,6 @@ impl Subcommand for Describe {
         }
         Ok(Each(all))
     }
-}
-
-/// Whether a Kafka group has the name. FindCoordinator would create the offsets topic.
-async fn is_listed(client: &Client, name: &str) -> bool {
-    for broker in client.brokers().await.unwrap_or_default() {
-        if list(client, &broker).await.is_ok_and(|groups| groups.iter().any(|group| group.name == name)) {
-            return true;
-        }
-    }
-    false
 }
 
 pub async fn describe(client: &Client, coordinator: &Broker, name: String) -> Result<Described, Error> {

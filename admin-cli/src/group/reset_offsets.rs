@@ -10,6 +10,7 @@ use millrace_metadata::text::decode;
 use serde::Serialize;
 
 use super::READ;
+use super::aws_consumer::require_kafka_group;
 use super::offsets_file;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
@@ -127,6 +128,7 @@ impl Subcommand for ResetOffsets {
         let listed = self.to.from_file.as_deref().map(read_offsets).transpose()?.unwrap_or_default();
         let chosen = [self.topic, TopicSelection::of(&listed)].concat();
         let client = cx.cluster().await?;
+        require_kafka_group(client, &self.group).await?;
         let coordinator = client.coordinator(&self.group).await?;
         let plan = Plan::new(client, &coordinator, &self.group, &chosen, &self.to.target(listed)).await?;
 

@@ -26,11 +26,28 @@ fn finding(mapping: &Consumer) -> Option<Finding> {
         return Some(Finding::new(Severity::Warning, visible(format!("no broker runs {subject}")), remedy));
     }
 
-    let what =
-        format!("{subject} has been failing since {}: {}", second(mapping.error_since_ms?), mapping.error.as_ref()?);
-    let remedy = format!(
-        "Check the function and aws.lambda.endpoint. `millrace group describe {uuid}` shows which shards wait. To get \
-         past a record that always fails, set the mapping's MaximumRetryAttempts and a failure destination."
-    );
+    let error = mapping.error.as_deref()?;
+    let what = format!("{subject} has been failing since {}: {error}", second(mapping.error_since_ms?));
+    let remedy = format!("{} `millrace group describe {uuid}` shows its source and lag.", remedy(error));
     Some(Finding::new(Severity::Problem, visible(what), remedy))
+}
+
+/// `error` starts with its code.
+fn remedy(error: &str) -> &'static str {
+    match error.split([':', '.']).take(2).collect::<Vec<_>>()[..] {
+        ["Lambda", "FunctionError" | "BatchItemFailure" | "InvalidResponse"] => {
+            "Repair the function. To get past a record that always fails, set the mapping's MaximumRetryAttempts and a \
+             failure destination."
+        }
+        ["Lambda", "RetryAttemptsExhausted" | "RecordAgeExceeded" | "MaximumPayloadSizeExceeded"] => {
+            "Look at the discarded records. The mapping has continued, and this clears after its next success."
+        }
+        ["Lambda", _] => {
+            "Check that aws.lambda.endpoint serves the function. AWS's emulator serves only the name `function`."
+        }
+        ["Destination" | "S3", _] => {
+            "Restore the failure destination, or give the mapping another. The shard waits until then."
+        }
+        _ => "Check that the source exists, has leaders, and keeps its records long enough.",
+    }
 }

@@ -90,7 +90,7 @@ impl CloudWatch {
         }
         // SDKs would retry LimitExceededException, and add the other data points again.
         Err(invalid(format!(
-            "{dropped} data points were dropped, because a broker keeps {MAX_SERIES} series, and {MAX_SERIES_PER_USER} \
+            "{dropped} data points were dropped, because a broker keeps {MAX_SERIES} metrics, and {MAX_SERIES_PER_USER} \
              for one user; lower the client's metrics level, or use fewer dimensions."
         )))
     }

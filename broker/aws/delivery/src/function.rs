@@ -126,11 +126,15 @@ impl Slot<'_> {
     pub async fn invoke(self, event: Bytes, timeout: Duration) -> Result<Vec<u8>, InvokeError> {
         let response = self.send(event, timeout).await.map_err(InvokeError::Request)?;
         if is_function_error(&response) {
-            let message = format!("the function failed: {}", response.summary());
+            let cause = match response.json() {
+                RuntimeError { error_type: Some(kind), error_message: Some(text) } => format!("{kind}: {text}"),
+                _ => String::from_utf8_lossy(&response.body).into_owned(),
+            };
+            let message = format!("the function failed: {}", response.quote(&cause));
             return Err(InvokeError::Function(Failure::new("Lambda.FunctionError", message)));
         }
         if response.status != StatusCode::OK {
-            let message = format!("Lambda returned {}", response.summary());
+            let message = format!("for the function {}, Lambda returned {}", self.function.target, response.summary());
             return Err(InvokeError::Request(Failure::new("Lambda.InvokeFailed", message)));
         }
         Ok(response.body)

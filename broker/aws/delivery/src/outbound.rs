@@ -66,8 +66,13 @@ impl Response {
 
     /// The status and the start of the body, without the request's secrets. DescribeDeliveryStream returns it.
     pub fn summary(&self) -> String {
-        let body = self.secrets.mask(&String::from_utf8_lossy(&self.body));
-        format!("{}: {}", self.status, &body[..body.floor_char_boundary(QUOTED_BYTES)])
+        format!("{}: {}", self.status, self.quote(&String::from_utf8_lossy(&self.body)))
+    }
+
+    /// The start of a text from the response, without the request's secrets.
+    pub fn quote(&self, text: &str) -> String {
+        let masked = self.secrets.mask(text);
+        masked[..masked.floor_char_boundary(QUOTED_BYTES)].to_owned()
     }
 }
 

@@ -34,6 +34,18 @@ pub fn invalid(why: impl std::fmt::Display) -> Failure {
     Failure::new("Lambda.InvalidResponse", why)
 }
 
+fn unknown(identifier: &Identifier, origin: &Origin) -> Failure {
+    let given = match identifier {
+        Identifier::SequenceNumber(text) => text.clone(),
+        Identifier::Kafka { partition, offset } => format!("{offset} of {partition}"),
+    };
+    let form = match origin.kind {
+        Kind::Stream(..) => "its sequenceNumber",
+        Kind::Kafka { .. } => r#"{"partition": "TOPIC-0", "offset": 0}"#,
+    };
+    invalid(format_args!("batchItemFailures names `{given:.300}`, which is not in the batch; name a record by {form}"))
+}
+
 impl<'a> Response<'a> {
     /// An empty body, and JSON that is not an object, have no members.
     pub fn parse(body: &'a [u8]) -> Result<Response<'a>, Failure> {
@@ -54,16 +66,17 @@ impl<'a> Response<'a> {
         let name = origin.name();
         let mut accepted = batch.len();
         for failure in failures {
-            let offset = match (failure.item_identifier, &origin.kind) {
+            let offset = match (&failure.item_identifier, &origin.kind) {
                 (Identifier::SequenceNumber(text), Kind::Stream(shards, shard)) => {
-                    shards.parse_sequence(*shard, &text).map(|number| number.offset(false))
+                    shards.parse_sequence(*shard, text).map(|number| number.offset(false))
                 }
-                (Identifier::Kafka { partition, offset }, Kind::Kafka { .. }) => (partition == name).then_some(offset),
+                (Identifier::Kafka { partition, offset }, Kind::Kafka { .. }) => {
+                    (*partition == name).then_some(*offset)
+                }
                 _ => None,
             };
             let index = offset.and_then(|offset| batch.binary_search_by_key(&offset, |record| record.offset).ok());
-            accepted = accepted
-                .min(index.ok_or_else(|| invalid("batchItemFailures names a record that is not in the batch"))?);
+            accepted = accepted.min(index.ok_or_else(|| unknown(&failure.item_identifier, origin))?);
         }
         Ok(accepted)
     }

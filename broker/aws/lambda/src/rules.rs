@@ -29,7 +29,8 @@ pub enum RulesError {
     #[error("A tumbling window needs a Kinesis stream, and a ParallelizationFactor of 1.")]
     Window,
     #[error(
-        "OnFailure must be a bucket, as arn:aws:s3:::NAME, or a topic, as kafka://NAME. SQS and SNS are not served."
+        "OnFailure must be a bucket, as arn:aws:s3:::NAME without a prefix, or a topic, as kafka://NAME. \
+         SQS and SNS are not served."
     )]
     Destination,
 }

@@ -2,6 +2,7 @@
 
 import base64
 import json
+import subprocess
 import threading
 import time
 
@@ -91,7 +92,7 @@ def test_invalid_mappings_are_refused():
         ("has no consumer", {"EventSourceArn": stream_arn("refused") + "/consumer/absent:1"}),
         ("internal topic", topic_source("__consumer_offsets")),
         ("SQS and SNS", on_failure("arn:aws:sqs:eu-west-1:000000000000:queue")),
-        ("existing topic", on_failure("kafka://absent")),
+        ("absent does not exist", on_failure("kafka://absent")),
         ("Invalid filter pattern", filters({"data": {"a": 1}})),
         ("at least 60", {"MaximumRecordAgeInSeconds": 5}),
         ("ParallelizationFactor of 1", {"TumblingWindowInSeconds": 5, "ParallelizationFactor": 2}),
@@ -153,6 +154,22 @@ def test_the_event_of_a_topic():
     output("topic", "alter", "msk", "--partitions", "3")
     kcat("-P", "-t", "msk", "-p", "2", "-X", "transactional.id=one", "-z", "lz4", stdin="added")
     function.receives("value", "added")
+
+
+def test_open_and_aborted_transactions_are_not_delivered():
+    function = Function("atomic")
+    output("topic", "create", "atomic", "-p", "1")
+    uuid = create("atomic", **topic_source("atomic"))
+    transactional = ["-P", "-t", "atomic", "-X", "transactional.id=atomic"]
+
+    with subprocess.Popen(["kcat", "-b", BROKERS, *transactional], stdin=subprocess.PIPE, text=True) as producer:
+        print("aborted\n" * 10_000, file=producer.stdin, flush=True)
+        wait_for("the open transaction", lambda: as_group(uuid)["lag"])
+        producer.kill()
+
+    kcat(*transactional, stdin="committed")
+    function.receives("committed")
+    wait_for_checkpoint(uuid)
 
 
 def test_starting_positions():

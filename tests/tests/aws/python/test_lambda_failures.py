@@ -68,6 +68,7 @@ def test_exhausted_retries_go_to_a_bucket():
     function.receives("b")
     assert function.batches() == [["a", "poison"]] * 3 + [["b"]]
 
+    wait_for("the recovery", lambda: result(uuid) == "OK")
     [key] = objects("exhausted")
     [report] = reports("exhausted")
     assert key.startswith(f"aws/lambda/{uuid}/{shard(0)}/")
@@ -152,8 +153,10 @@ def test_records_wait_for_a_failed_destination():
     obstacle.touch()
 
     uuid = create("undelivered", BatchSize=1, MaximumRetryAttempts=0, **bucket("undelivered"))
-    wait_for("the problem", lambda: result(uuid).startswith("PROBLEM") and len(function.events) > 1)
-    assert (function.data(), as_group(uuid)["lag"]) == ([], 2)
+    errors = f'millrace_lambda_errors_total{{mapping="{uuid}",function="undelivered"}}'
+    wait_for("retries", lambda: result(uuid).startswith("PROBLEM") and metric(errors) > 2)
+    assert (function.batches(), as_group(uuid)["lag"]) == ([["poison"]], 2)
+    assert "Restore the failure destination" in " ".join(millrace("doctor").stdout.split())
 
     obstacle.unlink()
     function.receives("a")

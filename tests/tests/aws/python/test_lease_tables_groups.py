@@ -96,6 +96,13 @@ def test_an_application_of_several_streams_names_them():
     assert rows("all") == [("clicks", shard(0), None, 3), ("views", shard(0), None, 5)]
 
 
+def test_an_application_has_no_offsets_to_reset_or_delete():
+    for arguments in (["delete", "billing"], ["reset-offsets", "billing", "--topic", "orders", "--to-latest"]):
+        done = millrace("group", *arguments, "--yes")
+        assert done.returncode != 0 and "aws dynamodb delete-table" in done.stderr, done
+    assert len(described("billing")) == 1
+
+
 def test_a_kafka_group_can_have_the_same_name():
     output("consume", "clicks", "--group", "billing", "-n", "1")
     assert sorted(found.get("type") == "kcl" for found in described("billing")) == [False, True]

@@ -74,10 +74,11 @@ pub fn check(lambda: &Lambda, call: &Call, image: &Image, mapping: &Mapping) -> 
     if let Some(Destination::Topic(name)) = &rules.destination {
         call.authorize_topic(Operation::Write, name)?;
         check_plain(name)?;
-        if name == source.name() || image.topic(name).is_none_or(|topic| topic.owner.is_some()) {
-            return Err(invalid(format!(
-                "The destination {name} must be an existing topic that is neither the source nor a stream."
-            )));
+        let topic = image.topic(name);
+        let topic =
+            topic.ok_or_else(|| invalid(format!("The destination topic {name} does not exist; create it first.")))?;
+        if name == source.name() || topic.owner.is_some() {
+            return Err(invalid(format!("The destination {name} is the source or a stream; choose another topic.")));
         }
     }
     if lambda.outputs.outbound.settings.lambda_endpoint.is_none() {
@@ -98,7 +99,10 @@ fn check_unique(image: &Image, mapping: &Mapping) -> Result<(), Error> {
             return Err(conflict(why));
         }
         if let Some(group) = mapping.consumer_group().filter(|group| other.consumer_group() == Some(group)) {
-            return Err(conflict(format!("Another mapping has the ConsumerGroupId {group}.")));
+            return Err(conflict(format!(
+                "The mapping {} has the ConsumerGroupId {group}; choose another.",
+                other.uuid()
+            )));
         }
     }
     Ok(())

@@ -67,7 +67,11 @@ impl<'a> Source<'a> {
 
         // Permission to read a stream must not open a plain topic of that name.
         let found = topic.and_then(|topic| Some((topic, Shards::of(image, topic)?)));
-        let (topic, shards) = found.ok_or_else(|| invalid(format!("Stream not found: {name}; create it first.")))?;
+        let (topic, shards) = found.ok_or_else(|| {
+            invalid(format!(
+                "Stream not found: {name}; create it, or for a topic give Topics and an MSK cluster's ARN."
+            ))
+        })?;
         match consumer.filter(|consumer| !shards.has_consumer(consumer)) {
             Some(consumer) => Err(invalid(format!("The stream {name} has no consumer {consumer}; register it first."))),
             None => Ok(topic),

@@ -40,15 +40,23 @@ pub struct Context {
 }
 
 struct State {
-    /// Its `error` is the last failure since the last success.
+    /// Its `error` is the last failure.
     progress: Progress,
     /// The failures that stop a partition.
     blocked: BTreeMap<i32, Failure>,
+    /// Whether an invocation has succeeded since the last failure.
+    has_recovered: bool,
     /// When the mapping last logged a loss of records.
     lost: Option<Instant>,
 }
 
 impl State {
+    fn clear_error(&mut self) {
+        if self.has_recovered && self.blocked.is_empty() && !self.shows_loss() {
+            self.progress.error = None;
+        }
+    }
+
     fn shows_loss(&self) -> bool {
         self.lost.is_some_and(|time| time.elapsed() < LOSS_SHOWN)
     }
@@ -66,7 +74,7 @@ impl Context {
             stats,
             shard_finished: Notify::new(),
             rules: Mutex::default(),
-            state: Mutex::new(State { progress, blocked: BTreeMap::new(), lost: None }),
+            state: Mutex::new(State { progress, blocked: BTreeMap::new(), has_recovered: false, lost: None }),
         }
     }
 
@@ -126,15 +134,17 @@ impl Context {
         self.stats.delivered_records.fetch_add(records as u64, Relaxed);
         let mut state = self.state.lock();
         state.progress.has_succeeded = true;
-        if state.blocked.is_empty() && !state.shows_loss() {
-            state.progress.error = None;
-        }
+        state.has_recovered = true;
+        state.clear_error();
     }
 
     /// The mapping shows the failure until the next success.
     pub fn failed(&self, failure: &Failure) {
         self.stats.errors.fetch_add(1, Relaxed);
-        let error = &mut self.state.lock().progress.error;
+        let mut state = self.state.lock();
+        state.has_recovered = false;
+
+        let error = &mut state.progress.error;
         let since = error.as_ref().map_or_else(|| Timestamp::now().0, |error| error.since);
         *error = Some(LastError { code: failure.code.clone(), message: failure.message.clone(), since });
     }
@@ -165,6 +175,8 @@ impl Context {
     }
 
     pub fn progress(&self) -> Progress {
-        self.state.lock().progress.clone()
+        let mut state = self.state.lock();
+        state.clear_error();
+        state.progress.clone()
     }
 }

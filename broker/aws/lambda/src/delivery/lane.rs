@@ -24,6 +24,8 @@ pub struct Lane {
     ends: Vec<i64>,
     /// The failed invocations of the batch at `next`.
     attempts: u32,
+    /// The end and the last failure of that batch, once only its destination must be retried.
+    exhausted: Option<(i64, Failure)>,
 }
 
 pub struct Pass<'a> {
@@ -54,6 +56,7 @@ impl Lane {
         if next > self.next {
             self.next = next;
             self.attempts = 0;
+            self.exhausted = None;
             self.ends.retain(|end| *end > next);
         }
     }
@@ -79,7 +82,7 @@ impl Lane {
             }
 
             let (batch, condition) = self.next_batch(&pass, records);
-            if let Some(condition) = condition {
+            if let Some(condition) = condition.or_else(|| self.exhaustion(pass.rules, batch)) {
                 if !pass.cx.confirm(pass.rules).await {
                     return Ok(());
                 }
@@ -89,7 +92,7 @@ impl Lane {
 
             match pass.invoke(batch).await? {
                 Invoked::Succeeded => self.advance(end_of(batch)),
-                Invoked::Failed(index, failure) => self.handle_failure(&pass, batch, index, failure).await?,
+                Invoked::Failed(index, failure) => self.handle_failure(&pass, batch, index, failure)?,
                 Invoked::Skipped => return Ok(()),
             }
         }
@@ -114,15 +117,22 @@ impl Lane {
         }
     }
 
-    async fn handle_failure(
+    /// After an update, the batch may have another end, or further retries.
+    fn exhaustion(&self, rules: &Rules, batch: &[&Record]) -> Option<Condition> {
+        let (_, failure) = self.exhausted.as_ref().filter(|(end, _)| *end == end_of(batch))?;
+        let is_final =
+            rules.max_retries.is_some_and(|retries| self.attempts > retries) && !(rules.bisects && batch.len() > 1);
+        is_final.then(|| Condition::RetryAttemptsExhausted(failure.clone()))
+    }
+
+    fn handle_failure(
         &mut self,
         pass: &Pass<'_>,
         batch: &[&Record],
         index: usize,
         failure: Failure,
     ) -> Result<(), Failure> {
-        let failed = &batch[index..];
-        self.advance(failed[0].offset);
+        self.advance(batch[index].offset);
         if self.ends.last() != Some(&end_of(batch)) {
             self.ends.push(end_of(batch));
         }
@@ -140,7 +150,8 @@ impl Lane {
         if pass.rules.max_retries.is_none_or(|retries| self.attempts <= retries) {
             return Err(failure);
         }
-        self.discard(pass, failed, Condition::RetryAttemptsExhausted(failure)).await
+        self.exhausted = Some((end_of(batch), failure));
+        Ok(())
     }
 
     async fn discard(&mut self, pass: &Pass<'_>, records: &[&Record], condition: Condition) -> Result<(), Failure> {
