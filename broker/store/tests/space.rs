@@ -144,7 +144,8 @@ fn nine_tenths_of_a_deleted_log_are_freed_whatever_shares_its_files() {
 
 #[test]
 fn short_ranges_are_freed_however_few_they_are() {
-    let s = OnDisk::with(large_files());
+    // A small first segment can fill before the short batch, and become a file without dead bytes.
+    let s = OnDisk::with(StoreOptions { first_segment_bytes: 8 << 20, ..large_files() });
     let logs = [open(&s, 1, DAY), open(&s, 2, DAY)];
     for _ in 0..10 {
         fill(&logs[1..], 100, BATCH);
