@@ -1,6 +1,6 @@
 //! Finds the coordinators of groups and transactions.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use millrace_metadata::ErrorCode;
 use millrace_wire::kp::messages::FindCoordinatorRequest;
@@ -16,8 +16,11 @@ const GROUP: KeyType = KeyType { code: 0, name: "group" };
 const TRANSACTION: KeyType = KeyType { code: 1, name: "transaction" };
 const MAX_ATTEMPTS: usize = 20;
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
+/// The first pause after a coordinator change. It doubles up to [`RETRY_BACKOFF`].
+const MIN_BACKOFF: Duration = Duration::from_millis(25);
 
 /// A key type of FindCoordinator.
+#[derive(Clone, Copy)]
 struct KeyType {
     code: i8,
     name: &'static str,
@@ -26,11 +29,64 @@ struct KeyType {
 impl Client {
     /// Finds a group's coordinator. The first lookup in a cluster waits while `__consumer_offsets` is created.
     pub async fn coordinator(&self, group: &str) -> Result<Broker, Error> {
-        retry_while_loading(|| self.find_coordinator(GROUP, group)).await
+        self.retry_during_failover(|_| self.find_coordinator(GROUP, group)).await
     }
 
     pub async fn transaction_coordinator(&self, id: &str) -> Result<Broker, Error> {
-        retry_while_loading(|| self.find_coordinator(TRANSACTION, id)).await
+        self.retry_during_failover(|_| self.find_coordinator(TRANSACTION, id)).await
+    }
+
+    /// Runs `call` on the group's coordinator. While that is loading, moving or unreachable, repeats the lookup and the
+    /// call for the request timeout. A mutation whose response was lost is not repeated.
+    pub async fn at_coordinator<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        coordinator: &Broker,
+        group: &str,
+        call: impl Fn(Broker) -> F,
+    ) -> Result<T, Error> {
+        self.follow(coordinator, GROUP, group, call).await
+    }
+
+    /// As [`Client::at_coordinator`], for a transactional id.
+    pub(crate) async fn at_transaction_coordinator<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        coordinator: &Broker,
+        id: &str,
+        call: impl Fn(Broker) -> F,
+    ) -> Result<T, Error> {
+        self.follow(coordinator, TRANSACTION, id, call).await
+    }
+
+    async fn follow<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        first: &Broker,
+        key_type: KeyType,
+        key: &str,
+        call: impl Fn(Broker) -> F,
+    ) -> Result<T, Error> {
+        let call = &call;
+        self.retry_during_failover(|is_retry| async move {
+            let coordinator = if is_retry { self.find_coordinator(key_type, key).await? } else { first.clone() };
+            call(coordinator).await
+        })
+        .await
+    }
+
+    /// `attempt` is told whether it is a retry.
+    async fn retry_during_failover<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        attempt: impl Fn(bool) -> F,
+    ) -> Result<T, Error> {
+        let deadline = Instant::now() + self.config().request_timeout;
+        let mut backoff = MIN_BACKOFF;
+        let mut result = attempt(false).await;
+
+        while result.as_ref().is_err_and(is_failover) && Instant::now() + backoff < deadline {
+            tokio::time::sleep(backoff).await;
+            backoff = RETRY_BACKOFF.min(backoff * 2);
+            result = attempt(true).await;
+        }
+        result
     }
 
     async fn find_coordinator(&self, key_type: KeyType, key: &str) -> Result<Broker, Error> {
@@ -50,7 +106,14 @@ impl Client {
     }
 }
 
-/// Repeats a call for about 10 s while the coordinator is unavailable or loading.
+/// A broker that has not yet applied its own election also responds with `NOT_COORDINATOR`.
+fn is_failover(error: &Error) -> bool {
+    use ErrorCode::{CoordinatorLoadInProgress, CoordinatorNotAvailable, NotCoordinator};
+    error.is_connection_failure()
+        || matches!(error.code(), Some(NotCoordinator | CoordinatorNotAvailable | CoordinatorLoadInProgress))
+}
+
+/// Repeats a call to one broker, such as a listing, for about 10 s while its coordinator is unavailable or loading.
 pub async fn retry_while_loading<T, F>(mut call: impl FnMut() -> F) -> Result<T, Error>
 where
     F: Future<Output = Result<T, Error>>,

@@ -56,6 +56,12 @@ impl Error {
             || self.code() == Some(ErrorCode::UnsupportedVersion)
     }
 
+    /// Whether a broker could not be reached or did not respond, so that the request can succeed after a failover.
+    pub fn is_connection_failure(&self) -> bool {
+        matches!(self, Error::Unreachable { .. })
+            || matches!(self.request_error(), Some(ClientError::Io(_) | ClientError::Timeout(_)))
+    }
+
     pub(crate) fn request_error(&self) -> Option<&ClientError> {
         if let Error::Request(error) = self { Some(error) } else { None }
     }

@@ -12,7 +12,6 @@ use millrace_wire::messages::{
 };
 
 use crate::client::Client;
-use crate::coordinator::retry_while_loading;
 use crate::error::{Error, check};
 use crate::metadata::Broker;
 use crate::protocol::{CONSUMER_PROTOCOL, Offsets, decode_assignment, group_id};
@@ -50,7 +49,7 @@ impl Client {
     /// # Errors
     /// `GROUP_ID_NOT_FOUND` if it does not exist.
     pub async fn describe_group(&self, coordinator: &Broker, name: &str) -> Result<Group, Error> {
-        retry_while_loading(|| self.try_describe_group(coordinator, name)).await
+        self.at_coordinator(coordinator, name, |at| async move { self.try_describe_group(&at, name).await }).await
     }
 
     async fn try_describe_group(&self, coordinator: &Broker, name: &str) -> Result<Group, Error> {
@@ -154,7 +153,8 @@ impl Client {
 
     /// All of a group's committed offsets.
     pub async fn committed_offsets(&self, coordinator: &Broker, group: &str) -> Result<Offsets, Error> {
-        retry_while_loading(|| async { self.broker(coordinator).connection().await?.fetch_offsets(group).await }).await
+        let fetch = |at| async move { self.broker(&at).connection().await?.fetch_offsets(group).await };
+        self.at_coordinator(coordinator, group, fetch).await
     }
 }
 

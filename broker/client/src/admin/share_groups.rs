@@ -9,7 +9,6 @@ use millrace_wire::messages::describe_share_group_offsets_request::DescribeShare
 use millrace_wire::messages::{AlterShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequest, ListGroupsRequest};
 
 use crate::client::Client;
-use crate::coordinator::retry_while_loading;
 use crate::error::{Error, check};
 use crate::metadata::Broker;
 use crate::protocol::{Offsets, TopicPartition, str_bytes};
@@ -35,7 +34,8 @@ impl Client {
     /// The offsets of a group of any type.
     pub async fn positions(&self, coordinator: &Broker, group: &str, is_share: bool) -> Result<Positions, Error> {
         if is_share {
-            return retry_while_loading(|| self.share_positions(coordinator, group)).await;
+            let fetch = |at| async move { self.share_positions(&at, group).await };
+            return self.at_coordinator(coordinator, group, fetch).await;
         }
         Ok(Positions { offsets: self.committed_offsets(coordinator, group).await?, lags: BTreeMap::new() })
     }
@@ -63,6 +63,11 @@ impl Client {
 
     /// Sets the start offsets of a share group without members, and forgets what it has acknowledged after them.
     pub async fn reset_share_offsets(&self, coordinator: &Broker, group: &str, offsets: &Offsets) -> Result<(), Error> {
+        let alter = |at| async move { self.alter_share_offsets(&at, group, offsets).await };
+        self.at_coordinator(coordinator, group, alter).await
+    }
+
+    async fn alter_share_offsets(&self, coordinator: &Broker, group: &str, offsets: &Offsets) -> Result<(), Error> {
         let offsets = Vec::from_iter(offsets);
         let topics = offsets.chunk_by(|a, b| a.0.0 == b.0.0).map(|topic| {
             let partitions = topic.iter().map(|((_, index), offset)| AlterShareGroupOffsetsRequestPartition {
