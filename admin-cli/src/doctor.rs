@@ -1,8 +1,9 @@
 //! `millrace doctor`.
 
 use clap::Args;
-use millrace_admin::doctor::{Finding, Report, Severity, diagnose};
+use millrace_admin::doctor::{Report, Severity, diagnose};
 
+use crate::admin::findings::show;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Cell, Page, Render};
@@ -10,7 +11,7 @@ use crate::output::{Cell, Page, Render};
 /// Diagnose current and imminent cluster problems, and suggest fixes.
 ///
 /// Connects to every broker at its advertised address, and checks certificates, clocks, partitions, disks, controllers,
-/// ACLs, open transactions and hot shards. Changes nothing. The exit code is 6 if something needs fixing.
+/// ACLs, open transactions, consumer lag and hot shards. Changes nothing. The exit code is 6 if something needs fixing.
 #[derive(Debug, Args)]
 pub struct Doctor {}
 
@@ -30,6 +31,9 @@ impl Render for Report {
 
         let checked = done.join(", ");
         match self.findings.iter().filter(|finding| finding.severity != Severity::Note).count() {
+            0 if done.len() < self.checks.len() => {
+                page.fields([("no problem found;", format!("checked {checked}").into())])
+            }
             0 => page.fields([("healthy;", Cell::good(format!("checked {checked}")))]),
             count => page.fields([("checked", checked.into()), ("findings", Cell::bad(count.to_string()))]),
         }
@@ -37,21 +41,6 @@ impl Render for Report {
 
     fn names(&self) -> Vec<String> {
         self.findings.iter().map(|finding| finding.what.clone()).collect()
-    }
-}
-
-fn show(finding: &Finding, page: &mut Page) {
-    page.gap();
-    let what = finding.what.clone();
-    let head = match finding.severity {
-        Severity::Problem => ("PROBLEM", Cell::bad(what)),
-        Severity::Warning => ("WARNING", Cell::warning(what)),
-        Severity::Note => ("NOTE", what.into()),
-    };
-    let remedy = ("remedy ", finding.remedy.as_str().into());
-    match &finding.command {
-        Some(command) => page.fields([head, remedy, ("command", command.as_str().into())]),
-        None => page.fields([head, remedy]),
     }
 }
 

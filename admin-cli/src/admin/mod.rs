@@ -4,6 +4,7 @@ pub mod balance;
 pub mod display;
 pub mod dry_run;
 pub mod elections;
+pub mod findings;
 pub mod operation_progress;
 pub mod reassign;
 pub mod throttle;

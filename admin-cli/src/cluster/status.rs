@@ -1,20 +1,20 @@
 //! `millrace cluster status`.
 
 use clap::Args;
-use millrace_client::name_of;
-use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
+use millrace_admin::doctor::{Check, Finding, incidents};
+use millrace_admin::health::{Health, State};
+use millrace_admin::quorum::{MAJORITY, NO_LEADER, Quorum};
 use serde::Serialize;
 
-use crate::admin::brokers::{State as BrokerState, cluster};
-use crate::admin::quorum::{MAJORITY, NO_LEADER, Role, controllers};
-use crate::admin::reassign::moving;
+use crate::admin::findings::show;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Cell, Page, Render, list};
 
 /// Summarize cluster health.
 ///
-/// The exit code is 6 if partitions are offline or there is no active controller.
+/// Also names failed disks, hanging transactions and groups that are far behind. The exit code is 6 if partitions are
+/// offline or no active controller responds.
 #[derive(Debug, Args)]
 pub struct Status {}
 
@@ -23,73 +23,92 @@ pub struct Status {}
 pub struct Report {
     cluster_id: String,
     state: State,
+    /// Why the partition counts may be outdated; null if they are current.
+    stale: Option<String>,
     /// IDs of live brokers.
     brokers: Vec<i32>,
-    /// IDs of registered brokers that are down.
+    /// IDs of registered brokers that are fenced or do not respond.
     brokers_missing: Vec<i32>,
     /// Null if not reported.
     controller_leader: Option<i32>,
     controller_voters: Vec<i32>,
+    /// IDs of voters that are down or lagging.
+    controllers_missing: Vec<i32>,
     topics: usize,
     partitions: usize,
     partitions_offline: usize,
     partitions_under_replicated: usize,
     /// Null if the user is not authorized to list them.
     reassignments: Option<usize>,
+    /// Of disks, transactions and groups, as in `millrace doctor`.
+    findings: Vec<Finding>,
+    /// Those of these three checks that could not run.
+    skipped: Vec<Check>,
+    #[serde(skip)]
+    controllers: Cell,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-enum State {
-    Ok,
-    /// Every partition has a leader, but redundancy is reduced. `acks=all` fails below `min.insync.replicas`.
-    Degraded,
-    /// Some partitions are unavailable.
-    Unavailable,
-    /// There is no active controller, so the other data may be stale.
-    NoController,
-}
-
-impl Render for Report {
-    fn page(&self, page: &mut Page) {
-        let state = match self.state {
+impl Report {
+    fn state(&self) -> Cell {
+        match self.state {
             State::Ok => Cell::good("ok"),
             State::Degraded => Cell::warning("degraded: every partition has a leader, but redundancy is reduced"),
             State::Unavailable => Cell::bad("unavailable: some partitions cannot serve requests"),
             State::NoController => Cell::bad(NO_LEADER),
-        };
+            State::Unknown => Cell::bad("unknown"),
+        }
+    }
 
+    fn partitions(&self) -> Cell {
+        let all = self.partitions;
+        match (self.partitions_offline, self.partitions_under_replicated) {
+            _ if self.stale.is_some() => Cell::bad(format!("{all}, state unknown")),
+            (0, 0) => Cell::good(format!("{all} in {} topics", self.topics)),
+            (0, under) => Cell::warning(format!("{all}, of which {under} under-replicated")),
+            (offline, under) => Cell::bad(format!("{all}, of which {offline} offline, {under} under-replicated")),
+        }
+    }
+}
+
+impl Render for Report {
+    fn page(&self, page: &mut Page) {
         let brokers = if self.brokers_missing.is_empty() {
             Cell::good(list(&self.brokers))
         } else {
             Cell::warning(format!("{}; missing {}", list(&self.brokers), list(&self.brokers_missing)))
         };
-
-        let partitions = match (self.partitions_offline, self.partitions_under_replicated) {
-            (0, 0) => Cell::good(format!("{} in {} topics", self.partitions, self.topics)),
-            (0, under) => Cell::warning(format!("{}, of which {under} under-replicated", self.partitions)),
-            (offline, under) => {
-                Cell::bad(format!("{}, of which {offline} offline, {under} under-replicated", self.partitions))
-            }
-        };
-
-        let leader = self.controller_leader.map(|leader| format!("{leader} leads {}", list(&self.controller_voters)));
         page.fields([
-            ("state", state),
+            ("state", self.state()),
             ("cluster", self.cluster_id.as_str().into()),
             ("brokers", brokers),
-            ("controllers", leader.into()),
-            ("partitions", partitions),
+            ("controllers", self.controllers.clone()),
+            ("partitions", self.partitions()),
             ("reassignments", self.reassignments.into()),
         ]);
 
-        if self.state == State::NoController {
+        if self.state != State::Ok {
             page.gap();
-            page.line("Brokers and partitions are shown as of the last active controller.");
-            page.line(MAJORITY);
-        } else if self.partitions_offline + self.partitions_under_replicated > 0 {
+        }
+        match &self.stale {
+            Some(_) if self.state == State::NoController => page.line(MAJORITY),
+            Some(cause) => page.line(cause),
+            None if self.partitions_offline + self.partitions_under_replicated > 0 => {
+                page.line("`millrace topic list --unhealthy --internal` names the topics.");
+            }
+            None => {}
+        }
+        if self.state != State::Ok {
+            page.line("`millrace doctor` gives the remedies.");
+        }
+
+        for finding in &self.findings {
+            show(finding, page);
+        }
+        if !self.skipped.is_empty() {
             page.gap();
-            page.line("`millrace topic list --unhealthy` names the topics.");
+        }
+        for Check { name, skipped } in &self.skipped {
+            page.fields([("unknown", Cell::warning(format!("{name}: {}", skipped.as_deref().unwrap_or_default())))]);
         }
     }
 
@@ -106,54 +125,52 @@ impl Subcommand for Status {
 
     async fn run(self, cx: &mut Cx) -> Result<Report, Error> {
         let client = cx.cluster().await?;
-        let cluster = cluster(client).await?;
-        let (active, missing): (Vec<_>, Vec<_>) =
-            cluster.brokers.iter().partition(|broker| broker.state == BrokerState::Active);
-        let partitions: Vec<_> = cluster.metadata.topics.iter().flat_map(|topic| &topic.partitions).collect();
-        let offline = partitions.iter().filter(|p| p.leader_id.0 < 0).count();
-        let moving = moving(client).await.ok();
-
-        // Replicas still being added do not count as out of sync.
-        let arrives = |topic: &str, partition: i32, broker: i32| {
-            let mut known = moving.iter().flatten().filter(|m| m.topic == topic && m.partition == partition);
-            known.any(|moving| moving.adding.contains(&broker))
-        };
-
-        let lacks = |topic: &MetadataResponseTopic| {
-            let led = topic.partitions.iter().filter(|partition| partition.leader_id.0 >= 0);
-            let lacking = led.filter(|partition| {
-                let mut missing = partition.replica_nodes.iter().filter(|id| !partition.isr_nodes.contains(id));
-                missing.any(|id| !arrives(name_of(topic), partition.partition_index, id.0))
-            });
-            lacking.count()
-        };
-
-        let under: usize = cluster.metadata.topics.iter().map(lacks).sum();
-        let quorum = controllers(client).await?;
-        let voters: Vec<_> = quorum.iter().flatten().filter(|controller| controller.role != Role::Observer).collect();
-        let state = match (offline, under + missing.len()) {
-            _ if quorum.as_ref().is_some_and(Vec::is_empty) => State::NoController,
-            (0, 0) => State::Ok,
-            (0, _) => State::Degraded,
-            _ => State::Unavailable,
-        };
-
-        if matches!(state, State::Unavailable | State::NoController) {
+        let health = Health::fetch(client).await?;
+        let incidents = incidents(client, &health).await;
+        let state = health.state();
+        if !matches!(state, State::Ok | State::Degraded) {
             cx.mark_unhealthy();
         }
 
+        let partitions = health.partitions();
+        let quorum = health.quorum.as_ref().unwrap_or(&Quorum::NotReported);
         Ok(Report {
-            cluster_id: cluster.id.clone(),
+            cluster_id: health.cluster.id.clone(),
             state,
-            brokers: active.iter().map(|broker| broker.id).collect(),
-            brokers_missing: missing.iter().map(|broker| broker.id).collect(),
-            controller_leader: voters.iter().find(|voter| voter.role == Role::Leader).map(|leader| leader.id),
-            controller_voters: voters.iter().map(|voter| voter.id).collect(),
-            topics: cluster.metadata.topics.len(),
-            partitions: partitions.len(),
-            partitions_offline: offline,
-            partitions_under_replicated: under,
-            reassignments: moving.map(|moving| moving.len()),
+            stale: health.staleness().map(|staleness| staleness.what()),
+            brokers: health.responsive_brokers().iter().map(|broker| broker.id).collect(),
+            brokers_missing: health.missing_brokers(),
+            controller_leader: quorum.leader().map(|leader| leader.id),
+            controller_voters: quorum.voters().map(|voter| voter.id).collect(),
+            controllers_missing: quorum.lagging().map(|voter| voter.id).collect(),
+            topics: health.cluster.metadata.topics.len(),
+            partitions: partitions.all,
+            partitions_offline: partitions.offline,
+            partitions_under_replicated: partitions.under_replicated,
+            reassignments: health.reassignments(),
+            findings: incidents.findings,
+            skipped: incidents.checks.into_iter().filter(|check| check.skipped.is_some()).collect(),
+            controllers: controllers(&health),
         })
+    }
+}
+
+fn controllers(health: &Health) -> Cell {
+    let quorum = match &health.quorum {
+        Ok(Quorum::Lost) => return Cell::bad("none is active"),
+        Ok(Quorum::Summarized { lagging_voters: 0 }) => return "one is active".into(),
+        Ok(Quorum::Summarized { lagging_voters }) => {
+            return Cell::warning(format!("one is active; {lagging_voters} missing"));
+        }
+        Ok(Quorum::NotReported) => return "unknown: this needs Describe on the cluster".into(),
+        Err(error) => return Cell::bad(format!("unknown: {}", error.what())),
+        Ok(quorum) => quorum,
+    };
+
+    let leader = list(quorum.leader().map(|leader| leader.id));
+    let voters = list(quorum.voters().map(|voter| voter.id));
+    match list(quorum.lagging().map(|voter| voter.id)) {
+        missing if missing.is_empty() => format!("{leader} leads {voters}").into(),
+        missing => Cell::warning(format!("{leader} leads {voters}; missing {missing}")),
     }
 }

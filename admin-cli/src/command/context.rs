@@ -1,5 +1,6 @@
 //! The context of a running subcommand.
 
+use millrace_admin::health::Health;
 use millrace_client::Client;
 
 use super::Example;
@@ -73,6 +74,14 @@ impl Cx {
     /// Marks the result as unhealthy, which affects the exit code.
     pub fn mark_unhealthy(&mut self) {
         self.unhealthy = true;
+    }
+
+    /// If leaders, ISRs and broker states may be outdated, prints why and marks the result as unhealthy.
+    pub fn warn_if_stale(&mut self, health: &Health) {
+        if let Some(staleness) = health.staleness() {
+            report_error(&staleness);
+            self.mark_unhealthy();
+        }
     }
 
     /// Sets the message shown on Ctrl-C: what continues in the cluster, and how to resume.

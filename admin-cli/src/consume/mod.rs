@@ -17,6 +17,7 @@ use crate::error::Error;
 use crate::output::{Progress, Silent, is_redirected_to_file, unread};
 use crate::records::{AutoCreate, Bounds, Position, between};
 use crate::terminal::Stop;
+use crate::text::some;
 pub use printer::PrintOptions;
 use printer::Printer;
 
@@ -149,7 +150,10 @@ impl Consume {
                 () = idle.expired() => None,
                 portions = reader.poll() => portions?,
             };
-            let Some(portions) = portions else { return Ok(()) };
+            let Some(portions) = portions else {
+                report_blocked(&reader);
+                return Ok(());
+            };
 
             for portion in portions {
                 if printer.print(&portion)?.is_some() {
@@ -165,6 +169,16 @@ impl Consume {
                 progress.at(passed);
             }
         }
+    }
+}
+
+/// Says where an open transaction ended the output early.
+fn report_blocked(reader: &PartitionReader) {
+    let blocked = reader.blocked().iter().map(|((topic, index), offset)| format!("{topic}-{index} at offset {offset}"));
+    let blocked = some(blocked);
+    if !blocked.is_empty() {
+        eprintln!("millrace: the output stops where an open transaction begins: {blocked}");
+        eprintln!("  `millrace txn list --open` names its producer, and --uncommitted prints the later records.");
     }
 }
 
@@ -291,7 +305,10 @@ impl GroupConsumer {
                 }
                 // A member without partitions waits for another member to leave.
                 portions = reader.poll(), if !(self.subcommand.follow && partitions.is_empty()) => {
-                    let Some(portions) = portions? else { return Ok(StopReason::Done) };
+                    let Some(portions) = portions? else {
+                        report_blocked(&reader);
+                        return Ok(StopReason::Done);
+                    };
                     for portion in portions {
                         let end = self.printer.print(&portion)?;
                         idle.record(&portion);

@@ -1,14 +1,12 @@
 //! `millrace group delete-offsets`.
 
 use clap::Args;
-use millrace_client::{group_id, topic_name};
-use millrace_wire::kp::messages::OffsetDeleteRequest;
-use millrace_wire::kp::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
+use millrace_admin::groups::delete_offsets;
 use serde::Serialize;
 
 use super::READ;
 use crate::command::{Cx, Example, Subcommand, example};
-use crate::error::{Error, check};
+use crate::error::Error;
 use crate::output::Summary;
 use crate::terminal::Destructive;
 use crate::text::visible;
@@ -52,10 +50,8 @@ impl Subcommand for DeleteOffsets {
         }
 
         let committed = client.committed_offsets(&coordinator, &name).await?;
-        let indexes = committed.keys().filter(|key| key.0 == topic).map(|key| key.1);
-        let entries: Vec<_> =
-            indexes.map(|at| OffsetDeleteRequestPartition::default().with_partition_index(at)).collect();
-        let partitions = entries.len();
+        let indexes: Vec<i32> = committed.keys().filter(|key| key.0 == topic).map(|key| key.1).collect();
+        let partitions = indexes.len();
         let subject = format!("offsets of group {name} in topic {topic}");
         if partitions == 0 {
             return Err(Error::failed(format!("there are no {subject}"), "Run `millrace group describe` to see them."));
@@ -63,14 +59,7 @@ impl Subcommand for DeleteOffsets {
 
         guard.confirm(&visible(format!("The {subject} will be deleted: {partitions} partition(s).")))?;
         if !guard.dry_run() {
-            let entry = OffsetDeleteRequestTopic::default().with_name(topic_name(&topic)).with_partitions(entries);
-            let request = OffsetDeleteRequest::default().with_group_id(group_id(&name)).with_topics(vec![entry]);
-            let response = client.mutate_at(&coordinator, &request).await?;
-            check(&subject, response.error_code, None)?;
-            let results = response.topics.iter().flat_map(|topic| &topic.partitions);
-            for partition in results {
-                check(&subject, partition.error_code, None)?;
-            }
+            delete_offsets(client, &coordinator, &name, &topic, &indexes).await?;
         }
 
         let line = format!("{subject} {}: {partitions} partition(s)", guard.deleted());

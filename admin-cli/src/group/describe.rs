@@ -1,10 +1,8 @@
 //! `millrace group describe`.
 
 use clap::Args;
-use millrace_admin::groups::{Uncommitted, aws};
+use millrace_admin::groups::{PartitionOffsets, Uncommitted, aws, positions};
 use millrace_client::admin::groups;
-use millrace_client::admin::offsets::LATEST;
-use millrace_client::admin::share_groups::Positions;
 use millrace_client::{Broker, Client};
 use serde::Serialize;
 
@@ -34,15 +32,9 @@ pub struct Described {
     members: Vec<Member>,
     offsets: Vec<Offset>,
     /// The sum over `offsets`; null if there are none, or if any lag is unknown.
-    pub lag: Option<i64>,
+    lag: Option<i64>,
     /// The other partitions of the same topics.
     uncommitted: Uncommitted,
-}
-
-impl Described {
-    pub fn member_count(&self) -> usize {
-        self.members.len()
-    }
 }
 
 #[derive(Debug, Serialize)]
@@ -153,30 +145,25 @@ impl Subcommand for Describe {
     }
 }
 
-pub async fn describe(client: &Client, coordinator: &Broker, name: String) -> Result<Described, Error> {
+async fn describe(client: &Client, coordinator: &Broker, name: String) -> Result<Described, Error> {
     let group = client.describe_group(coordinator, &name).await?;
-    let Positions { offsets: committed, lags } = client.positions(coordinator, &name, group.is_share).await?;
-    let mut topics: Vec<String> = committed.keys().map(|(topic, _)| topic.clone()).collect();
-    topics.dedup();
+    let committed = client.positions(coordinator, &name, group.is_share).await?;
+    let (partitions, uncommitted) = positions(client, &group, &committed).await?;
 
-    let metadata = client.metadata(Some(&topics)).await?;
-    let has_offset = |topic: &str, partition| committed.contains_key(&(topic.to_owned(), partition));
-    let ends = client.list_offsets(&metadata, has_offset, LATEST).await?;
-    let offset = |(key, committed): (&(String, i32), &i64)| {
-        let end = ends.get(key).copied();
-        let lag = lags.get(key).copied().or(end.map(|end| end.saturating_sub(*committed).max(0)));
-        let reads = |member: &&groups::Member| member.partitions.get(&key.0).is_some_and(|all| all.contains(&key.1));
+    let offset = |one: &PartitionOffsets| {
+        let reads = |member: &&groups::Member| {
+            member.partitions.get(&one.topic).is_some_and(|all| all.contains(&one.partition))
+        };
         let reader = group.members.iter().find(reads);
-
-        Offset {
-            topic: key.0.clone(),
-            partition: key.1,
-            committed: *committed,
-            end,
-            lag,
+        Some(Offset {
+            topic: one.topic.clone(),
+            partition: one.partition,
+            committed: one.committed?,
+            end: one.end,
+            lag: one.lag,
             member: reader.map(|member| member.id.clone()),
             client_id: reader.map(|member| member.client_id.clone()),
-        }
+        })
     };
 
     let member = |member: groups::Member| Member {
@@ -186,15 +173,15 @@ pub async fn describe(client: &Client, coordinator: &Broker, name: String) -> Re
         host: member.host,
     };
 
-    let offsets: Vec<_> = committed.iter().map(offset).collect();
+    let offsets: Vec<_> = partitions.iter().filter_map(offset).collect();
     Ok(Described {
         state: group.state,
         assignor: group.assignor,
         coordinator: coordinator.id,
         coordinator_address: format!("{}:{}", coordinator.host, coordinator.port),
         members: group.members.into_iter().map(member).collect(),
-        lag: offsets.iter().map(|offset| offset.lag).sum::<Option<i64>>().filter(|_| !offsets.is_empty()),
-        uncommitted: Uncommitted::find(&metadata, &committed),
+        lag: PartitionOffsets::total(&partitions).map(|lag| lag.records),
+        uncommitted,
         offsets,
         name,
     })

@@ -1,18 +1,15 @@
 //! `millrace group explain`.
 
-use std::time::Duration;
-
 use clap::Args;
-use indicatif::HumanDuration;
-use millrace_admin::groups::{PartitionOffsets, positions};
-use millrace_client::admin::groups::Group;
+use millrace_admin::groups::{GroupFinding, PartitionOffsets, explain, positions};
+use millrace_admin::text::duration;
+use millrace_client::{Client, Offsets};
 use serde::Serialize;
 
 use super::READ;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Cell, Columns, Page, Render, Row, list};
-use crate::timestamp::{now_ms, second};
+use crate::output::{Cell, Columns, Page, Render, Row};
 
 /// Diagnose a group: its state, lag and problems.
 #[derive(Debug, Args)]
@@ -31,9 +28,9 @@ pub struct Explained {
     /// Null if the coordinator reports none.
     last_rebalance: Option<Rebalance>,
     members: Vec<Member>,
-    partitions: Vec<PartitionOffsets>,
+    partitions: Vec<Partition>,
     /// The wording is not stable.
-    findings: Vec<Finding>,
+    findings: Vec<GroupFinding>,
 }
 
 /// The start of the group's last rebalance.
@@ -62,27 +59,28 @@ impl Row for Member {
     }
 }
 
-impl Row for PartitionOffsets {
+#[derive(Debug, Serialize)]
+struct Partition {
+    #[serde(flatten)]
+    offsets: PartitionOffsets,
+    /// The time between the oldest unread record and the newest. The lag in time is `behind_ms`.
+    lag_ms: Option<i64>,
+}
+
+impl Row for Partition {
     fn columns(columns: &mut Columns<Self>) {
-        columns.text("TOPIC", |position| position.topic.clone());
-        columns.number("PARTITION", |position| position.partition);
-        columns.text("READ BY", |position| position.client_id.clone());
-        columns.number("COMMITTED", |position| position.committed);
-        columns.number("END", |position| position.end);
-        columns.number("LAG", |position| position.lag);
-        columns.text("BEHIND BY", |position| position.waits_since.map(|at| HumanDuration(since(at)).to_string()));
+        columns.text("TOPIC", |row| row.offsets.topic.clone());
+        columns.number("PARTITION", |row| row.offsets.partition);
+        columns.text("READ BY", |row| row.offsets.client_id.clone());
+        columns.number("COMMITTED", |row| row.offsets.committed);
+        columns.number("END", |row| row.offsets.end);
+        columns.number("LAG", |row| row.offsets.lag);
+        columns.text("BEHIND BY", |row| row.offsets.waits_since.and(row.offsets.behind_ms).map(duration));
     }
 
     fn name(&self) -> String {
-        format!("{}-{}", self.topic, self.partition)
+        self.offsets.name()
     }
-}
-
-#[derive(Debug, PartialEq, Eq, Serialize)]
-struct Finding {
-    /// Whether it needs action.
-    warning: bool,
-    text: String,
 }
 
 impl Render for Explained {
@@ -110,10 +108,10 @@ impl Subcommand for Explain {
         let client = cx.cluster().await?;
         let coordinator = client.coordinator(&self.group).await?;
         let group = client.describe_group(&coordinator, &self.group).await?;
-        let committed = client.positions(&coordinator, &self.group, group.is_share).await?.offsets;
+        let committed = client.positions(&coordinator, &self.group, group.is_share).await?;
         let (partitions, uncommitted) = positions(client, &group, &committed).await?;
-        let mut findings = findings(&group, &partitions, coordinator.id);
-        findings.extend(uncommitted.names().map(|names| Finding {
+        let mut findings = explain(client, &group, &partitions, coordinator.id).await;
+        findings.extend(uncommitted.names().map(|names| GroupFinding {
             warning: false,
             text: format!("no offset is committed, so consumers start at their auto.offset.reset: {names}"),
         }));
@@ -131,129 +129,25 @@ impl Subcommand for Explain {
             coordinator: coordinator.id,
             last_rebalance: group.last_rebalance.map(|last| Rebalance { at_ms: last.at_ms, reason: last.reason }),
             members: members.collect(),
-            partitions,
+            partitions: with_spans(client, partitions).await?,
             findings,
         })
     }
 }
 
-/// Derives findings from the group's state, members and offsets.
-fn findings(group: &Group, positions: &[PartitionOffsets], coordinator: i32) -> Vec<Finding> {
-    let mut found = Vec::new();
-    let mut add = |warning: bool, text: String| found.push(Finding { warning, text });
-    let working = group.state == "Stable";
-    let assigned = positions.iter().filter(|position| position.client_id.is_some()).count();
+async fn with_spans(client: &Client, partitions: Vec<PartitionOffsets>) -> Result<Vec<Partition>, Error> {
+    let key = |one: &PartitionOffsets| (one.topic.clone(), one.partition);
+    let lagging = partitions.iter().filter(|one| one.waits_since.is_some());
+    let last: Offsets = lagging.filter_map(|one| Some((key(one), one.end? - 1))).collect();
+    let mut topics: Vec<String> = last.keys().map(|(topic, _)| topic.clone()).collect();
+    topics.dedup();
 
-    match group.state.as_str() {
-        "Stable" => add(false, format!("{} member(s) read {assigned} partition(s)", group.members.len())),
-        "Empty" => add(true, "nobody reads: the group has no members, only offsets".to_owned()),
-        "PreparingRebalance" => add(true, "rebalance in progress: waiting for members to rejoin".to_owned()),
-        "CompletingRebalance" | "Assigning" => {
-            add(true, "rebalance in progress: waiting for the new assignment".to_owned());
-        }
-        "Reconciling" => add(true, "rebalance in progress: members are revoking and acquiring partitions".to_owned()),
-        _ => {}
-    }
-
-    let idle = group.members.iter().filter(|member| member.partitions.values().all(Vec::is_empty)).count();
-    if working && idle > 0 {
-        add(true, format!("{idle} member(s) are idle: there are fewer partitions than members"));
-    }
-
-    let named =
-        |of: &dyn Fn(&PartitionOffsets) -> bool| list(positions.iter().filter(|position| of(position)).map(Row::name));
-    let mut warn_about = |of: &dyn Fn(&PartitionOffsets) -> bool, what: &str| match named(of) {
-        none if none.is_empty() => {}
-        some => add(true, format!("{what}: {some}")),
+    let metadata = client.metadata(Some(&topics)).await?;
+    let newest = client.batch_timestamps(&metadata, &last).await.unwrap_or_default();
+    let with_span = |offsets: PartitionOffsets| {
+        let span =
+            newest.get(&key(&offsets)).zip(offsets.waits_since).map(|(newest, since)| (newest.max - since).max(0));
+        Partition { lag_ms: span.or(offsets.lag.filter(|lag| *lag == 0)), offsets }
     };
-    warn_about(&|position| working && position.client_id.is_none(), "offsets are committed, but no member is assigned");
-    warn_about(
-        &|position| position.committed < position.begin && position.committed.is_some(),
-        "records were deleted before they were read",
-    );
-    warn_about(
-        &|position| position.end.is_some() && position.committed > position.end,
-        "the committed offset is beyond the end",
-    );
-
-    match positions.iter().filter(|position| position.lag > Some(0)).max_by_key(|position| position.lag) {
-        Some(worst) => {
-            let lag = worst.lag.unwrap_or_default();
-            let time = worst.waits_since.map(|at| format!(" and {}", HumanDuration(since(at)))).unwrap_or_default();
-            add(false, format!("farthest behind is {}, by {lag} record(s){time}", worst.name()));
-        }
-        None if positions.iter().any(|position| position.lag.is_some()) => {
-            add(false, "there is no lag at the committed offsets".to_owned())
-        }
-        None => {}
-    }
-
-    add(
-        false,
-        match &group.last_rebalance {
-            Some(last) => format!("the last rebalance was at {}: {}", second(last.at_ms), last.reason),
-            // Kafka's protocol lacks this, and a new coordinator has no history.
-            None => {
-                format!("why the group rebalanced last may stand in the log of its coordinator, broker {coordinator}")
-            }
-        },
-    );
-
-    found
-}
-
-fn since(ms: i64) -> Duration {
-    Duration::from_millis(now_ms().saturating_sub(ms).try_into().unwrap_or(0))
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeMap;
-
-    use super::*;
-    use millrace_client::admin::groups;
-
-    fn member(partitions: &[i32]) -> groups::Member {
-        groups::Member {
-            id: "m".to_owned(),
-            instance_id: None,
-            client_id: "c".to_owned(),
-            host: "/127.0.0.1".to_owned(),
-            partitions: BTreeMap::from([("t".to_owned(), partitions.to_vec())]),
-        }
-    }
-
-    fn position(partition: i32, committed: i64) -> PartitionOffsets {
-        PartitionOffsets {
-            topic: "t".to_owned(),
-            partition,
-            client_id: Some("c".to_owned()),
-            committed: Some(committed),
-            begin: Some(10),
-            end: Some(20),
-            lag: Some((20 - committed).max(0)),
-            lag_ms: Some(1250),
-            waits_since: Some(now_ms() - 2 * 3_600_000),
-        }
-    }
-
-    fn reported(state: &str, members: Vec<groups::Member>, positions: &[PartitionOffsets]) -> String {
-        let group =
-            Group { is_share: false, state: state.to_owned(), assignor: String::new(), members, last_rebalance: None };
-        findings(&group, positions, 1).into_iter().map(|finding| finding.text + "\n").collect()
-    }
-
-    #[test]
-    fn findings_describe_the_problems() {
-        let healthy = reported("Stable", vec![member(&[0])], &[position(0, 20)]);
-        assert!(healthy.starts_with("1 member(s) read 1 partition(s)\nthere is no lag"), "{healthy}");
-        let idle = reported("Stable", vec![member(&[0]), member(&[])], &[position(0, 15)]);
-        assert!(idle.contains("1 member(s) are idle"), "{idle}");
-        assert!(idle.contains("farthest behind is t-0, by 5 record(s) and 2 hours"), "{idle}");
-        let lost = reported("Empty", Vec::new(), &[position(0, 5), position(1, 21)]);
-        assert!(
-            lost.contains("deleted before they were read: t-0\n") && lost.contains("beyond the end: t-1\n"),
-            "{lost}"
-        );
-    }
+    Ok(partitions.into_iter().map(with_span).collect())
 }

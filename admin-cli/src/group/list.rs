@@ -2,14 +2,17 @@
 
 use clap::Args;
 use futures::StreamExt;
-use millrace_admin::groups::{Listing, OFFSETS_TOPIC as OFFSETS, aws, leaderless_partitions, list};
+use millrace_admin::deadline::Deadline;
+use millrace_admin::groups::{GroupLag, Listing, lags};
+use millrace_admin::health::Health;
+use millrace_admin::text::duration;
 use millrace_client::{Broker, Client};
 use serde::Serialize;
 
-use super::describe::{Described, describe};
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Columns, Format, Row};
+use crate::timestamp::now_ms;
 
 /// Groups that are described at the same time.
 const CONCURRENT_GROUPS: usize = 16;
@@ -32,15 +35,8 @@ pub struct Listed {
     members: Option<usize>,
     /// The total lag; null if the group has no offsets, or if any lag is unknown.
     lag: Option<i64>,
-}
-
-impl Listed {
-    fn of_consumer(consumer: aws::Consumer) -> Listed {
-        let members = Some(consumer.owners().len());
-        let lag = consumer.lag();
-        let Listing { name, kind, protocol, state } = consumer.listing;
-        Listed { name, kind, protocol, state, coordinator: consumer.coordinator, members, lag }
-    }
+    /// The age of the oldest unread record; null in the same cases.
+    behind_ms: Option<i64>,
 }
 
 impl Row for Listed {
@@ -51,6 +47,7 @@ impl Row for Listed {
         columns.text("STATE", |group| group.state.clone());
         columns.number("MEMBERS", |group| group.members);
         columns.number("LAG", |group| group.lag);
+        columns.text("BEHIND BY", |group| group.behind_ms.filter(|_| group.lag > Some(0)).map(duration));
         columns.number("COORDINATOR", |group| group.coordinator).wide();
     }
 
@@ -64,55 +61,36 @@ impl Subcommand for List {
 
     const EXAMPLES: &'static [Example] = &[example("millrace group list")];
 
-    /// Asks every broker, since each lists only the groups it coordinates.
     async fn run(self, cx: &mut Cx) -> Result<Vec<Listed>, Error> {
         let names_only = cx.format() == Format::Name;
         let client = cx.cluster().await?;
-        let mut groups = Vec::new();
-        let mut failures = Vec::new();
-        for broker in client.brokers().await? {
-            match of_broker(client, &broker, names_only).await {
-                Ok(listed) => groups.extend(listed),
-                Err(error) => failures.push((broker.id, error)),
-            }
-        }
+        let health = Health::fetch(client).await?;
+        let deadline = health.incident_deadline();
+        let lags = lags(client, deadline).await?;
 
-        let consumers = aws::describe(client, None)
-            .await
-            .unwrap_or_else(|error| aws::Consumers { found: Vec::new(), error: Some(error) });
-        groups.extend(consumers.found.into_iter().map(Listed::of_consumer));
+        let coordinators = if names_only { Vec::new() } else { health.responsive_brokers() };
+        let rows = lags.groups.into_iter().map(|group| row(client, &coordinators, group, deadline));
+        let rows = futures::stream::iter(rows).buffered(CONCURRENT_GROUPS).collect().await;
 
-        let leaderless = leaderless_partitions(client).await?;
-        if let Some(error) = &consumers.error {
+        cx.warn_if_stale(&health);
+        for error in &lags.errors {
             cx.report_error(error);
         }
-        for (id, error) in failures {
-            cx.report_error(&error);
-            eprintln!("  The groups that broker {id} coordinates are not listed.");
-        }
-        if leaderless > 0 {
-            let what = format!("{leaderless} partition(s) of {OFFSETS} have no leader, so their groups are not listed");
-            cx.report_error(&Error::failed(what, "Run `millrace doctor` to find the cause."));
-        }
-        groups.sort_by(|a, b| a.name.cmp(&b.name));
-        Ok(groups)
+        Ok(rows)
     }
 }
 
-async fn of_broker(client: &Client, broker: &Broker, names_only: bool) -> Result<Vec<Listed>, Error> {
-    let listed = futures::stream::iter(list(client, broker).await?).map(|group| async move {
-        let Listing { name, kind, protocol, state } = group;
-        let described = if names_only { None } else { describe(client, broker, name.clone()).await.ok() };
-        Listed {
-            name,
-            kind,
-            protocol,
-            state,
-            coordinator: broker.id,
-            members: described.as_ref().map(Described::member_count),
-            lag: described.and_then(|group| group.lag),
-        }
-    });
+/// Counts the members if the group's coordinator is among `coordinators`.
+async fn row(client: &Client, coordinators: &[Broker], group: GroupLag, deadline: Deadline) -> Listed {
+    let Listing { name, kind, protocol, state } = group.listing;
+    let mut members = group.owners;
+    if let Some(coordinator) = coordinators.iter().find(|broker| broker.id == group.coordinator)
+        && members.is_none()
+    {
+        members = deadline.run(client.describe_group(coordinator, &name)).await.ok().map(|group| group.members.len());
+    }
 
-    Ok(listed.buffer_unordered(CONCURRENT_GROUPS).collect().await)
+    let lag = group.total.map(|lag| lag.records);
+    let behind_ms = group.total.and_then(|lag| lag.age_ms(now_ms()));
+    Listed { name, kind, protocol, state, coordinator: group.coordinator, members, lag, behind_ms }
 }

@@ -2,19 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
-use std::time::{Duration, Instant};
 
 use millrace_client::admin::offsets::{EARLIEST, LATEST};
 use millrace_client::consumer::FetchRange;
-use millrace_client::{Client, Offsets, TopicPartition, name_of};
+use millrace_client::{Client, Offsets, TopicPartition};
 use millrace_wire::kp::messages::MetadataResponse;
 
 use crate::error::Error;
 use crate::timestamp::moment;
-
-/// How long to wait for leader elections, and the poll interval.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A start or end position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,7 +57,7 @@ impl Position {
 pub struct Bounds(pub BTreeMap<(String, i32), (i64, i64)>);
 
 impl Bounds {
-    /// Queries the leaders, waiting briefly for elections in progress.
+    /// Queries the leaders, waiting for elections in progress.
     ///
     /// # Errors
     /// Names the first partition without a responsive leader.
@@ -71,39 +66,20 @@ impl Bounds {
         metadata: &MetadataResponse,
         wanted: impl Fn(&str, i32) -> bool,
     ) -> Result<Bounds, Error> {
-        let names: Vec<String> = metadata.topics.iter().map(|topic| name_of(topic).to_owned()).collect();
-        let begun = Instant::now();
-        let mut newer = None;
-        loop {
-            let leaders = newer.as_ref().unwrap_or(metadata);
-            let begins = client.list_offsets(leaders, &wanted, EARLIEST).await?;
-            let ends = client.list_offsets(leaders, &wanted, LATEST).await?;
-            let both = |key: TopicPartition| match begins.get(&key).copied().zip(ends.get(&key).copied()) {
-                Some(both) => Ok((key, both)),
-                None => Err(key),
-            };
-            let partitions = metadata.topics.iter().flat_map(|topic| {
-                topic.partitions.iter().map(|partition| (name_of(topic).to_owned(), partition.partition_index))
-            });
-
-            match partitions.filter(|(topic, partition)| wanted(topic, *partition)).map(both).collect() {
-                Ok(bounds) => return Ok(Bounds(bounds)),
-                Err((topic, partition)) if begun.elapsed() > LEADER_TIMEOUT => {
-                    let what = format!("the leader of partition {topic}-{partition} is not responding");
-                    return Err(Error::failed(what, "Run `millrace doctor` to find the cause."));
-                }
-                Err(_) => tokio::time::sleep(POLL_INTERVAL).await,
-            }
-
-            newer = Some(client.metadata(Some(&names)).await?);
-        }
+        let begins = client.list_all_offsets(metadata, &wanted, EARLIEST).await?;
+        let ends = client.list_all_offsets(metadata, &wanted, LATEST).await?;
+        let bounds = |(key, begin): (TopicPartition, i64)| {
+            let end = ends.get(&key).map_or(begin, |end| begin.max(*end));
+            (key, (begin, end))
+        };
+        Ok(Bounds(begins.into_iter().map(bounds).collect()))
     }
 
     /// Resolves a position to offsets.
     pub async fn find(&self, client: &Client, metadata: &MetadataResponse, place: Position) -> Result<Offsets, Error> {
         let wanted = |topic: &str, partition| self.0.contains_key(&(topic.to_owned(), partition));
         let at = match place {
-            Position::Time(ms) => client.list_offsets(metadata, wanted, ms).await?,
+            Position::Time(ms) => client.list_all_offsets(metadata, wanted, ms).await?,
             Position::Begin | Position::End | Position::Offset(_) => Offsets::new(),
         };
         Ok(place.within(self, &at))

@@ -1,6 +1,7 @@
 //! `millrace topic list`.
 
 use clap::Args;
+use millrace_admin::health::Health;
 use millrace_admin::topics::{Extents, Listed};
 use millrace_client::name_of;
 
@@ -16,7 +17,7 @@ pub struct List {
     /// Include internal topics
     #[arg(long)]
     internal: bool,
-    /// List only topics with offline or under-replicated partitions
+    /// List only topics with offline or under-replicated partitions, or whose state is unknown
     #[arg(long)]
     unhealthy: bool,
 }
@@ -29,6 +30,7 @@ impl Row for Listed {
         columns.number("RECORDS", |topic| topic.records);
         columns.number("SIZE", |topic| topic.bytes.map(Cell::bytes));
         columns.text("STATE", |topic| match (topic.offline, topic.under_replicated) {
+            _ if topic.stale => Cell::bad("unknown"),
             (0, 0) => Cell::good("ok"),
             (0, under) => Cell::warning(format!("{under} under-replicated")),
             (offline, _) => Cell::bad(format!("{offline} offline")),
@@ -50,14 +52,19 @@ impl Subcommand for List {
     async fn run(self, cx: &mut Cx) -> Result<Vec<Listed>, Error> {
         let names_only = cx.format() == Format::Name;
         let client = cx.cluster().await?;
-        let mut metadata = client.metadata(None).await?;
+        let health = Health::fetch(client).await?;
+        let mut metadata = health.cluster.metadata.clone();
         let is_named =
             |name: &str| self.patterns.is_empty() || self.patterns.iter().any(|pattern| matches(pattern, name));
         metadata.topics.retain(|topic| is_named(name_of(topic)) && (self.internal || !topic.is_internal));
         let extents = if names_only { Extents::default() } else { Extents::fetch(client, &metadata).await? };
-        let mut topics: Vec<_> = metadata.topics.iter().map(|topic| Listed::new(topic, &extents)).collect();
-        topics.retain(|topic| !self.unhealthy || topic.offline + topic.under_replicated > 0);
+        let mut topics: Vec<_> = metadata.topics.iter().map(|topic| Listed::new(topic, &extents, &health)).collect();
+        topics.retain(|topic| !self.unhealthy || topic.stale || topic.offline + topic.under_replicated > 0);
         topics.sort_by(|a, b| a.name.cmp(&b.name));
+
+        if self.unhealthy || !names_only {
+            cx.warn_if_stale(&health);
+        }
         Ok(topics)
     }
 }

@@ -4,8 +4,9 @@ use std::time::{Duration, Instant};
 
 use millrace_client::{Client, topic_name};
 use millrace_metadata::{DirId, ErrorCode};
+use millrace_wire::extensions::{Details, QuorumSummary, Tagged};
 use millrace_wire::kp::messages::describe_quorum_response::{PartitionData, ReplicaState};
-use millrace_wire::kp::messages::{DescribeQuorumRequest, describe_quorum_request};
+use millrace_wire::kp::messages::{DescribeClusterRequest, DescribeQuorumRequest, describe_quorum_request};
 use serde::Serialize;
 
 use crate::error::{Error, check};
@@ -16,6 +17,9 @@ const CLUSTER_METADATA: &str = "__cluster_metadata";
 /// The time allowed for an election, and the poll interval.
 const ELECTION: Duration = Duration::from_secs(4);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A voter that last caught up longer ago is lagging.
+const MAX_BEHIND_MS: i64 = 10_000;
 
 /// The message when there is no active controller.
 pub const NO_LEADER: &str =
@@ -47,35 +51,108 @@ pub struct Controller {
     pub directory: uuid::Uuid,
 }
 
+/// What a broker reports about the controllers.
+#[derive(Debug)]
+pub enum Quorum {
+    /// There is an active controller. Voters come first.
+    Described(Vec<Controller>),
+    /// The same, for a user who may not describe the cluster.
+    Summarized { lagging_voters: usize },
+    /// There is no active controller.
+    Lost,
+    /// The user may not describe the cluster and the broker has no summary, or it lacks DescribeQuorum.
+    NotReported,
+}
+
+impl Quorum {
+    /// Waits up to `election` for a controller to become active.
+    pub async fn fetch(client: &Client, election: Duration) -> Result<Quorum, Error> {
+        let begun = Instant::now();
+        loop {
+            let quorum = describe(client).await?;
+            if !matches!(quorum, Quorum::Lost) || begun.elapsed() + POLL_INTERVAL > election.min(ELECTION) {
+                return Ok(quorum);
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Empty unless the quorum is described.
+    pub fn voters(&self) -> impl Iterator<Item = &Controller> {
+        let members = if let Quorum::Described(members) = self { &members[..] } else { &[] };
+        members.iter().filter(|member| member.role != Role::Observer)
+    }
+
+    pub fn leader(&self) -> Option<&Controller> {
+        self.voters().find(|voter| voter.role == Role::Leader)
+    }
+
+    /// The described voters that the quorum cannot rely on.
+    pub fn lagging(&self) -> impl Iterator<Item = &Controller> {
+        let leader_ms = self.leader().and_then(|leader| leader.last_caught_up_ms);
+        self.voters().filter(move |voter| voter.role == Role::Voter && is_lagging(voter.behind_ms(leader_ms)))
+    }
+
+    pub fn lagging_count(&self) -> usize {
+        if let Quorum::Summarized { lagging_voters } = self { *lagging_voters } else { self.lagging().count() }
+    }
+}
+
+impl Controller {
+    /// The time since it was last caught up. The leader reports its current time as its own last caught-up time.
+    pub fn behind_ms(&self, leader_ms: Option<i64>) -> Option<i64> {
+        self.last_caught_up_ms.map(|at| leader_ms.unwrap_or(at) - at)
+    }
+}
+
+/// Whether a voter is down or too slow. `behind_ms` is `None` if it has not caught up with the present leader yet.
+pub fn is_lagging(behind_ms: Option<i64>) -> bool {
+    behind_ms.is_none_or(|behind_ms| behind_ms > MAX_BEHIND_MS)
+}
+
 /// Fetches the quorum, voters first. `None` if unsupported or unauthorized. Empty without an active controller, since
 /// only the leader describes the quorum.
 pub async fn controllers(client: &Client) -> Result<Option<Vec<Controller>>, Error> {
+    Ok(match Quorum::fetch(client, client.config().request_timeout / 2).await? {
+        Quorum::Described(members) => Some(members),
+        Quorum::Lost => Some(Vec::new()),
+        Quorum::Summarized { .. } | Quorum::NotReported => None,
+    })
+}
+
+async fn describe(client: &Client) -> Result<Quorum, Error> {
     let partition = describe_quorum_request::PartitionData::default().with_partition_index(0);
     let topic = describe_quorum_request::TopicData::default()
         .with_topic_name(topic_name(CLUSTER_METADATA))
         .with_partitions(vec![partition]);
-    let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
-    let begun = Instant::now();
-
-    let response = loop {
-        let response = match client.send(&request).await {
-            Err(error) if error.is_unsupported() => return Ok(None),
-            response => response?,
-        };
-        match ErrorCode::from_code(response.error_code) {
-            Some(ErrorCode::ClusterAuthorizationFailed) => return Ok(None),
-            Some(ErrorCode::NotController | ErrorCode::RequestTimedOut) => {}
-            _ => break response,
-        }
-
-        if begun.elapsed() > ELECTION {
-            return Ok(Some(Vec::new()));
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
+    let response = match client.send(&DescribeQuorumRequest::default().with_topics(vec![topic])).await {
+        Err(error) if error.is_unsupported() => return Ok(Quorum::NotReported),
+        response => response?,
     };
 
-    check("controllers", response.error_code, response.error_message.as_deref())?;
-    Ok(response.topics.first().and_then(|topic| topic.partitions.first()).map(members))
+    match ErrorCode::from_code(response.error_code) {
+        Some(ErrorCode::ClusterAuthorizationFailed) => return summarize(client).await,
+        Some(ErrorCode::NotController | ErrorCode::RequestTimedOut) => return Ok(Quorum::Lost),
+        _ => check("controllers", response.error_code, response.error_message.as_deref())?,
+    }
+
+    let Some(partition) = response.topics.first().and_then(|topic| topic.partitions.first()) else {
+        return Ok(Quorum::NotReported);
+    };
+    let quorum = Quorum::Described(members(partition));
+    Ok(if quorum.leader().is_some() { quorum } else { Quorum::Lost })
+}
+
+async fn summarize(client: &Client) -> Result<Quorum, Error> {
+    let request = DescribeClusterRequest::default().with_unknown_tagged_fields(Details { is_wanted: true }.tagged());
+    Ok(match QuorumSummary::among(&client.send(&request).await?.unknown_tagged_fields) {
+        Some(QuorumSummary { has_leader: true, voters_behind_ms }) => {
+            let lagging = voters_behind_ms.into_iter().filter(|ms| is_lagging((*ms >= 0).then_some(*ms)));
+            Quorum::Summarized { lagging_voters: lagging.count() }
+        }
+        Some(_) => Quorum::Lost,
+        None => Quorum::NotReported,
+    })
 }
 
 fn members(partition: &PartitionData) -> Vec<Controller> {

@@ -1,5 +1,8 @@
 //! Names and lists as they appear in messages and tables.
 
+use std::time::Duration;
+
+use indicatif::HumanDuration;
 use millrace_metadata::names::escape_controls;
 
 /// Escapes control characters. Clients choose their own client and group IDs, which must not control an operator's
@@ -20,6 +23,11 @@ pub fn some(names: impl IntoIterator<Item = String>) -> String {
     let rest = names.len().saturating_sub(SHOWN);
     let shown = names.iter().take(SHOWN).cloned().collect::<Vec<_>>().join(", ");
     if rest > 0 { format!("{shown} and {rest} more") } else { shown }
+}
+
+/// Such as `25 minutes`.
+pub fn duration(ms: i64) -> String {
+    HumanDuration(Duration::from_millis(ms.try_into().unwrap_or(0))).to_string()
 }
 
 /// Joins items with commas.

@@ -57,6 +57,7 @@ with_throttle_time!(
     DeleteTopicsResponse,
     DescribeAclsResponse,
     DescribeAwsConsumersResponse,
+    DescribeLagResponse,
     DescribeClientQuotasResponse,
     DescribeClusterResponse,
     DescribeConfigsResponse,

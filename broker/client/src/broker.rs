@@ -1,13 +1,16 @@
 //! A handle to one broker that connects on demand.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
+use millrace_wire::client::within;
+use millrace_wire::kp::messages::MetadataRequest;
 use millrace_wire::kp::protocol::Request;
 use tokio::sync::Mutex;
 
 use crate::config::ClientConfig;
 use crate::connection::Connection;
-use crate::error::Error;
+use crate::error::{Error, UnreachableCause};
 use crate::metadata::Broker;
 
 /// Sends requests to one broker. Clones share one connection, which is reopened by the first request after a failure.
@@ -19,11 +22,14 @@ struct Inner {
     config: Arc<ClientConfig>,
     /// Locked while connecting, so that concurrent callers open only one connection.
     connection: Mutex<Option<Arc<Connection>>>,
+    /// When a probe last timed out, and its error.
+    timed_out: parking_lot::Mutex<Option<(Instant, Error)>>,
 }
 
 impl BrokerClient {
     pub(crate) fn new(broker: &Broker, config: Arc<ClientConfig>) -> BrokerClient {
-        BrokerClient(Arc::new(Inner { broker: broker.clone(), config, connection: Mutex::new(None) }))
+        let timed_out = parking_lot::Mutex::default();
+        BrokerClient(Arc::new(Inner { broker: broker.clone(), config, connection: Mutex::new(None), timed_out }))
     }
 
     pub fn broker(&self) -> &Broker {
@@ -32,7 +38,40 @@ impl BrokerClient {
 
     /// The current connection, or a new one.
     pub async fn connection(&self) -> Result<Arc<Connection>, Error> {
-        let Inner { broker, config, connection } = &*self.0;
+        match self.recent_timeout() {
+            Some(error) => Err(error),
+            None => self.connect().await,
+        }
+    }
+
+    pub(crate) fn recent_timeout(&self) -> Option<Error> {
+        let (at, error) = self.0.timed_out.lock().clone()?;
+        (at.elapsed() < self.0.config.request_timeout).then_some(error)
+    }
+
+    /// Checks that the broker responds within `limit`. If it hangs, other requests fail at once, for the request timeout
+    /// or until the next probe succeeds. A report of many requests thus waits for it only once.
+    pub async fn probe(&self, limit: Duration) -> Result<(), Error> {
+        let request = MetadataRequest::default().with_topics(Some(Vec::new())).with_allow_auto_topic_creation(false);
+        let exchange = async {
+            match self.connect().await?.send(&request).await {
+                // The broker may have closed an idle connection.
+                Err(error) if error.is_connection_failure() => self.connect().await?.send(&request).await,
+                result => result,
+            }
+        };
+
+        let responded = within(limit, exchange).await.map_err(|timeout| Error::Unreachable {
+            servers: self.0.broker.address(),
+            broker_id: Some(self.0.broker.id),
+            cause: UnreachableCause::Transport(Arc::new(timeout)),
+        });
+        *self.0.timed_out.lock() = responded.as_ref().err().map(|error| (Instant::now(), error.clone()));
+        responded?.map(drop)
+    }
+
+    async fn connect(&self) -> Result<Arc<Connection>, Error> {
+        let Inner { broker, config, connection, .. } = &*self.0;
         let mut slot = connection.lock().await;
         let connection = match slot.take().filter(|connection| connection.is_usable()) {
             Some(connection) => connection,

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use millrace_wire::ClientError;
+use millrace_wire::client::within;
 use millrace_wire::kp::messages::metadata_request::MetadataRequestTopic;
 use millrace_wire::kp::messages::{MetadataRequest, MetadataResponse};
 use millrace_wire::kp::protocol::Request;
@@ -18,6 +19,9 @@ use crate::connection::Connection;
 use crate::error::{Error, check};
 use crate::metadata::{Broker, MetadataCache};
 use crate::protocol::{name_of, topic_name};
+
+/// How many brokers that hang a metadata refresh can try within the request timeout.
+const REFRESHES_PER_TIMEOUT: u32 = 3;
 
 /// A client of one cluster. Clones share connections and the metadata cache.
 #[derive(Clone)]
@@ -58,10 +62,21 @@ impl Client {
     pub async fn any_broker(&self) -> Result<Arc<Connection>, Error> {
         let mut connection = self.0.bootstrap.lock().await;
         if !connection.is_usable() {
-            let addresses: Vec<String> = self.0.addresses.lock().iter().cloned().collect();
-            *connection = Arc::new(connect_any(&addresses, &self.0.config).await?);
+            *connection = Arc::new(connect_any(&self.candidates(), &self.0.config).await?);
         }
         Ok(connection.clone())
+    }
+
+    /// The known addresses. Those of brokers that hang come last.
+    fn candidates(&self) -> Vec<String> {
+        let brokers = self.0.brokers.lock();
+        let hanging = brokers.values().filter(|shared| shared.recent_timeout().is_some());
+        let hanging: BTreeSet<String> = hanging.map(|shared| shared.broker().address()).collect();
+        drop(brokers);
+
+        let mut addresses: Vec<String> = self.0.addresses.lock().iter().cloned().collect();
+        addresses.sort_by_key(|address| hanging.contains(address));
+        addresses
     }
 
     /// The shared connection to a broker.
@@ -144,6 +159,11 @@ impl Client {
             check(&format!("topic {}", name_of(topic)), topic.error_code, None)?;
         }
         Ok(metadata)
+    }
+
+    /// As [`Client::topics`], during a failover. It gives up early, so that the next call asks another broker.
+    pub(crate) async fn refresh_leaders(&self, names: &[String]) -> Result<MetadataResponse, Error> {
+        within(self.config().request_timeout / REFRESHES_PER_TIMEOUT, self.topics(names)).await?
     }
 
     /// Fetches the unfenced brokers, sorted by id.

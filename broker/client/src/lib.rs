@@ -12,6 +12,8 @@ mod connection;
 pub mod consumer;
 mod coordinator;
 mod error;
+#[cfg(test)]
+mod failover_tests;
 mod group_offsets;
 pub mod inter_broker;
 pub mod leader;

@@ -22,7 +22,7 @@ use crate::{Client, Error, IsolationLevel, Record};
 
 type Calls = UnboundedReceiver<Call>;
 
-async fn next(calls: &mut Calls) -> Call {
+pub async fn next(calls: &mut Calls) -> Call {
     tokio::time::timeout(Duration::from_secs(20), calls.recv()).await.unwrap().unwrap()
 }
 

@@ -7,7 +7,6 @@ mod context;
 mod files;
 mod form;
 mod host;
-mod lag;
 mod pages;
 mod params;
 mod plot;

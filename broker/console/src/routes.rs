@@ -41,6 +41,7 @@ routes! {
     POST "reset-offsets" => groups::reset,
     POST "delete-group" => groups::delete,
     GET "transactions" => transactions::list,
+    POST "abort-transaction" => transactions::abort,
     GET "users" => users::list,
     POST "set-password" => users::set_password,
     POST "delete-user" => users::delete,

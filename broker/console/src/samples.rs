@@ -3,12 +3,13 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use millrace_admin::deadline::Deadline;
 use millrace_admin::error::Error;
+use millrace_admin::groups::lags;
 use millrace_client::admin::offsets::LATEST;
 use millrace_client::{Client, Offsets};
 
 use crate::host::{Counters, Host};
-use crate::lag;
 
 /// How far back the plots reach.
 pub const WINDOW: Duration = Duration::from_secs(300);
@@ -38,14 +39,18 @@ impl Reading {
 
         // DescribeLogDirs needs Describe on the cluster, which therefore also guards the broker's counters.
         let may_describe = !dirs.is_empty();
-        let lags = lag::fetch(client).await?;
-        let lag = lags.groups.iter().filter_map(lag::GroupLag::total).fold(0, i64::saturating_add);
+        let lags = lags(client, Deadline::NONE).await?;
+        let lag = lags
+            .groups
+            .iter()
+            .flat_map(|group| group.topics.values())
+            .try_fold(0, |sum: i64, lag| Some(sum.saturating_add((*lag)?.records)));
 
         Ok(Reading {
             at,
             ends,
             counters: may_describe.then_some(counters),
-            lag: lags.errors.is_empty().then_some(lag),
+            lag: lag.filter(|_| lags.errors.is_empty()),
             stored_bytes: may_describe.then(|| dirs.iter().map(|dir| dir.used_bytes()).sum()),
             free_bytes: dirs.iter().filter_map(|dir| dir.free_bytes).min(),
         })

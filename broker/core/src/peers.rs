@@ -24,6 +24,7 @@ pub enum Lane {
     Share,
     DeadLetters,
     Backup,
+    ConsumerLag,
 }
 
 #[derive(Default)]

@@ -25,6 +25,7 @@ pub mod state;
 mod testing;
 pub mod time_index;
 pub mod transactions;
+mod unread;
 pub mod validate;
 
 pub use config::TimestampType;
@@ -39,6 +40,7 @@ pub use replacement::Replacement;
 pub use state::LogDerive;
 pub use time_index::TimestampOffset;
 pub use transactions::CompletedTxn;
+pub use unread::FirstUnread;
 pub use validate::{Origin, ValidateSpec, Validated, validate};
 
 // Former paths.

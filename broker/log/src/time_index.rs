@@ -79,13 +79,6 @@ impl PartitionLog {
         }
     }
 
-    /// The max timestamp, in ms since 1970, of the batch that holds `offset` or follows the gap at it. `None` at the
-    /// end of the log and for records without timestamps. May block on disk.
-    pub fn timestamp_near(&self, offset: i64) -> Result<Option<i64>, LogError> {
-        let metas = self.index(offset.max(self.log_start()), 1)?;
-        Ok(metas.first().map(|meta| meta.max_timestamp).filter(|ms| *ms >= 0))
-    }
-
     fn search(&self, extent: Extent, start: i64, target: i64) -> Result<Option<TimestampOffset>, LogError> {
         let mut found = None;
         self.each_meta(extent, start, &mut |meta| {

@@ -32,6 +32,7 @@ mod shared;
 mod stale_leaders;
 mod state;
 mod topic_stats;
+mod unread;
 
 pub use backup_cut::BackupCut;
 pub use change_feed::{ChangeFeed, Subscriber};
@@ -57,6 +58,7 @@ pub use shared::ReplicationSettings;
 pub use stale_leaders::StaleLeaders;
 pub use state::PartitionState;
 pub use topic_stats::{HostedTopic, Traffic};
+pub use unread::Unread;
 
 // Former names.
 #[doc(hidden)]

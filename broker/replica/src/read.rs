@@ -125,7 +125,7 @@ pub struct ListedOffset {
 }
 
 /// Runs work that may block on disk on a blocking thread.
-async fn run_blocking<T, F>(work: F) -> Result<T, ReadError>
+pub(crate) async fn run_blocking<T, F>(work: F) -> Result<T, ReadError>
 where
     T: Send + 'static,
     F: FnOnce() -> Result<T, ReadError> + Send + 'static,

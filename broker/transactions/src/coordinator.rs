@@ -250,6 +250,12 @@ impl TransactionCoordinator {
         result
     }
 
+    /// Those of the first `count` partitions that are loaded.
+    pub fn loaded_partitions(&self, count: i32) -> Vec<i32> {
+        let is_loaded = |index: &i32| self.inner.runtime.partition(*index).and_then(|it| it.run(|_, _, _| ())).is_ok();
+        (0..count).filter(is_loaded).collect()
+    }
+
     fn partition(&self, id: &str) -> Result<PartitionHandle<'_, Shard>> {
         if id.is_empty() {
             Err(ErrorCode::InvalidRequest)

@@ -12,6 +12,15 @@ groups:
           description: >-
             Topics, leaders and configs cannot change, and the partitions of a failed broker get no new leader. A majority of
             the controllers must be running and able to reach each other.
+      - alert: MillraceControllerLagging
+        expr: millrace_cluster_lagging_controllers > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value }} controllers are down or lagging'
+          description: >-
+            The quorum tolerates fewer failures. `millrace cluster status` names them. Start them, or remove a retired one
+            with `millrace cluster remove-controller`.
       - alert: MillraceOfflinePartitions
         # Only the active controller exports this series. Without one, its last value stands.
         expr: >-

@@ -137,7 +137,9 @@ fn loss_of_the_controller_quorum_is_reported() -> anyhow::Result<()> {
         assert!(code == expected && output.contains("no active controller"), "{args}: {code} {output}");
     }
     cluster.start_node(lost[0])?;
-    assert_eq!(cluster.wait("an active controller", TIMEOUT, |_| is("ok"))?, 0);
+    assert_eq!(cluster.wait("an active controller", TIMEOUT, |_| is("degraded"))?, 0);
+    cluster.start_node(lost[1])?;
+    assert_eq!(cluster.wait("all voters", TIMEOUT, |_| is("ok"))?, 0);
     Ok(())
 }
 
@@ -238,16 +240,16 @@ fn clock_skew_of_a_broker_is_reported() -> anyhow::Result<()> {
 
 /// The caller may lack access to ACLs. Only a caller that can read them knows whether everyone does.
 #[test]
-fn missing_permission_to_alter_acls_is_reported() -> anyhow::Result<()> {
+fn a_check_that_the_user_may_not_run_is_skipped() -> anyhow::Result<()> {
     require::free_disk_space()?;
-    for (open, expected) in [("true", None), ("false", Some("neither describe nor alter ACLs"))] {
+    for (open, expected) in [("true", None), ("false", Some("this user lacks Describe on the cluster"))] {
         let spec = Spec::new(Peer::Millrace)?
             .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
             .set("allow.everyone.if.no.acl.found", open);
         let broker = Broker::start(&spec)?;
         let (code, out, err) = doctor(spec.dir.path(), &broker.addr());
-        assert_eq!(code, if expected.is_some() { 6 } else { 0 }, "{out}{err}");
-        assert!(out.contains(expected.unwrap_or("\"findings\": []")), "{out}{err}");
+        assert!(code == 0 && out.contains("\"findings\": []"), "{out}{err}");
+        assert!(expected.map_or(!out.contains("\"skipped\": \""), |why| out.contains(why)), "{out}{err}");
         broker.stop()?;
     }
     Ok(())

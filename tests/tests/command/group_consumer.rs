@@ -102,3 +102,43 @@ fn a_member_commits_and_leaves_on_sigterm() -> anyhow::Result<()> {
     assert!(groups[0]["state"] == "Empty" && groups[0]["lag"] == 0, "{groups}");
     broker.stop().map(drop)
 }
+
+/// The leader is also the broker that the command asks for metadata.
+#[test]
+fn consume_continues_after_its_broker_hangs_or_restarts() -> anyhow::Result<()> {
+    let mut cluster = Cluster::start(&Plan::split(Peer::Millrace, 3, 1))?;
+    cluster.create_topic("t", 1, 3, &[])?;
+    let (home, address) = (tempfile::tempdir()?, cluster.bootstrap());
+    let leader = cluster.leader("t", 0)?;
+    let file = std::fs::File::create(home.path().join("read"))?;
+    let follow = |timeout: u32| {
+        let line = format!("exec millrace consume t --follow --from 1 --count 2 --timeout {timeout}");
+        command(home.path(), &cluster.spec(leader).addr(), &line)
+    };
+    let (mut impatient, mut patient) = (follow(6), follow(60));
+    let read = || std::fs::read_to_string(home.path().join("read")).unwrap();
+    shell(home.path(), &address, "printf 'zero\\none\\n' | millrace produce t");
+
+    let mut consumer = impatient.stdout(file.try_clone()?).spawn()?;
+    cluster.wait("the first record", TIMEOUT, |_| Ok((read() == "one\n").then_some(())))?;
+    cluster.pause(leader)?;
+    let other = cluster.spec(leader % 3 + 1).addr();
+    let others = [leader % 3 + 1, (leader + 1) % 3 + 1];
+    cluster.wait("a new leader", TIMEOUT, |cluster| {
+        Ok(others.contains(&cluster.connect(others[0])?.partitions("t")?[0].leader).then_some(()))
+    })?;
+    shell(home.path(), &other, "echo two | millrace produce t");
+    assert_eq!((consumer.wait()?.code(), read().as_str()), (Some(0), "one\ntwo\n"));
+
+    cluster.resume(leader)?;
+    shell(home.path(), &other, "millrace topic trim t --before 2 --yes");
+    cluster.wait_in_sync("t", TIMEOUT)?;
+    let mut consumer = patient.stdout(file).spawn()?;
+    cluster.wait("the record again", TIMEOUT, |_| Ok(read().ends_with("two\ntwo\n").then_some(())))?;
+    cluster.brokers().into_iter().try_for_each(|id| cluster.kill9(id))?;
+    cluster.brokers().into_iter().try_for_each(|id| cluster.spawn(id))?;
+    cluster.wait_formed(TIMEOUT)?;
+    shell(home.path(), &address, "echo three | millrace produce t");
+    assert_eq!((consumer.wait()?.code(), read().as_str()), (Some(0), "one\ntwo\ntwo\nthree\n"));
+    Ok(())
+}

@@ -21,7 +21,7 @@ async function lagInRecordsAndTime(ui) {
   await ui.go("topic-consumers?name=orders");
   assert.deepEqual((await ui.rows()).map((row) => [row[0], row[3]]), [["billing", "4"], [`../${MARKUP}`, "1"]]);
   await ui.follow("link", "billing");
-  assert.deepEqual([await stat(ui, "Lag in records"), await stat(ui, "Lag in time")], ["4", "3 min"]);
+  assert.deepEqual([await stat(ui, "Lag in records"), await stat(ui, "Lag in time")], ["4", "9 min"]);
   await ui.go("topics");
   assert.deepEqual((await ui.rows())[0].slice(-2), ["2", "5"]);
 }

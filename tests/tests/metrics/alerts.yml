@@ -67,6 +67,17 @@ tests:
               summary: 5 partitions led by a are under-replicated
               description: A broker is down or lagging. Check `millrace_replica_max_lag`, and the followers' disks and CPUs.
 
+  - name: a retired node is still a voter
+    interval: 1m
+    input_series:
+      - {series: 'millrace_cluster_lagging_controllers{instance="a"}', values: 0x9 1x10 0x10}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertname="MillraceControllerLagging", alertstate="firing"}', eval_time: 12m, exp_samples: []}
+      - expr: count(ALERTS{alertname="MillraceControllerLagging", alertstate="firing"})
+        eval_time: 16m
+        exp_samples: [{labels: '{}', value: 1}]
+      - {expr: 'ALERTS{alertname="MillraceControllerLagging"}', eval_time: 25m, exp_samples: []}
+
   - name: partitions stay offline when the last controller fails
     interval: 1m
     input_series:

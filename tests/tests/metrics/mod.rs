@@ -5,6 +5,7 @@ mod clients;
 mod collector;
 mod grafana;
 mod health;
+mod incidents;
 mod lag;
 mod loggers;
 mod names;

@@ -25,7 +25,7 @@ const MACHINE: [&str; 5] = [
 ];
 
 /// A Prometheus that scrapes every second, with the alerts' `for` delays removed.
-struct Prometheus {
+pub struct Prometheus {
     child: Child,
     port: u16,
     _dir: TempDir,
@@ -39,7 +39,7 @@ impl Drop for Prometheus {
 }
 
 impl Prometheus {
-    fn start(targets: &[u16]) -> Prometheus {
+    pub fn start(targets: &[u16]) -> Prometheus {
         let (dir, port) = (tempfile::tempdir().unwrap(), free_port().unwrap());
         for rules in fs::read_dir(repo_root().join("docker/prometheus/rules")).unwrap() {
             let path = rules.unwrap().path();
@@ -96,7 +96,7 @@ impl Prometheus {
     }
 
     /// The names of firing alerts, except [`MACHINE`].
-    fn alerts(&self) -> BTreeSet<String> {
+    pub fn alerts(&self) -> BTreeSet<String> {
         let firing = self.query("ALERTS{alertstate=\"firing\"}");
         let names = firing.iter().map(|alert| alert["metric"]["alertname"].as_str().unwrap().to_owned());
         names.filter(|name| !MACHINE.contains(&name.as_str())).collect()

@@ -22,8 +22,7 @@ pub async fn check(client: &Client, reached: &[BrokerProbe]) -> Result<Vec<Findi
 
     let acls = match client.describe_acls(&AclFilter { kind: Some(ResourceKind::Cluster), ..ALL_ACLS }).await {
         Err(error) if error.code() == Some(ErrorCode::ClusterAuthorizationFailed) => {
-            let remedy = format!("Authenticate as a user who can. If there is none: {REMEDY}");
-            return Ok(vec![Finding::new(Severity::Warning, "this user can neither describe nor alter ACLs", remedy)]);
+            return Err(Error::failed("this user lacks Describe on the cluster", ""));
         }
         acls => acls?,
     };

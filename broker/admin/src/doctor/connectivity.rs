@@ -21,6 +21,7 @@ use super::finding::{Finding, Severity};
 use crate::brokers::{Cluster, State};
 use crate::configs::Values;
 use crate::error::Error;
+use crate::health::Health;
 use crate::text::list;
 use crate::timestamp::now_ms;
 
@@ -58,11 +59,13 @@ struct Listener {
 }
 
 /// Connects to every live broker at its advertised address.
-pub async fn probe_brokers(client: &Client, cluster: &Cluster) -> Vec<BrokerProbe> {
+pub async fn probe_brokers(client: &Client, health: &Health) -> Vec<BrokerProbe> {
     let mut tasks = JoinSet::new();
-    for reported in cluster.brokers.iter().filter(|broker| broker.state == State::Active) {
+    for reported in health.cluster.brokers.iter().filter(|broker| broker.state == State::Active) {
         let broker = Broker { id: reported.id, host: reported.host.clone(), port: reported.port };
-        tasks.spawn(reach(client.dedicated(&broker), broker));
+        // The shared connection fails at once if the broker hangs.
+        let is_silent = health.unresponsive.contains_key(&broker.id);
+        tasks.spawn(reach(if is_silent { client.broker(&broker) } else { client.dedicated(&broker) }, broker));
     }
     let mut reached = tasks.join_all().await;
     reached.sort_by_key(|reported| reported.broker.id);

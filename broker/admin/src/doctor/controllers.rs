@@ -1,28 +1,47 @@
 //! Checks controller lag and clock skew.
 
+use std::time::Duration;
+
 use millrace_client::admin::offsets::MAX_TIMESTAMP;
 use millrace_client::{Broker, Client};
 
-use super::connectivity::BrokerProbe;
 use super::finding::{Finding, Severity};
 use crate::brokers::Cluster;
 use crate::error::Error;
-use crate::quorum::{Controller, MAJORITY, NO_LEADER, Role, controllers};
+use crate::health::Health;
+use crate::quorum::{Controller, MAJORITY, NO_LEADER, Quorum, Role, is_lagging};
 use crate::text::some;
 use crate::timestamp::now_ms;
 
-/// A controller that last caught up this long ago is lagging.
-const BEHIND_MS: i64 = 10_000;
 /// The tolerated clock skew.
 const CLOCK_MS: i64 = 5_000;
 
-pub async fn check(client: &Client, cluster: &Cluster, working: &[Broker]) -> Result<Vec<Finding>, Error> {
+pub async fn check(client: &Client, health: &Health) -> Result<Vec<Finding>, Error> {
+    let mut findings = match &health.quorum {
+        // `prioritize_lost_quorum` reports it.
+        _ if health.is_stale() => return Err(Error::failed("no active controller responded", "")),
+        Ok(Quorum::Described(members)) => evaluate(members, health.cluster.brokers.len()),
+        Ok(Quorum::Summarized { lagging_voters: count @ 1.. }) => {
+            let what = format!("{count} controller(s) are down or lagging");
+            return Ok(vec![Finding::new(Severity::Warning, what, "A user with Describe on the cluster sees which.")]);
+        }
+        _ => return Err(Error::failed("this user lacks Describe on the cluster, or the quorum is not reported", "")),
+    };
+
+    let deadline = health.incident_deadline();
+    findings.extend(deadline.run(clocks(client, &health.cluster, &health.responsive_brokers())).await?);
+    Ok(findings)
+}
+
+async fn clocks(client: &Client, cluster: &Cluster, working: &[Broker]) -> Result<Vec<Finding>, Error> {
+    let mut findings = Vec::new();
     let asked = now_ms();
-    let quorum = controllers(client).await?;
-    let quorum = quorum.ok_or_else(|| {
-        Error::failed("this user is not authorized to describe the quorum, or the cluster does not report it", "")
-    })?;
-    let mut findings = evaluate(&quorum, RoundTrip::since(asked), cluster.brokers.len());
+    let quorum = Quorum::fetch(client, Duration::ZERO).await?;
+    // The leader reports its current time as its last caught-up time.
+    if let Some(Controller { id, last_caught_up_ms: Some(now), .. }) = quorum.leader() {
+        findings.extend(wrong_clock(&format!("controller {id}"), *now, RoundTrip::since(asked)));
+    }
+
     for broker in working {
         let asked = now_ms();
         let reported = client.broker_clock(broker).await.ok().flatten();
@@ -50,18 +69,19 @@ const RECOVERY: &str = "If half of them or more have lost their disks, stop one 
     `millrace storage recover-quorum DIR` on it; see docs/recovery.md.";
 
 /// Puts a lost quorum first, because it causes the other findings, and removes their commands, which need a controller.
-pub fn prioritize_lost_quorum(findings: &mut Vec<Finding>, probes: &[BrokerProbe]) {
-    let Some(index) = findings.iter().position(|finding| finding.what == NO_LEADER) else { return };
-    findings.remove(index);
+pub fn prioritize_lost_quorum(findings: &mut Vec<Finding>, health: &Health) {
+    let Some(staleness) = health.staleness() else { return };
     for finding in findings.iter_mut() {
         finding.defer_command();
     }
 
-    let down = probes.iter().filter(|probe| probe.outcome.is_err());
-    let down: Vec<_> = down.map(|probe| format!("{} ({})", probe.broker.id, probe.broker.address())).collect();
+    let missing = health.missing_brokers();
+    let down = health.cluster.brokers.iter().filter(|broker| missing.contains(&broker.id));
+    let down: Vec<_> = down.map(|broker| format!("{} ({}:{})", broker.id, broker.host, broker.port)).collect();
     let nodes = if down.is_empty() { String::new() } else { format!(" Unreachable brokers: {}.", down.join(", ")) };
+    let what = if matches!(health.quorum, Ok(Quorum::Lost)) { NO_LEADER.to_owned() } else { staleness.what() };
     let remedy = format!("{MAJORITY}{nodes} The log of a running broker lists the controllers. {RECOVERY}");
-    findings.insert(0, Finding::new(Severity::Problem, NO_LEADER, remedy));
+    findings.insert(0, Finding::new(Severity::Problem, what, remedy));
 }
 
 /// The local times before and after a request.
@@ -91,24 +111,21 @@ fn wrong_clock(node: &str, now: i64, request: RoundTrip) -> Option<Finding> {
     })
 }
 
-fn evaluate(quorum: &[Controller], request: RoundTrip, brokers: usize) -> Vec<Finding> {
+fn evaluate(quorum: &[Controller], brokers: usize) -> Vec<Finding> {
     let mut findings = Vec::new();
     let voters: Vec<&Controller> = quorum.iter().filter(|controller| controller.role != Role::Observer).collect();
     let Some(leader) = voters.iter().find(|controller| controller.role == Role::Leader) else {
         return vec![Finding::new(Severity::Problem, NO_LEADER, MAJORITY)];
     };
 
-    // The leader reports its current time as its last caught-up time.
-    let now = leader.last_caught_up_ms.unwrap_or(request.received_ms);
-    findings.extend(wrong_clock(&format!("controller {}", leader.id), now, request));
     for voter in voters.iter().filter(|voter| voter.role == Role::Voter) {
-        let late = voter.last_caught_up_ms.map(|at| now - at);
-        if late.is_none_or(|late| late > BEHIND_MS) {
+        let late = voter.behind_ms(leader.last_caught_up_ms);
+        if is_lagging(late) {
             let since = late.map_or("is not responding".to_owned(), |late| format!("is {} s behind", late / 1000));
             let id = voter.id;
             let lag = voter.lag.map(|lag| format!(" and lacks {lag} record(s)")).unwrap_or_default();
             let remedy = format!(
-                "Start it, or look into its log. If it does not come back, replace it: `millrace cluster add-controller`, then `millrace cluster remove-controller {id}`."
+                "Start it, or check its log. If it does not come back, replace it: `millrace cluster add-controller`, then `millrace cluster remove-controller {id}`."
             );
             findings.push(Finding::new(Severity::Warning, format!("controller {id} {since}{lag}"), remedy));
         }
@@ -152,22 +169,17 @@ mod tests {
         let reported = |leader: i64, voter| {
             let third = controller(3, Role::Voter, Some(leader));
             let quorum = [controller(1, Role::Leader, Some(leader)), controller(2, Role::Voter, voter), third];
-            evaluate(&quorum, RoundTrip { sent_ms: now, received_ms: now + 10 }, 3)
-                .into_iter()
-                .map(|finding| finding.what)
-                .collect::<Vec<_>>()
+            evaluate(&quorum, 3).into_iter().map(|finding| finding.what).collect::<Vec<_>>()
         };
         assert!(reported(now + 5, Some(now)).is_empty());
-        assert!(reported(now + 60_000, Some(now + 60_000))[0].contains("60 s ahead of"));
-        assert!(reported(now - 60_000, Some(now - 60_000))[0].contains("60 s behind the local clock"));
+        let skew = |at| wrong_clock("a node", at, RoundTrip { sent_ms: now, received_ms: now + 10 }).map(|it| it.what);
+        assert_eq!(skew(now + 5), None);
+        assert!(skew(now + 60_000).unwrap().contains("60 s ahead of"));
+        assert!(skew(now - 60_000).unwrap().contains("60 s behind the local clock"));
         assert!(reported(now, Some(now - 20_000))[0].contains("controller 2 is 20 s behind"));
         assert!(reported(now, None)[0].contains("controller 2 is not responding"));
         let two = [controller(1, Role::Leader, Some(now)), controller(2, Role::Voter, Some(now))];
-        assert!(evaluate(&two, RoundTrip { sent_ms: now, received_ms: now }, 3)[0].what.contains("needs both"));
-        assert!(
-            evaluate(&[controller(2, Role::Voter, None)], RoundTrip { sent_ms: now, received_ms: now }, 3)[0]
-                .what
-                .contains("no active controller")
-        );
+        assert!(evaluate(&two, 3)[0].what.contains("needs both"));
+        assert!(evaluate(&[controller(2, Role::Voter, None)], 3)[0].what.contains("no active controller"));
     }
 }

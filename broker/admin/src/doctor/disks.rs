@@ -21,7 +21,15 @@ const SOON_PERCENT: i64 = 10;
 const MIN_TOPIC_PERCENT: i128 = 1;
 const REMEDY: &str = "Add disk space, move replicas away, or shorten retention";
 
-pub async fn check(client: &Client, cluster: &Cluster, brokers: &[Broker]) -> Result<Vec<Finding>, Error> {
+/// The reported faults and the failed directories, without the forecast.
+pub async fn faults(client: &Client, brokers: &[Broker]) -> Result<Vec<Finding>, Error> {
+    let (dirs, mut findings) = describe(client, brokers).await?;
+    findings.extend(dirs.iter().filter_map(failure));
+    Ok(findings)
+}
+
+/// The directories, and the faults that the brokers report.
+async fn describe(client: &Client, brokers: &[Broker]) -> Result<(Vec<LogDir>, Vec<Finding>), Error> {
     let mut dirs = Vec::new();
     let mut findings = Vec::new();
     for broker in brokers {
@@ -36,6 +44,11 @@ pub async fn check(client: &Client, cluster: &Cluster, brokers: &[Broker]) -> Re
             Finding::new(severity, format!("broker {}: {}", broker.id, fault.what), fault.remedy)
         }));
     }
+    Ok((dirs, findings))
+}
+
+pub async fn check(client: &Client, cluster: &Cluster, brokers: &[Broker]) -> Result<Vec<Finding>, Error> {
+    let (mut dirs, mut findings) = describe(client, brokers).await?;
     let growth = match Growth::fetch(client, &cluster.metadata, brokers).await {
         // A damaged partition cannot be searched by timestamp.
         Err(_) if !findings.is_empty() => return Ok(findings),
@@ -67,18 +80,21 @@ async fn topics_with_long_retention(client: &Client, dirs: &[LogDir]) -> Result<
     Ok(retentions.into_keys().collect())
 }
 
+fn failure(dir: &LogDir) -> Option<Finding> {
+    let error = dir.error?;
+    let what =
+        format!("data directory {} of broker {} failed ({error}); its replicas are offline", dir.path, dir.broker);
+    let remedy = "Replace the disk and restart the broker. It copies the missing data from other replicas.";
+    Some(Finding::new(Severity::Problem, what, remedy))
+}
+
 /// The finding's command names one of `topics`.
 fn evaluate(dir: &LogDir, growth: &Growth, topics: &BTreeSet<String>) -> Option<Finding> {
-    let place = format!("{} of broker {}", dir.path, dir.broker);
-    if let Some(error) = dir.error {
-        let what = format!("data directory {place} failed ({error}); its replicas are offline");
-        return Some(Finding::new(
-            Severity::Problem,
-            what,
-            "Replace the disk and restart the broker. It copies the missing data from other replicas.",
-        ));
+    if dir.error.is_some() {
+        return failure(dir);
     }
 
+    let place = format!("{} of broker {}", dir.path, dir.broker);
     let total = dir.total_bytes.filter(|total| *total > 0)?;
     let free = dir.free_bytes?;
     let percent = free.saturating_mul(100) / total;

@@ -5,17 +5,18 @@ mod connectivity;
 mod controllers;
 mod disks;
 mod finding;
+mod groups;
 mod mappings;
 mod replicas;
 mod shards;
 mod share_groups;
 mod transactions;
 
-use millrace_client::Client;
+use millrace_client::{Broker, Client};
 use serde::Serialize;
 
-use crate::brokers::cluster;
 use crate::error::Error;
+use crate::health::Health;
 pub use finding::{Finding, Severity};
 pub use shards::{WINDOW_MINUTES as SHARD_WINDOW_MINUTES, is_hot as is_hot_shard};
 
@@ -37,6 +38,10 @@ pub struct Check {
 }
 
 impl Report {
+    fn new(health: &Health) -> Report {
+        Report { cluster_id: health.cluster.id.clone(), well: true, findings: Vec::new(), checks: Vec::new() }
+    }
+
     /// Records a check's findings, or why it was skipped.
     fn add(&mut self, name: &'static str, found: Result<Vec<Finding>, Error>) {
         self.checks.push(Check { name, skipped: found.as_ref().err().map(Error::what) });
@@ -54,20 +59,47 @@ impl Report {
 
 /// Runs every check that the user is authorized for. Changes nothing.
 pub async fn diagnose(client: &Client) -> Result<Report, Error> {
-    let cluster = cluster(client).await?;
-    let mut report = Report { cluster_id: cluster.id.clone(), well: true, findings: Vec::new(), checks: Vec::new() };
-    let reached = connectivity::probe_brokers(client, &cluster).await;
-    report.add("addresses and certificates", Ok(connectivity::findings(&reached, &cluster)));
-    report.add("partitions", replicas::check(client, &cluster).await);
+    let health = Health::fetch(client).await?;
+    let cluster = &health.cluster;
+    let deadline = health.incident_deadline();
+    let reached = connectivity::probe_brokers(client, &health).await;
+    let working = health.responsive_brokers();
 
-    let working: Vec<_> =
-        reached.iter().filter(|reported| reported.outcome.is_ok()).map(|reported| reported.broker.clone()).collect();
-    report.add("disks", disks::check(client, &cluster, &working).await);
-    report.add("controllers and clocks", controllers::check(client, &cluster, &working).await);
-    report.add("access rules", acls::check(client, &reached).await);
-    report.add("transactions", transactions::check(client, &working).await);
+    let (partitions, disks, controllers, acls, transactions, groups) = futures::join!(
+        deadline.run(replicas::check(client, &health)),
+        deadline.run(disks::check(client, cluster, &working)),
+        controllers::check(client, &health),
+        deadline.run(acls::check(client, &reached)),
+        transactions::check(client, deadline),
+        groups::check(client, deadline),
+    );
 
-    let groups = share_groups::list(client, &working).await;
+    let mut report = Report::new(&health);
+    report.add("addresses and certificates", Ok(connectivity::findings(&reached, cluster)));
+    report.add("partitions", partitions);
+    report.add("disks", disks);
+    report.add("controllers and clocks", controllers);
+    report.add("access rules", acls);
+    report.add("transactions", transactions);
+    report.add("groups", groups);
+
+    let features = async {
+        add_features(&mut report, client, &working).await;
+        Ok::<_, Error>(())
+    };
+    if let Err(error) = deadline.run(features).await {
+        report.add("share groups, shards and mappings", Err(error));
+    }
+
+    report.findings.sort_by_key(|finding| finding.severity);
+    controllers::prioritize_lost_quorum(&mut report.findings, &health);
+    report.well = report.findings.iter().all(|finding| finding.severity == Severity::Note);
+    Ok(report)
+}
+
+/// The checks that are listed only if the cluster uses their feature.
+async fn add_features(report: &mut Report, client: &Client, working: &[Broker]) {
+    let groups = share_groups::list(client, working).await;
     if !groups.is_empty() {
         report.add("share groups", share_groups::check(client, &groups).await);
     }
@@ -81,9 +113,26 @@ pub async fn diagnose(client: &Client) -> Result<Report, Error> {
     if !mappings.is_empty() {
         report.add("event source mappings", Ok(mappings::findings(&mappings)));
     }
+}
+
+/// The checks for incidents that the cluster's state does not show. Ends within the request timeout.
+pub async fn incidents(client: &Client, health: &Health) -> Report {
+    let deadline = health.deadline();
+    let working = health.responsive_brokers();
+    let (disks, transactions, groups) = futures::join!(
+        deadline.run(disks::faults(client, &working)),
+        transactions::check(client, deadline),
+        groups::check(client, deadline),
+    );
+
+    let mut report = Report::new(health);
+    let without_notes = |all: Vec<Finding>| all.into_iter().filter(|it| it.severity != Severity::Note).collect();
+    for (name, found) in [("disks", disks), ("transactions", transactions.map(without_notes)), ("groups", groups)] {
+        report.checks.push(Check { name, skipped: found.as_ref().err().map(Error::what) });
+        report.findings.extend(found.unwrap_or_default());
+    }
 
     report.findings.sort_by_key(|finding| finding.severity);
-    controllers::prioritize_lost_quorum(&mut report.findings, &reached);
     report.well = report.findings.iter().all(|finding| finding.severity == Severity::Note);
-    Ok(report)
+    report
 }

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use millrace_client::{Client, TopicPartition, name_of};
+use millrace_client::{Client, name_of};
 
 use super::finding::{Finding, Severity};
-use crate::brokers::{Cluster, State};
+use crate::brokers::State;
 use crate::error::Error;
-use crate::reassign::moving;
+use crate::health::Health;
 use crate::text::list;
 use crate::text::some;
 
@@ -22,8 +22,8 @@ struct Partition {
     in_sync: Vec<i32>,
     /// `min.insync.replicas`; `None` if the user may not describe it.
     minimum: Option<usize>,
-    /// Whether it is being reassigned. A replica being added is not missing.
-    moves: bool,
+    /// The replicas that a reassignment adds, which are not missing.
+    adding: Vec<i32>,
 }
 
 /// The registered brokers.
@@ -32,11 +32,14 @@ struct Brokers {
     fenced: Vec<i32>,
 }
 
-pub async fn check(client: &Client, cluster: &Cluster) -> Result<Vec<Finding>, Error> {
+pub async fn check(client: &Client, health: &Health) -> Result<Vec<Finding>, Error> {
+    if health.is_stale() {
+        return Err(Error::failed("their state is unknown without an active controller", ""));
+    }
+
+    let cluster = &health.cluster;
     let topics: Vec<String> = cluster.metadata.topics.iter().map(|topic| name_of(topic).to_owned()).collect();
     let minimum = if topics.is_empty() { BTreeMap::new() } else { client.topic_config(&topics, MIN_IN_SYNC).await? };
-    let moves: BTreeSet<TopicPartition> =
-        moving(client).await.unwrap_or_default().into_iter().map(|moving| (moving.topic, moving.partition)).collect();
     let mut partitions = Vec::new();
 
     for topic in &cluster.metadata.topics {
@@ -48,7 +51,7 @@ pub async fn check(client: &Client, cluster: &Cluster) -> Result<Vec<Finding>, E
             replicas: partition.replica_nodes.iter().map(|id| id.0).collect(),
             in_sync: partition.isr_nodes.iter().map(|id| id.0).collect(),
             minimum: needed(minimum.get(name), partition.replica_nodes.len()),
-            moves: moves.contains(&(name.to_owned(), partition.partition_index)),
+            adding: health.adding(name, partition.partition_index).to_vec(),
         }));
     }
 
@@ -125,8 +128,10 @@ fn offline(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
 /// Out-of-sync replicas, grouped by broker.
 fn behind(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
     let mut by_broker: BTreeMap<i32, Vec<&Partition>> = BTreeMap::new();
-    for partition in partitions.iter().filter(|partition| partition.leader >= 0 && !partition.moves) {
-        for id in partition.replicas.iter().filter(|id| !partition.in_sync.contains(id)) {
+    for partition in partitions.iter().filter(|partition| partition.leader >= 0) {
+        for id in
+            partition.replicas.iter().filter(|id| !partition.in_sync.contains(id) && !partition.adding.contains(id))
+        {
             by_broker.entry(*id).or_default().push(partition);
         }
     }
@@ -234,7 +239,7 @@ mod tests {
             replicas: replicas.to_vec(),
             in_sync: in_sync.to_vec(),
             minimum: Some(minimum),
-            moves: false,
+            adding: Vec::new(),
         }
     }
 

@@ -2,17 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use millrace_client::admin::offsets::LATEST;
-use millrace_client::{Client, Offsets, retry_while_loading};
+use millrace_client::{Client, retry_while_loading};
 use millrace_metadata::ErrorCode;
 use millrace_metadata::names::LEASE_TABLES;
 use millrace_wire::extensions::{
-    AwsConsumer, DescribeAwsConsumersRequest, DescribeAwsConsumersResponse, ShardPosition,
+    AwsConsumer, ConsumerPosition, DescribeAwsConsumersRequest, DescribeAwsConsumersResponse, ShardPosition,
+    UnreadRange,
 };
 use serde::Serialize;
 
 use super::listing::Listing;
 use crate::error::Error;
+use crate::lag::Lag;
 
 #[derive(Debug)]
 pub struct Consumer {
@@ -38,13 +39,26 @@ pub struct ShardLag {
     pub committed: Option<i64>,
     pub end: Option<i64>,
     pub lag: Option<i64>,
+    /// The timestamp of the oldest unread record, if any.
+    pub waits_since: Option<i64>,
     pub finished: bool,
+}
+
+impl ShardLag {
+    pub fn measured(&self) -> Option<Lag> {
+        self.lag.map(|records| Lag { records, since_ms: self.waits_since })
+    }
 }
 
 impl Consumer {
     /// `None` without shards, or if any lag is unknown.
     pub fn lag(&self) -> Option<i64> {
-        self.shards.iter().map(|shard| shard.lag).sum::<Option<i64>>().filter(|_| !self.shards.is_empty())
+        self.total().map(|lag| lag.records)
+    }
+
+    /// As [`Consumer::lag`], with the time.
+    pub fn total(&self) -> Option<Lag> {
+        Lag::total(self.shards.iter().map(ShardLag::measured))
     }
 
     pub fn owners(&self) -> BTreeSet<&str> {
@@ -81,8 +95,10 @@ pub async fn describe(client: &Client, name: Option<&str>) -> Result<Consumers, 
         }
     }
 
-    let ends = end_offsets(client, &response.consumers).await?;
-    Ok(Consumers { found: response.consumers.into_iter().map(|consumer| measure(consumer, &ends)).collect(), error })
+    let wanted: Vec<_> = response.consumers.iter().flat_map(|it| &it.shards).filter_map(position).collect();
+    let mut ranges = client.describe_lag(&wanted).await?.ranges.into_iter();
+    let found = response.consumers.into_iter().map(|consumer| measure(consumer, &mut ranges)).collect();
+    Ok(Consumers { found, error })
 }
 
 async fn ask_coordinator(
@@ -103,23 +119,25 @@ async fn ask_coordinator(
     Ok(retry_while_loading(ask).await?)
 }
 
-async fn end_offsets(client: &Client, consumers: &[AwsConsumer]) -> Result<Offsets, Error> {
-    let topics: BTreeSet<_> =
-        consumers.iter().flat_map(|it| &it.shards).filter_map(|shard| shard.topic.clone()).collect();
-    if topics.is_empty() {
-        return Ok(Offsets::new());
-    }
-
-    let metadata = client.metadata(Some(&topics.into_iter().collect::<Vec<_>>())).await?;
-    Ok(client.list_offsets(&metadata, |_, _| true, LATEST).await.unwrap_or_default())
+/// `None` if the shard's partition is unknown. Without a checkpoint, only its end is of interest.
+fn position(shard: &ShardPosition) -> Option<ConsumerPosition> {
+    let offset = if shard.offset < 0 || shard.is_finished { i64::MAX } else { shard.offset };
+    let topic = shard.topic.clone().filter(|_| shard.partition >= 0)?;
+    Some(ConsumerPosition { topic, partition: shard.partition, offset })
 }
 
-fn measure(consumer: AwsConsumer, ends: &Offsets) -> Consumer {
+/// Takes one of `ranges` for each shard that has a [`position`].
+fn measure(consumer: AwsConsumer, ranges: &mut impl Iterator<Item = Option<UnreadRange>>) -> Consumer {
     let state = match &consumer {
         AwsConsumer { is_enabled: false, .. } => "Disabled",
         AwsConsumer { error: Some(_), .. } => "Failing",
         _ if consumer.shards.iter().any(|shard| shard.owner.is_some()) => "Stable",
         _ => "Empty",
+    };
+
+    let with_range = |shard: ShardPosition| {
+        let range = position(&shard).and_then(|_| ranges.next().flatten());
+        measure_shard(shard, range.as_ref())
     };
 
     Consumer {
@@ -128,15 +146,22 @@ fn measure(consumer: AwsConsumer, ends: &Offsets) -> Consumer {
         function: consumer.function,
         error_since_ms: consumer.error.is_some().then_some(consumer.error_since_ms),
         error: consumer.error,
-        shards: consumer.shards.into_iter().map(|shard| measure_shard(shard, ends)).collect(),
+        shards: consumer.shards.into_iter().map(with_range).collect(),
     }
 }
 
-fn measure_shard(shard: ShardPosition, ends: &Offsets) -> ShardLag {
+/// The lag of a shard with a checkpoint. The later records of a closed shard's partition belong to its successors.
+pub fn shard_lag(shard: &ShardPosition, range: &UnreadRange) -> Lag {
+    let lag = Lag::of(shard.offset, range);
+    if shard.end_offset < 0 { lag } else { lag.at_most(shard.end_offset - shard.offset.max(range.first_offset)) }
+}
+
+fn measure_shard(shard: ShardPosition, range: Option<&UnreadRange>) -> ShardLag {
     let known = |offset: i64| (offset >= 0).then_some(offset);
-    let end = known(shard.end_offset).or_else(|| ends.get(&(shard.topic.clone()?, shard.partition)).copied());
+    let end = known(shard.end_offset).or(range.map(|range| range.high_watermark));
     let committed = known(shard.offset);
-    let behind = committed.zip(end).map(|(committed, end)| (end - committed).max(0));
+    let is_read = shard.is_finished || committed.zip(known(shard.end_offset)).is_some_and(|(next, end)| next >= end);
+    let lag = if is_read { Some(Lag::default()) } else { committed.and(range).map(|range| shard_lag(&shard, range)) };
 
     ShardLag {
         topic: shard.topic,
@@ -145,7 +170,8 @@ fn measure_shard(shard: ShardPosition, ends: &Offsets) -> ShardLag {
         owner: shard.owner,
         committed,
         end,
-        lag: if shard.is_finished { Some(0) } else { behind },
+        lag: lag.map(|lag| lag.records),
+        waits_since: lag.and_then(|lag| lag.since_ms),
         finished: shard.is_finished,
     }
 }

@@ -3,15 +3,18 @@
 use std::collections::BTreeMap;
 
 use millrace_client::admin::share_groups::Positions;
-use millrace_client::{Broker, Client, group_id, retry_while_loading};
+use millrace_client::{Broker, Client, check, group_id, retry_while_loading, topic_name};
+use millrace_wire::kp::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
 use millrace_wire::kp::messages::offset_fetch_request::OffsetFetchRequestGroup;
-use millrace_wire::kp::messages::{DeleteGroupsRequest, ListGroupsRequest, OffsetFetchRequest};
+use millrace_wire::kp::messages::{DeleteGroupsRequest, ListGroupsRequest, OffsetDeleteRequest, OffsetFetchRequest};
 use serde::Serialize;
 
-use crate::error::{Error, check};
+use crate::error::Error;
 
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const GROUPS_PER_REQUEST: usize = 500;
+/// The first version of OffsetFetch that takes several groups (KIP-709).
+const BATCHED_VERSION: i16 = 8;
 /// Later versions identify topics by id.
 const OFFSET_FETCH_VERSION: i16 = 9;
 
@@ -29,7 +32,7 @@ pub struct Listing {
 pub async fn list(client: &Client, broker: &Broker) -> Result<Vec<Listing>, Error> {
     let list = || async {
         let response = client.broker(broker).send(&ListGroupsRequest::default()).await?;
-        millrace_client::check("groups", response.error_code, None)?;
+        check("groups", response.error_code, None)?;
         Ok(response)
     };
     let groups = retry_while_loading(list).await?.groups.into_iter().map(|group| Listing {
@@ -47,17 +50,20 @@ pub async fn leaderless_partitions(client: &Client) -> Result<usize, Error> {
     Ok(metadata.topics.iter().flat_map(|topic| &topic.partitions).filter(|p| p.leader_id.0 < 0).count())
 }
 
-/// The offsets of one coordinator's groups, by name. Omits a group that has an error. Needs batched OffsetFetch (KIP-709).
+/// The offsets of one coordinator's groups, by name. Omits a group that has an error.
 pub async fn offsets_of_all(
     client: &Client,
     coordinator: &Broker,
     groups: &[Listing],
 ) -> Result<BTreeMap<String, Positions>, Error> {
-    let (share, others): (Vec<&Listing>, Vec<&Listing>) =
-        groups.iter().partition(|group| group.kind.eq_ignore_ascii_case("share"));
+    let version = client.broker(coordinator).connection().await?.version::<OffsetFetchRequest>()?;
+    let is_share = |group: &Listing| group.kind.eq_ignore_ascii_case("share");
+    let (single, others): (Vec<&Listing>, Vec<&Listing>) =
+        groups.iter().partition(|group| is_share(group) || version < BATCHED_VERSION);
+
     let mut all = BTreeMap::new();
-    for group in share {
-        let positions = client.positions(coordinator, &group.name, true).await;
+    for group in single {
+        let positions = client.positions(coordinator, &group.name, is_share(group)).await;
         all.extend(positions.ok().map(|positions| (group.name.clone(), positions)));
     }
 
@@ -83,7 +89,32 @@ pub async fn offsets_of_all(
 
 /// Deletes a group that has no members, with its offsets.
 pub async fn delete(client: &Client, coordinator: &Broker, name: &str) -> Result<(), Error> {
-    let request = DeleteGroupsRequest::default().with_groups_names(vec![group_id(name)]);
-    let response = client.mutate_at(coordinator, &request).await?;
-    check(&format!("group {name}"), response.results.first().map_or(0, |result| result.error_code), None)
+    let request = &DeleteGroupsRequest::default().with_groups_names(vec![group_id(name)]);
+    let delete = |at| async move {
+        let code = client.mutate_at(&at, request).await?.results.first().map_or(0, |result| result.error_code);
+        check(&format!("group {name}"), code, None)
+    };
+    Ok(client.at_coordinator(coordinator, name, delete).await?)
+}
+
+/// Deletes a group's offsets in partitions of a topic that no member consumes.
+pub async fn delete_offsets(
+    client: &Client,
+    coordinator: &Broker,
+    name: &str,
+    topic: &str,
+    partitions: &[i32],
+) -> Result<(), Error> {
+    let entries = partitions.iter().map(|index| OffsetDeleteRequestPartition::default().with_partition_index(*index));
+    let entry = OffsetDeleteRequestTopic::default().with_name(topic_name(topic)).with_partitions(entries.collect());
+    let request = &OffsetDeleteRequest::default().with_group_id(group_id(name)).with_topics(vec![entry]);
+    let subject = &format!("offsets of group {name} in topic {topic}");
+
+    let delete = |at| async move {
+        let response = client.mutate_at(&at, request).await?;
+        check(subject, response.error_code, None)?;
+        let mut results = response.topics.iter().flat_map(|topic| &topic.partitions);
+        results.try_for_each(|result| check(subject, result.error_code, None))
+    };
+    Ok(client.at_coordinator(coordinator, name, delete).await?)
 }

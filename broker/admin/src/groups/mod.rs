@@ -1,11 +1,15 @@
 //! Lists groups, measures their lag and resets their offsets.
 
 pub mod aws;
+mod findings;
+mod lags;
 mod listing;
 mod positions;
 pub mod reset;
 mod uncommitted;
 
-pub use listing::{Listing, OFFSETS_TOPIC, delete, leaderless_partitions, list, offsets_of_all};
+pub use findings::{GroupFinding, explain};
+pub use lags::{GroupLag, Lags, lags};
+pub use listing::{Listing, OFFSETS_TOPIC, delete, delete_offsets, leaderless_partitions, list, offsets_of_all};
 pub use positions::{PartitionOffsets, positions};
 pub use uncommitted::Uncommitted;

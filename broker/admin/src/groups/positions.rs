@@ -1,14 +1,17 @@
 //! A group's lag in each partition, in records and in time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_client::admin::groups::Group;
-use millrace_client::admin::offsets::{BatchTimestamps, EARLIEST, LATEST};
-use millrace_client::{Client, Offsets};
+use millrace_client::admin::share_groups::Positions;
+use millrace_client::{Client, TopicPartition};
+use millrace_wire::extensions::{ConsumerPosition, UnreadRange};
 use serde::Serialize;
 
 use super::uncommitted::Uncommitted;
 use crate::error::Error;
+use crate::lag::Lag;
+use crate::timestamp::now_ms;
 
 /// The group's position in one partition.
 #[derive(Debug, Default, Serialize)]
@@ -22,62 +25,76 @@ pub struct PartitionOffsets {
     /// The partition's start and end offsets; null if the leader does not report them.
     pub begin: Option<i64>,
     pub end: Option<i64>,
-    /// Records between the committed offset and the end.
+    /// The lag in records; null if it is unknown.
     pub lag: Option<i64>,
-    /// The time between the next unread record and the newest, using batch timestamps.
-    pub lag_ms: Option<i64>,
-    /// The timestamp of the next unread record, if any.
+    /// The lag in time, which is the age of the oldest unread record; null if it is unknown.
+    pub behind_ms: Option<i64>,
+    /// The timestamp of that record, if any.
     pub waits_since: Option<i64>,
+    /// Whether an open transaction keeps `read_committed` consumers from the next record.
+    pub blocked: bool,
+}
+
+impl PartitionOffsets {
+    pub fn name(&self) -> String {
+        format!("{}-{}", self.topic, self.partition)
+    }
+
+    /// Of the partitions with a committed offset.
+    pub fn total(partitions: &[PartitionOffsets]) -> Option<Lag> {
+        let committed = partitions.iter().filter(|one| one.committed.is_some());
+        Lag::total(committed.map(|one| one.lag.map(|records| Lag { records, since_ms: one.waits_since })))
+    }
 }
 
 /// The partitions with a committed offset or an assigned member, and those without a committed offset.
 pub async fn positions(
     client: &Client,
     group: &Group,
-    committed: &Offsets,
+    committed: &Positions,
 ) -> Result<(Vec<PartitionOffsets>, Uncommitted), Error> {
-    let mut readers: BTreeMap<(String, i32), &str> = BTreeMap::new();
+    let mut readers: BTreeMap<TopicPartition, &str> = BTreeMap::new();
     for member in &group.members {
         let theirs = member.partitions.iter().flat_map(|(topic, all)| all.iter().map(|one| (topic.clone(), *one)));
         readers.extend(theirs.map(|key| (key, member.client_id.as_str())));
     }
 
-    let mut keys: Vec<(String, i32)> = readers.keys().chain(committed.keys()).cloned().collect();
-    keys.sort();
-    keys.dedup();
+    let keys: BTreeSet<&TopicPartition> = readers.keys().chain(committed.offsets.keys()).collect();
+    let topics: BTreeSet<String> = keys.iter().map(|(topic, _)| topic.clone()).collect();
+    let metadata = client.metadata(Some(&Vec::from_iter(topics))).await?;
 
-    let mut topics: Vec<String> = keys.iter().map(|(topic, _)| topic.clone()).collect();
-    topics.dedup();
-    let metadata = client.metadata(Some(&topics)).await?;
-    let wanted = |topic: &str, partition| keys.binary_search(&(topic.to_owned(), partition)).is_ok();
-    let begins = client.list_offsets(&metadata, wanted, EARLIEST).await?;
-    let ends = client.list_offsets(&metadata, wanted, LATEST).await?;
-    let next = |key: &(String, i32)| Some((*committed.get(key)?).max(*begins.get(key)?));
-    let behind = ends.iter().filter(|(key, end)| next(key).is_some_and(|next| next < **end));
-    let behind: Offsets = behind.filter_map(|(key, _)| Some((key.clone(), next(key)?))).collect();
-    let oldest = client.batch_timestamps(&metadata, &behind).await?;
-    let last = behind.keys().filter_map(|key| Some((key.clone(), ends.get(key)? - 1))).collect();
-    let newest = client.batch_timestamps(&metadata, &last).await?;
+    // A consumer without a committed offset that starts at the beginning can be blocked too.
+    let wanted = keys.iter().map(|key| position(key, committed.offsets.get(*key).copied().unwrap_or(0)));
+    let ranges = client.describe_lag(&wanted.collect::<Vec<_>>()).await?.ranges;
+    let now_ms = now_ms();
 
-    let position = |key: (String, i32)| {
-        let committed = committed.get(&key).copied();
-        let end = ends.get(&key).copied();
-        let waits_since = oldest.get(&key).map(|stamps| stamps.first);
-        let span = |newest: &BatchTimestamps| Some((newest.max - waits_since?).max(0));
-        let lag = committed.zip(end).map(|(committed, end)| (end - committed).max(0));
-
+    let describe = |(key, range): (&TopicPartition, Option<UnreadRange>)| {
+        let range = range.as_ref();
+        let lag = range.and_then(|range| measure(committed, key, range));
         PartitionOffsets {
-            client_id: readers.get(&key).map(|client| (*client).to_owned()),
-            committed,
-            begin: begins.get(&key).copied(),
-            end,
-            lag,
-            lag_ms: newest.get(&key).and_then(span).or_else(|| lag.filter(|lag| *lag == 0)),
-            waits_since,
-            topic: key.0,
+            topic: key.0.clone(),
             partition: key.1,
+            client_id: readers.get(key).map(|client| (*client).to_owned()),
+            committed: committed.offsets.get(key).copied(),
+            begin: range.map(|range| range.log_start_offset),
+            end: range.map(|range| range.high_watermark),
+            lag: lag.map(|lag| lag.records),
+            behind_ms: lag.and_then(|lag| lag.age_ms(now_ms)),
+            waits_since: lag.and_then(|lag| lag.since_ms),
+            blocked: range.is_some_and(|it| (it.last_stable_offset..it.high_watermark).contains(&it.first_offset)),
         }
     };
 
-    Ok((keys.into_iter().map(position).collect(), Uncommitted::find(&metadata, committed)))
+    let partitions = keys.iter().copied().zip(ranges).map(describe).collect();
+    Ok((partitions, Uncommitted::find(&metadata, &committed.offsets)))
+}
+
+pub(super) fn position(key: &TopicPartition, offset: i64) -> ConsumerPosition {
+    ConsumerPosition { topic: key.0.clone(), partition: key.1, offset }
+}
+
+/// `None` without a committed offset.
+pub(super) fn measure(committed: &Positions, key: &TopicPartition, range: &UnreadRange) -> Option<Lag> {
+    let lag = Lag::of(*committed.offsets.get(key)?, range);
+    Some(committed.lags.get(key).map_or(lag, |unfinished| lag.at_most(*unfinished)))
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_client::admin::offsets::{EARLIEST, LATEST};
-use millrace_client::{Broker, Client, Offsets, group_id, name_of, topic_name};
+use millrace_client::{Broker, Client, Offsets, check, group_id, name_of, topic_name};
 use millrace_metadata::ErrorCode;
 use millrace_wire::kp::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use millrace_wire::kp::messages::{MetadataResponse, OffsetCommitRequest};
@@ -11,7 +11,7 @@ use millrace_wire::kp::protocol::StrBytes;
 use serde::Serialize;
 
 use super::uncommitted::Uncommitted;
-use crate::error::{Error, check};
+use crate::error::Error;
 
 /// Where to reset to. An offset outside a partition is clamped to its start or end.
 #[derive(Debug)]
@@ -179,22 +179,18 @@ impl Target {
         before: &Offsets,
     ) -> Result<BTreeMap<(String, i32), i64>, Error> {
         let wanted = |topic: &str, partition| keys.contains(&(topic.to_owned(), partition));
-        let begins = client.list_offsets(metadata, wanted, EARLIEST).await?;
-        let ends = client.list_offsets(metadata, wanted, LATEST).await?;
+        let begins = client.list_all_offsets(metadata, wanted, EARLIEST).await?;
+        let ends = client.list_all_offsets(metadata, wanted, LATEST).await?;
         let at_time = match self {
-            Target::Time(time) => client.list_offsets(metadata, wanted, *time).await?,
+            Target::Time(time) => client.list_all_offsets(metadata, wanted, *time).await?,
             _ => Offsets::new(),
         };
         let mut targets = BTreeMap::new();
 
         for key in keys {
-            let (Some(begin), Some(end)) = (begins.get(key), ends.get(key)) else {
-                let remedy = "Run `millrace topic describe` to check that it has a leader.";
-                return Err(Error::failed(
-                    format!("failed to list the offsets of partition {}-{}", key.0, key.1),
-                    remedy,
-                ));
-            };
+            let begin = &begins[key];
+            // An unclean election may have truncated the log between the two requests.
+            let end = &ends[key].max(*begin);
 
             let target = match self {
                 Target::Earliest => Some(*begin),
@@ -234,15 +230,18 @@ async fn commit(client: &Client, coordinator: &Broker, name: &str, moved: &[Move
     let topics = topics.into_iter().map(|(topic, partitions)| {
         OffsetCommitRequestTopic::default().with_name(topic_name(topic)).with_partitions(partitions)
     });
-    let request = OffsetCommitRequest::default().with_group_id(group_id(name)).with_topics(topics.collect());
-    let response = client.mutate_at(coordinator, &request).await?;
-    for topic in &response.topics {
-        for partition in &topic.partitions {
-            let subject = format!("offset of {}-{}", &**topic.name, partition.partition_index);
-            check(&subject, partition.error_code, None)?;
+    let request = &OffsetCommitRequest::default().with_group_id(group_id(name)).with_topics(topics.collect());
+
+    let commit = |at| async move {
+        for topic in client.mutate_at(&at, request).await?.topics {
+            for partition in &topic.partitions {
+                let subject = format!("offset of {}-{}", &**topic.name, partition.partition_index);
+                check(&subject, partition.error_code, None)?;
+            }
         }
-    }
-    Ok(())
+        Ok(())
+    };
+    Ok(client.at_coordinator(coordinator, name, commit).await?)
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
 use serde::Serialize;
 
 use super::extents::Extents;
+use crate::health::Health;
 
 #[derive(Debug, Serialize)]
 pub struct Listed {
@@ -18,6 +19,8 @@ pub struct Listed {
     pub offline: usize,
     /// Partitions with a leader and at least one out-of-sync replica.
     pub under_replicated: usize,
+    /// Whether the two counts may be outdated, because there is no active controller.
+    pub stale: bool,
     /// The sum of end minus start offsets; null if any is unknown.
     pub records: Option<i64>,
     /// The size of one replica of each partition; null if any is unknown.
@@ -25,17 +28,18 @@ pub struct Listed {
 }
 
 impl Listed {
-    pub fn new(topic: &MetadataResponseTopic, extents: &Extents) -> Listed {
+    pub fn new(topic: &MetadataResponseTopic, extents: &Extents, health: &Health) -> Listed {
         let extents: Vec<_> = topic.partitions.iter().map(|partition| extents.of(name_of(topic), partition)).collect();
-        let (led, offline): (Vec<_>, Vec<_>) = topic.partitions.iter().partition(|p| p.leader_id.0 >= 0);
+        let counts = health.partitions_of(topic);
         Listed {
             name: name_of(topic).to_owned(),
             id: TopicId(*topic.topic_id.as_bytes()).to_string(),
             internal: topic.is_internal,
             partitions: topic.partitions.len(),
             replication_factor: topic.partitions.iter().map(|p| p.replica_nodes.len()).max().unwrap_or(0),
-            offline: offline.len(),
-            under_replicated: led.iter().filter(|p| p.isr_nodes.len() < p.replica_nodes.len()).count(),
+            offline: counts.offline,
+            under_replicated: counts.under_replicated,
+            stale: health.is_stale(),
             records: extents.iter().map(|extent| extent.records).sum(),
             bytes: extents.iter().map(|extent| extent.bytes).sum(),
         }

@@ -1,10 +1,9 @@
 //! DescribeCluster (KIP-700, KIP-919): the endpoints of the brokers, or of the controllers, on the client's listener.
 
-use std::future::ready;
-
 use millrace_core::Broker;
 use millrace_metadata::{ApiError, ErrorCode, NO_NODE, NodeId};
 use millrace_security::{Operation, OperationSet};
+use millrace_wire::extensions::{Details, QuorumSummary, Tagged};
 use millrace_wire::kp::messages::describe_cluster_response::DescribeClusterBroker;
 use millrace_wire::kp::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
 
@@ -17,11 +16,25 @@ use crate::{Cx, NodeCx, Response};
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
 
-pub fn handle(
-    cx: NodeCx,
-    request: DescribeClusterRequest,
-) -> impl Future<Output = Response<DescribeClusterResponse>> + Send + 'static {
-    ready(Response::Send(response(&cx, &request).unwrap_or_else(|error| failure(&error))))
+pub async fn handle(cx: NodeCx, request: DescribeClusterRequest) -> Response<DescribeClusterResponse> {
+    let mut response = response(&cx, &request).unwrap_or_else(|error| failure(&error));
+    if response.error_code == 0 && Details::among(&request.unknown_tagged_fields).is_some_and(|it| it.is_wanted) {
+        response.unknown_tagged_fields = quorum_summary(&cx).await.tagged();
+    }
+    Response::Send(response)
+}
+
+/// Any user may learn whether the metadata is current. The summary names no controller.
+async fn quorum_summary(cx: &NodeCx) -> QuorumSummary {
+    let Ok(quorum) = cx.node().controller().quorum().await else { return QuorumSummary::default() };
+    let Some(leader) = quorum.voters.iter().find(|voter| Some(voter.id) == quorum.leader) else {
+        return QuorumSummary::default();
+    };
+
+    // The leader reports its current time as its last caught-up time.
+    let behind = |at_ms: i64| if at_ms < 0 { -1 } else { (leader.last_caught_up_ms - at_ms).max(0) };
+    let followers = quorum.voters.iter().filter(|voter| voter.id != leader.id);
+    QuorumSummary { has_leader: true, voters_behind_ms: followers.map(|it| behind(it.last_caught_up_ms)).collect() }
 }
 
 fn response(cx: &NodeCx, request: &DescribeClusterRequest) -> Result<DescribeClusterResponse, ApiError> {

@@ -47,6 +47,7 @@ pub mod describe_configs;
 pub mod describe_configurations;
 pub mod describe_delegation_token;
 pub mod describe_groups;
+pub mod describe_lag;
 pub mod describe_log_dirs;
 pub mod describe_operations;
 pub mod describe_producers;

@@ -135,6 +135,7 @@ fn extension_api_errors_encode() {
     check(&BackupRequest::default(), backup::refuse);
     check(&LeaseTablesRequest::default(), lease_tables::refuse);
     check(&DescribeAwsConsumersRequest::default(), describe_aws_consumers::refuse);
+    check(&DescribeLagRequest::default(), describe_lag::refuse);
 }
 
 #[test]

@@ -4,6 +4,7 @@
 pub mod acls;
 mod configs;
 pub mod groups;
+pub mod lag;
 pub mod log_dirs;
 pub mod offsets;
 pub mod quotas;

@@ -1,6 +1,7 @@
 //! ListOffsets, and the timestamps of batches.
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use millrace_records::BatchView;
 use millrace_records::batch::MAGIC_V2;
@@ -21,8 +22,11 @@ pub const LATEST: i64 = -1;
 pub const MAX_TIMESTAMP: i64 = -3;
 
 /// The replica ids of a consumer, and of a tool that also sees records above the high watermark.
-const CONSUMER: i32 = -1;
+pub(super) const CONSUMER: i32 = -1;
 const DEBUGGING: i32 = -2;
+
+/// The pause before leaders are asked again.
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Timestamps of a batch, in ms since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,6 +46,44 @@ impl Client {
     ) -> Result<Offsets, Error> {
         let found = self.list_offsets_with_timestamps(metadata, filter, timestamp).await?;
         Ok(found.into_iter().map(|(key, (offset, _))| (key, offset)).collect())
+    }
+
+    /// As [`Client::list_offsets`], but omits no partition: it follows leader elections for the request timeout.
+    ///
+    /// # Errors
+    /// The last failure: an unreachable leader, or [`Error::FetchTimeout`] for a partition without one.
+    pub async fn list_all_offsets(
+        &self,
+        metadata: &MetadataResponse,
+        filter: impl Fn(&str, i32) -> bool,
+        timestamp: i64,
+    ) -> Result<Offsets, Error> {
+        let names: Vec<String> = metadata.topics.iter().map(|topic| name_of(topic).to_owned()).collect();
+        let partitions = metadata.topics.iter().flat_map(|topic| {
+            topic.partitions.iter().map(|partition| (name_of(topic).to_owned(), partition.partition_index))
+        });
+        let wanted: Vec<TopicPartition> = partitions.filter(|(topic, index)| filter(topic, *index)).collect();
+        let mut refreshed = None;
+        let mut failing_since = None;
+
+        loop {
+            let leaders = refreshed.as_ref().unwrap_or(metadata);
+            let error = match self.list_offsets(leaders, &filter, timestamp).await {
+                Ok(found) => match wanted.iter().find(|key| !found.contains_key(*key)) {
+                    Some(missing) => unavailable(missing),
+                    // A refreshed topic can have more partitions.
+                    None => return Ok(wanted.iter().map(|key| (key.clone(), found[key])).collect()),
+                },
+                Err(error) if error.is_connection_failure() => error,
+                Err(error) => return Err(error),
+            };
+            if failing_since.get_or_insert_with(Instant::now).elapsed() > self.config().request_timeout {
+                return Err(error);
+            }
+
+            tokio::time::sleep(RETRY_BACKOFF).await;
+            refreshed = self.refresh_leaders(&names).await.ok().or(refreshed);
+        }
     }
 
     /// As [`Client::list_offsets`], with each record's timestamp. Both are −1 if there is no such record.
@@ -148,6 +190,12 @@ impl Client {
 
         Ok(found)
     }
+}
+
+fn unavailable(partition: &TopicPartition) -> Error {
+    let (topic, index) = partition.clone();
+    let cause = Box::new(Error::NoLeader { topic: topic.clone(), partitions: vec![index] });
+    Error::FetchTimeout { topic, partition: index, cause }
 }
 
 fn timestamps(batch: &[u8]) -> Option<BatchTimestamps> {

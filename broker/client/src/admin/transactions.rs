@@ -1,8 +1,7 @@
 //! Lists, describes and aborts transactions (KIP-664).
 
-use std::collections::BTreeMap;
-
 use millrace_metadata::ErrorCode;
+use millrace_wire::extensions::{Details, ListingCoverage, Tagged};
 use millrace_wire::kp::messages::describe_producers_request::TopicRequest;
 use millrace_wire::kp::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use millrace_wire::kp::messages::*;
@@ -24,6 +23,14 @@ pub struct Listing {
     pub state: String,
 }
 
+/// A ListTransactions response.
+#[derive(Debug)]
+pub struct BrokerListing {
+    pub transactions: Vec<Listing>,
+    /// `None` from Apache Kafka and older releases.
+    pub coverage: Option<ListingCoverage>,
+}
+
 /// A transaction as one of its partitions sees it.
 #[derive(Debug, Clone)]
 pub struct OpenTransaction {
@@ -35,81 +42,101 @@ pub struct OpenTransaction {
 impl Client {
     /// The transactional ids of `brokers`, sorted. Empty `states` selects all.
     pub async fn list_transactions(&self, brokers: &[Broker], states: &[&str]) -> Result<Vec<Listing>, Error> {
-        let request =
-            ListTransactionsRequest::default().with_state_filters(states.iter().map(|s| str_bytes(s)).collect());
         let mut all = Vec::new();
         for broker in brokers {
-            let list = || async {
-                let response = self.broker(broker).send(&request).await?;
-                check("transactions", response.error_code, None).map(|()| response.transaction_states)
-            };
-            all.extend(retry_while_loading(list).await?.into_iter().map(|txn| Listing {
-                id: txn.transactional_id.to_string(),
-                coordinator: broker.id,
-                producer_id: txn.producer_id.0,
-                state: txn.transaction_state.to_string(),
-            }));
+            all.extend(self.transactions_of(broker, states).await?.transactions);
         }
-
         all.sort_by(|a, b| a.id.cmp(&b.id));
         Ok(all)
     }
 
+    /// The transactional ids of one coordinator. Empty `states` selects all.
+    pub async fn transactions_of(&self, broker: &Broker, states: &[&str]) -> Result<BrokerListing, Error> {
+        let request = ListTransactionsRequest::default()
+            .with_state_filters(states.iter().map(|state| str_bytes(state)).collect())
+            .with_unknown_tagged_fields(Details { is_wanted: true }.tagged());
+        let list = || async {
+            let response = self.broker(broker).send(&request).await?;
+            check("transactions", response.error_code, None).map(|()| response)
+        };
+        let response = retry_while_loading(list).await?;
+
+        let transactions = response.transaction_states.into_iter().map(|txn| Listing {
+            id: txn.transactional_id.to_string(),
+            coordinator: broker.id,
+            producer_id: txn.producer_id.0,
+            state: txn.transaction_state.to_string(),
+        });
+        let coverage = ListingCoverage::among(&response.unknown_tagged_fields);
+        Ok(BrokerListing { transactions: transactions.collect(), coverage })
+    }
+
     pub async fn describe_transaction(&self, coordinator: &Broker, id: &str) -> Result<Description, Error> {
         let request =
-            DescribeTransactionsRequest::default().with_transactional_ids(vec![TransactionalId(str_bytes(id))]);
-        retry_while_loading(|| async {
-            let found = self.broker(coordinator).send(&request).await?.transaction_states.pop().unwrap_or_default();
+            &DescribeTransactionsRequest::default().with_transactional_ids(vec![TransactionalId(str_bytes(id))]);
+        let describe = |at| async move {
+            let found = self.broker(&at).send(request).await?.transaction_states.pop().unwrap_or_default();
             check(&format!("transaction {id}"), found.error_code, None).map(|()| found)
-        })
-        .await
+        };
+        self.at_transaction_coordinator(coordinator, id, describe).await
     }
 
     /// Aborts the id's ongoing transaction and fences its producer.
     pub async fn fence_producer(&self, coordinator: &Broker, id: &str, timeout_ms: i32) -> Result<(), Error> {
-        let request = InitProducerIdRequest::default()
+        let request = &InitProducerIdRequest::default()
             .with_transactional_id(Some(TransactionalId(str_bytes(id))))
             .with_transaction_timeout_ms(timeout_ms);
-        match self.mutate_at(coordinator, &request).await?.error_code {
-            // The abort is decided, and its markers are being written.
-            code if code == ErrorCode::ConcurrentTransactions.code() => Ok(()),
-            code => check(&format!("transaction {id}"), code, None),
-        }
+        let fence = |at| async move {
+            match self.mutate_at(&at, request).await?.error_code {
+                // The abort is decided, and its markers are being written.
+                code if code == ErrorCode::ConcurrentTransactions.code() => Ok(()),
+                code => check(&format!("transaction {id}"), code, None),
+            }
+        };
+        self.at_transaction_coordinator(coordinator, id, fence).await
     }
 
     /// The open transactions in the partitions of `topics`, or of all topics. Skips partitions that return an error.
     pub async fn open_transactions(&self, topics: Option<&[String]>) -> Result<Vec<OpenTransaction>, Error> {
-        let mut requests: BTreeMap<i32, (Broker, BTreeMap<String, Vec<i32>>)> = BTreeMap::new();
-        for topic in self.metadata(topics).await?.topics {
-            let name = name_of(&topic);
-            for index in topic.partitions.iter().map(|partition| partition.partition_index) {
-                if let Some(leader) = self.leader(name, index) {
-                    let (_, topics) = requests.entry(leader.id).or_insert((leader, BTreeMap::new()));
-                    topics.entry(name.to_string()).or_default().push(index);
-                }
+        let metadata = self.metadata(topics).await?;
+        let mut open = Vec::new();
+        for leader in &metadata.brokers {
+            open.extend(self.open_transactions_at(&leader.into(), &metadata).await?);
+        }
+        Ok(open)
+    }
+
+    /// As [`Client::open_transactions`], for the partitions in `metadata` that one broker leads.
+    pub async fn open_transactions_at(
+        &self,
+        leader: &Broker,
+        metadata: &MetadataResponse,
+    ) -> Result<Vec<OpenTransaction>, Error> {
+        let mut request = DescribeProducersRequest::default();
+        for topic in &metadata.topics {
+            let led = topic.partitions.iter().filter(|partition| partition.leader_id.0 == leader.id);
+            let indexes: Vec<i32> = led.map(|partition| partition.partition_index).collect();
+            if !indexes.is_empty() {
+                let name = topic_name(name_of(topic));
+                request.topics.push(TopicRequest::default().with_name(name).with_partition_indexes(indexes));
             }
+        }
+        if request.topics.is_empty() {
+            return Ok(Vec::new());
         }
 
         let mut open = Vec::new();
-        for (leader, topics) in requests.into_values() {
-            let topic = |(name, indexes): (String, _)| {
-                TopicRequest::default().with_name(topic_name(&name)).with_partition_indexes(indexes)
-            };
-            let request = DescribeProducersRequest::default().with_topics(topics.into_iter().map(topic).collect());
-
-            for topic in self.broker(&leader).send(&request).await?.topics {
-                for partition in topic.partitions {
-                    let key = (topic.name.to_string(), partition.partition_index);
-                    let producers = partition.active_producers.into_iter().filter(|p| p.current_txn_start_offset >= 0);
-                    open.extend(producers.map(|producer| OpenTransaction {
-                        partition: key.clone(),
-                        leader: leader.clone(),
-                        producer,
-                    }));
-                }
+        for topic in self.broker(leader).send(&request).await?.topics {
+            for partition in topic.partitions {
+                let key = (topic.name.to_string(), partition.partition_index);
+                let producers = partition.active_producers.into_iter().filter(|p| p.current_txn_start_offset >= 0);
+                open.extend(producers.map(|producer| OpenTransaction {
+                    partition: key.clone(),
+                    leader: leader.clone(),
+                    producer,
+                }));
             }
         }
-
         Ok(open)
     }
 

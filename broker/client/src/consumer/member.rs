@@ -201,6 +201,14 @@ impl GroupMember {
 
     /// Leaves, so that the group rebalances without waiting for the session timeout.
     pub async fn leave(&self) -> Result<(), Error> {
+        match self.try_leave().await {
+            // The session timeout removes the member instead.
+            Err(error) if must_rejoin(&error) => Ok(()),
+            result => result,
+        }
+    }
+
+    async fn try_leave(&self) -> Result<(), Error> {
         let connection = self.coordinator.connection().await?;
         let request = LeaveGroupRequest::default().with_group_id(group_id(&self.group));
         let request = if connection.version::<LeaveGroupRequest>()? >= FIRST_BATCHED_LEAVE_VERSION {
@@ -209,7 +217,7 @@ impl GroupMember {
             request.with_member_id(self.member_id.clone())
         };
         let response = connection.send(&request).await?;
-        self.check(response.error_code).or_else(|error| if must_rejoin(&error) { Ok(()) } else { Err(error) })
+        self.check(response.error_code)
     }
 }
 

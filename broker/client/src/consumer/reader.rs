@@ -56,6 +56,8 @@ struct Position {
     /// Since when fetches have been failing, and the latest error.
     failure: Option<(Instant, Error)>,
     out_of_range: bool,
+    /// Whether `to` was lowered to the start of an open transaction.
+    is_blocked: bool,
     /// The response that last had records of this partition. Requests list the least recently served partition
     /// first, because a response may have room for only some.
     served: u64,
@@ -80,6 +82,7 @@ pub struct PartitionReader {
     in_flight: JoinSet<CompletedFetch>,
     last_refresh: Option<Instant>,
     responses: u64,
+    blocked: Offsets,
 }
 
 impl PartitionReader {
@@ -96,6 +99,7 @@ impl PartitionReader {
             in_flight: JoinSet::new(),
             last_refresh: None,
             responses: 0,
+            blocked: Offsets::new(),
         };
 
         reader.remove_finished();
@@ -105,6 +109,11 @@ impl PartitionReader {
     /// Whether the partition has not reached the end of its range.
     pub fn has_more(&self, partition: &TopicPartition) -> bool {
         self.positions.contains_key(partition)
+    }
+
+    /// The finished ranges that ended early, with the offset at which an open transaction begins.
+    pub fn blocked(&self) -> &Offsets {
+        &self.blocked
     }
 
     /// Replaces the set of paused partitions. At least one unfinished partition must stay unpaused.
@@ -140,7 +149,13 @@ impl PartitionReader {
     }
 
     fn remove_finished(&mut self) {
-        self.positions.retain(|_, position| position.to.is_none_or(|to| position.offset < to));
+        self.positions.retain(|partition, position| {
+            let Some(to) = position.to.filter(|to| position.offset >= *to) else { return true };
+            if position.is_blocked {
+                self.blocked.insert(partition.clone(), to);
+            }
+            false
+        });
     }
 
     /// The distinct topics of the partitions whose position passes the filter.
@@ -162,7 +177,16 @@ impl PartitionReader {
                 tokio::time::sleep(REFRESH_BACKOFF.saturating_sub(last.elapsed())).await;
             }
             self.last_refresh = Some(Instant::now());
-            self.client.topics(&self.topics(|_| true)).await?;
+            match self.client.refresh_leaders(&self.topics(|_| true)).await {
+                Ok(_) => {}
+                Err(error) if error.is_connection_failure() || error.code() == Some(ErrorCode::LeaderNotAvailable) => {
+                    for position in self.positions.values_mut().filter(|position| position.leader.is_none()) {
+                        position.fail(error.clone());
+                    }
+                    continue;
+                }
+                Err(error) => return Err(error),
+            }
 
             for ((topic, partition), position) in &mut self.positions {
                 let Some(leader) = self.client.leader(topic, *partition) else {
@@ -186,10 +210,10 @@ impl PartitionReader {
             return Ok(());
         }
 
-        let metadata = self.client.metadata(Some(&topics)).await?;
+        let metadata = self.client.topics(&topics).await?;
         let positions = &self.positions;
         let filter = |topic: &str, index| positions.get(&(topic.to_owned(), index)).is_some_and(|at| at.out_of_range);
-        let starts = self.client.list_offsets(&metadata, filter, EARLIEST).await?;
+        let starts = self.client.list_all_offsets(&metadata, filter, EARLIEST).await?;
 
         for (partition, start) in starts {
             if let Some(position) = self.positions.get_mut(&partition) {
@@ -288,11 +312,22 @@ impl Position {
             return Ok(None);
         }
 
+        // The leader is new, or has truncated its log.
+        if self.offset >= data.high_watermark && self.to.is_some() {
+            let resource = format!("partition {}-{}", partition.0, partition.1);
+            let message = format!("it now ends at offset {}", data.high_watermark);
+            self.fail(Error::Api { resource, code: ErrorCode::OffsetNotAvailable, message });
+            return Ok(None);
+        }
+
         self.failure = None;
         let read_committed = isolation == IsolationLevel::ReadCommitted;
-        if read_committed && data.last_stable_offset >= 0 {
-            // A bounded range ends at an open transaction instead of waiting for it.
-            self.to = self.to.map(|to| to.min(data.last_stable_offset.max(self.offset)));
+        // A bounded range ends at an open transaction instead of waiting for it. A new leader can briefly report a lower
+        // high watermark than its predecessor, which must not end the range.
+        if read_committed && (0..data.high_watermark).contains(&data.last_stable_offset) {
+            let stable = data.last_stable_offset.max(self.offset);
+            self.is_blocked |= self.to.is_some_and(|to| stable < to);
+            self.to = self.to.map(|to| to.min(stable));
         }
 
         let from = self.offset;

@@ -3,13 +3,14 @@
 use millrace_admin::error::{Error, check};
 use millrace_admin::groups::aws::{self, Consumer, ShardLag};
 use millrace_admin::groups::reset::{Moved, Plan, Target, TopicSelection};
-use millrace_admin::groups::{self, Listing, OFFSETS_TOPIC, PartitionOffsets, leaderless_partitions, positions};
+use millrace_admin::groups::{self, GroupFinding, Listing, PartitionOffsets, explain, lags, positions};
+use millrace_admin::health::Health;
+use millrace_admin::timestamp::now_ms;
 use millrace_client::{Broker, Client};
 use millrace_metadata::ErrorCode;
 use serde::Serialize;
 
 use crate::context::Cx;
-use crate::lag;
 use crate::params::{Params, invalid};
 use crate::reply::{Problem, Reply};
 use crate::table::Table;
@@ -25,6 +26,7 @@ struct GroupRow<'a> {
     #[serde(flatten)]
     listing: &'a Listing,
     lag: Option<i64>,
+    behind_ms: Option<i64>,
     topics: Vec<&'a String>,
 }
 
@@ -35,7 +37,9 @@ struct GroupPage<'a> {
     assignor: &'a str,
     last_rebalance: Option<Rebalance<'a>>,
     lag: Option<i64>,
-    lag_ms: Option<i64>,
+    behind_ms: Option<i64>,
+    /// Those that need action.
+    findings: Vec<GroupFinding>,
     topics: Vec<&'a String>,
     /// Names the partitions without a committed offset.
     uncommitted: Option<String>,
@@ -75,20 +79,18 @@ struct ResetPage {
 }
 
 pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
-    let mut lags = lag::fetch(&cx.client).await?;
-    if let count @ 1.. = leaderless_partitions(&cx.client).await? {
-        let what = format!("{count} partition(s) of {OFFSETS_TOPIC} have no leader, so their groups are not listed.");
-        lags.errors.push(Error::failed(what, "The overview shows the cause."));
-    }
-
+    let health = Health::fetch(&cx.client).await?;
+    let lags = lags(&cx.client, health.incident_deadline()).await?;
     let rows = lags.groups.iter().map(|group| GroupRow {
         listing: &group.listing,
-        lag: group.total(),
+        lag: group.total.map(|lag| lag.records),
+        behind_ms: group.total.and_then(|lag| lag.age_ms(now_ms())),
         topics: group.topics.keys().collect(),
     });
 
     let table = Table::new(rows.collect(), cx.params, "name")?;
-    Reply::page("groups.html", GroupsPage { table, problems: lags.errors.iter().map(Problem::of).collect() })
+    let problems = health.staleness().iter().chain(&lags.errors).map(Problem::of).collect();
+    Reply::page("groups.html", GroupsPage { table, problems })
 }
 
 /// Asks the brokers for their groups, because FindCoordinator would create the offsets topic.
@@ -118,10 +120,9 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
     let (coordinator, listing) = found?;
     let group = cx.client.describe_group(&coordinator, name).await?;
     let committed = cx.client.positions(&coordinator, name, group.is_share).await?;
-    let (mut partitions, uncommitted) = positions(&cx.client, &group, &committed.offsets).await?;
-    for one in &mut partitions {
-        one.lag = committed.lags.get(&(one.topic.clone(), one.partition)).copied().or(one.lag);
-    }
+    let (partitions, uncommitted) = positions(&cx.client, &group, &committed).await?;
+    let mut findings = explain(&cx.client, &group, &partitions, coordinator.id).await;
+    findings.retain(|finding| finding.warning);
 
     let mut topics: Vec<_> = partitions.iter().map(|one| &one.topic).collect();
     topics.dedup();
@@ -131,15 +132,16 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
         host: &member.host,
         partitions: member.partitions.values().map(Vec::len).sum(),
     });
-    let with_offset = || partitions.iter().filter(|one| one.committed.is_some());
+    let total = PartitionOffsets::total(&partitions);
 
     let page = GroupPage {
         group: listing,
         coordinator: coordinator.id,
         assignor: &group.assignor,
         last_rebalance: group.last_rebalance.as_ref().map(|last| Rebalance { at_ms: last.at_ms, reason: &last.reason }),
-        lag: with_offset().map(|one| one.lag).reduce(lag::add).flatten(),
-        lag_ms: with_offset().filter_map(|one| one.lag_ms).max(),
+        lag: total.map(|lag| lag.records),
+        behind_ms: total.and_then(|lag| lag.age_ms(now_ms())),
+        findings,
         topics,
         uncommitted: uncommitted.names(),
         members: members.collect(),

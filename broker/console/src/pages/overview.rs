@@ -1,17 +1,18 @@
 //! The overview. Its slow parts are separate requests, so that it appears even if a broker hangs.
 
-use millrace_admin::brokers::{Registered, cluster};
+use millrace_admin::brokers::Registered;
 use millrace_admin::doctor::{Report, diagnose};
 use millrace_admin::error::{Error, Exit};
+use millrace_admin::health::{Health, State};
 use millrace_admin::operations::{Operation, operations};
-use millrace_admin::quorum::{Controller, controllers};
+use millrace_admin::quorum::{Controller, Quorum};
 use millrace_client::name_of;
 use serde::Serialize;
 
 use super::topics::is_internal;
 use crate::context::Cx;
 use crate::plot::{Figure, Plot};
-use crate::reply::Reply;
+use crate::reply::{Problem, Reply};
 use crate::samples::Reading;
 use crate::templates::{bytes, short};
 
@@ -63,15 +64,23 @@ const PLOTS: [Plot; 6] = [
 #[derive(Serialize)]
 struct OverviewPage<'a> {
     id: &'a str,
+    state: State,
+    /// Why the counts below are unknown.
+    stale: Option<Problem>,
     brokers: &'a [Registered],
+    /// Fenced or unresponsive.
+    missing_brokers: Vec<i32>,
+    lagging_voters: Vec<i32>,
+    /// The counts of partitions include internal topics.
     topics: usize,
     partitions: usize,
+    internal_partitions: usize,
     offline: usize,
     under_replicated: usize,
     quorum_failure: Option<String>,
     operations_failure: Option<String>,
     /// `None` after a failure, or if the user may not describe the cluster. The same holds for `operations`.
-    quorum: Option<Vec<Controller>>,
+    quorum: Option<&'a [Controller]>,
     operations: Option<Vec<OperationRow<'a>>>,
 }
 
@@ -92,26 +101,35 @@ struct PlotsPage {
 }
 
 pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
-    let cluster = cluster(&cx.client).await?;
-    let (quorum, operations) = futures::join!(controllers(&cx.client), operations(&cx.client, None));
+    let operations = operations(&cx.client, None).await;
+    let health = Health::fetch(&cx.client).await?;
+    let cluster = &health.cluster;
     let running = operations.iter().flatten().filter(|operation| !operation.is_over());
     let running = running.map(|operation| OperationRow { what: operation.what(), status: operation });
     let failure = |error: Option<&Error>| error.filter(|error| error.exit() != Exit::NotPermitted).map(Error::what);
-    let topics = &cluster.metadata.topics;
-    let own = || topics.iter().filter(|topic| !is_internal(name_of(topic)));
-    let partitions = || topics.iter().flat_map(|topic| &topic.partitions);
-    let online = partitions().filter(|one| one.leader_id.0 >= 0);
+    let (internal, own): (Vec<_>, Vec<_>) = cluster.metadata.topics.iter().partition(|it| is_internal(name_of(it)));
+    let partitions = health.partitions();
+    let quorum: Option<&[Controller]> = match &health.quorum {
+        Ok(Quorum::Described(members)) => Some(members),
+        Ok(Quorum::Lost) => Some(&[]),
+        _ => None,
+    };
 
     let page = OverviewPage {
         id: &cluster.id,
+        state: health.state(),
+        stale: health.staleness().as_ref().map(Problem::of),
         brokers: &cluster.brokers,
-        topics: own().count(),
-        partitions: own().map(|topic| topic.partitions.len()).sum(),
-        offline: partitions().filter(|one| one.leader_id.0 < 0).count(),
-        under_replicated: online.filter(|one| one.isr_nodes.len() < one.replica_nodes.len()).count(),
-        quorum_failure: failure(quorum.as_ref().err()),
+        missing_brokers: health.missing_brokers(),
+        lagging_voters: health.quorum.iter().flat_map(Quorum::lagging).map(|voter| voter.id).collect(),
+        topics: own.len(),
+        partitions: partitions.all,
+        internal_partitions: internal.iter().map(|topic| topic.partitions.len()).sum(),
+        offline: partitions.offline,
+        under_replicated: partitions.under_replicated,
+        quorum_failure: failure(health.quorum.as_ref().err()),
         operations_failure: failure(operations.as_ref().err()),
-        quorum: quorum.ok().flatten(),
+        quorum,
         operations: operations.is_ok().then(|| running.collect()),
     };
     Reply::page("overview.html", page)

@@ -3,14 +3,14 @@
 use millrace_admin::config_sources::{self, Source};
 use millrace_admin::configs::{Changes, setting_with_unit};
 use millrace_admin::error::Error;
-use millrace_admin::groups::Listing;
+use millrace_admin::groups::{Listing, lags};
+use millrace_admin::health::Health;
 use millrace_admin::topics::{Alteration, Extent, Extents, Listed, recent};
 use millrace_metadata::{ConfigResource, ResourceKind};
 use serde::Serialize;
 
 use super::topics::RATE_SECONDS;
 use crate::context::Cx;
-use crate::lag;
 use crate::params::invalid;
 use crate::reply::{Problem, Reply};
 use crate::table::Table;
@@ -18,6 +18,7 @@ use crate::table::Table;
 #[derive(Serialize)]
 struct PartitionsPage {
     topic: Listed,
+    stale: Option<Problem>,
     /// Records per second.
     rate: Option<f64>,
     table: Table<PartitionRow>,
@@ -70,6 +71,7 @@ pub async fn partitions(cx: &Cx<'_>) -> Result<Reply, Error> {
     let name = cx.params.required("name")?;
     let metadata = cx.client.topics(&[name.to_owned()]).await?;
     let topic = metadata.topics.first().ok_or(millrace_client::Error::MissingEntry("topic"))?;
+    let health = Health::fetch(&cx.client).await?;
     let extents = Extents::fetch(&cx.client, &metadata).await?;
     let recent = recent(&cx.client, &metadata, RATE_SECONDS * 1000).await.ok();
     let rate = |partition: i32| {
@@ -89,7 +91,8 @@ pub async fn partitions(cx: &Cx<'_>) -> Result<Reply, Error> {
     });
 
     let page = PartitionsPage {
-        topic: Listed::new(topic, &extents),
+        topic: Listed::new(topic, &extents, &health),
+        stale: health.staleness().as_ref().map(Problem::of),
         rate: topic.partitions.iter().map(|partition| rate(partition.partition_index)).sum(),
         table: Table::new(rows.collect(), cx.params, "partition")?,
     };
@@ -99,12 +102,12 @@ pub async fn partitions(cx: &Cx<'_>) -> Result<Reply, Error> {
 pub async fn consumers(cx: &Cx<'_>) -> Result<Reply, Error> {
     let name = cx.params.required("name")?;
     cx.client.topics(&[name.to_owned()]).await?;
-    let lags = lag::fetch(&cx.client).await?;
+    let lags = lags(&cx.client, Health::fetch(&cx.client).await?.incident_deadline()).await?;
 
     let mut rows = Vec::new();
     for group in &lags.groups {
         if let Some(lag) = group.topics.get(name) {
-            rows.push(ConsumerRow { listing: &group.listing, lag: *lag });
+            rows.push(ConsumerRow { listing: &group.listing, lag: lag.map(|lag| lag.records) });
         }
     }
 

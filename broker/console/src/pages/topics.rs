@@ -5,6 +5,9 @@ use std::collections::HashMap;
 use millrace_admin::config_hints::with_hint;
 use millrace_admin::configs::setting_with_unit;
 use millrace_admin::error::{Error, check};
+use millrace_admin::groups::lags;
+use millrace_admin::health::Health;
+use millrace_admin::lag::Lag;
 use millrace_admin::topics::{Extents, Listed, recent};
 use millrace_client::admin::topics::NewTopic;
 use millrace_client::{Client, name_of};
@@ -12,13 +15,18 @@ use millrace_metadata::{ResourceKind, names};
 use serde::Serialize;
 
 use crate::context::Cx;
-use crate::lag;
 use crate::params::invalid;
-use crate::reply::Reply;
-use crate::table::{Table, TablePage};
+use crate::reply::{Problem, Reply};
+use crate::table::Table;
 
 /// Rates are averages over this period, by record timestamp.
 pub const RATE_SECONDS: i64 = 60;
+
+#[derive(Serialize)]
+struct TopicsPage {
+    table: Table<TopicRow>,
+    problems: Vec<Problem>,
+}
 
 #[derive(Serialize)]
 struct TopicRow {
@@ -27,11 +35,13 @@ struct TopicRow {
     replicas: usize,
     offline: usize,
     under_replicated: usize,
+    stale: bool,
     records: Option<i64>,
     bytes: Option<u64>,
     /// Records per second.
     rate: Option<f64>,
-    groups: usize,
+    /// `None` if some groups are not listed.
+    groups: Option<usize>,
     lag: Option<i64>,
 }
 
@@ -41,7 +51,8 @@ pub fn is_internal(topic: &str) -> bool {
 }
 
 pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
-    let mut metadata = cx.client.metadata(None).await?;
+    let health = Health::fetch(&cx.client).await?;
+    let mut metadata = health.cluster.metadata.clone();
     let shows_internal = cx.params.get("internal").is_some();
     metadata.topics.retain(|topic| shows_internal || !is_internal(name_of(topic)));
     metadata.topics.sort_by(|a, b| name_of(a).cmp(name_of(b)));
@@ -49,26 +60,27 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     let sorts_by_extent = matches!(cx.params.get("sort"), Some("records" | "-records" | "bytes" | "-bytes"));
     let extents =
         async { if sorts_by_extent { Extents::fetch(&cx.client, &metadata).await } else { Ok(Extents::default()) } };
-    let (extents, lags) = futures::join!(extents, lag::fetch(&cx.client));
+    let (extents, lags) = futures::join!(extents, lags(&cx.client, health.incident_deadline()));
     let extents = extents?;
     let lags = lags?;
-    let mut readers: HashMap<&str, (usize, Option<i64>)> = HashMap::new();
+    let mut readers: HashMap<&str, Vec<Option<Lag>>> = HashMap::new();
     for (topic, lag) in lags.groups.iter().flat_map(|group| &group.topics) {
-        let (groups, sum) = readers.entry(topic).or_insert((0, Some(0)));
-        *groups += 1;
-        *sum = lag::add(*sum, *lag);
+        readers.entry(topic).or_default().push(*lag);
     }
 
     let rows = metadata.topics.iter().map(|topic| {
-        let Listed { name, partitions, replication_factor, offline, under_replicated, records, bytes, .. } =
-            Listed::new(topic, &extents);
-        let (groups, lag) = readers.get(name.as_str()).copied().unwrap_or_default();
+        let Listed { name, partitions, replication_factor, offline, under_replicated, stale, records, bytes, .. } =
+            Listed::new(topic, &extents, &health);
+        let of_groups = lags.errors.is_empty().then(|| readers.remove(name.as_str()).unwrap_or_default());
+        let groups = of_groups.as_ref().map(Vec::len);
+        let lag = of_groups.and_then(Lag::total).map(|lag| lag.records);
         TopicRow {
             name,
             partitions,
             replicas: replication_factor,
             offline,
             under_replicated,
+            stale,
             records,
             bytes,
             rate: None,
@@ -78,12 +90,18 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     });
 
     let mut table = Table::new(rows.collect(), cx.params, "name")?;
-    complete(&cx.client, &mut table.rows, sorts_by_extent.then_some(extents)).await?;
-    Reply::page("topics.html", TablePage { table })
+    complete(&cx.client, &health, &mut table.rows, sorts_by_extent.then_some(extents)).await?;
+    let problems = health.staleness().iter().chain(&lags.errors).map(Problem::of).collect();
+    Reply::page("topics.html", TopicsPage { table, problems })
 }
 
 /// Adds the columns that are too costly to query for every topic to the visible rows.
-async fn complete(client: &Client, rows: &mut [TopicRow], extents: Option<Extents>) -> Result<(), Error> {
+async fn complete(
+    client: &Client,
+    health: &Health,
+    rows: &mut [TopicRow],
+    extents: Option<Extents>,
+) -> Result<(), Error> {
     let mut rows: HashMap<_, _> = rows.iter_mut().map(|row| (row.name.clone(), row)).collect();
     let metadata = client.metadata(Some(&rows.keys().cloned().collect::<Vec<_>>())).await?;
     let extents = match extents {
@@ -93,7 +111,7 @@ async fn complete(client: &Client, rows: &mut [TopicRow], extents: Option<Extent
     let recent = recent(client, &metadata, RATE_SECONDS * 1000).await.unwrap_or_default();
 
     for topic in &metadata.topics {
-        let Listed { name, records, bytes, .. } = Listed::new(topic, &extents);
+        let Listed { name, records, bytes, .. } = Listed::new(topic, &extents, health);
         let Some(row) = rows.remove(&name) else { continue };
         let own = topic.partitions.iter().map(|partition| recent.get(&(name.clone(), partition.partition_index)));
         let written = own.map(|range| range.map(|range| range.end - range.start)).sum::<Option<i64>>();

@@ -1,50 +1,77 @@
-//! Open transactions.
+//! Open and hanging transactions, and their abort.
 
 use millrace_admin::error::Error;
+use millrace_admin::health::Health;
 use millrace_admin::text::some;
-use millrace_admin::timestamp::now_ms;
-use millrace_admin::transactions::OPEN_STATES;
+use millrace_admin::transactions::{Abort, Open, survey};
 use serde::Serialize;
 
 use crate::context::Cx;
-use crate::reply::Reply;
-use crate::table::{Table, TablePage};
+use crate::params::invalid;
+use crate::reply::{Problem, Reply};
+use crate::table::Table;
 
-#[derive(Default, Serialize)]
-struct TransactionRow {
-    id: String,
-    state: String,
+#[derive(Serialize)]
+struct TransactionsPage<'a> {
+    table: Table<TransactionRow<'a>>,
+    problems: Vec<Problem>,
+}
+
+#[derive(Serialize)]
+struct TransactionRow<'a> {
+    /// `None` if no coordinator reports the transaction.
+    id: Option<&'a str>,
+    state: &'a str,
     producer_id: i64,
-    coordinator: i32,
+    coordinator: Option<i32>,
     partitions: String,
     timeout_ms: Option<i32>,
     age_ms: Option<i64>,
 }
 
 pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
-    let brokers = cx.client.brokers().await?;
-    let open = cx.client.list_transactions(&brokers, &OPEN_STATES).await?;
-    let rows = open.into_iter().map(|txn| TransactionRow {
-        id: txn.id,
-        state: txn.state,
-        producer_id: txn.producer_id,
-        coordinator: txn.coordinator,
-        ..TransactionRow::default()
-    });
-    let mut table = Table::new(rows.collect(), cx.params, "id")?;
+    let health = Health::fetch(&cx.client).await?;
+    let survey = survey(&cx.client, None, health.incident_deadline()).await?;
+    let hanging = survey.open.iter().filter(|open| open.is_hanging());
+    let hanging: Vec<Error> = hanging.map(|open| Error::failed(format!("{}.", open.what()), open.remedy())).collect();
 
-    for row in &mut table.rows {
-        let Some(coordinator) = brokers.iter().find(|broker| row.coordinator == broker.id) else { continue };
-        let txn = cx.client.describe_transaction(coordinator, &row.id).await?;
-        let partitions = txn
-            .topics
-            .iter()
-            .flat_map(|topic| topic.partitions.iter().map(|partition| format!("{}-{partition}", topic.topic.as_str())));
-        row.partitions = some(partitions);
-        row.timeout_ms = Some(txn.transaction_timeout_ms);
-        // It may have ended since it was listed.
-        row.age_ms = Some(txn.transaction_start_time_ms).filter(|ms| *ms > 0).map(|ms| now_ms() - ms);
+    let problems = health.staleness().iter().chain(&survey.errors).chain(&hanging).map(Problem::of).collect();
+    let table = Table::new(survey.open.iter().map(row).collect(), cx.params, "id")?;
+    Reply::page("transactions.html", TransactionsPage { table, problems })
+}
+
+fn row(open: &Open) -> TransactionRow<'_> {
+    let partitions = match open.description() {
+        Some(txn) => some(txn.topics.iter().flat_map(|topic| {
+            topic.partitions.iter().map(|partition| format!("{}-{partition}", topic.topic.as_str()))
+        })),
+        None => open.blocked_offsets(),
+    };
+
+    TransactionRow {
+        id: open.listing().map(|listing| listing.id.as_str()),
+        state: open.state(),
+        producer_id: open.producer_id,
+        coordinator: open.listing().map(|listing| listing.coordinator),
+        partitions,
+        timeout_ms: open.description().map(|txn| txn.transaction_timeout_ms),
+        age_ms: open.age_ms(),
+    }
+}
+
+/// By transactional id or, without one, by the producer of a hanging transaction.
+pub async fn abort(cx: &Cx<'_>) -> Result<Reply, Error> {
+    let abort = match cx.params.get("id") {
+        Some(id) => Abort::by_id(&cx.client, id).await?,
+        None => {
+            let producer = cx.params.number("producer")?.ok_or_else(|| invalid("producer", "is missing"))?;
+            Abort::hanging(&cx.client, producer).await?
+        }
+    };
+    if abort.partitions == 0 {
+        return Err(Error::failed("The transaction has already ended.", "Reload the page."));
     }
 
-    Reply::page("transactions.html", TablePage { table })
+    abort.apply(&cx.client).await?;
+    Reply::done("transactions", &[], "aborted")
 }

@@ -6,8 +6,8 @@ mod fetcher;
 mod isr;
 mod leader_connection;
 mod log_reports;
-mod remote_offsets;
 mod repair_fetch;
+mod unread;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -30,8 +30,8 @@ use crate::metrics::ReplicationMetrics;
 use crate::suspect_leaders::SuspectLeaders;
 use crate::throttle::Throttles;
 
-pub use remote_offsets::{OffsetInfo, OffsetLookup, RemoteOffsets};
 pub use repair_fetch::fetch_copies;
+pub use unread::{query_leaders, unread_range};
 
 /// Lower bound on the interval between checks for lagging followers.
 const MIN_TICK_MS: u64 = 100;
@@ -139,7 +139,3 @@ async fn apply_config_changes(replication: Replication) {
         blocking(move || configure(&replicas, &config)).await;
     }
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::{OffsetInfo as Sight, OffsetLookup as Wanted, RemoteOffsets as Afar};

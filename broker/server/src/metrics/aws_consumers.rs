@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use millrace_admin::groups::aws::shard_lag;
 use millrace_core::Broker;
 use millrace_groups::types::{GroupReport, TopicReport};
 use millrace_metadata::Image;
 use millrace_wire::extensions::{AwsConsumer, ShardPosition};
 
-use super::consumer_lag::{AwsReport, PartitionKey};
+use super::consumer_lag::{AwsRanges, AwsReport};
 use super::exposition::Page;
 use super::series::Series;
 
@@ -49,17 +50,15 @@ pub fn reports(image: &Image, consumers: &[AwsConsumer], groups: &[GroupReport])
     reports
 }
 
-pub fn collect(page: &mut Page<'_>, image: &Image, consumers: &[AwsConsumer], ends: &BTreeMap<PartitionKey, i64>) {
+pub fn collect(page: &mut Page<'_>, consumers: &[AwsConsumer], ranges: &AwsRanges<'_>) {
     let mut samples = BTreeMap::new();
     for consumer in consumers {
         for (topic, shard) in measurable(consumer).filter(|(topic, _)| page.shows_topic(topic)) {
-            let open_end = || ends.get(&(image.topic_id(topic)?, shard.partition)).copied();
-            if let Some((id, end)) =
-                shard.shard.as_deref().zip(Some(shard.end_offset).filter(|end| *end >= 0).or_else(open_end))
-            {
+            let range = ranges.get(&(consumer.name.as_str(), topic, shard.partition));
+            if let Some((id, range)) = shard.shard.as_deref().zip(range) {
                 let owner = shard.owner.as_deref().unwrap_or_default();
                 let labels = [("group", &*consumer.name), ("topic", topic), ("shard", id), ("owner", owner)];
-                samples.insert(labels, (end - shard.offset).max(0));
+                samples.insert(labels, shard_lag(shard, range).records);
             }
         }
     }

@@ -1,8 +1,10 @@
 //! Cluster and quorum metrics. Only the active controller reports the cluster's, so a sum over all nodes is correct.
 //! Every controller reports its view of the quorum.
 
+use millrace_admin::health::{Missing, State};
+use millrace_admin::quorum::is_lagging;
 use millrace_config::Level;
-use millrace_controller::ControllerLink;
+use millrace_controller::{ControllerLink, QuorumInfo};
 use millrace_metadata::NO_NODE;
 
 use super::exposition::Page;
@@ -40,6 +42,12 @@ const TOPIC_PARTITIONS: Series =
     Series::foreign("kafka", EXPORTER, "kafka_topic_partitions").at(Level::PerTopicPerBroker);
 const KNOWN: Series = Series::foreign("kafka", EXPORTER, "kafka_brokers");
 const MOVING: Series = Series::gauge("millrace_cluster_reassigning_partitions", "Partitions being reassigned.");
+const STATE: Series = Series::gauge(
+    "millrace_cluster_state",
+    "1 for the state that `millrace cluster status` shows: ok, degraded or unavailable.",
+);
+const LAGGING: Series =
+    Series::gauge("millrace_cluster_lagging_controllers", "Voters that are down, or last caught up over 10 s ago.");
 
 const INDEX: Series =
     Series::gauge("millrace_metadata_index", "Index of the newest metadata record that this node has applied.");
@@ -70,7 +78,9 @@ pub fn collect(page: &mut Page<'_>, link: &ControllerLink, counted: &mut PerImag
         return;
     }
 
-    cluster_gauges(page, counted.of(&image, ClusterCounts::of));
+    let counts = counted.of(&image, ClusterCounts::of);
+    cluster_gauges(page, counts);
+    health(page, counts, &quorum);
     page.one(&KNOWN, image.live_brokers().count());
     if page.shows(TOPIC_PARTITIONS.level) {
         let shown: Vec<_> = image.topics_by_id().filter(|topic| page.shows_topic(&topic.name)).collect();
@@ -103,4 +113,24 @@ fn cluster_gauges(page: &mut Page<'_>, all: ClusterCounts) {
     for (series, value) in gauges {
         page.one(series, value);
     }
+}
+
+fn health(page: &mut Page<'_>, counts: ClusterCounts, quorum: &QuorumInfo) {
+    // The leader reports its current time as its last caught-up time.
+    let now_ms = quorum.voters.iter().map(|voter| voter.last_caught_up_ms).max().unwrap_or(0);
+    let behind = quorum.voters.iter().map(|it| (it.last_caught_up_ms >= 0).then(|| now_ms - it.last_caught_up_ms));
+    let voters = behind.filter(|behind_ms| is_lagging(*behind_ms)).count();
+    page.one(&LAGGING, voters);
+
+    let current = State::of(Missing {
+        brokers: counts.fenced as usize,
+        voters,
+        offline_partitions: counts.offline as usize,
+        under_replicated_partitions: counts.under_replicated as usize,
+    });
+    page.many(&STATE, |out| {
+        for state in [State::Ok, State::Degraded, State::Unavailable] {
+            out.put(&[("state", state.name())], u64::from(state == current));
+        }
+    });
 }

@@ -29,6 +29,7 @@ mod share_groups;
 mod storage;
 mod topics;
 mod transactions;
+mod unread;
 
 pub use exposition::Page;
 pub use requests::name_of;

@@ -1,7 +1,8 @@
 //! Partition counts, cached per metadata image. Most scrapes see an unchanged image, and counting would dominate a
 //! scrape with ten thousand partitions.
 
-use millrace_metadata::{Image, NodeId};
+use millrace_admin::health::is_under_replicated;
+use millrace_metadata::{Image, NodeId, PartitionImage};
 use millrace_state::{Defaults, min_isr_of};
 
 /// A value cached until the image changes.
@@ -23,6 +24,7 @@ pub struct ClusterCounts {
     pub topics: u64,
     pub partitions: u64,
     pub offline: u64,
+    pub under_replicated: u64,
     /// Partitions not led by their preferred replica.
     pub misplaced: u64,
     pub moving: u64,
@@ -43,6 +45,7 @@ impl ClusterCounts {
             for partition in &topic.partitions {
                 all.partitions += 1;
                 all.offline += u64::from(!partition.has_leader());
+                all.under_replicated += u64::from(partition.has_leader() && lacks_replica(partition));
                 all.misplaced += u64::from(partition.replicas.first() != Some(&partition.leader));
                 all.moving += u64::from(partition.is_reassigning());
             }
@@ -77,7 +80,7 @@ impl BrokerCounts {
                     let replicas = partition.replicas.len();
                     let required = min_isr.min(replicas);
                     share.led += 1;
-                    share.under_replicated += u64::from(in_sync < replicas);
+                    share.under_replicated += u64::from(lacks_replica(partition));
                     share.under_min += u64::from(in_sync < required);
                     share.at_min += u64::from(in_sync == required);
                 }
@@ -86,4 +89,8 @@ impl BrokerCounts {
 
         share
     }
+}
+
+fn lacks_replica(partition: &PartitionImage) -> bool {
+    is_under_replicated(&partition.replicas, &partition.isr, |id| partition.adding.contains(id))
 }

@@ -18,16 +18,16 @@ use millrace_net::tls::TlsListeners;
 use parking_lot::Mutex;
 use prometheus::proto::MetricFamily;
 
-use super::consumer_lag::Lags;
 use super::exposition::Page;
 use super::history::History;
 use super::jmx_names::Aliases;
 use super::partition_counts::{BrokerCounts, ClusterCounts, PerImage};
 use super::process::Process;
 use super::series::Series;
+use super::unread::UnreadCache;
 use super::{
-    aws_consumers, cleaner, clients, cloudwatch, controller, firehose, groups, kinesis, lambda, network, partitions,
-    replication, requests, security, share_groups, storage, topics, transactions,
+    aws_consumers, cleaner, clients, cloudwatch, consumer_lag, controller, firehose, groups, kinesis, lambda, network,
+    partitions, replication, requests, security, share_groups, storage, topics, transactions,
 };
 
 const SECONDS: Series = Series::gauge("millrace_scrape_seconds", "Duration of the previous scrape.");
@@ -78,7 +78,7 @@ pub struct Scraper {
 #[derive(Default)]
 struct State {
     history: History,
-    lags: Lags,
+    unread: UnreadCache,
     process: Process,
     cluster: PerImage<ClusterCounts>,
     share: PerImage<BrokerCounts>,
@@ -145,8 +145,8 @@ impl Scraper {
             let shared = share_groups::collect(&mut page, broker);
             let consumers = aws_consumers::hosted(broker, &image);
             let as_groups = aws_consumers::reports(&image, &consumers, &reports);
-            let ends = state.lags.collect(&mut page, broker, &reports, &shared, &as_groups);
-            aws_consumers::collect(&mut page, &image, &consumers, &ends);
+            let ranges = consumer_lag::collect(&mut page, broker, &mut state.unread, &reports, &shared, &as_groups);
+            aws_consumers::collect(&mut page, &consumers, &ranges);
             if let Some(aws) = aws {
                 kinesis::collect(&mut page, &aws.kinesis);
                 firehose::collect(&mut page, &aws.firehose);

@@ -232,6 +232,7 @@ fn data_cases() -> Vec<Case> {
     let part = list_offsets_request::ListOffsetsPartition::default().with_timestamp(-1);
     let data = list_offsets_request::ListOffsetsTopic::default().with_name(named(TOPIC)).with_partitions(vec![part]);
     let offsets = ListOffsetsRequest::default().with_topics(vec![data]);
+    let lag = DescribeLagRequest { positions: vec![ConsumerPosition { topic: TOPIC.into(), ..Default::default() }] };
 
     let part = delete_records_request::DeleteRecordsPartition::default();
     let data =
@@ -256,6 +257,7 @@ fn data_cases() -> Vec<Case> {
         case(11, fetch.clone().with_replica_id(BrokerId(-1)), &[topic(Read)], TOPIC_DENIED),
         case(11, fetch.with_replica_id(BrokerId(7)), &[cluster(ClusterAction)], TOPIC_DENIED),
         case(7, offsets, &[topic(Describe)], TOPIC_DENIED),
+        case(0, lag, &[topic(Describe)], TOPIC_DENIED),
         case(2, delete, &[topic(Delete)], TOPIC_DENIED),
         case(4, epochs.clone(), &[topic(Describe)], TOPIC_DENIED).or(cluster(ClusterAction)),
         case(4, epochs, &[cluster(ClusterAction)], TOPIC_DENIED).or(topic(Describe)),

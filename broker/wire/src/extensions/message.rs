@@ -18,6 +18,7 @@ apis! {
     Backup: BackupRequest => BackupResponse, FIRST_KEY + 4, 0..=0, 0;
     LeaseTables: LeaseTablesRequest => LeaseTablesResponse, FIRST_KEY + 5, 0..=0, 0;
     DescribeAwsConsumers: DescribeAwsConsumersRequest => DescribeAwsConsumersResponse, FIRST_KEY + 6, 0..=0, 0;
+    DescribeLag: DescribeLagRequest => DescribeLagResponse, FIRST_KEY + 7, 0..=0, 0;
 }
 
 structure! {
@@ -66,6 +67,35 @@ structure! {
     }
 }
 
+structure! {
+    /// A tagged field of DescribeCluster and ListTransactions requests, which asks for [`QuorumSummary`] or
+    /// [`ListingCoverage`]. Other clients get Kafka's response, and cause no further work.
+    Details {
+        is_wanted: bool,
+    }
+}
+
+structure! {
+    /// The controller quorum, for a user who may not describe it. A tagged field of DescribeCluster responses.
+    QuorumSummary {
+        has_leader: bool,
+        /// For each voter but the leader, the time since it was last caught up; -1 if it never was.
+        voters_behind_ms: Vec<i64>,
+    }
+}
+
+structure! {
+    /// What a listing of transactions covers. A tagged field of ListTransactions responses.
+    ListingCoverage {
+        /// Of `__transaction_state`; 0 if it does not exist.
+        partition_count: i32,
+        /// The partitions whose transactions are listed.
+        partitions: Vec<i32>,
+        /// Whether a transaction was omitted because the user may not describe its id.
+        has_hidden: bool,
+    }
+}
+
 /// Far from the tags that Kafka assigns.
 const TAG: i32 = FIRST_KEY as i32;
 const TAGGED: Format = Format { version: 0, flexible: true };
@@ -100,6 +130,9 @@ tagged! {
     BrokerClock: TAG;
     BrokerFaults: TAG + 1;
     SettingOrigin: TAG;
+    Details: TAG;
+    QuorumSummary: TAG;
+    ListingCoverage: TAG;
 }
 
 structure! {
@@ -478,5 +511,48 @@ structure! {
         /// The leader of the lease tables, to ask after `NOT_COORDINATOR`; -1 if there is none.
         coordinator: i32,
         consumers: Vec<AwsConsumer>,
+    }
+}
+
+/// The limit of [`DescribeLagRequest::positions`]. Each can cost a disk read.
+pub const MAX_LAG_POSITIONS: usize = 1_000;
+
+structure! {
+    /// The next offset that a consumer reads in a partition.
+    ConsumerPosition {
+        topic: String,
+        partition: i32,
+        offset: i64,
+    }
+}
+
+structure! {
+    /// Asks a leader what consumers have yet to receive. A partition may occur several times.
+    DescribeLagRequest {
+        positions: Vec<ConsumerPosition>,
+    }
+}
+
+structure! {
+    /// What follows a [`ConsumerPosition`].
+    UnreadRange {
+        error_code: i16,
+        log_start_offset: i64,
+        last_stable_offset: i64,
+        high_watermark: i64,
+        /// The first offset that is not deleted, a transaction marker or aborted; the high watermark if there is none.
+        first_offset: i64,
+        /// The largest timestamp of that offset's batch; -1 if there is none.
+        timestamp: i64,
+    }
+}
+
+structure! {
+    /// The response to [`DescribeLagRequest`].
+    DescribeLagResponse {
+        throttle_time_ms: i32,
+        error_code: i16,
+        /// In the order of the positions.
+        ranges: Vec<UnreadRange>,
     }
 }

@@ -50,6 +50,7 @@ mod tests {
             BackupRequest::KEY,
             LeaseTablesRequest::KEY,
             DescribeAwsConsumersRequest::KEY,
+            DescribeLagRequest::KEY,
         ];
         assert!(APIS.iter().map(|api| api.schema.api_key).eq(keys));
     }
