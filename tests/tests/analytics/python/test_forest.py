@@ -1,4 +1,4 @@
-"""RANDOM_CUT_FOREST on NAB's taxi series. `docs/sql.md` reports these results."""
+"""RANDOM_CUT_FOREST on NAB's taxi series. `docs/benchmarks.md` reports these results."""
 
 import statistics
 from datetime import datetime, timedelta
