@@ -13,7 +13,8 @@ import threading
 import traceback
 from pathlib import Path
 
-from confluent_kafka import KafkaError, Message, Producer  # type: ignore[import-not-found]
+from confluent_kafka import KafkaError, KafkaException, Message, Producer  # type: ignore[import-not-found]
+from confluent_kafka.admin import AdminClient  # type: ignore[import-not-found]
 from examples import example
 from local_cluster import NODES, TIMEOUT_SECONDS, Cluster, localize, shell, wait
 
@@ -22,6 +23,7 @@ PAGE = DOCS / "securing.md"
 ISOLATED = ["unshare", "--net", "--pid", "--fork", "--kill-child", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
 OPEN = {"bootstrap.servers": localize("node1:9092,node2:9092,node3:9092")}
 RECORD_INTERVAL_SECONDS = 0.02
+PROBE_SECONDS = 5
 # Exit codes of `millrace`.
 UNREACHABLE = 3
 DENIED = 4
@@ -29,10 +31,14 @@ DENIED = 4
 Client = dict[str, str]
 
 
+def blocks(page: Path, heading: str, language: str) -> list[str]:
+    """The fenced blocks of one language between a heading and the next one."""
+    section = page.read_text(encoding="utf-8").split(f"# {heading}\n")[1].split("\n##")[0]
+    return [block.split("```")[0] for block in section.split(f"```{language}\n")[1:]]
+
+
 def properties(page: Path, heading: str) -> str:
-    """The first block of settings below a heading."""
-    section = page.read_text(encoding="utf-8").split(f"# {heading}\n")[1]
-    return section.split("```properties\n")[1].split("```")[0]
+    return blocks(page, heading, "properties")[0]
 
 
 def user(name: str) -> Client:
@@ -58,6 +64,19 @@ def wait_healthy(client: Client) -> None:
         return status.returncode == 0 and json.loads(status.stdout)["state"] == "ok"
 
     wait("a healthy cluster", is_healthy)
+
+
+def wait_admitted(name: str) -> None:
+    """Waits until every broker knows the user and lets it see `orders`. Each learns of a change at its own time."""
+
+    def is_admitted(node: int) -> bool:
+        client = AdminClient({**user(name), "bootstrap.servers": localize(f"node{node}:9094")})
+        try:
+            return "orders" in client.list_topics(timeout=PROBE_SECONDS).topics
+        except KafkaException:
+            return False
+
+    wait(f"all brokers to admit {name}", lambda: all(map(is_admitted, NODES)))
 
 
 class Load:
@@ -122,7 +141,10 @@ def securing_a_running_cluster(cluster: Cluster) -> None:
     roll(cluster, "2. Add secure listeners", OPEN, anonymous)
     roll(cluster, "3. Replicate over TLS", OPEN, anonymous)
 
-    shell(example(PAGE, "4. Move the clients"))
+    for name, commands in zip(("admin", "billing"), blocks(PAGE, "4. Move the clients", "sh"), strict=True):
+        shell(commands)
+        wait_admitted(name)
+
     billing = Load("billing", user("billing"))
     billing.wait_for_progress()
     records = anonymous.stop()
