@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Columns, Format, Row};
+use crate::output::{Columns, Format, Row, report_error};
 use crate::timestamp::now_ms;
 
 /// Groups that are described at the same time.
@@ -73,6 +73,9 @@ impl Subcommand for List {
         let rows = futures::stream::iter(rows).buffered(CONCURRENT_GROUPS).collect().await;
 
         cx.warn_if_stale(&health);
+        for error in &lags.unmeasured {
+            report_error(error);
+        }
         for error in &lags.errors {
             cx.report_error(error);
         }

@@ -50,7 +50,7 @@ impl Reading {
             at,
             ends,
             counters: may_describe.then_some(counters),
-            lag: lag.filter(|_| lags.errors.is_empty()),
+            lag: lag.filter(|_| lags.problems().next().is_none()),
             stored_bytes: may_describe.then(|| dirs.iter().map(|dir| dir.used_bytes()).sum()),
             free_bytes: dirs.iter().filter_map(|dir| dir.free_bytes).min(),
         })

@@ -20,12 +20,14 @@ fn doctor(home: &Path, address: &str) -> (i32, String, String) {
     cli.run("doctor -o json")
 }
 
-/// Returns the exit code and the findings. Asserts that no check was skipped.
+/// Returns the exit code and the findings. Asserts that no check was skipped, except for a broker that is reported.
 fn findings(home: &Path, address: &str) -> (i32, Vec<String>) {
     let (code, out, err) = doctor(home, address);
     let output: Value = serde_json::from_str(&out).unwrap_or_else(|error| panic!("{error}: {out}{err}"));
     for check in output["checks"].as_array().unwrap() {
-        assert_eq!(check["skipped"], Value::Null, "{check}");
+        let is_unreachable =
+            |why: &str| why.contains("cannot reach a broker") && out.contains("clients cannot connect");
+        assert!(check["skipped"].as_str().is_none_or(is_unreachable), "{check}");
     }
     let found = output["findings"].as_array().unwrap().iter();
     let found = found.map(|finding| format!("{} {}", finding["severity"], finding["what"]).replace('"', ""));

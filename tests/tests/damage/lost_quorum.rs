@@ -56,6 +56,10 @@ fn one_intact_node_of_three_restores_the_cluster() -> Result<()> {
     })?;
     cluster.spawn(2)?;
     cluster.spawn(3)?;
+    // They now belong to the cluster, and will copy the new quorum's log from its start.
+    cluster.wait("the emptied nodes", TIMEOUT, |cluster| {
+        Ok(cluster.log_text(1).contains("voters run without their metadata").then_some(()))
+    })?;
 
     let dir = data(&cluster, 1);
     assert!(recover(&cluster, 1).unwrap_err().to_string().contains("stop it first"));

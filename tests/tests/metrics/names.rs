@@ -95,7 +95,8 @@ fn dashboards_for_kafka_and_msk_find_their_series() {
     let mut conn = Conn::open(broker.port()).unwrap();
     conn.create_and_wait("t", 1, &[]).unwrap();
     conn.coordinator("g").unwrap();
-    produce(&mut conn, "t", 0, 10, 0);
+    // Retention would delete old records, which then are no lag.
+    produce(&mut conn, "t", 0, 10, super::now_ms());
     conn.fetch(&FetchPart { topic: "t", partition: 0, offset: 0, max_bytes: 1 << 20 }, 0).unwrap();
     proc::wait_for("a commit", TIMEOUT, || Ok((conn.commit("g", "t", 3)? == 0).then_some(()))).unwrap();
     assert!(!metrics(http).unwrap().contains("\nkafka_"));

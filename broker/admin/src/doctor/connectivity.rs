@@ -239,7 +239,8 @@ fn closed(reached: &[BrokerProbe]) -> Vec<Finding> {
 fn unreachable(id: i32, address: &str, error: &Error) -> Finding {
     if error.is_timeout() {
         let what = format!("broker {id} accepts connections at {address}, but a request failed: {}", error.what());
-        let remedy = "The process is hung or overloaded. Check its machine and its log, or restart it.";
+        let remedy =
+            "It hangs, is overloaded, or is starting and waits for the controllers. Check its machine and its log.";
         return Finding::new(Severity::Problem, what, remedy);
     }
     let Error::Unreachable { reason, io_kind, .. } = error else {
@@ -253,7 +254,9 @@ fn unreachable(id: i32, address: &str, error: &Error) -> Finding {
         Some(ErrorKind::ConnectionRefused) => {
             "Start the broker if it is not running. Otherwise, set advertised.listeners"
         }
-        _ => "Check that the machine is up. If so, open the port in the firewall, or set advertised.listeners",
+        _ => {
+            "Check the machine, and in its log that the broker has started. If so, open the port in the firewall, or set advertised.listeners"
+        }
     };
 
     let remedy = format!("{remedy} of broker {id} to an address that clients can reach, and restart it.");

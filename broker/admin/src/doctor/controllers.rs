@@ -80,7 +80,9 @@ pub fn prioritize_lost_quorum(findings: &mut Vec<Finding>, health: &Health) {
     let down: Vec<_> = down.map(|broker| format!("{} ({}:{})", broker.id, broker.host, broker.port)).collect();
     let nodes = if down.is_empty() { String::new() } else { format!(" Unreachable brokers: {}.", down.join(", ")) };
     let what = if matches!(health.quorum, Ok(Quorum::Lost)) { NO_LEADER.to_owned() } else { staleness.what() };
-    let remedy = format!("{MAJORITY}{nodes} The log of a running broker lists the controllers. {RECOVERY}");
+    let remedy = format!(
+        "{MAJORITY}{nodes} controller.quorum.voters or controller.quorum.bootstrap.servers names the controllers. {RECOVERY}"
+    );
     findings.insert(0, Finding::new(Severity::Problem, what, remedy));
 }
 
@@ -128,6 +130,19 @@ fn evaluate(quorum: &[Controller], brokers: usize) -> Vec<Finding> {
                 "Start it, or check its log. If it does not come back, replace it: `millrace cluster add-controller`, then `millrace cluster remove-controller {id}`."
             );
             findings.push(Finding::new(Severity::Warning, format!("controller {id} {since}{lag}"), remedy));
+        }
+    }
+
+    for observer in quorum.iter().filter(|it| it.role == Role::Observer && it.directory_id.is_some()) {
+        if voters.iter().any(|voter| voter.id == observer.id && voter.directory != observer.directory) {
+            let id = observer.id;
+            findings.push(Finding::new(
+                Severity::Warning,
+                format!("controller {id} runs with a new disk, and does not vote"),
+                format!(
+                    "Unless it votes again within seconds, run `millrace cluster remove-controller {id}` and then `millrace cluster add-controller {id}`."
+                ),
+            ));
         }
     }
 

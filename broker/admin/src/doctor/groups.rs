@@ -29,7 +29,7 @@ pub async fn check(client: &Client, deadline: Deadline) -> Result<Vec<Finding>, 
         findings.push(Finding::new(Severity::Note, what, "`millrace group list` shows the lag of all groups."));
     }
 
-    match lags.errors.into_iter().next() {
+    match lags.errors.into_iter().chain(lags.unmeasured).next() {
         Some(error) if findings.is_empty() => Err(error),
         _ => Ok(findings),
     }

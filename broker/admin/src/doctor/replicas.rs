@@ -102,6 +102,11 @@ fn offline(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
     let finding = |(missing, partitions): (Vec<i32>, Vec<&Partition>)| {
         let what =
             format!("offline, unavailable for reads and writes: partition {}", named(partitions.iter().copied()));
+        if missing.is_empty() && partitions.iter().all(|partition| partition.replicas.len() == 1) {
+            let remedy =
+                "Its broker is running, so its data directory has failed or is missing. No other replica exists.";
+            return Finding::new(Severity::Problem, what, remedy);
+        }
         if missing.is_empty() {
             let remedy = "All their brokers are running. Check the broker logs for a failed or missing data directory. \
                           Only if no in-sync replica can be recovered, run an unclean election, which may lose records:";

@@ -35,6 +35,15 @@ pub struct Lags {
     pub groups: Vec<GroupLag>,
     /// Why groups are missing.
     pub errors: Vec<Error>,
+    /// Why listed groups lack their topics and lag.
+    pub unmeasured: Vec<Error>,
+}
+
+impl Lags {
+    /// Why the groups of a topic, or their lag, may be incomplete.
+    pub fn problems(&self) -> impl Iterator<Item = &Error> {
+        self.errors.iter().chain(&self.unmeasured)
+    }
 }
 
 /// A group and its offsets.
@@ -54,12 +63,18 @@ pub async fn lags(client: &Client, deadline: Deadline) -> Result<Lags, Error> {
     }
 
     let listing = deadline.half();
-    let of_brokers = join_all(brokers.iter().map(|broker| listing.run(of_coordinator(client, broker))));
+    let of_brokers = join_all(brokers.iter().map(|broker| of_coordinator(client, broker, listing)));
     let (of_brokers, consumers) = futures::join!(of_brokers, listing.run(aws::describe(client, None)));
     let mut groups = Vec::new();
     for (broker, result) in brokers.iter().zip(of_brokers) {
         match result {
-            Ok(found) => groups.extend(found),
+            Ok((found, failure)) => {
+                groups.extend(found);
+                lags.unmeasured.extend(failure.map(|error| {
+                    let what = format!("the offsets of groups on broker {} are unknown: {}", broker.id, error.what());
+                    Error::failed(what, REMEDY)
+                }));
+            }
             Err(error) => {
                 let what = format!("the groups that broker {} coordinates are not listed: {}", broker.id, error.what());
                 lags.errors.push(Error::failed(what, REMEDY));
@@ -75,14 +90,25 @@ pub async fn lags(client: &Client, deadline: Deadline) -> Result<Lags, Error> {
     Ok(lags)
 }
 
-async fn of_coordinator(client: &Client, broker: &Broker) -> Result<Vec<Committed>, Error> {
-    let listings = list(client, broker).await?;
-    let mut offsets = offsets_of_all(client, broker, &listings).await?;
+/// Also returns why offsets are missing. A coordinator reports them only while it can write to the offsets topic.
+async fn of_coordinator(
+    client: &Client,
+    broker: &Broker,
+    deadline: Deadline,
+) -> Result<(Vec<Committed>, Option<Error>), Error> {
+    let listings = deadline.run(list(client, broker)).await?;
+    let mut failure = None;
+    let offsets = deadline.run(offsets_of_all(client, broker, &listings, &mut failure)).await;
+    let mut offsets = offsets.unwrap_or_else(|error| {
+        failure = Some(error);
+        BTreeMap::new()
+    });
+
     let with_offsets = |listing: Listing| {
         let positions = offsets.remove(&listing.name).unwrap_or_default();
         Committed { listing, coordinator: broker.id, positions }
     };
-    Ok(listings.into_iter().map(with_offsets).collect())
+    Ok((listings.into_iter().map(with_offsets).collect(), failure))
 }
 
 /// A leader that does not respond leaves the lag of its partitions unknown.

@@ -9,7 +9,7 @@ use millrace_wire::kp::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use millrace_wire::kp::messages::{DeleteGroupsRequest, ListGroupsRequest, OffsetDeleteRequest, OffsetFetchRequest};
 use serde::Serialize;
 
-use crate::error::Error;
+use crate::error::{Error, Exit};
 
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const GROUPS_PER_REQUEST: usize = 500;
@@ -50,11 +50,13 @@ pub async fn leaderless_partitions(client: &Client) -> Result<usize, Error> {
     Ok(metadata.topics.iter().flat_map(|topic| &topic.partitions).filter(|p| p.leader_id.0 < 0).count())
 }
 
-/// The offsets of one coordinator's groups, by name. Omits a group that has an error.
+/// The offsets of one coordinator's groups, by name. Omits a group that has an error, and keeps the first such error
+/// in `failure` unless it is a denial.
 pub async fn offsets_of_all(
     client: &Client,
     coordinator: &Broker,
     groups: &[Listing],
+    failure: &mut Option<Error>,
 ) -> Result<BTreeMap<String, Positions>, Error> {
     let version = client.broker(coordinator).connection().await?.version::<OffsetFetchRequest>()?;
     let is_share = |group: &Listing| group.kind.eq_ignore_ascii_case("share");
@@ -62,9 +64,17 @@ pub async fn offsets_of_all(
         groups.iter().partition(|group| is_share(group) || version < BATCHED_VERSION);
 
     let mut all = BTreeMap::new();
+    let mut fail = |error: Error| {
+        if error.exit() != Exit::NotPermitted {
+            failure.get_or_insert(error);
+        }
+    };
+
     for group in single {
-        let positions = client.positions(coordinator, &group.name, is_share(group)).await;
-        all.extend(positions.ok().map(|positions| (group.name.clone(), positions)));
+        match client.positions(coordinator, &group.name, is_share(group)).await {
+            Ok(positions) => drop(all.insert(group.name.clone(), positions)),
+            Err(error) => fail(error.into()),
+        }
     }
 
     for chunk in others.chunks(GROUPS_PER_REQUEST) {
@@ -76,7 +86,12 @@ pub async fn offsets_of_all(
         }
 
         let response = client.broker(coordinator).send_up_to(OFFSET_FETCH_VERSION, &request).await?;
-        for group in response.groups.iter().filter(|group| group.error_code == 0) {
+        for group in &response.groups {
+            if let Err(error) = check(&format!("group {}", group.group_id.as_str()), group.error_code, None) {
+                fail(error.into());
+                continue;
+            }
+
             let offsets = group.topics.iter().flat_map(|topic| {
                 topic.partitions.iter().map(|one| ((topic.name.to_string(), one.partition_index), one.committed_offset))
             });

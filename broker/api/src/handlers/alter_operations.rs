@@ -77,7 +77,10 @@ fn location(cx: &Cx, broker: i32, path: Option<&str>) -> Result<ReplicaLocation,
     }
 
     let mut dirs = cx.broker.replicas.dirs().iter();
-    let dir = dirs.find(|dir| dir.path() == Path::new(path)).ok_or_else(|| {
+    // DescribeLogDirs reports a relative directory by its absolute path.
+    let is_named =
+        |dir: &Path| dir == Path::new(path) || std::path::absolute(dir).is_ok_and(|dir| dir == Path::new(path));
+    let dir = dirs.find(|dir| is_named(dir.path())).ok_or_else(|| {
         ApiError::new(ErrorCode::LogDirNotFound, format!("{path} is not in the log.dirs of broker {broker}."))
     })?;
     Ok(ReplicaLocation { broker, dir: Some(dir.id()) })

@@ -89,7 +89,7 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     });
 
     let table = Table::new(rows.collect(), cx.params, "name")?;
-    let problems = health.staleness().iter().chain(&lags.errors).map(Problem::of).collect();
+    let problems = health.staleness().iter().chain(lags.problems()).map(Problem::of).collect();
     Reply::page("groups.html", GroupsPage { table, problems })
 }
 

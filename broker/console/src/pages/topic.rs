@@ -112,7 +112,7 @@ pub async fn consumers(cx: &Cx<'_>) -> Result<Reply, Error> {
     }
 
     let table = Table::new(rows, cx.params, "-lag")?;
-    let problems = lags.errors.iter().map(Problem::of).collect();
+    let problems = lags.problems().map(Problem::of).collect();
     Reply::page("topic_consumers.html", ConsumersPage { table, problems })
 }
 

@@ -71,7 +71,7 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     let rows = metadata.topics.iter().map(|topic| {
         let Listed { name, partitions, replication_factor, offline, under_replicated, stale, records, bytes, .. } =
             Listed::new(topic, &extents, &health);
-        let of_groups = lags.errors.is_empty().then(|| readers.remove(name.as_str()).unwrap_or_default());
+        let of_groups = lags.problems().next().is_none().then(|| readers.remove(name.as_str()).unwrap_or_default());
         let groups = of_groups.as_ref().map(Vec::len);
         let lag = of_groups.and_then(Lag::total).map(|lag| lag.records);
         TopicRow {
@@ -91,7 +91,7 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
 
     let mut table = Table::new(rows.collect(), cx.params, "name")?;
     complete(&cx.client, &health, &mut table.rows, sorts_by_extent.then_some(extents)).await?;
-    let problems = health.staleness().iter().chain(&lags.errors).map(Problem::of).collect();
+    let problems = health.staleness().iter().chain(lags.problems()).map(Problem::of).collect();
     Reply::page("topics.html", TopicsPage { table, problems })
 }
 

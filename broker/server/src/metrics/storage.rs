@@ -114,9 +114,13 @@ fn spread(latency: &Latency) -> HistogramSnapshot {
 /// Adds the disk space of the data directories, and of the metadata log's directory if it is separate.
 pub fn space(page: &mut Page<'_>, broker: Option<&Broker>, metadata: Option<&Path>) {
     let dirs = broker.map_or(&[][..], |broker| broker.replicas.dirs());
-    let data = dirs.iter().filter(|dir| dir.store().is_ok()).map(|dir| dir.path().as_path());
-    let space = |path: &Path| disk_space(path).ok().map(|(total, free)| (path.display().to_string(), total, free));
-    let all: Vec<(String, u64, u64)> = data.chain(metadata).filter_map(space).collect();
+    // A store's figures include `log.dir.max.bytes`.
+    let data = dirs.iter().filter_map(|dir| Some((dir.path().as_path(), dir.store().ok()?.usage())));
+    let data = data.map(|(path, usage)| (path, (usage.total, usage.free)));
+    let metadata = metadata.and_then(|path| Some((path, disk_space(path).ok()?)));
+    let known = data.chain(metadata).filter(|(_, (total, _))| *total > 0);
+    let all: Vec<(String, u64, u64)> =
+        known.map(|(path, (total, free))| (path.display().to_string(), total, free)).collect();
     page.many(&TOTAL, |out| all.iter().for_each(|(dir, total, _)| out.put(&[("dir", dir)], *total)));
     page.many(&FREE, |out| all.iter().for_each(|(dir, _, free)| out.put(&[("dir", dir)], *free)));
 }

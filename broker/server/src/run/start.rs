@@ -188,10 +188,20 @@ pub async fn start(
     base.keys = keys;
 
     let clients = clients.serve(base.live.clone(), net.clone(), base.controller.clone(), loggers.clone());
-    let mut running = serve(base, data, recorder, Ports { bound, http, aws }, net, loggers).await?;
+    let controller = base.controller.clone();
+    let mut running = tokio::select! {
+        running = Box::pin(serve(base, data, recorder, Ports { bound, http, aws }, net, loggers)) => running?,
+        // The registration would otherwise wait for ever.
+        error = metadata_log_failure(&controller) => return Err(error),
+    };
     running.controller_clients = Some(clients);
     running.tasks.0.append(&mut certificates.0);
     Ok(running)
+}
+
+async fn metadata_log_failure(controller: &ControllerLink) -> StartError {
+    let why = controller.failed().await;
+    StartError::part("controller", format!("the metadata log failed: {why}; fix the cause and restart"))
 }
 
 /// Starts the local controller or connects to remote ones. Waits for them without a timeout.
@@ -523,10 +533,7 @@ impl Running {
             why = self.directories_failed() => {
                 StartError::part("data directories", format!("{why}; no data directory is left online"))
             }
-            why = self.broker.controller.failed() => {
-                let text = format!("the metadata log failed: {why}; fix the cause and restart");
-                StartError::part("controller", text)
-            }
+            error = metadata_log_failure(&self.broker.controller) => error,
         }
     }
 

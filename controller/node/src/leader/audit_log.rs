@@ -27,6 +27,17 @@ pub fn lines(before: &Image, records: &[Record]) -> Vec<String> {
     changes.into_iter().map(line).collect()
 }
 
+/// The partitions in which `records` elect a leader that may lack committed records.
+pub fn unclean_elections(before: &Image, records: &[Record]) -> Vec<String> {
+    let name = |record: &Record| match record {
+        Record::PartitionChange { topic, index, delta } if delta.recovering == Some(true) => {
+            Some(format!("{}-{index}", before.topic_name(topic).unwrap_or_default()))
+        }
+        _ => None,
+    };
+    records.iter().filter_map(name).collect()
+}
+
 /// The kind of change, and the name of its subject.
 fn describe(before: &Image, record: &Record) -> Option<(&'static str, String)> {
     Some(match record {

@@ -19,7 +19,7 @@ use rand::rngs::StdRng;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::clock::{Clock, MonotonicClock};
-use crate::leader::audit_log::lines;
+use crate::leader::audit_log::{lines, unclean_elections};
 use crate::leader::broker_liveness::{BrokerLiveness, probe};
 use crate::leader::periodic_tasks::{PeriodicTasks, Task};
 use crate::options::CHECK_INTERVAL_MS;
@@ -244,13 +244,16 @@ impl DecisionLoop {
             return Err(ApiError::new(ErrorCode::UnsupportedVersion, text));
         }
 
-        let unclean = records.iter().filter(|record| is_unclean_election(record)).count();
+        let unclean = unclean_elections(image, &records);
         let audit_lines = if audit { lines(image, &records) } else { Vec::new() };
         propose(&self.raft, image.term, records).await?;
         for line in audit_lines.iter() {
             tracing::info!("{line}");
         }
-        self.unclean_elections.fetch_add(unclean as u64, Ordering::Relaxed);
+        if !unclean.is_empty() {
+            tracing::info!("unclean leader elections, which can lose records: {}", unclean.join(", "));
+        }
+        self.unclean_elections.fetch_add(unclean.len() as u64, Ordering::Relaxed);
         Ok(())
     }
 
@@ -341,8 +344,4 @@ fn encoded_bytes(records: &[Record]) -> usize {
     /// The tag and length in front of each record.
     const FRAMING: usize = 6;
     records.iter().map(|record| encoded_len(&record_to_pb(record)) + FRAMING).sum()
-}
-
-fn is_unclean_election(record: &Record) -> bool {
-    matches!(record, Record::PartitionChange { delta, .. } if delta.recovering == Some(true))
 }

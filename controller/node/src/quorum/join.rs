@@ -118,8 +118,13 @@ impl QuorumJoiner {
 
     /// Stops Raft, and with it the node, if a peer belongs to a quorum that has replaced this one.
     async fn stop_if_superseded(&self, round: &[(Address, Result<PeerInfo, String>)]) -> bool {
+        // An emptied controller that is copying the new quorum's log has its old entries first, but follows its leader.
+        let vote = self.members.raft.metrics().borrow_watched().vote;
+        let followed_term = if vote.committed { vote.leader_id.term } else { 0 };
         let (last_term, _) = self.log.last();
-        let Some(successor) = successor(round, &self.members.cluster, last_term) else { return false };
+        let Some(successor) = successor(round, &self.members.cluster, last_term.max(followed_term)) else {
+            return false;
+        };
 
         tracing::error!(
             "controller {successor} belongs to a recovered quorum that replaces this one, so this node stops; it joins that quorum at its next start, if its settings name that controller"
