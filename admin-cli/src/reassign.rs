@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
+use millrace_admin::operation_requests::rebalance;
 use millrace_client::Client;
 use serde::Serialize;
 
@@ -13,9 +14,9 @@ use crate::admin::reassign::{begin, cancel, execute, moving};
 use crate::admin::{dry_run, throttle};
 use crate::command::{Cx, Example, Stage, Subcommand, command_group, example};
 use crate::error::Error;
-use crate::operation::SubmitOptions;
+use crate::operation::{SubmitOptions, ask};
 use crate::output::{Page, Render, list};
-use crate::rebalance::{ApplyOptions, ThrottleOptions, place};
+use crate::rebalance::ThrottleOptions;
 use crate::terminal::DryRun;
 
 command_group! {
@@ -87,7 +88,8 @@ impl Subcommand for Start {
         let mut operation = None;
 
         if exist(cx.cluster().await?).await? {
-            operation = place(cx, these, ApplyOptions { at_once: 1 }, rate, self.submit).await?.pop();
+            let submitted = ask(cx, rebalance(these, 1, rate), self.submit).await?;
+            operation = submitted.filter(|_| leaves).map(|operation| operation.id);
         } else if dry_run {
             dry_run::reassign(cx.cluster().await?, &wanted).await?;
         } else if self.submit.paused {

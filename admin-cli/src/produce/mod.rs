@@ -7,8 +7,9 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use clap::Args;
+use millrace_admin::records::Partitioner;
 use millrace_client::Record;
-use millrace_client::producer::{Producer, partition_for_key};
+use millrace_client::producer::Producer;
 use serde::Serialize;
 
 use crate::admin::configs::setting;
@@ -22,8 +23,9 @@ use input::{Format, Input, InputRecord, LineOptions};
 
 /// Produce one record per line of standard input or a file.
 ///
-/// Keyed records are partitioned as by Kafka's Java producer; records without a key are batched together. With --acks
-/// all (the default), the producer is idempotent: a broker failure causes no duplicates.
+/// Keyed records are partitioned as by Kafka's Java producer, and go to the shard of their key in a Kinesis stream;
+/// records without a key are batched together. With --acks all (the default), the producer is idempotent: a broker
+/// failure causes no duplicates.
 #[derive(Debug, Args)]
 pub struct Produce {
     /// Topic name
@@ -123,6 +125,7 @@ impl Subcommand for Produce {
         // Empty input needs no producer ID.
         let acks = if self.only.dry_run { Acks::None } else { self.acks };
         let mut producer = Producer::new(client, &self.topic, acks.into(), self.compression.into()).await?;
+        let mut partitioner = Partitioner::fetch(client, &self.topic).await?;
         let header = |(name, value): &(String, String)| (name.clone().into(), Some(value.clone().into()));
 
         let shape = LineOptions {
@@ -139,7 +142,7 @@ impl Subcommand for Produce {
         let mut read: u64 = 0;
 
         // Vary the first partition, so that many one-line runs spread out.
-        let mut turn = now_ms();
+        let mut turn = now_ms().unsigned_abs();
         loop {
             // Let the write in flight finish.
             let next = tokio::select! {
@@ -163,9 +166,17 @@ impl Subcommand for Produce {
                 }
             };
 
+            // The stream may have been resharded. If the request fails, the producer's retries handle the outage.
+            if partitioner.is_stream()
+                && let Ok(current) = Partitioner::fetch(cx.cluster().await?, &self.topic).await
+                && current.is_stream()
+            {
+                partitioner = current;
+            }
+
             turn += 1;
             read += chunk.read;
-            let placed = place(chunk.drafts, self.partition, producer.partitions(), turn);
+            let placed = place(chunk.drafts, self.partition, &partitioner, turn);
             let offsets = if self.only.dry_run {
                 placed.keys().map(|partition| (*partition, -1)).collect()
             } else {
@@ -189,12 +200,15 @@ impl Subcommand for Produce {
 }
 
 /// Chooses each record's partition: from the flag, the record, its key, or else round-robin.
-fn place(drafts: Vec<InputRecord>, wanted: Option<i32>, count: i32, turn: i64) -> BTreeMap<i32, Vec<Record>> {
-    let next = i32::try_from(turn.rem_euclid(i64::from(count.max(1)))).unwrap_or(0);
+fn place(
+    drafts: Vec<InputRecord>,
+    wanted: Option<i32>,
+    partitioner: &Partitioner,
+    turn: u64,
+) -> BTreeMap<i32, Vec<Record>> {
     let mut placed: BTreeMap<i32, Vec<Record>> = BTreeMap::new();
     for (own, record) in drafts {
-        let of_key = || record.key.as_ref().map(|key| partition_for_key(key, count));
-        let partition = wanted.or(own).or_else(of_key).unwrap_or(next);
+        let partition = wanted.or(own).unwrap_or_else(|| partitioner.partition(record.key.as_deref(), turn));
         placed.entry(partition).or_default().push(record);
     }
     placed

@@ -4,7 +4,7 @@ mod apply;
 mod plan;
 mod status;
 
-pub use apply::{ApplyOptions, execute, place, run_from_client};
+pub use apply::{ApplyOptions, execute, run_from_client};
 pub use plan::{ClusterSnapshot, Plan, ThrottleOptions, in_operations};
 
 use crate::command::command_group;

@@ -1,6 +1,7 @@
 //! Administration logic that the `millrace` command and the web console share. See `README.md`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+pub mod authorized;
 pub mod brokers;
 pub mod cleanup_policy;
 pub mod config_hints;
@@ -11,10 +12,12 @@ pub mod disk_growth;
 pub mod doctor;
 pub mod error;
 pub mod groups;
+pub mod operation_requests;
 pub mod operations;
 pub mod placement;
 pub mod quorum;
 pub mod reassign;
+pub mod records;
 pub mod replica_sizes;
 pub mod storage_tool;
 pub mod text;

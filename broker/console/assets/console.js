@@ -3,6 +3,8 @@
 /** The oldest rows of a live listing are dropped beyond this. */
 const MAX_LIVE_ROWS = 500;
 const LIVE_INTERVAL_MS = 1000;
+/** The status of a warning that the user may lose their own access. */
+const LOCKOUT_STATUS = 428;
 
 /** @type {(ms: number) => Promise<void>} */
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -15,7 +17,7 @@ const byId = (id) => document.getElementById(id);
  * @param {string} url
  * @param {RequestInit} [options]
  * @returns {Promise<Document | undefined>}
- * @throws {Error} with the server's explanation
+ * @throws {Error} with the server's explanation, and its status as the cause
  */
 async function load(url, options = {}) {
   const response = await fetch(url, { ...options, headers: { "x-console-script": "1" } }).catch(() => {
@@ -31,8 +33,9 @@ async function load(url, options = {}) {
   }
   const text = await response.text();
   const page = new DOMParser().parseFromString(text, "text/html");
-  if (!response.ok) throw new Error(page.querySelector("div[role=alert]")?.textContent ?? (text || response.statusText));
-  return page;
+  if (response.ok) return page;
+  const explanation = page.querySelector("div[role=alert]")?.textContent ?? (text || response.statusText);
+  throw new Error(explanation, { cause: response.status });
 }
 
 /** @type {Map<string, string>} The latest error by source, so that one source's success does not hide another's. */
@@ -57,6 +60,7 @@ async function submit(form) {
   } catch (error) {
     const notice = { className: "notice problem", role: "alert", textContent: error.message };
     (button.closest(".actions") ?? button).before(Object.assign(document.createElement("div"), notice));
+    if (error.cause === LOCKOUT_STATUS) form.querySelector("[data-lockout]").hidden = false;
   }
   button.disabled = false;
 }
@@ -65,14 +69,16 @@ async function submit(form) {
 function openDialog(button) {
   const dialog = /** @type {HTMLDialogElement} */ (byId(button.dataset.open));
   const values = new URLSearchParams(button.dataset.fill);
+  const shown = new URLSearchParams(button.dataset.shown ?? button.dataset.fill);
   dialog.querySelector("form").reset();
+  dialog.querySelector("[data-lockout]")?.toggleAttribute("hidden", true);
   dialog.querySelector("[role=alert]")?.remove();
   for (const field of dialog.querySelectorAll("[name]")) {
     // Resetting a form does not reset hidden fields.
     field.dataset.initial ??= field.value;
     field.value = values.get(field.name) ?? field.dataset.initial;
   }
-  for (const text of dialog.querySelectorAll("[data-field]")) text.textContent = values.get(text.dataset.field);
+  for (const text of dialog.querySelectorAll("[data-field]")) text.textContent = shown.get(text.dataset.field);
   dialog.showModal();
 }
 

@@ -1,8 +1,9 @@
 //! Serves one HTTP request: access checks, the session, the page handler and the response headers.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use axum::body::Body;
 use axum::http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE, COOKIE, LOCATION, ORIGIN, SET_COOKIE};
@@ -13,14 +14,18 @@ use millrace_admin::error::{Error, Exit};
 use millrace_http::{Budget, Holder, Peer, Workers};
 use millrace_security::audit::{self, Entry, Event, Outcome};
 use millrace_security::sasl::{Mechanism, random_text};
+use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use crate::context::Cx;
+use crate::export::{self, FileType};
+use crate::history::{self, History};
 use crate::host::{Authentication, Host, Options};
 use crate::params::{Params, url};
 use crate::reply::{Problem, Reply};
+use crate::rights::Denials;
 use crate::sessions::{Session, Sessions};
 use crate::{access, files, form, routes, templates};
 
@@ -60,6 +65,8 @@ pub struct Console {
     scans: Workers,
     sign_ins: Workers,
     forms: Budget,
+    exports: Budget,
+    history: Mutex<History>,
 }
 
 /// What every template can read.
@@ -97,6 +104,8 @@ impl Console {
             scans: Workers::new(MAX_CONCURRENT_SCANS),
             forms: Budget::new(FORM_MEMORY_BYTES),
             sign_ins: Workers::new(MAX_CONCURRENT_SIGN_INS),
+            exports: Budget::new(export::MEMORY_BYTES),
+            history: Mutex::default(),
         })
     }
 
@@ -108,7 +117,16 @@ impl Console {
         }
     }
 
-    /// Serves a request for [`Options::path`] or below it.
+    /// Runs until it is dropped.
+    pub async fn record_history(self: Arc<Self>) {
+        loop {
+            let counters = self.host.counters();
+            self.history.lock().add(Instant::now(), counters);
+            tokio::time::sleep(history::INTERVAL).await;
+        }
+    }
+
+    /// Serves a request for [`Options::path`] or below it. Redirects any other path there.
     pub async fn serve(self: Arc<Self>, request: Request<Body>, peer: Peer) -> Response {
         let (request, body) = request.into_parts();
         let mut response = match access::check(&self.options, &request, &peer) {
@@ -243,12 +261,13 @@ impl Console {
 
         let permit = self.requests.acquire(&holder.caller).await;
         let (_connected, disconnected) = oneshot::channel::<()>();
+        let address = peer.address.ip();
         let runtime = tokio::runtime::Handle::current();
         let work = tokio::task::spawn_blocking(move || {
             let _permit = permit;
             let _memory = memory;
             let reply = runtime.block_on(async {
-                let handled = self.handle(&request, &params, session.clone(), holder);
+                let handled = self.handle(&request, &params, session.clone(), holder, address);
                 tokio::select! {
                     reply = timeout(HANDLER_TIMEOUT, handled) => reply.unwrap_or_else(|_| Err(timed_out(is_change))),
                     // A change of several steps runs to its end.
@@ -266,6 +285,7 @@ impl Console {
         params: &Params,
         session: Arc<Session>,
         holder: Holder,
+        address: IpAddr,
     ) -> Result<Reply, Error> {
         let client = match session.client().await {
             Err(error) if error.exit() == Exit::NotPermitted => {
@@ -275,11 +295,25 @@ impl Console {
             client => client?,
         };
 
-        let cx = Cx { client, holder, params, session, host: &*self.host, scans: &self.scans };
-        match routes::find(&request.method, self.page_of(request).unwrap_or_default(), &cx) {
-            Some(handler) => handler.await,
-            None => Ok(Reply::refusal(StatusCode::NOT_FOUND, "There is no such page.", "Check the link.")),
-        }
+        let page = self.page_of(request).unwrap_or_default();
+        let cx = Cx {
+            client,
+            holder,
+            address,
+            params,
+            needs: routes::needs(&request.method, page),
+            session,
+            host: &*self.host,
+            history: &self.history,
+            scans: &self.scans,
+            exports: &self.exports,
+        };
+        let Some(handler) = routes::find(&request.method, page, &cx) else {
+            return Ok(Reply::refusal(StatusCode::NOT_FOUND, "There is no such page.", "Check the link."));
+        };
+
+        let reply = async { complete(&cx, page, handler.await?).await }.await;
+        Ok(reply.unwrap_or_else(|error| cx.error_in("error.html", &error)))
     }
 
     fn respond(&self, request: &Parts, session: Option<&Session>, reply: Reply) -> Response {
@@ -313,6 +347,19 @@ impl Console {
             }
         }
     }
+}
+
+/// Turns a page into the export of its table, or adds the rights that its controls follow.
+async fn complete(cx: &Cx<'_>, page: &str, reply: Reply) -> Result<Reply, Error> {
+    let Reply::Page { status, template, mut values } = reply else { return Ok(reply) };
+    if status == StatusCode::OK
+        && let Some(kind) = FileType::of(cx.params)?
+    {
+        return export::table::export(cx, page, values, kind).await;
+    }
+
+    values["denied"] = templates::to_values(&Denials::fetch(cx).await);
+    Ok(Reply::Page { status, template, values })
 }
 
 /// Whether a relative URL stays in the console's directory.

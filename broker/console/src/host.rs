@@ -1,7 +1,7 @@
 //! What the console needs from the broker that serves it.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -20,6 +20,8 @@ pub trait Host: Send + Sync {
 
     fn counters(&self) -> Counters;
 
+    fn privileges(&self, user: &Principal, address: IpAddr) -> Privileges;
+
     fn data_stream(&self, name: &str) -> Option<DataStream>;
 
     fn delivery_stream_names(&self) -> Vec<String>;
@@ -36,6 +38,17 @@ pub trait Host: Send + Sync {
         user: &'a Principal,
         holder: Holder,
     ) -> BoxFuture<'a, Result<Clip, String>>;
+}
+
+/// The rights that the authorized operations of KIP-430 do not report.
+#[derive(Debug, Clone, Copy)]
+pub struct Privileges {
+    /// As a super user, or without an authorizer.
+    pub ignores_acls: bool,
+    /// At least one name.
+    pub creates_topics: bool,
+    /// Through Delete on the cluster.
+    pub deletes_all_topics: bool,
 }
 
 pub struct UserClient {
@@ -102,6 +115,7 @@ pub struct VideoStream {
 /// One broker's totals since it started.
 #[derive(Debug, Clone, Default)]
 pub struct Counters {
+    pub records_in: u64,
     pub bytes_in: u64,
     pub bytes_out: u64,
     /// Produce requests by duration: each bucket's upper bound in seconds, and its own count.

@@ -4,10 +4,15 @@
 mod access;
 mod console;
 mod context;
+mod export;
 mod files;
 mod form;
+mod history;
 mod host;
+mod labels;
 mod lag;
+mod lockout;
+mod need;
 mod pages;
 mod params;
 mod plot;
@@ -19,10 +24,11 @@ mod samples;
 mod sessions;
 mod table;
 mod templates;
+mod visible;
 
 pub use console::Console;
 pub use host::{
-    Authentication, Clip, Counters, DataStream, DeliveryError, DeliveryStream, Host, Options, Shard, UserClient,
-    VideoStream,
+    Authentication, Clip, Counters, DataStream, DeliveryError, DeliveryStream, Host, Options, Privileges, Shard,
+    UserClient, VideoStream,
 };
 pub use millrace_http::Peer;

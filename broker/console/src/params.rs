@@ -8,13 +8,19 @@ use millrace_admin::timestamp::moment;
 
 /// Kafka's limit for a string in a request.
 const MAX_NAME_BYTES: usize = i16::MAX as usize;
+/// Ends the name of a field whose value is URL-encoded twice, because browsers change line breaks and NUL in forms.
+const ENCODED_SUFFIX: &str = ".encoded";
 
 #[derive(Debug, Default)]
 pub struct Params(Vec<(String, String)>);
 
 impl Params {
     pub fn parse(encoded: &[u8]) -> Params {
-        Params(form_urlencoded::parse(encoded).into_owned().collect())
+        let decode = |(name, value): (String, String)| match name.strip_suffix(ENCODED_SUFFIX) {
+            Some(name) => (name.to_owned(), form_urlencoded::parse(value.as_bytes()).map(|(text, _)| text).collect()),
+            None => (name, value),
+        };
+        Params(form_urlencoded::parse(encoded).into_owned().map(decode).collect())
     }
 
     pub fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {

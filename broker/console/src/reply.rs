@@ -4,7 +4,7 @@ use axum::http::StatusCode;
 use bytes::Bytes;
 use millrace_admin::error::{Error, Exit};
 use millrace_metadata::ErrorCode;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::host::Clip;
@@ -28,10 +28,10 @@ pub enum Reply {
 }
 
 /// An error in one part of a page.
-#[derive(Serialize)]
+#[derive(Serialize, Deserialize)]
 pub struct Problem {
-    what: String,
-    remedy: String,
+    pub what: String,
+    pub remedy: String,
 }
 
 #[derive(Serialize)]
@@ -41,8 +41,12 @@ struct ErrorPage {
 }
 
 impl Problem {
+    pub fn new(what: impl Into<String>, remedy: impl Into<String>) -> Problem {
+        Problem { what: what.into(), remedy: remedy.into() }
+    }
+
     pub fn of(error: &Error) -> Problem {
-        Problem { what: error.what(), remedy: remedy(error).to_owned() }
+        Problem::new(error.what(), remedy(error))
     }
 }
 
@@ -57,35 +61,34 @@ impl Reply {
     }
 
     pub fn refusal(status: StatusCode, what: &str, remedy: &str) -> Reply {
-        let error = Problem { what: what.to_owned(), remedy: remedy.to_owned() };
-        let values = to_values(&ErrorPage { status: status.as_u16(), error });
-        Reply::Page { status, template: "error.html", values }
+        Reply::failure(status, "error.html", Problem::new(what, remedy))
     }
 
-    /// Shows invalid input or a missing permission in `template`, so that its form and tabs stay usable.
-    pub fn error_in(template: &'static str, error: Error) -> Reply {
-        match Reply::from(error) {
-            Reply::Page { status: status @ (StatusCode::BAD_REQUEST | StatusCode::FORBIDDEN), values, .. } => {
-                Reply::Page { status, template, values }
-            }
-            other => other,
-        }
+    /// The template reads the problem as `error`.
+    pub fn failure(status: StatusCode, template: &'static str, error: Problem) -> Reply {
+        Reply::Page { status, template, values: to_values(&ErrorPage { status: status.as_u16(), error }) }
     }
 }
 
 impl From<Error> for Reply {
     fn from(error: Error) -> Reply {
-        let status = match (&error, error.exit()) {
-            (Error::Refused { code: ErrorCode::UnknownTopicOrPartition | ErrorCode::GroupIdNotFound, .. }, _) => {
-                StatusCode::NOT_FOUND
-            }
-            (Error::Call(_) | Error::Unknown(_), _) | (_, Exit::Unreachable) => StatusCode::SERVICE_UNAVAILABLE,
-            (_, Exit::NotPermitted) => StatusCode::FORBIDDEN,
-            (_, Exit::Usage) => StatusCode::BAD_REQUEST,
-            _ => StatusCode::CONFLICT,
-        };
-        Reply::refusal(status, &error.what(), remedy(&error))
+        Reply::failure(status_of(&error), "error.html", Problem::of(&error))
     }
+}
+
+pub fn status_of(error: &Error) -> StatusCode {
+    match (error, error.exit()) {
+        _ if is_missing(error) => StatusCode::NOT_FOUND,
+        (Error::Call(_) | Error::Unknown(_), _) | (_, Exit::Unreachable) => StatusCode::SERVICE_UNAVAILABLE,
+        (_, Exit::NotPermitted) => StatusCode::FORBIDDEN,
+        (_, Exit::Usage) => StatusCode::BAD_REQUEST,
+        _ => StatusCode::CONFLICT,
+    }
+}
+
+fn is_missing(error: &Error) -> bool {
+    use ErrorCode::{BrokerIdNotRegistered, GroupIdNotFound, UnknownTopicOrPartition};
+    matches!(error, Error::Refused { code: UnknownTopicOrPartition | GroupIdNotFound | BrokerIdNotRegistered, .. })
 }
 
 /// Replaces the remedies that name the options of the `millrace` command.
@@ -93,9 +96,11 @@ fn remedy(error: &Error) -> &str {
     match error {
         Error::Unreachable { .. } | Error::Call(_) => "A broker may be down. The overview shows the cluster's health.",
         Error::Handshake { .. } => "Check that all brokers configure the console's listener alike.",
-        Error::Refused { code: ErrorCode::UnknownTopicOrPartition | ErrorCode::GroupIdNotFound, .. } => {
-            "It may have been deleted, or the link is wrong."
+        // Brokers list only the groups that the user may describe.
+        Error::Refused { code: ErrorCode::GroupIdNotFound, .. } => {
+            "It may have been deleted, the link is wrong, or you lack Describe on the group."
         }
+        _ if is_missing(error) => "It may have been deleted, or the link is wrong.",
         _ => error.remedy(),
     }
 }

@@ -1,21 +1,36 @@
 //! The pages and actions. Only a POST changes anything, which is what `console.read.only` relies on.
+//!
+//! The brackets list the ACLs that a route needs, so that a denial can name the missing one. The field `name` names
+//! the resource of the first.
 
 use axum::http::Method;
 use futures::future::LocalBoxFuture;
 use millrace_admin::error::Error;
+use millrace_metadata::acl::Operation;
 
 use crate::context::Cx;
+use crate::need::{Need, Resource};
 use crate::pages::{
-    acls, delivery, groups, overview, produce, quotas, records, streams, topic, topics, transactions, users, video,
+    acls, broker, delivery, groups, operations, overview, plots, produce, quotas, records, settings, streams, topic,
+    topics, transactions, trim, users, video,
 };
 use crate::reply::Reply;
 
 macro_rules! routes {
-    ($($method:ident $page:literal => $handler:path,)*) => {
+    ($($method:ident $page:literal => $handler:path $([$($operation:ident $resource:ident),*])?,)*) => {
         pub fn find<'a>(method: &Method, page: &str, cx: &'a Cx<'a>) -> Option<LocalBoxFuture<'a, Result<Reply, Error>>> {
             match (method, page) {
                 $((&Method::$method, $page) => Some(Box::pin($handler(cx))),)*
                 _ => None,
+            }
+        }
+
+        pub fn needs(method: &Method, page: &str) -> &'static [Need] {
+            match (method, page) {
+                $((&Method::$method, $page) => {
+                    &[$($(Need { operation: Operation::$operation, resource: Resource::$resource }),*)?]
+                })*
+                _ => &[],
             }
         }
     };
@@ -24,35 +39,44 @@ macro_rules! routes {
 routes! {
     GET "" => overview::show,
     GET "health" => overview::health,
-    GET "plots" => overview::plots,
+    GET "plots" => plots::show,
+    GET "broker" => broker::show [Describe Cluster],
+    GET "broker-settings" => settings::of_broker [DescribeConfigs Cluster],
+    GET "operations" => operations::list [Describe Cluster],
+    POST "change-operation" => operations::change [Alter Cluster],
+    POST "move-replicas" => operations::start_move [Alter Cluster],
+    POST "cancel-move" => operations::cancel_move [Alter Cluster],
     GET "topics" => topics::list,
-    POST "create-topic" => topics::create,
-    POST "delete-topic" => topics::delete,
-    GET "topic" => topic::partitions,
-    GET "topic-consumers" => topic::consumers,
-    GET "topic-settings" => topic::settings,
-    POST "alter-topic" => topic::alter,
-    GET "records" => records::list,
-    GET "record" => records::show,
-    POST "produce" => produce::produce,
+    POST "create-topic" => topics::create [Create Topic],
+    POST "delete-topic" => topics::delete [Delete Topic],
+    GET "topic" => topic::partitions [Describe Topic],
+    GET "topic-consumers" => topic::consumers [Describe Topic],
+    GET "topic-settings" => settings::of_topic [DescribeConfigs Topic],
+    POST "alter-topic" => topic::alter [AlterConfigs Topic],
+    GET "records" => records::list [Read Topic],
+    GET "record" => records::show [Read Topic],
+    GET "export-records" => records::export [Read Topic],
+    POST "produce" => produce::produce [Write Topic],
+    GET "delete-records" => trim::preview [Describe Topic],
+    POST "delete-records" => trim::apply [Delete Topic],
     GET "groups" => groups::list,
-    GET "group" => groups::show,
-    GET "reset-offsets" => groups::preview_reset,
-    POST "reset-offsets" => groups::reset,
-    POST "delete-group" => groups::delete,
+    GET "group" => groups::show [Describe Group, Describe Topic],
+    GET "reset-offsets" => groups::preview_reset [Describe Group, Describe Topic],
+    POST "reset-offsets" => groups::reset [Read Group, Read Topic],
+    POST "delete-group" => groups::delete [Delete Group],
     GET "transactions" => transactions::list,
-    GET "users" => users::list,
-    POST "set-password" => users::set_password,
-    POST "delete-user" => users::delete,
-    GET "acls" => acls::list,
-    POST "create-acl" => acls::create,
-    POST "delete-acl" => acls::delete,
-    GET "quotas" => quotas::list,
-    POST "alter-quota" => quotas::alter,
+    GET "users" => users::list [Describe Cluster],
+    POST "set-password" => users::set_password [Alter Cluster],
+    POST "delete-user" => users::delete [Alter Cluster],
+    GET "acls" => acls::list [Describe Cluster],
+    POST "create-acl" => acls::create [Alter Cluster],
+    POST "delete-acl" => acls::delete [Alter Cluster],
+    GET "quotas" => quotas::list [DescribeConfigs Cluster],
+    POST "alter-quota" => quotas::alter [AlterConfigs Cluster],
     GET "streams" => streams::list,
-    GET "stream" => streams::show,
+    GET "stream" => streams::show [Describe Topic],
     GET "delivery-streams" => delivery::list,
     GET "video-streams" => video::list,
-    GET "video" => video::player,
-    GET "video-clip" => video::clip,
+    GET "video" => video::player [Read Video],
+    GET "video-clip" => video::clip [Read Video],
 }

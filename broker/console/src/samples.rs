@@ -1,14 +1,14 @@
-//! The measurements behind the overview's plots. They are taken for each session, and only while the page is open.
+//! The cluster's figures in the overview's plots. They are taken for each session, and only while the page is open.
 
-use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use millrace_admin::error::Error;
+use millrace_client::admin::log_dirs::LogDir;
 use millrace_client::admin::offsets::LATEST;
 use millrace_client::{Client, Offsets};
 
-use crate::host::{Counters, Host};
 use crate::lag;
+use crate::plot::Points;
 
 /// How far back the plots reach.
 pub const WINDOW: Duration = Duration::from_secs(300);
@@ -19,48 +19,50 @@ const MIN_INTERVAL: Duration = Duration::from_secs(1);
 pub struct Reading {
     at: Instant,
     ends: Option<Offsets>,
-    counters: Option<Counters>,
     lag: Option<i64>,
     stored_bytes: Option<i64>,
     free_bytes: Option<i64>,
 }
 
 impl Reading {
-    pub async fn take(client: &Client, host: &dyn Host) -> Result<Reading, Error> {
+    /// Stands for a reading that failed.
+    pub fn unknown() -> Reading {
+        Reading { at: Instant::now(), ends: None, lag: None, stored_bytes: None, free_bytes: None }
+    }
+
+    /// The disks need Describe on the cluster.
+    pub async fn take(client: &Client, with_disks: bool) -> Result<Reading, Error> {
         let metadata = client.topics(&[]).await?;
         let ends = client.list_offsets(&metadata, |_, _| true, LATEST).await.ok();
         let at = Instant::now();
-        let counters = host.counters();
-        let mut dirs = Vec::new();
-        for broker in client.brokers().await? {
-            dirs.extend(client.describe_log_dirs(&broker).await.unwrap_or_default());
-        }
+        let dirs = if with_disks { log_dirs(client).await.ok() } else { None };
 
-        // DescribeLogDirs needs Describe on the cluster, which therefore also guards the broker's counters.
-        let may_describe = !dirs.is_empty();
         let lags = lag::fetch(client).await?;
         let lag = lags.groups.iter().filter_map(lag::GroupLag::total).fold(0, i64::saturating_add);
 
         Ok(Reading {
             at,
             ends,
-            counters: may_describe.then_some(counters),
             lag: lags.errors.is_empty().then_some(lag),
-            stored_bytes: may_describe.then(|| dirs.iter().map(|dir| dir.used_bytes()).sum()),
-            free_bytes: dirs.iter().filter_map(|dir| dir.free_bytes).min(),
+            stored_bytes: dirs.as_ref().map(|dirs| dirs.iter().map(LogDir::used_bytes).sum()),
+            free_bytes: dirs.iter().flatten().filter_map(|dir| dir.free_bytes).min(),
         })
     }
+}
+
+/// Fails if one broker does, because a partial sum would look like a drop.
+async fn log_dirs(client: &Client) -> Result<Vec<LogDir>, Error> {
+    let mut dirs = Vec::new();
+    for broker in client.brokers().await? {
+        dirs.extend(client.describe_log_dirs(&broker).await?);
+    }
+    Ok(dirs)
 }
 
 /// Rates are per second, since the previous reading.
 #[derive(Clone, Copy)]
 pub struct Point {
-    pub at: Instant,
     pub records: Option<f64>,
-    pub bytes_in: Option<f64>,
-    pub bytes_out: Option<f64>,
-    pub median_ms: Option<f64>,
-    pub p99_ms: Option<f64>,
     pub lag: Option<f64>,
     pub stored_bytes: Option<f64>,
     pub free_bytes: Option<f64>,
@@ -69,8 +71,7 @@ pub struct Point {
 #[derive(Default)]
 pub struct Samples {
     last: Option<Reading>,
-    /// Oldest first.
-    pub points: VecDeque<Point>,
+    pub points: Points<Point>,
 }
 
 impl Samples {
@@ -86,23 +87,16 @@ impl Samples {
 
         let before = self.last.take().filter(|before| now.at - before.at < WINDOW);
         let seconds = before.as_ref().map_or(1.0, |before| (now.at - before.at).as_secs_f64());
-        let counters = before.as_ref().and_then(|before| before.counters.as_ref().zip(now.counters.as_ref()));
         let ends = before.as_ref().and_then(|before| before.ends.as_ref().zip(now.ends.as_ref()));
-        let rate = |of: fn(&Counters) -> u64| counters.map(|(a, b)| of(b).saturating_sub(of(a)) as f64 / seconds);
-        let latency = |share| counters.and_then(|(a, b)| quantile_ms(&a.produce_times, &b.produce_times, share));
-        self.points.retain(|point| now.at - point.at <= WINDOW);
+        self.points.retain(|(at, _)| now.at - *at <= WINDOW);
 
-        self.points.push_back(Point {
-            at: now.at,
+        let point = Point {
             records: ends.map(|(before, now)| appended(before, now) as f64 / seconds),
-            bytes_in: rate(|counters| counters.bytes_in),
-            bytes_out: rate(|counters| counters.bytes_out),
-            median_ms: latency(0.5),
-            p99_ms: latency(0.99),
             lag: now.lag.map(|lag| lag as f64),
             stored_bytes: now.stored_bytes.map(|bytes| bytes as f64),
             free_bytes: now.free_bytes.map(|bytes| bytes as f64),
-        });
+        };
+        self.points.push_back((now.at, point));
 
         self.last = Some(now);
     }
@@ -111,33 +105,4 @@ impl Samples {
 /// Counts only partitions in both readings, so that one that comes back online causes no spike.
 fn appended(before: &Offsets, now: &Offsets) -> i64 {
     now.iter().filter_map(|(key, end)| Some((end - before.get(key)?).max(0))).sum()
-}
-
-/// Of the requests between two readings, interpolated within a bucket. `None` if there were none.
-fn quantile_ms(before: &[(f64, u64)], now: &[(f64, u64)], share: f64) -> Option<f64> {
-    let earlier = before.iter().map(|(_, count)| *count).chain(std::iter::repeat(0));
-    let buckets: Vec<_> = now.iter().zip(earlier).map(|((bound, b), a)| (*bound, b.saturating_sub(a) as f64)).collect();
-    let mut rank = share * buckets.iter().map(|(_, count)| count).sum::<f64>();
-    let mut lower = 0.0;
-
-    for (upper, count) in buckets {
-        if count > 0.0 && rank <= count {
-            return Some(1000.0 * (lower + (upper - lower) * rank / count));
-        }
-        rank -= count;
-        lower = upper;
-    }
-    None
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn quantiles_cover_only_the_requests_between_readings() {
-        let (before, now) = ([(0.5, 1000), (1.0, 0)], [(0.5, 1000), (1.0, 10)]);
-        assert_eq!(quantile_ms(&before, &now, 0.5), Some(750.0));
-        assert_eq!(quantile_ms(&now, &now, 0.5), None);
-    }
 }

@@ -8,8 +8,10 @@ use serde_json::Value;
 
 use crate::params::Params;
 use crate::templates::to_values;
+use crate::visible;
 
 const ROWS_PER_PAGE: usize = 100;
+const MAX_EXPORTED_ROWS: usize = 20_000;
 
 #[derive(Serialize)]
 pub struct Table<Row> {
@@ -42,7 +44,7 @@ pub struct TablePage<Row> {
 
 impl<Row: Serialize> Table<Row> {
     /// Applies the query fields `q`, which matches any text column, `sort` and `page`. The columns are the fields of
-    /// `Row`.
+    /// `Row`. With `export`, one page has all matching rows.
     pub fn new(rows: Vec<Row>, params: &Params, default_sort: &str) -> Result<Table<Row>, Error> {
         let columns: Vec<Value> = rows.iter().map(to_values).collect();
         let view = View::new(&columns, params, default_sort)?;
@@ -67,17 +69,24 @@ impl View {
         }
 
         let matching = positions.len();
-        let pages = matching.div_ceil(ROWS_PER_PAGE).max(1);
+        let is_export = params.get("export").is_some();
+        if is_export && matching > MAX_EXPORTED_ROWS {
+            let what = format!("The table has {matching} rows, and an export at most {MAX_EXPORTED_ROWS}.");
+            return Err(Error::usage(what, "Filter it, or use the millrace command with `-o json`."));
+        }
+
+        let per_page = if is_export { MAX_EXPORTED_ROWS } else { ROWS_PER_PAGE };
+        let pages = matching.div_ceil(per_page).max(1);
         let page = params.number("page")?.unwrap_or(1_usize).clamp(1, pages);
-        let shown = positions.into_iter().skip((page - 1) * ROWS_PER_PAGE).take(ROWS_PER_PAGE).collect();
+        let shown = positions.into_iter().skip((page - 1) * per_page).take(per_page).collect();
         Ok(View { all: rows.len(), matching, page, pages, sort: sort.to_owned(), shown })
     }
 }
 
-/// `wanted` is in lower case.
+/// `wanted` is in lower case. It may have the escapes that the page shows.
 fn contains(cell: &Value, wanted: &str) -> bool {
     match cell {
-        Value::String(text) => text.to_lowercase().contains(wanted),
+        Value::String(text) => [text, &visible::name(text)].iter().any(|it| it.to_lowercase().contains(wanted)),
         Value::Array(items) => items.iter().any(|item| contains(item, wanted)),
         Value::Object(columns) => columns.values().any(|column| contains(column, wanted)),
         _ => false,

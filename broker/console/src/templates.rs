@@ -1,13 +1,16 @@
-//! Renders templates, and defines their filters. Every value is escaped as HTML.
+//! Renders templates, and defines their filters. Every value is escaped as HTML, and its invisible characters are
+//! made visible.
 
+use std::borrow::Cow;
 use std::sync::LazyLock;
 
 use millrace_admin::timestamp;
 use minijinja::value::{Kwargs, Serde};
-use minijinja::{Environment, Error, Value};
+use minijinja::{Environment, Error, HtmlEscape, Value, escape_formatter};
 use serde::Serialize;
 
-use crate::files;
+use crate::labels::label_cells;
+use crate::{files, visible};
 
 /// Shown for a value that is unknown.
 const UNKNOWN: &str = "–";
@@ -21,21 +24,53 @@ pub fn to_values(typed: &impl Serialize) -> serde_json::Value {
 pub fn render(template: &str, values: &serde_json::Value) -> Result<String, Error> {
     static EMBEDDED: LazyLock<Environment<'static>> = LazyLock::new(environment);
     let edited = files::source_directory().map(|_| environment());
-    edited.as_ref().unwrap_or_else(|| &EMBEDDED).get_template(template)?.render(Serde(values))
+    let html = edited.as_ref().unwrap_or_else(|| &EMBEDDED).get_template(template)?.render(Serde(values))?;
+    Ok(label_cells(&html))
 }
 
 fn environment() -> Environment<'static> {
     let mut environment = Environment::new();
     environment.set_loader(|name| Ok(files::template(name)));
+    environment.set_formatter(|out, state, value| {
+        match value.as_str().filter(|_| !value.is_safe()).map(visible::text) {
+            Some(Cow::Owned(escaped)) => escape_formatter(out, state, &Value::from(escaped)),
+            Some(Cow::Borrowed(_)) | None => escape_formatter(out, state, value),
+        }
+    });
+
     let or_unknown = |text: Option<String>| text.unwrap_or_else(|| UNKNOWN.to_owned());
     environment.add_filter("count", move |value: Option<i64>| or_unknown(value.map(count)));
     environment.add_filter("bytes", move |value: Option<f64>| or_unknown(value.map(bytes)));
     environment.add_filter("short", move |value: Option<f64>| or_unknown(value.map(short)));
     environment.add_filter("duration", move |ms: Option<i64>| or_unknown(ms.map(duration)));
     environment.add_filter("time", move |ms: Option<i64>| or_unknown(ms.filter(|ms| *ms >= 0).map(time)));
+    environment
+        .add_filter("name", move |raw: Option<&str>| or_unknown(raw.filter(|it| !it.is_empty()).map(visible::name)));
+    environment.add_filter("names", names);
+    environment.add_filter("verbatim", verbatim);
+    environment.add_filter("encoded", encoded);
     environment.add_filter("with", with);
     environment.add_filter("asset", |name: &str| format!("{name}?{}", *files::ASSET_VERSION));
     environment
+}
+
+/// Escapes only HTML, for record data and for the values of inputs.
+fn verbatim(text: Option<&str>) -> Value {
+    Value::from_safe_string(HtmlEscape(text.unwrap_or_default()).to_string())
+}
+
+/// The URL encoding of a value that a hidden field cannot carry as it is.
+fn encoded(value: &Value) -> Option<String> {
+    let text = value.as_str().filter(|text| visible::text(text) != *text)?;
+    Some(form_urlencoded::byte_serialize(text.as_bytes()).collect())
+}
+
+/// Applies the filter `name` to each value of a query string. `None` if that changes nothing.
+fn names(query: &str) -> Option<String> {
+    let fields: Vec<_> = form_urlencoded::parse(query.trim_start_matches('?').as_bytes()).collect();
+    let shown = fields.iter().map(|(key, value)| (key, visible::name(value)));
+    let differs = fields.iter().any(|(_, value)| visible::name(value) != *value);
+    differs.then(|| form_urlencoded::Serializer::new(String::new()).extend_pairs(shown).finish())
 }
 
 /// Sets query fields of a relative URL. `none` and empty values remove them.

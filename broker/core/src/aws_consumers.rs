@@ -17,4 +17,7 @@ pub trait AwsConsumers: Send + Sync {
 
     /// Each with the group name in its ACLs. With a `name`, only that one.
     fn mappings(&self, image: &Image, name: Option<&str>) -> Vec<(String, AwsConsumer)>;
+
+    /// The partition and the lowest hash key of each open shard. `None` if the topic is not a Kinesis stream.
+    fn starting_hash_keys(&self, image: &Image, topic: &str) -> Option<Vec<(i32, u128)>>;
 }

@@ -1,7 +1,7 @@
 //! Connects the web console to this broker.
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -13,17 +13,18 @@ use millrace_client::transport::{Connector, Stream, TcpConnector};
 use millrace_config::BrokerConfig;
 use millrace_config::listeners::Listener;
 use millrace_console::{
-    Authentication, Clip, Console, Counters, DataStream, DeliveryError, DeliveryStream, Host, Options, Shard,
-    UserClient, VideoStream,
+    Authentication, Clip, Console, Counters, DataStream, DeliveryError, DeliveryStream, Host, Options, Privileges,
+    Shard, UserClient, VideoStream,
 };
 use millrace_core::Broker;
 use millrace_core::metrics::requests::api_slot;
 use millrace_http::Holder;
 use millrace_kinesis::ShardSummary;
+use millrace_metadata::acl::{CLUSTER_NAME, Operation, ResourceKind};
 use millrace_net::{Adopted, Conn, Server};
-use millrace_security::Principal;
 use millrace_security::sasl::Mechanism;
 use millrace_security::tls::{NodeAuth, client_config};
+use millrace_security::{Decision, Principal, Subject};
 use millrace_video::{StreamSummary, Video};
 use parking_lot::Mutex;
 use tokio_rustls::rustls::SignatureScheme;
@@ -151,7 +152,32 @@ impl Host for LocalHost {
     fn counters(&self) -> Counters {
         let (_, traffic) = self.broker.replicas.traffic();
         let times = self.broker.metrics.requests.sum(api_slot(PRODUCE), |phases| &phases.total, None);
-        Counters { bytes_in: traffic.bytes_in, bytes_out: traffic.bytes_out, produce_times: times.buckets }
+        Counters {
+            records_in: traffic.messages_in,
+            bytes_in: traffic.bytes_in,
+            bytes_out: traffic.bytes_out,
+            produce_times: times.buckets,
+        }
+    }
+
+    fn privileges(&self, user: &Principal, address: IpAddr) -> Privileges {
+        let authorizer = &self.broker.authorizer;
+        let subject = Subject { principal: user, host: address.to_canonical(), api: "Console" };
+        let on_cluster = |operation| authorizer.would_allow(subject, operation, ResourceKind::Cluster, CLUSTER_NAME);
+        let ignores_acls = |decision: Decision<'_>| matches!(decision, Decision::SuperUser | Decision::Unguarded);
+
+        Privileges {
+            ignores_acls: authorizer.decide(
+                subject,
+                Operation::Alter,
+                ResourceKind::Cluster,
+                CLUSTER_NAME,
+                ignores_acls,
+            ),
+            creates_topics: on_cluster(Operation::Create)
+                || authorizer.allows_any(subject, Operation::Create, ResourceKind::Topic),
+            deletes_all_topics: on_cluster(Operation::Delete),
+        }
     }
 
     fn data_stream(&self, name: &str) -> Option<DataStream> {

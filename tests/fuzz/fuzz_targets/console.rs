@@ -1,10 +1,12 @@
-//! The web console's record formats and cursors.
+//! The web console's record formats, search and cursors.
 #![no_main]
 
 #[path = "../../../broker/console/src/records/cursor.rs"]
 mod cursor;
 #[path = "../../../broker/console/src/records/format.rs"]
 mod format;
+#[path = "../../../broker/console/src/records/json_text.rs"]
+mod json_text;
 mod seeds;
 
 use cursor::Cursor;
@@ -25,6 +27,10 @@ fuzz_target!(init: seeds::write(SEEDS.map(Vec::from)), |bytes: &[u8]| {
     drop(show(bytes, Format::Text, bytes.len() / 2));
     assert_eq!(parse_hex(&show(bytes, Format::Hex, usize::MAX).text).as_deref(), Some(bytes));
     drop(parse_hex(&text));
+    assert!(json_text::normalize(bytes, json_text::looks_like_json(bytes)).len() <= bytes.len());
+    if let Ok(decoded) = serde_json::from_slice::<String>(bytes) {
+        assert_eq!(json_text::normalize(bytes.trim_ascii(), false), format!("\"{decoded}\"").into_bytes());
+    }
     if let Some(cursor) = Cursor::parse(&text) {
         assert!(cursor.remaining() >= 0);
         assert_eq!(Cursor::parse(&cursor.to_string()), Some(cursor));

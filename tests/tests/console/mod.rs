@@ -47,6 +47,16 @@ fn refreshes_and_copied_input_on_an_open_node() -> Result<()> {
     on_an_open_cluster(1, "test_refresh.js")
 }
 
+#[test]
+fn search_export_and_deletion_on_an_open_node() -> Result<()> {
+    on_an_open_cluster(1, "test_records.js")
+}
+
+#[test]
+fn the_broker_page_names_and_narrow_screens() -> Result<()> {
+    on_an_open_cluster(1, "test_pages.js")
+}
+
 /// Node 1 has a certificate for the console, node 2 is read-only under another path, and node 3 has no console. The
 /// test itself administers the cluster through the plaintext listener.
 #[test]
@@ -165,6 +175,25 @@ mod full {
             Ok((console_get(aws.ports[0].1, "")?.0 == 200).then_some(()))
         })?;
         browse(&mut aws, &modules, "test_stream_rights.js")
+    }
+
+    #[test]
+    fn plots_have_history_and_gaps() -> Result<()> {
+        on_an_open_cluster(1, "test_history.js")
+    }
+
+    #[test]
+    fn replica_moves_and_operations() -> Result<()> {
+        require::program("kcat");
+        let modules = playwright()?;
+        let mut aws = Aws::start(3, |plan, _| Ok(plan))?;
+        browse(&mut aws, &modules, "test_moves.js")?;
+
+        aws.cluster.stop(3)?;
+        proc::wait_for("the reassignment", Duration::from_secs(60), || {
+            Ok((aws.cluster.connect(1)?.reassign("small", 0, Some(&[3]))? == 0).then_some(()))
+        })?;
+        browse(&mut aws, &modules, "test_stalled_move.js")
     }
 
     #[test]

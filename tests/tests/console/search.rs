@@ -43,7 +43,7 @@ fn a_search_from_the_newest_finds_each_match_once_and_rereads_little() -> Result
     };
     assert!(console_get(port, "record?name=logs&partition=8")?.1.contains("has no partition 8"));
     let before = sent()?;
-    let row = Regex::new(r#">(\d+)</td>\s*<td class="number"><a href="[^"]*">(\d+)<"#)?;
+    let row = Regex::new(r#">(\d+)</td>\s*<td class="number"[^>]*><a href="[^"]*">(\d+)<"#)?;
     let link = Regex::new(r#"id="next" href="(.*?)""#)?;
     let cursor = Vec::from_iter((0..PARTITIONS).map(|partition| format!("{partition}.0.{searched}"))).join("_");
     let (mut next, mut found) = (Some(format!("records?name=logs&q=needle&cursor={cursor}")), Vec::new());

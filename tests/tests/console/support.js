@@ -34,6 +34,7 @@ async function aws(target, body) {
   const headers = { "x-amz-target": `${version}.${target.split(".")[1]}`, "content-type": "application/x-amz-json-1.1" };
   const response = await request(process.env.AWS_ENDPOINT_URL, { method: "POST", headers }, JSON.stringify(body));
   assert.equal(response.status, 200, response.text);
+  return JSON.parse(response.text || "{}");
 }
 
 /** Unlike `fetch`, this sends exactly the given headers. */
@@ -100,8 +101,19 @@ async function open(base) {
       await page.locator("dialog[open]").getByRole("button", { name: button, exact: true }).click();
       await ui.see(error, "dialog[open] [role=alert]");
     },
+    /** Follows a link to a file. */
+    async download(link) {
+      const [file] = await Promise.all([page.waitForEvent("download"), page.getByRole("link", { name: link, exact: true }).click()]);
+      return { name: file.suggestedFilename(), text: Buffer.concat(await (await file.createReadStream()).toArray()).toString() };
+    },
+    /** Also as a phone shows the page. */
     async shot(name) {
-      if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}.png` });
+      if (!process.env.SCREENSHOTS) return;
+      const size = page.viewportSize();
+      await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}.png` });
+      await page.setViewportSize({ width: 390, height: 1200 });
+      await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}-narrow.png` });
+      await page.setViewportSize(size);
     },
   };
   return ui;

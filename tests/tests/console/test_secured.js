@@ -14,6 +14,10 @@ async function signIn(ui, user, page = "./") {
   await ui.follow("button", "Sign in");
 }
 
+/** The tooltip of each disabled button, by its label. */
+const disabled = async (ui) =>
+  Object.fromEntries(await ui.page.locator("main button:disabled").evaluateAll((all) => all.map((one) => [one.textContent, one.title])));
+
 async function setUp() {
   // The console must find the one mechanism that this user has.
   millrace(["user", "create", "admin", "--mechanism", "SCRAM-SHA-512"], "admin-secret\n");
@@ -67,14 +71,18 @@ async function aUserWithoutRights({ ann }) {
   await signIn(ann, "ann");
   await ann.see("Not available. It needs Describe on the cluster.");
   await ann.see("Skipped", "#health");
-  await ann.page.locator("figure", { hasText: "Stored data" }).getByText("no permission").waitFor();
+  for (const title of ["Bytes per second", "Stored data"]) {
+    await ann.page.locator("figure", { hasText: title }).getByText("Needs Describe on the cluster").waitFor();
+  }
+  assert.deepEqual([...new Set(await ann.page.locator("#history .series b").allInnerTexts())], ["–"]);
   await ann.shot("no-rights-overview");
   for (const page of ["topics", "groups", "transactions", "streams", "delivery-streams", "health"]) {
     assert.equal(await ann.go(page), 200, page);
     assert.doesNotMatch(await ann.page.content(), /salaries|payroll/);
   }
-  for (const page of ["topic", "records", "record", "topic-settings", "topic-consumers", "stream", "users", "acls", "quotas"]) {
-    assert.equal(await ann.go(`${page}?name=salaries`), 403, page);
+  for (const page of ["topic", "records", "record", "topic-settings", "topic-consumers", "stream", "users", "acls", "quotas", "operations", "broker", "broker-settings"]) {
+    assert.equal(await ann.go(`${page}?name=salaries&id=1`), 403, page);
+    await ann.see(/User:ann needs \w+ on (topic salaries|the cluster)\./);
   }
   await ann.shot("no-rights");
   assert.equal(await ann.go("group?name=payroll"), 404);
@@ -104,23 +112,62 @@ async function aclsTakeEffect({ admin, ann }) {
     await ann.go("records?name=orders");
     assert.equal((await ann.rows()).length, 6);
   });
-  await ann.dialog("Produce record", { value: "forged" });
-  await ann.refused("Produce", "AUTHORIZATION_FAILED");
+  assert.deepEqual(await disabled(ann), {
+    "Delete records": "Needs Delete on topic orders", "Delete topic": "Needs Delete on topic orders", "Produce record": "Needs Write on topic orders",
+  });
+  await ann.see("The disabled buttons need Delete on topic orders; Write on topic orders.");
+  await ann.shot("read-only-user");
+  for (const [action, form, needed] of [["produce", {}, "Write"], ["alter-topic", { partitions: "9" }, "Alter"], ["alter-topic", { key: "segment.ms", value: "1d" }, "AlterConfigs"]]) {
+    const response = await ann.page.request.post(action, { form: { name: "orders", ...form }, headers: { origin: new URL(BASE).origin } });
+    assert.match(await response.text(), new RegExp(`AUTHORIZATION_FAILED.*User:ann needs ${needed} on topic orders`));
+  }
   await eventually(async () => assert.equal(await ann.go("topic?name=salaries"), 200));
   for (const page of ["records?name=salaries", "record?name=salaries&partition=0&offset=0&download=value"]) {
     assert.equal(await ann.go(page), 403, page);
   }
   await ann.go("topics");
+  assert.deepEqual(Object.keys(await disabled(ann)), ["Create topic"]);
   for (const link of ["salaries", "Settings"]) {
     await ann.follow("link", link);
     await ann.see("AUTHORIZATION_FAILED");
   }
   await ann.follow("link", "Partitions");
   assert.equal((await ann.rows()).length, 6);
+  assert.equal((await disabled(ann)).Move, "Needs Alter on the cluster");
   await admin.dialog("Delete", {}, admin.row("prefix"));
   await admin.confirm("Delete");
   assert.equal((await admin.rows()).length, 1);
   await eventually(async () => assert.equal(await ann.go("records?name=orders"), 403));
+}
+
+async function controlsFollowEachRight({ ann }) {
+  millrace(["acl", "add", "ann", "read", "group", "payroll"]);
+  millrace(["acl", "add", "ann", "create", "topic", "mine"]);
+  await eventually(async () => {
+    assert.equal(await ann.go("group?name=payroll"), 200);
+    assert.deepEqual(await disabled(ann), { "Delete group": "Needs Delete on group payroll" });
+    await ann.go("topics");
+    assert.deepEqual(await disabled(ann), {});
+  });
+}
+
+async function losingOwnAccessNeedsAConfirmation({ admin, ann }) {
+  await admin.go("users");
+  await admin.dialog("Delete", {}, admin.row("admin"));
+  assert.ok(await admin.page.locator("dialog[open] [name=accept_lockout]").isHidden());
+  await admin.refused("Delete", "This is your own user");
+  await admin.shot("lockout");
+
+  millrace(["acl", "add", "ann", "alter", "cluster"]);
+  await eventually(async () => assert.equal(await ann.go("acls"), 200));
+  await ann.dialog("Create ACL", { principal: "User:*", permission: "Deny", operation: "All", kind: "Cluster" });
+  await ann.refused("Create", "You may lose the right to change ACLs");
+  await ann.go("acls");
+  await ann.dialog("Delete", {}, ann.row("kafka-cluster"));
+  await ann.refused("Delete", "You may lose the right to change ACLs");
+  await ann.fill({ accept_lockout: true });
+  await ann.confirm("Delete");
+  await eventually(async () => assert.equal(await ann.go("acls"), 403));
 }
 
 async function readOnlyBehindAProxy() {
@@ -152,4 +199,7 @@ async function signingOutEndsTheSession({ admin, ann }) {
   assert.deepEqual((await admin.rows()).map((row) => row[0]), ["admin"]);
 }
 
-run(setUp, [everyPageNeedsASignIn, usersAndQuotas, aUserWithoutRights, aclsTakeEffect, readOnlyBehindAProxy, signingOutEndsTheSession]);
+run(setUp, [
+  everyPageNeedsASignIn, usersAndQuotas, aUserWithoutRights, aclsTakeEffect, controlsFollowEachRight,
+  losingOwnAccessNeedsAConfirmation, readOnlyBehindAProxy, signingOutEndsTheSession,
+]);

@@ -11,7 +11,7 @@ const positions = async (ui) => (await ui.rows()).map((row) => `${row[1]}:${row[
 async function emptyPagesCreateNothing(ui) {
   const empty = { topics: "No topics", groups: "No groups", transactions: "No open transactions", users: "No SCRAM users",
     acls: "no authorizer", quotas: "No quotas", streams: "No Kinesis data streams", "delivery-streams": "No delivery streams",
-    "video-streams": "No video streams" };
+    "video-streams": "No video streams", operations: "No operations" };
   for (const [page, text] of Object.entries(empty)) {
     assert.equal(await ui.go(page), 200);
     await ui.see(text);
@@ -44,11 +44,11 @@ async function createAndAlter(ui) {
   await ui.refused("Save", "older records are deleted");
   await ui.fill({ accept_loss: true });
   await ui.confirm("Save");
-  assert.match(await retention.innerText(), /86400000\s+topic/);
+  assert.match(await retention.innerText(), /86400000 1 day\s+topic/);
   await ui.shot("topic-settings");
   await ui.dialog("Edit", { unset: true }, retention);
   await ui.confirm("Save");
-  assert.match(await retention.innerText(), /604800000\s+default/);
+  assert.match(await retention.innerText(), /604800000 7 days\s+default/);
 }
 
 async function recordsStayTextAndNumbersExact(ui) {

@@ -5,6 +5,7 @@ use std::future::ready;
 use millrace_config::alter::check_broker_id;
 use millrace_config::describe;
 use millrace_config::describe::{ConfigSource, Entry, Synonym};
+use millrace_core::Broker;
 use millrace_metadata::document::OPEN_SHARDS_CONFIG;
 use millrace_metadata::names::validate_topic_name;
 use millrace_metadata::{ApiError, ConfigResource, ErrorCode, ResourceKind};
@@ -17,8 +18,12 @@ use millrace_wire::kp::messages::describe_configs_response::{
 use millrace_wire::kp::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 
 use crate::config_changes::authorize;
+use crate::context::ServingNode;
 use crate::convert::text;
 use crate::{NodeCx, Response};
+
+/// A read-only config of a stream's topic, returned only by name: `partition:lowest hash key` for each open shard.
+const HASH_KEYS_CONFIG: &str = "kinesis.starting.hash.keys";
 
 /// Describes the configs of topics, brokers, groups and loggers.
 pub fn handle(
@@ -64,6 +69,15 @@ fn describe(
     result
 }
 
+fn hash_keys(cx: &NodeCx, resource: &DescribeConfigsResource) -> Option<Entry> {
+    resource.configuration_keys.iter().flatten().find(|key| &***key == HASH_KEYS_CONFIG)?;
+    let broker = Broker::narrow(cx.clone())?.broker;
+    let shards = broker.aws_consumers.starting_hash_keys(&broker.image(), &resource.resource_name)?;
+
+    let entries: Vec<String> = shards.iter().map(|(partition, low)| format!("{partition}:{low}")).collect();
+    Some(Entry { read_only: true, ..plain(HASH_KEYS_CONFIG, &entries.join(","), ConfigSource::Default) })
+}
+
 fn entries(cx: &NodeCx, resource: &DescribeConfigsResource) -> Result<Vec<Entry>, ApiError> {
     let name: &str = &resource.resource_name;
     let config = cx.node().config();
@@ -91,7 +105,7 @@ fn entries(cx: &NodeCx, resource: &DescribeConfigsResource) -> Result<Vec<Entry>
                 read_only: true,
                 ..plain(OPEN_SHARDS_CONFIG, &owner.open_shards(), ConfigSource::Default)
             });
-            Ok(describe::topic(config, &overrides).into_iter().chain(shards).collect())
+            Ok(describe::topic(config, &overrides).into_iter().chain(shards).chain(hash_keys(cx, resource)).collect())
         }
         ResourceKind::Broker if name.is_empty() => Ok(describe::cluster(config)),
         ResourceKind::Broker => {

@@ -7,6 +7,7 @@ use millrace_metadata::acl::{Acl, CLUSTER_NAME, Operation, Pattern, Permission, 
 use serde::Serialize;
 
 use crate::context::Cx;
+use crate::lockout;
 use crate::params::{Params, invalid};
 use crate::reply::Reply;
 use crate::table::Table;
@@ -85,11 +86,24 @@ pub async fn create(cx: &Cx<'_>) -> Result<Reply, Error> {
         let valid = acl.kind.operations().iter().map(|operation| operation.name()).collect::<Vec<_>>().join(", ");
         return Err(invalid("operation", format!("must be All or one of {valid} for this resource type")));
     }
+    if acl.permission == Permission::Deny
+        && let Some(warning) = lockout::before_restricting(cx, &acl)
+    {
+        return Ok(warning);
+    }
+
     cx.client.create_acls(&[acl]).await?.into_iter().collect::<Result<(), _>>()?;
     Reply::done("acls", &[], "created")
 }
 
 pub async fn delete(cx: &Cx<'_>) -> Result<Reply, Error> {
-    cx.client.delete_acls(&[acl(cx.params)?]).await?;
+    let acl = acl(cx.params)?;
+    if acl.permission == Permission::Allow
+        && let Some(warning) = lockout::before_restricting(cx, &acl)
+    {
+        return Ok(warning);
+    }
+
+    cx.client.delete_acls(&[acl]).await?;
     Reply::done("acls", &[], "deleted")
 }

@@ -12,6 +12,7 @@ use crate::context::Cx;
 use crate::lag;
 use crate::params::{Params, invalid};
 use crate::reply::{Problem, Reply};
+use crate::rights::{Denied, denied_on_group};
 use crate::table::Table;
 
 #[derive(Serialize)]
@@ -30,6 +31,7 @@ struct GroupRow<'a> {
 
 #[derive(Serialize)]
 struct GroupPage<'a> {
+    denied_on_group: Denied,
     group: Listing,
     coordinator: i32,
     assignor: &'a str,
@@ -70,6 +72,7 @@ struct MemberRow<'a> {
 
 #[derive(Serialize)]
 struct ResetPage {
+    denied_on_group: Denied,
     moved: Vec<Moved>,
     skipped: Option<String>,
 }
@@ -134,6 +137,7 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
     let with_offset = || partitions.iter().filter(|one| one.committed.is_some());
 
     let page = GroupPage {
+        denied_on_group: denied_on_group(&cx.client, &coordinator, &listing).await,
         group: listing,
         coordinator: coordinator.id,
         assignor: &group.assignor,
@@ -175,10 +179,11 @@ fn target(params: &Params) -> Result<Target, Error> {
 
 pub async fn preview_reset(cx: &Cx<'_>) -> Result<Reply, Error> {
     let name = cx.params.required("name")?;
-    let (coordinator, _) = find(&cx.client, name).await?;
+    let (coordinator, listing) = find(&cx.client, name).await?;
+    let denied_on_group = denied_on_group(&cx.client, &coordinator, &listing).await;
     let chosen = cx.params.get("topic").map(TopicSelection::read).transpose().map_err(|why| invalid("topic", why))?;
     let plan = Plan::new(&cx.client, &coordinator, name, chosen.as_slice(), &target(cx.params)?).await?;
-    Reply::page("reset_offsets.html", ResetPage { moved: plan.moved, skipped: plan.skipped.names() })
+    Reply::page("reset_offsets.html", ResetPage { denied_on_group, moved: plan.moved, skipped: plan.skipped.names() })
 }
 
 /// Applies the offsets that the preview showed, even if the partitions have grown since.

@@ -10,55 +10,7 @@ use serde::Serialize;
 
 use super::topics::is_internal;
 use crate::context::Cx;
-use crate::plot::{Figure, Plot};
 use crate::reply::Reply;
-use crate::samples::Reading;
-use crate::templates::{bytes, short};
-
-const PLOTS: [Plot; 6] = [
-    Plot {
-        title: "Records per second",
-        scope: "cluster",
-        format: short,
-        base: 1000.0,
-        series: &[("written", |at| at.records)],
-    },
-    Plot {
-        title: "Bytes per second",
-        scope: "this broker",
-        format: bytes,
-        base: 1024.0,
-        series: &[("in", |at| at.bytes_in), ("out", |at| at.bytes_out)],
-    },
-    Plot {
-        title: "Produce latency",
-        scope: "this broker",
-        format: |ms| format!("{} ms", short(ms)),
-        base: 1000.0,
-        series: &[("median", |at| at.median_ms), ("p99", |at| at.p99_ms)],
-    },
-    Plot {
-        title: "Consumer lag",
-        scope: "all groups",
-        format: short,
-        base: 1000.0,
-        series: &[("records", |at| at.lag)],
-    },
-    Plot {
-        title: "Stored data",
-        scope: "all replicas",
-        format: bytes,
-        base: 1024.0,
-        series: &[("stored", |at| at.stored_bytes)],
-    },
-    Plot {
-        title: "Free disk space",
-        scope: "fullest disk",
-        format: bytes,
-        base: 1024.0,
-        series: &[("free", |at| at.free_bytes)],
-    },
-];
 
 #[derive(Serialize)]
 struct OverviewPage<'a> {
@@ -84,11 +36,6 @@ struct OperationRow<'a> {
 #[derive(Serialize)]
 struct HealthPage {
     report: Report,
-}
-
-#[derive(Serialize)]
-struct PlotsPage {
-    plots: Vec<Figure>,
 }
 
 pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
@@ -119,14 +66,4 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
 
 pub async fn health(cx: &Cx<'_>) -> Result<Reply, Error> {
     Reply::page("health.html", HealthPage { report: diagnose(&cx.client).await? })
-}
-
-pub async fn plots(cx: &Cx<'_>) -> Result<Reply, Error> {
-    let is_due = cx.session.samples.lock().is_due();
-    if is_due {
-        let reading = Reading::take(&cx.client, cx.host).await?;
-        cx.session.samples.lock().add(reading);
-    }
-    let points = cx.session.samples.lock().points.clone();
-    Reply::page("plots.html", PlotsPage { plots: PLOTS.iter().map(|plot| plot.render(&points)).collect() })
 }

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use millrace_admin::configs::setting;
 use millrace_admin::error::Error;
+use millrace_admin::records::Partitioner;
 use millrace_admin::timestamp::now_ms;
-use millrace_client::producer::{Acks, Producer, partition_for_key};
+use millrace_client::producer::{Acks, Producer};
 use millrace_client::{Compression, Record};
 
 use crate::context::Cx;
@@ -18,11 +18,13 @@ pub async fn produce(cx: &Cx<'_>) -> Result<Reply, Error> {
     let topic = cx.params.required("name")?;
     let record = record(cx.params)?;
     let mut producer = Producer::new(&cx.client, topic, Acks::All, Compression::None).await?;
-    let partition = match (cx.params.number("partition")?, &record.key) {
-        (Some(partition), _) => partition,
-        (None, Some(key)) => partition_for_key(key, producer.partitions()),
-        (None, None) => rand::random_range(0..producer.partitions().max(1)),
-    };
+
+    // The host knows a stream's shards even if the user has only Write.
+    let shards = cx.host.data_stream(topic).into_iter().flat_map(|stream| stream.open_shards);
+    let shards = shards.filter_map(|shard| Some((shard.low, shard.partition?)));
+    let by_key =
+        Partitioner::new(producer.partitions(), shards.collect()).partition(record.key.as_deref(), rand::random());
+    let partition = cx.params.number("partition")?.unwrap_or(by_key);
     if !(0..producer.partitions()).contains(&partition) {
         return Err(invalid("partition", format!("must be between 0 and {}", producer.partitions() - 1)));
     }
@@ -47,7 +49,12 @@ fn record(form: &Params) -> Result<Record, Error> {
         (None, Some(_)) => None,
         (value, None) => Some(value.unwrap_or_default()),
     };
-    let header = |line| setting(line).map(|(name, value)| (name.into(), Some(value.into())));
-    let headers = form.lines("headers").map(header).collect::<Result<_, _>>().map_err(|why| invalid("headers", why))?;
+    // A name alone has a null value.
+    let header = |line: &str| match line.split_once('=') {
+        Some(("", _)) => Err(invalid("headers", "each line must be name=value, or only a name")),
+        Some((name, value)) => Ok((name.to_owned().into(), Some(value.to_owned().into()))),
+        None => Ok((line.to_owned().into(), None)),
+    };
+    let headers = form.lines("headers").map(header).collect::<Result<_, _>>()?;
     Ok(Record { offset: 0, timestamp: now_ms(), key: decode("key")?, value, headers })
 }

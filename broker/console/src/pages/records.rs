@@ -1,6 +1,5 @@
-//! Lists, searches and follows a topic's records, and shows one in full.
+//! Lists, searches, follows and exports a topic's records, and shows one in full.
 
-use memchr::memmem::Finder;
 use millrace_admin::error::Error;
 use millrace_admin::timestamp::now_ms;
 use millrace_client::admin::offsets::{EARLIEST, LATEST};
@@ -8,10 +7,12 @@ use millrace_client::{Offsets, Record};
 use serde::Serialize;
 
 use crate::context::Cx;
+use crate::export::{self, FileType};
 use crate::params::invalid;
 use crate::records::cursor::{Cursor, PENDING};
 use crate::records::format::Format;
-use crate::records::scan::{Limits, PAGE_RECORDS, Row, Scan, fetch};
+use crate::records::scan::{LISTED, Limits, PAGE_RECORDS, Row, Scan, fetch};
+use crate::records::search::Search;
 use crate::reply::Reply;
 
 /// Keeps the cursor within the length of a URL.
@@ -22,6 +23,7 @@ const IN_FULL: Limits = Limits { value_bytes: 1 << 20, field_bytes: 4096, header
 struct RecordsPage {
     rows: Vec<Row>,
     page_records: usize,
+    is_search: bool,
     partitions: i32,
     unavailable: Vec<i32>,
     /// Offsets that an open transaction hides.
@@ -157,23 +159,45 @@ async fn select(cx: &Cx<'_>, topic: &str, start: Start) -> Result<Selection, Err
     Ok(selection)
 }
 
+fn scan<'a>(cx: &'a Cx<'_>, topic: &'a str, start: Start) -> Result<Scan<'a>, Error> {
+    Ok(Scan {
+        client: &cx.client,
+        topic,
+        newest_first: matches!(start, Start::Newest | Start::Live),
+        search: Search::of(cx.params)?,
+        format: Format::named(cx.params.get("format")),
+        limits: LISTED,
+        max_rows: cx.params.number::<usize>("rows")?.unwrap_or(PAGE_RECORDS).clamp(1, PAGE_RECORDS),
+    })
+}
+
+/// Takes the fields of [`list`].
+pub async fn export(cx: &Cx<'_>) -> Result<Reply, Error> {
+    let topic = cx.params.required("name")?;
+    let kind = FileType::of(cx.params)?.unwrap_or(FileType::JsonLines);
+    let start = Start::of(cx)?;
+    if start == Start::Live {
+        return Err(invalid("start", "a live listing cannot be exported"));
+    }
+
+    let Selection { mut cursor, unavailable, unstable, .. } = select(cx, topic, start).await?;
+    cursor.0.retain(|partition, _| !unavailable.contains(partition));
+    let is_whole = unavailable.is_empty() && unstable == 0;
+
+    let _permit = cx.scans.acquire(&cx.holder.caller).await;
+    export::records::export(cx, scan(cx, topic, start)?, cursor, kind, is_whole).await
+}
+
 pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     let page = list_step(cx, cx.params.required("name")?).await;
-    Ok(page.unwrap_or_else(|error| Reply::error_in("records.html", error)))
+    Ok(page.unwrap_or_else(|error| cx.error_in("records.html", &error)))
 }
 
 async fn list_step(cx: &Cx<'_>, topic: &str) -> Result<Reply, Error> {
     let start = Start::of(cx)?;
     let since = (start == Start::Live).then_some(cx.params.number("since")?.unwrap_or_else(now_ms));
     let Selection { cursor, partitions, mut unavailable, added, unstable } = select(cx, topic, start).await?;
-    let scan = Scan {
-        client: &cx.client,
-        topic,
-        newest_first: matches!(start, Start::Newest | Start::Live),
-        search: cx.params.get("q").map(Finder::new),
-        format: Format::named(cx.params.get("format")),
-        max_rows: cx.params.number::<usize>("rows")?.unwrap_or(PAGE_RECORDS).clamp(1, PAGE_RECORDS),
-    };
+    let scan = scan(cx, topic, start)?;
 
     let _permit = cx.scans.acquire(&cx.holder.caller).await;
     let mut step = scan.step(cursor.clone()).await?;
@@ -196,6 +220,7 @@ async fn list_step(cx: &Cx<'_>, topic: &str) -> Result<Reply, Error> {
     let page = RecordsPage {
         rows: step.rows,
         page_records: PAGE_RECORDS,
+        is_search: scan.search.is_some(),
         partitions,
         unavailable,
         unstable,

@@ -1,18 +1,19 @@
-//! One topic's partitions, consumers and settings.
+//! One topic's partitions and consumers, and changes to it.
 
-use millrace_admin::config_sources::{self, Source};
 use millrace_admin::configs::{Changes, setting_with_unit};
 use millrace_admin::error::Error;
 use millrace_admin::groups::Listing;
+use millrace_admin::operation_requests::DEFAULT_THROTTLE_MB;
 use millrace_admin::topics::{Alteration, Extent, Extents, Listed, recent};
-use millrace_metadata::{ConfigResource, ResourceKind};
+use millrace_metadata::acl::Operation;
 use serde::Serialize;
 
 use super::topics::RATE_SECONDS;
 use crate::context::Cx;
 use crate::lag;
+use crate::need::{Need, Resource};
 use crate::params::invalid;
-use crate::reply::{Problem, Reply};
+use crate::reply::{Problem, Reply, status_of};
 use crate::table::Table;
 
 #[derive(Serialize)]
@@ -21,6 +22,9 @@ struct PartitionsPage {
     /// Records per second.
     rate: Option<f64>,
     table: Table<PartitionRow>,
+    /// The running brokers, and the default throttle in MB/s, for a replica move.
+    brokers: Vec<i32>,
+    throttle: u64,
 }
 
 #[derive(Serialize)]
@@ -52,20 +56,6 @@ struct ConsumerRow<'a> {
     lag: Option<i64>,
 }
 
-#[derive(Serialize)]
-struct SettingsPage<'a> {
-    settings: Vec<SettingRow<'a>>,
-}
-
-#[derive(Serialize)]
-struct SettingRow<'a> {
-    key: &'a str,
-    value: Option<&'a str>,
-    source: &'static str,
-    is_own: bool,
-    about: Option<&'static str>,
-}
-
 pub async fn partitions(cx: &Cx<'_>) -> Result<Reply, Error> {
     let name = cx.params.required("name")?;
     let metadata = cx.client.topics(&[name.to_owned()]).await?;
@@ -92,6 +82,8 @@ pub async fn partitions(cx: &Cx<'_>) -> Result<Reply, Error> {
         topic: Listed::new(topic, &extents),
         rate: topic.partitions.iter().map(|partition| rate(partition.partition_index)).sum(),
         table: Table::new(rows.collect(), cx.params, "partition")?,
+        brokers: metadata.brokers.iter().map(|broker| broker.node_id.0).collect(),
+        throttle: DEFAULT_THROTTLE_MB,
     };
     Reply::page("topic.html", page)
 }
@@ -113,39 +105,31 @@ pub async fn consumers(cx: &Cx<'_>) -> Result<Reply, Error> {
     Reply::page("topic_consumers.html", ConsumersPage { table, problems })
 }
 
-pub async fn settings(cx: &Cx<'_>) -> Result<Reply, Error> {
-    let topic = ConfigResource::new(ResourceKind::Topic, cx.params.required("name")?);
-    let mut settings = match config_sources::settings(&cx.client, &topic, &[]).await {
-        Ok(settings) => settings,
-        Err(error) => return Ok(Reply::error_in("topic_settings.html", error)),
-    };
-    settings.sort_by_key(|setting| setting.source != Source::DynamicTopicConfig);
-
-    let rows = settings.iter().map(|setting| SettingRow {
-        key: &setting.key,
-        value: setting.value.as_deref(),
-        source: setting.source.words(),
-        is_own: setting.source == Source::DynamicTopicConfig,
-        about: config_sources::definition(ResourceKind::Topic, &setting.key).map(|definition| definition.doc),
-    });
-    Reply::page("topic_settings.html", SettingsPage { settings: rows.collect() })
+async fn add_partitions(cx: &Cx<'_>, topic: &str, count: i32) -> Result<Reply, Error> {
+    let needs = [Need { operation: Operation::Alter, resource: Resource::Topic }];
+    let alteration = Alteration { topic, partitions: Some(count), changes: &Changes::default() };
+    match alteration.apply(&cx.client, false).await {
+        Ok(()) => Reply::done("topic", &[("name", topic)], "changed"),
+        Err(error) => Ok(Reply::failure(status_of(&error), "error.html", cx.problem(&needs, &error))),
+    }
 }
 
 /// Adds partitions, sets `key` to `value`, or with `unset` resets it.
 pub async fn alter(cx: &Cx<'_>) -> Result<Reply, Error> {
     let topic = cx.params.required("name")?;
-    let partitions = cx.params.number("partitions")?;
-    let mut changes = Changes::default();
-    if partitions.is_none() {
-        let key = cx.params.required("key")?;
-        let line = format!("{key}={}", cx.params.get("value").unwrap_or_default().trim());
-        match cx.params.get("unset") {
-            Some(_) => changes.unset.push(key.to_owned()),
-            None => changes.set.push(setting_with_unit(&line).map_err(|why| invalid("value", why))?),
-        }
+    if let Some(count) = cx.params.number("partitions")? {
+        return add_partitions(cx, topic, count).await;
     }
 
-    let alteration = Alteration { topic, partitions, changes: &changes };
+    let key = cx.params.required("key")?;
+    let line = format!("{key}={}", cx.params.get("value").unwrap_or_default().trim());
+    let mut changes = Changes::default();
+    match cx.params.get("unset") {
+        Some(_) => changes.unset.push(key.to_owned()),
+        None => changes.set.push(setting_with_unit(&line).map_err(|why| invalid("value", why))?),
+    }
+
+    let alteration = Alteration { topic, partitions: None, changes: &changes };
     alteration.apply(&cx.client, true).await?;
     if cx.params.get("accept_loss").is_none()
         && let Some(loss) = alteration.losses(&cx.client).await?.pop()
@@ -154,5 +138,5 @@ pub async fn alter(cx: &Cx<'_>) -> Result<Reply, Error> {
     }
 
     alteration.apply(&cx.client, false).await?;
-    Reply::done(if partitions.is_some() { "topic" } else { "topic-settings" }, &[("name", topic)], "changed")
+    Reply::done("topic-settings", &[("name", topic)], "changed")
 }

@@ -7,6 +7,7 @@ use millrace_security::sasl::Secret;
 use serde::Serialize;
 
 use crate::context::Cx;
+use crate::lockout;
 use crate::reply::Reply;
 use crate::table::{Table, TablePage};
 
@@ -45,6 +46,10 @@ pub async fn set_password(cx: &Cx<'_>) -> Result<Reply, Error> {
 
 pub async fn delete(cx: &Cx<'_>) -> Result<Reply, Error> {
     let name = cx.params.required("name")?;
+    if let Some(warning) = lockout::before_deleting_user(cx, name) {
+        return Ok(warning);
+    }
+
     cx.client.delete_scram_credentials(name, &existing(cx, name).await?).await?;
     Reply::done("users", &[], "deleted")
 }

@@ -2,4 +2,6 @@
 
 pub mod cursor;
 pub mod format;
+mod json_text;
 pub mod scan;
+pub mod search;

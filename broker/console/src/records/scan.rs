@@ -7,7 +7,6 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use memchr::memmem::Finder;
 use millrace_admin::error::{Error, Exit};
 use millrace_client::leader::{Fetched, Leader, Read};
 use millrace_client::{Client, Record, estimated_size};
@@ -15,6 +14,7 @@ use serde::Serialize;
 
 use super::cursor::Cursor;
 use super::format::{Format, Shown, show};
+use super::search::Search;
 
 pub const PAGE_RECORDS: usize = 50;
 const SEARCH_STEP: Duration = Duration::from_millis(750);
@@ -38,13 +38,16 @@ pub struct Limits {
     pub headers: usize,
 }
 
-const LISTED: Limits = Limits { value_bytes: 4096, field_bytes: 256, headers: 16 };
+pub const LISTED: Limits = Limits { value_bytes: 4096, field_bytes: 256, headers: 16 };
 
 /// A record as it is shown. It holds no reference to the fetched batch.
 #[derive(Serialize)]
 pub struct Row {
-    partition: i32,
-    offset: i64,
+    pub partition: i32,
+    pub offset: i64,
+    /// Of the whole record, in bytes.
+    #[serde(skip)]
+    pub size: usize,
     timestamp: i64,
     key: Option<Shown>,
     value: Option<Shown>,
@@ -59,6 +62,7 @@ impl Row {
         Row {
             partition,
             offset: record.offset,
+            size: estimated_size(record),
             timestamp: record.timestamp,
             key: field(&record.key),
             value: record.value.as_ref().map(|value| show(value, format, limits.value_bytes)),
@@ -75,9 +79,9 @@ pub struct Scan<'a> {
     pub client: &'a Client,
     pub topic: &'a str,
     pub newest_first: bool,
-    /// Bytes that the key, the value or a header must contain.
-    pub search: Option<Finder<'a>>,
+    pub search: Option<Search<'a>>,
     pub format: Format,
+    pub limits: Limits,
     /// The rows that the page still lacks. A page that takes several steps then ends at the same record.
     pub max_rows: usize,
 }
@@ -130,7 +134,8 @@ impl Scan<'_> {
     /// The user may not read the topic.
     pub async fn step(&self, cursor: Cursor) -> Result<Step, Error> {
         let deadline = Instant::now() + if self.search.is_some() { SEARCH_STEP } else { LISTING_STEP };
-        let capacity = (4 * PAGE_RECORDS / cursor.0.len().max(1)).clamp(2, PAGE_RECORDS);
+        let page = self.max_rows.max(PAGE_RECORDS);
+        let capacity = (4 * page / cursor.0.len().max(1)).clamp(2, page);
         let partition = |(index, unread)| Partition {
             index,
             unread,
@@ -240,20 +245,14 @@ impl Scan<'_> {
             fetch(self.client, self.topic, partition.index, range.start, max_bytes).await?;
         records.truncate(records.partition_point(|record| record.offset < range.end));
         partition.scanned_bytes += records.iter().map(estimated_size).sum::<usize>();
-        records.retain(|record| self.matches(record));
+        records.retain(|record| self.search.as_ref().is_none_or(|search| search.matches(record)));
 
         // An empty response means that no committed record follows.
         let next = if next_offset > range.start { next_offset.min(range.end) } else { range.end };
         Ok((records, next))
     }
 
-    fn matches(&self, record: &Record) -> bool {
-        let Some(search) = &self.search else { return true };
-        let headers = record.headers.iter().flat_map(|(name, value)| [name].into_iter().chain(value));
-        record.value.iter().chain(&record.key).chain(headers).any(|bytes| search.find(bytes).is_some())
-    }
-
     fn row(&self, partition: i32, record: &Record) -> Row {
-        Row::new(partition, record, self.format, LISTED)
+        Row::new(partition, record, self.format, self.limits)
     }
 }

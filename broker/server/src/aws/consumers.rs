@@ -20,4 +20,9 @@ impl AwsConsumers for StoredConsumers {
     fn mappings(&self, image: &Image, name: Option<&str>) -> Vec<(String, AwsConsumer)> {
         millrace_lambda::mappings(image, name)
     }
+
+    fn starting_hash_keys(&self, image: &Image, topic: &str) -> Option<Vec<(i32, u128)>> {
+        let shards = millrace_kinesis::StreamSummary::of(image, topic)?.open_shards;
+        Some(shards.iter().filter_map(|shard| Some((shard.partition?, shard.low))).collect())
+    }
 }

@@ -1,4 +1,4 @@
-//! Passes requests below `console.path` to the web console.
+//! Passes requests below `console.path` to the web console, which also redirects `/` to itself.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 pub type Slot = Arc<Mutex<Option<Arc<Console>>>>;
 
 pub fn routes(path: &str, slot: Slot) -> Router {
-    let paths = [path.to_owned(), format!("{path}/"), format!("{path}/{{page}}")];
+    let paths = ["/".to_owned(), path.to_owned(), format!("{path}/"), format!("{path}/{{page}}")];
     paths.iter().fold(Router::new(), |router, path| router.route(path, any(serve))).with_state(slot)
 }
 

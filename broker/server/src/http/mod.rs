@@ -8,7 +8,7 @@
 //! | `/startedz` | 200 from joining the cluster until shutdown; for supervisors that replace failed nodes |
 //! | `/version` | name, version and commit |
 //! | `/debug/…` | diagnostics, CPU profiles and log levels, for local clients only |
-//! | `/console/…` | the web console, at `console.path` |
+//! | `/console/…` | the web console, at `console.path`; `/` redirects to it |
 
 mod console;
 mod debug;

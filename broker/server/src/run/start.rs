@@ -358,6 +358,7 @@ async fn serve(
     http.serve_metrics(Scraper::new(base.live.clone(), base.controller.clone(), sources, Some(serving)));
     if let Some(console) = crate::console::open(&broker, &server, aws.as_ref().map(|aws| aws.video.clone())) {
         tasks.restarting("console-sessions", console.clone(), |console| console.expire_sessions());
+        tasks.restarting("console-history", console.clone(), |console| console.record_history());
         http.serve_console(console);
     }
 

@@ -1,5 +1,6 @@
 """The routes of `http.listeners`: the console, health checks, metrics and debug pages."""
 
+import json
 import re
 import subprocess
 from pathlib import Path
@@ -98,6 +99,7 @@ def test_console():
 
     console = Console()
     topic_rows(console)
+    broker_rows(console)
     transaction_row(console)
     group_rows(console)
     security_rows(console)
@@ -122,7 +124,22 @@ def topic_rows(console):
     assert VALUE in console.row("GET", "records", name=TOPIC)
     assert VALUE in console.row("GET", "record", name=TOPIC, partition=0, offset=0)
     assert VALUE in console.row("GET", "record", name=TOPIC, partition=0, offset=0, download="value")
+    assert VALUE in console.row("GET", "export-records", name=TOPIC, export="csv")
+    console.row("GET", "delete-records", name=TOPIC, before="end")
+    console.row("POST", "delete-records", name=TOPIC, confirm=TOPIC, offset="0:0")
     console.row("POST", "alter-topic", name=TOPIC, partitions=2)
+
+
+def broker_rows(console):
+    assert TOPIC in console.row("GET", "broker", id=1)
+    assert TOPIC in console.row("GET", "broker", id=1, export="jsonl")
+    console.row("GET", "broker-settings", id=1)
+
+    administer("reassign", "start", TOPIC, "0", "--replicas", "1", "--paused")
+    paused = json.loads(console.row("GET", "operations", q="paused", export="jsonl"))
+    console.row("POST", "change-operation", id=paused["id"], change="cancel")
+    console.row("POST", "move-replicas", name=TOPIC, partition=1, replicas=1)
+    console.row("POST", "cancel-move", name=TOPIC, partition=0)
 
 
 def transaction_row(console):

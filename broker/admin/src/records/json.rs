@@ -21,12 +21,12 @@ pub struct Line {
     /// Null is a tombstone.
     value: Option<Data>,
     #[serde(default)]
-    headers: Vec<Header>,
+    pub headers: Vec<Header>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Header {
+pub struct Header {
     name: String,
     value: Option<Data>,
 }
