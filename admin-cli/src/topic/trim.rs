@@ -30,9 +30,17 @@ pub struct Trim {
 
 #[derive(Debug, Serialize)]
 pub struct Trimmed {
-    #[serde(flatten)]
-    plan: TrimPlan,
+    topic: String,
     dry_run: bool,
+    partitions: Vec<Cut>,
+    #[serde(skip)]
+    records: i64,
+}
+
+impl Trimmed {
+    fn new(plan: TrimPlan, dry_run: bool) -> Trimmed {
+        Trimmed { records: plan.records(), topic: plan.topic, dry_run, partitions: plan.partitions }
+    }
 }
 
 impl Row for Cut {
@@ -47,12 +55,12 @@ impl Row for Cut {
 impl Render for Trimmed {
     fn page(&self, page: &mut Page) {
         let would = if self.dry_run { "would be deleted" } else { "deleted" };
-        page.line(format_args!("{} record(s) of {} {would}", self.plan.records(), self.plan.topic));
-        page.table(&self.plan.partitions);
+        page.line(format_args!("{} record(s) of {} {would}", self.records, self.topic));
+        page.table(&self.partitions);
     }
 
     fn names(&self) -> Vec<String> {
-        if self.plan.partitions.is_empty() { Vec::new() } else { vec![self.plan.topic.clone()] }
+        if self.partitions.is_empty() { Vec::new() } else { vec![self.topic.clone()] }
     }
 }
 
@@ -69,7 +77,7 @@ impl Subcommand for Trim {
         let mut plan = TrimPlan::new(cx.cluster().await?, topic, &self.partitions, self.before).await?;
         let records = plan.records();
         if self.guard.dry_run() || records == 0 {
-            return Ok(Trimmed { plan, dry_run: self.guard.dry_run() });
+            return Ok(Trimmed::new(plan, self.guard.dry_run()));
         }
 
         let everything = plan.partitions.iter().all(|cut| cut.begin == cut.end);
@@ -80,7 +88,7 @@ impl Subcommand for Trim {
             cx.report_error(&error);
             plan.partitions.retain(|cut| cut.partition != partition);
         }
-        Ok(Trimmed { plan, dry_run: false })
+        Ok(Trimmed::new(plan, false))
     }
 }
 

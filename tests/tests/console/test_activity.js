@@ -117,7 +117,7 @@ async function plotsFollowTheLoad(ui) {
   const latest = (title) => ui.page.locator("figure", { hasText: title }).locator(".series b").first().innerText();
   await eventually(async () => {
     kcat(["-P", "-t", "orders"], lines(200, (n) => `order ${n}`));
-    for (const title of ["Records per second", "Bytes per second", "Produce latency", "Consumer lag", "Stored data", "Free disk"]) {
+    for (const title of ["Records per second", "all topics", "Bytes per second", "Produce latency", "Consumer lag", "Stored data", "Free disk"]) {
       assert.ok(parseFloat(await latest(title)) > 0, title);
     }
   });

@@ -87,7 +87,7 @@ pub async fn create(cx: &Cx<'_>) -> Result<Reply, Error> {
         return Err(invalid("operation", format!("must be All or one of {valid} for this resource type")));
     }
     if acl.permission == Permission::Deny
-        && let Some(warning) = lockout::before_restricting(cx, &acl)
+        && let Some(warning) = lockout::before_restricting(cx, &acl).await
     {
         return Ok(warning);
     }
@@ -99,7 +99,7 @@ pub async fn create(cx: &Cx<'_>) -> Result<Reply, Error> {
 pub async fn delete(cx: &Cx<'_>) -> Result<Reply, Error> {
     let acl = acl(cx.params)?;
     if acl.permission == Permission::Allow
-        && let Some(warning) = lockout::before_restricting(cx, &acl)
+        && let Some(warning) = lockout::before_restricting(cx, &acl).await
     {
         return Ok(warning);
     }

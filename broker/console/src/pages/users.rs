@@ -46,7 +46,7 @@ pub async fn set_password(cx: &Cx<'_>) -> Result<Reply, Error> {
 
 pub async fn delete(cx: &Cx<'_>) -> Result<Reply, Error> {
     let name = cx.params.required("name")?;
-    if let Some(warning) = lockout::before_deleting_user(cx, name) {
+    if let Some(warning) = lockout::before_deleting_user(cx, name).await {
         return Ok(warning);
     }
 
