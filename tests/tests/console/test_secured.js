@@ -19,6 +19,8 @@ const disabled = async (ui) =>
   Object.fromEntries(await ui.page.locator("main button:disabled").evaluateAll((all) => all.map((one) => [one.textContent, one.title])));
 
 async function setUp() {
+  // The nodes have just been restarted.
+  for (const origin of ORIGINS) await eventually(async () => assert.equal((await request(`${origin}/readyz`)).status, 200));
   // The console must find the one mechanism that this user has.
   millrace(["user", "create", "admin", "--mechanism", "SCRAM-SHA-512"], "admin-secret\n");
   millrace(["topic", "create", "orders", "salaries", "--partitions", "6"]);
