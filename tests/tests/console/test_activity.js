@@ -75,6 +75,21 @@ async function openTransactionsAreListedButNotRead(ui) {
   });
 }
 
+async function aTransactionIsAborted(ui) {
+  const producer = background("kcat", ["-b", BROKERS, "-P", "-t", "payments", "-X", `transactional.id=${MARKUP}`]);
+  producer.stdin.write(lines(1000, (n) => `refund ${n}`));
+  await eventually(async () => {
+    await ui.go("transactions");
+    assert.deepEqual((await ui.rows())[0].slice(0, 3), [MARKUP, "Ongoing", "payments-0"]);
+  });
+  await ui.dialog("Abort");
+  await ui.confirm("Abort the transaction");
+  await ui.see("The transaction was aborted.");
+  await ui.see("No open transactions");
+  await ui.go("records?name=payments");
+  assert.equal((await ui.rows())[0][4], "payment 999");
+}
+
 async function theShardMapShowsTheHotShard(ui) {
   await aws("Kinesis.CreateStream", { StreamName: "clicks", ShardCount: 4 });
   await aws("Kinesis.SplitShard", { StreamName: "clicks", ShardToSplit: "shardId-000000000003", NewStartingHashKey: String(7n << 125n) });
@@ -117,7 +132,7 @@ async function plotsFollowTheLoad(ui) {
   const latest = (title) => ui.page.locator("figure", { hasText: title }).locator(".series b").first().innerText();
   await eventually(async () => {
     kcat(["-P", "-t", "orders"], lines(200, (n) => `order ${n}`));
-    for (const title of ["Records per second", "Bytes per second", "Produce latency", "Consumer lag", "Stored data", "Free disk"]) {
+    for (const title of ["Records per second", "all topics", "Bytes per second", "Produce latency", "Consumer lag", "Stored data", "Free disk"]) {
       assert.ok(parseFloat(await latest(title)) > 0, title);
     }
   });
@@ -129,5 +144,5 @@ async function plotsFollowTheLoad(ui) {
 
 run(() => open(`${ORIGINS[0]}/console/`), [
   lagInRecordsAndTime, resetAppliesThePreview, groupsWithMembersAreProtected, openTransactionsAreListedButNotRead,
-  theShardMapShowsTheHotShard, deliveryStateShowsFailuresButNoSecrets, plotsFollowTheLoad,
+  aTransactionIsAborted, theShardMapShowsTheHotShard, deliveryStateShowsFailuresButNoSecrets, plotsFollowTheLoad,
 ]);

@@ -1,12 +1,16 @@
 //! Open and hanging transactions, and their abort.
 
+use std::collections::BTreeMap;
+
 use millrace_admin::error::Error;
 use millrace_admin::health::Health;
 use millrace_admin::text::some;
 use millrace_admin::transactions::{Abort, Open, survey};
+use millrace_metadata::acl::Operation;
 use serde::Serialize;
 
 use crate::context::Cx;
+use crate::need::{Need, Resource};
 use crate::params::invalid;
 use crate::reply::{Problem, Reply};
 use crate::table::Table;
@@ -15,6 +19,9 @@ use crate::table::Table;
 struct TransactionsPage<'a> {
     table: Table<TransactionRow<'a>>,
     problems: Vec<Problem>,
+    hanging: Vec<Problem>,
+    /// The transactional ids that the user may not abort, each with the ACL that it needs.
+    denied_ids: BTreeMap<&'a str, String>,
 }
 
 #[derive(Serialize)]
@@ -33,11 +40,15 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     let health = Health::fetch(&cx.client).await?;
     let survey = survey(&cx.client, None, health.incident_deadline()).await?;
     let hanging = survey.open.iter().filter(|open| open.is_hanging());
-    let hanging: Vec<Error> = hanging.map(|open| Error::failed(format!("{}.", open.what()), open.remedy())).collect();
-
-    let problems = health.staleness().iter().chain(&survey.errors).chain(&hanging).map(Problem::of).collect();
+    let hanging = hanging.map(|open| Problem::new(format!("{}.", open.what()), open.remedy())).collect();
+    let problems = health.staleness().iter().chain(&survey.errors).map(Problem::of).collect();
     let table = Table::new(survey.open.iter().map(row).collect(), cx.params, "id")?;
-    Reply::page("transactions.html", TransactionsPage { table, problems })
+
+    let write = Need { operation: Operation::Write, resource: Resource::TransactionalId };
+    let denied = table.rows.iter().filter_map(|row| row.id);
+    let denied = denied.filter(|id| !cx.host.may_fence_producer(&cx.session.principal, cx.address, id));
+    let denied_ids = denied.map(|id| (id, write.on(Some(id)))).collect();
+    Reply::page("transactions.html", TransactionsPage { table, problems, hanging, denied_ids })
 }
 
 fn row(open: &Open) -> TransactionRow<'_> {
@@ -61,7 +72,7 @@ fn row(open: &Open) -> TransactionRow<'_> {
 
 /// By transactional id or, without one, by the producer of a hanging transaction.
 pub async fn abort(cx: &Cx<'_>) -> Result<Reply, Error> {
-    let abort = match cx.params.get("id") {
+    let abort = match cx.params.get("name") {
         Some(id) => Abort::by_id(&cx.client, id).await?,
         None => {
             let producer = cx.params.number("producer")?.ok_or_else(|| invalid("producer", "is missing"))?;

@@ -3,6 +3,7 @@
 mod limited;
 mod views;
 
+use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{ProduceRequest, TopicName, TransactionalId};
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::{Peer, free_port};
+use millrace_tests::harness::{Peer, free_port, http_exchange};
 use millrace_tests::raw::{Batch, Conn};
 use rdkafka::producer::{BaseRecord, Producer};
 
@@ -146,7 +147,12 @@ fn a_transaction_hangs(cluster: &mut Cluster, views: &Views<'_>, expected: &mut 
 }
 
 fn it_is_aborted(_: &mut Cluster, views: &Views<'_>, expected: &mut Expected) -> Result<()> {
-    ensure!(views.cli.json(&format!("txn abort --producer {STRAY_PRODUCER} --yes"))["partitions"] == 1);
+    let console = (Ipv4Addr::LOCALHOST, views.console).into();
+    let request = "POST /console/abort-transaction HTTP/1.1";
+    let form = format!("producer={STRAY_PRODUCER}");
+    let (status, _, page) = http_exchange(console, request, "origin: http://localhost\r\n", &form)?;
+    ensure!(status == 303, "{status} {page}");
+
     expected.lags = [("current", (0, 0)), ("stalled", (52, 3))].into();
     expected.hanging_producer = None;
     Ok(())
