@@ -1,10 +1,11 @@
 //! Global options and the command tree.
 
 use clap::{ArgMatches, Args, CommandFactory, Parser};
+use futures::future::LocalBoxFuture;
 
 use crate::command::{CommandGroup, Cx, Definition, command_group};
 use crate::connection::ConnectionOptions;
-use crate::error::Exit;
+use crate::error::{Error, Exit};
 use crate::output::{Format, Output};
 use crate::{
     acl, agent, api_versions, backup, bench, broker, cluster, completion, config, configuration, consume, context,
@@ -78,9 +79,20 @@ command_group! {
 impl Cli {
     /// Builds the subcommand's context.
     pub fn cx(&self, typed: &ArgMatches) -> Cx {
-        let definition = Definition { command: Cli::command, examples: Command::examples };
-        Cx::new(self.access.clone().settle(typed), Output::new(self.show.output, self.show.no_color), definition)
+        let definition = Definition { command: Cli::command, examples: Command::examples, run: run_words };
+        let output = Output::new(self.show.output, self.show.no_color);
+        let path = std::iter::successors(typed.subcommand(), |(_, inner)| inner.subcommand());
+        let path: Vec<&str> = path.map(|(name, _)| name).collect();
+        Cx::new(self.access.clone().settle(typed), output, definition, path.join(" "))
     }
+}
+
+fn run_words<'a>(words: &'a [String], cx: &'a mut Cx) -> LocalBoxFuture<'a, Result<(), Error>> {
+    Box::pin(async move {
+        let line = std::iter::once("millrace").chain(words.iter().map(String::as_str));
+        let cli = Cli::try_parse_from(line).map_err(|error| Error::usage(error.to_string(), ""))?;
+        cli.command.run(cx).await
+    })
 }
 
 fn after_help() -> String {
@@ -113,7 +125,7 @@ mod tests {
 
     /// Read-only subcommands.
     const READ_ONLY: &str = "list describe explain get diff test plan status history brokers controllers features log-dirs \
-                        doctor api-versions completion reference verify dump logs export frames";
+                        doctor api-versions completion reference verify dump logs export frames support-bundle";
 
     #[test]
     fn every_change_has_a_dry_run() {

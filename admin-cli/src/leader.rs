@@ -49,7 +49,7 @@ struct Partition {
 impl Render for Elected {
     fn page(&self, page: &mut Page) {
         if self.partitions.is_empty() && self.refused == 0 {
-            page.line("every partition is led as it should be");
+            page.line("no partition needs an election");
         }
         let would = if self.dry_run { "would have" } else { "has" };
         for name in self.names().iter() {
@@ -108,7 +108,7 @@ impl Elect {
         if self.unclean {
             let topics = self.topics.join(", ");
             self.guard.confirm(&format!(
-                "Partitions of {topics} without an up-to-date replica will lose acknowledged records."
+                "Partitions of {topics} without a running in-sync replica will lose acknowledged records."
             ))?;
         }
 

@@ -46,7 +46,7 @@ walks() {
   [ "$(grep -c '^= ' "$work/desk/said")" = "$(typed | wc -l)" ]
   [ "$(grep '^= ' "$work/desk/said" | grep -vc '^= 0$')" = 1 ]
   grep -A 1 'WARNING broker 4 is down' "$work/desk/said"
-  grep 'production:1 is in force' "$work/desk/said"
+  grep 'production:1 is applied' "$work/desk/said"
 }
 
 # Prometheus has seen the records come in.

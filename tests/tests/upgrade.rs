@@ -12,6 +12,7 @@ use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Peer, millrace_binary};
 use millrace_tests::raw::{Conn, ProducePart, sample_batch};
 
+use crate::command::conventions::Cli;
 use crate::transactions;
 use crate::write_once::store_format;
 
@@ -57,6 +58,41 @@ fn write_large_batches(cluster: &mut Cluster, id: i32, topic: &str) -> anyhow::R
 
 mod full {
     use super::*;
+
+    #[test]
+    fn the_command_follows_a_rolling_upgrade_and_raises_the_levels() -> anyhow::Result<()> {
+        let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3).binary(&previous()?))?;
+        let home = tempfile::tempdir()?;
+        let cli = Cli { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", cluster.addr(1).to_string())] };
+        let release = cli.json("broker list")[0]["version"].clone();
+        assert!(release.is_string() && release != env!("CARGO_PKG_VERSION"), "{release}");
+
+        for (id, waiting) in [(1, "2,3"), (2, "3"), (3, "")] {
+            cluster.spec_mut(id)?.binary = None;
+            cluster.restart(id)?;
+            cluster.wait_formed(TIMEOUT)?;
+            cluster.wait_controller_reachable(TIMEOUT)?;
+            for broker in cli.json("broker list").as_array().into_iter().flatten() {
+                let is_upgraded = broker["id"].as_i64() <= Some(id.into());
+                assert_eq!(
+                    broker["version"],
+                    if is_upgraded { env!("CARGO_PKG_VERSION").into() } else { release.clone() }
+                );
+            }
+
+            let (code, _, err) = cli.run("cluster upgrade");
+            let expected = match waiting {
+                "" => (2, "This cannot be undone".to_owned()),
+                _ => (1, format!("is not supported by broker {waiting}\n")),
+            };
+            assert!(code == expected.0 && err.contains(&expected.1), "{code} {err}");
+        }
+
+        cli.json("cluster upgrade --yes");
+        let levels = cluster.connect(1)?.levels()?;
+        assert!(levels.supported.keys().all(|feature| levels.now(feature) == levels.highest(feature)), "{levels:?}");
+        Ok(())
+    }
 
     #[test]
     fn a_rolling_upgrade_under_load_loses_nothing() -> anyhow::Result<()> {

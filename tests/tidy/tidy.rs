@@ -17,7 +17,8 @@ const MAX_PARAMETERS: usize = 6;
 /// Each crate's directory and the workspace crates that it may depend on, lowest first.
 const CRATES: &[(&str, &str)] = &[
     ("controller/metadata", ""),
-    ("controller/state", "metadata"),
+    ("controller/balance", ""),
+    ("controller/state", "metadata balance"),
     ("controller/files", ""),
     ("controller/kv", ""),
     ("controller/tasks", ""),
@@ -65,16 +66,17 @@ const CRATES: &[(&str, &str)] = &[
         "broker/server",
         "tasks metadata state kv controller records wire store log replica coordinator groups transactions share security \
          files client http admin console config net core api aws kinesis firehose video leases delivery lambda dynamodb \
-         cloudwatch",
+         cloudwatch balance",
     ),
     ("admin-cli/agent", "tasks metadata records wire security client admin files aws-model aws-client"),
     ("admin-cli/manager", "tasks metadata records wire security client http admin files aws-model aws-client aws"),
-    ("admin-cli", "metadata records wire security client admin files aws-model aws-client agent manager video"),
+    ("admin-cli", "metadata records wire security client admin files aws-model aws-client agent manager video balance"),
 ];
 
 /// Deterministic crates: they take time and randomness as arguments, and never iterate over a hash map.
 const PURE: &[&str] = &[
     "controller/metadata",
+    "controller/balance",
     "controller/state",
     "broker/records",
     "broker/log",

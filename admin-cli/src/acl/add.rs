@@ -4,9 +4,11 @@ use clap::Args;
 use millrace_client::admin::acls::ALL_ACLS;
 
 use super::binding::{AclOptions, Changed, Operations, Resource, Rule, principal, rules};
+use super::lockout;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::terminal::DryRun;
+use crate::output::warn;
+use crate::terminal::Destructive;
 
 /// Add ACLs that allow or deny operations on a resource.
 ///
@@ -24,7 +26,7 @@ pub struct Add {
     #[command(flatten)]
     options: AclOptions,
     #[command(flatten)]
-    only: DryRun,
+    guard: Destructive,
 }
 
 impl Subcommand for Add {
@@ -42,8 +44,13 @@ impl Subcommand for Add {
         let mut missing = wanted;
         missing.retain(|rule| !there.contains(rule));
 
+        if let Some(warning) = lockout::warning(client, &missing, &[]).await? {
+            warn(&warning);
+            self.guard.confirm_on_terminal("The ACLs will be added.")?;
+        }
+
         let mut rules: Vec<Rule> = missing.iter().map(Rule::from).collect();
-        if !self.only.dry_run && !missing.is_empty() {
+        if !self.guard.dry_run() && !missing.is_empty() {
             let mut outcomes = client.create_acls(&missing).await?.into_iter();
             rules.retain(|_| match outcomes.next() {
                 Some(Err(error)) => {
@@ -54,6 +61,6 @@ impl Subcommand for Add {
             });
         }
 
-        Ok(Changed { dry_run: self.only.dry_run, rules, done: "added" })
+        Ok(Changed { dry_run: self.guard.dry_run(), rules, done: "added" })
     }
 }

@@ -71,7 +71,7 @@ pub struct Changed {
 impl Render for Changed {
     fn page(&self, page: &mut Page) {
         let would = if self.dry_run { "would be " } else { "" };
-        page.line(format_args!("{} access rule(s) {would}{}", self.rules.len(), self.done));
+        page.line(format_args!("{} ACL(s) {would}{}", self.rules.len(), self.done));
         page.rows(&self.rules);
     }
 

@@ -3,6 +3,8 @@
 mod add;
 mod binding;
 mod list;
+mod lockout;
+mod policy;
 mod remove;
 mod test;
 

@@ -5,9 +5,10 @@ use millrace_metadata::acl::{Acl, Pattern, PatternFilter};
 
 use super::binding::{Changed, Rule, pattern};
 use super::list::AclFilterOptions;
+use super::lockout;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::listed;
+use crate::output::{listed, warn};
 use crate::terminal::Destructive;
 
 /// Remove ACLs.
@@ -44,6 +45,10 @@ impl Subcommand for Remove {
         let client = cx.cluster().await?;
         let pattern = self.pattern.map_or(PatternFilter::Any, PatternFilter::Only);
         let mut to_delete = client.describe_acls(&self.which.filter(pattern)).await?;
+        if let Some(warning) = lockout::warning(client, &[], &to_delete).await? {
+            warn(&warning);
+        }
+
         if !self.guard.dry_run() && !to_delete.is_empty() {
             self.guard.confirm(&format!("These ACLs will be removed:{}", listed(to_delete.iter().map(sentence))))?;
             to_delete = client.delete_acls(&to_delete).await?;

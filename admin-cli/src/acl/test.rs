@@ -6,19 +6,16 @@ use std::sync::Arc;
 use clap::Args;
 use millrace_client::Client;
 use millrace_client::admin::acls::ALL_ACLS;
+use millrace_metadata::ErrorCode;
 use millrace_metadata::acl::{self, AclFilter, Operation, PatternFilter};
-use millrace_metadata::{ConfigResource, ErrorCode, ResourceKind};
-use millrace_security::{Authorizer, AuthorizerConfig, BackingTopic, Decision, Principal, Subject, is_protected_topic};
+use millrace_security::{Authorizer, BackingTopic, Decision, Principal, Subject, is_protected_topic};
 use serde::Serialize;
 
 use super::binding::{Resource, Rule, operation, principal, snake};
-use crate::admin::config_sources::{Setting, settings};
+use super::policy::policy;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Cell, Page, Render, list};
-
-const SUPER_USERS: &str = "super.users";
-const OPEN: &str = "allow.everyone.if.no.acl.found";
 
 /// Check whether a principal may perform an operation, and show the deciding ACL.
 ///
@@ -65,17 +62,17 @@ impl Render for TestResult {
             "no_authorizer" => "the brokers have no authorizer, so all operations are allowed",
             "super_user" => "the principal is in the brokers' super.users",
             "open_resource" => "no ACL matches the resource, and allow.everyone.if.no.acl.found is set",
-            "no_rule_covers" => "no rule covers the resource",
+            "no_rule_covers" => "no ACL matches the resource",
             "no_rule_allows" => "ACLs match the resource, but none allows the operation",
             "backing_topic" => "the topic belongs to a stream, and only that stream's AWS API offers the operation",
-            _ if self.allowed => "this rule allows it, and none denies it",
-            _ => "this rule denies it, whatever others allow",
+            _ if self.allowed => "this ACL allows it, and none denies it",
+            _ => "this ACL denies it, which overrides all that allow it",
         };
 
         let asked = format!("{} {} {} from {}", self.operation, self.kind, self.name, self.host);
         page.fields([
             ("principal", self.principal.as_str().into()),
-            ("asks to", asked.into()),
+            ("request", asked.into()),
             ("verdict", verdict),
             ("because", why.into()),
         ]);
@@ -204,27 +201,4 @@ fn explanation(decision: Decision<'_>) -> (&'static str, Option<Rule>) {
             ("policy", None)
         }
     }
-}
-
-/// Fetches the policy that applies without a matching ACL, and the names of unreported settings. Apache Kafka only
-/// reports that these settings are set, because only the authorizer defines them.
-async fn policy(client: &Client) -> Result<(AuthorizerConfig, Vec<&'static str>), Error> {
-    let id = client.brokers().await?;
-    let id = id.first().map_or_else(String::new, |broker| broker.id.to_string());
-    let broker = ConfigResource::new(ResourceKind::Broker, id);
-    let explanation = match settings(client, &broker, &[SUPER_USERS.to_owned(), OPEN.to_owned()]).await {
-        Ok(explanation) => explanation,
-        // The user may be allowed to describe ACLs but not configs.
-        Err(Error::Refused { .. }) => return Ok((AuthorizerConfig::default(), vec![SUPER_USERS, OPEN])),
-        Err(error) => return Err(error),
-    };
-
-    let find = |key: &str| explanation.iter().find(|setting: &&Setting| setting.key == key);
-    let known = |setting: &Setting| setting.value.clone().or_else(|| setting.synonyms.first()?.value.clone());
-    let value = |key| find(key).and_then(known).unwrap_or_default();
-    let hidden =
-        [SUPER_USERS, OPEN].into_iter().filter(|key| find(key).is_some_and(|setting| known(setting).is_none()));
-    let policy =
-        AuthorizerConfig::new(&value(SUPER_USERS), value(OPEN) == "true").map_err(|why| Error::failed(why, ""))?;
-    Ok((policy, hidden.collect()))
 }

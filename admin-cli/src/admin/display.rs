@@ -16,7 +16,9 @@ pub trait StateCell {
 impl StateCell for Registered {
     fn state(&self) -> Cell {
         match self.state {
+            State::Fenced if self.maintenance => Cell::bad("fenced, maintenance"),
             State::Fenced => Cell::bad("fenced"),
+            State::Active if self.maintenance => Cell::warning("maintenance"),
             State::Active if self.drained && self.replicas > 0 => Cell::warning("draining"),
             State::Active if self.drained => Cell::warning("drained"),
             State::Active => Cell::good("active"),
@@ -71,10 +73,10 @@ impl Row for Operation {
         columns.text("OPERATION", Operation::what);
         columns.text("STATE", Operation::state);
         columns.number("%", |operation| i32::from(operation.percent));
-        columns.text("ASKED FOR", |operation| second(operation.created_ms));
+        columns.text("SUBMITTED", |operation| second(operation.created_ms));
         columns.text("ENDED", |operation| operation.ended_ms.map(second));
         columns.text("BY", |operation| operation.requester.clone()).wide();
-        columns.text("REMARK", |operation| operation.reason.clone().or_else(|| operation.waits_for.clone()));
+        columns.text("DETAIL", |operation| operation.reason.clone().or_else(|| operation.waits_for.clone()));
     }
 }
 

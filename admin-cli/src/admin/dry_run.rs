@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use millrace_admin::maintenance;
 use millrace_client::{Client, name_of, topic_name};
 use millrace_metadata::ErrorCode;
 use millrace_wire::kp::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
@@ -78,11 +79,12 @@ pub async fn elect(client: &Client, unclean: bool, names: &[String]) -> Result<E
         client.topics(names).await?
     };
 
+    let in_maintenance = maintenance::brokers(client).await?;
     let result = |topic: &MetadataResponseTopic| {
         let partitions = topic.partitions.iter().map(|partition| {
             PartitionResult::default()
                 .with_partition_id(partition.partition_index)
-                .with_error_code(election(unclean, partition).code())
+                .with_error_code(election(unclean, partition, &in_maintenance).code())
         });
         ReplicaElectionResult::default()
             .with_topic(topic_name(name_of(topic)))
@@ -94,7 +96,7 @@ pub async fn elect(client: &Client, unclean: bool, names: &[String]) -> Result<E
 }
 
 /// Mirrors Kafka's `ReplicationControlManager.electLeader`.
-fn election(unclean: bool, partition: &MetadataResponsePartition) -> ErrorCode {
+fn election(unclean: bool, partition: &MetadataResponsePartition, in_maintenance: &BTreeSet<i32>) -> ErrorCode {
     let works = |id: &BrokerId| !partition.offline_replicas.contains(id);
     let preferred = partition.replica_nodes.first();
     match unclean {
@@ -102,6 +104,7 @@ fn election(unclean: bool, partition: &MetadataResponsePartition) -> ErrorCode {
         true if partition.replica_nodes.iter().any(works) => ErrorCode::None,
         true => ErrorCode::EligibleLeadersNotAvailable,
         false if preferred == Some(&partition.leader_id) => ErrorCode::ElectionNotNeeded,
+        false if preferred.is_some_and(|id| in_maintenance.contains(&id.0)) => ErrorCode::PreferredLeaderNotAvailable,
         false if preferred.is_some_and(|id| partition.isr_nodes.contains(id) && works(id)) => ErrorCode::None,
         false => ErrorCode::PreferredLeaderNotAvailable,
     }
@@ -110,6 +113,10 @@ fn election(unclean: bool, partition: &MetadataResponsePartition) -> ErrorCode {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn election(unclean: bool, partition: &MetadataResponsePartition) -> ErrorCode {
+        super::election(unclean, partition, &BTreeSet::new())
+    }
 
     fn partition(leader: i32, in_sync: &[i32], offline: &[i32]) -> MetadataResponsePartition {
         let ids = |ids: &[i32]| ids.iter().map(|id| BrokerId(*id)).collect::<Vec<_>>();
@@ -126,6 +133,12 @@ mod tests {
         assert_eq!(election(false, &partition(2, &[2, 1], &[])), ErrorCode::None);
         assert_eq!(election(false, &partition(2, &[2], &[])), ErrorCode::PreferredLeaderNotAvailable);
         assert_eq!(election(false, &partition(2, &[2, 1], &[1])), ErrorCode::PreferredLeaderNotAvailable);
+    }
+
+    #[test]
+    fn a_broker_in_maintenance_mode_is_not_elected() {
+        let predicted = super::election(false, &partition(2, &[2, 1], &[]), &BTreeSet::from([1]));
+        assert_eq!(predicted, ErrorCode::PreferredLeaderNotAvailable);
     }
 
     #[test]

@@ -1,6 +1,5 @@
 //! Administration logic shared by several subcommands. What the web console also needs is in `millrace-admin`.
 
-pub mod balance;
 pub mod display;
 pub mod dry_run;
 pub mod elections;

@@ -19,8 +19,8 @@ const AT_ONCE: u16 = 100;
 
 /// Move all replicas off a broker, or out of one of its data directories.
 ///
-/// The cluster continues the drain if this command exits, and places no new replicas there until `broker undrain`. With
-/// Apache Kafka, the command runs the reassignments itself.
+/// The cluster continues the drain if this command exits, and places no new replicas there until `broker undrain`. It
+/// ends by evening out the leaders of the other brokers. With Apache Kafka, the command runs the reassignments itself.
 #[derive(Debug, Args)]
 pub struct Drain {
     /// Broker ID

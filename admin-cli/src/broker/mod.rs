@@ -4,6 +4,7 @@ mod describe;
 mod drain;
 mod list;
 mod log_dirs;
+mod maintenance;
 mod remove;
 mod undrain;
 
@@ -12,7 +13,7 @@ pub use list::List;
 use crate::command::command_group;
 
 command_group! {
-    /// List, describe, drain and unregister brokers.
+    /// List, describe, drain and unregister brokers, and put them into maintenance mode.
     Broker {
         List(List),
         Describe(describe::Describe),
@@ -20,5 +21,8 @@ command_group! {
         Drain(drain::Drain),
         Undrain(undrain::Undrain),
         Remove(remove::Remove),
+    }
+    groups {
+        Maintenance(maintenance::Maintenance),
     }
 }

@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use crate::admin::brokers::describe;
 use crate::admin::dry_run::Preflight;
+use crate::admin::quorum::{Role, controllers};
 use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::{Error, check};
 use crate::output::{Page, Render};
@@ -20,6 +21,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const MAX_POLLS: usize = 12;
 
 /// Unregister a permanently stopped broker.
+///
+/// A node that is also a controller stays in the quorum until `millrace cluster remove-controller`.
 #[derive(Debug, Args)]
 pub struct Remove {
     /// Broker ID
@@ -34,14 +37,23 @@ pub struct Removed {
     dry_run: bool,
     /// The number of partitions that lose a replica.
     replicas: usize,
+    /// Whether the node stays a voter of the controller quorum; null if that is not reported.
+    voter: Option<bool>,
 }
 
 impl Render for Removed {
     fn page(&self, page: &mut Page) {
         let (is, lack) = if self.dry_run { ("would be", "would lack") } else { ("is", "lack") };
-        page.line(format_args!("broker {} {is} forgotten", self.id));
+        page.line(format_args!("broker {} {is} unregistered", self.id));
         if self.replicas > 0 {
             page.line(format_args!("{} partition(s) {lack} its replica", self.replicas));
+        }
+        if self.voter == Some(true) {
+            page.line(format_args!(
+                "Node {id} is still a voter, so the controller quorum counts it as failed. Replace it, and remove it \
+                 with `millrace cluster remove-controller {id}`.",
+                id = self.id
+            ));
         }
     }
 
@@ -69,11 +81,13 @@ impl Subcommand for Remove {
             return Err(Error::failed(what, remedy));
         }
 
+        let quorum = controllers(client).await?;
+        let voter = quorum.map(|members| members.iter().any(|member| member.id == id && member.role != Role::Observer));
         if self.guard.dry_run() {
             if !Preflight::ask(client, &subject).await?.knows(id) {
                 check(&subject, ErrorCode::BrokerIdNotRegistered.code(), None)?;
             }
-            return Ok(Removed { id, dry_run: true, replicas: held });
+            return Ok(Removed { id, dry_run: true, replicas: held, voter });
         }
 
         self.guard.confirm(&match held {
@@ -87,7 +101,7 @@ impl Subcommand for Remove {
         let request = UnregisterBrokerRequest::default().with_broker_id(BrokerId(id));
         let response = client.mutate(&request).await?;
         check(&subject, response.error_code, response.error_message.as_deref())?;
-        Ok(Removed { id, dry_run: false, replicas: held })
+        Ok(Removed { id, dry_run: false, replicas: held, voter })
     }
 }
 

@@ -1,10 +1,10 @@
 //! `millrace broker undrain`.
 
 use clap::Args;
+use millrace_balance::Goal;
 use millrace_wire::extensions::{AlterOperationsRequest, operation_action};
 use serde::Serialize;
 
-use crate::admin::balance::Goal;
 use crate::admin::operations::{alter, running, unknown};
 use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::Error;
@@ -14,7 +14,8 @@ use crate::rebalance::{ApplyOptions, ClusterSnapshot, Plan, ThrottleOptions, exe
 
 /// Move a fair share of replicas and leaders to a drained or new broker.
 ///
-/// Replicas move only to this broker. Use `millrace rebalance apply` to balance the whole cluster.
+/// Replicas move only to this broker, and leaders are evened out among all. Use `millrace rebalance apply` to balance
+/// the replicas of the whole cluster.
 #[derive(Debug, Args)]
 pub struct Undrain {
     /// Broker ID
@@ -85,8 +86,7 @@ impl Subcommand for Undrain {
             return Ok(Undrained { directory, plan: Plan::default() });
         }
 
-        let goals = [Goal::Racks, Goal::Disk, Goal::Replicas, Goal::Leaders];
-        let mut plan = ClusterSnapshot::make(client, Some(broker)).await?.balanced(&goals, Some(broker), pace);
+        let mut plan = ClusterSnapshot::make(client, Some(broker)).await?.balanced(&Goal::ALL, Some(broker), pace);
         plan.operations = execute(cx, &plan, how, pace, submit).await?;
         Ok(Undrained { directory, plan })
     }

@@ -55,8 +55,9 @@ pub struct Voter {
 
 impl Voter {
     fn summary(self) -> Summary<Voter> {
-        let would = if self.dry_run { "would have" } else { "has" };
-        let line = format!("controller {} {would} {} vote", self.id, if self.voter { "a" } else { "no" });
+        let is = if self.dry_run { "would be" } else { "is" };
+        let change = if self.voter { "added to" } else { "removed from" };
+        let line = format!("controller {} {is} {change} the voters", self.id);
         Summary { name: self.id.to_string(), line, value: self }
     }
 }

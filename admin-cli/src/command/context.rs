@@ -1,18 +1,32 @@
 //! The context of a running subcommand.
 
-use millrace_client::Client;
+use futures::future::LocalBoxFuture;
+use millrace_client::{Client, ClientConfig};
 
-use super::Example;
+use super::{Example, hints};
 use crate::connection::ConnectionOptions;
 use crate::error::{Error, Exit};
 use crate::output::{Format, Output, Render, print, report_error};
 use crate::terminal::{Interrupts, Stop};
 
-/// The full command tree, for the subcommands that document it.
+/// The full command tree, for the subcommands that document it or run others.
 #[derive(Clone, Copy)]
 pub struct Definition {
     pub command: fn() -> clap::Command,
     pub examples: fn() -> Examples,
+    pub run: Run,
+}
+
+/// Parses and runs the words after `millrace`.
+type Run = for<'a> fn(&'a [String], &'a mut Cx) -> LocalBoxFuture<'a, Result<(), Error>>;
+
+/// The result of [`Cx::capture`].
+#[derive(Debug, Default)]
+pub struct Captured {
+    /// `None` if the subcommand failed.
+    pub output: Option<String>,
+    /// Its failure or its partial failures, without remedies.
+    pub errors: Vec<String>,
 }
 
 /// Each subcommand's path and examples.
@@ -21,6 +35,10 @@ pub type Examples = Vec<(Vec<String>, &'static [Example])>;
 /// Holds the cluster connection, the output and the errors reported so far.
 pub struct Cx {
     pub definition: Definition,
+    /// The path of the subcommand, such as `topic delete`.
+    subcommand: String,
+    /// If set, it receives the output and the errors in place of the terminal.
+    captured: Option<Captured>,
     access: ConnectionOptions,
     client: Option<Client>,
     output: Output,
@@ -34,9 +52,11 @@ pub struct Cx {
 }
 
 impl Cx {
-    pub fn new(access: ConnectionOptions, output: Output, definition: Definition) -> Cx {
+    pub fn new(access: ConnectionOptions, output: Output, definition: Definition, subcommand: String) -> Cx {
         Cx {
             definition,
+            subcommand,
+            captured: None,
             access,
             client: None,
             output,
@@ -60,6 +80,21 @@ impl Cx {
         Ok(self.client.insert(client))
     }
 
+    /// Runs another subcommand on connections of its own, and returns its JSON instead of printing it.
+    pub async fn capture(&self, words: &[String], config: ClientConfig) -> Captured {
+        let mut cx = Cx::new(self.access.clone(), Output::new(Format::Json, true), self.definition, String::new());
+        cx.captured = Some(Captured::default());
+
+        let run = async {
+            cx.client = Some(Client::connect(config).await?);
+            (self.definition.run)(words, &mut cx).await
+        };
+        if let Err(error) = run.await {
+            cx.report_error(&error);
+        }
+        cx.captured.unwrap_or_default()
+    }
+
     /// The connection options.
     pub fn access(&self) -> &ConnectionOptions {
         &self.access
@@ -67,7 +102,10 @@ impl Cx {
 
     /// Reports a partial failure, which affects the exit code. The subcommand continues.
     pub fn report_error(&mut self, error: &Error) {
-        self.partial_failures.push(report_error(error));
+        match &mut self.captured {
+            Some(captured) => captured.errors.push(error.what()),
+            None => self.partial_failures.push(report_with_hint(&self.subcommand, error)),
+        }
     }
 
     /// Marks the result as unhealthy, which affects the exit code.
@@ -97,6 +135,11 @@ impl Cx {
 
     /// Prints a subcommand's result.
     pub fn print(&mut self, result: &impl Render) -> Result<(), Error> {
+        if let Some(captured) = &mut self.captured {
+            captured.output = Some(self.output.render(result)?);
+            return Ok(());
+        }
+
         self.done = !result.names().is_empty();
         if result.is_silent() { Ok(()) } else { print(&self.output.render(result)?) }
     }
@@ -117,7 +160,13 @@ impl Cx {
                 eprintln!("\nmillrace: interrupted{}", rest.map(|words| format!("\n  {words}")).unwrap_or_default());
                 Exit::Interrupted
             }
-            Err(error) => report_error(&error),
+            Err(error) => report_with_hint(&self.subcommand, &error),
         }
     }
+}
+
+fn report_with_hint(subcommand: &str, error: &Error) -> Exit {
+    let hinted = hints::remedy(subcommand, error).map(|remedy| Error::failed(error.what(), remedy));
+    report_error(hinted.as_ref().unwrap_or(error));
+    error.exit()
 }

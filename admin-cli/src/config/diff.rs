@@ -42,7 +42,7 @@ impl Row for Difference {
     fn columns(columns: &mut Columns<Self>) {
         columns.text("KEY", |difference| difference.key.clone());
         columns.text("VALUE", |difference| difference.value.clone());
-        columns.text("INSTEAD OF", |difference| difference.other.clone());
+        columns.text("COMPARED WITH", |difference| difference.other.clone());
     }
 }
 

@@ -71,7 +71,7 @@ impl Render for Explained {
         ]);
 
         if self.synonyms.len() > 1 {
-            page.line("The first of these counts:");
+            page.line("In order of precedence:");
             page.table(&self.synonyms);
         }
     }

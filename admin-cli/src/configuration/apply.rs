@@ -113,14 +113,17 @@ impl Render for Applied {
     fn page(&self, page: &mut Page) {
         let to = self.to.as_deref().unwrap_or(NONE);
         match &self.operation {
-            Some(operation) if operation.is_over() => page.line(format_args!("{to} is in force")),
+            Some(operation) if operation.is_over() => page.line(format_args!("{to} is applied")),
             Some(Operation { id, .. }) => page.line(format_args!(
                 "operation {id} is rolling out {to} to brokers {}; check it with `millrace operation \
                      describe {id}`",
                 list(&self.brokers)
             )),
             None => {
-                page.line(format_args!("{to} would take the place of {}", self.from.as_deref().unwrap_or(NONE)));
+                match &self.from {
+                    Some(from) => page.line(format_args!("{from} would be replaced by {to}")),
+                    None => page.line(format_args!("{to} would be applied")),
+                }
                 if !self.changes.is_empty() {
                     page.gap();
                     page.table(&self.changes);

@@ -62,7 +62,7 @@ impl Row for Broker {
     fn columns(columns: &mut Columns<Self>) {
         columns.number("BROKER", |broker| broker.id);
         columns.text("RUNS", |broker| broker.runs.clone());
-        columns.text("DID NOT START WITH", |broker| broker.refused.clone().map(Cell::bad));
+        columns.text("FAILED REVISION", |broker| broker.refused.clone().map(Cell::bad));
         columns.text("AS", |broker| broker.reason.clone());
     }
 }
@@ -71,7 +71,7 @@ impl Render for Described {
     fn page(&self, page: &mut Page) {
         page.fields([
             ("configuration", format!("{}:{}", self.name, self.revision).into()),
-            ("in force", self.in_force.clone().into()),
+            ("applied", self.in_force.clone().into()),
         ]);
         page.gap();
         for line in self.properties.trim_end().lines() {

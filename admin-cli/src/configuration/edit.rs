@@ -79,7 +79,7 @@ impl Render for CreatedRevision {
         let name = &self.configuration;
         let number = self.revision;
         page.line(if self.dry_run {
-            format!("revision {name}:{number} could be made")
+            format!("revision {name}:{number} would be created")
         } else {
             format!("revision {name}:{number} created; apply it with `millrace configuration apply {name}`")
         });

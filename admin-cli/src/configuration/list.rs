@@ -31,7 +31,7 @@ impl Row for Listed {
     fn columns(columns: &mut Columns<Self>) {
         columns.text("CONFIGURATION", |listed| listed.name.clone());
         columns.number("LATEST", |listed| listed.latest);
-        columns.number("IN FORCE", |listed| match listed.in_force {
+        columns.number("APPLIED", |listed| match listed.in_force {
             Some(number) if number == listed.latest => Cell::good(number.to_string()),
             other => other.into(),
         });

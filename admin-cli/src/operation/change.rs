@@ -32,7 +32,7 @@ impl OperationId {
         let dry_run = self.only.dry_run;
         let request = AlterOperationsRequest { action, number: id, validate_only: dry_run, ..Default::default() };
         alter(cx.cluster().await?, &request).await.map_err(unknown)?;
-        let line = format!("operation {id} {}", if dry_run { "could be changed" } else { reported });
+        let line = format!("operation {id} {}", if dry_run { "would be changed" } else { reported });
         Ok(Summary { name: id.to_string(), line, value: Changed { id, dry_run } })
     }
 }
@@ -67,7 +67,7 @@ impl Subcommand for Resume {
     const EXAMPLES: &'static [Example] = &[example("millrace operation resume 1").given(PLANNED)];
 
     async fn run(self, cx: &mut Cx) -> Result<Summary<Changed>, Error> {
-        self.which.change(cx, operation_action::RESUME, "goes on").await
+        self.which.change(cx, operation_action::RESUME, "is resumed").await
     }
 }
 

@@ -41,7 +41,7 @@ impl Render for Described {
             ("does", operation.what().into()),
             ("state", operation.state()),
             ("percent", i32::from(operation.percent).into()),
-            ("asked for", format!("{} by {}", second(operation.created_ms), operation.requester).into()),
+            ("submitted", format!("{} by {}", second(operation.created_ms), operation.requester).into()),
             ("begun", operation.begun_ms.map(second).into()),
             ("ended", operation.ended_ms.map(second).into()),
             ("still to copy", operation.left_bytes.map(Cell::bytes).into()),

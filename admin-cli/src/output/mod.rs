@@ -7,6 +7,6 @@ mod table;
 pub use millrace_admin::text::list;
 pub use progress::Progress;
 pub use render::{
-    Each, Format, Output, Page, Render, Silent, Summary, emit, is_redirected_to_file, print, report_error, unread,
+    Each, Format, Output, Page, Render, Silent, Summary, emit, is_redirected_to_file, print, report_error, unread, warn,
 };
 pub use table::{Cell, Columns, Row, listed};

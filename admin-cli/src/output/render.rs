@@ -223,6 +223,11 @@ pub fn is_redirected_to_file() -> bool {
     out.and_then(|file| file.metadata()).is_ok_and(|about| about.is_file())
 }
 
+/// Prints a warning to standard error.
+pub fn warn(warning: &str) {
+    eprintln!("millrace: warning: {}", visible_lines(warning));
+}
+
 /// Prints the error to standard error and returns its exit code.
 pub fn report_error(error: &Error) -> Exit {
     eprintln!("millrace: {}", visible_lines(&error.to_string()));

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use clap::Args;
-use millrace_client::{Client, TopicPartition};
+use clap::{Args, ValueEnum};
+use millrace_admin::maintenance;
+use millrace_balance::{Cluster, Goal, Partition, Target, balance};
+use millrace_client::{Client, TopicPartition, name_of};
 use serde::Serialize;
 
-use crate::admin::balance::{BalanceInput, Goal, balance};
 use crate::admin::operations::drained;
 use crate::admin::placement::{Placement, Racks, placed, resize, targets};
 use crate::admin::reassign::moving;
@@ -24,6 +25,30 @@ pub const UNEVEN: &[&str] = &[
     "for at in 0 1; do millrace reassign start orders $at --replicas 1; done",
 ];
 
+/// A value of `--by`.
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum By {
+    /// Spread the replicas of each partition across racks.
+    Racks,
+    /// Balance bytes per broker.
+    Disk,
+    /// Balance replicas per broker.
+    Replicas,
+    /// Balance leaders per broker.
+    Leaders,
+}
+
+impl By {
+    fn goal(&self) -> Goal {
+        match self {
+            By::Racks => Goal::Racks,
+            By::Disk => Goal::Disk,
+            By::Replicas => Goal::Replicas,
+            By::Leaders => Goal::Leaders,
+        }
+    }
+}
+
 /// The topics and goals to balance.
 #[derive(Debug, Clone, Args)]
 pub struct RebalanceOptions {
@@ -31,7 +56,7 @@ pub struct RebalanceOptions {
     topics: Vec<String>,
     /// Balancing goals
     #[arg(long, value_enum, value_delimiter = ',', default_value = "racks,disk,replicas,leaders")]
-    by: Vec<Goal>,
+    by: Vec<By>,
     /// Only change the topics' replication factor to this value
     #[arg(long, short, requires = "topics", conflicts_with = "by", value_parser = clap::value_parser!(u8).range(1..))]
     replication_factor: Option<u8>,
@@ -66,6 +91,8 @@ pub struct ClusterSnapshot {
     /// The size of one replica of each partition.
     bytes: BTreeMap<TopicPartition, u64>,
     targets: Racks,
+    /// The current leader of each partition whose preferred replica could lead it, but does not.
+    displaced: BTreeMap<TopicPartition, i32>,
 }
 
 impl ClusterSnapshot {
@@ -85,7 +112,20 @@ impl ClusterSnapshot {
         let mut targets = targets(&metadata);
         let drained = drained(client).await?;
         targets.retain(|id, _| filled == Some(*id) || !drained.contains(id));
-        Ok(ClusterSnapshot { all: placed(&metadata, &moving), bytes, targets })
+
+        let in_maintenance = maintenance::brokers(client).await?;
+        let mut displaced = BTreeMap::new();
+        for topic in &metadata.topics {
+            for partition in &topic.partitions {
+                let Some(preferred) = partition.replica_nodes.first() else { continue };
+                let may_lead = targets.contains_key(&preferred.0) && !in_maintenance.contains(&preferred.0);
+                if may_lead && *preferred != partition.leader_id && partition.isr_nodes.contains(preferred) {
+                    displaced.insert((name_of(topic).to_owned(), partition.partition_index), partition.leader_id.0);
+                }
+            }
+        }
+
+        Ok(ClusterSnapshot { all: placed(&metadata, &moving), bytes, targets, displaced })
     }
 
     /// Plans the requested rebalance.
@@ -107,37 +147,72 @@ impl ClusterSnapshot {
         }
 
         self.all.retain(chosen);
-        Ok(self.balanced(&options.by, None, options.pace))
+        let goals: Vec<Goal> = options.by.iter().map(By::goal).collect();
+        Ok(self.balanced(&goals, None, options.pace))
     }
 
     /// Plans a balanced placement. With `only_to`, replicas move only to that broker.
     pub fn balanced(self, goals: &[Goal], only_to: Option<i32>, pace: ThrottleOptions) -> Plan {
-        let input = BalanceInput { all: &self.all, bytes: &self.bytes, targets: &self.targets, only_to };
-        let moved = balance(&input, goals);
+        let target = |(id, rack): (&i32, &Option<String>)| {
+            let room_bytes = if only_to.is_none_or(|only| only == *id) { u64::MAX } else { 0 };
+            (*id, Target { rack: rack.clone(), room_bytes })
+        };
+        let partitions = self.all.iter().map(|placed| Partition {
+            topic: &placed.topic,
+            replicas: &placed.replicas,
+            bytes: self.size(placed),
+        });
+        let targets = self.targets.iter().map(target).collect();
+        let mut changed = balance(&Cluster { partitions: partitions.collect(), targets, filling: Vec::new() }, goals);
+
+        // A plan ends with an election in its own partitions, so it includes those that only need one.
+        if goals.contains(&Goal::Leaders) {
+            for (at, placed) in
+                self.all.iter().enumerate().filter(|(_, placed)| self.displaced.contains_key(&key(placed)))
+            {
+                changed.entry(at).or_insert_with(|| placed.replicas.clone());
+            }
+        }
+
+        let moved = changed.into_iter().map(|(at, replicas)| Placement { replicas, ..self.all[at].clone() }).collect();
         self.reported(moved, pace)
     }
 
-    fn reported(self, moved: Vec<Placement>, pace: ThrottleOptions) -> Plan {
-        let before: BTreeMap<TopicPartition, &Placement> =
-            self.all.iter().map(|p| ((p.topic.clone(), p.partition), p)).collect();
+    fn size(&self, placed: &Placement) -> u64 {
+        self.bytes.get(&key(placed)).copied().unwrap_or(0)
+    }
+
+    /// Each broker's load before and after the moves.
+    fn loads(&self, moved: &[Placement]) -> Vec<Broker> {
+        let moved: BTreeMap<TopicPartition, &Placement> = moved.iter().map(|placed| (key(placed), placed)).collect();
         let mut brokers: BTreeMap<i32, Broker> = self.targets.keys().map(|id| (*id, Broker::new(*id))).collect();
-        let size = |placed: &Placement| self.bytes.get(&(placed.topic.clone(), placed.partition)).copied().unwrap_or(0);
+
         for placed in &self.all {
-            let now =
-                moved.iter().find(|m| m.topic == placed.topic && m.partition == placed.partition).unwrap_or(placed);
-            count(&mut brokers, placed, |broker| &mut broker.before, size(placed));
-            count(&mut brokers, now, |broker| &mut broker.then, size(placed));
+            let bytes = self.size(placed);
+            let leader = self.displaced.get(&key(placed)).or(placed.replicas.first());
+            count(&mut brokers, &placed.replicas, leader, |broker| &mut broker.before, bytes);
+            match moved.get(&key(placed)) {
+                Some(to) => count(&mut brokers, &to.replicas, to.replicas.first(), |broker| &mut broker.then, bytes),
+                None => count(&mut brokers, &placed.replicas, leader, |broker| &mut broker.then, bytes),
+            }
         }
+        brokers.into_values().collect()
+    }
+
+    fn reported(&self, moved: Vec<Placement>, pace: ThrottleOptions) -> Plan {
+        let before: BTreeMap<TopicPartition, &Placement> =
+            self.all.iter().map(|placed| (key(placed), placed)).collect();
+        let brokers = self.loads(&moved);
 
         let mut moves = Vec::new();
         let mut flows = BTreeMap::<i32, u64>::new();
         for now in moved {
-            let old = before.get(&(now.topic.clone(), now.partition)).map_or(&[][..], |placed| &placed.replicas);
+            let old = before.get(&key(&now)).map_or(&[][..], |placed| &placed.replicas);
             let new: Vec<i32> = now.replicas.iter().copied().filter(|id| !old.contains(id)).collect();
             // The leader sends the data for all new replicas.
-            let bytes = size(&now) * new.len() as u64;
+            let bytes = self.size(&now) * new.len() as u64;
             for id in new.iter() {
-                *flows.entry(*id).or_default() += size(&now);
+                *flows.entry(*id).or_default() += self.size(&now);
             }
             if let Some(id) = old.first() {
                 *flows.entry(-1 - *id).or_default() += bytes;
@@ -150,17 +225,27 @@ impl ClusterSnapshot {
             bytes: moves.iter().map(|m| m.bytes).sum(),
             seconds: pace.rate().map(|rate| longest.div_ceil(rate)),
             moves,
-            brokers: brokers.into_values().collect(),
+            brokers,
             operations: Vec::new(),
         }
     }
 }
 
-fn count(brokers: &mut BTreeMap<i32, Broker>, placed: &Placement, of: impl Fn(&mut Broker) -> &mut Load, bytes: u64) {
-    for (at, id) in placed.replicas.iter().enumerate() {
+fn key(placed: &Placement) -> TopicPartition {
+    (placed.topic.clone(), placed.partition)
+}
+
+fn count(
+    brokers: &mut BTreeMap<i32, Broker>,
+    replicas: &[i32],
+    leader: Option<&i32>,
+    of: impl Fn(&mut Broker) -> &mut Load,
+    bytes: u64,
+) {
+    for id in replicas {
         let load = of(brokers.entry(*id).or_insert_with(|| Broker::new(*id)));
         load.replicas += 1;
-        load.leaders += usize::from(at == 0);
+        load.leaders += usize::from(Some(id) == leader);
         load.bytes += bytes;
     }
 }
@@ -177,7 +262,7 @@ pub struct Plan {
     pub operations: Vec<i64>,
 }
 
-/// A partition whose replicas or preferred leader change.
+/// A partition whose replicas or leader change.
 #[derive(Debug, Serialize)]
 pub struct Move {
     #[serde(flatten)]
@@ -194,8 +279,8 @@ impl Row for Move {
         columns.text("TOPIC", |moved| moved.to.topic.clone());
         columns.number("PARTITION", |moved| moved.to.partition);
         columns.text("REPLICAS", |moved| moved.replicas.clone());
-        columns.text("THEN", |moved| moved.to.replicas.clone());
-        columns.number("COPIES", |moved| Cell::bytes(moved.bytes));
+        columns.text("NEW REPLICAS", |moved| moved.to.replicas.clone());
+        columns.number("TO COPY", |moved| Cell::bytes(moved.bytes));
     }
 
     fn name(&self) -> String {
@@ -228,18 +313,18 @@ impl Row for Broker {
     fn columns(columns: &mut Columns<Self>) {
         columns.number("BROKER", |broker| broker.broker);
         columns.number("LEADERS", |broker| broker.before.leaders);
-        columns.number("THEN", |broker| broker.then.leaders);
+        columns.number("AFTER", |broker| broker.then.leaders);
         columns.number("REPLICAS", |broker| broker.before.replicas);
-        columns.number("THEN", |broker| broker.then.replicas);
+        columns.number("AFTER", |broker| broker.then.replicas);
         columns.number("DISK", |broker| Cell::bytes(broker.before.bytes));
-        columns.number("THEN", |broker| Cell::bytes(broker.then.bytes));
+        columns.number("AFTER", |broker| Cell::bytes(broker.then.bytes));
     }
 }
 
 impl Render for Plan {
     fn page(&self, page: &mut Page) {
         if self.moves.is_empty() {
-            page.line("everything is where it should be");
+            page.line("the cluster is balanced; nothing needs to move");
             return;
         }
 

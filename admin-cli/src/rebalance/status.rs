@@ -95,7 +95,7 @@ impl Render for Cancelled {
         for id in &self.operations {
             page.line(format_args!("operation {id} {would}cancelled"));
         }
-        page.line(format_args!("{} partition(s) {would}taken back", self.reassignments.len()));
+        page.line(format_args!("{} reassignment(s) {would}cancelled", self.reassignments.len()));
         if !self.throttled_topics.is_empty() {
             page.line(format_args!("replication throttles {would}removed: {}", self.throttled_topics.join(", ")));
         }

@@ -39,7 +39,7 @@ impl Confirmation {
             return Ok(());
         }
 
-        if !io::stdin().is_terminal() || !io::stderr().is_terminal() {
+        if !is_interactive() {
             return Err(Error::usage(
                 loss,
                 "Cannot ask for confirmation without a terminal. Repeat the command with --yes to confirm.",
@@ -82,4 +82,13 @@ impl Destructive {
     pub fn confirm(self, loss: &str) -> Result<(), Error> {
         if self.dry_run() { Ok(()) } else { self.confirmation.ask(loss) }
     }
+
+    /// As [`Destructive::confirm`], for a subcommand that scripts may run without `--yes`.
+    pub fn confirm_on_terminal(self, loss: &str) -> Result<(), Error> {
+        if is_interactive() { self.confirm(loss) } else { Ok(()) }
+    }
+}
+
+fn is_interactive() -> bool {
+    io::stdin().is_terminal() && io::stderr().is_terminal()
 }

@@ -65,12 +65,12 @@ pub struct Copied {
 impl Render for Copied {
     fn page(&self, page: &mut Page) {
         let Copied { topic, to, records, partitions, .. } = self;
-        let (copied, has, tells) =
-            if self.dry_run { ("would be copied", "would have", "would tell") } else { ("copied", "has", "tells") };
+        let (copied, has, maps) =
+            if self.dry_run { ("would be copied", "would have", "would map") } else { ("copied", "has", "maps") };
         page.line(format_args!(
             "{records} record(s) of {topic} {copied} to {to}, which {has} {partitions} partition(s)"
         ));
-        page.line(format_args!("{} {tells} which offset is which", self.offset_map.display()));
+        page.line(format_args!("{} {maps} the offsets of {topic} to those of {to}", self.offset_map.display()));
     }
 
     fn names(&self) -> Vec<String> {

@@ -63,7 +63,7 @@ impl Render for Created {
         let result = match self.result {
             Outcome::Created => "created",
             Outcome::Exists => "exists",
-            Outcome::Possible => "could be created",
+            Outcome::Possible => "would be created",
         };
         page.line(format_args!("topic {} {result}{}", self.name, parts.unwrap_or_default()));
     }

@@ -1,12 +1,13 @@
 //! `millrace user delete`.
 
 use clap::Args;
+use millrace_security::sasl::Mechanism;
 use serde::Serialize;
 
 use super::list::Listed;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Each, Summary};
+use crate::output::{Each, Summary, warn};
 use crate::terminal::Destructive;
 use crate::text::visible;
 
@@ -40,6 +41,16 @@ impl Subcommand for Delete {
         if let Some(missing) = self.users.iter().find(|name| !found.contains_key(*name)) {
             let remedy = "Run `millrace user list` to see the users.";
             return Err(Error::failed(format!("user {missing} does not exist"), remedy));
+        }
+
+        if let Some((Mechanism::Scram(_), own)) = &cx.cluster().await?.config().security.sasl
+            && found.contains_key(&own.user)
+        {
+            warn(&format!(
+                "You are authenticated as {}, and will be locked out. Only another user with Alter on the cluster can \
+                 create it again; --add-scram has no effect on an existing cluster.",
+                own.user
+            ));
         }
 
         let names: Vec<&str> = found.keys().map(String::as_str).collect();

@@ -129,7 +129,7 @@ async fn settle(
     }
     let user = Listed::new(name.clone(), &credentials);
     let would = if only.dry_run { "would be " } else { "" };
-    let line = format!("user {name} {would}{done}: logs in with {}", user.mechanisms().replace(',', " and "));
+    let line = format!("user {name} {would}{done}: authenticates with {}", user.mechanisms().replace(',', " and "));
     Ok(Summary { name, line, value: PasswordSet { user, dry_run: only.dry_run } })
 }
 

@@ -7,6 +7,7 @@ use millrace_wire::kp::messages::{DescribeClusterRequest, DescribeClusterRespons
 use serde::Serialize;
 
 use crate::error::{Error, check};
+use crate::maintenance;
 use crate::operations::drained;
 
 /// The first DescribeCluster version that reports fenced brokers (KIP-1073).
@@ -38,6 +39,8 @@ pub struct Registered {
     pub state: State,
     /// Set by `millrace broker drain`: the broker gets no new replicas.
     pub drained: bool,
+    /// Set by `millrace broker maintenance start`: the broker leads a partition only if no other replica can.
+    pub maintenance: bool,
     /// Leader and replica counts.
     pub leaders: usize,
     pub replicas: usize,
@@ -74,6 +77,8 @@ pub async fn cluster(client: &Client) -> Result<Cluster, Error> {
     let (response, _) = describe(client).await?;
     let metadata = client.metadata(None).await?;
     let drained = drained(client).await?;
+    let in_maintenance = maintenance::brokers(client).await?;
+
     let mut leaders = BTreeMap::<i32, usize>::new();
     let mut replicas = BTreeMap::<i32, usize>::new();
     for partition in metadata.topics.iter().flat_map(|topic| &topic.partitions) {
@@ -90,6 +95,7 @@ pub async fn cluster(client: &Client) -> Result<Cluster, Error> {
         rack: broker.rack.as_ref().map(ToString::to_string),
         state: if broker.is_fenced { State::Fenced } else { State::Active },
         drained: drained.contains(&broker.broker_id.0),
+        maintenance: in_maintenance.contains(&broker.broker_id.0),
         leaders: leaders.get(&broker.broker_id.0).copied().unwrap_or(0),
         replicas: replicas.get(&broker.broker_id.0).copied().unwrap_or(0),
     });

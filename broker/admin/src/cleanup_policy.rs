@@ -94,10 +94,10 @@ pub async fn loss(client: &Client, policy: Policy, topics: &[String]) -> Option<
     let affected = some(affected);
     Some(match policy {
         Policy::Compact => {
-            format!("With compact in {TOPIC_KEY}, records without a key are deleted, for good, from topic {affected}.")
+            format!("With compact in {TOPIC_KEY}, records without a key are deleted permanently from topic {affected}.")
         }
         Policy::Delete => format!(
-            "With delete in {TOPIC_KEY}, retention deletes even a key's only value, for good, from topic {affected}."
+            "With delete in {TOPIC_KEY}, retention permanently deletes even a key's only value from topic {affected}."
         ),
     })
 }

@@ -155,7 +155,7 @@ pub fn loss(key: &str, before: Option<&str>, now: Option<&str>) -> Option<String
     let limit =
         |value: &str| Some(value.trim().parse().ok()?).map(|value: i64| if value < 0 { i64::MAX } else { value });
     (limit(now)? < limit(before)?)
-        .then(|| format!("{key} becomes {now}, and was {before}: older records are deleted, for good."))
+        .then(|| format!("{key} becomes {now}, and was {before}: older records are deleted permanently."))
 }
 
 /// Looks up the built-in definition. All settings of Kafka 4.3 are known.

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use indicatif::HumanDuration;
 use millrace_client::{Broker, Client};
+use millrace_metadata::operation::AUTO_REBALANCE;
 use millrace_wire::extensions::{
     AlterOperationsRequest, DescribeOperationsRequest, DescribeOperationsResponse, OperationDescription, OperationStep,
     PartitionPlacement, operation_action,
@@ -97,6 +98,9 @@ impl Operation {
     pub fn what(&self) -> String {
         match (&*self.kind, self.target.as_deref()) {
             ("drain", Some(holder)) => format!("drain broker {holder}"),
+            ("rebalance", Some(partitions)) if self.requester == AUTO_REBALANCE => {
+                format!("rebalance {partitions} partition(s) automatically")
+            }
             ("rebalance", Some(partitions)) => format!("rebalance {partitions} partition(s)"),
             (kind, target) => format!("{kind} {}", target.unwrap_or("no configuration")),
         }

@@ -92,6 +92,17 @@ pub async fn connect(
     config: &BrokerConfig,
     tls: &TlsListeners,
 ) -> Result<Connection, String> {
+    let client = Arc::new(client_config(broker, client_id, config, tls)?);
+    Connection::open(&client.bootstrap_servers, &client).await.map_err(|error| error.to_string())
+}
+
+/// The settings of a client that bootstraps from the inter-broker listener of `broker`, with this broker's credentials.
+pub fn client_config(
+    broker: &BrokerImage,
+    client_id: String,
+    config: &BrokerConfig,
+    tls: &TlsListeners,
+) -> Result<ClientConfig, String> {
     let Endpoint { host, port, .. } =
         broker.endpoint(&config.inter_broker_listener).ok_or("the broker has no inter-broker listener")?;
     let no_ca = "no CA to verify the broker's certificate; set ssl.truststore.location on this broker";
@@ -102,11 +113,10 @@ pub async fn connect(
     } else {
         format!("{host}:{port}")
     };
-    let client = ClientConfig {
+    Ok(ClientConfig {
         client_id,
         security: Security { tls, sasl: config.sasl.inter_broker.clone(), aws: None },
         request_timeout: REQUEST_TIMEOUT,
         ..ClientConfig::new(&address)
-    };
-    Connection::open(&address, &Arc::new(client)).await.map_err(|error| error.to_string())
+    })
 }

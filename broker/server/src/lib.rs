@@ -1,6 +1,7 @@
 //! The broker program: startup, shutdown, metrics scraping, HTTP endpoints, telemetry and profiling.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod auto_rebalance;
 mod aws;
 mod compat;
 mod console;

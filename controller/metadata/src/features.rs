@@ -212,7 +212,7 @@ pub fn require(image: &Image, level: i16, what: &str) -> Result<(), ApiError> {
     if image.level(MILLRACE_VERSION) >= level {
         return Ok(());
     }
-    let why = format!("{what} need {MILLRACE_VERSION} at level {level}; raise it with kafka-features.sh.");
+    let why = format!("{what} need {MILLRACE_VERSION} at level {level}; raise it with `millrace cluster upgrade`.");
     Err(ApiError::new(ErrorCode::UnsupportedVersion, why))
 }
 
@@ -241,7 +241,7 @@ fn require_protocol(image: &Image, feature: &str, protocol: &str) -> Result<(), 
         return Ok(());
     }
     let why = format!(
-        "The {protocol} protocol is not enabled on this cluster. Once all nodes are upgraded, run `kafka-features.sh --bootstrap-server HOST:PORT upgrade --feature {feature}=1`."
+        "The {protocol} protocol is not enabled on this cluster. Once all nodes are upgraded, run `millrace cluster upgrade {feature}=1`, or `kafka-features.sh --bootstrap-server HOST:PORT upgrade --feature {feature}=1`."
     );
     Err(ApiError::new(ErrorCode::UnsupportedVersion, why))
 }
@@ -250,7 +250,7 @@ fn require_protocol(image: &Image, feature: &str, protocol: &str) -> Result<(), 
 pub fn require_transactions(image: &Image) -> Result<(), ApiError> {
     require(image, TRANSACTIONS, "Transactions").map_err(|_| {
         let why = format!(
-            "Transactions are not enabled on this cluster. Once all nodes are upgraded, run `kafka-features.sh --bootstrap-server HOST:PORT upgrade --feature {MILLRACE_VERSION}={TRANSACTIONS} --feature {TRANSACTION_VERSION}=2`."
+            "Transactions are not enabled on this cluster. Once all nodes are upgraded, run `millrace cluster upgrade`, or `kafka-features.sh --bootstrap-server HOST:PORT upgrade --feature {MILLRACE_VERSION}={TRANSACTIONS} --feature {TRANSACTION_VERSION}=2`."
         );
         ApiError::new(ErrorCode::UnsupportedVersion, why)
     })

@@ -9,6 +9,9 @@ use crate::ids::{DirId, NodeId};
 use crate::named_config::{RevisionId, display_revision};
 use crate::partition::PartitionImage;
 
+/// The requester of the rebalances that the cluster starts by itself. No principal has this form.
+pub const AUTO_REBALANCE: &str = "auto.rebalance.enable";
+
 /// A broker, or one of its log directories.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ReplicaLocation {
@@ -182,6 +185,11 @@ pub struct Operation {
 }
 
 impl Operation {
+    /// Whether the cluster started it by itself.
+    pub fn is_automatic(&self) -> bool {
+        self.requester == AUTO_REBALANCE
+    }
+
     /// The revision that this operation currently assigns to the broker, if any.
     pub fn revision_for(&self, broker: NodeId) -> Option<&Option<RevisionId>> {
         let OperationKind::Apply { to } = &self.kind else { return None };

@@ -12,8 +12,7 @@ use crate::configs::init_cluster_min_isr;
 use crate::draft::elr_enabled;
 use crate::election::sweep;
 use crate::features::supports;
-use crate::operations;
-use crate::{Cx, Defaults, Draft};
+use crate::{Cx, Defaults, Draft, maintenance, operations};
 
 /// Registers a new incarnation or amends the current one. A new incarnation stays fenced until a heartbeat shows that
 /// it has caught up.
@@ -186,6 +185,7 @@ pub(crate) fn unregister(draft: &mut Draft, id: NodeId, defaults: &Defaults) -> 
     draft.push(change_broker(&broker, Some(true), None));
     remove_from_isrs(draft, id, true, defaults);
     operations::release_broker(draft, id, defaults);
+    maintenance::release_broker(draft, id);
     draft.push(Record::UnregisterBroker { id, epoch: broker.epoch });
     Ok(())
 }

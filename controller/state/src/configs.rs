@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind, Heartbeat};
 use millrace_metadata::config::{self, ConfigDef, Kind, TopicConfig};
 use millrace_metadata::limits::{CLIENT_METRICS_MAX, GROUP_CONFIGS_MAX};
+use millrace_metadata::maintenance::MAINTENANCE_BROKERS;
 use millrace_metadata::names::validate_topic_name;
 use millrace_metadata::{ApiError, ConfigResource, ErrorCode, Image, Record, ResourceKind};
 
 use crate::election::sweep_topics;
 use crate::validation::{distinct, invalid_request, limit_reached};
-use crate::{Defaults, Draft};
+use crate::{Defaults, Draft, maintenance};
 
 const MIN_ISR: &str = "min.insync.replicas";
 const UNCLEAN: &str = "unclean.leader.election.enable";
@@ -39,7 +40,12 @@ fn alter_one(draft: &mut Draft, change: &ConfigChange, defaults: &Defaults) -> R
         if !touched.insert(op.key.clone()) {
             return Err(invalid_request(format!("The request changes {} more than once.", op.key)));
         }
-        match new_value(resource, op, before.get(&op.key), defaults)? {
+
+        let mut value = new_value(resource, op, before.get(&op.key), defaults)?;
+        if resource.kind == ResourceKind::Broker && op.key == MAINTENANCE_BROKERS {
+            value = maintenance::normalize(draft.image(), resource, value.as_deref().unwrap_or_default())?;
+        }
+        match value {
             Some(value) => after.insert(op.key.clone(), value),
             None => after.remove(&op.key),
         };
@@ -59,6 +65,7 @@ fn alter_one(draft: &mut Draft, change: &ConfigChange, defaults: &Defaults) -> R
         return Err(limit_reached(format!("The limit of {CLIENT_METRICS_MAX} subscriptions is reached; delete one.")));
     }
 
+    let in_maintenance = draft.image().brokers_in_maintenance();
     for (key, value) in &after {
         // A broker reloads the file that a setting points to, such as a key store, even if the value is unchanged.
         let reload = resource.kind == ResourceKind::Broker && touched.contains(key);
@@ -70,7 +77,11 @@ fn alter_one(draft: &mut Draft, change: &ConfigChange, defaults: &Defaults) -> R
     for key in before.keys().filter(|key| !after.contains_key(*key)) {
         draft.push(Record::config(resource.clone(), key, None));
     }
+
     update_partitions(draft, resource, &before, &after, defaults);
+    if touched.contains(MAINTENANCE_BROKERS) || in_maintenance != draft.image().brokers_in_maintenance() {
+        maintenance::move_leaders(draft, &in_maintenance, defaults);
+    }
     Ok(())
 }
 

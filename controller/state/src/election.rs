@@ -103,7 +103,8 @@ fn change_partitions(
 /// `ELECTIONS_PER_SWEEP_MAX` partitions.
 pub fn balance_leaders(draft: &mut Draft, defaults: &Defaults) {
     change_partitions(draft, ELECTIONS_PER_SWEEP_MAX, |draft, topic, index, partition| {
-        if partition.replicas.first() == Some(&partition.leader) {
+        // A controller of an earlier release may have elected a broker that is in maintenance mode.
+        if partition.replicas.first() == Some(&partition.leader) && !draft.image().is_in_maintenance(partition.leader) {
             return None;
         }
         ChangeBuilder::new(draft, topic, index, defaults)?.election(Election::Preferred).build()

@@ -88,35 +88,29 @@ fn check(image: &Image, change: &FeatureChange, cx: &Cx<'_>) -> Result<(), Strin
 /// (`FeatureControlManager.reasonNotSupported`).
 fn check_nodes(image: &Image, change: &FeatureChange, current: i16, quorum: &[QuorumMember]) -> Result<(), String> {
     let level = change.level;
-    let check_range = |what: &str, id: NodeId, ranges: &[FeatureRange]| {
+    let unsupported = |what: &str, id: NodeId, ranges: &[FeatureRange]| {
         let (min, max) = features::range_of(ranges, &change.name);
-        if level == 0 || (min..=max).contains(&level) {
-            Ok(())
-        } else {
-            Err(format!("{what} {id} supports levels {min} to {max}."))
-        }
+        let is_supported = level == 0 || (min..=max).contains(&level);
+        (!is_supported).then(|| format!("{what} {id} supports levels {min} to {max}."))
     };
 
-    for broker in image.brokers() {
-        check_range("Broker", broker.id, &broker.features)?;
-    }
+    let mut reasons: Vec<String> =
+        image.brokers().filter_map(|broker| unsupported("Broker", broker.id, &broker.features)).collect();
 
     for member in quorum {
-        let registered = image.controller(member.id).filter(|c| c.dir == member.dir).map(|c| &c.features);
+        let id = member.id;
+        let registered = image.controller(id).filter(|c| c.dir == member.dir).map(|c| &c.features);
         match member.reported.as_ref().or(registered) {
-            Some(ranges) => check_range("Controller", member.id, ranges)?,
+            Some(ranges) => reasons.extend(unsupported("Controller", id, ranges)),
             // A non-voter is checked before its promotion.
             None if !member.is_voter || level <= current => {}
-            None => {
-                let id = member.id;
-                return Err(format!(
-                    "Controller {id} did not report its supported features; start it, or remove it from the quorum."
-                ));
-            }
+            None => reasons.push(format!(
+                "Controller {id} did not report its supported features; start it, or remove it from the quorum."
+            )),
         }
     }
 
-    Ok(())
+    if reasons.is_empty() { Ok(()) } else { Err(reasons.join(" ")) }
 }
 
 /// Registers a controller (KIP-919, `ClusterControlManager.registerController`). Writes nothing until the feature level

@@ -293,17 +293,20 @@ impl<'a> ChangeBuilder<'a> {
             }
         }
 
-        election.candidates.sort_by_key(|candidate| (self.is_full(candidate.node), self.is_drained(candidate.node)));
+        let drawbacks = |node| (self.is_full(node), self.image.is_in_maintenance(node), self.is_drained(node));
+        election.candidates.sort_by_key(|candidate| drawbacks(candidate.node));
         election
     }
 
     /// Kafka's election, which trusts ISR and ELR membership.
     fn choose_by_metadata(&self) -> Elected {
         let clean = |node| Elected { node, unclean: false };
-        // Avoid full disks, which reject writes, and drained brokers, which clients would soon have to leave.
-        let suitable = |node| !self.is_full(node) && !self.is_drained(node);
+        // Avoid full disks most, because they reject writes. Then avoid brokers in maintenance mode, which may stop, and
+        // drained ones, which clients would soon have to leave.
+        let stays = |node| !self.is_full(node) && !self.image.is_in_maintenance(node);
         if let Some(node) = self
-            .first_candidate(suitable)
+            .first_candidate(|node| stays(node) && !self.is_drained(node))
+            .or_else(|| self.first_candidate(stays))
             .or_else(|| self.first_candidate(|node| !self.is_full(node)))
             .or_else(|| self.first_candidate(|_| true))
         {

@@ -15,6 +15,8 @@ struct Load {
     active: bool,
     /// Gets a replica only if no other broker can.
     drained: bool,
+    /// Becomes the preferred leader only if no other broker can.
+    in_maintenance: bool,
     /// The rack's index. Brokers without a rack share one, as in Kafka.
     rack: usize,
     all: ReplicaCounts,
@@ -41,6 +43,7 @@ impl Loads {
             id: b.id,
             active: b.is_active(),
             drained: image.drained().contains(&ReplicaLocation { broker: b.id, dir: None }),
+            in_maintenance: image.is_in_maintenance(b.id),
             rack: racks[&b.rack.as_deref()],
             all: image.replica_counts(b.id),
             topic: ReplicaCounts::default(),
@@ -93,7 +96,7 @@ impl Loads {
                     let b = &self.brokers[*i];
                     let leaders = |counts: ReplicaCounts| if leading { counts.leaders } else { 0 };
                     let even = (leaders(b.topic), b.topic.replicas, leaders(b.all), b.all.replicas);
-                    (leading && !b.active, b.drained, on_rack[b.rack], !b.active, even)
+                    (leading && !b.active, b.drained, leading && b.in_maintenance, on_rack[b.rack], !b.active, even)
                 });
 
             if let Some(best) = best {
@@ -179,6 +182,6 @@ pub(crate) fn new_partition(image: &Image, replicas: &[NodeId]) -> Option<Partit
     let dirs: Vec<DirId> = replicas.iter().map(|r| default_dir(image, *r)).collect();
     let mut partition = PartitionImage::new(replicas, &dirs);
     partition.isr.retain(|r| image.broker(*r).is_some_and(|b| b.is_active()));
-    partition.leader = *partition.isr.first()?;
+    partition.leader = *partition.isr.iter().min_by_key(|r| image.is_in_maintenance(**r))?;
     Some(partition)
 }

@@ -14,8 +14,11 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// Every command on these pages must be in a `SCRIPTED` section, `BROKER_COMMANDS` or `CONTROLLER_COMMANDS`.
 const PAGES: [&str; 3] = ["clusters.md", "operations.md", "monitoring.md"];
 /// Sections whose commands run as written, in this order, on one cluster.
-const SCRIPTED: [(&str, &str); 3] = [
+const SCRIPTED: [(&str, &str); 6] = [
     ("upgrading.md", "Feature levels"),
+    ("operations.md", "Maintenance mode"),
+    ("operations.md", "Automatic rebalancing"),
+    ("operations.md", "Support bundle"),
     ("operations.md", "Cluster configurations"),
     ("operations.md", "Long-running operations"),
 ];
@@ -24,7 +27,7 @@ const TOOLS: [(&str, &str); 2] =
     [("kafka-configs.sh", "kafka.admin.ConfigCommand"), ("kafka-features.sh", "org.apache.kafka.tools.FeatureCommand")];
 
 /// Run on three nodes, two of them with a second data directory, after broker 4 has joined.
-const BROKER_COMMANDS: [&str; 12] = [
+const BROKER_COMMANDS: [&str; 13] = [
     "kafka-configs.sh --bootstrap-server localhost:9092 --alter --entity-type brokers --entity-default --add-config min.insync.replicas=2",
     "kafka-configs.sh --bootstrap-server localhost:9092 --alter --entity-type broker-loggers --entity-name 1 --add-config millrace_log=DEBUG",
     "millrace broker undrain 4",
@@ -37,6 +40,7 @@ const BROKER_COMMANDS: [&str; 12] = [
     "millrace cluster status",
     "millrace doctor",
     "millrace broker remove 3",
+    "millrace cluster remove-controller 3",
 ];
 /// Run while controller 4 is an observer.
 const CONTROLLER_COMMANDS: [&str; 2] =
@@ -82,7 +86,7 @@ fn run(cluster: &Cluster, line: &str) -> anyhow::Result<String> {
             return kafka_tool(&[], class, &args.split_whitespace().collect::<Vec<_>>());
         }
     }
-    if line.contains(" remove") {
+    if [" remove", " downgrade", " upgrade"].iter().any(|verb| line.contains(verb)) {
         line += " --yes";
     }
     let home = tempfile::tempdir()?;
@@ -127,7 +131,9 @@ fn documented_broker_commands_work() -> anyhow::Result<()> {
             run(&cluster, "millrace broker drain 3")?;
             cluster.stop(3)?;
         }
-        run(&cluster, &line.replace("/data/b", &second))?;
+        let output = run(&cluster, &line.replace("/data/b", &second))?;
+        let names_the_voter = output.contains("`millrace cluster remove-controller 3`");
+        assert!(line != "millrace broker remove 3" || names_the_voter, "{output}");
     }
     assert!(cluster.leaders("orders")?.iter().all(|view| !view.replicas.contains(&3)));
     Ok(())

@@ -15,8 +15,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const ACCEPTED: [(&str, &str); 4] = [
     ("reassign start t 0 --replicas 3,1", "partition t-0 would move to 3,1\n"),
     ("leader elect t", "partition t-0 would have a new leader\n"),
-    ("cluster remove-controller 3", "controller 3 would have no vote\n"),
-    ("cluster add-controller 4 --address localhost:9093", "controller 4 would have a vote\n"),
+    ("cluster remove-controller 3", "controller 3 would be removed from the voters\n"),
+    ("cluster add-controller 4 --address localhost:9093", "controller 4 would be added to the voters\n"),
 ];
 
 /// Commands that the cluster rejects.

@@ -10,7 +10,7 @@ use crate::command::conventions::Cli;
 use crate::command::formats_dynamic;
 use crate::command::groups::write;
 
-const FORMATS: [&str; 5] = ["table", "wide", "json", "yaml", "name"];
+pub const FORMATS: [&str; 5] = ["table", "wide", "json", "yaml", "name"];
 
 /// A noun's set-up and commands. Changes are dry runs, so that every format shows the same state.
 struct Noun {
@@ -99,10 +99,22 @@ const NOUNS: [Noun; 14] = [
     },
     Noun {
         name: "cluster",
-        given: &[],
-        commands: &["cluster status", "cluster describe", "cluster brokers", "cluster controllers", "cluster features"],
+        given: &["cluster downgrade streams.version=0 --yes"],
+        commands: &[
+            "cluster status",
+            "cluster describe",
+            "cluster brokers",
+            "cluster controllers",
+            "cluster features",
+            "cluster upgrade --dry-run",
+            "cluster downgrade share.version=0 --dry-run",
+        ],
     },
-    Noun { name: "broker", given: &[], commands: &["broker list"] },
+    Noun {
+        name: "broker",
+        given: &[],
+        commands: &["broker list", "broker maintenance start 0 --dry-run", "broker maintenance stop 0 --dry-run"],
+    },
     Noun { name: "leader", given: &[], commands: &["leader elect orders", "leader elect orders --dry-run"] },
     Noun {
         name: "reassign",
@@ -172,9 +184,11 @@ pub fn uses_verb(verb: &str, commands: &[&str]) -> bool {
     commands.iter().any(|args| format!("{args} ").starts_with(&format!("{verb} ")))
 }
 
-/// Replaces the port, ids and timestamps with fixed values.
+/// Replaces the port, ids and timestamps with fixed values, and the release with as many `v`.
 pub fn normalize(output: &str, port: u16) -> String {
-    let output = Regex::new(r"\b[A-Za-z0-9_-]{22}\b").unwrap().replace_all(output, |found: &Captures<'_>| {
+    const VERSION: &str = env!("CARGO_PKG_VERSION");
+    let output = output.replace(VERSION, &"v".repeat(VERSION.len()));
+    let output = Regex::new(r"\b[A-Za-z0-9_-]{22}\b").unwrap().replace_all(&output, |found: &Captures<'_>| {
         let is_id = found[0].contains(|c: char| c.is_ascii_uppercase());
         if is_id { "Aa0Aa0Aa0Aa0Aa0Aa0Aa0A".to_owned() } else { found[0].to_owned() }
     });

@@ -10,7 +10,7 @@ use millrace_tests::harness::{Broker, Peer, Spec, proc, require};
 use regex::Regex;
 
 use crate::command::conventions::Cli;
-use crate::command::formats::{normalize, transcript, uses_verb};
+use crate::command::formats::{FORMATS, normalize, transcript, uses_verb};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// Lines kept of each output, enough to show its structure.
@@ -35,10 +35,11 @@ const RECORD_COMMANDS: [&str; 1] = ["produce coffees cups --partition 0"];
 /// `consume` has its own formats.
 const RECORDS: [&str; 3] = ["text --keys", "json", "raw"];
 const WITH_NUMBERS: [&str; 3] = ["broker log-dirs", "bench --seconds 1", "api-versions"];
+const BUNDLE_COMMAND: [&str; 1] = ["cluster support-bundle support.zip"];
 
 /// Whether this module checks the output of `verb`.
 pub fn covers(verb: &str) -> bool {
-    [&NODE_COMMANDS[..], &FAULT_COMMANDS, &RECORD_COMMANDS, &WITH_NUMBERS]
+    [&NODE_COMMANDS[..], &FAULT_COMMANDS, &RECORD_COMMANDS, &WITH_NUMBERS, &BUNDLE_COMMAND]
         .iter()
         .any(|commands| uses_verb(verb, commands))
 }
@@ -112,6 +113,22 @@ fn record_and_measurement_output_matches_the_golden_files() -> anyhow::Result<()
     let outputs = transcript(&cli, &WITH_NUMBERS)?;
     let shapes = outputs.split("\n\n$ ").map(|output| output.lines().take(LINES).collect::<Vec<_>>().join("\n"));
     expect_file!["formats/numbers.txt"].assert_eq(&shape(&shapes.collect::<Vec<_>>().join("\n\n$ ")));
+    broker.stop().map(|_| ())
+}
+
+#[test]
+fn support_bundle_output_matches_the_golden_file() -> anyhow::Result<()> {
+    let broker = Broker::start(&Spec::new(Peer::Millrace)?)?;
+    let mut output = String::new();
+    for format in FORMATS {
+        let home = tempfile::tempdir()?;
+        let cli = Cli { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", broker.addr())] };
+        let args = format!("{} -o {format}", BUNDLE_COMMAND[0]);
+        output += &format!("$ millrace {args}\n{}\n", cli.run(&format!("{args} --timeout 120")).1);
+    }
+
+    let output = Regex::new(r#""?\d+\.\d+\.\d+\S* \(commit \w+\)"?"#)?.replace_all(&output, "\"VERSION\"");
+    expect_file!["formats/bundle.txt"].assert_eq(&shape(&output));
     broker.stop().map(|_| ())
 }
 

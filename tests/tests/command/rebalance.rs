@@ -42,7 +42,7 @@ fn a_throttled_rebalance_spreads_replicas_and_keeps_all_records() -> anyhow::Res
     run("millrace rebalance apply t --throttle 10 --at-once 2");
     let even = BTreeMap::from([(1, 2), (2, 2), (3, 2)]);
     assert_eq!(shares(&cluster)?.0, even);
-    assert!(run("millrace rebalance plan t").contains("where it should be"));
+    assert!(run("millrace rebalance plan t").contains("nothing needs to move"));
     run("millrace rebalance apply t --replication-factor 3 --throttle 0");
     cluster.wait_in_sync("t", TIMEOUT)?;
     assert_eq!(shares(&cluster)?, (BTreeMap::from([(1, 6), (2, 6), (3, 6)]), even.clone()));

@@ -10,7 +10,7 @@ use crate::command::terminal::CTRL_C;
 use crate::command::{millrace, user};
 
 /// A broker with an authorizer, and the address of its SASL listener. Plaintext clients are super users.
-fn secured_broker() -> anyhow::Result<(Broker, String)> {
+pub fn secured_broker() -> anyhow::Result<(Broker, String)> {
     let spec = Spec::new(Peer::from_env())?;
     let login = format!("127.0.0.1:{}", free_port()?);
     let mut listeners = format!("PLAINTEXT://{},SASL_PLAINTEXT://{login}", spec.addr());
@@ -134,7 +134,7 @@ fn acl_test_agrees_with_the_broker() -> anyhow::Result<()> {
     let covering = root.json("acl list topic orders");
     assert_eq!(covering.as_array().unwrap().len(), 3, "{covering}");
     let (code, out, err) = root.run("acl remove topic orders --yes");
-    assert!(code == 0 && out.contains("1 access rule(s) removed"), "{out}{err}");
+    assert!(code == 0 && out.contains("1 ACL(s) removed"), "{out}{err}");
     assert_eq!(verdict("orders").0, "rule");
     let none = root.json("acl remove --principal alice --dry-run");
     assert_eq!(none["rules"].as_array().unwrap().len(), 2, "{none}");

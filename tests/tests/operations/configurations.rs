@@ -43,7 +43,7 @@ fn a_revision_is_rolled_out_and_back_under_load() -> anyhow::Result<()> {
     assert!(plan.contains("brokers 1,2,3 restart, one at a time"), "{plan}");
     let refused = millrace(&cluster, &["configuration", "apply", "small"]).unwrap_err().to_string();
     assert!(refused.contains("retention.ms becomes 10800000") && refused.contains("--yes"), "{refused}");
-    assert_eq!(millrace(&cluster, &["configuration", "apply", "small", "--yes"])?, "small:1 is in force\n");
+    assert_eq!(millrace(&cluster, &["configuration", "apply", "small", "--yes"])?, "small:1 is applied\n");
     assert_eq!(running(&cluster, "small")?, vec![Some("small:1".to_owned()); 3]);
     cluster.wait("the preferred leaders", TIMEOUT, |cluster| {
         let brokers = cli_json(cluster, &["broker", "list"])?;
@@ -58,7 +58,7 @@ fn a_revision_is_rolled_out_and_back_under_load() -> anyhow::Result<()> {
     }
     // The process ids are unchanged, so no supervisor is involved.
     assert_eq!(cluster.pids(), before);
-    assert_eq!(millrace(&cluster, &["configuration", "rollback"])?, "no configuration is in force\n");
+    assert_eq!(millrace(&cluster, &["configuration", "rollback"])?, "no configuration is applied\n");
     assert_eq!(running(&cluster, "small")?, [None, None, None]);
     assert_eq!(partitions(&mut cluster, "back")?, 1);
     producer.wait_for_acks(&mut cluster, 200)?;

@@ -145,7 +145,15 @@ fn a_directory_and_then_its_broker_are_drained() -> anyhow::Result<()> {
     }
     // The drained broker returns one error and closes the connection, so the client refreshes all its leaders.
     let batch = Batch::of_values([&b"late"[..]], 0).encode();
-    let leader = cluster.leader(TOPIC, 0)?;
+    // The drain ends with an election.
+    let leader = cluster.wait("all brokers to name the preferred leader", TIMEOUT, |cluster| {
+        let mut views = Vec::new();
+        for id in cluster.brokers() {
+            let view = cluster.connect(id)?.partitions(TOPIC)?.swap_remove(0);
+            views.extend([view.leader, view.replicas[0]]);
+        }
+        Ok(views.iter().all(|id| *id == views[0]).then_some(views[0]))
+    })?;
     let other = if leader == 1 { 2 } else { 1 };
     for (id, stays) in [(other, true), (LEAVING, false)] {
         let mut client = cluster.connect(id)?;

@@ -1,6 +1,7 @@
 //! Operations on a running cluster, with real clients and commands: racks, adding and draining brokers, replacing
 //! controllers, disk failures and DeleteRecords.
 
+mod auto_rebalance;
 mod background_producer;
 mod brokers;
 mod configurations;
@@ -9,7 +10,9 @@ mod coordinator;
 mod delete_records;
 mod disk;
 mod drain;
+mod even_leaders;
 mod java;
+mod maintenance;
 mod min_isr;
 mod quorum;
 mod rack;

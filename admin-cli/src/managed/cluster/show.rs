@@ -38,7 +38,7 @@ impl Row for ClusterStatus {
         columns.text("BOOTSTRAP SERVERS", listeners);
         columns.text("TYPE", |cluster| cluster.instance_type.clone()).wide();
         columns.text("DIRECTORY", |cluster| cluster.directory.display().to_string()).wide();
-        columns.text("REMARK", |cluster| cluster.detail.clone());
+        columns.text("DETAIL", |cluster| cluster.detail.clone());
     }
 }
 

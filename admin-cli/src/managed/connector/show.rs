@@ -39,7 +39,7 @@ impl Row for ConnectorStatus {
         columns.number("TASKS", task_count);
         columns.text("CLASS", |connector| connector.configuration.get("connector.class").cloned());
         columns.text("BOOTSTRAP SERVERS", |connector| connector.bootstrap_servers.clone()).wide();
-        columns.text("REMARK", |connector| connector.detail.clone());
+        columns.text("DETAIL", |connector| connector.detail.clone());
     }
 }
 

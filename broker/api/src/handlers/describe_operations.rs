@@ -7,7 +7,7 @@ use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_metadata::features::require_configurations;
 use millrace_metadata::operation::{Operation, OperationKind, OperationState, ReplicaLocation};
 use millrace_metadata::{Image, NodeId, PartitionImage};
-use millrace_state::{Defaults, current_operation, health_problem};
+use millrace_state::{Defaults, current_operation, wait_reason};
 use millrace_wire::extensions::{
     DescribeOperationsRequest, DescribeOperationsResponse, OperationDescription, OperationStep, PartitionPlacement,
 };
@@ -152,7 +152,7 @@ fn waits_for(image: &Image, operation: &Operation) -> Option<String> {
             Some(format!("operation {} comes first, and is paused: resume or cancel it", first.id))
         }
         Some(first) if first.id != operation.id => Some(format!("operation {} comes first", first.id)),
-        _ => health_problem(image, &operation.kind.ignored_brokers(image), &Defaults::default()),
+        _ => wait_reason(image, operation, &Defaults::default()),
     }
 }
 

@@ -346,6 +346,7 @@ async fn serve(
 
     let live = base.live.clone();
     tasks.restarting("connection-limits", server.clone(), move |server| options::follow_settings(live.clone(), server));
+    tasks.restarting("auto-rebalance", broker.clone(), crate::auto_rebalance::run);
     start_storage_tasks(&mut tasks, &broker, &data);
     if let Some(file) = access_keys {
         tasks.critical("access-keys", file.follow());

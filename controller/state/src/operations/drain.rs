@@ -8,7 +8,7 @@ use millrace_metadata::operation::{Operation, OperationKind, OperationState, Rep
 use millrace_metadata::{ApiError, ErrorCode, Image, NodeId, PartitionImage, Record};
 
 use super::health::must_wait;
-use super::{cancel_reassignments, throttle};
+use super::{cancel_reassignments, leaders, throttle};
 use crate::draft::indexed;
 use crate::election::sweep;
 use crate::partition_change::Election;
@@ -138,7 +138,9 @@ fn advance_broker_drain(draft: &mut Draft, operation: &mut Operation, broker: No
 
     match start_batch(draft, broker, cx) {
         Ok(topics) => {
-            operation.state = if topics.is_some() { OperationState::Running } else { OperationState::Done };
+            if topics.is_none() && leaders::even_out(draft, cx.defaults) {
+                operation.state = OperationState::Done;
+            }
             throttle_topics(draft, operation, topics.unwrap_or_default(), cx.defaults);
         }
         Err(why) => {

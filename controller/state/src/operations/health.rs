@@ -18,9 +18,22 @@ pub fn health_problem(image: &Image, ignored: &IgnoredBrokers, defaults: &Defaul
     })
 }
 
-/// Whether the operation is paused, or the cluster is not healthy enough for its next step.
+/// Describes a broker that is down or in maintenance mode. An automatic rebalance waits for it.
+pub fn unavailable_broker(image: &Image) -> Option<String> {
+    if let Some(id) = image.brokers_in_maintenance().first() {
+        return Some(format!("broker {id} is in maintenance mode"));
+    }
+    image.brokers().find(|broker| !broker.is_active()).map(|broker| format!("broker {} is not active", broker.id))
+}
+
+/// Why the cluster is not ready for the operation's next step.
+pub fn wait_reason(image: &Image, operation: &Operation, defaults: &Defaults) -> Option<String> {
+    let unavailable = operation.is_automatic().then(|| unavailable_broker(image)).flatten();
+    unavailable.or_else(|| health_problem(image, &operation.kind.ignored_brokers(image), defaults))
+}
+
 pub(super) fn must_wait(image: &Image, operation: &Operation, defaults: &Defaults) -> bool {
-    operation.paused || health_problem(image, &operation.kind.ignored_brokers(image), defaults).is_some()
+    operation.paused || wait_reason(image, operation, defaults).is_some()
 }
 
 fn partition_problem(

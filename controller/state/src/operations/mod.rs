@@ -5,6 +5,7 @@
 mod apply;
 mod drain;
 mod health;
+mod leaders;
 mod rebalance;
 mod throttle;
 
@@ -15,11 +16,11 @@ use millrace_metadata::features::require_configurations;
 use millrace_metadata::limits::{OPERATIONS_KEPT, OPERATIONS_OPEN_MAX};
 use millrace_metadata::named_config::{RevisionId, display_revision};
 use millrace_metadata::operation::{
-    Operation, OperationAction, OperationCommand, OperationKind, OperationState, StepState,
+    AUTO_REBALANCE, Operation, OperationAction, OperationCommand, OperationKind, OperationState, StepState,
 };
 use millrace_metadata::{ApiError, ErrorCode, Image, NodeId, PartitionImage, Record};
 
-pub use self::health::health_problem;
+pub use self::health::{health_problem, unavailable_broker, wait_reason};
 use crate::draft::indexed;
 use crate::validation::{invalid_request, limit_reached};
 use crate::{Cx, Defaults, Draft, reassignment};
@@ -195,6 +196,11 @@ fn plan(draft: &mut Draft, kind: OperationKind, command: &OperationCommand, now_
     }
     if let Some(same) = open.iter().find(|operation| operation.kind.has_same_goal(&kind)) {
         return Err(invalid_request(format!("Operation {} already does that: {}.", same.id, same.kind)));
+    }
+
+    // Its plan would be outdated after the other operation.
+    if let Some(other) = open.first().filter(|_| command.requester == AUTO_REBALANCE) {
+        return Err(invalid_request(format!("Operation {} has not ended.", other.id)));
     }
 
     let id = operations.next_id();

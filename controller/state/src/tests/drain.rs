@@ -86,7 +86,7 @@ fn drain_ignores_its_fenced_broker_but_waits_for_others() {
 }
 
 #[test]
-fn drain_moves_all_leaderships_once() {
+fn drain_moves_leaderships_only_at_its_start_and_end() {
     let mut cluster = Cluster::of(4);
     cluster.create(NewTopic::new("t", 24, 3)).unwrap();
     let leaders = |cluster: &Cluster| -> Vec<NodeId> {
@@ -99,6 +99,9 @@ fn drain_moves_all_leaderships_once() {
     assert!(before.iter().zip(&after).all(|(before, after)| *after != 2 && (before == after || *before == 2)));
     for _ in 0..20 {
         cluster.advance();
+        if cluster.operation(operation).state == OperationState::Done {
+            break;
+        }
         catch_up(&mut cluster);
         let mut draft = Draft::new(cluster.image.clone());
         balance_leaders(&mut draft, &cluster.defaults);
@@ -120,8 +123,21 @@ fn replacement_broker_gets_a_fair_share_of_leaders() {
     }
     assert_eq!(cluster.operation(operation).state, OperationState::Done);
     let topic = cluster.image.topic("t").unwrap();
-    let first = |broker| topic.partitions.iter().filter(|p| p.replicas.first() == Some(&broker)).count();
-    assert!([1, 3, 4].into_iter().all(|broker| (6..=10).contains(&first(broker))), "{}", first(4));
+    let leaders = |broker| topic.partitions.iter().filter(|p| p.leader == broker && p.replicas[0] == broker).count();
+    assert_eq!([1, 3, 4].map(leaders), [8, 8, 8]);
+}
+
+#[test]
+fn drain_evens_out_more_leaders_than_one_step_may_change() {
+    let mut cluster = Cluster::of(3);
+    let assignments = (0..3000).map(|partition| (partition, vec![1, 2])).collect();
+    cluster.create(NewTopic { assignments, ..NewTopic::new("t", -1, -1) }).unwrap();
+    let operation = cluster.operate(drain(3)).unwrap();
+    for expected in [OperationState::Running, OperationState::Running, OperationState::Done] {
+        cluster.advance();
+        assert_eq!(cluster.operation(operation).state, expected);
+    }
+    assert_eq!(cluster.image.topic("t").unwrap().partitions.iter().filter(|p| p.leader == 2).count(), 1500);
 }
 
 #[test]

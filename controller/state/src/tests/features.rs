@@ -137,3 +137,17 @@ fn registration_stands_in_for_an_unreachable_controller() {
     cluster.quorum[0].reported = None;
     assert_eq!(raise(&mut cluster, STREAM_CONSUMERS + 1), Ok(()));
 }
+
+#[test]
+fn every_node_that_holds_a_level_back_is_named() {
+    let mut cluster = Cluster::bootstrapped(TABLE);
+    cluster.defaults.features = NEXT;
+    for (id, table) in [(1, TABLE), (2, NEXT), (3, TABLE)] {
+        assert_eq!(broker(&mut cluster, id, table), None);
+    }
+    cluster.quorum = vec![member(4, None)];
+
+    let message = error_message(raise(&mut cluster, STREAM_CONSUMERS + 1));
+    let named = ["Broker 1", "Broker 2", "Broker 3", "Controller 4"].map(|node| message.contains(node));
+    assert_eq!(named, [true, false, true, true], "{message}");
+}

@@ -7,6 +7,7 @@ mod documents;
 mod drain;
 mod features;
 mod log_reports;
+mod maintenance;
 mod model;
 mod operations;
 mod partitions;

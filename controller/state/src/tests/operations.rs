@@ -146,7 +146,7 @@ fn configurations_require_their_feature_level() {
     let mut cluster = Cluster::bootstrapped(LEGACY_TABLE);
     let refused = cluster.configure(&create("c", "num.partitions=3")).unwrap_err();
     assert_eq!(refused.code, ErrorCode::UnsupportedVersion);
-    assert!(refused.message.contains("kafka-features.sh"), "{}", refused.message);
+    assert!(refused.message.contains("millrace cluster upgrade"), "{}", refused.message);
 }
 
 #[test]

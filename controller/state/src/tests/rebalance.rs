@@ -1,9 +1,11 @@
 //! Rebalance operations: batching, throttling and cancellation.
 
-use millrace_metadata::command::{NewTopic, Reassignment, TopicRef};
+use millrace_metadata::command::{ConfigOpKind, NewTopic, Reassignment, TopicRef};
 use millrace_metadata::limits::REBALANCED_MAX;
-use millrace_metadata::operation::{OperationAction, OperationState, Placement, RebalanceLimits};
-use millrace_metadata::{Command, ConfigResource, ErrorCode, NodeId, ResourceKind};
+use millrace_metadata::operation::{
+    AUTO_REBALANCE, OperationAction, OperationCommand, OperationState, Placement, RebalanceLimits,
+};
+use millrace_metadata::{Command, ConfigResource, ErrorCode, NodeId, Reply, ResourceKind};
 
 use super::operations::catch_up;
 use super::{Cluster, code};
@@ -181,4 +183,32 @@ fn invalid_plans_are_rejected() {
     assert_eq!(error_code(rebalance(vec![placement(0, &[3, 9])], 1)), Some(ErrorCode::InvalidReplicaAssignment));
     let many = vec![placement(0, &[3, 4]); REBALANCED_MAX + 1];
     assert_eq!(error_code(rebalance(many, 1)), Some(ErrorCode::PolicyViolation));
+}
+
+#[test]
+fn automatic_rebalance_yields_to_operations_and_waits_for_every_broker() {
+    let mut cluster = uneven();
+    let automatic = |cluster: &mut Cluster| {
+        let action = rebalance(vec![placement(0, &[1, 3])], 1);
+        let command = OperationCommand { requester: AUTO_REBALANCE.to_owned(), action, paused: false };
+        let Reply::Operation(result) = cluster.run(&Command::Operation { command, validate_only: false }) else {
+            panic!("wrong reply")
+        };
+        result
+    };
+    let manual = cluster.operate(rebalance(vec![placement(1, &[3, 4])], 1)).unwrap();
+    assert_eq!(code(automatic(&mut cluster)), Some(ErrorCode::InvalidRequest));
+    cluster.operate(OperationAction::Cancel(manual)).unwrap();
+
+    let id = automatic(&mut cluster).unwrap();
+    cluster.fence(4);
+    cluster.advance();
+    cluster.heartbeat(4, |_| {});
+    cluster.maintenance(ConfigOpKind::Append, "4").unwrap();
+    cluster.advance();
+    assert_eq!(cluster.operation(id).state, OperationState::Planned);
+
+    cluster.maintenance(ConfigOpKind::Subtract, "4").unwrap();
+    cluster.advance();
+    assert_eq!(moving(&cluster), 1);
 }

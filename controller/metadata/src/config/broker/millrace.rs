@@ -5,6 +5,8 @@ use super::{def, shared};
 use crate::config::def::Kind::{Bool, Double, Int, List, Long, String};
 use crate::config::def::{Check, ConfigDef};
 
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+
 #[rustfmt::skip]
 pub static TABLE: &[ConfigDef] = &[
     def("accept.lost.log.dirs", List, "", Check::Distinct(true),
@@ -15,6 +17,16 @@ pub static TABLE: &[ConfigDef] = &[
         "Allows remote clients to authenticate over SASL_PLAINTEXT, which exposes all traffic to eavesdroppers."),
     def("audit.log.location", String, "", Check::Any,
         "File that gets one JSON line for each authentication, denial and administrative change.").null(),
+    shared("auto.rebalance.backoff.ms", Long, "3600000", Check::AtLeast(0),
+        "Time after a cancelled or failed automatic rebalance in which no other starts.").cluster_wide(),
+    shared("auto.rebalance.delay.ms", Long, "300000", Check::AtLeast(1000),
+        "Time for which the same brokers must have been running, without an operation, before an automatic rebalance starts.").cluster_wide(),
+    shared("auto.rebalance.disk.percent", Int, "85", Check::Between(20, 100),
+        "Disk usage at which an automatic rebalance moves replicas away, until the usage is 10 points lower.").cluster_wide(),
+    shared("auto.rebalance.enable", Bool, "false", Check::Any,
+        "Moves replicas to a new broker, and away from a filling disk, without an operator.").cluster_wide(),
+    shared("auto.rebalance.throttled.rate", Long, "25000000", Check::AtLeast(1),
+        "Maximum bytes per second that an automatic rebalance copies to and from each broker.").cluster_wide(),
     shared("flush.policy", String, "sync", Check::OneOf(&["sync", "os"]),
         "When a write counts as stored: sync waits until it is on disk, os until the operating system has it.").high(),
     shared("follower.replication.throttled.rate", Long, "9223372036854775807", Check::AtLeast(0),
@@ -29,6 +41,8 @@ pub static TABLE: &[ConfigDef] = &[
         "Rate at which each data directory is read in the background to verify its checksums; 0 turns this off.").cluster_wide(),
     shared("logging.format", String, "text", Check::OneOf(&["json", "text"]),
         "Log format: text, or json with one object per line.").low(),
+    shared("maintenance.brokers", List, "", Check::Distinct(true),
+        "Ids of the brokers in maintenance mode, which lead a partition only if no other replica can.").cluster_wide(),
     def("managed.cluster.arn", String, "", Check::Any,
         "Set by the manager. IAM policies are evaluated against it, and only the inter-broker listener serves control topics.").null().hidden(),
     shared("memory.limit", Long, "268435456", Check::AtLeast(67_108_864),
@@ -52,6 +66,8 @@ pub static TABLE: &[ConfigDef] = &[
         "JSON file with the access keys and permissions of clients that authenticate with AWS_MSK_IAM or call aws.listeners.").null(),
     def("secrets.keys.location", String, "", Check::Any,
         "File with the master keys that encrypt the secrets of delivery streams. Defaults to aws.video.keys.location.").null(),
+    def("software.version", String, VERSION, Check::Any,
+        "The release of Millrace that this node runs.").only(&[VERSION], "it reports the release and cannot be set").low(),
     shared("super.users", String, "", Check::Any,
         "Principals that bypass ACLs, as User:admin;User:broker. Applies only if an authorizer is set.").hidden(),
 ];

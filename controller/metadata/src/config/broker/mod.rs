@@ -33,6 +33,7 @@ const fn shared(name: &'static str, kind: Kind, default: &'static str, check: Ch
 const DYNAMIC_ONLY: &[&str] = &[
     "follower.replication.throttled.rate",
     "leader.replication.throttled.rate",
+    "maintenance.brokers",
     "replica.alter.log.dirs.io.max.bytes.per.second",
 ];
 
