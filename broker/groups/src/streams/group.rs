@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use millrace_metadata::{ErrorCode, Image};
 use millrace_schema::RecordValue;
+use millrace_schema::records::streams_group_member_metadata_value::Endpoint;
 use millrace_schema::records::{
     StreamsGroupMetadataValue, StreamsGroupTargetAssignmentMetadataValue, StreamsGroupTopologyValue as Topology,
 };
@@ -107,13 +108,21 @@ impl StreamsGroup {
         members.chain(self.topology.iter().map(|topology| topology.encoded_len())).sum()
     }
 
-    /// What each member with an endpoint has been assigned.
+    /// What the members at each endpoint have been assigned. The threads of an instance share an endpoint, and Kafka
+    /// Streams 4.3 keeps only one entry for each (KAFKA-20782).
     pub fn endpoints(&self, image: &Image) -> Vec<EndpointPartitions> {
+        let mut tasks_by_endpoint: BTreeMap<(&str, u16), BTreeSet<&Task>> = BTreeMap::new();
+        for member in self.members.values() {
+            if let Some(Endpoint { host, port }) = &member.metadata.user_endpoint {
+                tasks_by_endpoint.entry((host, *port)).or_default().extend(member.current.assigned.keys());
+            }
+        }
+
         let subtopologies = self.topology.iter().flat_map(|topology| &topology.subtopologies);
         let by_id: BTreeMap<_, _> = subtopologies.map(|sub| (&sub.subtopology_id, sub)).collect();
-        let partitions = |member: &Member, role| {
+        let partitions = |tasks: &BTreeSet<&Task>, role| {
             let mut found = Vec::new();
-            for (id, indexes) in by_subtopology(role, member.current.assigned.keys()) {
+            for (id, indexes) in by_subtopology(role, tasks.iter().copied()) {
                 for topic in by_id.get(&id).into_iter().flat_map(|sub| inputs(sub)).filter_map(|name| image.topic(name))
                 {
                     let existing = indexes.iter().copied().filter(|index| topic.partition(*index).is_some());
@@ -123,13 +132,12 @@ impl StreamsGroup {
             found
         };
 
-        let of_member = |member: &Member| {
-            let endpoint = member.metadata.user_endpoint.clone()?;
-            let active = partitions(member, Role::Active);
-            let standby = partitions(member, Role::Standby);
-            Some(EndpointPartitions { endpoint, active, standby })
-        };
-        self.members.values().filter_map(of_member).collect()
+        let entries = tasks_by_endpoint.into_iter().map(|((host, port), tasks)| EndpointPartitions {
+            endpoint: Endpoint { host: host.to_owned(), port },
+            active: partitions(&tasks, Role::Active),
+            standby: partitions(&tasks, Role::Standby),
+        });
+        entries.collect()
     }
 
     /// Checks that the sender may commit. An older epoch may commit the tasks that it has had since then (KIP-1251).

@@ -111,11 +111,13 @@ impl<'a> Planner<'a> {
             self.copartition(sub)?;
         }
         let task_counts: Vec<_> = subtopologies.iter().map(|sub| self.widest_input(sub).unwrap_or(0)).collect();
+        let changelog_counts = changelog_counts(subtopologies, &task_counts);
         let mut missing = BTreeMap::new();
 
-        for (sub, tasks) in subtopologies.iter().zip(&task_counts) {
+        for sub in subtopologies {
             let repartitions = sub.repartition_source_topics.iter().map(|t| (t, self.count(&t.name).unwrap_or(0)));
-            for (topic, expected) in repartitions.chain(sub.state_changelog_topics.iter().map(|t| (t, *tasks))) {
+            let changelogs = sub.state_changelog_topics.iter().map(|t| (t, changelog_counts[&*t.name]));
+            for (topic, expected) in repartitions.chain(changelogs) {
                 match self.existing(&topic.name) {
                     None => drop(missing.insert(&topic.name, new_topic(topic, expected))),
                     Some(found) if found == expected => {}
@@ -201,6 +203,18 @@ impl<'a> Planner<'a> {
 
         Ok(())
     }
+}
+
+/// A changelog topic has a partition for each task of the widest subtopology that uses it.
+fn changelog_counts<'a>(subtopologies: &'a [Subtopology], task_counts: &[i32]) -> BTreeMap<&'a str, i32> {
+    let mut counts = BTreeMap::new();
+    for (sub, tasks) in subtopologies.iter().zip(task_counts) {
+        for topic in &sub.state_changelog_topics {
+            let count = counts.entry(&*topic.name).or_insert(0);
+            *count = (*tasks).max(*count);
+        }
+    }
+    counts
 }
 
 fn new_topic(topic: &TopicInfo, partitions: i32) -> NewTopic {

@@ -92,6 +92,52 @@ fn state(h: &Harness) -> &'static str {
 }
 
 #[test]
+fn a_shared_changelog_is_as_wide_as_its_widest_subtopology() {
+    for sources in [["t", "u"], ["u", "t"]] {
+        let h = with_topic(3);
+        create(&h, "u", 6);
+        let subtopologies = sources.map(|source| Subtopology {
+            subtopology_id: source.into(),
+            source_topics: vec![source.into()],
+            state_changelog_topics: internal("c", 0),
+            ..Subtopology::default()
+        });
+        let shared = Topology { epoch: 0, subtopologies: subtopologies.into() };
+        let plan = || crate::streams::topology::plan(&shared, &h.images.borrow()).unwrap();
+        assert_eq!(Vec::from_iter(plan().missing_topics.iter().map(|topic| topic.partitions)), [6]);
+
+        create(&h, "c", 6);
+        assert_eq!(plan().task_counts.iter().sum::<i32>(), 9);
+    }
+}
+
+#[test]
+fn the_threads_of_an_instance_share_one_endpoint_entry() {
+    let mut h = ready();
+    let mut clients = vec![Client::default(); 4];
+    let mut endpoints = Vec::new();
+    for _ in 0..6 {
+        h.advance(3_000);
+        for (n, client) in clients.iter_mut().enumerate() {
+            let endpoint = Some(Endpoint { host: "h".into(), port: n as u16 % 2 });
+            let heartbeat =
+                StreamsHeartbeat { endpoint, endpoints_epoch: -1, ..request(n, client.epoch, &client.owned) };
+            let response = send(&mut h, heartbeat).unwrap();
+            client.epoch = response.member_epoch;
+            client.owned = response.assignment.unwrap_or_else(|| client.owned.clone());
+            endpoints = response.endpoints.unwrap();
+        }
+    }
+
+    assert_eq!(state(&h), "Stable");
+    assert_eq!(Vec::from_iter(endpoints.iter().map(|entry| entry.endpoint.port)), [0, 1]);
+    let of_store = endpoints.iter().flat_map(|entry| &entry.active).filter(|(topic, _)| topic == "u");
+    let mut partitions = Vec::from_iter(of_store.flat_map(|(_, partitions)| partitions.clone()));
+    partitions.sort_unstable();
+    assert_eq!(partitions, [0, 1, 2, 3]);
+}
+
+#[test]
 fn a_group_waits_for_its_topics_and_names_those_to_create() {
     let mut h = with_topic(3);
     let statuses =
