@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use kafka_protocol::messages::{ConsumerGroupHeartbeatRequest, GroupId, ListGroupsRequest};
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{self, Peer, kafka_tool};
 use rdkafka::ClientConfig;
@@ -55,8 +56,42 @@ fn settle(cluster: &mut Cluster, consumers: &[&BaseConsumer], total: usize) -> R
 }
 
 fn group_type(cluster: &Cluster) -> Result<String> {
-    let request = kafka_protocol::messages::ListGroupsRequest::default();
+    let request = ListGroupsRequest::default();
     Ok(cluster.connect(1)?.request(5, &request)?.groups[0].group_type.to_ascii_lowercase())
+}
+
+#[test]
+fn subscriptions_have_the_syntax_of_re2() -> Result<()> {
+    const INVALID_REGULAR_EXPRESSION: i16 = 128;
+    let mut cluster = start(1)?;
+    cluster.create_topic("orders.eu", 1, 1, &[])?;
+    let mut conn = cluster.connect(1)?;
+    let join = |group: &str, regex: &'static str| {
+        ConsumerGroupHeartbeatRequest::default()
+            .with_group_id(GroupId(group.to_owned().into()))
+            .with_member_id("m".into())
+            .with_rebalance_timeout_ms(60_000)
+            .with_subscribed_topic_regex(Some(regex.into()))
+            .with_topic_partitions(Some(Vec::new()))
+    };
+
+    for regex in [r"orders\.[\w.-]{1,30}", r"orders[\w-.]+", r"\Qorders.eu\E.*"] {
+        let assigned = cluster.wait("an assignment", TIMEOUT, |_| {
+            if conn.coordinator(regex).is_err() {
+                return Ok(None);
+            }
+            let response = conn.request(1, &join(regex, regex))?;
+            ensure!(response.error_code != INVALID_REGULAR_EXPRESSION, "{regex}: {:?}", response.error_message);
+            Ok(response.assignment.map(|assignment| assignment.topic_partitions).filter(|topics| !topics.is_empty()))
+        })?;
+        assert_eq!(Vec::from_iter(assigned.iter().map(|topic| topic.partitions.len())), [1], "{regex}");
+    }
+
+    for regex in ["(?x) orders", "orders.**", "("] {
+        assert_eq!(conn.request(1, &join("refused", regex))?.error_code, INVALID_REGULAR_EXPRESSION, "{regex}");
+    }
+    assert_eq!(conn.request(5, &ListGroupsRequest::default())?.groups.len(), 3);
+    Ok(())
 }
 
 #[test]

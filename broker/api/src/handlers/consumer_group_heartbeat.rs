@@ -1,5 +1,7 @@
 //! ConsumerGroupHeartbeat (KIP-848; `KafkaApis.handleConsumerGroupHeartbeat`).
 
+use std::collections::BTreeSet;
+
 use millrace_core::pattern;
 use millrace_groups::types::{ConsumerHeartbeat, ConsumerHeartbeatResponse};
 use millrace_metadata::{ApiError, ErrorCode, Image};
@@ -36,12 +38,10 @@ fn start(
         return Err(ApiError::new(ErrorCode::InvalidRequest, "MemberId can't be empty."));
     }
 
-    request.subscribed_topic_regex.as_deref().map(pattern::whole).transpose()?;
-    let matcher = |regex: &str, image: &Image| {
-        let regex = pattern::whole(regex).ok();
-        let is_match =
-            |name: &&str| regex.as_ref().is_some_and(|regex| regex.is_match(name)) && cx.is_topic_visible(name);
-        image.topics().map(|topic| &*topic.name).filter(is_match).map(str::to_owned).collect()
+    let matcher = |regex: &str, previous: Option<&BTreeSet<String>>, image: &Image| {
+        let pattern = pattern::of_topics(regex, previous)?;
+        let is_match = |name: &&str| pattern.is_match(name) && cx.is_topic_visible(name);
+        Ok(image.topics().map(|topic| &*topic.name).filter(is_match).map(str::to_owned).collect())
     };
 
     let partitions = request.topic_partitions.as_ref().map(|topics| {

@@ -8,9 +8,8 @@ use std::time::Duration;
 use millrace_metadata::config::client_metrics::{INTERVAL, MATCH, METRICS, SELECTORS, conditions};
 use millrace_metadata::config::{ConfigMap, list_items};
 use millrace_metadata::{Image, ResourceKind};
-use regex::Regex;
 
-use crate::pattern::whole;
+use crate::pattern::{self, Pattern};
 
 /// The longest push interval, and that of a client without a subscription.
 const DEFAULT_INTERVAL_MS: i32 = 300_000;
@@ -20,7 +19,7 @@ const ALL: &str = "*";
 pub type Selectors = [String; SELECTORS.len()];
 
 /// An index of [`SELECTORS`], and what its value must match.
-type Condition = (usize, Regex);
+type Condition = (usize, Pattern);
 
 /// The union of the subscriptions that match a client.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -83,7 +82,7 @@ impl Subscriptions {
                 return Some(known.clone());
             }
             let conditions = conditions(config.get(MATCH).map_or("", String::as_str))?.into_iter();
-            let compiled = conditions.map(|(at, pattern)| Some((at, whole(pattern).ok()?)));
+            let compiled = conditions.map(|(at, text)| Some((at, pattern::stored(text)?)));
             Some((config.clone(), compiled.collect::<Option<_>>()?))
         };
 

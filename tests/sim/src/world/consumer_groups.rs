@@ -157,8 +157,8 @@ impl World {
         }
         let extra = process.image.topic_id("t0").filter(|_| mutation == Some(Mutation::SharesPartition));
         let drops_assignment = mutation == Some(Mutation::OmitsAssignment) && request.topics.is_some() && number > 1;
-        let matcher = |_: &str, image: &Image| {
-            image.topics().filter(|topic| !is_internal(&topic.name)).map(|topic| topic.name.to_string()).collect()
+        let matcher = |_: &str, _: Option<&BTreeSet<String>>, image: &Image| {
+            Ok(image.topics().filter(|topic| !is_internal(&topic.name)).map(|topic| topic.name.to_string()).collect())
         };
         process.groups.now_ms.store(now_ms, Ordering::Relaxed);
         let heartbeat = process.groups.coordinator.consumer_heartbeat(request, &matcher);

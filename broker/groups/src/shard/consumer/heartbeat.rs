@@ -14,8 +14,9 @@ use crate::records::consumer_group::{ConsumerKey, Current, Matches, Owned, Subsc
 use crate::shard::{Shard, storable};
 use crate::types::{ConsumerHeartbeat, ConsumerHeartbeatResponse};
 
-/// Finds the topics that match a valid regular expression and that the sender may describe.
-pub type Matcher<'a> = &'a dyn Fn(&str, &Image) -> BTreeSet<String>;
+/// Finds the topics that match a regular expression and that the sender may describe. It also gets the previous matches,
+/// if the group has stored the expression.
+pub type Matcher<'a> = &'a dyn Fn(&str, Option<&BTreeSet<String>>, &Image) -> Result<BTreeSet<String>, ApiError>;
 
 /// A metadata change causes a regular expression to be matched again, at most this often.
 const MIN_MATCH_INTERVAL_MS: i64 = 1_000;
@@ -29,6 +30,7 @@ impl<W: Waiters> Shard<W> {
         now: Now,
         out: &mut Effects<W>,
     ) -> Result<ConsumerHeartbeatResponse, ApiError> {
+        self.check_new_regex(&request, matcher)?;
         self.check_consumer_heartbeat(&request)?;
         if request.member_id.is_empty() {
             request.member_id = self.new_consumer_id();
@@ -45,10 +47,10 @@ impl<W: Waiters> Shard<W> {
         if request.member_epoch >= 0 {
             let group_id = request.group_id.clone();
             let matched = Cell::new(0);
-            let counting = |regex: &str, image: &Image| {
-                let topics = matcher(regex, image);
+            let counting = |regex: &str, previous: Option<&BTreeSet<String>>, image: &Image| {
+                let topics = matcher(regex, previous, image)?;
                 matched.set(topics.iter().map(String::len).sum());
-                topics
+                Ok(topics)
             };
             let response = change.heartbeat(id, request, &counting);
 
@@ -76,6 +78,16 @@ impl<W: Waiters> Shard<W> {
     /// Kafka prints such ids like topic ids.
     pub(super) fn new_consumer_id(&mut self) -> String {
         TopicId::from_random((self.uuids)()).to_string()
+    }
+
+    /// Refuses an invalid regular expression before the group changes. One that the group has stored stays valid.
+    fn check_new_regex(&self, request: &ConsumerHeartbeat, matcher: Matcher<'_>) -> Result<(), ApiError> {
+        let group = self.consumer_group(&request.group_id);
+        let is_new = |regex: &&str| !regex.is_empty() && group.is_none_or(|group| !group.regexes.contains_key(*regex));
+        match request.regex.as_deref().filter(is_new) {
+            Some(regex) => matcher(regex, None, &Image::default()).map(drop),
+            None => Ok(()),
+        }
     }
 
     fn check_consumer_heartbeat(&mut self, request: &ConsumerHeartbeat) -> Result<(), ApiError> {
@@ -167,7 +179,8 @@ impl ConsumerChange<'_> {
             topics: topics.unwrap_or(old.topics),
             regex: regex.unwrap_or(old.regex),
             rebalance_timeout_ms: rebalance_timeout_ms.unwrap_or(old.rebalance_timeout_ms),
-            assignor: request.assignor.or(old.assignor),
+            // A static member may restart without its former choice.
+            assignor: request.assignor.or(old.assignor.filter(|_| epoch != 0)),
             classic: None,
         };
         let has_new_matches = self.refresh_regex(&subscription.regex, matcher)?;
@@ -208,7 +221,8 @@ impl ConsumerChange<'_> {
             return Ok(false);
         }
 
-        let matches = Matches { topics: matcher(regex, &self.image), index, at_ms };
+        let topics = matcher(regex, old.map(|old| &old.topics), &self.image)?;
+        let matches = Matches { topics, index, at_ms };
         if matches.topics.iter().map(|topic| topic.len() + 2).sum::<usize>() > self.settings.max_value_bytes() {
             let why =
                 "The matching topic names exceed max.message.bytes of __consumer_offsets; match fewer or raise it.";

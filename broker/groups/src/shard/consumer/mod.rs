@@ -152,17 +152,25 @@ impl ConsumerChange<'_> {
             None => self.group.topics_of(&subscription).next().is_some(),
         };
         let cause = if old.is_some() { "changed its subscription" } else { "joined" };
+        let changes_vote = old.and_then(|old| old.assignor.as_ref()) != subscription.assignor.as_ref();
+        let old_assignor = changes_vote.then(|| self.assignor_name());
         self.put(ConsumerKey::Member(id), &subscription);
 
         let member = Member { subscription, ..self.group.remove(id).unwrap_or_default() };
-        let reason = format!("{} {cause}", member.label());
+        let label = member.label();
         self.group.insert(id.clone(), member);
         self.restart_session(id);
         if is_changed {
             self.drop_unused_regexes();
-            self.bump(reason);
+            self.bump(format!("{label} {cause}"));
+        } else if old_assignor.is_some_and(|old| old != self.assignor_name()) {
+            self.bump(format!("{label} changed the group's assignor"));
         }
         is_changed
+    }
+
+    fn assignor_name(&self) -> Option<&'static str> {
+        assignment::assignor_of(self.group, self.settings).map(|(name, _)| name)
     }
 
     fn drop_unused_regexes(&mut self) {

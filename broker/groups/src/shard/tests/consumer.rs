@@ -55,7 +55,7 @@ fn request(member: &str, epoch: i32, owned: &Assignment) -> ConsumerHeartbeat {
 }
 
 fn send(h: &mut Harness, request: ConsumerHeartbeat) -> Result<ConsumerHeartbeatResponse, ErrorCode> {
-    let matcher = |_: &str, _: &Image| BTreeSet::from(["t".to_owned()]);
+    let matcher = |_: &str, _: Option<&BTreeSet<String>>, _: &Image| Ok(BTreeSet::from(["t".to_owned()]));
     h.collect(|shard, now, out| shard.consumer_heartbeat(request, &matcher, now, out)).map_err(|error| error.code)
 }
 
@@ -91,6 +91,62 @@ impl Client {
 
 fn indexes(assignment: &Assignment) -> Vec<i32> {
     assignment.iter().map(|(_, index)| *index).collect()
+}
+
+#[test]
+fn static_members_that_restart_with_another_assignor_get_a_new_assignment() {
+    let mut h = with_topic(6);
+    let mut restarts = 0;
+    let mut restart_all = |h: &mut Harness, assignor: Option<&str>| {
+        restarts += 1;
+        for instance in ["a", "b", "c"] {
+            let id = format!("{instance}{restarts}");
+            let of_instance = |epoch| ConsumerHeartbeat {
+                instance_id: Some(instance.into()),
+                ..request(&id, epoch, &Assignment::new())
+            };
+            h.advance(1_000);
+            send(h, ConsumerHeartbeat { assignor: assignor.map(Into::into), ..of_instance(0) }).unwrap();
+            send(h, of_instance(-2)).unwrap();
+        }
+
+        let group = h.shard.consumer_group("g").unwrap();
+        assert_eq!(group.assignment.0, group.epoch.0);
+        (group.epoch.0, Vec::from_iter(group.members.values().map(|member| indexes(&member.target))))
+    };
+
+    let (epoch, uniform) = restart_all(&mut h, Some("uniform"));
+    let ranges = vec![vec![0, 1], vec![2, 3], vec![4, 5]];
+    assert_ne!(uniform, ranges);
+    assert_eq!(restart_all(&mut h, Some("range")), (epoch + 1, ranges));
+    assert_eq!(restart_all(&mut h, Some("range")).0, epoch + 1);
+    assert_eq!(restart_all(&mut h, None).0, epoch + 2);
+    assert_eq!(restart_all(&mut h, Some("uniform")).0, epoch + 2, "it is the default");
+}
+
+#[test]
+fn the_matcher_gets_the_stored_matches_after_a_failover() {
+    let mut h = with_topic(1);
+    let with_regex = |epoch| ConsumerHeartbeat {
+        topics: Some(BTreeSet::new()),
+        regex: Some("t.*".into()),
+        ..request("a", epoch, &Assignment::new())
+    };
+    let joined = send(&mut h, with_regex(0)).unwrap();
+
+    fail_over(&mut h);
+    add_partition(&h);
+    h.advance(1_000);
+    let only_stored = |_: &str, previous: Option<&BTreeSet<String>>, _: &Image| {
+        previous.cloned().ok_or_else(|| ErrorCode::InvalidRegularExpression.into())
+    };
+    let mut heartbeat =
+        |request| h.collect(|shard, now, out| shard.consumer_heartbeat(request, &only_stored, now, out));
+
+    let response = heartbeat(with_regex(joined.member_epoch)).unwrap();
+    assert_eq!(indexes(&response.assignment.unwrap()), [0, 1]);
+    let refused = heartbeat(ConsumerHeartbeat { regex: Some("u.*".into()), ..with_regex(response.member_epoch) });
+    assert_eq!(refused.unwrap_err().code, ErrorCode::InvalidRegularExpression);
 }
 
 #[test]
