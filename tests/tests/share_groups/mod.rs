@@ -1,6 +1,7 @@
 //! Share groups (KIP-932) through Kafka's consumer, its tools and raw requests.
 
 mod dead_letters;
+mod fetches;
 mod tools;
 
 use std::time::Duration;

@@ -137,12 +137,11 @@ async fn acquire(
         }
     }
 
-    if hosted.is_empty() || request.max_records <= 0 {
+    if hosted.is_empty() || request.max_records <= 0 || request.max_bytes <= 0 {
         return results;
     }
 
-    let max_bytes =
-        cx.cap_fetch_bytes(request.max_bytes.min(cx.broker.config.current().fetch_max_bytes).max(0) as usize);
+    let max_bytes = cx.cap_fetch_bytes(request.max_bytes.min(cx.broker.config.current().fetch_max_bytes) as usize);
     let demand = Demand {
         owner: session.owner,
         max_records: request.max_records.into(),

@@ -1,15 +1,16 @@
 //! Reads and acquires the records of one ShareFetch, and waits until there are some (`DelayedShareFetch.java`).
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use millrace_metadata::ErrorCode;
 use millrace_replica::{DelayedFetch, FetchData, FetchSpec, Isolation, Partition, ReadError, Reader};
-use millrace_share::{AbortedTxn, Acquired, Demand, LogBatch, Rules, log_batches};
+use millrace_share::{AbortedTxn, Acquired, Demand, LogBatch, Owner, Rules, log_batches};
 use tokio::time::Instant;
 
 use crate::Broker;
-use crate::share_partitions::Hosted;
+use crate::share_partitions::{Hosted, TURN_TIMEOUT_MS};
 
 /// A consumer allows 50 MB but takes 500 records, so a read is sized by the records of the previous one. These are the
 /// size of the first read, and the margin of the others.
@@ -35,7 +36,7 @@ pub struct Delivered {
     pub bytes: usize,
 }
 
-/// Returns one result per partition. Earlier partitions are served first.
+/// Returns one result per partition. Earlier partitions are served first, and fetches that wait take turns.
 ///
 /// Acquires nothing once the consumer `has_left`: each attempt counts towards the delivery limit, also if nobody
 /// receives the records.
@@ -46,23 +47,55 @@ pub async fn fetch(
     limits: Limits,
     has_left: impl Fn() -> bool,
 ) -> Vec<Result<Delivered, ErrorCode>> {
+    let places = Places { partitions, owner: limits.demand.owner };
     while !has_left() {
         let waiter = DelayedFetch::new(1);
         let is_due = Instant::now() >= limits.deadline;
-        let fetch = Fetch { broker, rules, waiter: &waiter };
+        // A fetch that waits for more bytes would keep the others from the records that it does not take.
+        let takes_turns = !is_due && limits.min_bytes <= 1;
+        let mut fetch = Fetch { broker, rules, waiter: &waiter, takes_turns, has_deferred: false };
         if is_due || limits.min_bytes <= 1 || fetch.available_bytes(partitions).await >= limits.min_bytes {
             let results = fetch.acquire_all(partitions, limits).await;
             if is_due || results.iter().any(|result| !result.as_ref().is_ok_and(|found| found.acquired.is_empty())) {
                 return results;
             }
         }
+
+        if takes_turns {
+            places.join();
+        }
         if waiter.has_fired() {
             tokio::task::yield_now().await;
         }
-        let _ = tokio::time::timeout_at(limits.deadline, waiter.woken()).await;
+
+        let turn_timeout = Instant::now() + Duration::from_millis(TURN_TIMEOUT_MS.unsigned_abs());
+        let until = if fetch.has_deferred { limits.deadline.min(turn_timeout) } else { limits.deadline };
+        let _ = tokio::time::timeout_at(until, waiter.woken()).await;
     }
 
     partitions.iter().map(|_| Ok(Delivered::default())).collect()
+}
+
+/// A fetch's places in the queues of its partitions, which it leaves when this is dropped.
+struct Places<'a> {
+    partitions: &'a [Arc<Hosted>],
+    owner: Owner,
+}
+
+impl Places<'_> {
+    fn join(&self) {
+        for hosted in self.partitions {
+            hosted.turns.lock().join(self.owner);
+        }
+    }
+}
+
+impl Drop for Places<'_> {
+    fn drop(&mut self) {
+        for hosted in self.partitions {
+            hosted.turns.lock().leave(self.owner);
+        }
+    }
 }
 
 /// One attempt. `waiter` is woken when another attempt could find more.
@@ -70,6 +103,9 @@ struct Fetch<'a> {
     broker: &'a Broker,
     rules: &'a Rules,
     waiter: &'a Arc<DelayedFetch>,
+    takes_turns: bool,
+    /// It left the records of a partition to a fetch that has waited longer.
+    has_deferred: bool,
 }
 
 impl Fetch<'_> {
@@ -86,7 +122,7 @@ impl Fetch<'_> {
         bytes
     }
 
-    async fn acquire_all(&self, partitions: &[Arc<Hosted>], limits: Limits) -> Vec<Result<Delivered, ErrorCode>> {
+    async fn acquire_all(&mut self, partitions: &[Arc<Hosted>], limits: Limits) -> Vec<Result<Delivered, ErrorCode>> {
         let mut results = Vec::with_capacity(partitions.len());
         let mut demand = limits.demand;
         let mut bytes = 0;
@@ -108,15 +144,23 @@ impl Fetch<'_> {
     }
 
     async fn acquire(
-        &self,
+        &mut self,
         hosted: &Hosted,
         demand: Demand,
         max_bytes: usize,
         at_least_one: bool,
     ) -> Result<Delivered, ErrorCode> {
-        let Fetch { broker, rules, waiter } = *self;
+        let Fetch { broker, rules, waiter, takes_turns, .. } = *self;
         let mut record_bytes = hosted.reader.lock().await;
         let Some(from) = hosted.next_offset(rules, waiter)? else { return Ok(Delivered::default()) };
+
+        let end =
+            if rules.read_committed { hosted.replica.last_stable_offset() } else { hosted.replica.high_watermark() };
+        let is_contested = takes_turns && from < end;
+        if is_contested && hosted.turns.lock().must_defer(demand.owner, waiter, broker.clock.monotonic_ms()) {
+            self.has_deferred = true;
+            return Ok(Delivered::default());
+        }
 
         let records = demand.max_records.min(rules.max_in_flight.into()) as usize;
         let wanted = record_bytes.map_or(FIRST_READ_BYTES, |bytes| bytes.saturating_mul(records + records / 8));

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use super::turns::Turns;
 use crate::clock::Clock;
 
 /// How long an acknowledgement waits for the share coordinator: enough for a failover, and half of a client's default
@@ -32,6 +33,7 @@ pub struct Hosted {
     /// Held from choosing an offset until its records are acquired, so that two fetches do not read the same records.
     /// Has the bytes per record of the last read.
     pub(crate) reader: tokio::sync::Mutex<Option<usize>>,
+    pub(crate) turns: Mutex<Turns>,
     status: watch::Sender<Status>,
     pub(crate) wake_writer: Notify,
     pub(crate) wake_timer: Notify,
@@ -75,6 +77,7 @@ impl Hosted {
             led_since,
             inner: Mutex::default(),
             reader: tokio::sync::Mutex::default(),
+            turns: Mutex::default(),
             status: watch::Sender::default(),
             wake_writer: Notify::new(),
             wake_timer: Notify::new(),
