@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use kafka_protocol::messages::describe_producers_request::TopicRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
-use kafka_protocol::messages::{FetchRequest, TopicName};
+use kafka_protocol::messages::{DescribeProducersRequest, FetchRequest, TopicName};
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::Peer;
 use millrace_tests::raw::{Batch, records, sample_batch};
@@ -37,5 +38,26 @@ fn retention_starts_after_log_initial_task_delay_ms() -> Result<()> {
     conn.produce_all("t", &[(0, &Batch::of_values([&b"from 1970"[..]], 1).encode())], -1)?;
     cluster.wait("retention before the default delay", TIMEOUT, |_| {
         Ok((conn.list_offset("t", 0, -2)?.1 == 1).then_some(()))
+    })
+}
+
+#[test]
+fn producers_expire_before_log_initial_task_delay_ms() -> Result<()> {
+    let plan = Plan::combined(Peer::from_env(), 1)
+        .set("log.initial.task.delay.ms", "3600000")
+        .set("producer.id.expiration.check.interval.ms", "100")
+        .set("producer.id.expiration.ms", "500");
+    let mut cluster = Cluster::start(&plan)?;
+    cluster.create_topic("t", 1, 1, &[])?;
+    let mut conn = cluster.connect(1)?;
+    let now_ms = std::time::UNIX_EPOCH.elapsed()?.as_millis() as i64;
+    let batch = Batch { producer_id: 7, producer_epoch: 0, sequence: 0, ..Batch::of_values([&b"v"[..]], now_ms) };
+    assert_eq!(conn.produce_all("t", &[(0, &batch.encode())], -1)?[0].1.error, 0);
+
+    let topic = TopicRequest::default().with_name(TopicName("t".into())).with_partition_indexes(vec![0]);
+    let describe = DescribeProducersRequest::default().with_topics(vec![topic]);
+    cluster.wait("the producer to expire", TIMEOUT, |_| {
+        let partition = conn.request(0, &describe)?.topics.remove(0).partitions.remove(0);
+        Ok((partition.error_code == 0 && partition.active_producers.is_empty()).then_some(()))
     })
 }

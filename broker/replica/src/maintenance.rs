@@ -141,6 +141,7 @@ impl ReplicaManager {
         };
 
         let retention = async {
+            sleep_ms(options().initial_delay_ms).await;
             loop {
                 let manager = self.clone();
                 let now = now_ms();
@@ -150,6 +151,7 @@ impl ReplicaManager {
         };
 
         let expiry = async {
+            sleep_ms(options().initial_delay_ms.min(options().producer_expiry_check_interval_ms)).await;
             loop {
                 let manager = self.clone();
                 let now = now_ms();
@@ -167,11 +169,7 @@ impl ReplicaManager {
             }
         };
 
-        let delayed = async {
-            sleep_ms(options().initial_delay_ms).await;
-            futures::join!(retention, expiry);
-        };
-        futures::join!(eviction, checkpoints, delayed);
+        futures::join!(eviction, checkpoints, retention, expiry);
     }
 }
 
