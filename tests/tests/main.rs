@@ -23,6 +23,7 @@ mod controller_clients;
 mod crash;
 mod damage;
 mod decisions;
+mod dynamic_settings;
 mod files;
 mod full_disk;
 mod growth;

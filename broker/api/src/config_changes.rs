@@ -1,6 +1,7 @@
 //! Applies the changes of AlterConfigs and IncrementalAlterConfigs, with one result per resource.
 
 use millrace_config::alter::{Plan, ResourceRequest, duplicate_resources, plan, plan_on_controller};
+use millrace_config::changes_sasl_users;
 use millrace_core::logging::{ROOT, find, level_names};
 use millrace_core::pattern::whole;
 use millrace_metadata::command::{Command, ConfigChange, Reply};
@@ -67,7 +68,7 @@ pub(crate) fn authorize(cx: &NodeCx, operation: Operation, kind: i8, name: &str)
 }
 
 /// Guards the dynamic settings that name a node's files or endpoints. Those of one broker are Kafka's, as for a
-/// certificate rotation, so an ACL suffices.
+/// certificate rotation, so an ACL suffices. It does not for SASL users, because one could take a super user's name.
 fn authorize_node_settings(cx: &NodeCx, resource: &ResourceRequest) -> Result<(), ApiError> {
     if resource.kind != ResourceKind::Broker as i8 {
         return Ok(());
@@ -77,10 +78,10 @@ fn authorize_node_settings(cx: &NodeCx, resource: &ResourceRequest) -> Result<()
     let definitions = resource.ops.iter().filter_map(|op| broker::find(broker::base_name(&op.key).unwrap_or(&op.key)));
     for def in definitions.filter(|def| def.set_by == SetBy::Node) {
         let needed = match (def.dynamic, basis) {
-            (Dynamic::ReadOnly, _)
-            | (_, Some(Basis::NoAuthorizer | Basis::SuperUser))
-            | (Dynamic::PerBroker, Some(Basis::Rule)) => continue,
+            (Dynamic::ReadOnly, _) | (_, Some(Basis::NoAuthorizer | Basis::SuperUser)) => continue,
             (_, None) => "the manager's admin.properties",
+            _ if changes_sasl_users(def.name) => "a super user",
+            (Dynamic::PerBroker, Some(Basis::Rule)) => continue,
             (Dynamic::PerBroker, _) => "an ACL for AlterConfigs on the cluster",
             (Dynamic::ClusterWide, _) => "a super user",
         };

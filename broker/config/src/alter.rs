@@ -7,6 +7,7 @@ use millrace_metadata::config::{self, Kind, broker, group, list_items};
 use millrace_metadata::{ApiError, ConfigResource, ErrorCode, Image, NodeId, ResourceKind};
 
 use crate::dynamic::LiveConfig;
+use crate::listener_changes::changes_sasl_users;
 use crate::settings::definition;
 
 // Former names.
@@ -82,8 +83,9 @@ pub fn plan(request: &ResourceRequest, node_id: NodeId, image: &Image, live: &Li
             if !request.name.is_empty() {
                 check_broker_id(&request.name, node_id)?;
             }
-            let change = change(kind, request)?;
-            check_broker(&change, live)?;
+            let mut change = change(kind, request)?;
+            let values = check_broker(&change, live)?;
+            resolve_security_lists(&mut change, &values);
             Ok(Plan::Submit(change))
         }
         ResourceKind::Group => {
@@ -115,6 +117,11 @@ pub fn plan_on_controller(
         return plan(request, node_id, image, live);
     }
     check_ops(request)?;
+    if let Some(op) = request.ops.iter().find(|op| op.op != DELETE && changes_sasl_users(&op.key)) {
+        let why = format!("Only node {} can check {}; send the request to that node.", request.name, op.key);
+        return Err(invalid_request(why));
+    }
+
     let change = change(ResourceKind::Broker, request)?;
     let before = image.config(&change.resource).map(|values| (**values).clone()).unwrap_or_default();
     broker_values(&change, before, live)?;
@@ -217,11 +224,26 @@ fn apply_ops(
     Ok((values, set))
 }
 
-fn check_broker(change: &ConfigChange, live: &LiveConfig) -> Result<(), ApiError> {
+/// Returns the dynamic values after the change.
+fn check_broker(change: &ConfigChange, live: &LiveConfig) -> Result<BTreeMap<String, String>, ApiError> {
     let per_broker = !change.resource.name.is_empty();
     let before = if per_broker { live.broker_values() } else { live.cluster_values() };
     let values = broker_values(change, before, live)?;
-    live.try_change(&values, per_broker).map_err(|error| invalid_request(error.to_string()))
+    live.try_change(&values, per_broker).map_err(|error| invalid_request(error.to_string()))?;
+    Ok(values)
+}
+
+/// Turns APPEND and SUBTRACT of a TLS or SASL list into SET. The controller would start from Kafka's default instead of
+/// this broker's static value, and so enable what the broker had disabled.
+fn resolve_security_lists(change: &mut ConfigChange, values: &BTreeMap<String, String>) {
+    for op in &mut change.ops {
+        let is_security =
+            definition(&op.key).is_some_and(|def| def.name.starts_with("ssl.") || def.name.starts_with("sasl."));
+        if is_security && matches!(op.op, ConfigOpKind::Append | ConfigOpKind::Subtract) {
+            op.op = ConfigOpKind::Set;
+            op.value = values.get(&op.key).cloned();
+        }
+    }
 }
 
 /// The dynamic values after the change. Each value that it sets is validated on its own.
@@ -231,12 +253,11 @@ fn broker_values(
     live: &LiveConfig,
 ) -> Result<BTreeMap<String, String>, ApiError> {
     let per_broker = !change.resource.name.is_empty();
-    let default_of = |key: &str| match definition(key) {
-        Some(def) => Ok((
-            def.kind,
-            live.settings().explicit(key).map_or(def.default.unwrap_or("").to_owned(), |s| s.value.clone()),
-        )),
-        None => Err(invalid_config(format!("{key} is not a broker setting"))),
+    let explicit = |key: &str| live.settings().explicit(key).map(|set| set.value.clone());
+    let default_of = |key: &str| {
+        let def = definition(key).ok_or_else(|| invalid_config(format!("{key} is not a broker setting")))?;
+        let inherited = || broker::base_name(key).and_then(|base| live.broker_value(base).or_else(|| explicit(base)));
+        Ok((def.kind, explicit(key).or_else(inherited).unwrap_or_else(|| def.default.unwrap_or("").to_owned())))
     };
 
     let (values, set) = apply_ops(change, before, &default_of)?;

@@ -25,6 +25,7 @@ pub fn check_report(settings: Settings, mut refused: Vec<ConfigError>) -> (Strin
         settings.initial_topics.iter().map(|new| ("applied", format!("topic {} (KAFKA_CREATE_TOPICS)", new.name))),
     );
     lines.extend(settings.unknown_variables().into_iter().map(|variable| ("ignored", variable)));
+    lines.extend(settings.misplaced().into_iter().map(|notice| ("ignored", notice)));
     lines.extend(settings.translated.iter().map(|(key, notice)| ("translated", format!("{key}: {notice}"))));
 
     match LiveConfig::new(settings) {

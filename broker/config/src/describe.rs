@@ -123,10 +123,10 @@ pub fn broker(config: &LiveConfig) -> Vec<Entry> {
         .collect();
 
     let own = config.settings().iter().map(|(key, _)| key.to_owned());
-    let dynamic = config.broker_values();
+    let dynamic = config.broker_values().into_keys().chain(config.cluster_values().into_keys());
     let is_authorizer_key = |key: &str| AUTHORIZER_KEYS.contains(&key);
     let is_other = |key: &String| broker::find(key).is_none() || is_authorizer_key(key);
-    let others: BTreeSet<String> = own.chain(dynamic.into_keys()).filter(is_other).collect();
+    let others: BTreeSet<String> = own.chain(dynamic).filter(is_other).collect();
 
     for key in &others {
         let def = definition(key).filter(|_| !is_authorizer_key(key));

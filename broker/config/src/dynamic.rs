@@ -7,6 +7,7 @@ use std::sync::Arc;
 use arc_swap::{ArcSwap, ArcSwapOption};
 use millrace_metadata::config::{Dynamic, TopicConfig, revision};
 use millrace_metadata::named_config::RevisionId;
+use millrace_metadata::names::escape_controls;
 use millrace_metadata::{ApiError, ErrorCode, Image};
 use millrace_security::tls::TlsContext;
 use tokio::sync::watch;
@@ -16,6 +17,7 @@ use crate::build::build;
 use crate::defaults::fallback;
 use crate::error::ConfigError;
 use crate::flush;
+use crate::listener_changes::Outcome;
 use crate::revision_overlay::{self, MIN_ISR};
 use crate::settings::{Settings, definition};
 
@@ -28,6 +30,15 @@ struct DynamicValues {
     /// The cluster-wide values in the image. `cluster` differs from them while this broker has a pending revision.
     committed: Values,
     pending_revision: Option<Option<RevisionId>>,
+}
+
+impl DynamicValues {
+    /// The values that `old` lacks.
+    fn added_since<'a>(&'a self, old: &'a DynamicValues) -> impl Iterator<Item = (&'a String, &'a String)> {
+        let broker = self.broker.iter().filter(|(key, value)| old.broker.get(*key) != Some(value));
+        let cluster = self.cluster.iter().filter(|(key, value)| old.cluster.get(*key) != Some(value));
+        broker.chain(cluster)
+    }
 }
 
 /// The effective configuration, with change notifications.
@@ -112,8 +123,11 @@ impl LiveConfig {
             pending_revision,
         };
 
-        let config = match build(&self.settings, &|key| dynamic_value(&dynamic, key)) {
-            Ok(config) => Arc::new(config),
+        let config = match Outcome::of(&self.settings, &|key| dynamic_value(&dynamic, key)) {
+            Ok(outcome) => {
+                self.warn_about_ignored(&outcome, dynamic.added_since(&old));
+                Arc::new(outcome.config)
+            }
             Err(error) => {
                 // Each value was validated when it was set, but may conflict with this broker's static settings.
                 tracing::warn!(%error, "dynamic configuration conflicts with this broker's settings; keeping the previous one");
@@ -131,19 +145,42 @@ impl LiveConfig {
         changed
     }
 
+    fn warn_about_ignored<'a>(&self, outcome: &Outcome<'_>, added: impl Iterator<Item = (&'a String, &'a String)>) {
+        let ignored = added.filter(|(key, value)| outcome.is_ignored(key, value));
+        let keys: Vec<&str> = ignored.map(|(key, _)| key.as_str()).collect();
+        if !keys.is_empty() {
+            tracing::warn!("these settings are recognized but have no effect: {}", escape_controls(&keys.join(", ")));
+        }
+
+        // The static settings may have changed since the values were validated.
+        if let Err(reason) = self.check_sasl_change(outcome) {
+            tracing::warn!("a dynamic setting has no effect: {reason}");
+        }
+    }
+
+    fn check_sasl_change(&self, outcome: &Outcome<'_>) -> Result<(), String> {
+        if outcome.config.sasl == self.current.load().sasl { Ok(()) } else { outcome.check_sasl() }
+    }
+
     /// Validates a change without applying it. `changed` holds all dynamic values after the change.
     pub fn try_change(&self, changed: &BTreeMap<String, String>, per_broker: bool) -> Result<(), ConfigError> {
-        let mut dynamic = (*self.dynamic.load_full()).clone();
+        let old = self.dynamic.load_full();
+        let mut dynamic = (*old).clone();
         if per_broker {
             dynamic.broker = Arc::new(changed.clone());
         } else {
             dynamic.cluster = Arc::new(changed.clone());
         }
 
-        let config = build(&self.settings, &|key| dynamic_value(&dynamic, key))?;
+        let outcome = Outcome::of(&self.settings, &|key| dynamic_value(&dynamic, key))?;
+        self.check_sasl_change(&outcome).map_err(ConfigError::Invalid)?;
+        for (key, value) in dynamic.added_since(&old) {
+            outcome.check_restriction(key, value).map_err(ConfigError::Invalid)?;
+        }
+
         // Only this broker has the certificate files, so only it can validate them.
         let current = self.current.load();
-        let changed = config.tls.iter().filter(|(name, tls)| current.tls.get(*name) != Some(tls));
+        let changed = outcome.config.tls.iter().filter(|(name, tls)| current.tls.get(*name) != Some(tls));
         for (name, tls) in changed {
             let old = current.tls.get(name).and_then(|old| TlsContext::load(old).ok());
             let new = TlsContext::load(tls);

@@ -19,6 +19,7 @@ mod initial_topics;
 mod initial_users;
 mod jaas_file;
 mod legacy;
+mod listener_changes;
 mod listener_prefix;
 pub mod listeners;
 mod login_module;
@@ -50,6 +51,7 @@ pub use container::Container;
 pub use dynamic::LiveConfig;
 pub use environment::utf8_variables;
 pub use error::ConfigError;
+pub use listener_changes::changes_sasl_users;
 pub use metrics::{Level, Names};
 pub use oauth::{JwksLocation, JwksServer, JwksSource, TokenConfig};
 pub use print::print;
@@ -65,6 +67,8 @@ pub use unenforced::Unenforced;
 #[doc(hidden)]
 pub use {JwksLocation as KeyPlace, JwksServer as KeyServer, JwksSource as KeySource, utf8_variables as readable};
 
+#[cfg(test)]
+mod dynamic_tests;
 #[cfg(test)]
 mod sasl_tests;
 #[cfg(test)]

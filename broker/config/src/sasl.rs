@@ -11,9 +11,9 @@ use crate::login_module::{HANDLER, JAAS, entry, first_set, names};
 use crate::oauth::{TokenConfig, tokens};
 use crate::reader::Reader;
 
-const MECHANISMS: &str = "sasl.enabled.mechanisms";
+pub(super) const MECHANISMS: &str = "sasl.enabled.mechanisms";
 const REAUTH: &str = "connections.max.reauth.ms";
-const INTER_BROKER_MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
+pub(super) const INTER_BROKER_MECHANISM: &str = "sasl.mechanism.inter.broker.protocol";
 const CONTROLLER_MECHANISM: &str = "sasl.mechanism.controller.protocol";
 
 /// Settings that can be overridden under `listener.name.<name>.`. All but the first can also be overridden under

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use millrace_metadata::command::NewTopic;
-use millrace_metadata::config::{self, ConfigDef, Support, broker, nearest, properties};
+use millrace_metadata::config::{self, ConfigDef, Support, broker, group, nearest, properties, topic};
 use millrace_metadata::scram::ScramUser;
 use millrace_metadata::text::decode;
 use millrace_security::sasl::jaas::JaasFile;
@@ -276,7 +276,7 @@ impl Settings {
             Some(def) if def.support == Support::KnownUnused => Some(set.value.trim()) != def.default,
             _ => true,
         };
-        let known = self.iter().filter(|(key, set)| !is_unknown_variable(key, set));
+        let known = self.iter().filter(|(key, set)| !is_unknown_variable(key, set) && resource_hint(key).is_none());
         known.filter(|(key, set)| !self.has_effect(key) && is_non_default(key, set)).map(|(key, _)| key).collect()
     }
 
@@ -284,6 +284,14 @@ impl Settings {
     pub fn unknown_variables(&self) -> Vec<String> {
         let unknown = self.iter().filter(|(key, set)| is_unknown_variable(key, set));
         unknown.map(|(key, set)| format!("{}{}", set.source, hint(key))).collect()
+    }
+
+    /// Settings of topics and groups, which Kafka ignores in a broker's configuration, each with the remedy.
+    pub fn misplaced(&self) -> Vec<String> {
+        let given = self.iter().filter(|(key, set)| !is_unknown_variable(key, set));
+        given
+            .filter_map(|(key, set)| Some(format!("{key} ({}) has no effect{}", set.source, resource_hint(key)?)))
+            .collect()
     }
 
     /// Whether Millrace uses the setting. A per-listener setting must be supported and its listener must exist.
@@ -314,7 +322,12 @@ fn check(key: &str, setting: &Setting) -> Result<(), ConfigError> {
     let from = setting.source.to_string();
     let Some(def) = definition(key) else {
         // Other programs use `KAFKA_*` variables too. Kafka ignores them, and Millrace logs a warning.
-        if broker::is_ignored(key) || (is_unknown_variable(key, setting) && !environment::is_safety_critical(key)) {
+        let is_harmless = if is_unknown_variable(key, setting) {
+            !environment::is_safety_critical(key)
+        } else {
+            broker::is_ignored(key) || resource_hint(key).is_some()
+        };
+        if is_harmless {
             return Ok(());
         }
         return Err(ConfigError::Unknown { key: key.to_owned(), from, hint: hint(key) });
@@ -341,7 +354,29 @@ pub fn definition(key: &str) -> Option<&'static ConfigDef> {
     broker::find(broker::base_name(key).unwrap_or(key))
 }
 
+/// The remedy, if only topics or groups have this setting.
+fn resource_hint(key: &str) -> Option<String> {
+    if definition(key).is_some() {
+        return None;
+    }
+
+    let (resource, broker_key) = if config::find(topic::TABLE, key).is_some() {
+        ("topic", topic::synonyms(key).first().map(|(name, _)| *name))
+    } else {
+        config::find(group::TABLE, key)?;
+        ("group", group::synonym(key))
+    };
+    Some(match broker_key {
+        Some(name) => format!("; it is a {resource} setting, and brokers call it {name}"),
+        None => format!("; it is a {resource} setting, so set it on each {resource}"),
+    })
+}
+
 fn hint(key: &str) -> String {
+    if let Some(hint) = resource_hint(key) {
+        return hint;
+    }
+
     match nearest(broker::all().iter().copied(), key) {
         Some(def) => format!("; did you mean {}?", def.name),
         None => "; remove it or correct its name (--print-config lists all settings)".to_owned(),
@@ -419,6 +454,26 @@ mod tests {
         let error = gather(&["log.retention.hour=1"]).unwrap_err().to_string();
         assert!(error.contains("did you mean log.retention.hours?"), "{error}");
         assert!(gather(&["xyzzy=1"]).unwrap_err().to_string().contains("xyzzy"));
+    }
+
+    #[test]
+    fn topic_and_group_settings_pass_with_the_name_that_brokers_use() {
+        let given = ["file.delete.delay.ms=1", "share.auto.offset.reset=earliest", "compression.type=lz4"];
+        let settings = gather(&given).unwrap();
+        let expected = [
+            "file.delete.delay.ms (--override) has no effect; it is a topic setting, and brokers call it log.segment.delete.delay.ms",
+            "share.auto.offset.reset (--override) has no effect; it is a group setting, so set it on each group",
+        ];
+        assert_eq!(settings.misplaced(), expected);
+        assert!(settings.without_effect().is_empty());
+
+        for def in topic::TABLE.iter().chain(group::TABLE).filter(|def| definition(def.name).is_none()) {
+            assert_eq!(gather(&[&format!("{}=1", def.name)]).unwrap().misplaced().len(), 1, "{}", def.name);
+        }
+
+        let variable = [("KAFKA_RETENTION_MS".to_owned(), "1".to_owned())];
+        let error = Settings::load(None, variable.into_iter(), &[]).unwrap_err().to_string();
+        assert!(error.contains("brokers call it log.retention.ms"), "{error}");
     }
 
     #[test]

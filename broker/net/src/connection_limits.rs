@@ -1,5 +1,5 @@
-//! Limits on total connections, connections per IP address and the creation rate. They can change at run time. A
-//! listener with its own limits has its own limiter, which applies before the broker's.
+//! Limits on total connections, connections per IP address and the creation rate. They can change at run time. Each
+//! listener has its own limiter, which applies before the broker's.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;

@@ -1,13 +1,15 @@
 //! Binds listeners, accepts connections and shuts them down gracefully.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use millrace_security::audit::{self, Entry, Event};
-use millrace_security::sasl::Session;
+use millrace_security::sasl::{SaslConfig, Session};
 use millrace_security::{LogRateLimit, Principal};
 use millrace_tasks::critical;
 use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
@@ -177,6 +179,9 @@ struct Inner<S> {
     shared: Arc<Shared<S>>,
     options: NetOptions,
     limiter: Arc<ConnectionLimiter>,
+    /// Every listener has one, so that a limit that is set later counts the open connections.
+    listener_limiters: BTreeMap<Arc<str>, Arc<ConnectionLimiter>>,
+    sasl_listeners: BTreeMap<String, Arc<ArcSwap<SaslConfig>>>,
     handshakes: Handshakes,
     next_id: AtomicU64,
     log_limit: LogRateLimit,
@@ -185,6 +190,12 @@ struct Inner<S> {
 impl<S: Service> Server<S> {
     /// Starts accepting on all listeners.
     pub fn start(listeners: Vec<BoundListener>, options: NetOptions, service: Arc<S>) -> Self {
+        let listener_limiters = listeners.iter().map(|BoundListener { name, .. }| {
+            (name.clone(), ConnectionLimiter::new(options.listener_limits.get(&**name).cloned().unwrap_or_default()))
+        });
+        let sasl_listeners =
+            options.sasl_listeners.iter().map(|(name, sasl)| (name.clone(), Arc::new(ArcSwap::new(sasl.clone()))));
+
         let inner = Arc::new(Inner {
             shared: Arc::new(Shared {
                 service,
@@ -197,6 +208,8 @@ impl<S: Service> Server<S> {
                 shutdown: CancellationToken::new(),
             }),
             limiter: ConnectionLimiter::new(options.limits.clone()),
+            listener_limiters: listener_limiters.collect(),
+            sasl_listeners: sasl_listeners.collect(),
             handshakes: Handshakes::default(),
             options,
             next_id: AtomicU64::new(1),
@@ -205,7 +218,7 @@ impl<S: Service> Server<S> {
 
         let tasks = TaskTracker::new();
         for BoundListener { name, sockets, tls, .. } in listeners {
-            let listener_limiter = inner.options.listener_limits.get(&*name).cloned().map(ConnectionLimiter::new);
+            let listener_limiter = inner.listener_limiters[&name].clone();
             let is_inter_broker = inner.options.inter_broker_listener.as_deref() == Some(&*name);
             let reserve = if is_inter_broker { INTER_BROKER_RESERVE } else { 0 };
             for socket in sockets {
@@ -272,6 +285,22 @@ impl<S: Service> Server<S> {
         self.inner.limiter.set(limits);
     }
 
+    /// Replaces the listeners' own limits. A listener that is not named has none. Existing connections stay open.
+    pub fn set_listener_limits(&self, limits: &BTreeMap<String, ConnLimits>) {
+        for (name, limiter) in &self.inner.listener_limiters {
+            limiter.set(limits.get(&**name).cloned().unwrap_or_default());
+        }
+    }
+
+    /// Replaces the configuration of SASL listeners for later handshakes. Authenticated sessions continue.
+    pub fn set_sasl(&self, configs: &BTreeMap<String, Arc<SaslConfig>>) {
+        for (name, current) in &self.inner.sasl_listeners {
+            if let Some(config) = configs.get(name) {
+                current.store(config.clone());
+            }
+        }
+    }
+
     /// Number of open connections.
     pub fn connections(&self) -> u64 {
         self.stats().open.load(Ordering::Relaxed)
@@ -301,7 +330,7 @@ impl<S: Service> Server<S> {
 struct Acceptor {
     listener: Arc<str>,
     socket: TcpListener,
-    listener_limiter: Option<Arc<ConnectionLimiter>>,
+    listener_limiter: Arc<ConnectionLimiter>,
     /// Connections allowed above the broker's total limit.
     reserve: usize,
     tls: Option<Arc<ListenerTls>>,
@@ -358,13 +387,10 @@ impl Acceptor {
     async fn accept(
         &self,
         broker_limiter: &Arc<ConnectionLimiter>,
-    ) -> io::Result<(TcpStream, SocketAddr, (Option<Slot>, Slot))> {
+    ) -> io::Result<(TcpStream, SocketAddr, (Slot, Slot))> {
         let (stream, peer) = self.socket.accept().await?;
-        let listener_limiter = match &self.listener_limiter {
-            Some(limiter) => Some(limiter.acquire(0).await),
-            None => None,
-        };
-        Ok((stream, peer, (listener_limiter, broker_limiter.acquire(self.reserve).await)))
+        let listener_slot = self.listener_limiter.acquire(0).await;
+        Ok((stream, peer, (listener_slot, broker_limiter.acquire(self.reserve).await)))
     }
 }
 
@@ -421,10 +447,10 @@ fn configure_socket(stream: &TcpStream, options: &NetOptions) -> io::Result<Sock
 impl<S: Service> Inner<S> {
     /// On a SASL listener, the connection starts unauthenticated even if it has a client certificate.
     fn conn(&self, id: u64, listener: Arc<str>, local: SocketAddr, peer: SocketAddr, principal: Principal) -> Conn {
-        let sasl = self.options.sasl_listeners.get(&*listener).cloned();
+        let sasl = self.sasl_listeners.get(&*listener).cloned();
         let conn = Conn::unauthenticated(id, listener, local, peer);
         match sasl {
-            Some(sasl) => conn.with_sasl(Session::new(sasl)),
+            Some(sasl) => conn.with_sasl(Session::following(sasl)),
             None => {
                 conn.set_principal(principal);
                 conn

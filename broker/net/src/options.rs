@@ -84,11 +84,11 @@ pub struct NetOptions {
     pub max_request_bytes: usize,
     /// Maximum frame size before authentication (`sasl.server.max.receive.size`).
     pub max_unauthenticated_bytes: usize,
-    /// SASL settings, by listener name.
+    /// Initial SASL settings, by listener name.
     pub sasl_listeners: BTreeMap<String, Arc<SaslConfig>>,
     /// Initial broker-wide connection limits.
     pub limits: ConnLimits,
-    /// Additional limits, by listener name.
+    /// Initial additional limits, by listener name.
     pub listener_limits: BTreeMap<String, ConnLimits>,
     /// The inter-broker listener, if clients use others. It has reserved slots, so that clients cannot lock brokers
     /// out.

@@ -2,7 +2,7 @@
 //! users). `PEER=kafka` runs the single-broker tests against Apache Kafka.
 
 mod audit;
-mod broker;
+pub mod broker;
 mod cluster;
 mod controllers;
 mod delegation;

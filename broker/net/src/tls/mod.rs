@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 
 use fingerprint::Fingerprint;
 pub use read_ahead::ReadAhead;
-pub use reload::watch;
+pub use reload::{apply, watch};
 
 // Former name.
 #[doc(hidden)]

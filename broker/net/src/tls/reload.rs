@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use millrace_config::LiveConfig;
+use millrace_config::{BrokerConfig, LiveConfig};
 use tokio::time::Instant;
 
 use super::{ListenerTls, TlsListeners};
@@ -27,9 +27,9 @@ pub async fn watch(listeners: Arc<TlsListeners>, live: Arc<LiveConfig>) {
         let all = listeners.clone();
         let config = live.current();
         let check = tokio::task::spawn_blocking(move || {
-            for tls in all.iter() {
-                let reloaded = config.tls.get(tls.listener()).is_some_and(|settings| refresh(tls, settings));
-                if reloaded || warning_due {
+            apply(&all, &config);
+            if warning_due {
+                for tls in all.iter() {
                     warn_if_expiring(tls);
                 }
             }
@@ -45,18 +45,19 @@ pub async fn watch(listeners: Arc<TlsListeners>, live: Arc<LiveConfig>) {
     }
 }
 
-/// Returns whether new certificates were loaded.
-fn refresh(tls: &ListenerTls, settings: &millrace_security::tls::TlsSettings) -> bool {
-    let listener = tls.listener();
-    match tls.refresh(settings) {
-        Ok(false) => false,
-        Ok(true) => {
-            tracing::info!(listener, subject = tls.context().subject(), "reloaded certificates");
-            true
-        }
-        Err(error) => {
-            tracing::warn!(listener, %error, "failed to reload certificates; keeping the previous ones");
-            false
+/// Reloads each listener whose settings or files have changed. Blocks on disk I/O.
+pub fn apply(listeners: &TlsListeners, config: &BrokerConfig) {
+    for tls in listeners.iter() {
+        let listener = tls.listener();
+        let Some(settings) = config.tls.get(listener) else { continue };
+
+        match tls.refresh(settings) {
+            Ok(false) => {}
+            Ok(true) => {
+                tracing::info!(listener, subject = tls.context().subject(), "reloaded certificates");
+                warn_if_expiring(tls);
+            }
+            Err(error) => tracing::warn!(listener, %error, "failed to reload certificates; keeping the previous ones"),
         }
     }
 }

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use arc_swap::ArcSwap;
 use millrace_metadata::ErrorCode;
 
 use super::exchange::Exchange;
@@ -112,7 +113,10 @@ impl AuthError {
 /// The SASL state machine of one connection.
 #[derive(Debug)]
 pub struct Session {
+    /// As of the last handshake.
     config: Arc<SaslConfig>,
+    /// Set if the listener's configuration can change.
+    latest_config: Option<Arc<ArcSwap<SaslConfig>>>,
     phase: Phase,
     /// Fixed by the first authentication.
     identity: Option<(Mechanism, Principal)>,
@@ -141,6 +145,7 @@ impl Session {
     pub fn new(config: Arc<SaslConfig>) -> Self {
         Self {
             config,
+            latest_config: None,
             phase: Phase::Start,
             identity: None,
             by_token: false,
@@ -148,6 +153,12 @@ impl Session {
             expires: None,
             last_reauth: None,
         }
+    }
+
+    /// A session whose handshakes use the latest configuration, so that a removed user cannot re-authenticate.
+    pub fn following(config: Arc<ArcSwap<SaslConfig>>) -> Self {
+        let current = config.load_full();
+        Self { latest_config: Some(config), ..Self::new(current) }
     }
 
     /// Whether the next frame is a raw token without a header, as clients that predate SaslAuthenticate send it.
@@ -192,6 +203,9 @@ impl Session {
     pub fn handshake(&mut self, name: &str, framed: bool, now: Instant, nonce: String) -> Result<(), AuthError> {
         if self.identity.is_some() {
             self.begin_reauthentication(now)?;
+        }
+        if let Some(latest) = &self.latest_config {
+            self.config = latest.load_full();
         }
 
         let mechanism = Mechanism::from_name(name).filter(|mechanism| self.config.mechanisms.contains(mechanism));

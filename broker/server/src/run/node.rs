@@ -53,6 +53,9 @@ fn warn_about_ignored_settings(live: &LiveConfig) {
     if !unused.is_empty() {
         tracing::warn!("these settings are recognized but have no effect: {}", unused.join(", "));
     }
+    for notice in live.settings().misplaced() {
+        tracing::warn!("{notice}");
+    }
     for (key, notice) in &live.settings().translated {
         tracing::warn!("{key} is from an earlier Kafka version: {notice}");
     }

@@ -22,7 +22,7 @@ use millrace_net::tls::{self, TlsListeners};
 use millrace_net::{BoundListener, ConnLimits, NetOptions, Server, Timeouts};
 use millrace_replica::{LogDir, MaintenanceOptions};
 use millrace_security::iam::AccessKeys;
-use millrace_security::sasl::{SaslConfig, ScramCredentialCache};
+use millrace_security::sasl::{JwtValidator, SaslConfig, ScramCredentialCache};
 use millrace_state::Defaults;
 use millrace_tasks::restarting;
 
@@ -41,7 +41,7 @@ pub fn net_options(config: &BrokerConfig) -> NetOptions {
         max_request_bytes: net.request_max_bytes,
         max_unauthenticated_bytes: config.sasl.max_receive_bytes,
         limits: conn_limits(config),
-        listener_limits: net.listener_limits.iter().map(|(name, own)| (name.clone(), listener_limits(own))).collect(),
+        listener_limits: listener_limits(config),
         inter_broker_listener: (config.listeners.len() > 1).then(|| config.inter_broker_listener.clone()),
         timeouts: Timeouts { idle: net.max_idle_ms.map_or(IDLE_NEVER, Duration::from_millis), ..Timeouts::default() },
         send_buffer: net.send_buffer,
@@ -52,30 +52,60 @@ pub fn net_options(config: &BrokerConfig) -> NetOptions {
     }
 }
 
-/// The SASL configuration of each SASL listener.
-pub fn sasl_configs(
-    config: &BrokerConfig,
-    scram: &Arc<ScramCredentialCache>,
-    keys: &TokenKeys,
-    access_keys: Option<&Arc<AccessKeys>>,
-) -> BTreeMap<String, Arc<SaslConfig>> {
-    let one = |(name, listener): (&String, &SaslListener)| {
-        let lifetimes = listener.lifetimes.iter().map(|(mechanism, ms)| (*mechanism, Duration::from_millis(*ms)));
-        let sasl = SaslConfig {
-            mechanisms: listener.mechanisms.clone(),
-            plain: listener.plain.clone(),
-            scram: scram.clone(),
-            lifetimes: lifetimes.collect(),
-            tokens: keys.rules(name),
+/// The credentials and keys that SASL listeners use besides their settings.
+#[derive(Clone)]
+pub struct SaslSources {
+    scram: Arc<ScramCredentialCache>,
+    /// By listener.
+    token_rules: BTreeMap<String, Arc<JwtValidator>>,
+    access_keys: Option<Arc<AccessKeys>>,
+}
+
+impl SaslSources {
+    /// `config` has only the static settings.
+    pub fn new(
+        config: &BrokerConfig,
+        scram: Arc<ScramCredentialCache>,
+        keys: &TokenKeys,
+        access_keys: Option<Arc<AccessKeys>>,
+    ) -> SaslSources {
+        let token_rules = config.sasl.listeners.keys().filter_map(|name| Some((name.clone(), keys.rules(name)?)));
+        SaslSources {
+            scram,
+            token_rules: token_rules.collect(),
             // Keys that only `aws.listeners` needs must not open an OAUTHBEARER listener.
-            access_keys: access_keys.filter(|_| config.sasl.access_keys.is_some()).cloned(),
-            clock: unix_time,
+            access_keys: access_keys.filter(|_| config.sasl.access_keys.is_some()),
+        }
+    }
+
+    /// The SASL configuration of each SASL listener.
+    fn configs(&self, config: &BrokerConfig) -> BTreeMap<String, Arc<SaslConfig>> {
+        let one = |(name, listener): (&String, &SaslListener)| {
+            let lifetimes = listener.lifetimes.iter().map(|(mechanism, ms)| (*mechanism, Duration::from_millis(*ms)));
+            let sasl = SaslConfig {
+                mechanisms: listener.mechanisms.clone(),
+                plain: listener.plain.clone(),
+                scram: self.scram.clone(),
+                lifetimes: lifetimes.collect(),
+                tokens: self.token_rules.get(name).cloned(),
+                access_keys: self.access_keys.clone(),
+                clock: unix_time,
+            };
+
+            (name.clone(), Arc::new(sasl))
         };
 
-        (name.clone(), Arc::new(sasl))
-    };
+        config.sasl.listeners.iter().map(one).collect()
+    }
+}
 
-    config.sasl.listeners.iter().map(one).collect()
+/// Updates `net` and the certificates with the dynamic settings. They may lock clients out, so this must precede the
+/// first connection.
+pub fn apply_dynamic_settings(net: &mut NetOptions, tls: &TlsListeners, sasl: &SaslSources, config: &BrokerConfig) {
+    net.limits = conn_limits(config);
+    net.listener_limits = listener_limits(config);
+    net.sasl_listeners = sasl.configs(config);
+    tokio::task::block_in_place(|| tls::apply(tls, config));
 }
 
 /// Wall-clock time since the Unix epoch.
@@ -83,7 +113,7 @@ pub fn unix_time() -> Duration {
     Duration::from_millis(u64::try_from(Clock.now_ms()).unwrap_or_default())
 }
 
-pub fn conn_limits(config: &BrokerConfig) -> ConnLimits {
+fn conn_limits(config: &BrokerConfig) -> ConnLimits {
     let net = &config.network;
     ConnLimits {
         total: net.max_connections.min(file_limit::for_connections(config.log_dirs.len())),
@@ -93,23 +123,28 @@ pub fn conn_limits(config: &BrokerConfig) -> ConnLimits {
     }
 }
 
-fn listener_limits(own: &ListenerLimits) -> ConnLimits {
-    let none = ConnLimits::default();
-    ConnLimits {
-        total: own.max_connections.unwrap_or(none.total),
-        per_second: own.max_creation_rate.unwrap_or(none.per_second),
-        ..none
-    }
+fn listener_limits(config: &BrokerConfig) -> BTreeMap<String, ConnLimits> {
+    let limits = |own: &ListenerLimits| {
+        let none = ConnLimits::default();
+        ConnLimits {
+            total: own.max_connections.unwrap_or(none.total),
+            per_second: own.max_creation_rate.unwrap_or(none.per_second),
+            ..none
+        }
+    };
+    config.network.listener_limits.iter().map(|(name, own)| (name.clone(), limits(own))).collect()
 }
 
-/// Pushes dynamic configuration to components that do not read it on each use.
-pub async fn follow_settings(live: Arc<LiveConfig>, server: Arc<Server<Dispatcher>>) {
+/// Pushes dynamic configuration to the listeners, which do not read it on each use.
+pub async fn follow_settings(live: Arc<LiveConfig>, server: Arc<Server<Dispatcher>>, sasl: SaslSources) {
     let mut changes = live.subscribe();
     // The configuration may have changed since the components were built.
     changes.mark_changed();
     while changes.changed().await.is_ok() {
         let config = changes.borrow_and_update().clone();
         server.set_limits(conn_limits(&config));
+        server.set_listener_limits(&listener_limits(&config));
+        server.set_sasl(&sasl.configs(&config));
     }
 }
 

@@ -302,7 +302,7 @@ async fn serve(
     let keys = std::mem::take(&mut base.keys);
     let access_keys = base.access_keys.take();
     let aws_keys = access_keys.as_ref().map(|file| file.keys.clone());
-    net.sasl_listeners = options::sasl_configs(&config, &scram, &keys, aws_keys.as_ref());
+    let sasl = options::SaslSources::new(&config, scram.clone(), &keys, aws_keys.clone());
 
     let (coordinators, marker_tasks) = Coordinators::start(&config, &base.replicas);
     let groups = coordinators.groups.clone();
@@ -336,7 +336,7 @@ async fn serve(
 
     let addresses = endpoints::display_addresses(&config, &bound);
     let broker = Arc::new(assemble(&base, metadata, handle.epoch.clone(), coordinators, loggers));
-    net.limits = options::conn_limits(&base.live.current());
+    options::apply_dynamic_settings(&mut net, &base.tls, &sasl, &base.live.current());
 
     let server = Arc::new(Dispatcher(broker.clone()).serve(bound, net));
     tasks.critical("replication", Replication::of(&broker).run());
@@ -345,7 +345,8 @@ async fn serve(
     tasks.critical("token-keys", keys.refresh());
 
     let live = base.live.clone();
-    tasks.restarting("connection-limits", server.clone(), move |server| options::follow_settings(live.clone(), server));
+    let follow_settings = move |server| options::follow_settings(live.clone(), server, sasl.clone());
+    tasks.restarting("connection-limits", server.clone(), follow_settings);
     start_storage_tasks(&mut tasks, &broker, &data);
     if let Some(file) = access_keys {
         tasks.critical("access-keys", file.follow());

@@ -214,7 +214,7 @@ mod tests {
         assert_eq!(validate_broker("listener.name.a.ssl.keystore.location", "x", true), Ok(()));
         assert!(validate_broker("listener.name.a.ssl.keystore.location", "x", false).is_err());
         assert!(validate_broker("listener.name.a.ssl.client.auth", "x", true).is_err());
-        assert!(validate_broker("listener.name.a.max.connections", "1", true).is_err());
+        assert_eq!(validate_broker("listener.name.a.max.connections", "1", false), Ok(()));
         assert!(validate_broker("no.such.setting", "x", true).is_err());
     }
 

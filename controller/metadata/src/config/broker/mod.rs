@@ -17,7 +17,7 @@ pub mod transactions;
 use std::sync::LazyLock;
 
 pub use self::ignored::{RENAMED, is_ignored};
-use super::def::{Check, ConfigDef, Dynamic, Kind, SetBy};
+use super::def::{Check, ConfigDef, Dynamic, Kind, SetBy, Support};
 
 /// A setting that only its node may set.
 const fn def(name: &'static str, kind: Kind, default: &'static str, check: Check, doc: &'static str) -> ConfigDef {
@@ -111,36 +111,41 @@ pub fn synonyms(name: &str) -> Vec<&str> {
     }
 }
 
+/// Settings of a listener that may be cluster-wide defaults.
+const CLUSTER_WIDE_LISTENER_SETTINGS: &[&str] =
+    &["max.connection.creation.rate", "max.connections", "num.network.threads"];
+
 /// Returns the reason if a setting cannot be updated dynamically (`DynamicBrokerConfig.validateConfigs`).
 pub fn dynamic_update_error(name: &str, per_broker: bool) -> Option<String> {
-    if let Some(setting) = base_name(name) {
-        let is_changeable =
-            setting.starts_with("ssl.") && find(setting).is_some_and(|d| d.dynamic == Dynamic::PerBroker);
-        return match (is_changeable, per_broker) {
-            (true, true) => None,
-            (true, false) => Some(format!("{name} can be changed only for a specific broker")),
-            (false, _) => Some(format!("{name}: only a listener's ssl settings can be changed while the broker runs")),
-        };
-    }
-
-    let Some(def) = find(name) else {
+    let setting = base_name(name);
+    let Some(def) = find(setting.unwrap_or(name)) else {
         return Some(format!("{name} is not a broker setting"));
     };
 
-    match def.dynamic {
-        Dynamic::ReadOnly => {
-            Some(format!("{name} cannot be changed while the broker runs; set it in its configuration"))
-        }
-        Dynamic::PerBroker if is_security(name) => {
-            Some(format!("{name} can be changed only for one listener, with its listener.name. prefix"))
-        }
-        Dynamic::PerBroker if !per_broker => Some(format!("{name} can be changed only for a specific broker")),
-        Dynamic::PerBroker | Dynamic::ClusterWide => None,
+    // Kafka stores any setting of a listener. Ignoring a security setting would leave the listener open.
+    if def.dynamic == Dynamic::ReadOnly && (setting.is_none() || controls_access(def)) {
+        return Some(format!("{name} cannot be changed while the broker runs; set it in its configuration"));
     }
+    if setting.is_none() && describes_store(name) {
+        return Some(format!("{name} can be changed only for one listener, with its listener.name. prefix"));
+    }
+
+    let may_be_cluster_wide = match setting {
+        Some(setting) => CLUSTER_WIDE_LISTENER_SETTINGS.contains(&setting),
+        None => def.dynamic == Dynamic::ClusterWide,
+    };
+    (!per_broker && !may_be_cluster_wide).then(|| format!("{name} can be changed only for a specific broker"))
 }
 
-fn is_security(name: &str) -> bool {
-    name.starts_with("ssl.") || name.starts_with("sasl.") || name == "principal.builder.class"
+fn controls_access(def: &ConfigDef) -> bool {
+    let is_security = security::TABLE.iter().any(|known| known.name == def.name)
+        || ["allow.everyone.if.no.acl.found", "super.users"].contains(&def.name);
+    is_security && (def.support != Support::KnownUnused || def.kind == Kind::Class)
+}
+
+/// The settings of key stores and trust stores (`SslConfigs.RECONFIGURABLE_CONFIGS`).
+fn describes_store(name: &str) -> bool {
+    name.starts_with("ssl.keystore.") || name.starts_with("ssl.truststore.") || name == "ssl.key.password"
 }
 
 // Former names.
