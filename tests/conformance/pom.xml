@@ -3,9 +3,9 @@
   <groupId>millrace</groupId>
   <artifactId>conformance</artifactId>
   <version>1</version>
-  <description>Kafka 4.3.1: the peer broker, its command line tools and the message classes of the conformance run.</description>
+  <description>Kafka 4.4.0: the peer broker, its command line tools and the message classes of the conformance run.</description>
   <properties>
-    <kafka.version>4.3.1</kafka.version>
+    <kafka.version>4.4.0</kafka.version>
     <maven.compiler.source>17</maven.compiler.source>
     <maven.compiler.target>17</maven.compiler.target>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>

@@ -158,7 +158,7 @@ pub fn loss(key: &str, before: Option<&str>, now: Option<&str>) -> Option<String
         .then(|| format!("{key} becomes {now}, and was {before}: older records are deleted, for good."))
 }
 
-/// Looks up the built-in definition. All settings of Kafka 4.3 are known.
+/// Looks up the built-in definition. All settings of Kafka 4.4 are known.
 pub fn definition(kind: ResourceKind, key: &str) -> Option<&'static ConfigDef> {
     match kind {
         ResourceKind::Topic => find(topic::TABLE, key),

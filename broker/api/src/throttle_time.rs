@@ -102,9 +102,11 @@ with_throttle_time!(
     ShareGroupHeartbeatResponse,
     StreamsGroupDescribeResponse,
     StreamsGroupHeartbeatResponse,
+    StreamsGroupTopologyDescriptionUpdateResponse,
     SyncGroupResponse,
     TxnOffsetCommitResponse,
     UnregisterBrokerResponse,
+    UnregisterControllerResponse,
     UpdateFeaturesResponse,
 );
 

@@ -228,6 +228,10 @@ pub struct StreamsGroupsConfig {
     pub assignment_interval_ms: i32,
     pub initial_delay_ms: i32,
     pub standby_replicas: i32,
+    pub task_offset_interval_ms: i32,
+    pub acceptable_recovery_lag: i64,
+    /// The keys of the client tags that each member should have.
+    pub required_tags: Vec<String>,
     pub max_size: usize,
 }
 
@@ -389,6 +393,9 @@ pub(super) fn groups(read: &Reader<'_>, replication_pinned: bool) -> GroupsConfi
             assignment_interval_ms: read.number("group.streams.assignment.interval.ms"),
             initial_delay_ms: read.number("group.streams.initial.rebalance.delay.ms"),
             standby_replicas: read.number("group.streams.num.standby.replicas"),
+            task_offset_interval_ms: read.number("group.streams.task.offset.interval.ms"),
+            acceptable_recovery_lag: read.number("group.streams.acceptable.recovery.lag"),
+            required_tags: read.list("group.streams.rack.aware.assignment.tags"),
             max_size: read.number("group.streams.max.size"),
         },
     }

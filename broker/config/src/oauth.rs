@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use http::Uri;
-use millrace_metadata::config::list_items;
+use millrace_metadata::config::{list_items, parse_bool};
 use millrace_security::sasl::Mechanism;
 use millrace_security::tls::TlsSettings;
 
@@ -23,12 +23,26 @@ const CONNECT_TIMEOUT: &str = "sasl.login.connect.timeout.ms";
 const READ_TIMEOUT: &str = "sasl.login.read.timeout.ms";
 const ISSUER: &str = "sasl.oauthbearer.expected.issuer";
 const AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
+const ANY_ISSUER: &str = "sasl.oauthbearer.allow.unverified.issuer";
+const ANY_AUDIENCE: &str = "sasl.oauthbearer.allow.unverified.audience";
 const USER_CLAIM: &str = "sasl.oauthbearer.sub.claim.name";
 const SKEW: &str = "sasl.oauthbearer.clock.skew.seconds";
 
 /// Settings that can be overridden per listener, or per listener and mechanism.
-pub const LISTENER_KEYS: [&str; 10] =
-    [JWKS_URL, REFRESH, BACKOFF, BACKOFF_MAX, CONNECT_TIMEOUT, READ_TIMEOUT, ISSUER, AUDIENCE, USER_CLAIM, SKEW];
+pub const LISTENER_KEYS: [&str; 12] = [
+    JWKS_URL,
+    REFRESH,
+    BACKOFF,
+    BACKOFF_MAX,
+    CONNECT_TIMEOUT,
+    READ_TIMEOUT,
+    ISSUER,
+    AUDIENCE,
+    ANY_ISSUER,
+    ANY_AUDIENCE,
+    USER_CLAIM,
+    SKEW,
+];
 
 /// Kafka's default connect and read timeout for the JWKS endpoint.
 const DEFAULT_TIMEOUT_MS: u64 = 20_000;
@@ -40,6 +54,7 @@ pub struct TokenConfig {
     pub keys: Option<JwksSource>,
     pub issuer: Option<String>,
     pub audiences: Vec<String>,
+    pub allows_unverified_audience: bool,
     pub user_claim: String,
     pub skew_seconds: u64,
 }
@@ -105,10 +120,18 @@ pub(super) fn tokens(read: &Reader<'_>, listener: &str, iam_enabled: bool) -> Re
         }
     };
 
+    let is_on = |setting| value(setting).and_then(|value| parse_bool(&value)).unwrap_or_default();
+    if keys.is_some() && value(ISSUER).is_none() && !is_on(ANY_ISSUER) {
+        return Err(format!(
+            "listener {listener} cannot verify issuers, which {ANY_ISSUER}=false requires; set {ISSUER}"
+        ));
+    }
+
     Ok(Some(TokenConfig {
         keys,
         issuer: value(ISSUER),
         audiences: list_items(&value(AUDIENCE).unwrap_or_default()).into_iter().map(str::to_owned).collect(),
+        allows_unverified_audience: is_on(ANY_AUDIENCE),
         user_claim: value(USER_CLAIM).unwrap_or_default(),
         skew_seconds: value(SKEW).and_then(|seconds| seconds.parse().ok()).unwrap_or_default(),
     }))

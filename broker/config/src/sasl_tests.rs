@@ -121,6 +121,20 @@ fn tokens_must_be_signed_by_default() {
 }
 
 #[test]
+fn unverified_issuers_and_audiences_follow_their_settings() {
+    let signed = ["sasl.enabled.mechanisms=OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url=file:///etc/keys.json"];
+    let allows_any_audience = |more: &[&str]| {
+        let config = build(&[&[LISTENERS], &signed[..], more].concat()).unwrap();
+        config.sasl.listeners["SASL_PLAINTEXT"].tokens.as_ref().unwrap().allows_unverified_audience
+    };
+    let strict = "sasl.oauthbearer.allow.unverified.issuer=false";
+
+    assert!(error(&[&signed[..], &[strict]].concat()).contains("set sasl.oauthbearer.expected.issuer"));
+    assert!(!allows_any_audience(&[strict, "sasl.oauthbearer.expected.issuer=us"]));
+    assert!(allows_any_audience(&["listener.name.sasl_plaintext.sasl.oauthbearer.allow.unverified.audience=true"]));
+}
+
+#[test]
 fn jwks_endpoint_has_its_own_timeouts_and_truststore() {
     let prefix = "listener.name.sasl_plaintext.oauthbearer.sasl";
     let module = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required";

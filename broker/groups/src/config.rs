@@ -56,6 +56,10 @@ pub struct StreamsSettings {
     pub assignment_interval_ms: i32,
     pub initial_delay_ms: i32,
     pub standby_replicas: i32,
+    pub task_offset_interval_ms: i32,
+    pub acceptable_recovery_lag: i64,
+    /// The keys of the client tags that each member should have.
+    pub required_tags: Vec<String>,
     pub max_size: usize,
 }
 
@@ -93,6 +97,9 @@ impl Default for GroupSettings {
                 assignment_interval_ms: 1_000,
                 initial_delay_ms: 3_000,
                 standby_replicas: 0,
+                task_offset_interval_ms: 60_000,
+                acceptable_recovery_lag: 10_000,
+                required_tags: Vec::new(),
                 max_size: i32::MAX as usize,
             },
         }

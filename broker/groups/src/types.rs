@@ -191,7 +191,8 @@ pub struct OffsetCommit {
     pub instance_id: Option<String>,
     /// The retention time that versions 2–4 may request.
     pub retention_ms: Option<i64>,
-    /// The error for an unknown group: GROUP_ID_NOT_FOUND from version 9, ILLEGAL_GENERATION before.
+    /// The error for an unknown group: GROUP_ID_NOT_FOUND from OffsetCommit 9 and TxnOffsetCommit 6, ILLEGAL_GENERATION
+    /// before.
     pub unknown_group_error: ErrorCode,
     pub topics: Vec<CommitTopic>,
 }
@@ -203,7 +204,7 @@ impl OffsetCommit {
         (self.generation < 0 && is_group_empty) || (is_transactional && is_anonymous)
     }
 
-    /// Whether the request has version 9 or later.
+    /// Whether the request's version has STALE_MEMBER_EPOCH.
     pub(crate) fn supports_member_epoch(&self) -> bool {
         self.unknown_group_error == ErrorCode::GroupIdNotFound
     }

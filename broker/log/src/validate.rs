@@ -236,6 +236,8 @@ fn validate_records<S: Source>(
     let base = view.base_timestamp();
     let range = TimestampRange::new(spec);
     let needs_key = spec.config.cleanup_policy.compact && !view.is_control();
+    let is_limited = spec.origin == Origin::Client && view.codec() != 0;
+    let max_record_bytes = if is_limited { spec.config.max_decompressed_message_bytes } else { i32::MAX };
     let mut max_timestamp = NO_TIMESTAMP;
     let mut errors = Vec::new();
     let mut bad_timestamp = false;
@@ -243,6 +245,10 @@ fn validate_records<S: Source>(
 
     for index in 0..count {
         let record = skip_record(source).map_err(malformed)?;
+        if record.size > max_record_bytes {
+            return Err(AppendError::invalid("a decompressed record exceeds max.decompressed.message.bytes"));
+        }
+
         has_consecutive_deltas &= record.offset_delta == index;
         let timestamp = base.wrapping_add(record.timestamp_delta);
         max_timestamp = max_timestamp.max(timestamp);

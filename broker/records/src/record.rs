@@ -28,6 +28,8 @@ pub trait Source {
 /// The fixed fields and lengths of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RecordInfo {
+    /// The bytes after the size field.
+    pub size: i32,
     pub attributes: u8,
     pub timestamp_delta: i64,
     pub offset_delta: i32,
@@ -154,7 +156,7 @@ pub fn skip_record<S: Source>(source: &mut S) -> Result<RecordInfo, DecodeError>
     if source.position() != end {
         return Err(DecodeError::Size);
     }
-    Ok(RecordInfo { attributes, timestamp_delta, offset_delta, key_len, value_len })
+    Ok(RecordInfo { size, attributes, timestamp_delta, offset_delta, key_len, value_len })
 }
 
 /// One record, borrowed from an uncompressed payload.

@@ -25,8 +25,11 @@ macro_rules! apis {
             schema: $crate::schema::Schema { api_key: $key, flexible_from: $flexible, fields: $request::FIELDS },
         }),*];
 
-        $($crate::declare::message!($request, $min..=$max, $flexible, 1);
-        $crate::declare::message!($response, $min..=$max, $flexible, 0);
+        $($crate::declare::message!($request, $min..=$max, $flexible, |version| 1 + i16::from(version >= $flexible));
+        // Any client must be able to read the header of an ApiVersions response (KIP-511).
+        $crate::declare::message!($response, $min..=$max, $flexible, |version| {
+            i16::from(version >= $flexible && $key != $crate::kp::messages::ApiKey::ApiVersions as i16)
+        });
 
         impl $crate::kp::protocol::Request for $request {
             const KEY: i16 = $key;
@@ -35,9 +38,9 @@ macro_rules! apis {
     };
 }
 
-/// `$header` is the header version of a message that is not flexible.
+/// `$header` is the header version for the message's `$version`.
 macro_rules! message {
-    ($name:ident, $min:literal..=$max:literal, $flexible:literal, $header:literal) => {
+    ($name:ident, $min:literal..=$max:literal, $flexible:literal, |$version:ident| $header:expr) => {
         const _: () = {
             use $crate::declare::{decode, encode, format};
             use $crate::kp::protocol::buf::{ByteBuf, ByteBufMut};
@@ -49,8 +52,8 @@ macro_rules! message {
             }
 
             impl HeaderVersion for $name {
-                fn header_version(version: i16) -> i16 {
-                    if version >= $flexible { $header + 1 } else { $header }
+                fn header_version($version: i16) -> i16 {
+                    $header
                 }
             }
 

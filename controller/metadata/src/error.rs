@@ -176,6 +176,9 @@ codes! {
     StreamsInvalidTopologyEpoch "STREAMS_INVALID_TOPOLOGY_EPOCH" 131 "The streams topology epoch is not valid.";
     StreamsTopologyFenced "STREAMS_TOPOLOGY_FENCED" 132 "The streams topology epoch is older than the current one.";
     ShareSessionLimitReached "SHARE_SESSION_LIMIT_REACHED" 133 "The broker has reached its share session limit.";
+    GroupDeletionFailed "GROUP_DELETION_FAILED" 134 "The group could not be deleted.";
+    StreamsTopologyDescriptionUpdateFailed "STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED" 135 "The topology description could not be stored.";
+    ControllerIdNotRegistered "CONTROLLER_ID_NOT_REGISTERED" 136 "No controller is registered with this id.";
 }
 
 impl ErrorCode {
@@ -218,12 +221,12 @@ mod tests {
     #[test]
     fn numbers_are_complete_and_round_trip() {
         let numbers: Vec<i16> = ErrorCode::ALL.iter().map(|e| e.code()).collect();
-        assert_eq!(numbers, (-1..=133).collect::<Vec<i16>>());
+        assert_eq!(numbers, (-1..=136).collect::<Vec<i16>>());
         for code in ErrorCode::ALL {
             assert_eq!(ErrorCode::from_code(code.code()), Some(*code));
             assert!(!code.name().is_empty() && !code.default_message().is_empty());
         }
-        assert_eq!(ErrorCode::from_code(134), None);
+        assert_eq!(ErrorCode::from_code(137), None);
         assert_eq!(ErrorCode::from_code(-2), None);
     }
 }

@@ -44,6 +44,7 @@ static CONFIG: LazyLock<Arc<SaslConfig>> = LazyLock::new(|| {
         keys: Some(KeySet::read(KEYS).expect("valid keys")),
         issuer: None,
         audiences: vec!["kafka".to_owned()],
+        allows_unverified_audience: false,
         user_claim: "sub".to_owned(),
         skew: Duration::ZERO,
     };

@@ -9,7 +9,12 @@ use anyhow::Context;
 use super::spec::Spec;
 use super::{cache_dir, repo_root, require};
 
+/// Keep `suites/lib.sh` in sync.
 const VERSION: &str = "4.3.1";
+/// Keep `conformance/pom.xml` and `suites/conformance.sh` in sync.
+const CONFORMANCE_VERSION: &str = "4.4.0";
+/// Keep `tests/applications/connect/pom.xml` and `admin-cli/manager/connect/pom.xml` in sync.
+const CONNECT_VERSION: &str = "4.3.1";
 /// Keep `src/chaos/pom.xml` in sync.
 const OLDER_CLIENT_VERSION: &str = "3.6.1";
 /// The version of `software.amazon.msk:aws-msk-iam-auth`. Keep `suites/msk/pom.xml` and `suites/lib.sh` in sync.
@@ -43,7 +48,18 @@ appender.console.layout.pattern=[%d] %p %m (%c)%n
 
 /// The directory with Kafka's jars, downloaded on first use.
 pub fn jars() -> anyhow::Result<PathBuf> {
-    download("tests/conformance/pom.xml", &format!("kafka-{VERSION}"), &format!("kafka-tools-{VERSION}.jar"))
+    release_jars(VERSION)
+}
+
+/// The directory with the jars of the Kafka release that the conformance run compares with.
+pub fn conformance_jars() -> anyhow::Result<PathBuf> {
+    release_jars(CONFORMANCE_VERSION)
+}
+
+fn release_jars(version: &str) -> anyhow::Result<PathBuf> {
+    let marker = format!("kafka-tools-{version}.jar");
+    let release = format!("-Dkafka.version={version}");
+    download_with("tests/conformance/pom.xml", &format!("kafka-{version}"), &marker, &[&release])
 }
 
 /// The directory with the jars of a Java client that supports only transaction version 1.
@@ -59,8 +75,8 @@ pub fn msk_jars() -> anyhow::Result<PathBuf> {
 
 /// The directory with the jars of Kafka Connect, its file connectors and MirrorMaker 2.
 pub fn connect_jars() -> anyhow::Result<PathBuf> {
-    let marker = format!("connect-mirror-{VERSION}.jar");
-    download("tests/tests/applications/connect/pom.xml", &format!("connect-{VERSION}"), &marker)
+    let marker = format!("connect-mirror-{CONNECT_VERSION}.jar");
+    download("tests/tests/applications/connect/pom.xml", &format!("connect-{CONNECT_VERSION}"), &marker)
 }
 
 /// The directory with the jars of Flink and its Kafka connector, which brings its own Kafka client.
@@ -105,8 +121,9 @@ pub fn video_jars() -> anyhow::Result<PathBuf> {
 
 /// Puts the jars of the manager's Kafka Connect workers into the user's Maven repository.
 pub fn worker_jars() -> anyhow::Result<()> {
-    let (marker, iam) = (format!("connect-runtime-{VERSION}.jar"), format!("aws-msk-iam-auth-{MSK_VERSION}.jar"));
-    download("admin-cli/manager/connect/pom.xml", &format!("worker-{VERSION}"), &marker)?;
+    let (marker, iam) =
+        (format!("connect-runtime-{CONNECT_VERSION}.jar"), format!("aws-msk-iam-auth-{MSK_VERSION}.jar"));
+    download("admin-cli/manager/connect/pom.xml", &format!("worker-{CONNECT_VERSION}"), &marker)?;
     download("admin-cli/manager/connect/iam/pom.xml", &format!("worker-iam-{MSK_VERSION}"), &iam).map(drop)
 }
 
@@ -118,6 +135,11 @@ pub fn debezium_jars() -> anyhow::Result<PathBuf> {
 
 /// Downloads a POM's dependencies into the cache, unless the jar `marker` is already there.
 fn download(pom: &str, folder: &str, marker: &str) -> anyhow::Result<PathBuf> {
+    download_with(pom, folder, marker, &[])
+}
+
+/// Like [`download`], with further flags for Maven.
+fn download_with(pom: &str, folder: &str, marker: &str, flags: &[&str]) -> anyhow::Result<PathBuf> {
     require::program("java");
     require::program("mvn");
     // Concurrent tests would otherwise replace each other's directory.
@@ -134,6 +156,7 @@ fn download(pom: &str, folder: &str, marker: &str) -> anyhow::Result<PathBuf> {
         .arg(repo_root().join("tests/retry.sh"))
         .args(["mvn", "-q", "-f"])
         .arg(repo_root().join(pom))
+        .args(flags)
         .args(["dependency:copy-dependencies", "-DincludeScope=runtime"])
         .arg(format!("-DoutputDirectory={}", part.display()))
         .stdin(Stdio::null())
@@ -205,7 +228,7 @@ fn quorum(spec: &Spec) -> Option<&'static str> {
 
 /// Formats the data directory when it is new, and returns the command that runs the broker.
 pub fn command(spec: &Spec) -> anyhow::Result<Vec<String>> {
-    let libs = jars()?;
+    let libs = spec.binary.clone().map_or_else(jars, Ok)?;
     let home = spec.dir.path();
     fs::create_dir_all(home)?;
     let config = home.join("server.properties");

@@ -83,7 +83,7 @@ pub struct Spec {
     pub env: Vec<(String, String)>,
     /// Substrings of the WARN and ERROR lines that a test expects.
     pub expected_log: Vec<String>,
-    /// Overrides the latest build.
+    /// Overrides the latest build. For Kafka, it is a directory of jars.
     pub binary: Option<PathBuf>,
     /// JVM heap of the Kafka peer in MiB.
     pub heap_mib: u32,

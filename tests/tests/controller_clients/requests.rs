@@ -2,13 +2,18 @@
 
 use anyhow::Result;
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, DescribeClusterRequest};
+use kafka_protocol::protocol::Request;
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::Peer;
+use millrace_wire::messages::{self, UnregisterControllerRequest};
 
 use super::{TIMEOUT, address, connect, discover, start_controller};
 
 const MISMATCHED_ENDPOINT_TYPE: i16 = 114;
 const ELECTION_NOT_NEEDED: i16 = 84;
+const INVALID_REQUEST: i16 = 42;
+const REBOOTSTRAP_REQUIRED: i16 = 129;
+const CONTROLLER_ID_NOT_REGISTERED: i16 = 136;
 
 #[test]
 fn a_controller_serves_the_admin_apis_and_no_others() -> Result<()> {
@@ -48,7 +53,8 @@ fn a_controller_serves_the_admin_apis_and_no_others() -> Result<()> {
         AddRaftVoter,
         RemoveRaftVoter,
     ];
-    assert_eq!(served.iter().map(|api| api.api_key).collect::<Vec<_>>(), expected.map(|key| key as i16));
+    let expected = expected.map(|key| key as i16).into_iter().chain([UnregisterControllerRequest::KEY]);
+    assert_eq!(served.iter().map(|api| api.api_key).collect::<Vec<_>>(), Vec::from_iter(expected));
     assert_eq!(conn.request(1, &DescribeClusterRequest::default())?.error_code, MISMATCHED_ENDPOINT_TYPE);
     assert!(conn.brokers().is_err(), "Metadata was served");
 
@@ -76,5 +82,43 @@ fn clients_discover_every_controller_and_follow_a_failover() -> Result<()> {
         Ok(Some(discover(&mut conn)?.controller_id.0).filter(|id| ![lost, -1].contains(id)))
     })?;
     assert_eq!(connect(&cluster, active)?.quorum()?.leader, active);
+    Ok(())
+}
+
+#[test]
+fn only_a_broker_compares_the_ids_in_api_versions() -> Result<()> {
+    let cluster = Cluster::start(&Plan::combined(Peer::Millrace, 1))?;
+    let own = discover(&mut connect(&cluster, 1)?)?.cluster_id.to_string();
+    let cases = [
+        (None, -1, 0, 0),
+        (Some(&*own), 1, 0, 0),
+        (Some(&*own), 2, REBOOTSTRAP_REQUIRED, 0),
+        (Some("another-cluster"), 1, REBOOTSTRAP_REQUIRED, 0),
+        (Some(&*own), -1, INVALID_REQUEST, INVALID_REQUEST),
+        (None, 1, INVALID_REQUEST, INVALID_REQUEST),
+    ];
+
+    for (cluster_id, node_id, of_broker, of_controller) in cases {
+        let request = messages::ApiVersionsRequest {
+            client_software_name: "test".into(),
+            client_software_version: "1".into(),
+            cluster_id: cluster_id.map(str::to_owned),
+            node_id,
+        };
+        assert_eq!(cluster.connect(1)?.request(5, &request)?.error_code, of_broker, "{request:?}");
+        assert_eq!(connect(&cluster, 1)?.request(5, &request)?.error_code, of_controller, "{request:?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_voter_and_an_unknown_controller_cannot_be_unregistered() -> Result<()> {
+    let cluster = Cluster::start(&Plan::combined(Peer::Millrace, 1))?;
+
+    for mut conn in [cluster.connect(1)?, connect(&cluster, 1)?] {
+        let mut unregister = |controller_id| conn.request(0, &UnregisterControllerRequest { controller_id });
+        assert_eq!(unregister(1)?.error_code, INVALID_REQUEST);
+        assert_eq!(unregister(7)?.error_code, CONTROLLER_ID_NOT_REGISTERED);
+    }
     Ok(())
 }

@@ -118,6 +118,9 @@ changes! {
     UnregisterBrokerRequest(q) => [format!("Broker:{}", q.broker_id.0)],
     UnregisterBrokerResponse(r) => [r.error_code];
 
+    UnregisterControllerRequest(q) => [format!("Controller:{}", q.controller_id)],
+    UnregisterControllerResponse(r) => [r.error_code];
+
     AddRaftVoterRequest(q) => [format!("Controller:{}", q.voter_id)],
     AddRaftVoterResponse(r) => [r.error_code];
 

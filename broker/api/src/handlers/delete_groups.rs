@@ -6,8 +6,8 @@ use futures::future::{Either, join_all};
 use millrace_core::share::group_state;
 use millrace_metadata::error::ErrorCode;
 use millrace_security::Operation;
-use millrace_wire::kp::messages::delete_groups_response::DeletableGroupResult;
-use millrace_wire::kp::messages::{DeleteGroupsRequest, DeleteGroupsResponse, GroupId};
+use millrace_wire::messages::delete_groups_response::DeletableGroupResult;
+use millrace_wire::messages::{DeleteGroupsRequest, DeleteGroupsResponse};
 
 use crate::{Cx, Response};
 
@@ -22,7 +22,7 @@ pub fn handle(
         .map(|id| {
             let deleted = cx.authorize_group(Operation::Delete, &id).map(|groups| {
                 if groups.is_share_group(&id) {
-                    Either::Left(group_state::delete_group(cx.broker.clone(), id.to_string()))
+                    Either::Left(group_state::delete_group(cx.broker.clone(), id.clone()))
                 } else {
                     Either::Right(groups.delete_group(&id))
                 }
@@ -38,14 +38,15 @@ pub fn handle(
         })
         .collect();
 
-    async move { Response::Send(DeleteGroupsResponse::default().with_results(join_all(deletions).await)) }
+    async move { Response::Send(DeleteGroupsResponse { results: join_all(deletions).await, throttle_time_ms: 0 }) }
 }
 
 pub fn refuse(request: &DeleteGroupsRequest, _version: i16, error: ErrorCode) -> DeleteGroupsResponse {
     let results = request.groups_names.iter().map(|id| result(id.clone(), error));
-    DeleteGroupsResponse::default().with_results(results.collect())
+    DeleteGroupsResponse { results: results.collect(), throttle_time_ms: 0 }
 }
 
-fn result(id: GroupId, error: ErrorCode) -> DeletableGroupResult {
-    DeletableGroupResult::default().with_group_id(id).with_error_code(error.code())
+/// Kafka sends a message only if its plugin for topology descriptions fails.
+fn result(group_id: String, error: ErrorCode) -> DeletableGroupResult {
+    DeletableGroupResult { group_id, error_code: error.code(), error_message: None }
 }

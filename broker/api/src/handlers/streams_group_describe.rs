@@ -1,4 +1,4 @@
-//! StreamsGroupDescribe (KIP-1071; `KafkaApis.handleStreamsGroupDescribe`).
+//! StreamsGroupDescribe (KIP-1071, KIP-1331, KIP-1357; `KafkaApis.handleStreamsGroupDescribe`).
 
 use std::collections::BTreeSet;
 
@@ -12,14 +12,22 @@ use crate::convert::{owned, specific_message};
 use crate::group_rebalance::group_rebalance;
 use crate::{Cx, Response};
 
+/// The status of a topology description. Kafka stores none without a plugin.
+const NOT_REQUESTED: i8 = 0;
+const NOT_STORED: i8 = 1;
+
 pub async fn handle(cx: Cx, request: StreamsGroupDescribeRequest) -> Response<StreamsGroupDescribeResponse> {
     // A repeated id would multiply the response.
     let mut seen = BTreeSet::new();
     let groups = request.group_ids.iter().filter(|id| seen.insert(*id)).map(|id| match describe(&cx, id) {
-        Ok(group) if request.include_authorized_operations => {
-            DescribedGroup { authorized_operations: cx.group_operations(id), ..group }
+        Ok(mut group) => {
+            if request.include_authorized_operations {
+                group.authorized_operations = cx.group_operations(id);
+            }
+            group.topology_description_status =
+                if request.include_topology_description { NOT_STORED } else { NOT_REQUESTED };
+            group
         }
-        Ok(group) => group,
         Err(error) => DescribedGroup { error_message: owned(&specific_message(&error)), ..failed(id, error.code) },
     });
     Response::Send(StreamsGroupDescribeResponse { groups: groups.collect(), throttle_time_ms: 0 })
@@ -40,6 +48,7 @@ fn describe(cx: &Cx, id: &str) -> Result<DescribedGroup, ApiError> {
         assignment_epoch: group.assignment_epoch,
         topology: Some(Topology { epoch: group.topology.epoch, subtopologies }),
         members: group.members.into_iter().map(member).collect(),
+        assignor_name: Some(streams::ASSIGNOR.to_owned()),
         last_rebalance: rebalance.unwrap_or_default(),
         ..failed(id, ErrorCode::None)
     })
@@ -59,10 +68,12 @@ fn subtopology(sub: streams::Subtopology) -> Subtopology {
     }
 }
 
-fn member(StreamsMemberDescription { id, epoch, metadata, assignment, target }: StreamsMemberDescription) -> Member {
+fn member(member: StreamsMemberDescription) -> Member {
+    let StreamsMemberDescription { id, epoch, metadata, assignment, target, offsets } = member;
     Member {
         member_id: id,
         member_epoch: epoch,
+        instance_id: metadata.instance_id,
         rack_id: metadata.rack_id,
         client_id: metadata.client_id,
         client_host: metadata.client_host,
@@ -70,10 +81,16 @@ fn member(StreamsMemberDescription { id, epoch, metadata, assignment, target }: 
         process_id: metadata.process_id,
         user_endpoint: metadata.user_endpoint.map(|streams::Endpoint { host, port }| Endpoint { host, port }),
         client_tags: metadata.client_tags.into_iter().map(|tag| KeyValue { key: tag.key, value: tag.value }).collect(),
+        task_offsets: offsets.positions.into_iter().flatten().map(task_offset).collect(),
+        task_end_offsets: offsets.ends.into_iter().flatten().map(task_offset).collect(),
         assignment: described(&assignment),
         target_assignment: described(&target),
         ..Member::default()
     }
+}
+
+fn task_offset(streams::TaskOffset { subtopology, partition, offset }: streams::TaskOffset) -> TaskOffset {
+    TaskOffset { subtopology_id: subtopology, partition, offset }
 }
 
 fn described(tasks: &Tasks) -> Assignment {

@@ -16,6 +16,8 @@ use crate::{Cx, Response};
 const CREATE_TIMEOUT_MS: i32 = 2_000;
 /// Sorting tasks compares their ids. Kafka Streams uses numbers.
 const MAX_SUBTOPOLOGY_ID_BYTES: usize = 255;
+/// First version whose clients know MISSING_CLIENT_TAGS (KAFKA-20744).
+const CLIENT_TAGS: i16 = 1;
 
 pub async fn handle(cx: Cx, request: StreamsGroupHeartbeatRequest) -> Response<StreamsGroupHeartbeatResponse> {
     let member_id = request.member_id.clone();
@@ -40,6 +42,7 @@ async fn heartbeat(cx: &Cx, request: StreamsGroupHeartbeatRequest) -> Result<Str
     }
 
     let mut result = groups.streams_heartbeat(heartbeat).await?;
+    result.statuses.retain(|(status, _)| *status != Status::MissingClientTags || cx.version() >= CLIENT_TAGS);
     if !result.missing_topics.is_empty()
         && let Err(why) = create(cx, std::mem::take(&mut result.missing_topics)).await
     {
@@ -81,10 +84,6 @@ fn translate(cx: &Cx, request: StreamsGroupHeartbeatRequest) -> Result<StreamsHe
 
     let why = match () {
         () if ids.any(|id| id.len() > MAX_SUBTOPOLOGY_ID_BYTES) => Some("A subtopology id exceeds 255 bytes."),
-        () if request.instance_id.is_some() => Some("Streams groups have no static members. Unset group.instance.id."),
-        () if request.task_offsets.is_some() || request.task_end_offsets.is_some() => {
-            Some("Task offsets are not supported.")
-        }
         () if request.warmup_tasks.iter().any(|tasks| !tasks.is_empty()) => Some("Warm-up tasks are not supported."),
         () if subtopologies.any(|sub| !sub.source_topic_regex.is_empty()) => {
             Some("Streams groups do not support source patterns. Name the topics, or set group.protocol=classic.")
@@ -105,6 +104,7 @@ fn translate(cx: &Cx, request: StreamsGroupHeartbeatRequest) -> Result<StreamsHe
         group_id: request.group_id,
         member_id: request.member_id,
         member_epoch: request.member_epoch,
+        instance_id: request.instance_id,
         endpoints_epoch: request.endpoint_information_epoch,
         client_id: cx.header.client_id.clone().unwrap_or_default(),
         client_host: cx.client_host(),
@@ -116,6 +116,10 @@ fn translate(cx: &Cx, request: StreamsGroupHeartbeatRequest) -> Result<StreamsHe
         }),
         owned: owned
             .map(|(active, standby)| tasks(Role::Active, active).chain(tasks(Role::Standby, standby)).collect()),
+        offsets: streams::ReportedOffsets {
+            positions: request.task_offsets.map(task_offsets),
+            ends: request.task_end_offsets.map(task_offsets),
+        },
         process_id: request.process_id,
         endpoint: request.user_endpoint.map(|sent::Endpoint { host, port }| streams::Endpoint { host, port }),
         tags: (request.client_tags).map(|tags| {
@@ -123,6 +127,15 @@ fn translate(cx: &Cx, request: StreamsGroupHeartbeatRequest) -> Result<StreamsHe
         }),
         shutdown: request.shutdown_application,
     })
+}
+
+fn task_offsets(list: Vec<sent::TaskOffset>) -> Vec<streams::TaskOffset> {
+    let translate = |sent::TaskOffset { subtopology_id, partition, offset }| streams::TaskOffset {
+        subtopology: subtopology_id,
+        partition,
+        offset,
+    };
+    list.into_iter().map(translate).collect()
 }
 
 fn subtopology(sub: sent::Subtopology) -> streams::Subtopology {
@@ -162,6 +175,8 @@ fn response(member_id: String, result: StreamsHeartbeatResponse) -> StreamsGroup
         member_id,
         member_epoch: result.member_epoch,
         heartbeat_interval_ms: result.interval_ms,
+        task_offset_interval_ms: result.task_offset_interval_ms,
+        acceptable_recovery_lag: result.acceptable_recovery_lag.unwrap_or(-1),
         active_tasks: tasks(Role::Active),
         standby_tasks: tasks(Role::Standby),
         warmup_tasks: result.assignment.is_some().then(Vec::new),

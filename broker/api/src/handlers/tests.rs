@@ -91,6 +91,8 @@ fn cluster_api_errors_encode() {
     check(&AddRaftVoterRequest::default(), add_raft_voter::refuse);
     check(&RemoveRaftVoterRequest::default(), remove_raft_voter::refuse);
     check(&UnregisterBrokerRequest::default(), unregister_broker::refuse);
+    check(&UnregisterControllerRequest::default(), unregister_controller::refuse);
+    check(&StreamsGroupTopologyDescriptionUpdateRequest::default(), streams_group_topology_description_update::refuse);
     check(&DescribeAclsRequest::default(), describe_acls::refuse);
     let creations = vec![Default::default()];
     check(&with!(CreateAclsRequest::default(), creations = creations), create_acls::refuse);

@@ -1,20 +1,19 @@
-//! TxnOffsetCommit: commits offsets as part of a transaction (KIP-98, KIP-447, KIP-890).
+//! TxnOffsetCommit: commits offsets as part of a transaction (KIP-98, KIP-447, KIP-890, KIP-1319).
 
 use millrace_core::transactions::verification::{Mode, ask};
 use millrace_groups::GroupCoordinator;
 use millrace_groups::types::{CommitPartition, CommitTopic, OffsetCommit, TopicResult, TxnProducer};
-use millrace_metadata::ErrorCode;
 use millrace_metadata::names::CONSUMER_OFFSETS;
+use millrace_metadata::{ErrorCode, TopicId};
 use millrace_security::Operation;
-use millrace_transactions::STALE_CONNECTION;
-use millrace_wire::kp::messages::txn_offset_commit_response::{
+use millrace_transactions::{ProducerEpoch, STALE_CONNECTION};
+use millrace_wire::messages::txn_offset_commit_response::{
     TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
-use millrace_wire::kp::messages::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
+use millrace_wire::messages::{TxnOffsetCommitRequest, TxnOffsetCommitResponse};
 
-use crate::convert::owned;
 use crate::offset_commits::Plan;
-use crate::transactions::{one_partition, producer, reconnect_if_stale, verification_error};
+use crate::transactions::{one_partition, reconnect_if_stale, verification_error};
 use crate::{Cx, Response};
 
 /// First version whose clients retry COORDINATOR_LOAD_IN_PROGRESS (KAFKA-7296).
@@ -22,6 +21,8 @@ const LOAD_IN_PROGRESS: i16 = 2;
 const TRANSACTION_ABORTABLE: i16 = 4;
 /// First version that adds the group to the transaction itself.
 const EPOCH_PER_TXN: i16 = 5;
+/// First version that names topics by id, and has GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH.
+const TOPIC_IDS: i16 = 6;
 
 pub async fn handle(cx: Cx, request: TxnOffsetCommitRequest) -> Response<TxnOffsetCommitResponse> {
     let allowed =
@@ -31,17 +32,19 @@ pub async fn handle(cx: Cx, request: TxnOffsetCommitRequest) -> Response<TxnOffs
         Err(error) => return Response::Send(refuse(&request, cx.version(), error)),
     };
 
+    let image = cx.broker.image();
+    let has_ids = cx.version() >= TOPIC_IDS;
     let requested = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().map(|partition| CommitPartition {
             index: partition.partition_index,
             offset: partition.committed_offset,
             leader_epoch: partition.committed_leader_epoch,
-            metadata: owned(&partition.committed_metadata).unwrap_or_default(),
+            metadata: partition.committed_metadata.clone().unwrap_or_default(),
         });
-        (Some(&**topic.name), partitions)
+        (if has_ids { image.topic_name(&TopicId(topic.topic_id)) } else { Some(&*topic.name) }, partitions)
     });
 
-    let (plan, topics) = Plan::of(&cx, &cx.broker.image(), requested);
+    let (plan, topics) = Plan::of(&cx, &image, requested);
     let committed = if topics.is_empty() { Ok(Vec::new()) } else { commit(&cx, &groups, &request, topics).await };
     let committed = committed.map_err(|error| match error {
         ErrorCode::CoordinatorLoadInProgress if cx.version() < LOAD_IN_PROGRESS => ErrorCode::CoordinatorNotAvailable,
@@ -57,7 +60,7 @@ async fn commit(
     topics: Vec<CommitTopic>,
 ) -> Result<Vec<TopicResult>, ErrorCode> {
     let group = &*request.group_id;
-    let writer = producer(request.producer_id, request.producer_epoch);
+    let writer = ProducerEpoch { id: request.producer_id, epoch: request.producer_epoch };
     let mode = if cx.version() >= EPOCH_PER_TXN { Mode::Add } else { Mode::Verify };
     let verified_at = Some(groups.begin_verification(group)?).filter(|_| mode == Mode::Verify);
     let partition = one_partition(CONSUMER_OFFSETS, groups.partition_for(group));
@@ -78,11 +81,15 @@ async fn commit(
 
     let commit = OffsetCommit {
         group_id: group.to_string(),
-        generation: request.generation_id,
-        member_id: request.member_id.to_string(),
-        instance_id: owned(&request.group_instance_id),
+        generation: request.generation_id_or_member_epoch,
+        member_id: request.member_id.clone(),
+        instance_id: request.group_instance_id.clone(),
         retention_ms: None,
-        unknown_group_error: ErrorCode::IllegalGeneration,
+        unknown_group_error: if cx.version() >= TOPIC_IDS {
+            ErrorCode::GroupIdNotFound
+        } else {
+            ErrorCode::IllegalGeneration
+        },
         topics,
     };
     match groups.commit_transactional(commit, TxnProducer { id: writer.id, epoch: writer.epoch, verified_at }).await {
@@ -100,11 +107,13 @@ pub fn refuse(request: &TxnOffsetCommitRequest, _version: i16, error: ErrorCode)
 fn response(request: &TxnOffsetCommitRequest, mut codes: impl Iterator<Item = ErrorCode>) -> TxnOffsetCommitResponse {
     let topics = request.topics.iter().map(|topic| {
         let partitions = topic.partitions.iter().zip(&mut codes).map(|(partition, code)| {
-            TxnOffsetCommitResponsePartition::default()
-                .with_partition_index(partition.partition_index)
-                .with_error_code(code.code())
+            TxnOffsetCommitResponsePartition { partition_index: partition.partition_index, error_code: code.code() }
         });
-        TxnOffsetCommitResponseTopic::default().with_name(topic.name.clone()).with_partitions(partitions.collect())
+        TxnOffsetCommitResponseTopic {
+            name: topic.name.clone(),
+            topic_id: topic.topic_id,
+            partitions: partitions.collect(),
+        }
     });
-    TxnOffsetCommitResponse::default().with_topics(topics.collect())
+    TxnOffsetCommitResponse { topics: topics.collect(), throttle_time_ms: 0 }
 }

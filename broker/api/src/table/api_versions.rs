@@ -1,14 +1,13 @@
-//! ApiVersions: the supported API versions and features (KIP-35, KIP-511, KIP-584; `ApiVersionsResponse.java`).
+//! ApiVersions: the supported API versions and features (KIP-35, KIP-511, KIP-584, KIP-1242; `ApiVersionsResponse.java`).
 
 use std::future::ready;
 
 use millrace_metadata::error::ErrorCode;
-use millrace_metadata::{Image, features};
+use millrace_metadata::{Image, NO_NODE, features};
 use millrace_net::{Outcome, Software};
 use millrace_wire::encode_response;
-use millrace_wire::kp::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
-use millrace_wire::kp::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
-use millrace_wire::kp::protocol::StrBytes;
+use millrace_wire::messages::api_versions_response::{ApiVersion, FinalizedFeatureKey, SupportedFeatureKey};
+use millrace_wire::messages::{ApiKey, ApiVersionsRequest, ApiVersionsResponse};
 
 use super::Row;
 use crate::{NodeCx, Response, table};
@@ -32,7 +31,7 @@ pub fn handle(
 }
 
 pub fn refuse(_: &ApiVersionsRequest, _: i16, error: ErrorCode) -> ApiVersionsResponse {
-    ApiVersionsResponse::default().with_error_code(error.code())
+    ApiVersionsResponse { error_code: error.code(), ..Default::default() }
 }
 
 /// The response to an unsupported version. It uses version 0, which every client can read, and lists only the versions
@@ -40,7 +39,7 @@ pub fn refuse(_: &ApiVersionsRequest, _: i16, error: ErrorCode) -> ApiVersionsRe
 pub fn unsupported_version(correlation_id: i32) -> Outcome {
     let api_keys = table::row(KEY).map(|row| version_range(row, false)).into_iter().collect();
     let response =
-        ApiVersionsResponse::default().with_error_code(ErrorCode::UnsupportedVersion.code()).with_api_keys(api_keys);
+        ApiVersionsResponse { error_code: ErrorCode::UnsupportedVersion.code(), api_keys, ..Default::default() };
     match encode_response(KEY, 0, correlation_id, &response) {
         Ok(frame) => Outcome::Send(frame),
         Err(error) => Outcome::Close(error.to_string()),
@@ -57,25 +56,47 @@ fn response(cx: &NodeCx, request: &ApiVersionsRequest) -> ApiVersionsResponse {
         cx.conn.set_software(Software { name: name.to_owned(), version: version.to_owned() });
     }
 
+    if let Err(error) = check_destination(cx, request) {
+        return refuse(request, cx.version(), error);
+    }
+
     let image = cx.node().image();
     let unstable = cx.node().config().current().unstable_api_versions;
     let served = table::ROWS.iter().filter(|row| row.on_controller || !cx.node().is_controller());
-    ApiVersionsResponse::default()
-        .with_api_keys(served.map(|row| version_range(row, unstable)).collect())
-        .with_supported_features(supported_features(cx.version()))
-        .with_finalized_features_epoch(i64::try_from(image.features_index).unwrap_or(i64::MAX))
-        .with_finalized_features(finalized_features(&image))
+    ApiVersionsResponse {
+        api_keys: served.map(|row| version_range(row, unstable)).collect(),
+        supported_features: supported_features(cx.version()),
+        finalized_features_epoch: i64::try_from(image.features_index).unwrap_or(i64::MAX),
+        finalized_features: finalized_features(&image),
+        ..Default::default()
+    }
+}
+
+/// Makes a client bootstrap again if it has reached another broker than it intended (KIP-1242). As in Kafka, neither a
+/// controller nor a connection that has yet to authenticate compares the ids.
+fn check_destination(cx: &NodeCx, request: &ApiVersionsRequest) -> Result<(), ErrorCode> {
+    if request.cluster_id.is_some() != (request.node_id != NO_NODE) {
+        return Err(ErrorCode::InvalidRequest);
+    }
+    let Some(cluster_id) = &request.cluster_id else { return Ok(()) };
+
+    let node = cx.node();
+    let is_intended = cluster_id == node.controller().cluster_id() && request.node_id == node.id();
+    if is_intended || node.is_controller() || !cx.conn.is_authenticated() {
+        Ok(())
+    } else {
+        Err(ErrorCode::RebootstrapRequired)
+    }
 }
 
 fn supported_features(version: i16) -> Vec<SupportedFeatureKey> {
     features::TABLE
         .iter()
         .filter(|feature| feature.min > 0 || version >= FIRST_WITH_LEVEL_ZERO)
-        .map(|feature| {
-            SupportedFeatureKey::default()
-                .with_name(StrBytes::from_static_str(feature.name))
-                .with_min_version(feature.min)
-                .with_max_version(feature.max)
+        .map(|feature| SupportedFeatureKey {
+            name: feature.name.to_owned(),
+            min_version: feature.min,
+            max_version: feature.max,
         })
         .collect()
 }
@@ -86,18 +107,17 @@ fn finalized_features(image: &Image) -> Vec<FinalizedFeatureKey> {
         .features
         .iter()
         .filter(|&(_, &level)| level > 0)
-        .map(|(name, &level)| {
-            FinalizedFeatureKey::default()
-                .with_name(StrBytes::from_string(name.clone()))
-                .with_min_version_level(level)
-                .with_max_version_level(level)
+        .map(|(name, &level)| FinalizedFeatureKey {
+            name: name.clone(),
+            min_version_level: level,
+            max_version_level: level,
         })
         .collect()
 }
 
 fn version_range(row: &Row, unstable: bool) -> ApiVersion {
     let max = if unstable { row.unstable_max() } else { row.max };
-    ApiVersion::default().with_api_key(row.key).with_min_version(row.advertised_min()).with_max_version(max)
+    ApiVersion { api_key: row.key, min_version: row.advertised_min(), max_version: max }
 }
 
 /// ASCII letters and digits, plus `-` and `.` except at either end (`ApiVersionsRequest.java`).

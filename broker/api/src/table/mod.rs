@@ -163,7 +163,7 @@ rows! {
     DescribeGroupsRequest => describe_groups, 0..=6, Authenticated, Rule::Each(&[(Describe, Group)]), LISTS;
     ListGroupsRequest => list_groups, 0..=5, Authenticated, Rule::Each(&[(Describe, Group), (Describe, Cluster)]), LIGHT;
     SaslHandshakeRequest => sasl_handshake, 0..=1, Open, Rule::Anyone, EXEMPT;
-    ApiVersionsRequest => api_versions, 0..=4, Open, Rule::Anyone, EXEMPT;
+    ApiVersionsRequest => api_versions, 0..=5, Open, Rule::Anyone, EXEMPT;
     CreateTopicsRequest => create_topics, 2..=7, Authenticated, Rule::Each(&[(Create, Topic), (Create, Cluster)]), MUTATION;
     DeleteTopicsRequest => delete_topics, 1..=6, Authenticated, Rule::Each(&[(Delete, Topic)]), MUTATION;
     DeleteRecordsRequest => delete_records, 0..=2, Authenticated, Rule::Each(&[(Delete, Topic)]), LISTS;
@@ -173,7 +173,7 @@ rows! {
     AddOffsetsToTxnRequest => add_offsets_to_txn, 0..=4, Authenticated, Rule::Each(&[(Write, TransactionalId), (Read, Group)]), LIGHT;
     EndTxnRequest => end_txn, 0..=5, Authenticated, Rule::Each(&[(Write, TransactionalId)]), LIGHT;
     WriteTxnMarkersRequest => write_txn_markers, 1..=2, Authenticated, Rule::Each(&[(ClusterAction, Cluster), (Alter, Cluster)]), MARKERS;
-    TxnOffsetCommitRequest => txn_offset_commit, 0..=5, Authenticated, Rule::Each(&[(Write, TransactionalId), (Read, Group), (Read, Topic)]), LISTS;
+    TxnOffsetCommitRequest => txn_offset_commit, 0..=6, Authenticated, Rule::Each(&[(Write, TransactionalId), (Read, Group), (Read, Topic)]), LISTS;
     DescribeAclsRequest => describe_acls, 1..=3, Authenticated, Rule::Cluster(Operation::Describe), LIGHT;
     CreateAclsRequest => create_acls, 1..=3, Authenticated, Rule::Cluster(Operation::Alter), LISTS;
     DeleteAclsRequest => delete_acls, 1..=3, Authenticated, Rule::Cluster(Operation::Alter), LISTS;
@@ -187,7 +187,7 @@ rows! {
     RenewDelegationTokenRequest => renew_delegation_token, 1..=2, Authenticated, Rule::Anyone, LIGHT;
     ExpireDelegationTokenRequest => expire_delegation_token, 1..=2, Authenticated, Rule::Anyone, LIGHT;
     DescribeDelegationTokenRequest => describe_delegation_token, 1..=3, Authenticated, Rule::Each(&[(DescribeTokens, User), (Describe, DelegationToken)]), LIGHT;
-    DeleteGroupsRequest => delete_groups, 0..=2, Authenticated, Rule::Each(&[(Delete, Group)]), LISTS;
+    DeleteGroupsRequest => delete_groups, 0..=3, Authenticated, Rule::Each(&[(Delete, Group)]), LISTS;
     ElectLeadersRequest => elect_leaders, 0..=2, Authenticated, Rule::Cluster(Operation::Alter), LISTS;
     IncrementalAlterConfigsRequest => incremental_alter_configs, 0..=1, Authenticated, Rule::Each(&[(AlterConfigs, Topic), (AlterConfigs, Group), (AlterConfigs, Cluster)]), LISTS;
     AlterPartitionReassignmentsRequest => alter_partition_reassignments, 0..=1, Authenticated, Rule::Cluster(Operation::Alter), LISTS;
@@ -221,11 +221,13 @@ rows! {
     WriteShareGroupStateRequest => write_share_group_state, 0..=1, Authenticated, Rule::Cluster(Operation::ClusterAction), MARKERS;
     DeleteShareGroupStateRequest => delete_share_group_state, 0..=0, Authenticated, Rule::Cluster(Operation::ClusterAction), MARKERS;
     ReadShareGroupStateSummaryRequest => read_share_group_state_summary, 0..=1, Authenticated, Rule::Cluster(Operation::ClusterAction), MARKERS;
-    StreamsGroupHeartbeatRequest => streams_group_heartbeat, 0..=0, Authenticated, Rule::Each(&[(Read, Group), (Describe, Topic)]), LISTS;
-    StreamsGroupDescribeRequest => streams_group_describe, 0..=0, Authenticated, Rule::Each(&[(Describe, Group), (Describe, Topic)]), LISTS;
+    StreamsGroupHeartbeatRequest => streams_group_heartbeat, 0..=1, Authenticated, Rule::Each(&[(Read, Group), (Describe, Topic)]), LISTS;
+    StreamsGroupDescribeRequest => streams_group_describe, 0..=1, Authenticated, Rule::Each(&[(Describe, Group), (Describe, Topic)]), LISTS;
     DescribeShareGroupOffsetsRequest => describe_share_group_offsets, 0..=1, Authenticated, Rule::Each(&[(Describe, Group), (Describe, Topic)]), LISTS;
     AlterShareGroupOffsetsRequest => alter_share_group_offsets, 0..=0, Authenticated, Rule::Each(&[(Read, Group), (Read, Topic)]), LISTS;
     DeleteShareGroupOffsetsRequest => delete_share_group_offsets, 0..=0, Authenticated, Rule::Each(&[(Delete, Group), (Read, Topic)]), LISTS;
+    StreamsGroupTopologyDescriptionUpdateRequest => streams_group_topology_description_update, 0..=0, Authenticated, Rule::Each(&[(Read, Group)]), LISTS;
+    UnregisterControllerRequest => unregister_controller, 0..=0, Authenticated, Rule::Cluster(Operation::Alter), LIGHT;
     DescribeConfigurationsRequest => describe_configurations, 0..=0, Authenticated, Rule::Cluster(Operation::DescribeConfigs), LIGHT;
     AlterConfigurationsRequest => alter_configurations, 0..=0, Authenticated, Rule::Cluster(Operation::AlterConfigs), LIGHT;
     DescribeOperationsRequest => describe_operations, 0..=0, Authenticated, Rule::Cluster(Operation::Describe), LIGHT;

@@ -156,7 +156,7 @@ impl ConsumerGroup {
         } else if member.may_commit(commit) {
             Ok(())
         } else {
-            Err(if is_transactional { ErrorCode::IllegalGeneration } else { member.stale_epoch() })
+            Err(if commit.supports_member_epoch() { member.stale_epoch() } else { ErrorCode::IllegalGeneration })
         }
     }
 }

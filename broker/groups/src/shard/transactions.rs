@@ -128,7 +128,7 @@ impl<W: Waiters> Shard<W> {
         }
 
         let Some(Entry { group: Group::Classic(group), .. }) = self.groups.get(&*commit.group_id) else {
-            return if commit.generation < 0 { Ok(()) } else { Err(ErrorCode::IllegalGeneration) };
+            return if commit.generation < 0 { Ok(()) } else { Err(commit.unknown_group_error) };
         };
 
         let names_member = !commit.member_id.is_empty() || commit.instance_id.is_some();

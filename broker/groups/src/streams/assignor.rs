@@ -1,27 +1,43 @@
 //! The `sticky` task assignor. Active task counts differ by at most one. Within that bound a task stays with its
 //! member, or else moves to one that has its state. No process gets two copies of a task.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::task_offsets::TaskOffset;
 use super::tasks::{Role, Task, Tasks};
 
-/// `members` has each member's process id and previous target. `tasks` has each active task and its number of
-/// standbys, sorted. Returns the new targets in the order of `members`.
-pub fn assign(members: &[(&str, &Tasks)], tasks: &[(Task, usize)]) -> Vec<Tasks> {
+/// The assignor's name in Kafka's settings and responses.
+pub const NAME: &str = "sticky";
+
+/// What the assignor knows about a member.
+pub struct Candidate<'a> {
+    pub process: &'a str,
+    /// Its previous target.
+    pub target: &'a Tasks,
+    /// The state that it has on its disk.
+    pub positions: &'a [TaskOffset],
+}
+
+/// `tasks` has each active task and its number of standbys, sorted. Returns the new targets in the order of `members`.
+pub fn assign(members: &[Candidate<'_>], tasks: &[(Task, usize)]) -> Vec<Tasks> {
     if members.is_empty() {
         return Vec::new();
     }
 
-    let mut previous: BTreeMap<&Task, Vec<usize>> = BTreeMap::new();
-    for (at, (_, target)) in members.iter().enumerate() {
-        for task in target.iter() {
-            previous.entry(task).or_default().push(at);
+    let mut previous: BTreeMap<Task, Vec<usize>> = BTreeMap::new();
+    for (at, member) in members.iter().enumerate() {
+        for task in member.target {
+            previous.entry(task.clone()).or_default().push(at);
         }
+    }
+    for (task, at) in local_state(members) {
+        previous.entry(task).or_default().push(at);
     }
 
     let holders = |task: &Task, role| previous.get(&task.with_role(role)).into_iter().flatten().copied();
     let mut targets = Targets::new(members);
-    let max_standbys = members.iter().map(|(process, _)| process).collect::<BTreeSet<_>>().len() - 1;
+    let max_standbys = members.iter().map(|member| member.process).collect::<BTreeSet<_>>().len() - 1;
     let standbys = tasks.iter().flat_map(|(task, count)| vec![task.with_role(Role::Standby); max_standbys.min(*count)]);
     let mut total = 0;
 
@@ -57,6 +73,19 @@ pub fn assign(members: &[(&str, &Tasks)], tasks: &[(Task, usize)]) -> Vec<Tasks>
     targets.tasks
 }
 
+/// The state that members have reported, as standby tasks with the member's index. The most recent state comes first.
+fn local_state(members: &[Candidate<'_>]) -> impl Iterator<Item = (Task, usize)> {
+    let mut reports = Vec::new();
+    for (at, member) in members.iter().enumerate() {
+        reports.extend(member.positions.iter().map(|position| (position, at)));
+    }
+    reports.sort_by_key(|(position, _)| Reverse(position.offset));
+
+    reports.into_iter().map(|(TaskOffset { subtopology, partition, .. }, at)| {
+        (Task { subtopology: subtopology.as_str().into(), partition: *partition, role: Role::Standby }, at)
+    })
+}
+
 struct Targets<'a> {
     tasks: Vec<Tasks>,
     /// Each member's process, and its rank in it. The rank spreads consecutive tasks over the processes.
@@ -68,10 +97,11 @@ struct Targets<'a> {
 }
 
 impl<'a> Targets<'a> {
-    fn new(members: &[(&'a str, &Tasks)]) -> Self {
+    fn new(members: &[Candidate<'a>]) -> Self {
         let mut sizes: BTreeMap<&str, usize> = BTreeMap::new();
-        let place =
-            |(process, _): &(&'a str, _)| (*process, *sizes.entry(process).and_modify(|n| *n += 1).or_default());
+        let place = |Candidate { process, .. }: &Candidate<'a>| {
+            (*process, *sizes.entry(process).and_modify(|n| *n += 1).or_default())
+        };
         let places: Vec<_> = members.iter().map(place).collect();
         let by_load = places.iter().enumerate().map(|(at, (_, rank))| (0, *rank, at)).collect();
         Targets { tasks: vec![Tasks::new(); members.len()], places, by_load, held: BTreeSet::new() }
@@ -100,7 +130,11 @@ mod tests {
 
     fn run(processes: &[usize], previous: &[Tasks], tasks: &[(Task, usize)]) -> Vec<Tasks> {
         let (none, names) = (Tasks::new(), ["p", "q", "r", "s"]);
-        let members = processes.iter().enumerate().map(|(at, p)| (names[*p], previous.get(at).unwrap_or(&none)));
+        let members = processes.iter().enumerate().map(|(at, p)| Candidate {
+            process: names[*p],
+            target: previous.get(at).unwrap_or(&none),
+            positions: &[],
+        });
         assign(&Vec::from_iter(members), tasks)
     }
 

@@ -13,7 +13,7 @@ use millrace_schema::records::{
 use super::member::{Current, Member};
 use super::tasks::{Role, Task, by_subtopology};
 use super::topology::{Plan, inputs, topics_of};
-use super::types::EndpointPartitions;
+use super::types::{EndpointPartitions, StreamsHeartbeat};
 use crate::types::{OffsetCommit, Rebalance};
 
 #[derive(Debug, Default)]
@@ -96,6 +96,18 @@ impl StreamsGroup {
         })
     }
 
+    /// The member that has an instance id. `sender` is checked first, because it usually is that member.
+    pub fn static_member(&self, instance_id: &str, sender: &str) -> Option<(&Arc<str>, &Member)> {
+        let mut members = self.members.get_key_value(sender).into_iter().chain(&self.members);
+        members.find(|(_, member)| member.metadata.instance_id.as_deref() == Some(instance_id))
+    }
+
+    /// The member whose state a heartbeat continues: the one with its instance id, or else its sender.
+    pub fn continued_by(&self, request: &StreamsHeartbeat) -> Option<&Member> {
+        let holder = request.instance_id.as_ref().and_then(|id| self.static_member(id, &request.member_id));
+        holder.map(|(_, member)| member).or_else(|| self.members.get(&*request.member_id))
+    }
+
     pub fn is_subscribed(&self, topic: &str) -> bool {
         let subtopologies = self.topology.iter().flat_map(|topology| &topology.subtopologies);
         !self.members.is_empty() && subtopologies.flat_map(inputs).any(|input| input == topic)
@@ -103,7 +115,8 @@ impl StreamsGroup {
 
     /// The size of everything that members have sent.
     pub fn metadata_bytes(&self) -> usize {
-        let members = self.members.iter().map(|(id, member)| id.len() + member.metadata.encoded_len());
+        let members =
+            self.members.iter().map(|(id, member)| id.len() + member.metadata.encoded_len() + member.offsets.bytes());
         members.chain(self.topology.iter().map(|topology| topology.encoded_len())).sum()
     }
 
@@ -146,7 +159,7 @@ impl StreamsGroup {
         {
             return Ok(());
         }
-        Err(if is_transactional { ErrorCode::IllegalGeneration } else { ErrorCode::StaleMemberEpoch })
+        Err(if commit.supports_member_epoch() { ErrorCode::StaleMemberEpoch } else { ErrorCode::IllegalGeneration })
     }
 
     fn has_owned(&self, current: &Current, commit: &OffsetCommit) -> bool {

@@ -4,10 +4,14 @@ use std::collections::BTreeMap;
 
 use millrace_schema::records::StreamsGroupMemberMetadataValue as MemberMetadata;
 
+use super::task_offsets::ReportedOffsets;
 use super::tasks::{Role, Task, Tasks};
 use crate::assignment_repeat::AssignmentRepeat;
 use crate::member_timers::MemberTimers;
 use crate::types::sanitize;
+
+/// The epoch of a static member that has left, and whose tasks wait for its return.
+pub const LEFT_STATIC: i32 = -2;
 
 /// The discriminants are Kafka's, and are stored.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -44,6 +48,7 @@ pub struct Member {
     pub metadata: MemberMetadata,
     pub target: Tasks,
     pub current: Current,
+    pub offsets: ReportedOffsets,
     pub timers: MemberTimers,
     repeat: AssignmentRepeat,
 }
@@ -53,6 +58,10 @@ impl Member {
     pub fn label(&self) -> String {
         let MemberMetadata { client_id, client_host, .. } = &self.metadata;
         format!("client {} at {}", sanitize(client_id), client_host.trim_start_matches('/'))
+    }
+
+    pub fn has_left(&self) -> bool {
+        self.current.epoch == LEFT_STATIC
     }
 
     pub fn is_reconciled(&self, assignment_epoch: i32) -> bool {

@@ -6,6 +6,7 @@ use millrace_schema::records::streams_group_member_metadata_value::{
     Endpoint, KeyValue, StreamsGroupMemberMetadataValue as MemberMetadata,
 };
 
+use super::task_offsets::ReportedOffsets;
 use super::tasks::Tasks;
 use crate::types::Rebalance;
 
@@ -14,8 +15,9 @@ use crate::types::Rebalance;
 pub struct StreamsHeartbeat {
     pub group_id: String,
     pub member_id: String,
-    /// 0 joins and -1 leaves.
+    /// 0 joins and -1 leaves. With -2, a static member leaves and keeps its tasks until its session ends.
     pub member_epoch: i32,
+    pub instance_id: Option<String>,
     /// The version of the endpoint list that the member has.
     pub endpoints_epoch: i32,
     pub client_id: String,
@@ -24,6 +26,7 @@ pub struct StreamsHeartbeat {
     pub rebalance_timeout_ms: Option<i32>,
     pub topology: Option<Topology>,
     pub owned: Option<Tasks>,
+    pub offsets: ReportedOffsets,
     pub process_id: Option<String>,
     pub endpoint: Option<Endpoint>,
     pub tags: Option<Vec<KeyValue>>,
@@ -35,6 +38,9 @@ pub struct StreamsHeartbeat {
 pub struct StreamsHeartbeatResponse {
     pub member_epoch: i32,
     pub interval_ms: i32,
+    pub task_offset_interval_ms: i32,
+    /// `None` in the response to a leave.
+    pub acceptable_recovery_lag: Option<i64>,
     pub statuses: Vec<(Status, String)>,
     /// `None` if unchanged, as is `endpoints`.
     pub assignment: Option<Tasks>,
@@ -53,6 +59,7 @@ pub enum Status {
     MissingInternalTopics = 3,
     ShutdownApplication = 4,
     AssignmentDelayed = 5,
+    MissingClientTags = 6,
 }
 
 /// The input partitions whose state an endpoint serves to interactive queries.
@@ -81,4 +88,5 @@ pub struct StreamsMemberDescription {
     pub metadata: MemberMetadata,
     pub assignment: Tasks,
     pub target: Tasks,
+    pub offsets: ReportedOffsets,
 }

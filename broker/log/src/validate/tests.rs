@@ -235,6 +235,19 @@ fn recompression_enforces_the_size_limit() {
 }
 
 #[test]
+fn only_compressed_records_are_limited_by_max_decompressed_message_bytes() {
+    // Attributes, both deltas, the lengths of key and value, and the header count take one byte each. The two headers
+    // take seven.
+    let config = TopicConfig { max_decompressed_message_bytes: 6 + 7 + 50, ..TopicConfig::default() };
+    for codec in Compression::ALL {
+        let send = |bytes| run(&config, 9, &mut encode(codec, &[(None, Some(vec![1; bytes]), NOW)]));
+
+        assert!(send(50).is_ok(), "{codec:?}");
+        assert_eq!(is_invalid(send(51)), codec.id() != 0, "{codec:?}");
+    }
+}
+
+#[test]
 fn decompression_bombs_are_rejected() {
     let list: Vec<Entry> = (0..64).map(|_| (None, Some(vec![0; 1 << 20]), NOW)).collect();
     for codec in [Compression::Gzip(9), Compression::Zstd(3)] {

@@ -244,6 +244,9 @@ pub fn group_settings(config: &BrokerConfig, topic: &TopicConfig) -> GroupSettin
             assignment_interval_ms: streams.assignment_interval_ms,
             initial_delay_ms: streams.initial_delay_ms,
             standby_replicas: streams.standby_replicas,
+            task_offset_interval_ms: streams.task_offset_interval_ms,
+            acceptable_recovery_lag: streams.acceptable_recovery_lag,
+            required_tags: streams.required_tags.clone(),
             max_size: streams.max_size,
         },
     }

@@ -339,7 +339,13 @@ fn streams_cases() -> Vec<Case> {
     use Operation::*;
     let needs = |operation| [Grant(operation, ResourceKind::Group, APPLICATION), topic(Describe)];
     let describe = messages::StreamsGroupDescribeRequest { group_ids: vec![APPLICATION.into()], ..Default::default() };
-    vec![case(0, join_application(), &needs(Read), GROUP_DENIED), case(0, describe, &needs(Describe), GROUP_DENIED)]
+    let update =
+        messages::StreamsGroupTopologyDescriptionUpdateRequest { group_id: APPLICATION.into(), ..Default::default() };
+    vec![
+        case(1, join_application(), &needs(Read), GROUP_DENIED),
+        case(1, describe, &needs(Describe), GROUP_DENIED),
+        case(0, update, &[Grant(Read, ResourceKind::Group, APPLICATION)], GROUP_DENIED),
+    ]
 }
 
 fn topic_cases() -> Vec<Case> {
@@ -464,6 +470,7 @@ fn cluster_cases() -> Vec<Case> {
         case(0, moving, &describe, CLUSTER_DENIED),
         case(2, DescribeQuorumRequest::default().with_topics(vec![quorum]), &describe, CLUSTER_DENIED),
         case(1, UpdateFeaturesRequest::default().with_validate_only(true), &alter, CLUSTER_DENIED),
+        case(0, messages::UnregisterControllerRequest { controller_id: ABSENT_NODE }, &alter, CLUSTER_DENIED),
         case(0, UnregisterBrokerRequest::default().with_broker_id(BrokerId(ABSENT_NODE)), &alter, CLUSTER_DENIED),
         case(0, voter, &alter, CLUSTER_DENIED),
         case(0, former, &alter, CLUSTER_DENIED),

@@ -2,6 +2,8 @@
 
 mod add_raft_voter;
 mod alter_share_group_offsets;
+mod api_versions;
+mod delete_groups;
 mod delete_share_group_offsets;
 mod delete_share_group_state;
 mod describe_log_dirs;
@@ -21,6 +23,9 @@ mod share_group_describe;
 mod share_group_heartbeat;
 mod streams_group_describe;
 mod streams_group_heartbeat;
+mod streams_group_topology_description_update;
+mod txn_offset_commit;
+mod unregister_controller;
 mod write_share_group_state;
 mod write_txn_markers;
 
@@ -28,6 +33,10 @@ pub use add_raft_voter::add_raft_voter_request::{self, AddRaftVoterRequest};
 pub use add_raft_voter::add_raft_voter_response::{self, AddRaftVoterResponse};
 pub use alter_share_group_offsets::alter_share_group_offsets_request::{self, AlterShareGroupOffsetsRequest};
 pub use alter_share_group_offsets::alter_share_group_offsets_response::{self, AlterShareGroupOffsetsResponse};
+pub use api_versions::api_versions_request::{self, ApiVersionsRequest};
+pub use api_versions::api_versions_response::{self, ApiVersionsResponse};
+pub use delete_groups::delete_groups_request::{self, DeleteGroupsRequest};
+pub use delete_groups::delete_groups_response::{self, DeleteGroupsResponse};
 pub use delete_share_group_offsets::delete_share_group_offsets_request::{self, DeleteShareGroupOffsetsRequest};
 pub use delete_share_group_offsets::delete_share_group_offsets_response::{self, DeleteShareGroupOffsetsResponse};
 pub use delete_share_group_state::delete_share_group_state_request::{self, DeleteShareGroupStateRequest};
@@ -74,6 +83,16 @@ pub use streams_group_describe::streams_group_describe_request::{self, StreamsGr
 pub use streams_group_describe::streams_group_describe_response::{self, StreamsGroupDescribeResponse};
 pub use streams_group_heartbeat::streams_group_heartbeat_request::{self, StreamsGroupHeartbeatRequest};
 pub use streams_group_heartbeat::streams_group_heartbeat_response::{self, StreamsGroupHeartbeatResponse};
+pub use streams_group_topology_description_update::streams_group_topology_description_update_request::{
+    self, StreamsGroupTopologyDescriptionUpdateRequest,
+};
+pub use streams_group_topology_description_update::streams_group_topology_description_update_response::{
+    self, StreamsGroupTopologyDescriptionUpdateResponse,
+};
+pub use txn_offset_commit::txn_offset_commit_request::{self, TxnOffsetCommitRequest};
+pub use txn_offset_commit::txn_offset_commit_response::{self, TxnOffsetCommitResponse};
+pub use unregister_controller::unregister_controller_request::{self, UnregisterControllerRequest};
+pub use unregister_controller::unregister_controller_response::{self, UnregisterControllerResponse};
 pub use write_share_group_state::write_share_group_state_request::{self, WriteShareGroupStateRequest};
 pub use write_share_group_state::write_share_group_state_response::{self, WriteShareGroupStateResponse};
 pub use write_txn_markers::write_txn_markers_request::{self, WriteTxnMarkersRequest};
@@ -85,6 +104,8 @@ pub use crate::kp::messages::*;
 crate::declare::apis! {
     AddRaftVoter: AddRaftVoterRequest => AddRaftVoterResponse, 80, 0..=1, 0;
     AlterShareGroupOffsets: AlterShareGroupOffsetsRequest => AlterShareGroupOffsetsResponse, 91, 0..=0, 0;
+    ApiVersions: ApiVersionsRequest => ApiVersionsResponse, 18, 0..=5, 3;
+    DeleteGroups: DeleteGroupsRequest => DeleteGroupsResponse, 42, 0..=3, 2;
     DeleteShareGroupOffsets: DeleteShareGroupOffsetsRequest => DeleteShareGroupOffsetsResponse, 92, 0..=0, 0;
     DeleteShareGroupState: DeleteShareGroupStateRequest => DeleteShareGroupStateResponse, 86, 0..=0, 0;
     DescribeLogDirs: DescribeLogDirsRequest => DescribeLogDirsResponse, 35, 1..=5, 2;
@@ -102,8 +123,11 @@ crate::declare::apis! {
     ShareFetch: ShareFetchRequest => ShareFetchResponse, 78, 1..=2, 0;
     ShareGroupDescribe: ShareGroupDescribeRequest => ShareGroupDescribeResponse, 77, 1..=1, 0;
     ShareGroupHeartbeat: ShareGroupHeartbeatRequest => ShareGroupHeartbeatResponse, 76, 1..=1, 0;
-    StreamsGroupDescribe: StreamsGroupDescribeRequest => StreamsGroupDescribeResponse, 89, 0..=0, 0;
-    StreamsGroupHeartbeat: StreamsGroupHeartbeatRequest => StreamsGroupHeartbeatResponse, 88, 0..=0, 0;
+    StreamsGroupDescribe: StreamsGroupDescribeRequest => StreamsGroupDescribeResponse, 89, 0..=1, 0;
+    StreamsGroupHeartbeat: StreamsGroupHeartbeatRequest => StreamsGroupHeartbeatResponse, 88, 0..=1, 0;
+    StreamsGroupTopologyDescriptionUpdate: StreamsGroupTopologyDescriptionUpdateRequest => StreamsGroupTopologyDescriptionUpdateResponse, 93, 0..=0, 0;
+    TxnOffsetCommit: TxnOffsetCommitRequest => TxnOffsetCommitResponse, 28, 0..=6, 3;
+    UnregisterController: UnregisterControllerRequest => UnregisterControllerResponse, 94, 0..=0, 0;
     WriteShareGroupState: WriteShareGroupStateRequest => WriteShareGroupStateResponse, 85, 0..=1, 0;
     WriteTxnMarkers: WriteTxnMarkersRequest => WriteTxnMarkersResponse, 27, 1..=2, 1;
 }

@@ -5,6 +5,7 @@ pub mod streams_group_describe_request {
         StreamsGroupDescribeRequest {
             group_ids: Vec<String>,
             include_authorized_operations: bool,
+            include_topology_description: bool [1],
         }
     }
 }
@@ -25,6 +26,9 @@ pub mod streams_group_describe_response {
             topology: Option<Topology>,
             members: Vec<Member>,
             authorized_operations: i32 = -2147483648,
+            topology_description: Option<TopologyDescription> [1],
+            topology_description_status: i8 [1],
+            assignor_name: Option<String> [1],
             last_rebalance: crate::extensions::GroupRebalance as 20000,
         }
         Topology {
@@ -82,6 +86,26 @@ pub mod streams_group_describe_response {
             partitions: i32,
             replication_factor: i16,
             topic_configs: Vec<KeyValue>,
+        }
+        TopologyDescription {
+            subtopologies: Vec<TopologyDescriptionSubtopology> [1],
+            global_stores: Vec<TopologyDescriptionGlobalStore> [1],
+        }
+        TopologyDescriptionSubtopology {
+            subtopology_id: String [1],
+            nodes: Vec<TopologyDescriptionNode> [1],
+        }
+        TopologyDescriptionNode {
+            name: String [1],
+            node_type: i8 [1],
+            source_topics: Vec<String> [1],
+            sink_topic: Option<String> [1],
+            stores: Vec<String> [1],
+            successors: Vec<String> [1],
+        }
+        TopologyDescriptionGlobalStore {
+            source: TopologyDescriptionNode [1],
+            processor: TopologyDescriptionNode [1],
         }
     }
 }

@@ -113,11 +113,6 @@ pub(crate) static KAFKA: &[Schema] = &[
     Schema { api_key: 17, flexible_from: NEVER, fields: &[
         string(0, LAST), // mechanism
     ] },
-    // ApiVersionsRequest
-    Schema { api_key: 18, flexible_from: 3, fields: &[
-        string(3, LAST), // client_software_name
-        string(3, LAST), // client_software_version
-    ] },
     // CreateTopicsRequest
     Schema { api_key: 19, flexible_from: 5, fields: &[
         array(0, LAST, &[ // topics
@@ -201,25 +196,6 @@ pub(crate) static KAFKA: &[Schema] = &[
         fixed(8, 0, LAST), // producer_id
         fixed(2, 0, LAST), // producer_epoch
         fixed(1, 0, LAST), // committed
-    ] },
-    // TxnOffsetCommitRequest
-    Schema { api_key: 28, flexible_from: 3, fields: &[
-        string(0, LAST), // transactional_id
-        string(0, LAST), // group_id
-        fixed(8, 0, LAST), // producer_id
-        fixed(2, 0, LAST), // producer_epoch
-        fixed(4, 3, LAST), // generation_id
-        string(3, LAST), // member_id
-        string(3, LAST), // group_instance_id
-        array(0, LAST, &[ // topics
-            string(0, LAST), // name
-            array(0, LAST, &[ // partitions
-                fixed(4, 0, LAST), // partition_index
-                fixed(8, 0, LAST), // committed_offset
-                fixed(4, 2, LAST), // committed_leader_epoch
-                string(0, LAST), // committed_metadata
-            ]),
-        ]),
     ] },
     // DescribeAclsRequest
     Schema { api_key: 29, flexible_from: 2, fields: &[
@@ -329,10 +305,6 @@ pub(crate) static KAFKA: &[Schema] = &[
             string(0, LAST), // principal_type
             string(0, LAST), // principal_name
         ]),
-    ] },
-    // DeleteGroupsRequest
-    Schema { api_key: 42, flexible_from: 2, fields: &[
-        strings(0, LAST), // groups_names
     ] },
     // ElectLeadersRequest
     Schema { api_key: 43, flexible_from: 2, fields: &[

@@ -1,6 +1,6 @@
 //! Group settings (`GroupConfig.java`).
 
-use super::def::Kind::{Bool, Int, String};
+use super::def::Kind::{Bool, Int, List, Long, String};
 use super::def::{Check, ConfigDef, Kind};
 
 const fn def(name: &'static str, kind: Kind, default: &'static str, check: Check, doc: &'static str) -> ConfigDef {
@@ -15,16 +15,20 @@ const fn int(name: &'static str, default: &'static str, check: Check, doc: &'sta
 pub static TABLE: &[ConfigDef] = &[
     int("consumer.assignment.interval.ms", "1000", Check::AtLeast(0),
         "Minimum time between assignments of the group."),
+    def("consumer.assignor.offload.enable", Bool, "true", Check::Any,
+        "Computes the group's assignments on a background thread.").unused().hidden(),
     int("consumer.heartbeat.interval.ms", "5000", Check::AtLeast(1),
         "Heartbeat interval of the group's members."),
     int("consumer.session.timeout.ms", "45000", Check::AtLeast(1),
         "Session timeout of the group's members."),
     def("errors.deadletterqueue.copy.record.enable", Bool, "false", Check::Any,
-        "Copies a record's key and value to its dead letter (KIP-1191).").hidden(),
+        "Copies a record's key and value to its dead letter (KIP-1191)."),
     def("errors.deadletterqueue.topic.name", String, "", Check::Any,
-        "Topic for the share group's records that are rejected or reach the delivery count limit (KIP-1191).").hidden(),
+        "Topic for the share group's records that are rejected or reach the delivery count limit (KIP-1191)."),
     def("share.assignment.interval.ms", Int, "1000", Check::AtLeast(0),
         "Minimum time between assignments of the share group."),
+    def("share.assignor.offload.enable", Bool, "true", Check::Any,
+        "Computes the group's assignments on a background thread.").unused().hidden(),
     def("share.auto.offset.reset", String, "latest", Check::ShareOffsetReset,
         "Where a new share group starts: latest, earliest, or by_duration: followed by a duration before now."),
     def("share.delivery.count.limit", Int, "5", Check::AtLeast(2),
@@ -41,16 +45,28 @@ pub static TABLE: &[ConfigDef] = &[
         "Lets consumers renew a record lock."),
     def("share.session.timeout.ms", Int, "45000", Check::AtLeast(1),
         "Session timeout of the share group's members."),
+    def("streams.acceptable.recovery.lag", Long, "10000", Check::AtLeast(0),
+        "Changelog lag in records up to which members consider a task's state caught up.").hidden(),
     int("streams.assignment.interval.ms", "1000", Check::AtLeast(0),
         "Minimum time between assignments of the streams group."),
+    def("streams.assignor.name", String, "", Check::OneOf(&["sticky"]),
+        "Task assignor of the streams group.").null(),
+    def("streams.assignor.offload.enable", Bool, "true", Check::Any,
+        "Computes the group's assignments on a background thread.").unused().hidden(),
     int("streams.heartbeat.interval.ms", "5000", Check::AtLeast(1),
         "Heartbeat interval of the streams group's members."),
     int("streams.initial.rebalance.delay.ms", "3000", Check::AtLeast(0),
         "Time to wait for more members before the first assignment."),
     int("streams.num.standby.replicas", "0", Check::AtLeast(0),
         "Number of standby replicas of each task."),
+    int("streams.num.warmup.replicas", "2", Check::AtLeast(0),
+        "Maximum number of warm-up tasks. As in Kafka 4.4, none are assigned.").unused().hidden(),
+    def("streams.rack.aware.assignment.tags", List, "", Check::Distinct(true),
+        "Client tags that each member should have. A member that lacks one logs a warning."),
     int("streams.session.timeout.ms", "45000", Check::AtLeast(1),
         "Session timeout of the streams group's members."),
+    int("streams.task.offset.interval.ms", "60000", Check::AtLeast(1),
+        "How often members report the offsets of their local state.").hidden(),
 ];
 
 /// The broker setting that provides a group setting's default.
@@ -70,6 +86,14 @@ pub fn synonym(group_key: &str) -> Option<&'static str> {
         "share.heartbeat.interval.ms" => "group.share.heartbeat.interval.ms",
         "streams.heartbeat.interval.ms" => "group.streams.heartbeat.interval.ms",
         "share.delivery.count.limit" => "group.share.delivery.count.limit",
+        "consumer.assignor.offload.enable" => "group.consumer.assignor.offload.enable",
+        "share.assignor.offload.enable" => "group.share.assignor.offload.enable",
+        "streams.assignor.offload.enable" => "group.streams.assignor.offload.enable",
+        "streams.acceptable.recovery.lag" => "group.streams.acceptable.recovery.lag",
+        "streams.assignor.name" => "group.streams.assignors",
+        "streams.num.warmup.replicas" => "group.streams.num.warmup.replicas",
+        "streams.rack.aware.assignment.tags" => "group.streams.rack.aware.assignment.tags",
+        "streams.task.offset.interval.ms" => "group.streams.task.offset.interval.ms",
         _ => return None,
     })
 }
@@ -114,6 +138,8 @@ pub fn bounds(group_key: &str) -> (Option<&'static str>, Option<&'static str>) {
             (Some("group.streams.min.assignment.interval.ms"), Some("group.streams.max.assignment.interval.ms"))
         }
         "streams.num.standby.replicas" => (None, Some("group.streams.max.standby.replicas")),
+        "streams.num.warmup.replicas" => (None, Some("group.streams.max.warmup.replicas")),
+        "streams.task.offset.interval.ms" => (Some("group.streams.min.task.offset.interval.ms"), None),
         _ => (None, None),
     }
 }

@@ -1,4 +1,4 @@
-//! Every topic, broker and group setting of Kafka 4.3, plus the topic settings of 4.4. One table per resource type
+//! Every topic, broker and group setting of Kafka 4.4. One table per resource type
 //! drives validation, DescribeConfigs, startup checks and documentation.
 
 pub mod broker;
@@ -53,6 +53,9 @@ pub fn validate_group(key: &str, value: &str) -> Result<(), ApiError> {
     let Some(def) = find(group::TABLE, key) else {
         return Err(ApiError::new(ErrorCode::InvalidConfig, format!("Unknown group config name: {key}")));
     };
+    if key == "errors.deadletterqueue.topic.name" && value.trim().starts_with("__") {
+        return Err(invalid(key, value, &Invalid("must not start with __".to_owned())));
+    }
     check(def, value, true).map_err(|why| invalid(key, value, &why))
 }
 

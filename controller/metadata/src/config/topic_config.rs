@@ -61,6 +61,8 @@ pub struct TopicConfig {
     pub min_cleanable_dirty_ratio: f64,
     /// Maximum batch size, including the 12-byte prefix.
     pub max_message_bytes: i32,
+    /// Maximum size of one record of a compressed batch, without its size field.
+    pub max_decompressed_message_bytes: i32,
     pub message_timestamp_type: TimestampType,
     pub message_timestamp_after_max_ms: i64,
     pub message_timestamp_before_max_ms: i64,
@@ -89,6 +91,7 @@ impl Default for TopicConfig {
             min_compaction_lag_ms: 0,
             min_cleanable_dirty_ratio: 0.5,
             max_message_bytes: 1_048_588,
+            max_decompressed_message_bytes: 2_147_483_639,
             message_timestamp_type: TimestampType::CreateTime,
             message_timestamp_after_max_ms: 3_600_000,
             message_timestamp_before_max_ms: i64::MAX,
@@ -167,6 +170,7 @@ impl TopicConfig {
             "max.compaction.lag.ms" => put(&mut self.max_compaction_lag_ms, value),
             "min.compaction.lag.ms" => put(&mut self.min_compaction_lag_ms, value),
             "min.cleanable.dirty.ratio" => put(&mut self.min_cleanable_dirty_ratio, value),
+            "max.decompressed.message.bytes" => put(&mut self.max_decompressed_message_bytes, value),
             "max.message.bytes" => put(&mut self.max_message_bytes, value),
             "message.timestamp.type" => match value.trim() {
                 "CreateTime" => self.message_timestamp_type = TimestampType::CreateTime,

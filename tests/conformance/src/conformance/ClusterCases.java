@@ -1,5 +1,6 @@
 package conformance;
 
+import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 import org.apache.kafka.common.Uuid;
@@ -12,7 +13,9 @@ final class ClusterCases {
 
     static List<Template> of(ApiKeys api) {
         return switch (api) {
-            case API_VERSIONS -> List.of(Template.of(api, "typical", (w, own, v, p) -> new ApiVersionsRequestData().setClientSoftwareName("a-client").setClientSoftwareVersion("1.2.3")));
+            case API_VERSIONS -> List.of(
+                Template.of(api, "typical", (w, own, v, p) -> versions()),
+                Template.of(api, "intended-broker", (w, own, v, p) -> versions().setClusterId((String) p).setNodeId(0)).prepare(ClusterCases::clusterId).from(5));
             case METADATA -> metadata();
             case DESCRIBE_CLUSTER -> List.of(Template.of(api, "typical", (w, own, v, p) -> new DescribeClusterRequestData().setIncludeClusterAuthorizedOperations(true).setEndpointType((byte) 1).setIncludeFencedBrokers(true)));
             case DESCRIBE_TOPIC_PARTITIONS -> List.of(
@@ -32,6 +35,8 @@ final class ClusterCases {
             case FIND_COORDINATOR -> List.of(Template.of(api, "typical", (w, own, v, p) -> v < 4 ? new FindCoordinatorRequestData().setKey(own + "g").setKeyType((byte) 0)
                 : new FindCoordinatorRequestData().setCoordinatorKeys(List.of(own + "g", "base-group")).setKeyType((byte) 0)));
             case UNREGISTER_BROKER -> List.of(Template.of(api, "typical", (w, own, v, p) -> new UnregisterBrokerRequestData().setBrokerId(4711)).once());
+            // The minimal request names controller 0, which is the active one.
+            case UNREGISTER_CONTROLLER -> List.of(Template.of(api, "typical", (w, own, v, p) -> new UnregisterControllerRequestData().setControllerId(4711)));
             // Only what must be refused: a voter that is not there would take the majority from a single controller.
             case ADD_RAFT_VOTER -> List.of(Template.of(api, "another-cluster", (w, own, v, p) -> new AddRaftVoterRequestData().setClusterId("another-cluster").setTimeoutMs(5_000)
                 .setVoterId(4711).setVoterDirectoryId(new Uuid(7, 7)).setListeners(listeners())).skip("clusterId"));
@@ -61,6 +66,15 @@ final class ClusterCases {
                 new AlterUserScramCredentialsRequestData.ScramCredentialDeletion().setName("nobody").setMechanism((byte) 1)))));
             default -> throw new IllegalArgumentException(api.name());
         };
+    }
+
+    private static ApiVersionsRequestData versions() {
+        return new ApiVersionsRequestData().setClientSoftwareName("a-client").setClientSoftwareVersion("1.2.3");
+    }
+
+    private static String clusterId(World w, String own) throws IOException {
+        DescribeClusterResponseData cluster = w.call(ApiKeys.DESCRIBE_CLUSTER, 0, new DescribeClusterRequestData());
+        return cluster.clusterId();
     }
 
     private static AddRaftVoterRequestData.ListenerCollection listeners() {

@@ -1,5 +1,6 @@
 package conformance;
 
+import java.io.IOException;
 import java.util.ArrayList;
 import java.util.List;
 import org.apache.kafka.common.message.*;
@@ -102,9 +103,25 @@ final class ConfigCases {
         return r;
     }
 
+    /** Sets a group config, and waits until the broker has it. */
+    static void setOnGroup(World w, String group, String key, String value) throws IOException {
+        IncrementalAlterConfigsResponseData changed = w.call(ApiKeys.INCREMENTAL_ALTER_CONFIGS, 1, change(GROUP, group, false, key, 0, value));
+        w.ok(changed.responses().get(0).errorCode(), "group config");
+        w.until("group config", () -> {
+            DescribeConfigsResponseData described = w.call(ApiKeys.DESCRIBE_CONFIGS, 4, describe(GROUP, group, List.of(key)));
+            return value.equals(described.results().get(0).configs().get(0).value());
+        });
+        // Kafka describes a config before it gives it to the coordinator, in the same thread as the next change.
+        w.topic(group + ".later", 1);
+    }
+
     private static Template changeOnce(String name, byte type, String resource, boolean validateOnly, String key, int op, String value) {
         Template t = Template.of(ApiKeys.INCREMENTAL_ALTER_CONFIGS, name, (w, own, v, p) -> change(type, resource == null ? own + "t" : resource, validateOnly, key, op, value)).once();
         return resource == null ? t.prepare(OWN_TOPIC).withTopic().after(LOOK) : t;
+    }
+
+    private static Template onGroup(String name, String key, String value) {
+        return Template.of(ApiKeys.INCREMENTAL_ALTER_CONFIGS, name, (w, own, v, p) -> change(GROUP, own + "g", false, key, 0, value)).once();
     }
 
     private static List<Template> incremental() {
@@ -128,9 +145,15 @@ final class ConfigCases {
             changeOnce("broker-unknown-config", BROKER, "0", true, "no.such", 0, "3"),
             changeOnce("broker-other", BROKER, "42", true, "log.cleaner.backoff.ms", 0, "15000"),
             changeOnce("broker-no-number", BROKER, "x", true, "log.cleaner.backoff.ms", 0, "15000"),
-            changeOnce("group", GROUP, "c.group", false, "consumer.session.timeout.ms", 0, "46000"),
-            changeOnce("group-out-of-range", GROUP, "c.group", false, "consumer.session.timeout.ms", 0, "1"),
-            changeOnce("group-unknown-config", GROUP, "c.group", false, "no.such", 0, "1"),
+            onGroup("group", "consumer.session.timeout.ms", "46000"),
+            onGroup("group-out-of-range", "consumer.session.timeout.ms", "1"),
+            onGroup("group-assignor", "streams.assignor.name", "sticky"),
+            onGroup("group-unknown-assignor", "streams.assignor.name", "none"),
+            onGroup("group-tag-twice", "streams.rack.aware.assignment.tags", "zone,zone"),
+            onGroup("group-offset-interval-low", "streams.task.offset.interval.ms", "1"),
+            onGroup("group-warmups-high", "streams.num.warmup.replicas", "21"),
+            onGroup("group-internal-dead-letters", "errors.deadletterqueue.topic.name", "__dead"),
+            onGroup("group-unknown-config", "no.such", "1"),
             changeOnce("group-unnamed", GROUP, "", false, "consumer.session.timeout.ms", 0, "46000"),
             changeOnce("logger-other-broker", LOGGER, "42", true, "kafka.server.KafkaApis", 0, "INFO"),
             changeOnce("type-unknown", (byte) 77, "x", false, "a", 0, "b"));

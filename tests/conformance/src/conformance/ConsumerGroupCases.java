@@ -52,7 +52,7 @@ final class ConsumerGroupCases {
         return own;
     }
 
-    private static Object join(World w, String own) throws IOException {
+    static Object join(World w, String own) throws IOException {
         w.coordinator(own + "g");
         ConsumerGroupHeartbeatResponseData joined = w.call(ApiKeys.CONSUMER_GROUP_HEARTBEAT, 1, request(own));
         w.ok(joined.errorCode(), "join");

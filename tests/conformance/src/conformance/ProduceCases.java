@@ -10,7 +10,7 @@ import org.apache.kafka.common.protocol.ApiKeys;
 import org.apache.kafka.common.record.internal.CompressionType;
 import org.apache.kafka.common.record.internal.MemoryRecords;
 import org.apache.kafka.common.record.internal.SimpleRecord;
-import org.apache.kafka.common.utils.Crc32C;
+import org.apache.kafka.common.utils.internals.Crc32C;
 
 /** Requests that write. Batches are Kafka's own, then changed byte by byte. */
 final class ProduceCases {
@@ -37,7 +37,9 @@ final class ProduceCases {
     }
 
     private static DescribeProducersRequestData producers(String topic, int partition) {
-        return new DescribeProducersRequestData().setTopics(new ArrayList<>(List.of(new DescribeProducersRequestData.TopicRequest().setName(topic).setPartitionIndexes(List.of(partition)))));
+        DescribeProducersRequestData request = new DescribeProducersRequestData();
+        request.topics().add(new DescribeProducersRequestData.TopicRequest().setName(topic).setPartitionIndexes(List.of(partition)));
+        return request;
     }
 
     private static List<Template> producerIds() {
@@ -104,7 +106,11 @@ final class ProduceCases {
     }
 
     private static Template onTopic(String name, String key, String value, boolean compareLog) {
-        Template t = Template.of(ApiKeys.PRODUCE, name, (w, own, v, p) -> request(w, own, v, batch(w, Compression.NONE))).prepare((w, own) -> w.topic(own + "t", 1, key, value)).once();
+        return onTopic(name, key, value, compareLog, Compression.NONE);
+    }
+
+    private static Template onTopic(String name, String key, String value, boolean compareLog, Compression codec) {
+        Template t = Template.of(ApiKeys.PRODUCE, name, (w, own, v, p) -> request(w, own, v, batch(w, codec))).prepare((w, own) -> w.topic(own + "t", 1, key, value)).once();
         return compareLog ? t.after(LOG) : t;
     }
 
@@ -191,6 +197,8 @@ final class ProduceCases {
             changed("attributes-odd", b -> { at(b).putShort(ATTRIBUTES, (short) 0x4000); return b; }),
             onTopic("topic-append-time", "message.timestamp.type", "LogAppendTime", false),
             onTopic("topic-small-limit", "max.message.bytes", "100", true),
+            onTopic("topic-record-limit", "max.decompressed.message.bytes", "5", true, Compression.gzip().build()).from(13),
+            onTopic("topic-record-limit-uncompressed", "max.decompressed.message.bytes", "5", true).from(13),
             onTopic("topic-gzip", "compression.type", "gzip", false),
             onTopic("topic-uncompressed", "compression.type", "uncompressed", true),
             onTopic("topic-compressed-again", "compression.type", "zstd", false).from(7),

@@ -45,9 +45,16 @@ final class TransactionCases {
                 }
             }
             case TXN_OFFSET_COMMIT -> {
-                for (Sender s : SENDERS) all.add(Template.of(api, s.name, (w, own, v, p) -> offsets(s.change.apply((Producer) p))).prepare(TransactionCases::withOffsets));
-                all.add(Template.of(api, "not-added", (w, own, v, p) -> offsets((Producer) p)).prepare(TransactionCases::init));
-                all.add(Template.of(api, "unknown-member", (w, own, v, p) -> offsets((Producer) p).setGenerationId(3).setMemberId("m")).prepare(TransactionCases::withOffsets).from(3));
+                for (Sender s : SENDERS) all.add(Template.of(api, s.name, (w, own, v, p) -> offsets(w, s.change.apply((Producer) p))).prepare(TransactionCases::withOffsets));
+                all.add(Template.of(api, "not-added", (w, own, v, p) -> offsets(w, (Producer) p)).prepare(TransactionCases::init));
+                all.add(Template.of(api, "unknown-member", (w, own, v, p) -> offsets(w, (Producer) p).setGenerationIdOrMemberEpoch(3).setMemberId("m")).prepare(TransactionCases::withOffsets).from(3));
+                all.add(Template.of(api, "unknown-topic", (w, own, v, p) -> offsets(w, (Producer) p, "no-such-topic", 0)).prepare(TransactionCases::withOffsets));
+                all.add(Template.of(api, "unknown-partition", (w, own, v, p) -> offsets(w, (Producer) p, World.BASE, 9)).prepare(TransactionCases::withOffsets));
+                for (int epoch : List.of(1, 2, 9)) {
+                    Template.Build commit = (w, own, v, p) -> offsets(w, (Producer) p).setGenerationIdOrMemberEpoch(epoch).setMemberId("m");
+                    all.add(Template.of(api, "consumer-epoch-" + epoch, commit).prepare(withMember(ConsumerGroupCases::join)).from(3));
+                    all.add(Template.of(api, "streams-epoch-" + epoch, commit).prepare(withMember(StreamsGroupCases::join)).from(3));
+                }
             }
             case WRITE_TXN_MARKERS -> {
                 all.add(Template.of(api, "typical", (w, own, v, p) -> marker(own + "t")).withTopic());
@@ -96,6 +103,14 @@ final class TransactionCases {
         return p;
     }
 
+    /** The transaction's group has the member `m`, at epoch 2. */
+    private static Template.Prepare withMember(Template.Prepare join) {
+        return (w, own) -> {
+            join.run(w, own + "x");
+            return withOffsets(w, own);
+        };
+    }
+
     private static AddPartitionsToTxnRequestData.AddPartitionsToTxnTopicCollection topics(Integer... partitions) {
         var topics = new AddPartitionsToTxnRequestData.AddPartitionsToTxnTopicCollection();
         topics.add(new AddPartitionsToTxnRequestData.AddPartitionsToTxnTopic().setName(World.BASE).setPartitions(List.of(partitions)));
@@ -124,10 +139,14 @@ final class TransactionCases {
         return new EndTxnRequestData().setTransactionalId(p.id).setProducerId(p.producerId).setProducerEpoch(p.epoch).setCommitted(commit);
     }
 
-    private static TxnOffsetCommitRequestData offsets(Producer p) {
-        var partition = new TxnOffsetCommitRequestData.TxnOffsetCommitRequestPartition().setCommittedOffset(4);
+    private static TxnOffsetCommitRequestData offsets(World w, Producer p) {
+        return offsets(w, p, World.BASE, 0);
+    }
+
+    private static TxnOffsetCommitRequestData offsets(World w, Producer p, String topic, int index) {
+        var partition = new TxnOffsetCommitRequestData.TxnOffsetCommitRequestPartition().setPartitionIndex(index).setCommittedOffset(4);
         return new TxnOffsetCommitRequestData().setTransactionalId(p.id).setProducerId(p.producerId).setProducerEpoch(p.epoch).setGroupId(group(p))
-            .setTopics(List.of(new TxnOffsetCommitRequestData.TxnOffsetCommitRequestTopic().setName(World.BASE).setPartitions(List.of(partition))));
+            .setTopics(List.of(new TxnOffsetCommitRequestData.TxnOffsetCommitRequestTopic().setName(topic).setTopicId(w.id(topic)).setPartitions(List.of(partition))));
     }
 
     private static WriteTxnMarkersRequestData marker(String topic) {

@@ -23,8 +23,8 @@ func (l login) checkVersionGuess() error {
 	if err != nil {
 		return err
 	}
-	if guess := kversion.FromApiVersionsResponse(response).VersionGuess(); guess != "v4.3" {
-		return fmt.Errorf("guessed %s instead of v4.3", guess)
+	if guess := kversion.FromApiVersionsResponse(response).VersionGuess(); guess != "v4.4" {
+		return fmt.Errorf("guessed %s instead of v4.4", guess)
 	}
 	return nil
 }

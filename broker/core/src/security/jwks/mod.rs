@@ -67,6 +67,7 @@ impl TokenKeys {
                 keys,
                 issuer: config.issuer.clone(),
                 audiences: config.audiences.clone(),
+                allows_unverified_audience: config.allows_unverified_audience,
                 user_claim: config.user_claim.clone(),
                 skew: Duration::from_secs(config.skew_seconds),
             });

@@ -10,7 +10,9 @@ use millrace_schema::records::{StreamsGroupCurrentMemberAssignmentValue, Streams
 use super::StreamsChange;
 use crate::config::GroupSettings;
 use crate::records::streams_group::{StreamsKey, target_value};
+use crate::streams::assignor::Candidate;
 use crate::streams::group::hash_topics;
+use crate::streams::member::{Current, Member};
 use crate::streams::topology::{self, Plan};
 use crate::streams::{Role, Tasks, Topology, assignor, tasks_of};
 
@@ -39,6 +41,11 @@ pub(super) fn check_tasks(owned: &Tasks, topology: &Topology, plan: &Plan) -> Re
         return Ok(());
     }
     Err(ApiError::new(ErrorCode::InvalidRequest, "The member reports a task that the topology does not have."))
+}
+
+fn candidate(member: &Member) -> Candidate<'_> {
+    let positions = member.offsets.positions.as_deref().unwrap_or_default();
+    Candidate { process: &member.metadata.process_id, target: &member.target, positions }
 }
 
 impl StreamsChange<'_> {
@@ -94,7 +101,7 @@ impl StreamsChange<'_> {
         }
 
         tasks.sort();
-        let members: Vec<_> = self.group.members.values().map(|m| (&*m.metadata.process_id, &m.target)).collect();
+        let members: Vec<_> = self.group.members.values().map(candidate).collect();
         let targets = self.group.members.iter().zip(assignor::assign(&members, &tasks));
         let changed = targets.filter(|((_, member), target)| member.target != *target);
         for (id, target) in changed.map(|((id, _), target)| (id.clone(), target)).collect::<Vec<_>>() {
@@ -117,10 +124,14 @@ impl StreamsChange<'_> {
         let next = member.next(epoch, |task| group.is_free(task, id, &member.metadata.process_id), owned);
         let is_changed = !next.assigned.keys().eq(member.current.assigned.keys());
         if next != member.current {
-            self.put(StreamsKey::Current(id), &StreamsGroupCurrentMemberAssignmentValue::from(&next));
-            self.group.set_current(id, next);
+            self.store_current(id, next);
             self.reset_deadline(id);
         }
         is_changed
+    }
+
+    pub(super) fn store_current(&mut self, id: &Arc<str>, current: Current) {
+        self.put(StreamsKey::Current(id), &StreamsGroupCurrentMemberAssignmentValue::from(&current));
+        self.group.set_current(id, current);
     }
 }

@@ -23,6 +23,7 @@ impl<W: Waiters> Shard<W> {
             metadata: member.metadata.clone(),
             assignment: member.current.assigned.keys().cloned().collect(),
             target: member.target.clone(),
+            offsets: member.offsets.clone(),
         });
 
         Some(StreamsGroupDescription {

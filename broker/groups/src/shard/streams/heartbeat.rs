@@ -8,10 +8,13 @@ use millrace_schema::RecordValue;
 
 use super::StreamsChange;
 use super::assignment::{check_tasks, checked_plan};
+use super::static_members::needs_rebalance;
+use crate::config::group_config;
 use crate::effects::{Effects, Waiters};
 use crate::records::streams_group::StreamsKey;
 use crate::shard::{Entry, Group, Shard, storable};
 use crate::streams::group::StreamsGroup;
+use crate::streams::member::LEFT_STATIC;
 use crate::streams::{MemberMetadata, Status, StreamsHeartbeat, StreamsHeartbeatResponse, Tasks, Topology, topology};
 use crate::types::sanitize;
 
@@ -44,6 +47,7 @@ impl<W: Waiters> Shard<W> {
         };
 
         let id: Arc<str> = request.member_id.as_str().into();
+        let replaced = change.check_instance(&request)?;
         match change.group.members.get(&id) {
             None if request.member_epoch != 0 => {
                 let why = format!("Member {} is not a member of group {}.", sanitize(&id), sanitize(&request.group_id));
@@ -51,7 +55,11 @@ impl<W: Waiters> Shard<W> {
             }
             Some(_) if request.member_epoch < 0 => {
                 change.request_shutdown(&id, request.shutdown);
-                change.fence(&id, "left");
+                if request.member_epoch == LEFT_STATIC {
+                    change.leave_static(&id);
+                } else {
+                    change.fence(&id, "left");
+                }
                 Ok(StreamsHeartbeatResponse { member_epoch: request.member_epoch, ..Default::default() })
             }
             Some(member) if !member.accepts(request.member_epoch, request.owned.as_ref()) => {
@@ -59,7 +67,7 @@ impl<W: Waiters> Shard<W> {
                     format!("Member epoch {} is not current. Release all tasks and rejoin.", request.member_epoch);
                 Err(ApiError::new(ErrorCode::FencedMemberEpoch, why))
             }
-            _ => change.heartbeat(id, request, metadata),
+            _ => change.heartbeat(id, replaced, request, metadata),
         }
     }
 
@@ -72,7 +80,10 @@ impl<W: Waiters> Shard<W> {
             () if is_blank(group_id) => Some("GroupId can't be empty."),
             () if request.rack_id.as_deref().is_some_and(is_blank) => Some("RackId can't be empty."),
             () if !storable(group_id) || !storable(member_id) => Some("An id exceeds 32,767 bytes."),
-            () if *epoch < -1 => Some("MemberEpoch is invalid."),
+            () if request.instance_id.as_deref().is_some_and(is_blank) => Some("InstanceId can't be empty."),
+            () if *epoch < LEFT_STATIC => Some("MemberEpoch is invalid."),
+            () if *epoch == LEFT_STATIC && request.instance_id.is_none() => Some("InstanceId can't be null."),
+            () if request.offsets.has_duplicates() => Some("The task offsets name a task twice."),
             () if *epoch != 0 => topology.as_ref().map(|_| "Only a joining member may send a topology."),
             () if request.rebalance_timeout_ms.is_none() => Some("The first request must have RebalanceTimeoutMs."),
             () if !request.owned.as_ref().is_some_and(Tasks::is_empty) => Some("A joining member must own no tasks."),
@@ -86,14 +97,16 @@ impl<W: Waiters> Shard<W> {
             topology::validate(topology)?;
         }
 
-        let old = self.streams_group(group_id).and_then(|group| group.members.get(&**member_id)).map(|m| &m.metadata);
+        let old = self.streams_group(group_id).and_then(|group| group.continued_by(request)).map(|m| &m.metadata);
         let metadata = merge(old.cloned().unwrap_or_default(), request);
         let is_changed = old != Some(&metadata);
         let bytes = metadata.encoded_len() + topology.as_ref().map_or(0, Topology::encoded_len);
         if bytes > self.settings.max_value_bytes() {
             return Err(invalid("The topology and tags exceed max.message.bytes of __consumer_offsets; raise it."));
         }
-        if is_changed && *epoch >= 0 && !self.reserve_metadata(bytes + member_id.len()) {
+
+        let added = request.offsets.bytes() + if is_changed { bytes + member_id.len() } else { 0 };
+        if added > 0 && *epoch >= 0 && !self.reserve_metadata(added) {
             return Err(ErrorCode::CoordinatorNotAvailable.into());
         }
         Ok(metadata)
@@ -104,14 +117,14 @@ fn merge(old: MemberMetadata, request: &StreamsHeartbeat) -> MemberMetadata {
     let mut client_tags = request.tags.clone().unwrap_or(old.client_tags);
     client_tags.sort_by(|a, b| a.key.cmp(&b.key));
     MemberMetadata {
-        instance_id: None,
+        instance_id: request.instance_id.clone().or(old.instance_id),
         rack_id: request.rack_id.clone().or(old.rack_id),
         client_id: request.client_id.clone(),
         client_host: request.client_host.clone(),
         rebalance_timeout_ms: request.rebalance_timeout_ms.unwrap_or(old.rebalance_timeout_ms),
         topology_epoch: request.topology.as_ref().map_or(old.topology_epoch, |topology| topology.epoch),
         process_id: request.process_id.clone().unwrap_or(old.process_id),
-        user_endpoint: request.endpoint.clone().or(old.user_endpoint),
+        user_endpoint: request.endpoint.clone().or(old.user_endpoint.filter(|_| request.member_epoch != 0)),
         client_tags,
     }
 }
@@ -120,12 +133,13 @@ impl StreamsChange<'_> {
     fn heartbeat(
         &mut self,
         id: Arc<str>,
+        replaced: Option<Arc<str>>,
         request: StreamsHeartbeat,
         metadata: MemberMetadata,
     ) -> Result<StreamsHeartbeatResponse, ApiError> {
         let max = self.settings.streams.max_size;
         let mut statuses = Vec::new();
-        if !self.group.members.contains_key(&id) && self.group.members.len() >= max {
+        if replaced.is_none() && !self.group.members.contains_key(&id) && self.group.members.len() >= max {
             let why = format!("The group has {max} members, the limit of group.streams.max.size.");
             return Err(ApiError::new(ErrorCode::GroupMaxSizeReached, why));
         }
@@ -148,7 +162,12 @@ impl StreamsChange<'_> {
         if self.group.topology.replace(topology.clone()).is_none() {
             self.put(StreamsKey::Topology, &*topology);
         }
+        if let Some(old_id) = replaced {
+            self.replace(&old_id, &id);
+        }
+        let missing_tags = self.missing_tags(&metadata);
         let of_member = self.update_member(&id, metadata);
+        self.group.members.entry(id.clone()).and_modify(|member| member.offsets.update(request.offsets));
         let of_group = self.update_inputs(&topology, &plan, hash);
         if let Some(reason) = of_member.or(of_group) {
             self.bump(reason);
@@ -165,6 +184,7 @@ impl StreamsChange<'_> {
                 format!("Member {by} had a fatal error and asked the application to shut down."),
             )
         }));
+        statuses.extend(missing_tags);
 
         let interval_ms = self.setting("streams.heartbeat.interval.ms", self.settings.streams.heartbeat_interval_ms);
         let member = self.group.members.get_mut(&id).ok_or(ErrorCode::UnknownMemberId)?;
@@ -182,6 +202,9 @@ impl StreamsChange<'_> {
         Ok(StreamsHeartbeatResponse {
             member_epoch,
             interval_ms,
+            task_offset_interval_ms: self
+                .setting("streams.task.offset.interval.ms", self.settings.streams.task_offset_interval_ms),
+            acceptable_recovery_lag: Some(self.acceptable_recovery_lag()),
             statuses,
             assignment,
             endpoints_epoch: self.group.endpoints_epoch,
@@ -191,7 +214,12 @@ impl StreamsChange<'_> {
         })
     }
 
-    /// The first member defines the topology. As in Kafka 4.3, it cannot change afterwards.
+    fn acceptable_recovery_lag(&self) -> i64 {
+        let of_group = group_config(&self.image, &self.id, "streams.acceptable.recovery.lag");
+        of_group.unwrap_or(self.settings.streams.acceptable_recovery_lag)
+    }
+
+    /// The first member defines the topology. As in Kafka 4.4, it cannot change afterwards.
     fn topology_for(&self, sent: Option<Topology>) -> Result<Arc<Topology>, ApiError> {
         let sorted = |topology: &Topology| {
             let mut subtopologies = topology.subtopologies.clone();
@@ -217,6 +245,10 @@ impl StreamsChange<'_> {
         }
 
         let cause = if old.is_some() { "changed its metadata" } else { "joined" };
+        let is_rebalance = old.is_none_or(|old| needs_rebalance(old, &metadata));
+        if old.is_some_and(|old| old.user_endpoint != metadata.user_endpoint) {
+            self.group.endpoints_epoch = self.group.endpoints_epoch.wrapping_add(1);
+        }
         if self.group.members.is_empty() {
             let delay_ms = self.setting("streams.initial.rebalance.delay.ms", self.settings.streams.initial_delay_ms);
             self.group.delayed_until_ms = Some(self.now.monotonic_ms + i64::from(delay_ms));
@@ -225,7 +257,7 @@ impl StreamsChange<'_> {
 
         let member = self.group.members.entry(id.clone()).or_default();
         member.metadata = metadata;
-        Some(format!("{} {cause}", member.label()))
+        is_rebalance.then(|| format!("{} {cause}", member.label()))
     }
 
     fn request_shutdown(&mut self, id: &Arc<str>, is_requested: bool) {

@@ -1,9 +1,11 @@
 //! The transitions of streams groups (`GroupMetadataManager.java`: streamsGroupHeartbeat and below).
 
 mod assignment;
+mod client_tags;
 mod describe;
 mod heartbeat;
 mod replay;
+mod static_members;
 
 use std::sync::Arc;
 
@@ -95,8 +97,13 @@ impl StreamsChange<'_> {
         if member.metadata.user_endpoint.is_some() {
             self.group.endpoints_epoch = self.group.endpoints_epoch.wrapping_add(1);
         }
-        self.group.shutdown_by.take_if(|_| self.group.members.is_empty());
+        self.end_shutdown();
         Some(member)
+    }
+
+    /// Forgets a request to shut down once no member is running.
+    fn end_shutdown(&mut self) {
+        self.group.shutdown_by.take_if(|_| self.group.members.values().all(Member::has_left));
     }
 
     /// Restarts the member's rebalance timeout if it has tasks to revoke, and stops it otherwise.

@@ -8,6 +8,7 @@ mod reload;
 mod share;
 mod static_members;
 mod streams;
+mod streams_members;
 
 use std::sync::Arc;
 

@@ -42,7 +42,7 @@ fn create(h: &Harness, name: &str, partitions: i32) {
     });
 }
 
-fn ready() -> Harness {
+pub(super) fn ready() -> Harness {
     let h = with_topic(3);
     for name in ["u", "r", "c"] {
         create(&h, name, 4);
@@ -51,7 +51,7 @@ fn ready() -> Harness {
 }
 
 /// Members `n` and `n + 3` share a process.
-fn request(n: usize, epoch: i32, owned: &Tasks) -> StreamsHeartbeat {
+pub(super) fn request(n: usize, epoch: i32, owned: &Tasks) -> StreamsHeartbeat {
     StreamsHeartbeat {
         group_id: "g".into(),
         member_id: n.to_string(),
@@ -65,7 +65,7 @@ fn request(n: usize, epoch: i32, owned: &Tasks) -> StreamsHeartbeat {
     }
 }
 
-fn send(h: &mut Harness, request: StreamsHeartbeat) -> Result<StreamsHeartbeatResponse, ErrorCode> {
+pub(super) fn send(h: &mut Harness, request: StreamsHeartbeat) -> Result<StreamsHeartbeatResponse, ErrorCode> {
     h.collect(|shard, now, out| shard.streams_heartbeat(request, now, out)).map_err(|error| error.code)
 }
 
@@ -87,7 +87,7 @@ fn step(h: &mut Harness, n: usize, client: &mut Client) {
     }
 }
 
-fn state(h: &Harness) -> &'static str {
+pub(super) fn state(h: &Harness) -> &'static str {
     h.shard.describe_streams_group("g").unwrap().state
 }
 

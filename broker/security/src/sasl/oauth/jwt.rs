@@ -18,6 +18,8 @@ pub struct JwtValidator {
     pub issuer: Option<String>,
     /// `aud` must name one of these. If there are none, a signed token must have no `aud` (RFC 7519, 4.1.3).
     pub audiences: Vec<String>,
+    /// Accepts any `aud` if `audiences` is empty.
+    pub allows_unverified_audience: bool,
     /// The claim that names the user.
     pub user_claim: String,
     /// The allowed clock skew.
@@ -74,7 +76,8 @@ impl JwtValidator {
             return Err(InvalidToken("the token is from another issuer"));
         }
 
-        if self.audiences.is_empty() && self.keys.is_some() && claims.contains_key("aud") {
+        let is_unverified = self.audiences.is_empty() && self.keys.is_some() && claims.contains_key("aud");
+        if is_unverified && !self.allows_unverified_audience {
             return Err(InvalidToken("the token has an audience, and sasl.oauthbearer.expected.audience is not set"));
         }
         if !self.audiences.is_empty() && !self.matches_audience(claims.get("aud")) {

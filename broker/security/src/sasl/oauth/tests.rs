@@ -33,6 +33,7 @@ fn rules(keys: Option<&str>) -> JwtValidator {
         keys: keys.map(|keys| KeySet::read(keys).unwrap()),
         issuer: None,
         audiences: keys.map(|_| "kafka".to_owned()).into_iter().collect(),
+        allows_unverified_audience: false,
         user_claim: "sub".to_owned(),
         skew: Duration::from_secs(30),
     }
@@ -98,6 +99,17 @@ fn issuer_and_audience_are_checked_if_configured() {
 fn a_token_with_an_audience_needs_the_setting() {
     let rejected = JwtValidator { audiences: Vec::new(), ..rules(Some(KEYS)) }.check(RS256, at(1)).unwrap_err();
     assert!(rejected.0.contains("sasl.oauthbearer.expected.audience"));
+}
+
+#[test]
+fn an_unverified_audience_is_allowed_only_if_none_is_expected() {
+    let accepts = |audiences| {
+        let validator = JwtValidator { audiences, allows_unverified_audience: true, ..rules(Some(KEYS)) };
+        validator.check(RS256, at(1)).is_ok()
+    };
+
+    assert!(accepts(Vec::new()));
+    assert!(!accepts(vec!["billing".to_owned()]));
 }
 
 #[test]

@@ -1,17 +1,24 @@
 //! Group and share coordinators (`GroupCoordinatorConfig.java`, `ShareGroupConfig.java`).
 
-use super::shared;
-use crate::config::def::Kind::{Bool, Int, List, Long, Short, String};
+use super::{def, shared};
+use crate::config::def::Kind::{Bool, Class, Int, List, Long, Short, String};
 use crate::config::def::{Check, ConfigDef};
+
+const NO_CLASSES: &str = "classes cannot be loaded; remove it";
+const DEAD_LETTER_MANAGER: &str = "org.apache.kafka.server.share.dlq.DefaultShareGroupDLQManager";
+const STREAMS_ASSIGNORS: &[&str] =
+    &["sticky", "org.apache.kafka.coordinator.group.streams.assignor.StickyTaskAssignor"];
 
 #[rustfmt::skip]
 pub static TABLE: &[ConfigDef] = &[
     shared("errors.deadletterqueue.auto.create.topics.enable", Bool, "false", Check::Any,
-        "Creates a share group's dead-letter topic if it does not exist (KIP-1191).").cluster_wide().hidden(),
+        "Creates a share group's dead-letter topic if it does not exist (KIP-1191).").cluster_wide(),
     shared("errors.deadletterqueue.topic.name.prefix", String, "dlq.", Check::Any,
-        "Prefix that the name of a share group's dead-letter topic must have (KIP-1191).").cluster_wide().hidden(),
+        "Prefix that the name of a share group's dead-letter topic must have (KIP-1191).").cluster_wide(),
     shared("group.consumer.assignment.interval.ms", Int, "1000", Check::AtLeast(0),
         "Minimum time between assignments of a consumer group (KIP-848).").cluster_wide(),
+    shared("group.consumer.assignor.offload.enable", Bool, "true", Check::Any,
+        "Computes the assignments of consumer groups on a background thread.").cluster_wide().unused().hidden(),
     shared("group.consumer.assignors", List, "uniform,range", Check::Distinct(false),
         "Server-side assignors for consumer groups (KIP-848). The first is the default."),
     shared("group.consumer.heartbeat.interval.ms", Int, "5000", Check::AtLeast(1),
@@ -56,10 +63,14 @@ pub static TABLE: &[ConfigDef] = &[
         "Minimum session timeout that a member may request."),
     shared("group.share.assignment.interval.ms", Int, "1000", Check::AtLeast(0),
         "Minimum time between assignments of a share group.").cluster_wide(),
+    shared("group.share.assignor.offload.enable", Bool, "true", Check::Any,
+        "Computes the assignments of share groups on a background thread.").cluster_wide().unused().hidden(),
     shared("group.share.assignors", List, "simple", Check::Distinct(false),
         "Assignors of share groups. Millrace always uses simple.").unused(),
     shared("group.share.delivery.count.limit", Int, "5", Check::Between(2, 10),
         "Maximum number of delivery attempts for a record in a share group."),
+    def("group.share.dlq.manager.class.name", String, DEAD_LETTER_MANAGER, Check::Any,
+        "Class that writes dead letters.").only(&[DEAD_LETTER_MANAGER], NO_CLASSES).hidden(),
     shared("group.share.heartbeat.interval.ms", Int, "5000", Check::AtLeast(1),
         "Heartbeat interval of share group members."),
     shared("group.share.initialize.retry.interval.ms", Int, "30000", Check::AtLeast(1),
@@ -100,8 +111,14 @@ pub static TABLE: &[ConfigDef] = &[
         "How long a delivered record stays locked for its consumer."),
     shared("group.share.session.timeout.ms", Int, "45000", Check::AtLeast(1),
         "Session timeout of share group members."),
+    shared("group.streams.acceptable.recovery.lag", Long, "10000", Check::AtLeast(0),
+        "Changelog lag in records up to which members consider a task's state caught up.").hidden(),
     shared("group.streams.assignment.interval.ms", Int, "1000", Check::AtLeast(0),
         "Minimum time between assignments of a streams group.").cluster_wide(),
+    shared("group.streams.assignor.offload.enable", Bool, "true", Check::Any,
+        "Computes the assignments of streams groups on a background thread.").cluster_wide().unused().hidden(),
+    shared("group.streams.assignors", List, "sticky", Check::Distinct(false),
+        "Task assignors of streams groups.").only(STREAMS_ASSIGNORS, "classes cannot be loaded; use sticky"),
     shared("group.streams.heartbeat.interval.ms", Int, "5000", Check::AtLeast(1),
         "Heartbeat interval of streams group members."),
     shared("group.streams.initial.rebalance.delay.ms", Int, "3000", Check::AtLeast(0),
@@ -116,16 +133,28 @@ pub static TABLE: &[ConfigDef] = &[
         "Maximum number of members of a streams group."),
     shared("group.streams.max.standby.replicas", Int, "2", Check::AtLeast(0),
         "Maximum number of standby replicas that a streams group may set."),
+    shared("group.streams.max.warmup.replicas", Int, "20", Check::AtLeast(0),
+        "Maximum number of warm-up tasks that a streams group may set.").hidden(),
     shared("group.streams.min.assignment.interval.ms", Int, "0", Check::AtLeast(0),
         "Minimum assignment interval that a streams group may set."),
     shared("group.streams.min.heartbeat.interval.ms", Int, "5000", Check::AtLeast(1),
         "Minimum heartbeat interval that a streams group may set."),
     shared("group.streams.min.session.timeout.ms", Int, "45000", Check::AtLeast(1),
         "Minimum session timeout that a streams group may set."),
+    shared("group.streams.min.task.offset.interval.ms", Int, "15000", Check::AtLeast(1),
+        "Minimum task offset interval that a streams group may set.").hidden(),
     shared("group.streams.num.standby.replicas", Int, "0", Check::AtLeast(0),
         "Number of standby replicas of each streams task."),
+    shared("group.streams.num.warmup.replicas", Int, "2", Check::AtLeast(0),
+        "Maximum number of warm-up tasks of a streams group. As in Kafka 4.4, none are assigned.").unused().hidden(),
+    shared("group.streams.rack.aware.assignment.tags", List, "", Check::Distinct(true),
+        "Client tags that each streams group member should have. A member that lacks one logs a warning."),
     shared("group.streams.session.timeout.ms", Int, "45000", Check::AtLeast(1),
         "Session timeout of streams group members."),
+    shared("group.streams.task.offset.interval.ms", Int, "60000", Check::AtLeast(1),
+        "How often streams group members report the offsets of their local state.").hidden(),
+    def("group.streams.topology.description.plugin.class", Class, "", Check::Any,
+        "Class that stores the topology descriptions of streams groups (KIP-1331).").null().only(&[""], NO_CLASSES),
     shared("offset.metadata.max.bytes", Int, "4096", Check::Any,
         "Maximum size of the metadata in an offset commit.").high(),
     shared("offsets.commit.timeout.ms", Int, "5000", Check::AtLeast(1),

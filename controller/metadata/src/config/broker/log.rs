@@ -104,6 +104,8 @@ pub static TABLE: &[ConfigDef] = &[
         "Bytes after which the newest records of a compacted topic become eligible for cleaning; also the maximum size of one batch. Default for topics.").high().cluster_wide(),
     shared("log.segment.delete.delay.ms", Long, "60000", Check::AtLeast(0),
         "Maximum time from the deletion, expiry or compaction of a record until its erasure from the disk begins. Default for topics.").high().cluster_wide(),
+    shared("max.decompressed.message.bytes", Int, "2147483639", Check::Between(1, 2_147_483_639),
+        "Maximum size of one record of a compressed batch, after decompression. Default for topics.").cluster_wide(),
     shared("message.max.bytes", Int, "1048588", Check::AtLeast(0),
         "Maximum size of a record batch. Default for topics.").high().cluster_wide(),
     shared("min.insync.replicas", Int, "1", Check::AtLeast(1),
