@@ -2,7 +2,6 @@
 # Every served API in every version, compared with Apache Kafka at REFERENCE_PORT.
 set -uo pipefail
 . "$(dirname "$0")/lib.sh"
-LIBS=$CACHE/kafka-4.4.0/libs
 mkdir -p "$CACHE/classes/conformance" && javac -nowarn -cp "$LIBS/*" -d "$CACHE/classes/conformance" "$HERE"/../conformance/src/conformance/*.java >&2 || exit 1
 [ "${1:-}" = build ] && exit 0
 C=$HERE/../conformance

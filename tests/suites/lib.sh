@@ -3,7 +3,7 @@
 export RF=${RF:-1} IDS=${IDS:-0}
 CACHE=${MILLRACE_CACHE:-$HOME/.cache/millrace}
 HERE=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-LIBS=$CACHE/kafka-4.3.1/libs
+LIBS=$CACHE/kafka-4.4.0/libs
 export CARGO_NET_RETRY=${CARGO_NET_RETRY:-10}
 
 # fetch COMMAND…: with some more attempts.

@@ -15,7 +15,7 @@ tool kafka-topics.sh org.apache.kafka.tools.TopicCommand
 tool kafka-console-producer.sh org.apache.kafka.tools.ConsoleProducer
 tool kafka-console-consumer.sh org.apache.kafka.tools.consumer.ConsoleConsumer
 tool kafka-consumer-groups.sh org.apache.kafka.tools.consumer.group.ConsumerGroupCommand
-tool kafka-configs.sh kafka.admin.ConfigCommand
+tool kafka-configs.sh org.apache.kafka.tools.ConfigCommand
 tool kafka-acls.sh org.apache.kafka.tools.AclCommand
 # People see that a broker is ready, and go on.
 cat > "$BIN/millrace-broker" << END

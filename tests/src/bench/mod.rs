@@ -39,7 +39,7 @@ use std::time::Instant;
 use anyhow::Context;
 
 use crate::cluster::Plan;
-use crate::harness::{Broker, Peer, Spec, proc};
+use crate::harness::{Broker, Peer, Spec, benchmark_jars, proc};
 
 /// Bytes of a record's value in the throughput rows.
 pub const RECORD: usize = 1024;
@@ -88,8 +88,11 @@ impl Variant {
         }
     }
 
-    /// The broker program, unless it is the current build or Kafka.
+    /// The broker program, or Kafka's jars. `None` for the current build.
     fn binary(self) -> anyhow::Result<Option<PathBuf>> {
+        if self.peer() == Peer::Kafka {
+            return benchmark_jars().map(Some);
+        }
         if self != Variant::Previous {
             return Ok(None);
         }

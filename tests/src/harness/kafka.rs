@@ -1,4 +1,4 @@
-//! Runs Apache Kafka 4.3.1 and its tools. Maven downloads them into the cache directory.
+//! Runs Apache Kafka 4.4.0 and its tools. Maven downloads them into the cache directory.
 
 use std::fs;
 use std::path::PathBuf;
@@ -9,10 +9,10 @@ use anyhow::Context;
 use super::spec::Spec;
 use super::{cache_dir, repo_root, require};
 
-/// Keep `suites/lib.sh` in sync.
-const VERSION: &str = "4.3.1";
-/// Keep `conformance/pom.xml` and `suites/conformance.sh` in sync.
-const CONFORMANCE_VERSION: &str = "4.4.0";
+/// Keep `conformance/pom.xml` and `suites/lib.sh` in sync.
+const VERSION: &str = "4.4.0";
+/// The peer and the tools of the figures in `docs/benchmarks.md`.
+const BENCHMARK_VERSION: &str = "4.3.1";
 /// Keep `tests/applications/connect/pom.xml` and `admin-cli/manager/connect/pom.xml` in sync.
 const CONNECT_VERSION: &str = "4.3.1";
 /// Keep `src/chaos/pom.xml` in sync.
@@ -51,9 +51,9 @@ pub fn jars() -> anyhow::Result<PathBuf> {
     release_jars(VERSION)
 }
 
-/// The directory with the jars of the Kafka release that the conformance run compares with.
-pub fn conformance_jars() -> anyhow::Result<PathBuf> {
-    release_jars(CONFORMANCE_VERSION)
+/// The directory with the jars of the Kafka release that the benchmarks measure.
+pub fn benchmark_jars() -> anyhow::Result<PathBuf> {
+    release_jars(BENCHMARK_VERSION)
 }
 
 fn release_jars(version: &str) -> anyhow::Result<PathBuf> {
@@ -182,7 +182,7 @@ pub fn msk_tool<S: AsRef<str>>(wrapper: &[&str], class: &str, args: &[S]) -> any
 
 /// Like [`tool`], with the JVM flags of Kafka's scripts, for a tool whose speed is measured.
 pub fn perf_tool<S: AsRef<str>>(wrapper: &[&str], class: &str, args: &[S]) -> anyhow::Result<String> {
-    run(wrapper, &JVM_FLAGS, &format!("{}/*", jars()?.display()), class, args)
+    run(wrapper, &JVM_FLAGS, &format!("{}/*", benchmark_jars()?.display()), class, args)
 }
 
 fn run<S: AsRef<str>>(

@@ -11,9 +11,7 @@ use std::process::{Command, Stdio};
 use anyhow::Context;
 
 use crate::cluster::{Cluster, Plan};
-use crate::harness::{
-    Broker, Peer, Spec, cache_dir, conformance_jars, free_port, kafka_jars, millrace_binary, msk_jars, repo_root,
-};
+use crate::harness::{Broker, Peer, Spec, cache_dir, free_port, kafka_jars, millrace_binary, msk_jars, repo_root};
 use verdict::{EITHER, Line, all_passing, compare, parse};
 pub use verdict::{Row, Verdict};
 
@@ -71,7 +69,6 @@ const NO_STREAMS_DELAY: (&str, &str) = ("group.streams.initial.rebalance.delay.m
 fn start_reference() -> anyhow::Result<Broker> {
     let mut spec = Spec::new(Peer::Kafka)?.set(NO_STREAMS_DELAY.0, NO_STREAMS_DELAY.1);
     spec.env.push(("JAVA_TOOL_OPTIONS".to_owned(), "-XX:TieredStopAtLevel=1".to_owned()));
-    spec.binary = Some(conformance_jars()?);
     Broker::start(&spec)
 }
 
@@ -93,11 +90,8 @@ impl Suite {
     /// Fetches and compiles what the suite needs.
     pub fn build(&self) -> anyhow::Result<()> {
         fs::create_dir_all(cache_dir())?;
-        if matches!(self.name, "readme" | "tools" | "secured") {
+        if matches!(self.name, "readme" | "tools" | "secured" | "conformance") {
             kafka_jars()?;
-        }
-        if self.reference {
-            conformance_jars()?;
         }
         if matches!(self.name, "readme" | "secured") {
             msk_jars()?;

@@ -2,7 +2,7 @@ import java.util.List;
 
 /** What an administrator does with Kafka's tools on a broker that asks who he is, by `--command-config`. */
 final class SecuredTools {
-    private static final String CONFIGS = "kafka.admin.ConfigCommand", ACLS = "org.apache.kafka.tools.AclCommand";
+    private static final String CONFIGS = "org.apache.kafka.tools.ConfigCommand", ACLS = "org.apache.kafka.tools.AclCommand";
     private static final String ADMIN = System.getenv("DIR") + "/admin.properties";
     private static final String NOTHING = "\\A\\s*\\z";
     private final String address;

@@ -12,7 +12,7 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.regex.Pattern;
-import org.apache.kafka.common.utils.Exit;
+import org.apache.kafka.common.utils.internals.Exit;
 
 /**
  * Kafka's command line tools as an operator types them, all in one JVM. Prints `name TAB pass|fail TAB detail`:
@@ -178,7 +178,7 @@ public final class Tools {
     }
 
     private static void configs() {
-        String type = "kafka.admin.ConfigCommand", s = "--bootstrap-server", t = "--entity-type", n = "--entity-name";
+        String type = "org.apache.kafka.tools.ConfigCommand", s = "--bootstrap-server", t = "--entity-type", n = "--entity-name";
         tool("config_topic_alter", "Completed", type, s, ADDRESS, "--alter", t, "topics", n, TOPIC, "--add-config", "max.message.bytes=234567");
         tool("config_topic_describe", "max.message.bytes=234567", type, s, ADDRESS, "--describe", t, "topics", n, TOPIC);
         tool("config_topic_describe_all", "segment.bytes=1073741824", type, s, ADDRESS, "--describe", "--all", t, "topics", n, TOPIC);
@@ -243,6 +243,7 @@ public final class Tools {
         tool("cluster_id", "Cluster ID: ", TOOLS + "ClusterTool", "cluster-id", s, ADDRESS);
         tool("cluster_endpoints", "127.0.0.1|localhost", TOOLS + "ClusterTool", "list-endpoints", s, ADDRESS);
         refused("cluster_unregister_unknown", "BrokerIdNotRegistered|not registered", TOOLS + "ClusterTool", "unregister", s, ADDRESS, "--id", 99);
+        refused("cluster_unregister_unknown_controller", "ControllerIdNotRegistered|not registered", TOOLS + "ClusterTool", "unregister-controller", s, ADDRESS, "--id", 99);
         tool("log_dirs", TOPIC, TOOLS + "LogDirsCommand", s, ADDRESS, "--describe");
         tool("log_dirs_some", "\"broker\":" + ID + ".*" + TOPIC + "-0", TOOLS + "LogDirsCommand", s, ADDRESS, "--describe", "--broker-list", ID, "--topic-list", TOPIC);
         refused("log_dirs_unknown", "brokers do not exist", TOOLS + "LogDirsCommand", s, ADDRESS, "--describe", "--broker-list", 99);

@@ -81,6 +81,8 @@ sasl.enabled.mechanisms=$mechanisms
 authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users=User:admin;User:broker
 listener.name.sasl_ssl.sasl.oauthbearer.jwks.endpoint.url=file://$DIR/keys.json
+sasl.oauthbearer.allow.unverified.audience=true
+sasl.oauthbearer.allow.unverified.issuer=true
 END
 if [ "$between" = PLAINTEXT ]; then
   echo "sasl.aws.msk.iam.keys.location=$DIR/access-keys.json"

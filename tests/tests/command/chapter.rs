@@ -20,8 +20,10 @@ const SCRIPTED: [(&str, &str); 3] = [
     ("operations.md", "Long-running operations"),
 ];
 /// Kafka's tools and their classes.
-const TOOLS: [(&str, &str); 2] =
-    [("kafka-configs.sh", "kafka.admin.ConfigCommand"), ("kafka-features.sh", "org.apache.kafka.tools.FeatureCommand")];
+const TOOLS: [(&str, &str); 2] = [
+    ("kafka-configs.sh", "org.apache.kafka.tools.ConfigCommand"),
+    ("kafka-features.sh", "org.apache.kafka.tools.FeatureCommand"),
+];
 
 /// Run on three nodes, two of them with a second data directory, after broker 4 has joined.
 const BROKER_COMMANDS: [&str; 12] = [

@@ -61,7 +61,11 @@ impl Secured {
             let who = ["--bootstrap-server", &address, "--entity-type", "users", "--entity-name", "alice", "--alter"];
             for one in users {
                 let config = one.replace("name=alice,", "");
-                kafka_tool(&[], "kafka.admin.ConfigCommand", &[&who[..], &["--add-config", &config]].concat())?;
+                kafka_tool(
+                    &[],
+                    "org.apache.kafka.tools.ConfigCommand",
+                    &[&who[..], &["--add-config", &config]].concat(),
+                )?;
             }
         }
         let [ssl, sasl, both] = ports.map(|port| format!("localhost:{port}"));

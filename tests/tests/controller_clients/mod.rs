@@ -43,7 +43,7 @@ fn tool(controller: SocketAddr, line: &str) -> Result<String> {
     let class = match words[0] {
         "kafka-acls.sh" => "org.apache.kafka.tools.AclCommand",
         "kafka-cluster.sh" => "org.apache.kafka.tools.ClusterTool",
-        "kafka-configs.sh" => "kafka.admin.ConfigCommand",
+        "kafka-configs.sh" => "org.apache.kafka.tools.ConfigCommand",
         "kafka-features.sh" => "org.apache.kafka.tools.FeatureCommand",
         "kafka-metadata-quorum.sh" => "org.apache.kafka.tools.MetadataQuorumCommand",
         "kafka-reassign-partitions.sh" => "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",

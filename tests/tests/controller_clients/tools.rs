@@ -1,8 +1,10 @@
 //! Kafka's own tools with `--bootstrap-controller`.
 
+use std::process::Command;
+
 use anyhow::Result;
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::{Peer, kafka_jars};
+use millrace_tests::harness::{Peer, kafka_jars, program};
 
 use super::{AUTHORIZER, TIMEOUT, address, assert_contains, connect, discover, tool};
 
@@ -34,6 +36,30 @@ fn tools_work_through_a_follower_while_no_broker_is_up() -> Result<()> {
     cluster.start_node(1)?;
     assert_eq!(cluster.connect(1)?.count_acls()?, 1);
     assert_eq!(cluster.logged_errors(), Vec::<String>::new());
+    Ok(())
+}
+
+#[test]
+fn a_removed_controller_can_be_unregistered() -> Result<()> {
+    kafka_jars()?;
+    let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3).dynamic())?;
+    // The first active controller's registration is among the first records.
+    let removed = cluster.active_controller()?;
+    let survivor = removed % 3 + 1;
+
+    cluster.stop(removed)?;
+    cluster.wait("a quorum without the controller", TIMEOUT, |cluster| {
+        let mut millrace = Command::new(program("millrace"));
+        millrace.env("MILLRACE_BOOTSTRAP_SERVER", cluster.addr(survivor).to_string());
+        // This fails until there is another active controller.
+        millrace.args(["cluster", "remove-controller", &removed.to_string(), "--yes"]).output()?;
+
+        let listed = discover(&mut connect(cluster, survivor)?)?.brokers;
+        Ok(listed.iter().all(|node| node.broker_id.0 != removed).then_some(()))
+    })?;
+
+    let unregister = format!("kafka-cluster.sh unregister-controller {{}} --id {removed}");
+    assert_contains(&tool(address(&cluster, survivor), &unregister)?, "no longer registered");
     Ok(())
 }
 

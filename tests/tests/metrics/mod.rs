@@ -33,7 +33,7 @@ fn set(broker: &Broker, http: u16, setting: &str, applied: impl Fn(&str) -> bool
     let address = broker.addr();
     let whom = ["--bootstrap-server", &address, "--entity-type", "brokers", "--entity-default"];
     let args = [&whom[..], &["--alter", "--add-config", setting]].concat();
-    kafka_tool(&[], "kafka.admin.ConfigCommand", &args).unwrap();
+    kafka_tool(&[], "org.apache.kafka.tools.ConfigCommand", &args).unwrap();
     proc::wait_for(setting, TIMEOUT, || Ok(applied(&metrics(http)?).then_some(()))).unwrap();
 }
 

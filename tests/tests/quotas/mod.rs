@@ -35,7 +35,7 @@ fn configs(broker: &Broker, action: &[&str], entity: &str) -> anyhow::Result<Str
     let mut args = vec!["--bootstrap-server", &address];
     args.extend(action);
     args.extend(entity.split(' '));
-    kafka_tool(&[], "kafka.admin.ConfigCommand", &args)
+    kafka_tool(&[], "org.apache.kafka.tools.ConfigCommand", &args)
 }
 
 fn set(broker: &Broker, entity: &str, quota: &str) -> anyhow::Result<()> {

@@ -35,7 +35,7 @@ pub fn spec() -> anyhow::Result<(Spec, u16)> {
 pub fn users(broker: &Broker, args: &[&str]) -> anyhow::Result<String> {
     let address = broker.addr();
     let args = [&["--bootstrap-server", address.as_str(), "--entity-type", "users"], args].concat();
-    kafka_tool(&[], "kafka.admin.ConfigCommand", &args)
+    kafka_tool(&[], "org.apache.kafka.tools.ConfigCommand", &args)
 }
 
 /// Runs kcat. Returns whether it succeeded, and its output.

@@ -26,9 +26,14 @@ fn authenticates(port: u16, token: &str) -> anyhow::Result<bool> {
 /// A broker that fetches keys from `url`.
 fn jwks_spec(url: &str, more: &[(&str, &str)]) -> anyhow::Result<(Spec, u16)> {
     let (spec, port) = oauth_spec(HANDLER, &[&[("sasl.oauthbearer.jwks.endpoint.url", url)], more].concat())?;
-    // Kafka also needs the URL in an allow list.
+    if spec.peer != Peer::Kafka {
+        return Ok((spec, port));
+    }
+
+    // Kafka also needs the URL in an allow list, and starts only if claims are expected or may be unverified.
     let allow = format!("JAVA_TOOL_OPTIONS=-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url}");
-    Ok((if spec.peer == Peer::Kafka { spec.wrap(["env", &allow]) } else { spec }, port))
+    let spec = spec.set("sasl.oauthbearer.allow.unverified.issuer", "true");
+    Ok((spec.set("sasl.oauthbearer.allow.unverified.audience", "true").wrap(["env", &allow]), port))
 }
 
 #[test]

@@ -184,7 +184,11 @@ fn expiry(port: u16) -> anyhow::Result<u64> {
 fn set_keystore(broker: &Broker, file: &str) -> anyhow::Result<String> {
     let (address, setting) = (broker.addr(), format!("listener.name.none.ssl.keystore.location={file}"));
     let whom = ["--bootstrap-server", &address, "--entity-type", "brokers", "--entity-name", "0"];
-    kafka_tool(&[], "kafka.admin.ConfigCommand", &[&whom[..], &["--alter", "--add-config", &setting]].concat())
+    kafka_tool(
+        &[],
+        "org.apache.kafka.tools.ConfigCommand",
+        &[&whom[..], &["--alter", "--add-config", &setting]].concat(),
+    )
 }
 
 #[test]
