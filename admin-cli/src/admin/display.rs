@@ -3,7 +3,7 @@
 use millrace_admin::brokers::{Registered, State};
 use millrace_admin::operations::{Operation, Step};
 use millrace_admin::placement::Moving;
-use millrace_admin::quorum::{Controller, MAJORITY, Role};
+use millrace_admin::quorum::{Controller, Role};
 
 use crate::output::{Cell, Columns, Row};
 use crate::timestamp::second;
@@ -18,6 +18,7 @@ impl StateCell for Registered {
         match self.state {
             State::Fenced if self.maintenance => Cell::bad("fenced, maintenance"),
             State::Fenced => Cell::bad("fenced"),
+            State::Active if self.responsive == Some(false) => Cell::bad("not responding"),
             State::Active if self.maintenance => Cell::warning("maintenance"),
             State::Active if self.drained && self.replicas > 0 => Cell::warning("draining"),
             State::Active if self.drained => Cell::warning("drained"),
@@ -100,13 +101,4 @@ impl Row for Moving {
     fn name(&self) -> String {
         format!("{}-{}", self.topic, self.partition)
     }
-}
-
-/// Warns that broker states are stale if the quorum has no active controller. Returns whether it did.
-pub fn warn_without_leader(controllers: Option<&[Controller]>) -> bool {
-    let is_lost = controllers.is_some_and(<[Controller]>::is_empty);
-    if is_lost {
-        eprintln!("millrace: there is no active controller, so a broker shown as active may be down\n  {MAJORITY}");
-    }
-    is_lost
 }

@@ -1,16 +1,17 @@
 //! `millrace broker describe`.
 
 use clap::Args;
+use millrace_admin::health::Health;
 use millrace_client::Client;
 use millrace_metadata::{ConfigResource, ResourceKind};
 use serde::Serialize;
 
 use super::log_dirs::LogDir;
-use crate::admin::brokers::{Registered, State, cluster};
+use crate::admin::brokers::{Registered, State};
 use crate::admin::config_sources::{Source, settings};
-use crate::admin::display::{StateCell, warn_without_leader};
+use crate::admin::display::StateCell;
 use crate::admin::operations::running;
-use crate::admin::quorum::{Role, controllers};
+use crate::admin::quorum::Role;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Columns, Page, Render, Row};
@@ -96,13 +97,14 @@ impl Subcommand for Describe {
     async fn run(self, cx: &mut Cx) -> Result<Described, Error> {
         let client = cx.cluster().await?;
         let id = self.broker;
-        let cluster = cluster(client).await?;
+        let health = Health::fetch(client).await?;
+        let cluster = &health.cluster;
         let unknown = || Error::failed(format!("there is no broker {id}"), "Run `millrace broker list` to see them.");
-        let broker = cluster.brokers.into_iter().find(|broker| broker.id == id).ok_or_else(unknown)?;
+        let broker = cluster.brokers.iter().find(|broker| broker.id == id).ok_or_else(unknown)?.clone();
         let partitions = cluster.metadata.topics.iter().flat_map(|topic| &topic.partitions);
         let lagging = partitions.filter(|p| p.replica_nodes.contains(&id.into()) && !p.isr_nodes.contains(&id.into()));
-        let quorum = controllers(client).await?;
-        let member = quorum.iter().flatten().find(|member| member.id == id && member.role != Role::Observer);
+        let quorum = health.controllers().unwrap_or_default();
+        let member = quorum.iter().find(|member| member.id == id && member.role != Role::Observer);
 
         let mut described = Described {
             broker,
@@ -118,9 +120,7 @@ impl Subcommand for Describe {
             cx.report_error(&error);
         }
 
-        if warn_without_leader(quorum.as_deref()) {
-            cx.mark_unhealthy();
-        }
+        cx.warn_if_stale(&health);
         Ok(described)
     }
 }

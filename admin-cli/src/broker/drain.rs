@@ -1,6 +1,7 @@
 //! `millrace broker drain`.
 
 use clap::Args;
+use millrace_admin::operation_requests::encode_rate;
 use millrace_client::Client;
 use millrace_wire::extensions::{AlterOperationsRequest, operation_action};
 use serde::Serialize;
@@ -12,7 +13,7 @@ use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::Error;
 use crate::operation::{SubmitOptions, ask};
 use crate::output::{Columns, Page, Render, Row};
-use crate::rebalance::{ApplyOptions, ThrottleOptions, in_operations, run_from_client};
+use crate::rebalance::{ApplyOptions, ThrottleOptions, run_from_client};
 
 /// Concurrent reassignments when the cluster has no operations.
 const AT_ONCE: u16 = 100;
@@ -126,7 +127,7 @@ impl Subcommand for Drain {
             action: operation_action::DRAIN,
             number: broker.into(),
             directory: self.directory.clone(),
-            bytes_per_second: in_operations(self.pace.rate()),
+            bytes_per_second: encode_rate(self.pace.rate()),
             ..Default::default()
         };
 

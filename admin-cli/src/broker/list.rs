@@ -3,12 +3,12 @@
 use clap::Args;
 use futures::future::join_all;
 use millrace_admin::features::software_version;
+use millrace_admin::health::Health;
 use millrace_client::{Broker, Client};
 use serde::Serialize;
 
-use crate::admin::brokers::{Registered, State, cluster};
-use crate::admin::display::{StateCell, warn_without_leader};
-use crate::admin::quorum::controllers;
+use crate::admin::brokers::Registered;
+use crate::admin::display::StateCell;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Columns, Row};
@@ -28,10 +28,7 @@ pub struct Listed {
 impl Listed {
     async fn fetch(client: &Client, broker: Registered) -> Listed {
         let address = Broker { id: broker.id, host: broker.host.clone(), port: broker.port };
-        let version = match broker.state {
-            State::Active => software_version(client, &address).await,
-            State::Fenced => None,
-        };
+        let version = if broker.responsive == Some(true) { software_version(client, &address).await } else { None };
         Listed { broker, version }
     }
 }
@@ -55,13 +52,11 @@ impl Subcommand for List {
 
     async fn run(self, cx: &mut Cx) -> Result<Vec<Listed>, Error> {
         let client = cx.cluster().await?;
-        let quorum = controllers(client).await?;
-        let brokers = cluster(client).await?.brokers;
-        let listed = join_all(brokers.into_iter().map(|broker| Listed::fetch(client, broker))).await;
+        let health = Health::fetch(client).await?;
+        let brokers = health.cluster.brokers.iter().cloned();
+        let listed = join_all(brokers.map(|broker| Listed::fetch(client, broker))).await;
 
-        if warn_without_leader(quorum.as_deref()) {
-            cx.mark_unhealthy();
-        }
+        cx.warn_if_stale(&health);
         Ok(listed)
     }
 }

@@ -1,10 +1,11 @@
 //! `millrace cluster describe`.
 
 use clap::Args;
+use millrace_admin::health::Health;
 use serde::Serialize;
 
-use crate::admin::brokers::{Registered, cluster};
-use crate::admin::quorum::{Controller, NO_LEADER, controllers};
+use crate::admin::brokers::Registered;
+use crate::admin::quorum::{Controller, NO_LEADER};
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Page, Render};
@@ -46,12 +47,11 @@ impl Subcommand for Describe {
     const EXAMPLES: &'static [Example] = &[example("millrace cluster describe")];
 
     async fn run(self, cx: &mut Cx) -> Result<Described, Error> {
-        let client = cx.cluster().await?;
-        let cluster = cluster(client).await?;
-        let controllers = controllers(client).await?;
-        if controllers.as_ref().is_some_and(Vec::is_empty) {
-            cx.mark_unhealthy();
-        }
+        let health = Health::fetch(cx.cluster().await?).await?;
+        cx.warn_if_stale(&health);
+
+        let controllers = health.controllers().map(<[Controller]>::to_vec);
+        let cluster = health.cluster;
         let cluster_id = cluster.id;
         let controller_id = cluster.controller;
         Ok(Described { cluster_id, controller_id, brokers: cluster.brokers, controllers })

@@ -116,10 +116,12 @@ impl Cx {
 
     /// If leaders, ISRs and broker states may be outdated, prints why and marks the result as unhealthy.
     pub fn warn_if_stale(&mut self, health: &Health) {
-        if let Some(staleness) = health.staleness() {
-            report_error(&staleness);
-            self.mark_unhealthy();
+        let Some(staleness) = health.staleness() else { return };
+        match &mut self.captured {
+            Some(captured) => captured.errors.push(staleness.what()),
+            None => _ = report_error(&staleness),
         }
+        self.mark_unhealthy();
     }
 
     /// Sets the message shown on Ctrl-C: what continues in the cluster, and how to resume.

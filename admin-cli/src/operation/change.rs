@@ -1,7 +1,7 @@
 //! `millrace operation pause`, `resume` and `cancel`.
 
 use clap::Args;
-use millrace_wire::extensions::{AlterOperationsRequest, operation_action};
+use millrace_admin::operation_requests::{self, Change};
 use serde::Serialize;
 
 use super::PLANNED;
@@ -27,10 +27,12 @@ pub struct Changed {
 }
 
 impl OperationId {
-    async fn change(self, cx: &mut Cx, action: i8, reported: &str) -> Result<Summary<Changed>, Error> {
+    async fn change(self, cx: &mut Cx, change: Change, reported: &str) -> Result<Summary<Changed>, Error> {
         let id = self.id;
         let dry_run = self.only.dry_run;
-        let request = AlterOperationsRequest { action, number: id, validate_only: dry_run, ..Default::default() };
+        let mut request = operation_requests::change(id, change);
+        request.validate_only = dry_run;
+
         alter(cx.cluster().await?, &request).await.map_err(unknown)?;
         let line = format!("operation {id} {}", if dry_run { "would be changed" } else { reported });
         Ok(Summary { name: id.to_string(), line, value: Changed { id, dry_run } })
@@ -50,7 +52,7 @@ impl Subcommand for Pause {
     const EXAMPLES: &'static [Example] = &[example("millrace operation pause 1").given(PLANNED)];
 
     async fn run(self, cx: &mut Cx) -> Result<Summary<Changed>, Error> {
-        self.which.change(cx, operation_action::PAUSE, "is paused; a running step will finish").await
+        self.which.change(cx, Change::Pause, "is paused; a running step will finish").await
     }
 }
 
@@ -67,7 +69,7 @@ impl Subcommand for Resume {
     const EXAMPLES: &'static [Example] = &[example("millrace operation resume 1").given(PLANNED)];
 
     async fn run(self, cx: &mut Cx) -> Result<Summary<Changed>, Error> {
-        self.which.change(cx, operation_action::RESUME, "is resumed").await
+        self.which.change(cx, Change::Resume, "is resumed").await
     }
 }
 
@@ -85,7 +87,7 @@ impl Subcommand for Cancel {
 
     async fn run(self, cx: &mut Cx) -> Result<Summary<Changed>, Error> {
         self.which
-            .change(cx, operation_action::CANCEL, "is cancelled; `millrace operation list` shows when it has stopped")
+            .change(cx, Change::Cancel, "is cancelled; `millrace operation list` shows when it has stopped")
             .await
     }
 }

@@ -1,10 +1,10 @@
 //! `millrace rebalance apply`.
 
 use clap::Args;
+use millrace_admin::operation_requests;
 use millrace_metadata::limits::REBALANCED_MAX;
-use millrace_wire::extensions::{AlterOperationsRequest, PartitionPlacement, operation_action};
 
-use super::plan::{ClusterSnapshot, Plan, RebalanceOptions, ThrottleOptions, UNEVEN, in_operations};
+use super::plan::{ClusterSnapshot, Plan, RebalanceOptions, ThrottleOptions, UNEVEN};
 use crate::admin::elections::prefer;
 use crate::admin::operations::{exist, no_operations};
 use crate::admin::placement::Placement;
@@ -73,7 +73,7 @@ pub async fn execute(
 }
 
 /// Submits the reassignments as operations, and returns those that it did not wait for.
-pub async fn place(
+async fn place(
     cx: &mut Cx,
     wanted: &[Placement],
     how: ApplyOptions,
@@ -82,20 +82,7 @@ pub async fn place(
 ) -> Result<Vec<i64>, Error> {
     let mut begun = Vec::new();
     for part in wanted.chunks(REBALANCED_MAX) {
-        let placement = |placed: &Placement| PartitionPlacement {
-            topic: placed.topic.clone(),
-            partition: placed.partition,
-            replicas: placed.replicas.clone(),
-        };
-
-        let request = AlterOperationsRequest {
-            action: operation_action::REBALANCE,
-            plan: part.iter().map(placement).collect(),
-            at_once: how.at_once.into(),
-            bytes_per_second: in_operations(rate),
-            ..Default::default()
-        };
-
+        let request = operation_requests::rebalance(part, how.at_once, rate);
         let operation = ask(cx, request, submit).await?;
         begun.extend(operation.filter(|_| submit.leaves()).map(|operation| operation.id));
     }

@@ -5,7 +5,7 @@ mod plan;
 mod status;
 
 pub use apply::{ApplyOptions, execute, run_from_client};
-pub use plan::{ClusterSnapshot, Plan, ThrottleOptions, in_operations};
+pub use plan::{ClusterSnapshot, Plan, ThrottleOptions};
 
 use crate::command::command_group;
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use millrace_admin::maintenance;
+use millrace_admin::operation_requests::{DEFAULT_THROTTLE_MB, throttle_rate};
 use millrace_balance::{Cluster, Goal, Partition, Target, balance};
 use millrace_client::{Client, TopicPartition, name_of};
 use serde::Serialize;
@@ -15,9 +16,6 @@ use crate::admin::reassign::moving;
 use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Cell, Columns, Page, Render, Row};
-
-/// Rates use decimal megabytes.
-const MB: u64 = 1_000_000;
 
 /// Example set-up: a topic placed entirely on one broker.
 pub const UNEVEN: &[&str] = &[
@@ -69,20 +67,15 @@ pub struct RebalanceOptions {
 pub struct ThrottleOptions {
     /// Replication limit in MB/s to and from each broker; 0 is unlimited. A higher limit finishes sooner but raises
     /// client latency
-    #[arg(long, value_name = "MB", default_value_t = 25)]
+    #[arg(long, value_name = "MB", default_value_t = DEFAULT_THROTTLE_MB)]
     throttle: u64,
 }
 
 impl ThrottleOptions {
     /// The bytes per second that each broker may send and receive.
     pub fn rate(self) -> Option<u64> {
-        Some(self.throttle.saturating_mul(MB)).filter(|rate| *rate > 0)
+        throttle_rate(self.throttle)
     }
-}
-
-/// The rate as operations encode it: 0 for unlimited.
-pub fn in_operations(rate: Option<u64>) -> i64 {
-    rate.map_or(0, |rate| i64::try_from(rate).unwrap_or(i64::MAX))
 }
 
 /// A snapshot of the cluster.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
+use millrace_admin::health::Health;
 use millrace_admin::topics::{Extent, Extents};
 use millrace_client::{Client, name_of, topic_name};
 use millrace_metadata::TopicId;
@@ -51,6 +52,8 @@ struct Partition {
     /// Replicas outside the ISR that have all committed records (KIP-966).
     eligible_leaders: Vec<i32>,
     state: State,
+    /// Whether the leader, the ISR and the state may be outdated.
+    stale: bool,
     #[serde(flatten)]
     extent: Extent,
 }
@@ -76,6 +79,7 @@ impl Row for Partition {
         columns.text("IN SYNC", |partition| partition.in_sync.clone());
         columns.text("ELIGIBLE", |partition| partition.eligible_leaders.clone());
         columns.text("STATE", |partition| match partition.state {
+            _ if partition.stale => Cell::bad("unknown"),
             State::Ok => Cell::good("ok"),
             State::Unbalanced => Cell::warning("not led by the preferred replica"),
             State::UnderReplicated => Cell::warning("under-replicated"),
@@ -124,6 +128,7 @@ impl Subcommand for Describe {
     async fn run(self, cx: &mut Cx) -> Result<Each<Described>, Error> {
         let client = cx.cluster().await?;
         let metadata = client.topics(&self.topics).await?;
+        let health = Health::fetch(client).await?;
         let extents = Extents::fetch(client, &metadata).await?;
         let mut described = Vec::with_capacity(metadata.topics.len());
 
@@ -132,10 +137,11 @@ impl Subcommand for Describe {
             let eligible = eligible(client, chunk).await?;
             described.extend(chunk.iter().map(|topic| {
                 let settings = settings.remove(name_of(topic)).unwrap_or_default();
-                described_as(topic, settings, &eligible, &extents)
+                described_as(topic, settings, &eligible, &extents, &health)
             }));
         }
 
+        cx.warn_if_stale(&health);
         Ok(Each(described))
     }
 }
@@ -177,6 +183,7 @@ fn described_as(
     settings: configs::Values,
     eligible: &Eligible,
     extents: &Extents,
+    health: &Health,
 ) -> Described {
     let name = name_of(topic).to_owned();
     let partition = |p: &MetadataResponsePartition| Partition {
@@ -186,7 +193,8 @@ fn described_as(
         replicas: p.replica_nodes.iter().map(|id| id.0).collect(),
         in_sync: p.isr_nodes.iter().map(|id| id.0).collect(),
         eligible_leaders: eligible.get(&(name.clone(), p.partition_index)).cloned().unwrap_or_default(),
-        state: state(p),
+        state: state(p, health.is_under_replicated(&name, p)),
+        stale: health.is_stale(),
         extent: extents.of(&name, p),
     };
 
@@ -196,10 +204,10 @@ fn described_as(
     Described { name, id, internal: topic.is_internal, settings, partitions }
 }
 
-fn state(partition: &MetadataResponsePartition) -> State {
+fn state(partition: &MetadataResponsePartition, is_under_replicated: bool) -> State {
     if partition.leader_id.0 < 0 {
         State::Offline
-    } else if partition.isr_nodes.len() < partition.replica_nodes.len() {
+    } else if is_under_replicated {
         State::UnderReplicated
     } else if partition.replica_nodes.first() != Some(&partition.leader_id) {
         State::Unbalanced

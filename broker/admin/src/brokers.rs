@@ -37,6 +37,8 @@ pub struct Registered {
     pub port: i32,
     pub rack: Option<String>,
     pub state: State,
+    /// Whether an active broker responded. Null if it is fenced or was not asked.
+    pub responsive: Option<bool>,
     /// Set by `millrace broker drain`: the broker gets no new replicas.
     pub drained: bool,
     /// Set by `millrace broker maintenance start`: the broker leads a partition only if no other replica can.
@@ -94,6 +96,7 @@ pub async fn cluster(client: &Client) -> Result<Cluster, Error> {
         port: broker.port,
         rack: broker.rack.as_ref().map(ToString::to_string),
         state: if broker.is_fenced { State::Fenced } else { State::Active },
+        responsive: None,
         drained: drained.contains(&broker.broker_id.0),
         maintenance: in_maintenance.contains(&broker.broker_id.0),
         leaders: leaders.get(&broker.broker_id.0).copied().unwrap_or(0),

@@ -20,6 +20,11 @@ pub fn throttle_rate(megabytes: u64) -> Option<u64> {
     Some(megabytes.saturating_mul(MB)).filter(|rate| *rate > 0)
 }
 
+/// The rate as operations encode it: 0 for unlimited.
+pub fn encode_rate(rate: Option<u64>) -> i64 {
+    rate.map_or(0, |rate| i64::try_from(rate).unwrap_or(i64::MAX))
+}
+
 /// Moves `at_once` partitions at a time. `rate` is in bytes per second, and `None` is unlimited.
 pub fn rebalance(plan: &[Placement], at_once: u16, rate: Option<u64>) -> AlterOperationsRequest {
     let placement = |placed: &Placement| PartitionPlacement {
@@ -32,7 +37,7 @@ pub fn rebalance(plan: &[Placement], at_once: u16, rate: Option<u64>) -> AlterOp
         action: operation_action::REBALANCE,
         plan: plan.iter().map(placement).collect(),
         at_once: at_once.into(),
-        bytes_per_second: rate.map_or(0, |rate| i64::try_from(rate).unwrap_or(i64::MAX)),
+        bytes_per_second: encode_rate(rate),
         ..Default::default()
     }
 }

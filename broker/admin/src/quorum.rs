@@ -77,10 +77,19 @@ impl Quorum {
         }
     }
 
+    /// Voters first. `None` if unsupported or unauthorized. Empty without an active controller, since only the leader
+    /// describes the quorum.
+    pub fn members(&self) -> Option<&[Controller]> {
+        match self {
+            Quorum::Described(members) => Some(members),
+            Quorum::Lost => Some(&[]),
+            Quorum::Summarized { .. } | Quorum::NotReported => None,
+        }
+    }
+
     /// Empty unless the quorum is described.
     pub fn voters(&self) -> impl Iterator<Item = &Controller> {
-        let members = if let Quorum::Described(members) = self { &members[..] } else { &[] };
-        members.iter().filter(|member| member.role != Role::Observer)
+        self.members().unwrap_or_default().iter().filter(|member| member.role != Role::Observer)
     }
 
     pub fn leader(&self) -> Option<&Controller> {
@@ -110,14 +119,10 @@ pub fn is_lagging(behind_ms: Option<i64>) -> bool {
     behind_ms.is_none_or(|behind_ms| behind_ms > MAX_BEHIND_MS)
 }
 
-/// Fetches the quorum, voters first. `None` if unsupported or unauthorized. Empty without an active controller, since
-/// only the leader describes the quorum.
+/// Fetches [`Quorum::members`].
 pub async fn controllers(client: &Client) -> Result<Option<Vec<Controller>>, Error> {
-    Ok(match Quorum::fetch(client, client.config().request_timeout / 2).await? {
-        Quorum::Described(members) => Some(members),
-        Quorum::Lost => Some(Vec::new()),
-        Quorum::Summarized { .. } | Quorum::NotReported => None,
-    })
+    let quorum = Quorum::fetch(client, client.config().request_timeout / 2).await?;
+    Ok(quorum.members().map(<[Controller]>::to_vec))
 }
 
 async fn describe(client: &Client) -> Result<Quorum, Error> {

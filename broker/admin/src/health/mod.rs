@@ -12,7 +12,7 @@ use millrace_wire::kp::messages::metadata_response::{MetadataResponsePartition, 
 use crate::brokers::{self, Cluster, Registered, cluster};
 use crate::deadline::Deadline;
 use crate::error::Error;
-use crate::quorum::{MAJORITY, NO_LEADER, Quorum};
+use crate::quorum::{Controller, MAJORITY, NO_LEADER, Quorum};
 use crate::reassign::moving;
 use crate::text::list;
 pub use state::{Missing, State, is_under_replicated};
@@ -45,7 +45,7 @@ impl Health {
         let timeout = client.config().request_timeout;
         let deadline = Deadline::after(timeout * DEADLINE_PERCENT / 100);
         let (cluster, moving) = futures::join!(cluster(client), moving(client));
-        let cluster = cluster?;
+        let mut cluster = cluster?;
         let adding =
             moving.ok().map(|all| all.into_iter().map(|one| ((one.topic, one.partition), one.adding)).collect());
 
@@ -57,7 +57,10 @@ impl Health {
         let quorum = Deadline::after(timeout / 2).run(Quorum::fetch(client, timeout / 3));
         let (quorum, failures) = futures::join!(quorum, join_all(probes));
 
-        let unresponsive = failures.into_iter().flatten().collect();
+        let unresponsive: BTreeMap<i32, Error> = failures.into_iter().flatten().collect();
+        for broker in cluster.brokers.iter_mut().filter(|broker| broker.state == brokers::State::Active) {
+            broker.responsive = Some(!unresponsive.contains_key(&broker.id));
+        }
         Ok(Health { cluster, quorum, unresponsive, adding, deadline })
     }
 
@@ -104,16 +107,17 @@ impl Health {
 
     /// The unfenced brokers that responded.
     pub fn responsive_brokers(&self) -> Vec<Broker> {
-        self.cluster.brokers.iter().filter(|broker| self.is_up(broker)).map(address).collect()
+        self.cluster.brokers.iter().filter(|broker| is_up(broker)).map(address).collect()
     }
 
     /// The ids of the registered brokers that are fenced or did not respond.
     pub fn missing_brokers(&self) -> Vec<i32> {
-        self.cluster.brokers.iter().filter(|broker| !self.is_up(broker)).map(|broker| broker.id).collect()
+        self.cluster.brokers.iter().filter(|broker| !is_up(broker)).map(|broker| broker.id).collect()
     }
 
-    fn is_up(&self, broker: &Registered) -> bool {
-        broker.state == brokers::State::Active && !self.unresponsive.contains_key(&broker.id)
+    /// Voters first. `None` if they cannot be described, and empty without an active controller.
+    pub fn controllers(&self) -> Option<&[Controller]> {
+        self.quorum.as_ref().ok().and_then(Quorum::members)
     }
 
     /// Of all topics that the user may describe, including internal ones.
@@ -162,6 +166,10 @@ impl Health {
     pub fn incident_deadline(&self) -> Deadline {
         if self.is_stale() || !self.missing_brokers().is_empty() { self.deadline } else { Deadline::NONE }
     }
+}
+
+fn is_up(broker: &Registered) -> bool {
+    broker.responsive == Some(true)
 }
 
 fn address(broker: &Registered) -> Broker {

@@ -125,7 +125,12 @@ fn reports_name_the_nodes_that_hang() -> Result<()> {
     })?;
     assert_eq!(status["brokers_missing"], serde_json::json!([2, 3]));
 
-    for args in ["topic list --unhealthy", "group list", "txn list --open", "doctor"] {
+    let brokers: Value = serde_json::from_str(&cli.run("broker list --timeout 4 -o json").1)?;
+    let responsive = [0, 1, 2].map(|at| brokers[at]["responsive"] == true);
+    assert_eq!(responsive, [true, false, false], "{brokers}");
+
+    let listings = ["broker list", "cluster describe", "topic list --unhealthy", "topic describe", "group list"];
+    for args in listings.into_iter().chain(["txn list --open", "doctor"]) {
         let (code, out, err) = cli.run(&format!("{args} --timeout 4"));
         ensure!(code != 0 && (out.clone() + &err).contains("no active controller"), "{args}: {code} {out}{err}");
     }
