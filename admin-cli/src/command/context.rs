@@ -116,12 +116,18 @@ impl Cx {
 
     /// If leaders, ISRs and broker states may be outdated, prints why and marks the result as unhealthy.
     pub fn warn_if_stale(&mut self, health: &Health) {
-        let Some(staleness) = health.staleness() else { return };
-        match &mut self.captured {
-            Some(captured) => captured.errors.push(staleness.what()),
-            None => _ = report_error(&staleness),
+        if let Some(staleness) = health.staleness() {
+            self.warn(&staleness);
+            self.mark_unhealthy();
         }
-        self.mark_unhealthy();
+    }
+
+    /// Prints a problem that does not affect the exit code.
+    pub fn warn(&mut self, problem: &Error) {
+        match &mut self.captured {
+            Some(captured) => captured.errors.push(problem.what()),
+            None => _ = report_error(problem),
+        }
     }
 
     /// Sets the message shown on Ctrl-C: what continues in the cluster, and how to resume.

@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Columns, Format, Row, report_error};
+use crate::output::{Columns, Format, Row};
 use crate::timestamp::now_ms;
 
 /// Groups that are described at the same time.
@@ -74,7 +74,7 @@ impl Subcommand for List {
 
         cx.warn_if_stale(&health);
         for error in &lags.unmeasured {
-            report_error(error);
+            cx.warn(error);
         }
         for error in &lags.errors {
             cx.report_error(error);

@@ -62,6 +62,10 @@ impl Subcommand for Abort {
             abort.apply(client).await?;
         }
 
+        for cause in &abort.unchecked {
+            cx.warn(cause);
+        }
+
         let partitions = abort.partitions;
         let line = match (partitions, dry_run) {
             (0, _) => format!("{name} has no ongoing transaction"),

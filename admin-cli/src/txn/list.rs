@@ -19,7 +19,7 @@ pub struct List {
     open: bool,
 }
 
-/// A hanging transaction has the state Hanging, an empty id and the coordinator -1.
+/// Without a known coordinator, a transaction has the state Hanging or Unknown, an empty id and the coordinator -1.
 #[derive(Debug, Serialize)]
 pub struct Listed {
     transactional_id: String,
@@ -67,10 +67,13 @@ impl Subcommand for List {
         for error in &survey.errors {
             cx.report_error(error);
         }
+        for cause in survey.unchecked() {
+            cx.warn(cause);
+        }
 
         let mut rows: Vec<Listed> = survey.open.iter().filter_map(Open::listing).cloned().map(Listed::from).collect();
-        for open in survey.open.iter().filter(|open| open.is_hanging()) {
-            eprintln!("millrace: {}\n  {}", open.what(), open.remedy());
+        for open in survey.open.iter().filter(|open| open.listing().is_none()) {
+            cx.warn(&Error::failed(open.what(), open.remedy()));
             let state = open.state().to_owned();
             rows.push(Listed {
                 transactional_id: String::new(),

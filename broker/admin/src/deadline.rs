@@ -36,6 +36,12 @@ impl Deadline {
         Deadline(self.0.map(halve))
     }
 
+    /// In whole milliseconds. `Duration::MAX` without a limit.
+    pub fn remaining(self) -> Duration {
+        let Some(limit) = self.0 else { return Duration::MAX };
+        Duration::from_millis(limit.end.saturating_duration_since(Instant::now()).as_millis() as u64)
+    }
+
     /// # Errors
     /// A timeout, or the error of `work`.
     pub async fn run<T, E: Into<Error>>(self, work: impl Future<Output = Result<T, E>>) -> Result<T, Error> {

@@ -14,13 +14,19 @@ pub struct Lag {
     pub records: i64,
     /// The timestamp of the oldest unread record. `None` if there is no such record, or if it is unknown.
     pub since_ms: Option<i64>,
+    /// Whether a partition of the total has unread records of unknown age.
+    is_lower_bound: bool,
 }
 
 impl Lag {
+    pub fn new(records: i64, since_ms: Option<i64>) -> Lag {
+        Lag { records, since_ms, is_lower_bound: records > 0 && since_ms.is_none() }
+    }
+
     /// `range` may have been looked up for an earlier value of `committed`.
     pub fn of(committed: i64, range: &UnreadRange) -> Lag {
         let records = range.high_watermark.saturating_sub(committed.max(range.first_offset)).max(0);
-        Lag { records, since_ms: (records > 0 && range.timestamp >= 0).then_some(range.timestamp) }
+        Lag::new(records, (records > 0 && range.timestamp >= 0).then_some(range.timestamp))
     }
 
     /// For a consumer that has at most `records` left: a share group that finished later records, or a closed shard.
@@ -29,9 +35,15 @@ impl Lag {
         if records > 0 { Lag { records: self.records.min(records), ..self } } else { Lag::default() }
     }
 
-    /// The lag in time: 0 without unread records, however long the topic has been idle. `None` if it is unknown.
+    /// The lag in time: 0 without unread records, however long the topic has been idle. `None` if it is unknown. A
+    /// lower bound is reported only if it proves that the consumer is behind.
     pub fn age_ms(self, now_ms: i64) -> Option<i64> {
-        if self.records == 0 { Some(0) } else { self.since_ms.map(|since| now_ms.saturating_sub(since).max(0)) }
+        if self.records == 0 {
+            return Some(0);
+        }
+
+        let age_ms = now_ms.saturating_sub(self.since_ms?).max(0);
+        (!self.is_lower_bound || age_ms > BEHIND_MS).then_some(age_ms)
     }
 
     /// The sum of the records, and the oldest timestamp. `None` without partitions, or if the lag of one is unknown.
@@ -39,6 +51,7 @@ impl Lag {
         let add = |a: Lag, b: Lag| Lag {
             records: a.records.saturating_add(b.records),
             since_ms: a.since_ms.into_iter().chain(b.since_ms).min(),
+            is_lower_bound: a.is_lower_bound || b.is_lower_bound,
         };
         partitions.into_iter().reduce(|a, b| Some(add(a?, b?)))?
     }
@@ -67,9 +80,12 @@ mod tests {
 
     #[test]
     fn one_unknown_partition_makes_the_total_unknown() {
-        let old = Some(Lag { records: 1, since_ms: Some(1) });
-        let new = Some(Lag { records: 2, since_ms: Some(2) });
-        assert_eq!(Lag::total([new, Some(Lag::default()), old]), Some(Lag { records: 3, since_ms: Some(1) }));
+        let old = Some(Lag::new(1, Some(1)));
+        let new = Some(Lag::new(2, Some(2)));
+        assert_eq!(Lag::total([new, Some(Lag::default()), old]), Some(Lag::new(3, Some(1))));
         assert_eq!((Lag::total([old, None]), Lag::total([])), (None, None));
+
+        let partial = Lag::total([old, Some(Lag::new(5, None))]).unwrap();
+        assert_eq!((partial.age_ms(100), partial.age_ms(BEHIND_MS + 2)), (None, Some(BEHIND_MS + 1)));
     }
 }

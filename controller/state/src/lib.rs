@@ -109,7 +109,11 @@ pub fn decide_into(draft: &mut Draft, command: &Command, cx: &mut Cx<'_>) -> Rep
         Command::CreateTopics { topics, validate_only } => Reply::CreateTopics(
             draft.decide_or_validate(*validate_only, |draft| create_topics::topics(draft, topics, cx)),
         ),
-        Command::DeleteTopics { topics } => Reply::DeleteTopics(delete_topics::topics(draft, topics)),
+        Command::DeleteTopics { topics } => {
+            let results = delete_topics::topics(draft, topics);
+            operations::forget_deleted_topics(draft, cx.wall_ms);
+            Reply::DeleteTopics(results)
+        }
         Command::CreatePartitions { topics, validate_only } => Reply::CreatePartitions(
             draft.decide_or_validate(*validate_only, |draft| create_partitions::topics(draft, topics, cx)),
         ),
@@ -165,7 +169,11 @@ pub fn decide_into(draft: &mut Draft, command: &Command, cx: &mut Cx<'_>) -> Rep
         Command::Operation { command, validate_only } => {
             Reply::Operation(draft.decide_or_validate(*validate_only, |draft| operations::decide(draft, command, cx)))
         }
-        Command::AlterDocuments { changes } => Reply::AlterDocuments(documents::alter(draft, changes, cx)),
+        Command::AlterDocuments { changes } => {
+            let result = documents::alter(draft, changes, cx);
+            operations::forget_deleted_topics(draft, cx.wall_ms);
+            Reply::AlterDocuments(result)
+        }
     }
 }
 

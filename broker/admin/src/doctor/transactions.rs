@@ -14,7 +14,9 @@ const WARNING_MS: i64 = 300_000;
 pub async fn check(client: &Client, deadline: Deadline) -> Result<Vec<Finding>, Error> {
     let survey = survey(client, None, deadline).await?;
     let findings: Vec<_> = survey.open.iter().filter(|open| !open.blocked.is_empty()).filter_map(evaluate).collect();
-    match survey.errors.into_iter().next() {
+
+    // Another check reports the partitions that have no leader.
+    match survey.errors.into_iter().chain(survey.denied).next() {
         Some(error) if findings.is_empty() => Err(error),
         _ => Ok(findings),
     }

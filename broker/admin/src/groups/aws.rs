@@ -46,7 +46,7 @@ pub struct ShardLag {
 
 impl ShardLag {
     pub fn measured(&self) -> Option<Lag> {
-        self.lag.map(|records| Lag { records, since_ms: self.waits_since })
+        self.lag.map(|records| Lag::new(records, self.waits_since))
     }
 }
 

@@ -84,7 +84,7 @@ pub async fn lags(client: &Client, deadline: Deadline) -> Result<Lags, Error> {
 
     let consumers = consumers.unwrap_or_else(|error| aws::Consumers { found: Vec::new(), error: Some(error) });
     lags.errors.extend(consumers.error);
-    lags.groups = measure_all(client, groups, deadline).await;
+    lags.groups = measure_all(client, groups, deadline, &mut lags.unmeasured).await;
     lags.groups.extend(consumers.found.into_iter().map(of_consumer));
     lags.groups.sort_by(|a, b| a.listing.name.cmp(&b.listing.name));
     Ok(lags)
@@ -112,12 +112,19 @@ async fn of_coordinator(
 }
 
 /// A leader that does not respond leaves the lag of its partitions unknown.
-async fn measure_all(client: &Client, groups: Vec<Committed>, deadline: Deadline) -> Vec<GroupLag> {
+async fn measure_all(client: &Client, groups: Vec<Committed>, deadline: Deadline, errors: &mut Vec<Error>) -> Vec<GroupLag> {
     let offsets = groups.iter().flat_map(|group| &group.positions.offsets);
     let wanted: Vec<_> = offsets.map(|(key, offset)| position(key, *offset)).collect();
-    let response = deadline.run(client.describe_lag(&wanted)).await;
-    let mut ranges = response.map(|response| response.ranges).unwrap_or_default().into_iter();
+    // The rest of the time is for the metadata, so that a slow leader does not hide the results of the others.
+    let of_leaders = deadline.remaining() / 4 * 3;
+    let (ranges, failures) = match deadline.run(client.describe_lag_within(&wanted, of_leaders)).await {
+        Ok(response) => (response.ranges, response.errors.into_iter().map(Error::from).collect()),
+        Err(error) => (Vec::new(), vec![error]),
+    };
+    let unknown = |error: &Error| Error::failed(format!("the lag in some partitions is unknown: {}", error.what()), REMEDY);
+    errors.extend(failures.iter().map(unknown));
 
+    let mut ranges = ranges.into_iter();
     let mut measured = Vec::new();
     for Committed { listing, coordinator, positions } in groups {
         let mut partitions = Vec::new();

@@ -43,7 +43,7 @@ impl PartitionOffsets {
     /// Of the partitions with a committed offset.
     pub fn total(partitions: &[PartitionOffsets]) -> Option<Lag> {
         let committed = partitions.iter().filter(|one| one.committed.is_some());
-        Lag::total(committed.map(|one| one.lag.map(|records| Lag { records, since_ms: one.waits_since })))
+        Lag::total(committed.map(|one| one.lag.map(|records| Lag::new(records, one.waits_since))))
     }
 }
 

@@ -1,5 +1,7 @@
 //! Aborts a transaction through its coordinator, or a hanging one in its partitions.
 
+use std::collections::BTreeSet;
+
 use millrace_client::{Broker, Client};
 
 use super::open::{Blocked, ONGOING, Owner, survey};
@@ -13,6 +15,8 @@ pub struct Abort {
     pub producer_id: i64,
     /// The partitions of the transaction; 0 if none is open.
     pub partitions: usize,
+    /// Why the transaction may also hang in other partitions.
+    pub unchecked: Vec<Error>,
     action: Action,
 }
 
@@ -40,12 +44,12 @@ impl Abort {
             return Err(Error::failed(what, remedy));
         }
         if state != ONGOING {
-            return Ok(Abort { producer_id, partitions: 0, action: Action::Nothing });
+            return Ok(Abort { producer_id, partitions: 0, unchecked: Vec::new(), action: Action::Nothing });
         }
 
         let partitions = txn.topics.iter().map(|topic| topic.partitions.len()).sum::<usize>().max(1);
         let action = Action::Fence { id: id.to_owned(), coordinator, timeout_ms: txn.transaction_timeout_ms };
-        Ok(Abort { producer_id, partitions, action })
+        Ok(Abort { producer_id, partitions, unchecked: Vec::new(), action })
     }
 
     /// Changes nothing.
@@ -55,12 +59,10 @@ impl Abort {
     pub async fn hanging(client: &Client, producer_id: i64) -> Result<Abort, Error> {
         let survey = survey(client, None, Deadline::NONE).await?;
         let mut blocked = Vec::new();
+        let mut owned = None;
         for open in survey.open.into_iter().filter(|open| open.producer_id == producer_id) {
-            match &open.owner {
-                Owner::Coordinator(listing, _) => {
-                    let what = format!("producer {producer_id} has an open transaction with the id {}", listing.id);
-                    return Err(Error::failed(visible(what), "Abort it by that id."));
-                }
+            match open.owner {
+                Owner::Coordinator(listing, _) => owned = Some(listing.id),
                 Owner::Hidden => {
                     return Err(Error::failed(format!("{}, so it may not hang", open.what()), open.remedy()));
                 }
@@ -68,10 +70,20 @@ impl Abort {
             }
         }
 
+        // A running producer can have a transaction in some partitions, and an earlier one that hangs in others.
+        if let Some(id) = owned.filter(|_| blocked.is_empty()) {
+            let what = format!("producer {producer_id} has an open transaction with the id {id}");
+            return Err(Error::failed(visible(what), "Abort it by that id."));
+        }
         if let Some(error) = survey.errors.into_iter().next() {
             return Err(error);
         }
-        Ok(Abort { producer_id, partitions: blocked.len(), action: Action::WriteMarkers(blocked) })
+
+        let mut unchecked: Vec<Error> = survey.denied.into_iter().chain(survey.offline).collect();
+        if blocked.is_empty() && !unchecked.is_empty() {
+            return Err(unchecked.remove(0));
+        }
+        Ok(Abort { producer_id, partitions: blocked.len(), unchecked, action: Action::WriteMarkers(blocked) })
     }
 
     pub async fn apply(&self, client: &Client) -> Result<(), Error> {
@@ -81,11 +93,24 @@ impl Abort {
                 client.fence_producer(coordinator, id, *timeout_ms).await?
             }
             Action::WriteMarkers(blocked) => {
+                self.check_unchanged(client, blocked).await?;
                 for one in blocked {
                     client.abort_in_partition(one).await?;
                 }
             }
         }
         Ok(())
+    }
+
+    /// While the user confirms, the producer can add one of the partitions to a new transaction.
+    async fn check_unchanged(&self, client: &Client, confirmed: &[Blocked]) -> Result<(), Error> {
+        let start = |one: &Blocked| (one.partition.clone(), one.producer.current_txn_start_offset);
+        let confirmed: BTreeSet<_> = confirmed.iter().map(start).collect();
+
+        let action = Abort::hanging(client, self.producer_id).await?.action;
+        if matches!(action, Action::WriteMarkers(now) if BTreeSet::from_iter(now.iter().map(start)) == confirmed) {
+            return Ok(());
+        }
+        Err(Error::failed("the transaction has changed, so it was not aborted", "Check its state, and repeat this."))
     }
 }

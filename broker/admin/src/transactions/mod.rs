@@ -2,6 +2,7 @@
 
 mod abort;
 mod open;
+mod partitions;
 
 pub use abort::Abort;
 pub use open::{Blocked, OPEN_STATES, Open, Owner, Survey, survey};

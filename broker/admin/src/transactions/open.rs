@@ -11,6 +11,7 @@ use millrace_client::admin::transactions::{Description, Listing, OpenTransaction
 use millrace_client::{Broker, Client};
 use millrace_wire::extensions::ListingCoverage;
 
+use super::partitions::{InPartitions, missing};
 use crate::deadline::Deadline;
 use crate::error::Error;
 use crate::text::{some, visible};
@@ -52,6 +53,17 @@ pub struct Survey {
     pub open: Vec<Open>,
     /// Why transactions may be missing.
     pub errors: Vec<Error>,
+    /// Set if the user may not read some partitions.
+    pub denied: Option<Error>,
+    /// Set if some partitions have no leader.
+    pub offline: Option<Error>,
+}
+
+impl Survey {
+    /// Why a transaction may hang unnoticed, although no request failed.
+    pub fn unchecked(&self) -> impl Iterator<Item = &Error> {
+        self.denied.iter().chain(&self.offline)
+    }
 }
 
 impl Open {
@@ -129,13 +141,13 @@ impl Open {
 
 /// All open transactions. With `topics`, only those that are open in one of their partitions.
 pub async fn survey(client: &Client, topics: Option<&[String]>, deadline: Deadline) -> Result<Survey, Error> {
-    let mut survey = Survey::default();
     let brokers = deadline.run(client.brokers()).await?;
-    let blocked = in_partitions(client, topics, deadline.half(), &mut survey.errors).await?;
+    let first = InPartitions::fetch(client, topics, deadline.half()).await?;
+    let mut survey = Survey { open: Vec::new(), errors: first.errors, denied: first.denied, offline: first.offline };
     let listed = Listed::fetch(client, &brokers, deadline.half(), &mut survey.errors).await;
 
     let mut by_producer: BTreeMap<i64, Vec<Blocked>> = BTreeMap::new();
-    for one in blocked {
+    for one in first.open {
         by_producer.entry(one.producer.producer_id.0).or_default().push(one);
     }
     let wanted =
@@ -158,10 +170,13 @@ pub async fn survey(client: &Client, topics: Option<&[String]>, deadline: Deadli
         return Ok(survey);
     }
 
-    // The first round has reported the leaders that fail.
-    let again = in_partitions(client, Some(&Vec::from_iter(suspects)), deadline, &mut Vec::new()).await?;
+    let again = InPartitions::fetch(client, Some(&Vec::from_iter(suspects)), deadline).await?;
+    if survey.errors.is_empty() {
+        survey.errors = again.errors;
+    }
+
     let start = |one: &Blocked| (one.partition.clone(), one.producer.current_txn_start_offset);
-    let still_open: BTreeSet<_> = again.iter().map(start).collect();
+    let still_open: BTreeSet<_> = again.open.iter().map(start).collect();
     for (producer_id, mut blocked) in by_producer {
         blocked.retain(|one| still_open.contains(&start(one)));
         if !blocked.is_empty() {
@@ -170,26 +185,6 @@ pub async fn survey(client: &Client, topics: Option<&[String]>, deadline: Deadli
     }
 
     Ok(survey)
-}
-
-async fn in_partitions(
-    client: &Client,
-    topics: Option<&[String]>,
-    deadline: Deadline,
-    errors: &mut Vec<Error>,
-) -> Result<Vec<Blocked>, Error> {
-    let metadata = deadline.run(client.metadata(topics)).await?;
-    let leaders: Vec<Broker> = metadata.brokers.iter().map(Broker::from).collect();
-    let requests = leaders.iter().map(|leader| deadline.run(client.open_transactions_at(leader, &metadata)));
-
-    let mut blocked = Vec::new();
-    for (leader, result) in leaders.iter().zip(join_all(requests).await) {
-        match result {
-            Ok(open) => blocked.extend(open),
-            Err(error) => errors.push(missing("partitions", leader, &error)),
-        }
-    }
-    Ok(blocked)
 }
 
 async fn describe(
@@ -217,11 +212,6 @@ fn will_end(txn: &Description, blocked: &Blocked) -> bool {
 
 fn last_write_ms(blocked: &[Blocked]) -> Option<i64> {
     blocked.iter().map(|one| one.producer.last_timestamp).max()
-}
-
-fn missing(of: &str, broker: &Broker, cause: &Error) -> Error {
-    let what = format!("the transactions in the {of} of broker {} are unknown: {}", broker.id, cause.what());
-    Error::failed(what, "Run `millrace doctor` to find the cause.")
 }
 
 /// The open transactions of all coordinators.

@@ -1,9 +1,12 @@
 //! What consumers have yet to receive: DescribeLag, or ListOffsets and Fetch for a broker without it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::join_all;
 use millrace_records::Batches;
+use millrace_wire::ClientError;
 use millrace_wire::extensions::{ConsumerPosition, DescribeLagRequest, MAX_LAG_POSITIONS, UnreadRange};
 use millrace_wire::kp::messages::fetch_request::{FetchPartition, FetchTopic};
 use millrace_wire::kp::messages::fetch_response::PartitionData;
@@ -27,6 +30,15 @@ impl Client {
     /// The range after each position, in their order. Asks the leaders concurrently, and gives their error where one
     /// fails. A range is `None` if the partition has no leader or an error.
     pub async fn describe_lag(&self, positions: &[ConsumerPosition]) -> Result<LagResponse, Error> {
+        self.describe_lag_within(positions, Duration::MAX).await
+    }
+
+    /// As [`Client::describe_lag`]. A leader that takes longer than `limit` has a timeout as its error.
+    pub async fn describe_lag_within(
+        &self,
+        positions: &[ConsumerPosition],
+        limit: Duration,
+    ) -> Result<LagResponse, Error> {
         let mut response = LagResponse { ranges: vec![None; positions.len()], errors: Vec::new() };
         let topics: BTreeSet<&String> = positions.iter().map(|position| &position.topic).collect();
         if topics.is_empty() {
@@ -43,7 +55,9 @@ impl Client {
 
         let query = async |leader: &Broker, indexes: &[usize]| {
             let wanted: Vec<_> = indexes.iter().map(|index| positions[*index].clone()).collect();
-            self.broker(leader).connection().await?.describe_lag(&wanted).await
+            let call = async { self.broker(leader).connection().await?.describe_lag(&wanted).await };
+            let expired = |_| Error::Request(Arc::new(ClientError::Timeout(limit)));
+            tokio::time::timeout(limit, call).await.map_err(expired)?
         };
         let results = join_all(by_leader.values().map(|(leader, indexes)| query(leader, indexes))).await;
 

@@ -39,6 +39,14 @@ pub struct OpenTransaction {
     pub producer: describe_producers_response::ProducerState,
 }
 
+/// A DescribeProducers response.
+#[derive(Debug, Default)]
+pub struct PartitionTransactions {
+    pub open: Vec<OpenTransaction>,
+    /// One for each partition that returned an error.
+    pub errors: Vec<Error>,
+}
+
 impl Client {
     /// The transactional ids of `brokers`, sorted. Empty `states` selects all.
     pub async fn list_transactions(&self, brokers: &[Broker], states: &[&str]) -> Result<Vec<Listing>, Error> {
@@ -101,7 +109,7 @@ impl Client {
         let metadata = self.metadata(topics).await?;
         let mut open = Vec::new();
         for leader in &metadata.brokers {
-            open.extend(self.open_transactions_at(&leader.into(), &metadata).await?);
+            open.extend(self.open_transactions_at(&leader.into(), &metadata).await?.open);
         }
         Ok(open)
     }
@@ -111,7 +119,7 @@ impl Client {
         &self,
         leader: &Broker,
         metadata: &MetadataResponse,
-    ) -> Result<Vec<OpenTransaction>, Error> {
+    ) -> Result<PartitionTransactions, Error> {
         let mut request = DescribeProducersRequest::default();
         for topic in &metadata.topics {
             let led = topic.partitions.iter().filter(|partition| partition.leader_id.0 == leader.id);
@@ -121,23 +129,29 @@ impl Client {
                 request.topics.push(TopicRequest::default().with_name(name).with_partition_indexes(indexes));
             }
         }
+
+        let mut found = PartitionTransactions::default();
         if request.topics.is_empty() {
-            return Ok(Vec::new());
+            return Ok(found);
         }
 
-        let mut open = Vec::new();
         for topic in self.broker(leader).send(&request).await?.topics {
             for partition in topic.partitions {
                 let key = (topic.name.to_string(), partition.partition_index);
+                if partition.error_code != 0 {
+                    let name = format!("{}-{}", key.0, key.1);
+                    found.errors.extend(check(&name, partition.error_code, partition.error_message.as_deref()).err());
+                }
+
                 let producers = partition.active_producers.into_iter().filter(|p| p.current_txn_start_offset >= 0);
-                open.extend(producers.map(|producer| OpenTransaction {
+                found.open.extend(producers.map(|producer| OpenTransaction {
                     partition: key.clone(),
                     leader: leader.clone(),
                     producer,
                 }));
             }
         }
-        Ok(open)
+        Ok(found)
     }
 
     /// Writes an abort marker to one partition, without the coordinator.

@@ -41,7 +41,7 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
     let survey = survey(&cx.client, None, health.incident_deadline()).await?;
     let hanging = survey.open.iter().filter(|open| open.is_hanging());
     let hanging = hanging.map(|open| Problem::new(format!("{}.", open.what()), open.remedy())).collect();
-    let problems = health.staleness().iter().chain(&survey.errors).map(Problem::of).collect();
+    let problems = health.staleness().iter().chain(&survey.errors).chain(survey.unchecked()).map(Problem::of).collect();
     let table = Table::new(survey.open.iter().map(row).collect(), cx.params, "id")?;
 
     let write = Need { operation: Operation::Write, resource: Resource::TransactionalId };

@@ -87,8 +87,13 @@ impl UnreadCache {
             }
         }
 
-        // Changed offsets come first, then the oldest results: a trim or an abort can outdate them too.
-        lagging.sort_by_key(|(known, _, position)| known.as_ref().map(|it| (it.offset == position.offset, it.scrape)));
+        // Half of the lookups go to the oldest results, because new records, a trim or an abort outdate those of a
+        // stalled group too. The other half prefers changed offsets.
+        lagging.sort_by_key(|(known, ..)| known.as_ref().map(|it| it.scrape));
+        if let Some(others) = lagging.get_mut(MAX_LOOKUPS / 2..) {
+            others.sort_by_key(|(known, _, position)| known.as_ref().map(|it| it.offset == position.offset));
+        }
+
         for (index, (known, partition, position)) in lagging.into_iter().enumerate() {
             let found = (index < MAX_LOOKUPS).then(|| partition.unread(position.offset).ok()).flatten();
             let found =

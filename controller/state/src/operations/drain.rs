@@ -132,8 +132,11 @@ fn advance_broker_drain(draft: &mut Draft, operation: &mut Operation, broker: No
     // Wait until the new replicas of the current batch are in sync.
     let moves = |p: &PartitionImage| p.removing.contains(&broker);
     let moving = draft.image().topics_by_id().any(|topic| topic.partitions.iter().any(moves));
-    if moving || must_wait(draft.image(), operation, cx.defaults) {
+    if moving {
         return;
+    }
+    if must_wait(draft.image(), operation, cx.defaults) {
+        return throttle_topics(draft, operation, BTreeSet::new(), cx.defaults);
     }
 
     match start_batch(draft, broker, cx) {

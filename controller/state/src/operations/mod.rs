@@ -28,6 +28,11 @@ use crate::{Cx, Defaults, Draft, reassignment};
 /// Takes the next step of the current operation, if possible.
 pub fn advance_operation(draft: &mut Draft, cx: &mut Cx<'_>) {
     let Some(before) = current_operation(draft.image()) else { return };
+    if blocks_an_operator(draft.image(), &before, cx.defaults) {
+        // Cannot fail: the operation is an unfinished rebalance.
+        return drop(cancel(draft, before.id, cx));
+    }
+
     let mut operation = Operation::clone(&before);
     match before.kind.clone() {
         OperationKind::Apply { to } => apply::advance(draft, &mut operation, to.as_ref(), cx),
@@ -40,6 +45,14 @@ pub fn advance_operation(draft: &mut Draft, cx: &mut Cx<'_>) {
     if operation != *before {
         save(draft, operation, cx.wall_ms);
     }
+}
+
+/// Whether an automatic rebalance is waiting while another operation is queued, such as the drain of a lost broker.
+fn blocks_an_operator(image: &Image, operation: &Operation, defaults: &Defaults) -> bool {
+    let is_queued = |other: &Arc<Operation>| other.id != operation.id && !other.state.is_finished() && !other.paused;
+    operation.is_automatic()
+        && image.operations().iter().any(is_queued)
+        && wait_reason(image, operation, defaults).is_some()
 }
 
 /// The operation to advance, normally the first unfinished one. If a broker is permanently lost, other operations would
@@ -75,6 +88,19 @@ pub(crate) fn release_broker(draft: &mut Draft, broker: NodeId, defaults: &Defau
     }
 }
 
+/// Removes deleted topics from the plans, so that a new topic of the same name keeps its replicas.
+pub(crate) fn forget_deleted_topics(draft: &mut Draft, now_ms: i64) {
+    let operations = Arc::clone(draft.image().operations());
+    for operation in operations.iter().filter(|operation| !operation.state.is_finished()) {
+        let OperationKind::Rebalance { partitions, left, pace } = &operation.kind else { continue };
+        let kept: Arc<[_]> = left.iter().filter(|at| draft.image().topic(&at.topic).is_some()).cloned().collect();
+        if kept.len() < left.len() {
+            let kind = OperationKind::Rebalance { partitions: *partitions, left: kept, pace: *pace };
+            save(draft, Operation { kind, ..Operation::clone(operation) }, now_ms);
+        }
+    }
+}
+
 /// Gives manual reassignments and cancellations precedence over an operation's plan.
 pub(crate) fn apply_manual_reassignments(
     draft: &mut Draft,
@@ -93,7 +119,7 @@ pub(crate) fn apply_manual_reassignments(
             && left.iter().all(|at| at.is_complete(draft.image()))
         {
             // The remaining moves were cancelled. End the operation, and keep them in the history.
-            rebalance::stop(draft, &left, *pace, cx.defaults);
+            rebalance::stop(draft, &operation, cx.defaults);
             operation.state = OperationState::Cancelled;
         } else {
             operation.kind = OperationKind::Rebalance { partitions: *partitions, left, pace: *pace };
@@ -240,8 +266,8 @@ fn cancel(draft: &mut Draft, id: i64, cx: &Cx<'_>) -> Result<(), ApiError> {
             drain::stop(draft, &operation.kind, cx.defaults);
             OperationState::Cancelled
         }
-        (OperationState::Running, OperationKind::Rebalance { left, pace, .. }) => {
-            rebalance::stop(draft, left, *pace, cx.defaults);
+        (OperationState::Running, OperationKind::Rebalance { .. }) => {
+            rebalance::stop(draft, &operation, cx.defaults);
             OperationState::Cancelled
         }
         (OperationState::Cancelling | OperationState::Failing, _) => {

@@ -50,32 +50,41 @@ pub(super) fn advance(
 ) {
     if let Some(why) = missing_broker(draft.image(), plan) {
         if operation.state == OperationState::Running {
-            stop(draft, plan, pace, cx.defaults);
+            stop(draft, operation, cx.defaults);
         }
         operation.state = OperationState::Failed;
         operation.reason = why;
         return;
     }
 
+    let is_throttled = pace.bytes_per_second > 0;
     if must_wait(draft.image(), operation, cx.defaults) {
+        if is_throttled && operation.state == OperationState::Running {
+            throttle::replicas(draft, topics(plan), true, cx.defaults);
+        }
         return;
     }
 
     if operation.state == OperationState::Planned {
         operation.state = OperationState::Running;
         operation.started_ms = cx.wall_ms;
-        throttle::topics(draft, topics(plan), Some(pace.bytes_per_second), cx.defaults);
+        if is_throttled {
+            // An automatic rebalance keeps the rates that an operator has set.
+            let replaces = |rate: Option<&str>| rate.is_none() || !operation.is_automatic();
+            throttle::rates(draft, Some(pace.bytes_per_second), replaces, cx.defaults);
+        }
     }
 
     match start_moves(draft, plan, pace, cx.defaults) {
+        Ok(true) if is_throttled => throttle::replicas(draft, topics(plan), true, cx.defaults),
         Ok(true) => {}
         Ok(false) => {
             elect_preferred(draft, plan, cx.defaults);
-            remove_throttle(draft, plan, pace, cx.defaults);
+            remove_throttle(draft, operation, cx.defaults);
             operation.state = OperationState::Done;
         }
         Err(why) => {
-            stop(draft, plan, pace, cx.defaults);
+            stop(draft, operation, cx.defaults);
             operation.state = OperationState::Failed;
             operation.reason = why;
         }
@@ -145,15 +154,19 @@ pub(super) fn amended_plan(image: &Image, plan: &[Placement], requests: &[&Reass
 }
 
 /// Cancels the unfinished moves.
-pub(super) fn stop(draft: &mut Draft, plan: &[Placement], pace: RebalanceLimits, defaults: &Defaults) {
-    let ours: BTreeSet<(&str, i32)> = plan.iter().map(|at| (&*at.topic, at.partition)).collect();
+pub(super) fn stop(draft: &mut Draft, operation: &Operation, defaults: &Defaults) {
+    let OperationKind::Rebalance { left, .. } = &operation.kind else { return };
+    let ours: BTreeSet<(&str, i32)> = left.iter().map(|at| (&*at.topic, at.partition)).collect();
     cancel_reassignments(draft, defaults, |topic, partition, _| ours.contains(&(topic, partition)));
-    remove_throttle(draft, plan, pace, defaults);
+    remove_throttle(draft, operation, defaults);
 }
 
 /// Removes the throttle only if this operation set one.
-fn remove_throttle(draft: &mut Draft, plan: &[Placement], pace: RebalanceLimits, defaults: &Defaults) {
+fn remove_throttle(draft: &mut Draft, operation: &Operation, defaults: &Defaults) {
+    let OperationKind::Rebalance { left, pace, .. } = &operation.kind else { return };
     if pace.bytes_per_second > 0 {
-        throttle::topics(draft, topics(plan), None, defaults);
+        let own = pace.bytes_per_second.to_string();
+        throttle::replicas(draft, topics(left), false, defaults);
+        throttle::rates(draft, None, |rate| !operation.is_automatic() || rate == Some(&own), defaults);
     }
 }

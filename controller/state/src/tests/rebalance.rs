@@ -1,11 +1,11 @@
 //! Rebalance operations: batching, throttling and cancellation.
 
-use millrace_metadata::command::{ConfigOpKind, NewTopic, Reassignment, TopicRef};
+use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind, NewTopic, Reassignment, TopicRef};
 use millrace_metadata::limits::REBALANCED_MAX;
 use millrace_metadata::operation::{
-    AUTO_REBALANCE, OperationAction, OperationCommand, OperationState, Placement, RebalanceLimits,
+    AUTO_REBALANCE, OperationAction, OperationCommand, OperationState, Placement, RebalanceLimits, ReplicaLocation,
 };
-use millrace_metadata::{Command, ConfigResource, ErrorCode, NodeId, Reply, ResourceKind};
+use millrace_metadata::{ApiError, Command, ConfigResource, ErrorCode, NodeId, Reply, ResourceKind};
 
 use super::operations::catch_up;
 use super::{Cluster, code};
@@ -34,6 +34,20 @@ fn moving(cluster: &Cluster) -> usize {
 fn limits(cluster: &Cluster) -> usize {
     let of = |kind, name: &str| cluster.image.config(&ConfigResource::new(kind, name)).map_or(0, |values| values.len());
     of(ResourceKind::Topic, "t") + (1..=4).map(|id| of(ResourceKind::Broker, &id.to_string())).sum::<usize>()
+}
+
+/// Starts an automatic rebalance of two partitions, one at a time.
+fn automatic(cluster: &mut Cluster) -> Result<i64, ApiError> {
+    let action = rebalance(vec![placement(0, &[1, 3]), placement(1, &[1, 3])], 1);
+    let command = OperationCommand { requester: AUTO_REBALANCE.to_owned(), action, paused: false };
+    let Reply::Operation(result) = cluster.run(&Command::Operation { command, validate_only: false }) else {
+        panic!("wrong reply")
+    };
+    result
+}
+
+fn setting(cluster: &Cluster, kind: ResourceKind, name: &str, key: &str) -> Option<String> {
+    cluster.image.config(&ConfigResource::new(kind, name))?.get(key).map(ToString::to_string)
 }
 
 #[test]
@@ -188,14 +202,6 @@ fn invalid_plans_are_rejected() {
 #[test]
 fn automatic_rebalance_yields_to_operations_and_waits_for_every_broker() {
     let mut cluster = uneven();
-    let automatic = |cluster: &mut Cluster| {
-        let action = rebalance(vec![placement(0, &[1, 3])], 1);
-        let command = OperationCommand { requester: AUTO_REBALANCE.to_owned(), action, paused: false };
-        let Reply::Operation(result) = cluster.run(&Command::Operation { command, validate_only: false }) else {
-            panic!("wrong reply")
-        };
-        result
-    };
     let manual = cluster.operate(rebalance(vec![placement(1, &[3, 4])], 1)).unwrap();
     assert_eq!(code(automatic(&mut cluster)), Some(ErrorCode::InvalidRequest));
     cluster.operate(OperationAction::Cancel(manual)).unwrap();
@@ -211,4 +217,66 @@ fn automatic_rebalance_yields_to_operations_and_waits_for_every_broker() {
     cluster.maintenance(ConfigOpKind::Subtract, "4").unwrap();
     cluster.advance();
     assert_eq!(moving(&cluster), 1);
+}
+
+#[test]
+fn a_recreated_topic_is_not_part_of_the_plan() {
+    let mut cluster = uneven();
+    let id = automatic(&mut cluster).unwrap();
+    cluster.advance();
+    cluster.run(&Command::DeleteTopics { topics: vec![TopicRef::Name("t".to_owned())] });
+    cluster.create(NewTopic { assignments: vec![(0, vec![1, 2, 3])], ..NewTopic::new("t", -1, -1) }).unwrap();
+
+    cluster.advance();
+    assert_eq!(cluster.image.topic("t").unwrap().partitions[0].replicas[..], [1, 2, 3]);
+    assert_eq!((cluster.operation(id).state, limits(&cluster)), (OperationState::Done, 0));
+}
+
+#[test]
+fn only_moving_partitions_are_throttled() {
+    let mut cluster = uneven();
+    let lists = |cluster: &Cluster| {
+        let list = |role| setting(cluster, ResourceKind::Topic, "t", &format!("{role}.replication.throttled.replicas"));
+        ["leader", "follower"].map(|role| list(role).unwrap_or_default())
+    };
+    automatic(&mut cluster).unwrap();
+    cluster.advance();
+    assert_eq!(lists(&cluster), ["0:1,0:3,0:2", "0:3"]);
+
+    // The operation waits for the broker, which must be able to catch up at full speed.
+    catch_up(&mut cluster);
+    cluster.fence(2);
+    cluster.advance();
+    assert_eq!((moving(&cluster), lists(&cluster)), (0, [String::new(), String::new()]));
+}
+
+#[test]
+fn automatic_rebalance_keeps_the_rate_of_an_operator() {
+    let mut cluster = uneven();
+    let key = "leader.replication.throttled.rate";
+    let ops = vec![ConfigOp { key: key.to_owned(), op: ConfigOpKind::Set, value: Some("7".to_owned()) }];
+    let change = ConfigChange { resource: ConfigResource::new(ResourceKind::Broker, "1"), ops, replace: false };
+    cluster.run(&Command::AlterConfigs { changes: vec![change], validate_only: false });
+    let rate = |cluster: &Cluster, broker| setting(cluster, ResourceKind::Broker, broker, key);
+
+    let id = automatic(&mut cluster).unwrap();
+    cluster.advance();
+    assert_eq!((rate(&cluster, "1").unwrap(), rate(&cluster, "2").unwrap()), ("7".to_owned(), "1000000".to_owned()));
+    cluster.operate(OperationAction::Cancel(id)).unwrap();
+    assert_eq!((rate(&cluster, "1").unwrap(), limits(&cluster)), ("7".to_owned(), 1));
+}
+
+#[test]
+fn a_waiting_automatic_rebalance_does_not_block_the_drain_of_a_lost_broker() {
+    let mut cluster = uneven();
+    let id = automatic(&mut cluster).unwrap();
+    cluster.advance();
+    cluster.fence(2);
+    let holder = ReplicaLocation { broker: 2, dir: None };
+    let drain = cluster.operate(OperationAction::Drain { holder, path: String::new(), bytes_per_second: 0 }).unwrap();
+
+    cluster.advance();
+    cluster.advance();
+    assert_eq!(cluster.operation(id).state, OperationState::Cancelled);
+    assert_eq!(cluster.operation(drain).state, OperationState::Running);
 }

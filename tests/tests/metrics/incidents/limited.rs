@@ -5,14 +5,17 @@ use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::Peer;
 use millrace_tests::raw::AclRule;
 use rdkafka::producer::{BaseRecord, Producer};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{STRAY_PRODUCER, THREE_HOURS_MS, TIMEOUT, cli, write_stray_batch};
 use crate::metrics::{now_ms, produce};
 use crate::transactions::producer;
 
+const TOPIC: i8 = 2;
 const CLUSTER: i8 = 4;
 const TRANSACTIONAL_ID: i8 = 5;
+const READ: i8 = 3;
+const DESCRIBE: i8 = 8;
 
 /// Everything is allowed until an ACL denies it.
 fn start(plan: Plan) -> Result<Cluster> {
@@ -25,8 +28,8 @@ fn start(plan: Plan) -> Result<Cluster> {
     Ok(cluster)
 }
 
-/// Denies Describe, and allows the other operations.
-fn hide(cluster: &Cluster, kind: i8, name: &'static str) -> Result<()> {
+/// Denies one operation, and allows the others.
+fn deny(cluster: &Cluster, denied: i8, kind: i8, name: &'static str) -> Result<()> {
     let rule = |operation, permission| AclRule {
         kind,
         pattern: 3,
@@ -36,7 +39,7 @@ fn hide(cluster: &Cluster, kind: i8, name: &'static str) -> Result<()> {
         operation,
         permission,
     };
-    cluster.connect(1)?.create_acls(&[rule(2, 3), rule(8, 2)])
+    cluster.connect(1)?.create_acls(&[rule(2, 3), rule(denied, 2)])
 }
 
 #[test]
@@ -44,7 +47,7 @@ fn a_user_without_describe_on_the_cluster_sees_a_lost_quorum() -> Result<()> {
     let mut cluster = start(Plan::split(Peer::Millrace, 1, 3))?;
     let active = cluster.active_controller()?;
     let standby = cluster.controllers().into_iter().find(|id| *id != active).unwrap();
-    hide(&cluster, CLUSTER, "kafka-cluster")?;
+    deny(&cluster, DESCRIBE, CLUSTER, "kafka-cluster")?;
     let home = tempfile::tempdir()?;
     let cli = cli(home.path(), &cluster);
 
@@ -75,11 +78,48 @@ fn a_transaction_that_the_user_may_not_describe_is_not_called_hanging() -> Resul
     producer.send(BaseRecord::<(), _>::to("orders").payload("paid")).map_err(|(error, _)| error)?;
     producer.flush(TIMEOUT)?;
     let id = cli.json("txn list --open")[0]["producer_id"].clone();
-    hide(&cluster, TRANSACTIONAL_ID, "secret")?;
+    deny(&cluster, DESCRIBE, TRANSACTIONAL_ID, "secret")?;
 
-    assert_eq!(cli.json("txn list --open"), serde_json::json!([]));
+    let unknown = json!({"transactional_id": "", "state": "Unknown", "producer_id": id, "coordinator": -1});
+    assert_eq!(serde_json::from_str::<Value>(&cli.run("txn list --open -o json").1)?, json!([unknown]));
     let (code, _, err) = cli.run(&format!("txn abort --producer {id} --yes"));
     ensure!(code == 1 && err.contains("lacks Describe on its id"), "{code} {err}");
+    producer.commit_transaction(TIMEOUT)?;
+    Ok(())
+}
+
+#[test]
+fn partitions_that_the_user_may_not_read_are_reported_as_unchecked() -> Result<()> {
+    let cluster = start(Plan::combined(Peer::Millrace, 1))?;
+    write_stray_batch(&mut cluster.connect(1)?, "orders", STRAY_PRODUCER)?;
+    deny(&cluster, READ, TOPIC, "orders")?;
+    let home = tempfile::tempdir()?;
+    let cli = cli(home.path(), &cluster);
+
+    let abort = format!("txn abort --producer {STRAY_PRODUCER} --yes");
+    for (args, expected) in [("txn list --open", 0), ("cluster status", 0), (&abort, 1)] {
+        let (code, out, err) = cli.run(args);
+        ensure!(code == expected && (out.clone() + &err).contains("may not read them"), "{args}: {code} {out}{err}");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_hanging_transaction_is_aborted_without_the_producers_current_one() -> Result<()> {
+    let mut cluster = start(Plan::combined(Peer::Millrace, 1))?;
+    cluster.create_topic("payments", 1, 1, &[])?;
+    let home = tempfile::tempdir()?;
+    let cli = cli(home.path(), &cluster);
+    let producer = producer(&cluster, "checkout", "600000")?;
+    producer.begin_transaction()?;
+    producer.send(BaseRecord::<(), _>::to("payments").payload("paid")).map_err(|(error, _)| error)?;
+    producer.flush(TIMEOUT)?;
+    let id = cli.json("txn list --open")[0]["producer_id"].as_i64().unwrap();
+    write_stray_batch(&mut cluster.connect(1)?, "orders", id)?;
+
+    assert_eq!(cli.json(&format!("txn abort --producer {id} --yes"))["partitions"], 1);
+    let open = cli.json("txn list --open");
+    assert_eq!((open.as_array().unwrap().len(), &open[0]["state"]), (1, &json!("Ongoing")), "{open}");
     producer.commit_transaction(TIMEOUT)?;
     Ok(())
 }
@@ -93,7 +133,7 @@ fn a_transaction_is_not_aborted_by_producer_while_a_coordinator_is_offline() -> 
     let mut cluster = start(plan)?;
     drop(producer(&cluster, "creates the topic", "600000")?);
     let leader = cluster.leader("orders", 0)?;
-    write_stray_batch(&mut cluster.connect(leader)?, "orders")?;
+    write_stray_batch(&mut cluster.connect(leader)?, "orders", STRAY_PRODUCER)?;
     let home = tempfile::tempdir()?;
     let mut cli = cli(home.path(), &cluster);
     cli.env[0].1 = cluster.spec(leader).addr();
@@ -123,7 +163,7 @@ fn reports_name_the_nodes_that_hang() -> Result<()> {
         let status: Value = serde_json::from_str(&cli.run("cluster status --timeout 4 -o json").1)?;
         Ok(status["stale"].is_string().then_some(status))
     })?;
-    assert_eq!(status["brokers_missing"], serde_json::json!([2, 3]));
+    assert_eq!(status["brokers_missing"], json!([2, 3]));
 
     let brokers: Value = serde_json::from_str(&cli.run("broker list --timeout 4 -o json").1)?;
     let responsive = [0, 1, 2].map(|at| brokers[at]["responsive"] == true);

@@ -65,9 +65,9 @@ fn commit(views: &Views<'_>, group: &str, offset: i64) {
 }
 
 /// Writes a transactional batch that no coordinator knows.
-fn write_stray_batch(leader: &mut Conn, topic: &'static str) -> Result<()> {
+fn write_stray_batch(leader: &mut Conn, topic: &'static str, producer_id: i64) -> Result<()> {
     let batch = Batch::of_values([&b"stray"[..]], now_ms());
-    let batch = Batch { attributes: 0x10, producer_id: STRAY_PRODUCER, producer_epoch: 0, sequence: 0, ..batch };
+    let batch = Batch { attributes: 0x10, producer_id, producer_epoch: 0, sequence: 0, ..batch };
     let partition = PartitionProduceData::default().with_records(Some(batch.encode().into()));
     let data = TopicProduceData::default().with_name(TopicName(topic.into())).with_partition_data(vec![partition]);
     let request = ProduceRequest::default()
@@ -126,7 +126,7 @@ fn a_stalled_group_loses_records(cluster: &mut Cluster, views: &Views<'_>, expec
 }
 
 fn a_transaction_hangs(cluster: &mut Cluster, views: &Views<'_>, expected: &mut Expected) -> Result<()> {
-    write_stray_batch(&mut cluster.connect(cluster.leader("orders", 0)?)?, "orders")?;
+    write_stray_batch(&mut cluster.connect(cluster.leader("orders", 0)?)?, "orders", STRAY_PRODUCER)?;
 
     let remedy = format!("millrace txn abort --producer {STRAY_PRODUCER}");
     for args in ["txn list --open", "doctor", "group explain current", "group explain stalled"] {
