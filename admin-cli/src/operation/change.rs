@@ -86,8 +86,6 @@ impl Subcommand for Cancel {
     const EXAMPLES: &'static [Example] = &[example("millrace operation cancel 1").given(PLANNED)];
 
     async fn run(self, cx: &mut Cx) -> Result<Summary<Changed>, Error> {
-        self.which
-            .change(cx, Change::Cancel, "is cancelled; `millrace operation list` shows when it has stopped")
-            .await
+        self.which.change(cx, Change::Cancel, "is cancelled; `millrace operation list` shows when it has stopped").await
     }
 }

@@ -55,7 +55,11 @@ impl Authorized {
                 broker.send(&request).await?.groups.pop().map(|it| (it.error_code, it.authorized_operations))
             }
             "streams" => {
-                let request = StreamsGroupDescribeRequest { group_ids, include_authorized_operations: true, ..Default::default() };
+                let request = StreamsGroupDescribeRequest {
+                    group_ids,
+                    include_authorized_operations: true,
+                    ..Default::default()
+                };
                 broker.send(&request).await?.groups.pop().map(|it| (it.error_code, it.authorized_operations))
             }
             "consumer" => {

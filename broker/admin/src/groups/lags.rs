@@ -112,7 +112,12 @@ async fn of_coordinator(
 }
 
 /// A leader that does not respond leaves the lag of its partitions unknown.
-async fn measure_all(client: &Client, groups: Vec<Committed>, deadline: Deadline, errors: &mut Vec<Error>) -> Vec<GroupLag> {
+async fn measure_all(
+    client: &Client,
+    groups: Vec<Committed>,
+    deadline: Deadline,
+    errors: &mut Vec<Error>,
+) -> Vec<GroupLag> {
     let offsets = groups.iter().flat_map(|group| &group.positions.offsets);
     let wanted: Vec<_> = offsets.map(|(key, offset)| position(key, *offset)).collect();
     // The rest of the time is for the metadata, so that a slow leader does not hide the results of the others.
@@ -121,7 +126,8 @@ async fn measure_all(client: &Client, groups: Vec<Committed>, deadline: Deadline
         Ok(response) => (response.ranges, response.errors.into_iter().map(Error::from).collect()),
         Err(error) => (Vec::new(), vec![error]),
     };
-    let unknown = |error: &Error| Error::failed(format!("the lag in some partitions is unknown: {}", error.what()), REMEDY);
+    let unknown =
+        |error: &Error| Error::failed(format!("the lag in some partitions is unknown: {}", error.what()), REMEDY);
     errors.extend(failures.iter().map(unknown));
 
     let mut ranges = ranges.into_iter();

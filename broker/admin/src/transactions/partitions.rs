@@ -55,7 +55,8 @@ impl InPartitions {
                 Ok(response) => {
                     found.open.extend(response.open);
                     let mut errors = response.errors;
-                    denied += errors.extract_if(.., |it| it.code() == Some(ErrorCode::TopicAuthorizationFailed)).count();
+                    denied +=
+                        errors.extract_if(.., |it| it.code() == Some(ErrorCode::TopicAuthorizationFailed)).count();
                     found.is_retriable |= errors.iter().any(|error| error.code().is_some_and(is_retriable));
                     errors.into_iter().next().map(Error::from)
                 }
