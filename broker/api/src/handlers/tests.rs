@@ -163,7 +163,8 @@ fn transaction_api_errors_encode() {
     check(&AddOffsetsToTxnRequest::default(), add_offsets_to_txn::refuse);
     check(&EndTxnRequest::default(), end_txn::refuse);
     check(&WriteTxnMarkersRequest { markers: vec![Default::default()] }, write_txn_markers::refuse);
-    check(&with!(TxnOffsetCommitRequest::default(), topics = vec![Default::default()]), txn_offset_commit::refuse);
+    let request = TxnOffsetCommitRequest { topics: vec![Default::default()], ..Default::default() };
+    check(&request, txn_offset_commit::refuse);
     let request = with!(DescribeTransactionsRequest::default(), transactional_ids = vec![Default::default()]);
     check(&request, describe_transactions::refuse);
     check(&ConsumerGroupHeartbeatRequest::default(), consumer_group_heartbeat::refuse);
