@@ -6,6 +6,7 @@ use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
+use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -20,6 +21,7 @@ use serde_json::{Value, json};
 use crate::command::conventions::Cli;
 use crate::command::{PLAIN, user};
 
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// Part of every planted secret and record.
 const PLANTED: &str = "hunter2";
 
@@ -96,9 +98,10 @@ fn a_bundle_of_a_secured_cluster_has_no_secrets_and_no_records() -> anyhow::Resu
         .set("delegation.token.secret.key", &format!("token-{PLANTED}"))
         .set("sasl.aws.msk.iam.keys.location", &keys.display().to_string())
         .set("sasl.oauthbearer.token.endpoint.url", &format!("https://ann:url-{PLANTED}@{endpoint}/?key={PLANTED}"))
-        .set("http.listeners", &format!("127.0.0.1:{}", free_port()?));
+        .set("http.listeners", &format!("127.0.0.1:{}", free_port()?))
+        .expect_log("recognized but have no effect");
     let broker = Broker::spawn(&spec)?;
-    broker.wait_for_log("ready")?;
+    broker.wait_for_log(" ready: ")?;
 
     let mut conn = Conn::connect(spec.socket())?.log_in("admin", &format!("jaas-{PLANTED}"))?;
     let token = conn.request(2, &CreateDelegationTokenRequest::default().with_max_lifetime_ms(-1))?;
@@ -152,13 +155,17 @@ fn a_bundle_of_a_broken_cluster_lists_what_is_missing() -> anyhow::Result<()> {
     cluster.create_topic("orders", 3, 3, &[])?;
     let home = tempfile::tempdir()?;
     let cli = Cli { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", cluster.addr(1).to_string())] };
-    cluster.wait("broker 1 to know the topic", std::time::Duration::from_secs(60), |_| {
+    cluster.wait("broker 1 to know the topic", TIMEOUT, |_| {
         Ok(cli.run("topic list -o name").1.contains("orders").then_some(()))
     })?;
 
     // One node hangs and one is dead, so there is no controller to fence either.
     cluster.pause(2)?;
     cluster.kill9(3)?;
+    cluster.wait("the lost majority", TIMEOUT, |_| {
+        Ok((cli.run("cluster controllers --timeout 2").0 != 0).then_some(()))
+    })?;
+
     let written = cli.json("cluster support-bundle broken.zip --timeout 12");
     let files = unpack(&home.path().join("broken.zip"))?;
     let manifest: Value = serde_json::from_str(&files["manifest.json"])?;
