@@ -47,7 +47,6 @@ fn plant_data(spec: &Spec, aws: u16, endpoint: &str, home: &Path) -> anyhow::Res
     cli.json("topic create orders");
     cli.json(&format!("produce orders records -K : -H header={PLANTED}"));
     cli.json("group reset-offsets billing --topic orders --to-earliest --yes");
-    cli.json("acl add alice read topic orders");
 
     AwsPort::open(aws)?.create_delivery_stream(&json!({
         "DeliveryStreamName": "clicks",
@@ -70,8 +69,7 @@ fn a_bundle_of_a_secured_cluster_has_no_secrets_and_no_records() -> anyhow::Resu
     let aws = free_port()?;
     let spec = Spec::new(Peer::Millrace)?
         .set("aws.listeners", &format!("127.0.0.1:{aws}"))
-        .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
-        .set("super.users", "User:ANONYMOUS;User:admin");
+        .set("aws.firehose.allowed.destinations", &endpoint);
     plant_data(&spec, aws, &endpoint, home.path())?;
 
     let keys = spec.dir.path().join("access-keys.json");
@@ -83,6 +81,8 @@ fn a_bundle_of_a_secured_cluster_has_no_secrets_and_no_records() -> anyhow::Resu
     let tls = format!("localhost:{}", free_port()?);
     let spec = spec
         .clone()
+        .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+        .set("super.users", "User:admin")
         .set("listeners", &format!("SASL_PLAINTEXT://{},SASL_SSL://{tls}", spec.addr()))
         .set("inter.broker.listener.name", "SASL_PLAINTEXT")
         .set("sasl.mechanism.inter.broker.protocol", "PLAIN")
@@ -112,6 +112,7 @@ fn a_bundle_of_a_secured_cluster_has_no_secrets_and_no_records() -> anyhow::Resu
     std::fs::write(home.path().join("admin"), login + &trust)?;
     let env = vec![("MILLRACE_BOOTSTRAP_SERVER", tls), ("MILLRACE_COMMAND_CONFIG", "admin".to_owned())];
     let cli = Cli { home: home.path(), env };
+    cli.json("acl add alice read topic orders");
     let written = cli.json("cluster support-bundle support.zip --timeout 120");
     assert_eq!(written["problems"], json!([]));
 
