@@ -172,7 +172,7 @@ pub struct Cancelled {
 impl Render for Cancelled {
     fn page(&self, page: &mut Page) {
         match (self.reassignments.len(), self.dry_run) {
-            (0, _) => page.line("no reassignment is under way"),
+            (0, _) => page.line("no reassignment is in progress"),
             (_, true) => page.table(&self.reassignments),
             (count, false) => page.line(format_args!("{count} reassignment(s) cancelled")),
         }
