@@ -184,7 +184,7 @@ pub fn uses_verb(verb: &str, commands: &[&str]) -> bool {
     commands.iter().any(|args| format!("{args} ").starts_with(&format!("{verb} ")))
 }
 
-/// Replaces the port, ids and timestamps with fixed values, and the release with as many `v`.
+/// Replaces the port, ids, timestamps and the age of the records with fixed values, and the release with as many `v`.
 pub fn normalize(output: &str, port: u16) -> String {
     const VERSION: &str = env!("CARGO_PKG_VERSION");
     let output = output.replace(VERSION, &"v".repeat(VERSION.len()));
@@ -194,6 +194,8 @@ pub fn normalize(output: &str, port: u16) -> String {
     });
     let output = Regex::new(r"\b[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}\b").unwrap().replace_all(&output, "UUID");
     let output = Regex::new(r"((_ms|timestamp)\W+)\d{13}\b").unwrap().replace_all(&output, "${1}1700000000000");
+    let output = Regex::new(r"(behind_ms\W+)\d{11,12}\b").unwrap().replace_all(&output, "${1}95000000000");
+    let output = Regex::new(r"\b\d years\b").unwrap().replace_all(&output, "3 years");
     let output = Regex::new(&format!(r"\b{port}\b")).unwrap().replace_all(&output, "9092");
     Regex::new(r"\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ").unwrap().replace_all(&output, "2023-11-14T22:13:20Z").into_owned()
 }

@@ -22,6 +22,7 @@ mod stale_store;
 pub mod start;
 mod storage_tool;
 mod stores;
+mod tasks;
 
 pub use crate::error::StartError;
 

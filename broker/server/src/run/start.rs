@@ -20,10 +20,8 @@ use millrace_api::dispatch::Dispatcher;
 use millrace_config::{BrokerConfig, CONSOLE_LISTENER, LiveConfig, flush};
 use millrace_controller::{Controller, ControllerLink, StartError as ControllerError};
 use millrace_core::clock::Clock;
-use millrace_core::directory_assignments::DirectoryAssignments;
 use millrace_core::fetch_sessions::FetchSessions;
-use millrace_core::integrity::monitor::{StorageMonitor, write_partition_lists};
-use millrace_core::integrity::scrub;
+use millrace_core::integrity::monitor::write_partition_lists;
 use millrace_core::logging::Loggers;
 use millrace_core::metrics::{Metrics, ReplicationMetrics};
 use millrace_core::producer_id_blocks::ProducerIdBlocks;
@@ -41,10 +39,8 @@ use millrace_replica::{ReplicaManager, ReplicaOptions};
 use millrace_security::Authorizer;
 use millrace_security::quota::Quotas;
 use millrace_security::sasl::{DelegationTokenCache, Mechanism, ScramCredentialCache};
-use millrace_tasks::{restarting, spawn_critical};
 use millrace_transactions::ProducerIds;
 use tokio::sync::{Semaphore, watch};
-use tokio::task::JoinHandle;
 
 use super::access_keys::KeyFile;
 use super::controller_clients::ControllerClients;
@@ -57,7 +53,8 @@ use super::metadata_applier::MetadataApplier;
 use super::readiness::BrokerReadiness;
 use super::stale_store::Recorder;
 use super::stores::{self, Opened};
-use super::{StartError, ballast, options};
+use super::tasks::{Tasks, start_console_tasks, start_storage_tasks};
+use super::{StartError, options};
 use crate::aws::{AwsListeners, AwsServer, StoredConsumers};
 use crate::http::HttpServer;
 use crate::metrics::{BrokerSources, NodeSources, Scraper};
@@ -87,31 +84,6 @@ pub struct Running {
     data: DataDirs,
     /// Becomes true when a configuration revision requires a restart.
     restart: watch::Receiver<bool>,
-}
-
-/// Background tasks, aborted on drop, including when startup is cancelled.
-struct Tasks(Vec<JoinHandle<()>>);
-
-impl Tasks {
-    fn critical(&mut self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        self.0.push(spawn_critical(name, Box::pin(task)));
-    }
-
-    fn restarting<S, F>(&mut self, name: &'static str, state: S, task: impl Fn(S) -> F + Send + 'static)
-    where
-        S: Clone + Send + 'static,
-        F: Future<Output = ()> + Send + 'static,
-    {
-        self.0.push(tokio::spawn(restarting(name, state, task)));
-    }
-}
-
-impl Drop for Tasks {
-    fn drop(&mut self) {
-        for task in &self.0 {
-            task.abort();
-        }
-    }
 }
 
 /// The components that exist before the broker registers.
@@ -357,7 +329,6 @@ async fn serve(
     let live = base.live.clone();
     let follow_settings = move |server| options::follow_settings(live.clone(), server, sasl.clone());
     tasks.restarting("connection-limits", server.clone(), follow_settings);
-    tasks.restarting("auto-rebalance", broker.clone(), crate::auto_rebalance::run);
     start_storage_tasks(&mut tasks, &broker, &data);
     if let Some(file) = access_keys {
         tasks.critical("access-keys", file.follow());
@@ -369,8 +340,7 @@ async fn serve(
     let serving = BrokerSources { broker: broker.clone(), server: server.clone(), aws: services };
     http.serve_metrics(Scraper::new(base.live.clone(), base.controller.clone(), sources, Some(serving)));
     if let Some(console) = crate::console::open(&broker, &server, aws.as_ref().map(|aws| aws.video.clone())) {
-        tasks.restarting("console-sessions", console.clone(), |console| console.expire_sessions());
-        tasks.restarting("console-history", console.clone(), |console| console.record_history());
+        start_console_tasks(&mut tasks, &console);
         http.serve_console(console);
     }
 
@@ -400,19 +370,6 @@ async fn serve(
         data,
         restart: restarting,
     })
-}
-
-fn start_storage_tasks(tasks: &mut Tasks, broker: &Arc<Broker>, data: &DataDirs) {
-    let (withdraw, withdrawn) = watch::channel(Default::default());
-    tasks.critical("directory-assignments", DirectoryAssignments::of(broker, withdrawn).run());
-    tasks.critical("storage-monitor", StorageMonitor::new(broker.clone(), &data.paths()).run(withdraw));
-    tasks.restarting("log-maintenance", broker.clone(), options::maintain);
-    tasks.restarting("ballast", data.paths(), ballast::keep);
-
-    for dir in broker.replicas.dirs() {
-        let broker = broker.clone();
-        tasks.restarting("scrubber", dir.clone(), move |dir| scrub::scrub(broker.clone(), dir));
-    }
 }
 
 fn lifecycle(
