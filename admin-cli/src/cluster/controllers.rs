@@ -156,7 +156,11 @@ impl Subcommand for RemoveController {
         let [found] = found[..] else {
             let remedy = "Run `millrace cluster controllers` to see the voters. Use --directory-id to choose \
                  between two with the same ID.";
-            return Err(Error::failed(format!("{} voters have the id {id}", found.len()), remedy));
+            let what = match found.len() {
+                0 => format!("controller {id} is not a voter"),
+                count => format!("{count} voters have the id {id}"),
+            };
+            return Err(Error::failed(what, remedy));
         };
 
         let subject = format!("controller {id}");

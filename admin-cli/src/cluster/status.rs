@@ -108,7 +108,10 @@ impl Render for Report {
             page.gap();
         }
         for Check { name, skipped } in &self.skipped {
-            page.fields([("unknown", Cell::warning(format!("{name}: {}", skipped.as_deref().unwrap_or_default())))]);
+            page.fields([(
+                "unknown",
+                Cell::warning(format!("{name} could not be checked: {}", skipped.as_deref().unwrap_or_default())),
+            )]);
         }
     }
 
@@ -142,7 +145,7 @@ impl Subcommand for Status {
             brokers_missing: health.missing_brokers(),
             controller_leader: quorum.leader().map(|leader| leader.id),
             controller_voters: quorum.voters().map(|voter| voter.id).collect(),
-            controllers_missing: quorum.lagging().map(|voter| voter.id).collect(),
+            controllers_missing: health.missing_voters(),
             topics: health.cluster.metadata.topics.len(),
             partitions: partitions.all,
             partitions_offline: partitions.offline,
@@ -169,7 +172,7 @@ fn controllers(health: &Health) -> Cell {
 
     let leader = list(quorum.leader().map(|leader| leader.id));
     let voters = list(quorum.voters().map(|voter| voter.id));
-    match list(quorum.lagging().map(|voter| voter.id)) {
+    match list(health.missing_voters()) {
         missing if missing.is_empty() => format!("{leader} leads {voters}").into(),
         missing => Cell::warning(format!("{leader} leads {voters}; missing {missing}")),
     }

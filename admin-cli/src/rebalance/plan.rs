@@ -1,11 +1,11 @@
 //! Plans a rebalance: the moves, their size and their duration.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use millrace_admin::maintenance;
 use millrace_admin::operation_requests::{DEFAULT_THROTTLE_MB, throttle_rate};
+use millrace_admin::{brokers, maintenance};
 use millrace_balance::{Cluster, Goal, Partition, Target, balance};
 use millrace_client::{Client, TopicPartition, name_of};
 use serde::Serialize;
@@ -84,6 +84,8 @@ pub struct ClusterSnapshot {
     /// The size of one replica of each partition.
     bytes: BTreeMap<TopicPartition, u64>,
     targets: Racks,
+    /// The brokers that have replicas, but are not registered.
+    removed: BTreeSet<i32>,
     /// The current leader of each partition whose preferred replica could lead it, but does not.
     displaced: BTreeMap<TopicPartition, i32>,
 }
@@ -118,7 +120,8 @@ impl ClusterSnapshot {
             }
         }
 
-        Ok(ClusterSnapshot { all: placed(&metadata, &moving), bytes, targets, displaced })
+        let removed = brokers::unregistered(client, &metadata).await?;
+        Ok(ClusterSnapshot { all: placed(&metadata, &moving), bytes, targets, removed, displaced })
     }
 
     /// Plans the requested rebalance.
@@ -156,7 +159,9 @@ impl ClusterSnapshot {
             bytes: self.size(placed),
         });
         let targets = self.targets.iter().map(target).collect();
-        let mut changed = balance(&Cluster { partitions: partitions.collect(), targets, filling: Vec::new() }, goals);
+        let removed = self.removed.clone();
+        let cluster = Cluster { partitions: partitions.collect(), targets, filling: Vec::new(), removed };
+        let mut changed = balance(&cluster, goals);
 
         // A plan ends with an election in its own partitions, so it includes those that only need one.
         if goals.contains(&Goal::Leaders) {

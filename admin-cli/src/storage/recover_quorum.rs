@@ -39,7 +39,7 @@ impl Recovery {
             format!("any record that is only on these nodes: {}", self.names().join(", ")),
         ];
         for partition in &self.report.partitions_at_risk {
-            losses.push(format!("records of {partition}, which has no surviving in-sync replica"));
+            losses.push(format!("possibly the latest records of {partition}, which has no surviving in-sync replica"));
         }
         losses
     }

@@ -1,6 +1,6 @@
 //! Registered brokers, both live and fenced.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_client::Client;
 use millrace_wire::kp::messages::{DescribeClusterRequest, DescribeClusterResponse, MetadataResponse};
@@ -67,6 +67,15 @@ pub async fn describe(client: &Client) -> Result<(DescribeClusterResponse, bool)
     let response = connection.send(&request).await?;
     check("cluster", response.error_code, response.error_message.as_deref())?;
     Ok((response, with_fenced))
+}
+
+/// The brokers that have replicas in `metadata`, but are not registered. Empty if fenced brokers are not reported.
+pub async fn unregistered(client: &Client, metadata: &MetadataResponse) -> Result<BTreeSet<i32>, Error> {
+    let (cluster, with_fenced) = describe(client).await?;
+    let partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
+    let mut ids: BTreeSet<i32> = partitions.flat_map(|partition| &partition.replica_nodes).map(|id| id.0).collect();
+    ids.retain(|id| with_fenced && cluster.brokers.iter().all(|broker| broker.broker_id.0 != *id));
+    Ok(ids)
 }
 
 /// Whether the user may alter the cluster. True if the cluster does not report it.

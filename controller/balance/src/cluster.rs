@@ -1,6 +1,6 @@
 //! The planner's input.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub type BrokerId = i32;
 
@@ -51,6 +51,8 @@ pub struct Cluster<'a> {
     pub partitions: Vec<Partition<'a>>,
     pub targets: BTreeMap<BrokerId, Target>,
     pub filling: Vec<FillingDisk>,
+    /// Brokers that are not registered. Their replicas move, whatever the goals are.
+    pub removed: BTreeSet<BrokerId>,
 }
 
 impl Cluster<'_> {

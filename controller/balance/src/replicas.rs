@@ -18,6 +18,7 @@ type Load = [i64; LOAD_GOALS.len()];
 /// Returns the replicas of every partition.
 pub(crate) fn balance(cluster: &Cluster<'_>, goals: &[Goal]) -> Vec<Vec<BrokerId>> {
     let mut plan = Plan::new(cluster, goals);
+    plan.replace_removed();
     for disk in &cluster.filling {
         plan.relieve(disk);
     }
@@ -143,6 +144,21 @@ impl<'a> Plan<'a> {
 
         self.replace(at, from, to);
         true
+    }
+
+    /// Prefers a rack that the partition lacks, and then the least loaded target.
+    fn replace_removed(&mut self) {
+        let cluster = self.cluster;
+        for (at, partition) in cluster.partitions.iter().enumerate() {
+            for from in partition.replicas.iter().filter(|id| cluster.removed.contains(id)) {
+                let replicas = &self.assignment[at];
+                let targets = self.targets(|load| load.iter().sum()).into_iter();
+                let fits = targets.filter(|to| !replicas.contains(to) && self.bytes(at) < self.room[to]);
+                if let Some(to) = fits.min_by_key(|to| cluster.rack_mates(replicas.iter().copied(), *to)) {
+                    self.replace(at, *from, to);
+                }
+            }
+        }
     }
 
     fn spread_over_racks(&mut self) {

@@ -9,7 +9,7 @@ fn cluster<'a>(assignment: &'a [Vec<BrokerId>], sizes: &[u64], racks: &[&str]) -
     Cluster {
         partitions: partitions.map(|(replicas, bytes)| Partition { topic: "t", replicas, bytes: *bytes }).collect(),
         targets: (1..).zip(racks.iter().map(target)).collect(),
-        filling: Vec::new(),
+        ..Cluster::default()
     }
 }
 
@@ -142,4 +142,13 @@ fn no_other_order_has_more_even_leaders() {
         let before = ordered(0);
         assert_eq!(Some(cost(&balanced(&cluster(&before, &[0], &[""; 4]), &[Goal::Leaders]))), best, "{before:?}");
     }
+}
+
+#[test]
+fn every_replica_of_a_removed_broker_is_replaced() {
+    let assignment = vec![vec![8, 1, 9]; 6];
+    let cluster = Cluster { removed: [8, 9].into(), ..cluster(&assignment, &[1], &["", "", ""]) };
+    let plan = balance(&cluster, &Goal::ALL);
+    assert_eq!(plan.len(), 6);
+    assert!(plan.values().all(|replicas| (1..=3).all(|id| replicas.contains(&id))), "{plan:?}");
 }

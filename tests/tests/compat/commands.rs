@@ -123,7 +123,7 @@ fn exit_codes_remain() -> Result<()> {
         (3, &format!("{unanswered} --timeout 1")),
         (4, &format!("{alice} topic create c")),
         (5, &format!("{alice} topic delete a b --yes")),
-        (6, &format!("{alice} doctor")),
+        (6, "millrace broker maintenance start 0 --dry-run"),
         (1, "millrace-broker --print-config --override num.partitions=0"),
         (2, "millrace-broker --print-config --unknown"),
     ];

@@ -85,7 +85,7 @@ async function everyCellIsOnANarrowScreen(ui) {
   }
   await ui.go("groups");
   const label = await ui.page.locator("td").last().evaluate((cell) => globalThis.getComputedStyle(cell, "::before").content);
-  assert.equal(label, '"Lag"');
+  assert.equal(label, '"Lag in time"');
 }
 
 run(setUp, [

@@ -58,7 +58,9 @@ fn one_intact_node_of_three_restores_the_cluster() -> Result<()> {
     cluster.spawn(3)?;
     // They now belong to the cluster, and will copy the new quorum's log from its start.
     cluster.wait("the emptied nodes", TIMEOUT, |cluster| {
-        Ok(cluster.log_text(1).contains("voters run without their metadata").then_some(()))
+        // A survivor that was the leader rejects them instead of reporting them.
+        let are_rejected = [2, 3].iter().all(|id| cluster.log_text(*id).contains("failed to join the quorum"));
+        Ok((are_rejected || cluster.log_text(1).contains("voters run without their metadata")).then_some(()))
     })?;
 
     let dir = data(&cluster, 1);
@@ -71,6 +73,27 @@ fn one_intact_node_of_three_restores_the_cluster() -> Result<()> {
 
     cluster.spawn(1)?;
     assert_healed(&mut cluster, &mut ledger, 1)
+}
+
+#[test]
+fn nodes_with_new_ids_replace_two_lost_ones() -> Result<()> {
+    let mut cluster = small(Plan::combined(Peer::Millrace, 3).broker(4).broker(5)).prepare()?;
+    (1..=3).try_for_each(|id| cluster.spawn(id))?;
+    cluster.wait_formed(TIMEOUT)?;
+    cluster.create_topic(TOPIC, PARTITIONS, 3, &[("retention.ms", "-1")])?;
+    let mut ledger = Ledger::default();
+    ledger.write_small(&mut cluster)?;
+    lose_disks(&mut cluster, [2, 3])?;
+    cluster.kill9(1)?;
+    recover(&cluster, 1)?;
+    [1, 4, 5].into_iter().try_for_each(|id| cluster.start_node(id))?;
+
+    for id in ["3", "2"] {
+        succeed(&cluster, &["broker", "drain", id, "--no-wait"])?;
+    }
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+    ledger.wait_served(&mut cluster)?;
+    ledger.write_small(&mut cluster)
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use millrace_client::{Client, name_of};
 
 use super::finding::{Finding, Severity};
-use crate::brokers::State;
+use crate::brokers::{State, unregistered};
 use crate::error::Error;
 use crate::health::Health;
 use crate::text::list;
@@ -26,10 +26,12 @@ struct Partition {
     adding: Vec<i32>,
 }
 
-/// The registered brokers.
+/// The brokers, by state.
 struct Brokers {
     working: BTreeSet<i32>,
     fenced: Vec<i32>,
+    /// Those that have replicas, but are not registered.
+    removed: BTreeSet<i32>,
 }
 
 pub async fn check(client: &Client, health: &Health) -> Result<Vec<Finding>, Error> {
@@ -56,7 +58,8 @@ pub async fn check(client: &Client, health: &Health) -> Result<Vec<Finding>, Err
     }
 
     let ids = |state| cluster.brokers.iter().filter(move |broker| broker.state == state).map(|broker| broker.id);
-    let brokers = Brokers { working: ids(State::Active).collect(), fenced: ids(State::Fenced).collect() };
+    let removed = unregistered(client, &cluster.metadata).await?;
+    let brokers = Brokers { working: ids(State::Active).collect(), fenced: ids(State::Fenced).collect(), removed };
     Ok(findings(&partitions, &brokers))
 }
 
@@ -95,7 +98,9 @@ fn topics<'a>(partitions: impl IntoIterator<Item = &'a Partition>) -> Vec<String
 fn offline(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
     let mut by_missing: BTreeMap<Vec<i32>, Vec<&Partition>> = BTreeMap::new();
     for partition in partitions.iter().filter(|partition| partition.leader < 0) {
-        let missing = partition.replicas.iter().copied().filter(|id| !brokers.working.contains(id)).collect();
+        let mut missing = partition.replicas.clone();
+        missing.retain(|id| !brokers.working.contains(id));
+        missing.sort_unstable();
         by_missing.entry(missing).or_default().push(partition);
     }
 
@@ -152,6 +157,12 @@ fn behind(partitions: &[Partition], brokers: &Brokers) -> Vec<Finding> {
             return Finding::new(Severity::Warning, what, remedy).command(format!("millrace broker log-dirs {id}"));
         }
 
+        if brokers.removed.contains(&id) {
+            let what = format!("broker {id} is not registered, and {count} partition(s) lack its replica: {names}");
+            let remedy = "Start a broker with that id, or replace its replicas with others:";
+            return Finding::new(Severity::Warning, what, remedy).command("millrace rebalance apply".to_owned());
+        }
+
         let what = format!("broker {id} is down, and {count} partition(s) lack its replica: {names}");
         if partitions.iter().any(|partition| partition.replicas.len() > brokers.working.len()) {
             let remedy = format!(
@@ -173,7 +184,7 @@ fn refused(partitions: &[Partition], brokers: &Brokers) -> Option<Finding> {
         partition.leader >= 0 && partition.minimum.is_some_and(|minimum| partition.in_sync.len() < minimum)
     };
     let few: Vec<&Partition> = partitions.iter().filter(few).collect();
-    let first = few.first()?;
+    let in_sync = few.iter().map(|partition| partition.in_sync.len()).min()?.max(1);
     let what = format!(
         "the ISR is smaller than {MIN_IN_SYNC}, so acks=all writes are rejected: partition {}",
         named(few.iter().copied())
@@ -183,7 +194,8 @@ fn refused(partitions: &[Partition], brokers: &Brokers) -> Option<Finding> {
     } else {
         "Restart the missing brokers. To accept writes until then:"
     };
-    let command = format!("millrace topic alter {} --config {MIN_IN_SYNC}={}", first.topic, first.in_sync.len().max(1));
+    let alter = |topic: &String| format!("millrace topic alter {topic} --config {MIN_IN_SYNC}={in_sync}");
+    let command = topics(few).iter().map(alter).collect::<Vec<_>>().join("; ");
     Some(Finding::new(Severity::Problem, what, remedy).command(command))
 }
 
@@ -250,7 +262,7 @@ mod tests {
 
     #[test]
     fn reports_each_fault_once_with_its_cause() {
-        let brokers = Brokers { working: [1, 2].into(), fenced: vec![3] };
+        let brokers = Brokers { working: [1, 2].into(), fenced: vec![3], removed: BTreeSet::new() };
         let cases = [
             (partition(1, &[1, 2, 3], &[1, 2, 3], 2), vec![]),
             (partition(-1, &[3], &[3], 1), vec!["offline", "replication factor 1"]),

@@ -54,7 +54,9 @@ impl From<ClientError> for Error {
             }
             ClientError::FetchTimeout { topic, partition, cause } => {
                 let why = match *cause {
-                    ClientError::NoLeader { .. } => "it has no leader".to_owned(),
+                    ClientError::NoLeader { .. } => {
+                        "it has no leader, or has had too few in-sync replicas since its election".to_owned()
+                    }
                     ClientError::Api { message, .. } => message,
                     cause => Error::from(cause).what(),
                 };

@@ -7,7 +7,7 @@ use millrace_client::admin::share_groups::Positions;
 use millrace_client::{Broker, Client};
 
 use super::aws::{self, Consumer};
-use super::listing::{Listing, OFFSETS_TOPIC, leaderless_partitions, list, offsets_of_all};
+use super::listing::{Listing, OFFSETS_TOPIC, list, offsets_of_all, unavailable_partitions};
 use super::positions::{measure, position};
 use crate::deadline::Deadline;
 use crate::error::Error;
@@ -57,8 +57,8 @@ struct Committed {
 pub async fn lags(client: &Client, deadline: Deadline) -> Result<Lags, Error> {
     let mut lags = Lags::default();
     let brokers = deadline.run(client.brokers()).await?;
-    if let count @ 1.. = deadline.run(leaderless_partitions(client)).await? {
-        let what = format!("{count} partition(s) of {OFFSETS_TOPIC} have no leader, so their groups are not listed");
+    if let count @ 1.. = deadline.run(unavailable_partitions(client)).await? {
+        let what = format!("{count} partition(s) of {OFFSETS_TOPIC} are unavailable, so their groups are not listed");
         lags.errors.push(Error::failed(what, REMEDY));
     }
 

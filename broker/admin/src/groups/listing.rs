@@ -1,7 +1,8 @@
 //! Lists and deletes groups, and fetches the offsets of many at once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use millrace_client::admin::offsets::LATEST;
 use millrace_client::admin::share_groups::Positions;
 use millrace_client::{Broker, Client, check, group_id, retry_while_loading, topic_name};
 use millrace_wire::kp::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
@@ -45,9 +46,20 @@ pub async fn list(client: &Client, broker: &Broker) -> Result<Vec<Listing>, Erro
 }
 
 /// Partitions of the offsets topic whose groups no broker lists. Zero if the user may not describe the offsets topic.
-pub async fn leaderless_partitions(client: &Client) -> Result<usize, Error> {
+pub async fn unavailable_partitions(client: &Client) -> Result<usize, Error> {
     let metadata = client.metadata(Some(&[OFFSETS_TOPIC.to_owned()])).await?;
-    Ok(metadata.topics.iter().flat_map(|topic| &topic.partitions).filter(|p| p.leader_id.0 < 0).count())
+    let partitions = || metadata.topics.iter().flat_map(|topic| &topic.partitions);
+    let leaderless = partitions().filter(|partition| partition.leader_id.0 < 0).count();
+
+    // A new leader cannot load its groups, or report its end offset, before enough replicas are in sync.
+    let shrunk = partitions().filter(|it| it.leader_id.0 >= 0 && it.isr_nodes.len() * 2 <= it.replica_nodes.len());
+    let shrunk: BTreeSet<i32> = shrunk.map(|partition| partition.partition_index).collect();
+    if shrunk.is_empty() {
+        return Ok(leaderless);
+    }
+
+    let ends = client.list_offsets(&metadata, |_, index| shrunk.contains(&index), LATEST).await;
+    Ok(leaderless + ends.map_or(0, |ends| shrunk.len().saturating_sub(ends.len())))
 }
 
 /// The offsets of one coordinator's groups, by name. Omits a group that has an error, and keeps the first such error

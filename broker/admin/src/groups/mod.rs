@@ -10,6 +10,10 @@ mod uncommitted;
 
 pub use findings::{GroupFinding, explain};
 pub use lags::{GroupLag, Lags, lags};
-pub use listing::{Listing, OFFSETS_TOPIC, delete, delete_offsets, leaderless_partitions, list, offsets_of_all};
+pub use listing::{Listing, OFFSETS_TOPIC, delete, delete_offsets, list, offsets_of_all, unavailable_partitions};
 pub use positions::{PartitionOffsets, positions};
 pub use uncommitted::Uncommitted;
+
+// Former name.
+#[doc(hidden)]
+pub use listing::unavailable_partitions as leaderless_partitions;

@@ -2,7 +2,7 @@
 
 mod state;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use millrace_client::{Broker, Client, TopicPartition, name_of};
@@ -19,6 +19,8 @@ pub use state::{Missing, State, is_under_replicated};
 
 /// The share of the request timeout, in percent, after which a report stops waiting. The rest is for connecting.
 const DEADLINE_PERCENT: u32 = 85;
+/// A running voter catches up more often than this.
+const SILENT_MS: i64 = 1_000;
 
 #[derive(Debug)]
 pub struct Health {
@@ -61,7 +63,25 @@ impl Health {
         for broker in cluster.brokers.iter_mut().filter(|broker| broker.state == brokers::State::Active) {
             broker.responsive = Some(!unresponsive.contains_key(&broker.id));
         }
-        Ok(Health { cluster, quorum, unresponsive, adding, deadline })
+        let mut health = Health { cluster, quorum, unresponsive, adding, deadline };
+        let missing = health.missing_voters();
+        let voters = health.quorum.as_ref().map_or(0, |quorum| quorum.voters().count());
+        if missing.iter().filter(|id| health.unresponsive.contains_key(id)).count() * 2 >= voters.max(1) {
+            let what = format!("voter {} does not respond, which leaves no majority", list(&missing));
+            health.quorum = Err(Error::failed(what, MAJORITY));
+        }
+        Ok(health)
+    }
+
+    /// The described voters that lag. One whose broker does not respond counts as soon as it misses a heartbeat.
+    pub fn missing_voters(&self) -> Vec<i32> {
+        let Ok(quorum) = &self.quorum else { return Vec::new() };
+        let leader_ms = quorum.leader().and_then(|leader| leader.last_caught_up_ms);
+        let is_silent = |voter: &&Controller| {
+            self.unresponsive.contains_key(&voter.id) && voter.behind_ms(leader_ms) > Some(SILENT_MS)
+        };
+        let ids: BTreeSet<i32> = quorum.lagging().chain(quorum.voters().filter(is_silent)).map(|it| it.id).collect();
+        ids.into_iter().collect()
     }
 
     pub fn state(&self) -> State {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use millrace_admin::cleanup_policy;
 use millrace_admin::error::Error;
-use millrace_admin::groups::{self, aws, leaderless_partitions, offsets_of_all};
+use millrace_admin::groups::{self, aws, offsets_of_all, unavailable_partitions};
 use millrace_admin::records::{Cut, Position, TrimPlan};
 use millrace_client::Client;
 use millrace_metadata::document::{FIREHOSE_TOPIC_PREFIX, VIDEO_TOPIC_PREFIX};
@@ -117,7 +117,7 @@ async fn find_readers(cx: &Cx<'_>, plan: &TrimPlan, readers: &mut Vec<Reader>) -
         readers.extend(Reader::of(&consumer.listing.name, &consumer.listing.kind, &positions, plan));
     }
 
-    if leaderless_partitions(&cx.client).await? > 0 {
+    if unavailable_partitions(&cx.client).await? > 0 {
         return Err(Error::failed("some groups have no coordinator", ""));
     }
     consumers.error.map_or(Ok(()), Err)

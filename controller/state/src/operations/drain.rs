@@ -7,7 +7,7 @@ use millrace_metadata::command::Reassignment;
 use millrace_metadata::operation::{Operation, OperationKind, OperationState, ReplicaLocation};
 use millrace_metadata::{ApiError, ErrorCode, Image, NodeId, PartitionImage, Record};
 
-use super::health::must_wait;
+use super::health::{lost_brokers, must_wait};
 use super::{cancel_reassignments, leaders, throttle};
 use crate::draft::indexed;
 use crate::election::sweep;
@@ -87,7 +87,15 @@ pub(super) fn advance(
         if operation.state == OperationState::Running {
             remove_throttle(draft, &operation.kind, cx.defaults);
         }
+
         operation.state = OperationState::Done;
+        if let (None, left @ 1..) = (holder.dir, count(draft.image(), holder)) {
+            operation.state = OperationState::Failed;
+            operation.reason = format!(
+                "broker {} was unregistered with {left} replica(s); `millrace rebalance apply` replaces them",
+                holder.broker
+            );
+        }
         return;
     }
 
@@ -124,8 +132,10 @@ fn advance_broker_drain(draft: &mut Draft, operation: &mut Operation, broker: No
     // A move never completes if one of its brokers is lost or its target is full.
     let image = draft.image().clone();
     let full: BTreeSet<NodeId> = image.brokers().map(|b| b.id).filter(|id| is_full(draft, *id)).collect();
+    let drained = lost_brokers(&image);
     cancel_reassignments(draft, cx.defaults, |_, _, p| {
-        let lost = p.replicas.iter().any(|replica| image.broker(*replica).is_none());
+        let is_needed = |replica: &NodeId| drained.contains(replica) && !p.removing.contains(replica);
+        let lost = p.replicas.iter().any(|replica| image.broker(*replica).is_none() || is_needed(replica));
         p.removing.contains(&broker) && (lost || p.adding.iter().any(|to| full.contains(to)))
     });
 
@@ -174,7 +184,8 @@ fn throttle_topics(draft: &mut Draft, operation: &mut Operation, topics: BTreeSe
 /// Starts the next batch of moves and returns its topics, or `None` if no partition is left.
 fn start_batch(draft: &mut Draft, broker: NodeId, cx: &mut Cx<'_>) -> Result<Option<BTreeSet<String>>, String> {
     let mut loads = Loads::of(draft.image());
-    loads.exclude(|id| is_full(draft, id));
+    loads.exclude(|id| id == broker || is_full(draft, id));
+    let lost = lost_brokers(draft.image());
     let mut moves = Vec::new();
     let mut left = false;
 
@@ -185,7 +196,12 @@ fn start_batch(draft: &mut Draft, broker: NodeId, cx: &mut Cx<'_>) -> Result<Opt
             continue;
         }
         let why = || format!("{}-{partition} finds no other broker with room for it", topic.name);
-        let replicas = loads.replace(p, broker, cx.rng).ok_or_else(why)?;
+        let mut target = p.clone();
+        for leaving in p.replicas.iter().filter(|id| **id == broker || lost.contains(id)) {
+            target.replicas = loads.replace(&target, *leaving, cx.rng).ok_or_else(why)?.into_iter().collect();
+        }
+
+        let replicas = target.replicas.to_vec();
         moves.push(Reassignment { topic: topic.name.to_string(), partition, replicas: Some(replicas) });
         if moves.len() >= BATCH_PARTITIONS {
             break;

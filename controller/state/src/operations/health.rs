@@ -1,6 +1,6 @@
 //! Checks whether the cluster can tolerate a broker restart or a replica move.
 
-use millrace_metadata::operation::{IgnoredBrokers, Operation};
+use millrace_metadata::operation::{IgnoredBrokers, Operation, OperationKind};
 use millrace_metadata::{Image, NodeId, PartitionImage, TopicImage};
 
 use crate::Defaults;
@@ -9,13 +9,37 @@ use crate::draft::{indexed, min_isr};
 /// Returns why an operation must wait, or `None` if the cluster is healthy: every registered broker is active, and
 /// every partition has a leader and all replicas in sync, except those being added. Brokers in `ignored` are exempt.
 pub fn health_problem(image: &Image, ignored: &IgnoredBrokers, defaults: &Defaults) -> Option<String> {
-    if let Some(broker) = image.brokers().find(|broker| !broker.is_active() && !ignored.contains(broker.id)) {
+    problem_without(image, ignored, &[], defaults)
+}
+
+/// As [`health_problem`]. The `lost` brokers are exempt too.
+fn problem_without(image: &Image, ignored: &IgnoredBrokers, lost: &[NodeId], defaults: &Defaults) -> Option<String> {
+    let is_ignored = |id: &NodeId| ignored.contains(*id) || lost.contains(id);
+    if let Some(broker) = image.brokers().find(|broker| !broker.is_active() && !is_ignored(&broker.id)) {
         let id = broker.id;
         return Some(format!("broker {id} is not active; start it, or drain and remove it if it is permanently lost"));
     }
+
     indexed(image.topics()).find_map(|(topic, index, partition)| {
-        partition_problem(image, topic, partition, ignored, defaults).map(|why| format!("{}-{index} {why}", topic.name))
+        if matches!(ignored, IgnoredBrokers::AllExcept(_)) && partition.replicas.iter().all(is_ignored) {
+            return None;
+        }
+        let why = partition_problem(image, topic, partition, is_ignored, defaults)?;
+        Some(format!("{}-{index} {why}", topic.name))
     })
+}
+
+/// The inactive brokers that have an unfinished drain. A move completes only when all its replicas are in sync, so any
+/// drain replaces these brokers too.
+pub(super) fn lost_brokers(image: &Image) -> Vec<NodeId> {
+    let unfinished = image.operations().iter().filter(|operation| !operation.state.is_finished() && !operation.paused);
+    let drained = unfinished.filter_map(|operation| drained_broker(&operation.kind));
+    drained.filter(|id| image.broker(*id).is_some_and(|broker| !broker.is_active())).collect()
+}
+
+fn drained_broker(kind: &OperationKind) -> Option<NodeId> {
+    let OperationKind::Drain { location, .. } = kind else { return None };
+    location.dir.is_none().then_some(location.broker)
 }
 
 /// Describes a broker that is down or in maintenance mode. An automatic rebalance waits for it.
@@ -29,7 +53,8 @@ pub fn unavailable_broker(image: &Image) -> Option<String> {
 /// Why the cluster is not ready for the operation's next step.
 pub fn wait_reason(image: &Image, operation: &Operation, defaults: &Defaults) -> Option<String> {
     let unavailable = operation.is_automatic().then(|| unavailable_broker(image)).flatten();
-    unavailable.or_else(|| health_problem(image, &operation.kind.ignored_brokers(image), defaults))
+    let lost = if drained_broker(&operation.kind).is_some() { lost_brokers(image) } else { Vec::new() };
+    unavailable.or_else(|| problem_without(image, &operation.kind.ignored_brokers(image), &lost, defaults))
 }
 
 pub(super) fn must_wait(image: &Image, operation: &Operation, defaults: &Defaults) -> bool {
@@ -40,13 +65,9 @@ fn partition_problem(
     image: &Image,
     topic: &TopicImage,
     partition: &PartitionImage,
-    ignored: &IgnoredBrokers,
+    is_ignored: impl Fn(&NodeId) -> bool,
     defaults: &Defaults,
 ) -> Option<String> {
-    let is_ignored = |r: &NodeId| ignored.contains(*r);
-    if matches!(ignored, IgnoredBrokers::AllExcept(_)) && partition.replicas.iter().all(is_ignored) {
-        return None;
-    }
     if !partition.has_leader() {
         return Some("has no leader".to_owned());
     }

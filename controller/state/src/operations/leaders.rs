@@ -23,7 +23,7 @@ pub(super) fn even_out(draft: &mut Draft, defaults: &Defaults) -> bool {
     let cluster = Cluster {
         partitions: partitions.collect(),
         targets: targets.map(|broker| (broker.id, Target { rack: None, room_bytes: 0 })).collect(),
-        filling: Vec::new(),
+        ..Cluster::default()
     };
     let reordered = balance(&cluster, &[Goal::Leaders]);
 

@@ -281,3 +281,34 @@ fn unregistering_a_broker_removes_its_directory_throttle() {
     cluster.lose(2);
     assert!(cluster.image.broker_config(2).is_none_or(|values| values.is_empty()));
 }
+
+#[test]
+fn two_lost_brokers_are_drained_together() {
+    let mut cluster = Cluster::of(5);
+    cluster.assigned("t", &[3, 1, 2]);
+    cluster.fence(2);
+    cluster.fence(3);
+    let first = cluster.operate(drain(3)).unwrap();
+    cluster.advance();
+    assert_eq!(cluster.operation(first).state, OperationState::Planned, "broker 2 may return");
+
+    let second = cluster.operate(drain(2)).unwrap();
+    for _ in 0..10 {
+        cluster.advance();
+        catch_up(&mut cluster);
+    }
+    let mut replicas = cluster.partition("t").replicas.to_vec();
+    replicas.sort_unstable();
+    assert_eq!(replicas, [1, 4, 5]);
+    assert_eq!([first, second].map(|id| cluster.operation(id).state), [OperationState::Done; 2]);
+}
+
+#[test]
+fn a_drain_fails_if_its_broker_is_unregistered_with_replicas() {
+    let mut cluster = Cluster::of(3);
+    cluster.assigned("t", &[1, 2]);
+    let id = cluster.operate(drain(2)).unwrap();
+    cluster.lose(2);
+    cluster.advance();
+    assert_eq!(cluster.operation(id).state, OperationState::Failed);
+}
