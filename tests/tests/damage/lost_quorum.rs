@@ -91,6 +91,9 @@ fn nodes_with_new_ids_replace_two_lost_ones() -> Result<()> {
     for id in ["3", "2"] {
         succeed(&cluster, &["broker", "drain", id, "--no-wait"])?;
     }
+    cluster.wait("both drains", TIMEOUT, |cluster| {
+        Ok((succeed(cluster, &["operation", "list"])?.matches(" done ").count() == 2).then_some(()))
+    })?;
     cluster.wait_in_sync(TOPIC, TIMEOUT)?;
     ledger.wait_served(&mut cluster)?;
     ledger.write_small(&mut cluster)

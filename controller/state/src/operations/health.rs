@@ -29,12 +29,13 @@ fn problem_without(image: &Image, ignored: &IgnoredBrokers, lost: &[NodeId], def
     })
 }
 
-/// The inactive brokers that have an unfinished drain. A move completes only when all its replicas are in sync, so any
-/// drain replaces these brokers too.
+/// The inactive brokers that are drained or have an unfinished drain. A move completes only when all its replicas are in
+/// sync, so any drain replaces these brokers too.
 pub(super) fn lost_brokers(image: &Image) -> Vec<NodeId> {
     let unfinished = image.operations().iter().filter(|operation| !operation.state.is_finished() && !operation.paused);
-    let drained = unfinished.filter_map(|operation| drained_broker(&operation.kind));
-    drained.filter(|id| image.broker(*id).is_some_and(|broker| !broker.is_active())).collect()
+    let queued = unfinished.filter_map(|operation| drained_broker(&operation.kind));
+    let drained = image.drained().iter().filter(|location| location.dir.is_none()).map(|location| location.broker);
+    queued.chain(drained).filter(|id| image.broker(*id).is_some_and(|broker| !broker.is_active())).collect()
 }
 
 fn drained_broker(kind: &OperationKind) -> Option<NodeId> {

@@ -80,11 +80,12 @@ fn a_transaction_that_the_user_may_not_describe_is_not_called_hanging() -> Resul
     let id = cli.json("txn list --open")[0]["producer_id"].clone();
     deny(&cluster, DESCRIBE, TRANSACTIONAL_ID, "secret")?;
 
-    let unknown = json!({"transactional_id": "", "state": "Unknown", "producer_id": id, "coordinator": -1});
-    assert_eq!(serde_json::from_str::<Value>(&cli.run("txn list --open -o json").1)?, json!([unknown]));
     let (code, _, err) = cli.run(&format!("txn abort --producer {id} --yes"));
     ensure!(code == 1 && err.contains("lacks Describe on its id"), "{code} {err}");
-    producer.commit_transaction(TIMEOUT)?;
+
+    // It is still open.
+    let unknown = json!({"transactional_id": "", "state": "Unknown", "producer_id": id, "coordinator": -1});
+    assert_eq!(serde_json::from_str::<Value>(&cli.run("txn list --open -o json").1)?, json!([unknown]));
     Ok(())
 }
 
