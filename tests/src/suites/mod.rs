@@ -40,10 +40,12 @@ pub struct Suite {
     single: bool,
     /// Whether `tests/suites/NAME/settings.sh` prints the broker's settings.
     own_settings: bool,
+    /// Part of the warnings that the suite causes on purpose.
+    warning: Option<&'static str>,
 }
 
 const fn plain(name: &'static str) -> Suite {
-    Suite { name, settings: &[], port: None, reference: false, single: false, own_settings: false }
+    Suite { name, settings: &[], port: None, reference: false, single: false, own_settings: false, warning: None }
 }
 
 pub const SUITES: [Suite; 11] = [
@@ -54,13 +56,16 @@ pub const SUITES: [Suite; 11] = [
     plain("kafka_go"),
     Suite { own_settings: true, ..plain("tools") },
     Suite { own_settings: true, single: true, ..plain("secured") },
-    Suite { settings: &[("num.partitions", "3")], port: Some(9092), ..plain("rdkafka") },
+    Suite { settings: &[("num.partitions", "3")], port: Some(9092), warning: Some(IGNORED_FLUSH), ..plain("rdkafka") },
     // Its records are dated 1970, so the first retention check would delete them.
     Suite { settings: &[("auto.create.topics.enable", "false"), ("log.retention.ms", "-1")], ..plain("rskafka") },
     // TestShareGroupETL expects every record, but its own consumers can release one five times, which archives it.
     Suite { settings: &[("num.partitions", "3"), ("group.share.delivery.count.limit", "10")], ..plain("kgo") },
     Suite { reference: true, single: true, settings: &[NO_STREAMS_DELAY], ..plain("conformance") },
 ];
+
+/// rdkafka's test of AlterConfigs sets `log.flush.interval.messages` and `log.flush.interval.ms` on the broker.
+const IGNORED_FLUSH: &str = "these settings are recognized but have no effect: log.flush.interval.m";
 
 /// Responses would otherwise depend on the time since a group's first heartbeat.
 const NO_STREAMS_DELAY: (&str, &str) = ("group.streams.initial.rebalance.delay.ms", "0");
@@ -116,7 +121,10 @@ impl Suite {
             parse(&fs::read_to_string(self.expected_file(mode)).context("no list of expected results")?)
         };
         let mut rows = compare(&lines, &expected);
-        rows.extend(target.problems().into_iter().map(|line| Row::failure(format!("{}.log", self.name), line)));
+
+        let mut problems = target.problems();
+        problems.retain(|line| self.warning.is_none_or(|warning| !line.contains(warning)));
+        rows.extend(problems.into_iter().map(|line| Row::failure(format!("{}.log", self.name), line)));
         if let Err(error) = target.stop() {
             rows.push(Row::failure(format!("{}.stop", self.name), format!("{error:#}")));
         }
@@ -130,6 +138,7 @@ impl Suite {
             return Ok(Target::Three(Box::new(Cluster::start(&plan)?)));
         }
         let mut spec = self.settings.iter().fold(Spec::new(mode.peer)?, |spec, (k, v)| spec.set(k, v));
+        spec.expected_log.extend(self.warning.map(str::to_owned));
         if let Some(port) = self.port {
             spec.port = port;
         }
