@@ -20,7 +20,8 @@ const CLEAN: [&str; 3] = [
     "millrace user list -o name | xargs -r millrace user delete --yes",
 ];
 /// Prefixes of examples that Apache Kafka does not support, with the reason.
-const NOT_IN_KAFKA: [(&str, &str); 5] = [
+const NOT_IN_KAFKA: [(&str, &str); 6] = [
+    ("millrace cluster upgrade share.version=1", "a new Kafka cluster has level 2"),
     ("millrace broker maintenance", "it has no maintenance mode"),
     ("millrace backup", "it has no snapshots"),
     ("millrace storage", "its data directories have another format"),
