@@ -3,10 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use millrace_client::{Broker, Client, name_of, str_bytes};
-use millrace_metadata::ResourceKind;
-use millrace_wire::kp::messages::describe_configs_request::DescribeConfigsResource;
-use millrace_wire::kp::messages::{BrokerId, DescribeConfigsRequest, MetadataResponse};
+use millrace_client::{Broker, Client, name_of};
+use millrace_wire::kp::messages::{BrokerId, MetadataResponse};
 
 use crate::error::{Error, Exit};
 use crate::quorum::{Controller, NO_LEADER, Role, controllers};
@@ -60,18 +58,9 @@ async fn hosted_topics(client: &Client, broker: &Broker) -> Result<BTreeSet<Stri
 async fn min_isrs(client: &Client, metadata: &MetadataResponse) -> Result<BTreeMap<String, usize>, Error> {
     let mut found = BTreeMap::new();
     for topics in metadata.topics.chunks(TOPICS_PER_REQUEST) {
-        let resources = topics.iter().map(|topic| {
-            DescribeConfigsResource::default()
-                .with_resource_type(ResourceKind::Topic.code())
-                .with_resource_name(str_bytes(name_of(topic)))
-                .with_configuration_keys(Some(vec![str_bytes(MIN_ISR)]))
-        });
-
-        for result in client.send(&DescribeConfigsRequest::default().with_resources(resources.collect())).await?.results
-        {
-            let value = result.configs.first().and_then(|config| config.value.as_deref()?.parse::<usize>().ok());
-            found.extend(value.map(|value| (result.resource_name.to_string(), value)));
-        }
+        let names: Vec<String> = topics.iter().map(|topic| name_of(topic).to_owned()).collect();
+        let values = client.topic_config(&names, MIN_ISR).await?;
+        found.extend(values.into_iter().filter_map(|(topic, value)| Some((topic, value.parse().ok()?))));
     }
     Ok(found)
 }

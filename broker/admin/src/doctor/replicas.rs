@@ -184,7 +184,10 @@ fn refused(partitions: &[Partition], brokers: &Brokers) -> Option<Finding> {
         partition.leader >= 0 && partition.minimum.is_some_and(|minimum| partition.in_sync.len() < minimum)
     };
     let few: Vec<&Partition> = partitions.iter().filter(few).collect();
-    let in_sync = few.iter().map(|partition| partition.in_sync.len()).min()?.max(1);
+    if few.is_empty() {
+        return None;
+    }
+
     let what = format!(
         "the ISR is smaller than {MIN_IN_SYNC}, so acks=all writes are rejected: partition {}",
         named(few.iter().copied())
@@ -194,8 +197,16 @@ fn refused(partitions: &[Partition], brokers: &Brokers) -> Option<Finding> {
     } else {
         "Restart the missing brokers. To accept writes until then:"
     };
-    let alter = |topic: &String| format!("millrace topic alter {topic} --config {MIN_IN_SYNC}={in_sync}");
-    let command = topics(few).iter().map(alter).collect::<Vec<_>>().join("; ");
+
+    // Each topic keeps the highest value that its smallest ISR allows.
+    let mut smallest: BTreeMap<&str, usize> = BTreeMap::new();
+    for partition in &few {
+        let size = smallest.entry(&partition.topic).or_insert(usize::MAX);
+        *size = partition.in_sync.len().clamp(1, *size);
+    }
+
+    let alter = |(topic, size): (&str, usize)| format!("millrace topic alter {topic} --config {MIN_IN_SYNC}={size}");
+    let command = smallest.into_iter().map(alter).collect::<Vec<_>>().join("; ");
     Some(Finding::new(Severity::Problem, what, remedy).command(command))
 }
 
@@ -258,6 +269,16 @@ mod tests {
             minimum: Some(minimum),
             adding: Vec::new(),
         }
+    }
+
+    #[test]
+    fn each_topic_is_lowered_only_to_its_own_isr() {
+        let brokers = Brokers { working: [1, 2].into(), fenced: vec![3], removed: BTreeSet::new() };
+        let payments = Partition { topic: "payments".into(), ..partition(1, &[1, 2, 3], &[1, 2], 3) };
+        let finding = refused(&[partition(1, &[1, 2, 3], &[1], 2), payments], &brokers).unwrap();
+        let expected = "millrace topic alter orders --config min.insync.replicas=1; \
+                        millrace topic alter payments --config min.insync.replicas=2";
+        assert_eq!(finding.command.as_deref(), Some(expected));
     }
 
     #[test]

@@ -5,7 +5,7 @@ use millrace_admin::doctor::{Report, diagnose};
 use millrace_admin::error::{Error, Exit};
 use millrace_admin::health::{Health, State};
 use millrace_admin::operations::{Operation, operations};
-use millrace_admin::quorum::{Controller, Quorum};
+use millrace_admin::quorum::Controller;
 use millrace_client::name_of;
 use serde::Serialize;
 
@@ -56,11 +56,6 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
     let failure = |error: Option<&Error>| error.filter(|error| error.exit() != Exit::NotPermitted).map(Error::what);
     let (internal, own): (Vec<_>, Vec<_>) = cluster.metadata.topics.iter().partition(|it| is_internal(name_of(it)));
     let partitions = health.partitions();
-    let quorum: Option<&[Controller]> = match &health.quorum {
-        Ok(Quorum::Described(members)) => Some(members),
-        Ok(Quorum::Lost) => Some(&[]),
-        _ => None,
-    };
 
     let page = OverviewPage {
         id: &cluster.id,
@@ -68,7 +63,7 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
         stale: health.staleness().as_ref().map(Problem::of),
         brokers: &cluster.brokers,
         missing_brokers: health.missing_brokers(),
-        lagging_voters: health.quorum.iter().flat_map(Quorum::lagging).map(|voter| voter.id).collect(),
+        lagging_voters: health.missing_voters(),
         topics: own.len(),
         partitions: partitions.all,
         internal_partitions: internal.iter().map(|topic| topic.partitions.len()).sum(),
@@ -76,7 +71,7 @@ pub async fn show(cx: &Cx<'_>) -> Result<Reply, Error> {
         under_replicated: partitions.under_replicated,
         quorum_failure: failure(health.quorum.as_ref().err()),
         operations_failure: failure(operations.as_ref().err()),
-        quorum,
+        quorum: health.controllers(),
         operations: operations.is_ok().then(|| running.collect()),
     };
     Reply::page("overview.html", page)
