@@ -45,10 +45,11 @@ const CRATES: &[(&str, &str)] = &[
     ("broker/net", "tasks wire security client config"),
     ("broker/aws/model", ""),
     ("broker/aws/client", "security aws-model"),
+    ("broker/tiering", "metadata records store log replica config aws-client"),
     (
         "broker/core",
         "tasks metadata controller records wire store log replica coordinator groups transactions share leases security \
-         client config net aws-client",
+         client config net aws-client tiering",
     ),
     (
         "broker/api",

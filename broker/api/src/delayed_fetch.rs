@@ -26,6 +26,8 @@ pub struct Limits {
     /// The fetch waits while fewer bytes are available.
     pub min_bytes: usize,
     pub max_wait: Duration,
+    /// A fetch without records waits at least this long for those that are being loaded from the bucket.
+    pub remote_wait: Duration,
     pub isolation: Isolation,
     pub requester: Requester,
 }
@@ -152,6 +154,7 @@ pub struct ReadResult {
     /// What counts towards `min_bytes`. A read that a limit truncated counts as the partition's limit, since whole
     /// batches may never add up to it.
     available: usize,
+    awaits_remote: bool,
     seen: u64,
 }
 
@@ -171,6 +174,7 @@ impl ReadResult {
             needs_leader_check: false,
             starved: false,
             available: 0,
+            awaits_remote: false,
             seen: 0,
         }
     }
@@ -190,6 +194,7 @@ impl ReadResult {
             needs_leader_check: false,
             starved: false,
             available: data.bytes,
+            awaits_remote: data.awaits_remote,
             seen: data.seen,
         }
     }
@@ -208,27 +213,34 @@ impl ReadResult {
 /// Reads all partitions in order. If they return less than `min_bytes` in total, waits for enough data, a partition
 /// state change or the timeout, and reads again.
 pub async fn read(items: &[PartitionRead], limits: Limits, memory: &ResponseMemory) -> Vec<ReadResult> {
-    let deadline = Instant::now() + limits.max_wait;
+    let started = Instant::now();
+    let awaits_remote = |results: &[ReadResult]| results.iter().any(|result| result.awaits_remote);
+    let deadline = |results: &[ReadResult]| {
+        let needs_remote = awaits_remote(results) && results.iter().all(|result| result.bytes == 0);
+        started + if needs_remote { limits.max_wait.max(limits.remote_wait) } else { limits.max_wait }
+    };
     let mut results = read_once(items, limits, memory).await;
-    while !items.is_empty() && Instant::now() < deadline && !is_enough(&results, limits) {
+    while !items.is_empty() && Instant::now() < deadline(&results) && !is_enough(&results, limits) {
         // A marker is small, but makes its whole transaction readable.
         let is_blocked =
             |r: &ReadResult| limits.isolation == Isolation::ReadCommitted && r.last_stable_offset < r.high_watermark;
         let bytes: usize = results.iter().map(|result| result.available).sum();
-        let delayed = DelayedFetch::new(if results.iter().any(is_blocked) { 1 } else { limits.min_bytes - bytes });
+        let delayed =
+            DelayedFetch::new(if results.iter().any(is_blocked) { 1 } else { limits.min_bytes.max(1) - bytes });
         for (item, result) in items.iter().zip(&results) {
             if let Ok(partition) = &item.partition {
                 partition.watch(&delayed, result.seen);
             }
         }
 
+        let deadline = deadline(&results);
         drop(results);
         let _ = tokio::time::timeout_at(deadline, delayed.woken()).await;
         drop(delayed);
         results = read_once(items, limits, memory).await;
 
-        // Only records of open transactions can wake a fetch without being readable.
-        if !results.iter().any(is_blocked) {
+        // Only records of open transactions, and loads for other fetches, can wake a fetch without being readable.
+        if !results.iter().any(is_blocked) && !awaits_remote(&results) {
             break;
         }
     }
@@ -250,7 +262,8 @@ pub fn record_metrics(items: &[PartitionRead], results: &[ReadResult]) {
 /// Whether the fetch can complete without waiting.
 pub fn is_enough(results: &[ReadResult], limits: Limits) -> bool {
     let bytes: usize = results.iter().map(|result| result.available).sum();
-    bytes >= limits.min_bytes || results.iter().any(ReadResult::is_urgent)
+    let awaits_first_bytes = bytes == 0 && results.iter().any(|result| result.awaits_remote);
+    (bytes >= limits.min_bytes && !awaits_first_bytes) || results.iter().any(ReadResult::is_urgent)
 }
 
 /// Reads all partitions in order, without waiting for new data.

@@ -119,7 +119,8 @@ pub fn read(error: &ReadError) -> ErrorCode {
         ReadError::UnknownEpoch { .. } | ReadError::UnknownReplica { .. } => ErrorCode::UnknownLeaderEpoch,
         ReadError::OutOfRange { .. } => ErrorCode::OffsetOutOfRange,
         ReadError::OffsetNotAvailable => ErrorCode::OffsetNotAvailable,
-        ReadError::Storage(_) => ErrorCode::KafkaStorageError,
+        ReadError::MovedToTieredStorage => ErrorCode::OffsetMovedToTieredStorage,
+        ReadError::Storage(_) | ReadError::Remote(_) => ErrorCode::KafkaStorageError,
     }
 }
 

@@ -17,6 +17,8 @@ pub struct AwsConfig {
     pub region: Option<String>,
     pub account: Option<String>,
     pub replication_factor: usize,
+    /// New streams are tiered.
+    pub tiers_streams: bool,
     pub kinesis_rate_limits: bool,
     pub s3_endpoint: Option<String>,
     pub s3_directory: Option<PathBuf>,
@@ -63,6 +65,7 @@ pub(super) fn aws(read: &Reader<'_>) -> Result<AwsConfig, String> {
         region: checked("aws.region", is_region, "a name such as eu-west-1")?,
         account: checked("aws.account.id", is_account, "12 digits")?,
         replication_factor: read.number("aws.replication.factor"),
+        tiers_streams: read.flag("aws.remote.storage.enable"),
         kinesis_rate_limits: read.flag("aws.kinesis.rate.limits.enable"),
         s3_endpoint: url("aws.s3.endpoint")?,
         s3_directory: read.optional("aws.s3.directory").map(Into::into),

@@ -20,6 +20,7 @@ use crate::quorum::Roles;
 use crate::reader::Reader;
 use crate::replication::ReplicationConfig;
 use crate::sasl::SaslConfig;
+use crate::tiering::TieringConfig;
 
 /// When a write is acknowledged: after fsync, or once the OS has it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,6 +88,7 @@ pub struct BrokerConfig {
     pub transactions: crate::transactions::TransactionsConfig,
     pub share: crate::share::ShareConfig,
     pub replication: ReplicationConfig,
+    pub tiering: TieringConfig,
     pub fetch_max_bytes: i32,
     pub fetch_session_slots: usize,
     pub request_partition_limit: i32,

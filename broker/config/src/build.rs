@@ -16,7 +16,7 @@ use crate::sasl::sasl;
 use crate::settings::Settings;
 use crate::share::share;
 use crate::transactions::transactions;
-use crate::{aws, console, flush, tls, unenforced};
+use crate::{aws, console, flush, tiering, tls, unenforced};
 
 const PROTOCOL: &str = "security.inter.broker.protocol";
 
@@ -97,6 +97,7 @@ fn assemble(settings: &Settings, read: &Reader<'_>, set: Lookup<'_>) -> Result<B
         transactions: transactions(read, set("transaction.state.log.replication.factor").is_some()),
         cleaner: broker_config::cleaner(read),
         replication: replication(read)?,
+        tiering: tiering::tiering(read)?,
         fetch_max_bytes: read.number("fetch.max.bytes"),
         fetch_session_slots: read.number("max.incremental.fetch.session.cache.slots"),
         request_partition_limit: read.number("max.request.partition.size.limit"),

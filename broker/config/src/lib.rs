@@ -35,6 +35,7 @@ mod sasl;
 mod settings;
 mod share;
 mod source;
+mod tiering;
 mod tls;
 pub mod topic_configs;
 mod transactions;
@@ -60,6 +61,7 @@ pub use replication::ReplicationConfig;
 pub use sasl::{ControllerSasl, SaslConfig, SaslListener};
 pub use settings::{Setting, Settings, Source, definition};
 pub use share::ShareConfig;
+pub use tiering::{BucketConfig, TieringConfig};
 pub use transactions::TransactionsConfig;
 pub use unenforced::Unenforced;
 

@@ -5,6 +5,7 @@ pub mod auto_create_topics;
 pub mod aws_consumers;
 pub mod backup;
 pub mod broker;
+pub mod bucket;
 pub mod client_telemetry;
 pub mod clock;
 pub mod coordinator;
@@ -27,6 +28,7 @@ pub mod storage;
 mod submit_limits;
 pub mod suspect_leaders;
 pub mod throttle;
+pub mod tiering;
 pub mod transactions;
 
 pub use broker::{Broker, LeaderLease};

@@ -4,6 +4,7 @@
 //! An append records nothing. The periodic checks notice such batches and store marks instead, so an age is never
 //! overestimated. A mark names its leader epoch, and is ignored once a truncation has replaced its batch.
 
+use millrace_metadata::config::TopicConfig;
 use millrace_store::{BatchMeta, KvBatch, StoreError};
 
 use crate::partition_log::PartitionLog;
@@ -49,6 +50,12 @@ impl AppendTimes {
     }
 }
 
+/// The longest limit on the age of a batch; negative if there is none.
+fn longest_age_ms(config: &TopicConfig) -> i64 {
+    let copy_lag_ms = config.remote.copy_lag(config.retention()).map_or(-1, |lag| lag.ms);
+    config.retention().ms.max(config.local_retention().ms).max(copy_lag_ms)
+}
+
 impl PartitionLog {
     /// Notes the time if the log starts or ends with a batch without timestamps. Followers call this instead of
     /// [`PartitionLog::apply_retention`], so that a new leader knows the ages too. May block on disk.
@@ -61,7 +68,7 @@ impl PartitionLog {
     pub(crate) fn append_times_if_needed(&self, high_watermark: i64, now_ms: i64) -> Result<AppendTimes, StoreError> {
         let config = self.config();
         let log_start = self.log_start();
-        if config.cleanup_policy.delete && config.retention_ms >= 0 && high_watermark > log_start {
+        if longest_age_ms(&config) >= 0 && high_watermark > log_start {
             for offset in [high_watermark - 1, log_start] {
                 if self.batch_from(offset)?.is_some_and(|batch| batch.max_timestamp < 0) {
                     return Ok(self.append_times(high_watermark, now_ms)?.unwrap_or_default());
@@ -99,8 +106,7 @@ impl PartitionLog {
         if high_watermark > marked_end
             && let Some(batch) = self.batch_from(high_watermark - 1)?
         {
-            let retention_ms = if config.cleanup_policy.delete { config.retention_ms } else { 0 };
-            let horizon_ms = now_ms.saturating_sub(retention_ms.max(config.min_compaction_lag_ms));
+            let horizon_ms = now_ms.saturating_sub(longest_age_ms(&config).max(config.min_compaction_lag_ms));
             times.push(
                 Mark { end: batch.last_offset + 1, leader_epoch: batch.leader_epoch, time_ms: now_ms },
                 horizon_ms,

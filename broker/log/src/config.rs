@@ -29,12 +29,10 @@ pub fn retention_class(config: &TopicConfig) -> RetentionClass {
     if config.cleanup_policy.compact {
         return RetentionClass::Compact;
     }
-    if !config.cleanup_policy.delete || config.retention_ms < 0 {
-        return RetentionClass::Forever;
-    }
 
-    match config.retention_ms {
-        ..=HOUR_MS => RetentionClass::Hour,
+    match config.local_retention().ms {
+        ..0 => RetentionClass::Forever,
+        0..=HOUR_MS => RetentionClass::Hour,
         ms if ms <= 6 * HOUR_MS => RetentionClass::SixHours,
         ms if ms <= DAY_MS => RetentionClass::Day,
         ms if ms <= 7 * DAY_MS => RetentionClass::Week,

@@ -28,11 +28,18 @@ impl PartitionLog {
 
     /// The log start offset and its epoch, for a leader at epoch `current`; `None` if the state is not loaded.
     pub fn try_start_and_epoch(&self, current: i32) -> Option<(i64, i32)> {
+        let start = self.logical_start();
+        Some((start, self.try_epoch_of(current, start)?))
+    }
+
+    /// As [`PartitionLog::epoch_of`], for a leader at epoch `current`; `None` if the state is not loaded.
+    pub fn try_epoch_of(&self, current: i32, offset: i64) -> Option<i32> {
         self.try_state(|state, end| {
             // An empty log starts in the epoch of its leader.
             state.epochs.begin(current, end);
-            let start = self.log_start();
-            (start, state.epochs.epoch_of(start).unwrap_or(NO_LEADER_EPOCH))
+            // A deletion may just have moved the first epoch's start.
+            let offset = offset.max(self.logical_start());
+            state.epochs.epoch_of(offset).unwrap_or(NO_LEADER_EPOCH)
         })
     }
 

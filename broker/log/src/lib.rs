@@ -1,6 +1,7 @@
 //! The partition log: validates record batches, assigns offsets, stores and reads them. See `README.md`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod append;
 mod append_times;
 pub mod cleaner;
 pub mod config;
@@ -16,7 +17,10 @@ pub mod mover;
 pub mod partition_log;
 pub mod producer;
 mod producer_cache;
+mod remote;
+pub mod remote_state;
 mod replacement;
+mod replicated;
 mod retention;
 pub mod rows;
 pub mod salvage;
@@ -36,6 +40,7 @@ pub use manager::{LogManager, LogRequest, PartitionKey, Slot};
 pub use mover::LogCopy;
 pub use partition_log::{Appended, FollowerAppended, Incoming, LeaderAppend, PartitionLog};
 pub use producer::{Producer, TxnGuard};
+pub use remote_state::RemoteState;
 pub use replacement::Replacement;
 pub use state::LogDerive;
 pub use time_index::TimestampOffset;

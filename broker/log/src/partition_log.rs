@@ -6,93 +6,29 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use arc_swap::ArcSwap;
 use bytes::{Bytes, BytesMut};
 use millrace_metadata::config::TopicConfig;
+use millrace_metadata::tiering::RemoteHead;
 use millrace_records::batch::{self, BatchView, NO_TIMESTAMP};
 use millrace_store::{Batch, BatchMeta, Bounds, Extent, KvBatch, Plog, ReadChunk, ReadSpec, StoreError, TailRead};
 use parking_lot::{Mutex, MutexGuard};
 
+pub use crate::append::{Appended, FollowerAppended, Incoming, LeaderAppend};
 use crate::config::{delete_delay, retention_class};
 use crate::dir::LogDir;
 use crate::epochs::{EpochEnd, Epochs};
 use crate::error::{AppendError, LogError};
 pub use crate::location::LogLocation;
 use crate::producer::{AppendDecision, TxnGuard};
+use crate::remote::RemotePart;
+use crate::replicated::next_replicated_batch;
 use crate::rows;
 use crate::state::LogState;
-use crate::validate::{Origin, ValidateSpec, Validated, validate, validate_inline};
-
-/// Parameters of a leader append.
-#[derive(Debug, Clone, Copy)]
-pub struct LeaderAppend {
-    pub origin: Origin,
-    /// Produce version; `i16::MAX` for the broker's own batches.
-    pub api_version: i16,
-    pub now_ms: i64,
-    pub leader_epoch: i32,
-    /// An earlier batch of this producer was rejected and has not been retried yet.
-    pub after_gap: bool,
-}
-
-impl LeaderAppend {
-    fn validation<'a>(&self, config: &'a TopicConfig) -> ValidateSpec<'a> {
-        ValidateSpec { config, origin: self.origin, api_version: self.api_version, now_ms: self.now_ms }
-    }
-}
-
-/// A batch for a leader append.
-pub enum Incoming {
-    /// Not validated yet.
-    Raw(BytesMut),
-    /// Validated by [`PartitionLog::check`].
-    Checked(BytesMut, Validated),
-    /// Validated, and confirmed by the transaction coordinator.
-    Guarded(BytesMut, Validated, TxnGuard),
-}
-
-impl Incoming {
-    /// Adds the coordinator's confirmation to a checked batch.
-    pub fn guarded(self, guard: TxnGuard) -> Incoming {
-        match self {
-            Incoming::Checked(records, validated) => Incoming::Guarded(records, validated, guard),
-            other => other,
-        }
-    }
-}
-
-impl From<BytesMut> for Incoming {
-    fn from(records: BytesMut) -> Incoming {
-        Incoming::Raw(records)
-    }
-}
-
-/// The result of a leader append.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Appended {
-    pub base_offset: i64,
-    pub last_offset: i64,
-    /// The broker's timestamp in ms, −1 with CreateTime. For a duplicate, the stored batch's max timestamp.
-    pub log_append_time: i64,
-    pub log_start_offset: i64,
-    /// Bytes stored; 0 for a duplicate.
-    pub bytes: usize,
-}
-
-/// The result of a follower append.
-#[derive(Debug, Clone)]
-pub struct FollowerAppended {
-    /// Log end offset after the append.
-    pub end: i64,
-    /// Bytes that were appended.
-    pub bytes: usize,
-    /// Leader epoch of the last batch, −1 if the log never had one.
-    pub epoch: i32,
-    /// Why the batches from `end` on were rejected. Earlier ones were appended.
-    pub stopped: Option<AppendError>,
-}
+use crate::validate::{Origin, validate, validate_inline};
 
 /// One partition's log. Thread-safe; methods that may block on disk say so.
 pub struct PartitionLog {
     location: ArcSwap<LogLocation>,
     config: ArcSwap<TopicConfig>,
+    remote: RemotePart,
     inner: Mutex<Inner>,
 }
 
@@ -112,6 +48,7 @@ impl PartitionLog {
         PartitionLog {
             location: ArcSwap::from_pointee(LogLocation::new(dir, plog)),
             config: ArcSwap::new(config),
+            remote: RemotePart::default(),
             inner: Mutex::new(Inner { end, state: None, truncated_to: i64::MAX }),
         }
     }
@@ -151,8 +88,35 @@ impl PartitionLog {
         self.location.load().plog.bounds()
     }
 
+    /// The first offset on this disk.
     pub fn log_start(&self) -> i64 {
         self.bounds().log_start
+    }
+
+    /// The log start offset that clients see. Records below [`PartitionLog::log_start`] are only in the bucket.
+    pub fn logical_start(&self) -> i64 {
+        self.remote.logical_start(self.log_start())
+    }
+
+    pub fn remote_head(&self) -> Option<Arc<RemoteHead>> {
+        self.remote.head()
+    }
+
+    /// Call it before the log's first use, and after each change of the head.
+    pub fn set_remote_head(&self, head: Option<Arc<RemoteHead>>) {
+        self.remote.set_head(head);
+        let start = self.remote.epochs_start(self.log_start());
+        self.try_state(|state, _| state.epochs.truncate_start(start));
+    }
+
+    /// Adopts the leader's log start offset, unless that is beyond the log end offset.
+    pub fn follow_log_start(&self, leader_start: i64) -> Result<(), StoreError> {
+        self.remote.follow_start(leader_start);
+        let bounds = self.bounds();
+        if leader_start > bounds.log_start && leader_start <= bounds.end {
+            self.set_log_start(leader_start)?;
+        }
+        Ok(())
     }
 
     /// One past the last appended offset, durable or not.
@@ -165,7 +129,8 @@ impl PartitionLog {
         if inner.state.is_none() {
             let location = self.location.load();
             let rows = location.dir.rows()?;
-            let (state, rows_are_ahead) = LogState::load(&*location.plog, &*rows)?;
+            let epochs_start = self.remote.epochs_start(location.plog.bounds().log_start);
+            let (state, rows_are_ahead) = LogState::load_from(&*location.plog, &*rows, epochs_start)?;
             if rows_are_ahead {
                 // Otherwise the next sealed segment would be applied to rows that describe later offsets.
                 let mut out = KvBatch::default();
@@ -207,7 +172,7 @@ impl PartitionLog {
             matches!(guard, TxnGuard::VerifiedAt { truncations, .. } if truncations != location.truncations());
         let guard = if is_void { TxnGuard::None } else { guard };
         let state = self.state(&mut inner)?;
-        let log_start_offset = location.plog.bounds().log_start;
+        let log_start_offset = self.remote.logical_start(location.plog.bounds().log_start);
         let view = BatchView::new(&records).ok_or(AppendError::Corrupt("the batch is smaller than its header"))?;
         restore_producer(&location, state, view)?;
 
@@ -375,7 +340,7 @@ impl PartitionLog {
 
         self.read_epochs(|epochs, end| {
             // If all batches were deleted, the last entry may be the only record of their epoch.
-            if self.log_start() < end || end == 0 {
+            if self.remote.epochs_start(self.log_start()) < end || end == 0 {
                 epochs.truncate_end(end);
             }
             (end, epochs.latest().unwrap_or(batch::NO_LEADER_EPOCH))
@@ -414,14 +379,14 @@ impl PartitionLog {
             && stored.end > end
         {
             stored.epochs.truncate_end(end);
-            stored.epochs.truncate_start(self.log_start());
+            stored.epochs.truncate_start(self.remote.epochs_start(self.log_start()));
             return Ok(read(&mut stored.epochs, end));
         }
 
         Ok(read(&mut self.state(&mut inner)?.epochs, end))
     }
 
-    /// Advances the log start offset; ignores lower values. Records below it are never served again.
+    /// Advances the local start offset; ignores lower values. This disk never serves the records below it again.
     pub fn set_log_start(&self, offset: i64) -> Result<(), StoreError> {
         let mut inner = self.inner.lock();
         let location = self.location.load();
@@ -433,7 +398,7 @@ impl PartitionLog {
         inner.end = inner.end.max(offset);
         let Some(state) = inner.state.as_deref_mut() else { return Ok(()) };
 
-        state.epochs.truncate_start(offset);
+        state.epochs.truncate_start(self.remote.epochs_start(offset));
         if state.transactions.truncate_start(offset) {
             drop(inner);
             // Until the new start offset is durable, a crash could bring the aborted records back.
@@ -454,6 +419,12 @@ impl PartitionLog {
     /// Discards all batches and producer state and continues at `offset`, which is beyond the log end offset. Blocks on
     /// disk.
     pub fn truncate_fully_and_start_at(&self, offset: i64) -> Result<(), StoreError> {
+        self.restart_at(offset, LogState::default())
+    }
+
+    /// As [`PartitionLog::truncate_fully_and_start_at`], with the state of the batches below `offset`. A crash can
+    /// separate the offset from that state.
+    pub(crate) fn restart_at(&self, offset: i64, state: LogState) -> Result<(), StoreError> {
         let mut inner = self.inner.lock();
         let location = self.location.load();
         if offset <= inner.end {
@@ -464,10 +435,10 @@ impl PartitionLog {
         inner.end = offset;
         location.truncations.fetch_add(1, Ordering::Relaxed);
 
-        let state = Box::new(LogState::default());
+        location.dir.add_producers(state.producers.len());
         let mut out = KvBatch::default();
         state.put(location.plog.id(), offset, &mut out);
-        inner.state = Some(state);
+        inner.state = Some(Box::new(state));
         location.dir.store()?.sync()?;
         location.dir.rows()?.write(out, true)
     }
@@ -535,36 +506,6 @@ impl PartitionLog {
     pub(crate) fn take_truncation(&self) -> i64 {
         std::mem::replace(&mut self.inner.lock().truncated_to, i64::MAX)
     }
-}
-
-/// Splits the next batch off `records`, if it is complete and valid after log end offset `end`.
-fn next_replicated_batch(
-    records: &mut Bytes,
-    end: i64,
-    leader_epoch: i32,
-    state: &LogState,
-) -> Result<Option<Bytes>, AppendError> {
-    let Some(view) = BatchView::new(records) else {
-        return Ok(None);
-    };
-
-    let size = view.size().ok_or(AppendError::Corrupt("a batch is smaller than its header"))?;
-    if size > records.len() || view.leader_epoch() > leader_epoch {
-        return Ok(None);
-    }
-
-    let bytes = records.split_to(size);
-    let view = BatchView::new(&bytes).ok_or(AppendError::Corrupt("a batch is smaller than its header"))?;
-    if !view.crc_matches() {
-        return Err(AppendError::Corrupt("the batch's checksum does not match its content"));
-    }
-    if view.base_offset() < end || view.last_offset() < view.base_offset() {
-        return Err(AppendError::UnexpectedOffset { base_offset: view.base_offset(), end });
-    }
-    if state.epochs.latest().is_some_and(|latest| view.leader_epoch() < latest) {
-        return Err(AppendError::Corrupt("the batch's leader epoch is older than the log's"));
-    }
-    Ok(Some(bytes))
 }
 
 /// `bytes` with the metadata of its header, `view`. An empty batch has no record that a timestamp lookup could find.

@@ -7,6 +7,7 @@ use millrace_store::{KvBatch, Observer, StoreError};
 
 use crate::manager::{LogManager, PartitionKey, Slot, fail_if_poisoned};
 use crate::partition_log::PartitionLog;
+use crate::remote_state::RemoteState;
 use crate::rows::{self, Assignment, Role};
 
 /// A log that is not current yet. Pass it to [`Replacement::release`] when it is no longer needed.
@@ -25,12 +26,22 @@ impl LogManager {
         current: &PartitionLog,
         observer: Arc<dyn Observer>,
     ) -> Result<Replacement, StoreError> {
+        self.begin_replacement_of(key, current, current.bounds().bytes, observer)
+    }
+
+    /// As [`LogManager::begin_replacement`], for a log that will have about `needed` bytes.
+    pub fn begin_replacement_of(
+        &self,
+        key: PartitionKey,
+        current: &PartitionLog,
+        needed: u64,
+        observer: Arc<dyn Observer>,
+    ) -> Result<Replacement, StoreError> {
         let location = current.stable_location();
         let from = self.slot(key).filter(|slot| slot.is(&location)).ok_or(StoreError::Closed)?;
 
         // A copy that cannot fit would fill the disk again with each attempt.
         let free = from.dir.usage()?.free;
-        let needed = current.bounds().bytes;
         if free < needed {
             return Err(StoreError::Full { path: from.dir.path().display().to_string(), free, needed });
         }
@@ -41,6 +52,7 @@ impl LogManager {
 
         let log = self.open_log(&to, current.config(), observer).inspect_err(|_| self.discard(&to))?;
         log.set_out_of_sync(true);
+        log.set_remote_head(current.remote_head());
         Ok(Replacement { key, from, to, log })
     }
 }
@@ -48,6 +60,11 @@ impl LogManager {
 impl Replacement {
     pub fn log(&self) -> &PartitionLog {
         &self.log
+    }
+
+    /// Lets the new log, which must be empty, continue the uploaded batches that end at `offset`. Blocks on disk.
+    pub fn start_at(&self, offset: i64, state: RemoteState) -> Result<(), StoreError> {
+        self.log.restart_at(offset, state.into_log_state())
     }
 
     /// Blocks until the new log is durable.

@@ -37,6 +37,11 @@ impl LogState {
     /// Loads the state at the end of `plog`. The flag is true if the rows describe offsets beyond the end; they must
     /// then be rewritten before the next append, and no producer is cold.
     pub fn load(plog: &dyn Plog, rows: &dyn Kv) -> Result<(LogState, bool), StoreError> {
+        LogState::load_from(plog, rows, plog.bounds().log_start)
+    }
+
+    /// As [`LogState::load`], with the leader epochs from offset `epochs_start` on.
+    pub(crate) fn load_from(plog: &dyn Plog, rows: &dyn Kv, epochs_start: i64) -> Result<(LogState, bool), StoreError> {
         let bounds = plog.bounds();
         let tail = plog.tail();
         // Starts again if a segment is ingested meanwhile, because the rows that were read may then not fit together.
@@ -54,7 +59,7 @@ impl LogState {
             }
 
             if rows::get_state(rows, plog.id())? == before {
-                state.epochs.truncate_start(bounds.log_start);
+                state.epochs.truncate_start(epochs_start);
                 return Ok((state, rows_are_ahead));
             }
         }

@@ -127,7 +127,7 @@ impl PartitionLog {
 
 /// The first record with offset ≥ `start` and timestamp ≥ `target`. Returns `None` for a malformed batch, which
 /// validation rules out.
-fn first_at_or_after(batch: BatchView<'_>, start: i64, target: i64) -> Option<TimestampOffset> {
+pub fn first_at_or_after(batch: BatchView<'_>, start: i64, target: i64) -> Option<TimestampOffset> {
     let walk = |source: &mut dyn FnMut() -> Result<(i64, i32), DecodeError>| {
         for _ in 0..batch.count() {
             let (timestamp_delta, offset_delta) = source().ok()?;

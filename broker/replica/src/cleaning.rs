@@ -10,6 +10,26 @@ use crate::partition::Partition;
 
 impl ReplicaManager {
     pub fn cleaning_bounds(&self, partition: &Partition) -> CleaningBounds {
+        let mut bounds = self.replica_cleaning_bounds(partition);
+        let head = partition.log().remote_head();
+        let is_uploading = self.shared().remote.get().is_some()
+            && !partition.log().config().remote.is_copy_disabled
+            && self.shared().image().is_uploaded(partition.topic());
+
+        // A record must not go because of a later one that is not uploaded yet: a restore would lack both.
+        if is_uploading {
+            bounds.high_watermark = bounds.high_watermark.min(head.as_ref().map_or(0, |head| head.end));
+        }
+        // The bucket may still have the values that a tombstone deletes.
+        if is_uploading || head.as_ref().is_some_and(|head| head.root.is_some()) {
+            let uploaded = head.map_or(0, |head| head.cleaning.expiry_offset.max(head.start));
+            bounds.expiry_offset = bounds.expiry_offset.min(uploaded);
+        }
+        bounds
+    }
+
+    /// The bounds that the other replicas set, without those of the bucket.
+    pub fn replica_cleaning_bounds(&self, partition: &Partition) -> CleaningBounds {
         let image = self.shared().image();
         let logs = image.replica_logs(partition.key());
 
@@ -46,7 +66,9 @@ fn cleaner_report(partition: &Partition, image: &Image, now_ms: i64) -> Option<L
     let known = image.partition_by_id(partition.key()).filter(|known| known.isr.contains(&node))?;
     let logs = image.replica_logs(partition.key());
 
-    let clean_end = log.clean_end().ok()?.min(partition.high_watermark());
+    // Evicted records need no cleaning here.
+    let evicted_end = log.remote_head().map_or(0, |_| partition.local_start_offset());
+    let clean_end = log.clean_end().ok()?.max(evicted_end).min(partition.high_watermark());
     let is_waiting = clean_end > logs.expiry_offset && log.has_expired_horizon(now_ms).ok()?;
     let is_reported = logs.cleaner(node) == CleanerProgress { node, clean_end, is_waiting };
     // Only a report advances the expiry offset, so one is also due after the ISR has become complete.

@@ -1,5 +1,6 @@
 //! Reports where the local logs end while their partitions have no ISR, so that the most complete log is elected.
-//! While another log can take over, the leader reports its first append and its deletions.
+//! While another log can take over, the leader reports its first append and its deletions. It always reports the
+//! deletion of uploaded records.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,12 +23,14 @@ pub struct ElectionReports {
     image: Arc<Image>,
     /// The partitions whose logs are being compared, and since when, in monotonic ms.
     open: BTreeMap<PartitionKey, i64>,
+    /// A leader waits for the controller to delete uploaded records.
+    has_deletions: bool,
 }
 
 impl ElectionReports {
     /// Whether only a new image can make a report due.
     pub fn is_idle(&self) -> bool {
-        self.open.is_empty()
+        self.open.is_empty() && !self.has_deletions
     }
 
     /// The reports that the metadata lacks. `now_ms` is monotonic. Blocks on disk.
@@ -51,7 +54,8 @@ impl ElectionReports {
         }
         self.image = image.clone();
 
-        let mut reports = Vec::new();
+        let mut reports = deletion_reports(replicas);
+        self.has_deletions = !reports.is_empty();
         for ((topic, index), since_ms) in &self.open {
             let Ok(partition) = replicas.partition_by_id(topic, *index) else { continue };
             let has_waited = partition.was_in_sync() || now_ms - since_ms >= ELECTION_WAIT_MS;
@@ -77,7 +81,8 @@ impl Partition {
             if image.partition_by_id(self.key()).is_none_or(|known| known.leader != self.shared().node_id) {
                 return Err(CommitError::NotLeader);
             }
-            if !is_start_unreported(&image, self.key(), start) {
+            let is_applied = self.log().remote_head().map_or(self.local_start_offset(), |head| head.start) >= start;
+            if is_applied && !is_start_unreported(&image, self.key(), start) {
                 return Ok(());
             }
 
@@ -85,6 +90,38 @@ impl Partition {
             changed.await;
         }
     }
+}
+
+/// The log start offsets that the heads of uploaded partitions lack. Blocks on disk.
+fn deletion_reports(replicas: &ReplicaManager) -> Vec<LogReport> {
+    let starts = &replicas.shared().pending.starts;
+    let requested = std::mem::take(&mut *starts.lock());
+    let mut reports = Vec::new();
+
+    for ((topic, index), start) in requested {
+        let Ok(partition) = replicas.partition_by_id(&topic, index) else { continue };
+        let leader_epoch = partition.leader_epoch();
+        if !partition.is_leader() || start > partition.high_watermark() {
+            continue;
+        }
+
+        match partition.log().remote_head() {
+            Some(head) if head.start < start => {
+                let mut starts = starts.lock();
+                let waiting = starts.entry((topic, index)).or_default();
+                *waiting = start.max(*waiting);
+                reports.push(LogReport { topic, partition: index, leader_epoch, status: LogStatus::Trimmed { start } });
+            }
+            Some(_) => {}
+            // The topic is no longer tiered.
+            None => {
+                if partition.advance_start(start).is_ok() {
+                    replicas.shared().image_changed.notify_waiters();
+                }
+            }
+        }
+    }
+    reports
 }
 
 fn is_start_unreported(image: &Image, key: PartitionKey, start: i64) -> bool {

@@ -65,6 +65,12 @@ pub enum ReadError {
     /// The new leader's high watermark has not caught up yet (OFFSET_NOT_AVAILABLE).
     #[error("the high watermark is not known yet")]
     OffsetNotAvailable,
+    /// A follower asked for records that are only in the bucket (OFFSET_MOVED_TO_TIERED_STORAGE).
+    #[error("the offset is only in the bucket")]
+    MovedToTieredStorage,
+    /// KAFKA_STORAGE_ERROR
+    #[error("cannot read the bucket: {0}")]
+    Remote(std::sync::Arc<str>),
     /// KAFKA_STORAGE_ERROR
     #[error(transparent)]
     Storage(#[from] StoreError),

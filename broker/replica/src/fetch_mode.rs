@@ -28,6 +28,8 @@ pub(crate) enum Outcome {
     Moved(FollowerEnd),
     /// Retry after a backoff.
     Retry(ErrorCode),
+    /// Only the bucket has the next records.
+    AwaitsBucket,
 }
 
 impl FetchMode {
@@ -69,6 +71,7 @@ impl FetchMode {
                 self.resolve_divergence(partition, leader_epoch, leader, data)?;
             }
             (FetchMode::Recopy(copy), ErrorCode::None, None) => self.continue_copy(copy, leader_epoch, data)?,
+            (_, ErrorCode::OffsetMovedToTieredStorage, _) => return Ok(Outcome::AwaitsBucket),
             // Retention has overtaken the copy.
             (FetchMode::Recopy(_), ErrorCode::None | ErrorCode::OffsetOutOfRange, _) => {
                 *self = FetchMode::Probe;
@@ -116,15 +119,6 @@ impl FetchMode {
 
 fn append(partition: &Partition, leader_epoch: i32, data: LeaderData) -> Result<Outcome, FollowError> {
     let has_records = !data.records.is_empty();
-    let log_start = partition.log_start_offset();
     let end = partition.append_as_follower(data, leader_epoch)?;
-
-    if has_records {
-        Ok(Outcome::Moved(end))
-    } else if partition.log_start_offset() != log_start {
-        // Report the new log start offset to the leader.
-        Ok(Outcome::Moved(partition.follower_end()?))
-    } else {
-        Ok(Outcome::Idle)
-    }
+    Ok(if has_records { Outcome::Moved(end) } else { Outcome::Idle })
 }

@@ -64,6 +64,8 @@ struct FetchState {
     /// The local log end offset.
     offset: i64,
     last_epoch: i32,
+    /// The log start offset of the last request.
+    reported_start: i64,
     /// The leader's session contains this partition.
     in_session: bool,
     paused_until: Option<i64>,
@@ -198,6 +200,7 @@ impl Fetcher {
             leader_epoch,
             offset: end.offset,
             last_epoch: end.epoch,
+            reported_start: -1,
             in_session: false,
             paused_until: None,
             failures: 0,
@@ -305,6 +308,7 @@ impl Fetcher {
             }
 
             following.in_session = true;
+            following.reported_start = following.partition.log_start_offset();
             request.partitions.push(following.fetch_position(key, max_bytes));
         }
 
@@ -395,7 +399,12 @@ impl Fetcher {
 
         following.mode = mode;
         match outcome {
-            Ok(Outcome::Idle) => following.failures = 0,
+            Ok(Outcome::Idle) => {
+                following.failures = 0;
+                if following.reported_start != following.partition.log_start_offset() {
+                    inner.due.insert(key);
+                }
+            }
             Ok(Outcome::Moved(end)) => {
                 following.failures = 0;
                 following.committed = None;
@@ -411,6 +420,10 @@ impl Fetcher {
                     tracing::warn!(%topic, partition = key.1, offset, leader = self.leader, ?error, "the leader keeps refusing a fetch");
                 }
                 inner.pause(key, now_ms, max_backoff_ms);
+            }
+            Ok(Outcome::AwaitsBucket) => {
+                inner.remove(&key);
+                self.shared.pending.request_rebuild(key, leader_epoch);
             }
             Err(FollowError::Stale) => inner.pause(key, now_ms, max_backoff_ms),
             Err(FollowError::LeaderLacksCommitted { to, .. }) => {
@@ -450,7 +463,7 @@ impl FetchState {
             offset: self.offset,
             last_fetched_epoch: self.last_epoch,
             leader_epoch: self.leader_epoch,
-            log_start: self.partition.log_start_offset(),
+            log_start: self.reported_start,
             max_bytes,
             committed: self.committed,
         })

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use millrace_log::PartitionKey;
 use millrace_metadata::NodeId;
+use millrace_metadata::names::is_internal;
 use millrace_store::{PlogId, StoreError};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -60,6 +61,28 @@ impl FetcherManager {
     /// Assigns the partition to a fetcher for its leader, or stops fetching if the leader is this broker or none. May
     /// block on disk.
     pub(crate) fn update(&self, partition: &Arc<Partition>) {
+        self.assign(partition, self.skips_uploaded(partition));
+    }
+
+    /// Fetches from the end of a log that was just replaced, or that could not be.
+    pub(crate) fn restart(&self, partition: &Arc<Partition>) {
+        self.stop(&partition.key());
+        self.assign(partition, false);
+    }
+
+    /// Whether an empty follower should start at the end of the uploaded records (KIP-1023).
+    fn skips_uploaded(&self, partition: &Partition) -> bool {
+        let Some(head) = partition.log().remote_head().filter(|head| head.root.is_some()) else { return false };
+        let end = partition.log_end_offset();
+
+        self.shared.remote.get().is_some()
+            && self.shared.settings().follower_skips_uploaded
+            && !is_internal(partition.topic())
+            && end == partition.local_start_offset()
+            && end < head.end
+    }
+
+    fn assign(&self, partition: &Arc<Partition>, awaits_bucket: bool) {
         let (leader, leader_epoch) = {
             let state = partition.locked_state();
             (state.leader, state.leader_epoch)
@@ -76,6 +99,11 @@ impl FetcherManager {
         }
 
         self.stop(&key);
+        if awaits_bucket {
+            self.table.lock().assigned.insert(key, next);
+            return self.shared.pending.request_rebuild(key, leader_epoch);
+        }
+
         let (end, mode) = match starting_point(partition) {
             Ok(Some(start)) => start,
             Ok(None) => return,

@@ -98,10 +98,8 @@ impl Partition {
         }
 
         self.progress().follow_high_watermark(data.high_watermark, end.offset);
-        // Never beyond the log end offset: `truncate_fully_and_start_at` handles that case.
-        if data.log_start > self.log_start_offset() && data.log_start <= end.offset {
-            self.log().set_log_start(data.log_start)?;
-        }
+        // `truncate_fully_and_start_at` handles one beyond the log end offset.
+        self.log().follow_log_start(data.log_start)?;
         match stopped {
             Some(error) => Err(FollowError::Append(error)),
             None => Ok(end),
@@ -118,7 +116,7 @@ impl Partition {
     fn straddling_batch_base(&self, appended: &FollowerAppended) -> Option<i64> {
         match appended.stopped {
             Some(AppendError::UnexpectedOffset { base_offset, end })
-                if appended.bytes == 0 && base_offset < end && self.log_start_offset() == end =>
+                if appended.bytes == 0 && base_offset < end && self.local_start_offset() == end =>
             {
                 Some(base_offset)
             }
@@ -158,7 +156,7 @@ impl Partition {
         self.check_following(&state, leader_epoch)?;
         let to = self.divergence_offset(&state, leader)?;
 
-        let log_start = self.log_start_offset();
+        let log_start = self.local_start_offset();
         let end = self.log().end();
         let topic = self.topic();
         let partition = self.index();
@@ -227,7 +225,7 @@ impl Partition {
         }
     }
 
-    fn after_truncation(&self) {
+    pub(crate) fn after_truncation(&self) {
         let bounds = self.log().bounds();
         self.progress().truncated(bounds.end);
         self.progress().durable(bounds.durable_end);

@@ -423,6 +423,11 @@ impl Progress {
         self.state.lock().tracker.as_mut()?.propose(brokers)
     }
 
+    /// Wakes the delayed fetches, also those that have read and are about to wait.
+    pub(crate) fn wake_fetches(&self) {
+        self.credit(&mut self.state.lock(), i32::MAX.unsigned_abs().into());
+    }
+
     /// Notifies followers of a new log start offset.
     pub(crate) fn log_start_moved(&self) {
         self.state.lock().notify(Change::Watermark);

@@ -5,11 +5,12 @@
 
 use millrace_metadata::features::{MILLRACE_VERSION, PROVISIONAL_ELECTIONS};
 use millrace_metadata::replica_logs::{LogPosition, LogSummary, SUMMARY_EPOCHS_MAX};
-use millrace_metadata::{DirId, Image};
+use millrace_metadata::{DirId, Image, NO_NODE, PartitionImage};
 use millrace_records::BatchView;
 use millrace_store::{BatchMeta, StoreError};
 
 use crate::partition::Partition;
+use crate::state::PartitionState;
 
 impl Partition {
     /// Whether the local records below `offset` may be followed by the leader's from there on. Blocks on disk.
@@ -39,7 +40,7 @@ impl Partition {
     /// Whether an unclean leader has lost the marker of a transaction whose records this log has already deleted. A
     /// truncation cannot reopen that transaction here. Blocks on disk.
     pub(crate) fn misses_open_transaction(&self, leader_stable_offset: i64) -> Result<bool, StoreError> {
-        if !(0..self.log_start_offset()).contains(&leader_stable_offset) {
+        if !(0..self.local_start_offset()).contains(&leader_stable_offset) {
             return Ok(false);
         }
 
@@ -67,8 +68,24 @@ impl Partition {
         Ok(self.log_summary(comparison.since_epoch)?.supersedes(elected, node, known))
     }
 
+    /// False if this replica must be rebuilt from the bucket before it leads. It is then idle. Blocks on disk.
+    pub(crate) fn prepare_leadership(&self, known: &PartitionImage) -> bool {
+        let mut prepared = Ok(true);
+        if let Some(head) = self.log().remote_head().filter(|_| !self.keeps_leading(known.leader_epoch)) {
+            // This waits for a running truncation.
+            self.apply(PartitionState { leader: NO_NODE, ..PartitionState::of(known) });
+            prepared = self.align_with(&head);
+        }
+
+        let adopted = prepared.and_then(|is_aligned| self.adopt_elected_start().map(|()| is_aligned));
+        adopted.unwrap_or_else(|error| {
+            tracing::error!(topic = %self.topic(), partition = self.index(), %error, "failed to advance the log start offset");
+            true
+        })
+    }
+
     /// Before this replica leads, deletes the records that the other replicas deleted while it was down. Blocks on disk.
-    pub(crate) fn adopt_elected_start(&self) -> Result<(), StoreError> {
+    fn adopt_elected_start(&self) -> Result<(), StoreError> {
         let image = self.shared().image();
         let Some(elected) = image.replica_logs(self.key()).elected() else { return Ok(()) };
 

@@ -48,23 +48,21 @@ impl ReplicaManager {
                 break;
             }
 
-            let log = partition.log();
-            let high_watermark = partition.high_watermark();
             let applied = if partition.is_leader() {
-                log.apply_retention(high_watermark, now_ms)
+                partition.apply_retention(now_ms)
             } else {
-                log.note_append_times(high_watermark, now_ms).map(|()| None)
+                partition.log().note_append_times(partition.high_watermark(), now_ms).map(|()| false)
             };
 
             match applied {
-                Ok(Some(log_start)) => {
+                Ok(true) => {
                     shortened += 1;
-                    partition.progress().log_start_moved();
                     let topic = partition.topic();
                     let index = partition.index();
+                    let log_start = partition.log_start_offset();
                     tracing::debug!(%topic, partition = index, log_start, "retention moved the log start");
                 }
-                Ok(None) => {}
+                Ok(false) => {}
                 Err(StoreError::Closed) => {}
                 Err(error) => {
                     tracing::warn!(topic = %partition.topic(), partition = partition.index(), %error, "retention failed");

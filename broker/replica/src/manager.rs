@@ -22,6 +22,7 @@ use crate::high_watermark::{LogObserver, Progress};
 use crate::missing_dirs::can_copy_again;
 use crate::partition::{OpenLog, Partition};
 use crate::reconcile;
+use crate::remote_log::RemoteLog;
 use crate::shared::Shared;
 use crate::state::PartitionState;
 use crate::topic_stats::{HostedTopic, Traffic};
@@ -99,6 +100,11 @@ impl ReplicaManager {
             unknown: Mutex::default(),
             commit_pause: Mutex::default(),
         }
+    }
+
+    /// Turns on tiered storage. Call it before the first [`ReplicaManager::apply`].
+    pub fn set_remote_log(&self, remote: Arc<dyn RemoteLog>) {
+        self.shared.remote.get_or_init(|| remote);
     }
 
     pub fn dirs(&self) -> &[Arc<LogDir>] {
@@ -246,6 +252,7 @@ impl ReplicaManager {
 
         let opened = self.open_missing(&topics, first, image.index, configs);
         self.pause_new_partitions();
+        self.apply_remote_heads(&before, image);
         // A new min.insync.replicas must take effect together with the ISR of the same image, never with an older one.
         let reconfigured = self.apply_configs(&before, image, configs);
         for topic in &topics {
@@ -263,6 +270,20 @@ impl ReplicaManager {
             self.evaluate_isr();
         }
         *applied = Some(image.clone());
+        if image.tiering().claim().is_some() {
+            // DeleteRecords waits for the heads to be applied.
+            self.shared.image_changed.notify_waiters();
+        }
+    }
+
+    fn apply_remote_heads(&self, before: &Image, image: &Image) {
+        for key in image.tiering().changed_since(before.tiering()) {
+            if let Ok(partition) = self.partition_by_id(&key.0, key.1)
+                && let Err(error) = partition.set_remote_head(image.tiering().head(key).cloned())
+            {
+                tracing::error!(topic = %partition.topic(), partition = key.1, %error, "failed to advance the log start offset");
+            }
+        }
     }
 
     fn hosts(&self, partition: &PartitionImage) -> bool {
@@ -292,6 +313,7 @@ impl ReplicaManager {
         if let Replica::Online(partition) = replica {
             partition.close();
         }
+        self.shared.pending.forget(&(*id, index));
         self.logs().remove((*id, index));
     }
 
@@ -372,6 +394,7 @@ impl ReplicaManager {
         let progress = Arc::new(Progress::default());
         let observer = LogObserver::new(progress.clone(), slot.dir.clone(), true);
         let log = Arc::new(self.logs().open_log(slot, config, observer.clone())?);
+        log.set_remote_head(self.shared.image().tiering().head((topic.id, index)).cloned());
         let bounds = log.bounds();
         progress.durable(bounds.durable_end);
 
@@ -415,6 +438,25 @@ impl ReplicaManager {
         }
     }
 
+    /// Applies the metadata again to a replica that has waited for the bucket in `leader_epoch`.
+    pub(crate) fn resume(&self, partition: &Arc<Partition>, leader_epoch: i32) {
+        let applied = self.applied.lock();
+        if partition.leader_epoch() != leader_epoch {
+            return;
+        }
+
+        let is_hosted = self
+            .partition_by_id(&partition.topic_id(), partition.index())
+            .is_ok_and(|now| Arc::ptr_eq(&now, partition));
+        let topic = applied.as_ref().and_then(|image| image.topic_by_id(&partition.topic_id()));
+
+        if is_hosted && partition.is_follower() {
+            self.fetchers.restart(partition);
+        } else if let Some(topic) = topic.filter(|_| is_hosted) {
+            self.apply_partition_states(topic, |index| index == partition.index());
+        }
+    }
+
     fn apply_partition_states(&self, topic: &TopicImage, selects: impl Fn(i32) -> bool) {
         let partitions: Vec<Arc<Partition>> = {
             let table = self.table.read();
@@ -434,10 +476,11 @@ impl ReplicaManager {
                 self.leadership_deferred.store(true, Ordering::Release);
                 continue;
             }
-            if image.leader == self.node_id
-                && let Err(error) = partition.adopt_elected_start()
-            {
-                tracing::error!(topic = %topic.name, partition = partition.index(), %error, "failed to advance the log start offset");
+            let is_led = image.leader == self.node_id;
+            if is_led && !partition.prepare_leadership(image) {
+                self.fetchers.stop(&partition.key());
+                self.shared.pending.request_rebuild(partition.key(), image.leader_epoch);
+                continue;
             }
 
             partition.apply(PartitionState::of(image));

@@ -127,9 +127,7 @@ impl Partition {
             leader if leader < 0 => Role::Idle,
             _ => Role::Following,
         };
-        // With more than one new epoch, another broker may have led in between.
-        let still_leader = self.is_leader() && next.leader_epoch <= state.leader_epoch + 1;
-        if role == Role::Leading && !still_leader {
+        if role == Role::Leading && !self.keeps_leading(next.leader_epoch) {
             self.led_since.store(next.leader_epoch, Ordering::Release);
         }
         let same_leader = (state.leader, state.leader_epoch) == (next.leader, next.leader_epoch);
@@ -141,7 +139,7 @@ impl Partition {
         if next.leader >= 0 && next.leader != state.leader {
             self.shared.conflicts.resolve(&self.key());
         }
-        if next.leader_epoch != state.leader_epoch {
+        if !same_leader {
             self.progress.begin_epoch(self.log.end());
             self.leader_epoch.store(next.leader_epoch, Ordering::Release);
         }
@@ -166,6 +164,12 @@ impl Partition {
             self.was_in_sync.store(true, Ordering::Relaxed);
         }
         *state = next;
+    }
+
+    /// Whether leading at `leader_epoch` continues this leadership. With more than one new epoch, another broker may
+    /// have led in between.
+    pub(crate) fn keeps_leading(&self, leader_epoch: i32) -> bool {
+        self.is_leader() && leader_epoch <= self.leader_epoch() + 1
     }
 
     /// Asks the controller to confirm this leader, if it is provisional.
@@ -262,6 +266,11 @@ impl Partition {
         self.log.last_stable_offset(self.high_watermark()).unwrap_or_else(|| self.log_start_offset())
     }
     pub fn log_start_offset(&self) -> i64 {
+        self.log.logical_start()
+    }
+
+    /// Records below this offset are only in the bucket.
+    pub fn local_start_offset(&self) -> i64 {
         self.log.log_start()
     }
     /// One past the last appended offset, durable or not.
@@ -452,6 +461,12 @@ impl Partition {
             return 0;
         }
         let bounds = self.log.bounds();
+        if offset < bounds.log_start
+            && let Some(head) = self.log.remote_head()
+        {
+            return head.bytes.max(1);
+        }
+
         let offsets = (bounds.end - bounds.log_start).max(1);
         let share = u128::from(bounds.bytes) * ahead as u128 / offsets as u128;
         u64::try_from(share).unwrap_or(u64::MAX).clamp(1, bounds.bytes.max(1))

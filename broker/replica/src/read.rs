@@ -1,17 +1,19 @@
-//! Reads from a partition: Fetch, ListOffsets, OffsetForLeaderEpoch and DescribeProducers; also DeleteRecords.
+//! Reads from a partition: Fetch, OffsetForLeaderEpoch and DescribeProducers.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use millrace_log::{CompletedTxn, EpochEnd, PartitionLog, TimestampOffset};
+use millrace_log::{CompletedTxn, EpochEnd, PartitionLog};
 use millrace_metadata::NodeId;
+use millrace_metadata::tiering::RemoteHead;
 use millrace_records::BatchView;
 use millrace_store::{ReadChunk, ReadSpec, TailRead};
 
 use crate::change_feed::Subscriber;
-use crate::error::{DeleteRecordsError, ReadError};
+use crate::error::ReadError;
 use crate::isr::{FollowerPosition, InvalidFollower, IsrContext};
 use crate::partition::{Partition, ProducerInfo};
+use crate::remote_log::{RemoteBatches, RemoteLog, RemoteRead};
 
 /// A read of up to this many bytes may copy them from the page cache on a runtime thread.
 const MAX_INLINE_BYTES: usize = 4 << 20;
@@ -84,44 +86,8 @@ pub struct FetchData {
     pub aborted: Vec<CompletedTxn>,
     /// The partition's readable byte count at the time of the read, for [`Partition::watch`].
     pub seen: u64,
-}
-
-/// The target of a ListOffsets lookup.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OffsetSpec {
-    /// −1: the end of what the reader may see.
-    Latest,
-    /// −2: the log start.
-    Earliest,
-    /// −3: the record with the largest timestamp.
-    MaxTimestamp,
-    /// −4: the log start, as nothing is tiered.
-    EarliestLocal,
-    /// −5: nothing is tiered.
-    LatestTiered,
-    /// The first record with this timestamp (ms since 1970) or a later one.
-    Timestamp(i64),
-}
-
-/// One partition of a ListOffsets.
-#[derive(Debug, Clone, Copy)]
-pub struct OffsetQuery {
-    pub spec: OffsetSpec,
-    pub isolation: Isolation,
-    /// −1: not checked.
-    pub current_leader_epoch: i32,
-    /// Respond even as a follower (replica id −2).
-    pub any_replica: bool,
-}
-
-/// The result of a ListOffsets lookup.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ListedOffset {
-    /// −1 unless it was looked up by time.
-    pub timestamp: i64,
-    pub offset: i64,
-    /// Leader epoch of the offset, −1 if unknown.
-    pub leader_epoch: i32,
+    /// The batches are being loaded from the bucket, after which the partition wakes its delayed fetches.
+    pub awaits_remote: bool,
 }
 
 /// Runs work that may block on disk on a blocking thread.
@@ -153,35 +119,128 @@ async fn read_stored(log: Arc<PartitionLog>, spec: ReadSpec) -> Result<ReadChunk
 
 impl Partition {
     /// Reads from memory and the page cache inline, and from disk on a blocking thread.
-    pub async fn read(&self, spec: FetchSpec<'_>) -> Result<FetchData, ReadError> {
-        let found = loop {
+    pub async fn read(&self, mut spec: FetchSpec<'_>) -> Result<FetchData, ReadError> {
+        loop {
             let log = self.log().clone();
-            match self.begin_read(spec) {
+            let local_start = self.tiered_local_start();
+            let found = match self.begin_read(spec) {
                 Ok(ReadStep::Disk(data, read)) => {
-                    break read_stored(log, read).await.map(|chunk| with_batches(data, chunk, read));
+                    read_stored(log, read).await.map(|chunk| with_batches(data, chunk, read))
                 }
-                Ok(ReadStep::Load) => run_blocking(move || Ok(log.load()?)).await?,
-                Ok(ReadStep::Done(data)) => break Ok(data),
-                Err(error) => break Err(error),
-            }
-        };
+                Ok(ReadStep::Load) => {
+                    run_blocking(move || Ok(log.load()?)).await?;
+                    continue;
+                }
+                Ok(ReadStep::SkipTo(offset)) => {
+                    spec = FetchSpec { offset, last_fetched_epoch: -1, ..spec };
+                    continue;
+                }
+                Ok(ReadStep::Remote(data)) => return Ok(data),
+                Ok(ReadStep::Done(data)) => Ok(data),
+                Err(error) => Err(error),
+            };
 
-        self.redirect_to_leader(&spec, found.and_then(|data| self.with_aborted(&spec, data)))
+            if let Some(result) = self.finish_read(&spec, local_start, found) {
+                return result;
+            }
+        }
     }
 
     /// As [`Partition::read`], but blocks on disk in the calling thread.
-    pub fn read_blocking(&self, spec: FetchSpec<'_>) -> Result<FetchData, ReadError> {
-        let found = loop {
-            match self.begin_read(spec) {
+    pub fn read_blocking(&self, mut spec: FetchSpec<'_>) -> Result<FetchData, ReadError> {
+        loop {
+            let local_start = self.tiered_local_start();
+            let found = match self.begin_read(spec) {
                 Ok(ReadStep::Disk(data, read)) => {
-                    break self.log().read(read).map(|chunk| with_batches(data, chunk, read)).map_err(ReadError::from);
+                    self.log().read(read).map(|chunk| with_batches(data, chunk, read)).map_err(ReadError::from)
                 }
-                Ok(ReadStep::Load) => self.log().load()?,
-                Ok(ReadStep::Done(data)) => break Ok(data),
-                Err(error) => break Err(error),
+                Ok(ReadStep::Load) => {
+                    self.log().load()?;
+                    continue;
+                }
+                Ok(ReadStep::SkipTo(offset)) => {
+                    spec = FetchSpec { offset, last_fetched_epoch: -1, ..spec };
+                    continue;
+                }
+                Ok(ReadStep::Remote(data)) => return Ok(data),
+                Ok(ReadStep::Done(data)) => Ok(data),
+                Err(error) => Err(error),
+            };
+
+            if let Some(result) = self.finish_read(&spec, local_start, found) {
+                return result;
             }
+        }
+    }
+
+    /// The local start offset of a partition that has uploaded records.
+    fn tiered_local_start(&self) -> Option<i64> {
+        self.log().remote_head().map(|_| self.local_start_offset())
+    }
+
+    /// `None` if the offset was evicted since `local_start` was taken. The store may then have skipped records.
+    fn finish_read(
+        &self,
+        spec: &FetchSpec<'_>,
+        local_start: Option<i64>,
+        found: Result<FetchData, ReadError>,
+    ) -> Option<Result<FetchData, ReadError>> {
+        let found = found.and_then(|data| self.with_aborted(spec, data));
+        let now = self.tiered_local_start();
+        let is_evicted = now != local_start && now > Some(spec.offset);
+        (!is_evicted).then(|| self.redirect_to_leader(spec, found))
+    }
+
+    pub(crate) fn remote_log(&self) -> Result<&Arc<dyn RemoteLog>, ReadError> {
+        let is_off = || ReadError::Remote("this broker runs without remote.log.storage.system.enable".into());
+        self.shared().remote.get().ok_or_else(is_off)
+    }
+
+    /// See [`RemoteLog::read`].
+    pub(crate) fn read_remote(
+        &self,
+        head: Arc<RemoteHead>,
+        spec: ReadSpec,
+    ) -> Result<Option<RemoteBatches>, ReadError> {
+        let read = RemoteRead { partition: self.key(), head, spec, progress: self.progress().clone() };
+        self.remote_log()?.read(read).transpose().map_err(|error| ReadError::Remote(error.0))
+    }
+
+    /// Serves an offset below the local start, or below the log start offset.
+    fn begin_remote_read(
+        &self,
+        spec: &FetchSpec<'_>,
+        head: Arc<RemoteHead>,
+        data: FetchData,
+    ) -> Result<ReadStep, ReadError> {
+        let offset = spec.offset;
+        let log_start = self.log_start_offset();
+        let out_of_range = || ReadError::OutOfRange { offset, log_start, end: self.log_end_offset() };
+        let until = match (spec.reader, spec.isolation) {
+            _ if offset < log_start => return Err(out_of_range()),
+            (Reader::Replica { .. }, _) => return Err(ReadError::MovedToTieredStorage),
+            // A repair can read the bucket itself.
+            (_, Isolation::LogEnd) => return Err(out_of_range()),
+            (_, Isolation::ReadUncommitted) => data.high_watermark,
+            (_, Isolation::ReadCommitted) => data.last_stable_offset,
         };
-        self.redirect_to_leader(&spec, found.and_then(|data| self.with_aborted(&spec, data)))
+
+        // A rollback of the metadata has lost the uploads that followed.
+        if offset >= head.end {
+            return Ok(ReadStep::SkipTo(self.local_start_offset()));
+        }
+        if offset >= until || (spec.max_bytes == 0 && !spec.at_least_one) {
+            return Ok(ReadStep::Remote(FetchData { is_truncated: offset < until, ..data }));
+        }
+
+        let read =
+            ReadSpec { from: offset, until, max_bytes: spec.max_bytes, at_least_one: spec.at_least_one, copy: false };
+        let Some(RemoteBatches { batches, aborted }) = self.read_remote(head, read)? else {
+            return Ok(ReadStep::Remote(FetchData { awaits_remote: true, ..data }));
+        };
+        let chunk = ReadChunk { bytes: batches.iter().map(Bytes::len).sum(), batches };
+        let aborted = if spec.isolation == Isolation::ReadCommitted { aborted } else { Vec::new() };
+        Ok(ReadStep::Remote(FetchData { aborted, ..with_batches(data, chunk, read) }))
     }
 
     /// Runs after the read, because the cleaner forgets an aborted transaction before it removes its marker.
@@ -269,6 +328,12 @@ impl Partition {
             return Ok(ReadStep::Done(data));
         }
 
+        if let Some(head) = self.log().remote_head()
+            && spec.offset < self.local_start_offset().max(data.log_start_offset)
+        {
+            return self.begin_remote_read(&spec, head, data);
+        }
+
         let until = match (spec.reader, spec.isolation) {
             (Reader::Replica { .. }, _) => {
                 self.record_follower_fetch(&spec)?;
@@ -339,7 +404,7 @@ impl Partition {
     }
 
     /// The current epoch on a leader, −1 on a follower. Until it has a batch, it starts at the log end offset.
-    fn led_epoch(&self) -> i32 {
+    pub(crate) fn led_epoch(&self) -> i32 {
         // Load the epoch first, to match the order in `Partition::apply`; the result is then an epoch that this broker
         // led.
         let epoch = self.leader_epoch();
@@ -365,103 +430,21 @@ impl Partition {
         Ok(found)
     }
 
-    /// Serves ListOffsets (`Partition.fetchOffsetForTimestamp`); `None` if no offset matches.
-    pub async fn list_offset(&self, query: OffsetQuery) -> Result<Option<ListedOffset>, ReadError> {
-        match self.check_leader(query.current_leader_epoch) {
-            Err(ReadError::NotLeader) if query.any_replica => {}
-            result => result?,
-        }
-        if query.isolation == Isolation::ReadCommitted && self.log().last_stable_offset(0).is_none() {
-            let log = self.log().clone();
-            run_blocking(move || Ok(log.load()?)).await?;
-        }
-
-        let limit = match query.isolation {
-            Isolation::ReadUncommitted => self.high_watermark(),
-            Isolation::ReadCommitted => self.last_stable_offset(),
-            Isolation::LogEnd => self.log_end_offset(),
-        };
-        let behind = query.isolation != Isolation::LogEnd && self.epoch_start() > self.high_watermark();
-        let log = self.log().clone();
-
-        let found = match query.spec {
-            OffsetSpec::Latest if behind => return Err(ReadError::OffsetNotAvailable),
-            OffsetSpec::Latest => {
-                let leader_epoch = self.leader_epoch();
-                return Ok(Some(ListedOffset { timestamp: -1, offset: limit, leader_epoch }));
-            }
-            OffsetSpec::LatestTiered => return Ok(None),
-            OffsetSpec::Earliest | OffsetSpec::EarliestLocal => return self.earliest_offset().await.map(Some),
-            OffsetSpec::MaxTimestamp => run_blocking(move || Ok(log.max_timestamp()?)).await?,
-            OffsetSpec::Timestamp(target) => run_blocking(move || Ok(log.offset_for_timestamp(target)?)).await?,
-        };
-
-        match found {
-            Some(TimestampOffset { timestamp, offset, leader_epoch }) if offset < limit => {
-                Ok(Some(ListedOffset { timestamp, offset, leader_epoch }))
-            }
-            _ if behind => Err(ReadError::OffsetNotAvailable),
-            _ => Ok(None),
-        }
-    }
-
-    /// Changes threads only to load the log's state, because a request can name thousands of partitions.
-    async fn earliest_offset(&self) -> Result<ListedOffset, ReadError> {
-        let start = || self.log().try_start_and_epoch(self.led_epoch());
-        if start().is_none() {
-            let log = self.log().clone();
-            run_blocking(move || Ok(log.load()?)).await?;
-        }
-        // A truncation can discard the state again. Clients retry.
-        let (offset, leader_epoch) = start().ok_or(ReadError::OffsetNotAvailable)?;
-        Ok(ListedOffset { timestamp: -1, offset, leader_epoch })
-    }
-
     /// The active producers, sorted by id.
     pub async fn producers(&self) -> Result<Vec<ProducerInfo>, ReadError> {
         let log = self.log().clone();
         let producers = run_blocking(move || Ok(log.producers()?)).await?;
         Ok(producers.into_iter().map(|(id, producer)| ProducerInfo::new(id, &producer)).collect())
     }
-
-    /// Advances the log start offset to `offset`, or to the high watermark for −1. Returns the new log start offset.
-    pub async fn delete_records(&self, offset: i64) -> Result<i64, DeleteRecordsError> {
-        let policy = self.log().config().cleanup_policy;
-        if self.is_leader() && policy.compact && !policy.delete {
-            return Err(DeleteRecordsError::NotDeletable);
-        }
-        self.trim(offset).await
-    }
-
-    /// As [`Partition::delete_records`], regardless of `cleanup.policy`.
-    pub async fn trim(&self, offset: i64) -> Result<i64, DeleteRecordsError> {
-        if !self.is_leader() {
-            return Err(DeleteRecordsError::NotLeader);
-        }
-
-        let log = self.log().clone();
-        let high_watermark = self.high_watermark();
-        let to = if offset == -1 { high_watermark } else { offset };
-        if to < 0 || to > high_watermark {
-            return Err(DeleteRecordsError::OutOfRange { offset, high_watermark });
-        }
-
-        let moved = run_blocking(move || {
-            log.set_log_start(to)?;
-            Ok(log.log_start())
-        });
-        let moved = moved.await;
-        self.progress().log_start_moved();
-        moved.map_err(|error| match error {
-            ReadError::Storage(error) => DeleteRecordsError::Storage(error),
-            _ => DeleteRecordsError::NotLeader,
-        })
-    }
 }
 
 enum ReadStep {
     Done(FetchData),
     Disk(FetchData, ReadSpec),
+    /// The result of a read from the bucket, with its aborted transactions.
+    Remote(FetchData),
+    /// No record exists before this offset.
+    SkipTo(i64),
     /// The log's state must be loaded first.
     Load,
 }

@@ -34,7 +34,15 @@ impl Recopy {
             end = partition.log_end_offset(),
             "the local log is damaged, or compaction has outdated it; copying the partition again from the leader"
         );
-        Ok(Recopy { partition: partition.clone(), replacement, observer, start, common_end })
+        let copy = Recopy { partition: partition.clone(), replacement, observer, start, common_end };
+
+        let seed = partition.shared().pending.seeds.lock().remove(&partition.key());
+        let head = partition.log().remote_head();
+        if let Some(seed) = seed.filter(|seed| seed.offset > start && head.is_some_and(|head| seed.offset <= head.end))
+        {
+            copy.replacement.start_at(seed.offset, seed.state)?;
+        }
+        Ok(copy)
     }
 
     pub fn log_start(&self) -> i64 {

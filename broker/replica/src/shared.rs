@@ -1,8 +1,8 @@
 //! State shared by all partitions of a broker: settings, broker liveness and the queue of ISR changes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use millrace_log::{LogManager, PartitionKey};
 use millrace_metadata::{Image, NodeId};
@@ -10,6 +10,8 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
 use crate::conflicts::Conflicts;
+use crate::pending_work::PendingWork;
+use crate::remote_log::RemoteLog;
 
 /// Kafka's replication settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,6 +28,8 @@ pub struct ReplicationSettings {
     pub checkpoint_interval_ms: u64,
     /// `replica.alter.log.dirs.io.max.bytes.per.second`: total for all directory moves; `None` is unlimited.
     pub move_rate: Option<u64>,
+    /// `follower.fetch.last.tiered.offset.enable`
+    pub follower_skips_uploaded: bool,
 }
 
 impl Default for ReplicationSettings {
@@ -38,6 +42,7 @@ impl Default for ReplicationSettings {
             fetch_backoff_ms: 1_000,
             checkpoint_interval_ms: 5_000,
             move_rate: None,
+            follower_skips_uploaded: true,
         }
     }
 }
@@ -90,6 +95,9 @@ pub(crate) struct Shared {
     /// A client waits for a leader's report to the controller.
     pub report_due: Notify,
     pub image_changed: Notify,
+    /// Unset if tiered storage is off.
+    pub remote: OnceLock<Arc<dyn RemoteLog>>,
+    pub pending: PendingWork,
 }
 
 impl Shared {
@@ -106,6 +114,8 @@ impl Shared {
             conflicts: Conflicts::default(),
             report_due: Notify::new(),
             image_changed: Notify::new(),
+            remote: OnceLock::new(),
+            pending: PendingWork::default(),
         })
     }
 

@@ -13,6 +13,7 @@ use crate::quota::QuotaChange;
 use crate::record::{BrokerRegistration, ConfigResource, ControllerRegistration, Nodes};
 use crate::replica_logs::LogReport;
 use crate::scram::ScramCredential;
+use crate::tiering::TieringCommand;
 
 /// A topic to create.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -274,6 +275,11 @@ pub enum Command {
     AlterDocuments {
         changes: Vec<DocumentChange>,
     },
+    Tiering {
+        broker: NodeId,
+        broker_epoch: i64,
+        command: TieringCommand,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -357,6 +363,7 @@ pub enum Reply {
     Operation(Result<i64, ApiError>),
     /// `INVALID_UPDATE_VERSION` if a document does not have the expected version.
     AlterDocuments(Result<(), ApiError>),
+    Tiering(Result<(), ApiError>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -60,6 +60,8 @@ pub const BATCH_PLACES: i16 = 12;
 pub const KEYS_AND_POLICIES: i16 = 13;
 /// The [`MILLRACE_VERSION`] level that adds lease tables, event source mappings and stream tags in sequence numbers.
 pub const STREAM_CONSUMERS: i16 = 14;
+/// The [`MILLRACE_VERSION`] level that adds tiered storage.
+pub const TIERED_STORAGE: i16 = 15;
 
 /// Kafka's feature for consumer groups (KIP-848). Earlier versions would ignore their records.
 pub const GROUP_VERSION: &str = "group.version";
@@ -76,7 +78,7 @@ pub const TABLE: &[Feature] = &[
     Feature { name: ELIGIBLE_LEADER_REPLICAS, min: 0, max: 1, default: 1 },
     Feature { name: GROUP_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: METADATA_VERSION, min: 7, max: 30, default: 30 },
-    Feature { name: MILLRACE_VERSION, min: 0, max: STREAM_CONSUMERS, default: STREAM_CONSUMERS },
+    Feature { name: MILLRACE_VERSION, min: 0, max: TIERED_STORAGE, default: TIERED_STORAGE },
     Feature { name: SHARE_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: STREAMS_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: TRANSACTION_VERSION, min: 0, max: 2, default: 2 },
@@ -169,6 +171,7 @@ pub fn required_level(record: &Record) -> Option<(&'static str, i16)> {
         | Record::Drained { .. } => Some((MILLRACE_VERSION, CONFIGURATIONS)),
         Record::Document(_) | Record::RemoveDocument { .. } => Some((MILLRACE_VERSION, DOCUMENTS)),
         Record::ReplicaLogs { .. } => Some((MILLRACE_VERSION, LOG_REPORTS)),
+        Record::BucketClaim(_) | Record::RemoteHead { .. } => Some((MILLRACE_VERSION, TIERED_STORAGE)),
         Record::Partition { partition, .. } if !partition.elr.is_empty() => Some((ELIGIBLE_LEADER_REPLICAS, 1)),
         Record::PartitionChange { delta, .. } if non_empty(&delta.elr) || non_empty(&delta.last_known_elr) => {
             Some((ELIGIBLE_LEADER_REPLICAS, 1))

@@ -9,11 +9,13 @@ use rpds::{QueueSync, RedBlackTreeMapSync};
 
 use crate::acl_set::AclSet;
 pub use crate::config::ConfigMap;
+use crate::config::parse_bool;
 use crate::delegation_token::DelegationTokens;
 use crate::document::{Document, Documents, LEASE_TABLES_KEY, TopicOwner};
 use crate::ids::{DirId, IncarnationId, NodeId, TopicId};
 use crate::limits::DELETED_TOPICS_KEPT;
 use crate::named_config::{Configurations, RevisionId};
+use crate::names::is_internal;
 use crate::operation::{Operations, ReplicaLocation};
 use crate::partition::PartitionDelta;
 pub use crate::partition::PartitionImage;
@@ -23,6 +25,7 @@ use crate::record::{
 };
 use crate::replica_logs::ReplicaLogs;
 use crate::scram::ScramUsers;
+use crate::tiering::{REMOTE_STORAGE_ENABLE, RemoteHead, Tiering};
 use crate::tracked_map::TrackedMap;
 
 /// A registered broker.
@@ -116,6 +119,7 @@ pub struct Image {
     /// Has no entry for a partition without reports.
     replica_logs: RedBlackTreeMapSync<(TopicId, i32), ReplicaLogs>,
     deleted_topics: QueueSync<TopicId>,
+    tiering: Tiering,
 }
 
 impl Image {
@@ -309,6 +313,20 @@ impl Image {
         self.replica_logs.iter()
     }
 
+    pub fn tiering(&self) -> &Tiering {
+        &self.tiering
+    }
+
+    /// Whether the topic has `remote.storage.enable`.
+    pub fn is_tiered(&self, topic: &str) -> bool {
+        self.tiering.has_topics() && enables_tiering(self.topic_config(topic))
+    }
+
+    /// Whether the topic is tiered, or is an internal topic that a restore of the tiered ones needs.
+    pub fn is_uploaded(&self, topic: &str) -> bool {
+        (self.tiering.has_topics() && is_internal(topic)) || self.is_tiered(topic)
+    }
+
     /// Applies one record. This cannot fail: a record that refers to an unknown entity changes nothing.
     pub fn apply(&mut self, record: &Record) {
         match record {
@@ -389,6 +407,8 @@ impl Image {
             Record::Drained { location, drained: false } => _ = Arc::make_mut(&mut self.drained).remove(location),
             Record::Document(document) => self.set_document(document),
             Record::RemoveDocument { key } => self.documents.remove(key),
+            Record::BucketClaim(claim) => self.tiering.claim = Some(**claim),
+            Record::RemoteHead { topic, index, head } => self.set_remote_head((*topic, *index), head.as_deref()),
         }
     }
 
@@ -412,6 +432,13 @@ impl Image {
             self.replica_logs.remove_mut(&key);
         } else if self.partition_by_id(key).is_some() {
             self.replica_logs.insert_mut(key, logs);
+        }
+    }
+
+    fn set_remote_head(&mut self, key: (TopicId, i32), head: Option<&RemoteHead>) {
+        match head.filter(|_| self.partition_by_id(key).is_some()) {
+            Some(head) => self.tiering.heads.insert(key, Arc::new(head.clone())),
+            None => self.tiering.heads.remove(&key),
         }
     }
 
@@ -465,6 +492,11 @@ impl Image {
             for (index, _) in (0..).zip(&topic.partitions) {
                 self.replica_logs.remove_mut(&(*id, index));
             }
+            self.tiering.remove_heads(*id);
+            if self.is_tiered(&topic.name) {
+                self.tiering.remove_topic();
+            }
+
             self.topics.remove(id);
             self.names.remove_mut(&*topic.name);
             self.configs.remove(&ConfigResource::topic(&*topic.name));
@@ -499,12 +531,33 @@ impl Image {
             self.group_config_count -= usize::from(self.configs.contains_key(resource));
         }
 
+        let was_tiered = enables_tiering(self.configs.get(resource));
         if map.is_empty() {
             self.configs.remove(resource);
         } else {
             self.configs.insert(resource.clone(), Arc::new(map));
         }
+
+        if resource.kind == ResourceKind::Topic && was_tiered != enables_tiering(self.configs.get(resource)) {
+            self.switch_tiering(&resource.name, !was_tiered);
+        }
     }
+
+    fn switch_tiering(&mut self, topic: &str, is_on: bool) {
+        if is_on {
+            self.tiering.topic_count += 1;
+            return;
+        }
+
+        self.tiering.remove_topic();
+        if let Some(id) = self.topic_id(topic).filter(|_| !is_internal(topic)) {
+            self.tiering.remove_heads(id);
+        }
+    }
+}
+
+fn enables_tiering(config: Option<&Arc<ConfigMap>>) -> bool {
+    config.and_then(|values| parse_bool(values.get(REMOTE_STORAGE_ENABLE)?)) == Some(true)
 }
 
 /// Adds (`step` 1) or removes (−1) the replicas of one partition.

@@ -28,6 +28,7 @@ pub mod record;
 pub mod replica_logs;
 pub mod scram;
 pub mod text;
+pub mod tiering;
 mod tracked_map;
 mod voter_address;
 

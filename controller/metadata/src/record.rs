@@ -16,6 +16,7 @@ pub use crate::partition::{Dirs, PartitionDelta};
 use crate::quota::ClientQuota;
 use crate::replica_logs::ReplicaLogs;
 use crate::scram::{Decoy, ScramMechanism, ScramUser};
+use crate::tiering::{BucketClaim, RemoteHead};
 
 numbered! {
     /// The type of a config resource, with Kafka's wire codes.
@@ -217,6 +218,13 @@ pub enum Record {
         topic: TopicId,
         index: i32,
         logs: Box<ReplicaLogs>,
+    },
+    BucketClaim(Box<BucketClaim>),
+    /// Replaces or removes the head of an uploaded partition. Changes no epoch.
+    RemoteHead {
+        topic: TopicId,
+        index: i32,
+        head: Option<Box<RemoteHead>>,
     },
 }
 

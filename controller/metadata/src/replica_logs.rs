@@ -224,7 +224,8 @@ pub enum LogStatus {
     End { log: LogSummary, has_waited: bool },
     /// A provisional leader has appended records, and asks for its confirmation.
     Appended,
-    /// The leader has deleted the records below `start`, so a replica that takes over must delete them too.
+    /// The leader deletes the records below `start`, so a replica that takes over must delete them too. This also
+    /// deletes uploaded records.
     Trimmed { start: i64 },
     /// See [`CleanerProgress`].
     Cleaned { clean_end: i64, is_waiting: bool },

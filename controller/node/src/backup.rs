@@ -22,6 +22,9 @@ pub fn export_metadata(image: &Image) -> Result<Vec<u8>, ApiError> {
         if let Record::Counters { features_index, .. } = &mut record {
             *features_index = 1;
         }
+        if let Record::BucketClaim(claim) = &mut record {
+            claim.is_rolled_back = true;
+        }
         record_to_pb(&record)
     });
 

@@ -53,6 +53,7 @@ oneof! {
     Configuration { command, validate_only }
         <=> Configuration(pb::ConfigurationCommand { action: command, validate_only }),
     AlterDocuments { changes } <=> AlterDocuments(pb::AlterDocuments { changes }),
+    Tiering { broker, broker_epoch, command } <=> Tiering(pb::TieringCommand { broker, broker_epoch, action: command }),
     ;
     to_pb {
         Command::Operation { command, validate_only } => Kind::Operation(pb::OperationCommand {

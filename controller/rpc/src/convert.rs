@@ -27,7 +27,7 @@ macro_rules! unchanged {
     };
 }
 
-unchanged!(bool, i32, i64, u64, String);
+unchanged!(bool, i32, i64, u32, u64, String);
 
 macro_rules! widened {
     ($($type:ty => $wide:ty),*) => {

@@ -18,6 +18,7 @@ mod samples;
 mod scram;
 #[cfg(test)]
 mod tests;
+mod tiering;
 mod version;
 
 /// Types and services that the `.proto` files define.

@@ -81,6 +81,8 @@ oneof! {
     Document(document) <=> Document(document),
     RemoveDocument { key } <=> RemoveDocument(key),
     ReplicaLogs { topic, index, logs } <=> ReplicaLogs(pb::PartitionLogs { topic, index, logs }),
+    BucketClaim(claim) <=> BucketClaim(claim),
+    RemoteHead { topic, index, head } <=> RemoteHead(pb::PartitionHead { topic, index, head }),
     ;
     to_pb {
         Record::PartitionChange { topic, index, delta } => {

@@ -45,6 +45,7 @@ oneof! {
     AlterPartition(result) <=> AlterPartition(result),
     AssignReplicasToDirs(result) <=> AssignDirs(result),
     ReportLogs(result) <=> ReportLogs(result),
+    Tiering(result) <=> Tiering(result),
     RegisterController(result) <=> RegisterController(result),
     CreateAcls(each) <=> CreateAcls(pb::Outcomes { each }),
     DeleteAcls(filters) <=> DeleteAcls(pb::RemovedAcls { filters }),

@@ -12,6 +12,9 @@ use millrace_metadata::operation::{
 use millrace_metadata::replica_logs::{
     Candidate, CleanerProgress, LogComparison, LogPosition, LogReport, LogStatus, LogSummary, ReplicaLogs,
 };
+use millrace_metadata::tiering::{
+    BucketClaim, Generation, HeadUpdate, Location, ObjectId, RemoteHead, RestorePoint, TieringCommand,
+};
 use millrace_metadata::{Command, DirId, Record};
 
 fn revision(number: i32) -> RevisionId {
@@ -95,6 +98,18 @@ pub fn records() -> Vec<Record> {
         })),
         Record::RemoveDocument { key: "k".into() },
         replica_logs(),
+        Record::BucketClaim(Box::new(BucketClaim {
+            generation: GENERATION,
+            token: 3,
+            opened_ms: 4,
+            is_rolled_back: true,
+        })),
+        Record::RemoteHead {
+            topic: millrace_metadata::TopicId([7; 16]),
+            index: 8,
+            head: Some(Box::new(remote_head())),
+        },
+        Record::RemoteHead { topic: millrace_metadata::TopicId([7; 16]), index: 8, head: None },
     ];
 
     operations.chain(others).collect()
@@ -149,6 +164,40 @@ pub fn commands() -> impl Iterator<Item = Command> {
         .into_iter()
         .chain(operations)
         .chain([Command::AlterDocuments { changes: vec![change] }, report_logs()])
+        .chain(tiering_commands())
+}
+
+const GENERATION: Generation = Generation { incarnation: 1, number: 2 };
+
+fn remote_head() -> RemoteHead {
+    let object = ObjectId { generation: GENERATION, writer: u64::MAX, counter: 3 };
+    let root = Some(Location { object, offset: 4, len: 5, checksum: u32::MAX });
+    RemoteHead {
+        end: 9,
+        last_epoch: 6,
+        root,
+        bytes: 7,
+        restore: Some(RestorePoint { root, end: 10 }),
+        ..RemoteHead::empty(1, 2, 8)
+    }
+}
+
+fn tiering_commands() -> [Command; 4] {
+    let update = HeadUpdate {
+        topic: millrace_metadata::TopicId([7; 16]),
+        partition: 1,
+        leader_epoch: 2,
+        expected: 3,
+        head: Some(remote_head()),
+        generation: Some(GENERATION),
+    };
+    let commands = [
+        TieringCommand::Begin,
+        TieringCommand::Reclaim { incarnation: 4 },
+        TieringCommand::OpenGeneration { generation: GENERATION },
+        TieringCommand::Commit { updates: vec![update] },
+    ];
+    commands.map(|command| Command::Tiering { broker: 1, broker_epoch: 2, command })
 }
 
 fn log_summary() -> LogSummary {

@@ -11,7 +11,7 @@ use millrace_metadata::{ApiError, ConfigResource, ErrorCode, Image, Record, Reso
 
 use crate::election::sweep_topics;
 use crate::validation::{distinct, invalid_request, limit_reached};
-use crate::{Defaults, Draft, maintenance};
+use crate::{Defaults, Draft, maintenance, tiering};
 
 const MIN_ISR: &str = "min.insync.replicas";
 const UNCLEAN: &str = "unclean.leader.election.enable";
@@ -52,7 +52,7 @@ fn alter_one(draft: &mut Draft, change: &ConfigChange, defaults: &Defaults) -> R
     }
 
     check_min_isr_scope(resource, &before, &after)?;
-    validate(resource, &after, touched.iter(), defaults)?;
+    validate(draft.image(), resource, &after, touched.iter(), defaults)?;
     exists(draft.image(), resource)?;
     check_stream_settings(draft.image(), resource, &before, &after)?;
 
@@ -192,6 +192,7 @@ fn list_default(resource: &ConfigResource, key: &str, defaults: &Defaults) -> Op
 
 /// Validates a resource's name and resulting values. `altered` lists the keys that the request changes.
 pub(crate) fn validate<'a>(
+    image: &Image,
     resource: &ConfigResource,
     values: &Values,
     altered: impl Iterator<Item = &'a String>,
@@ -204,8 +205,9 @@ pub(crate) fn validate<'a>(
         }
     }
     if resource.kind == ResourceKind::Topic {
-        let consistent = config::check_consistency(&TopicConfig::resolve(values, &defaults.topic));
-        consistent.map_err(|why| ApiError::new(ErrorCode::InvalidConfig, why))?;
+        let config = TopicConfig::resolve(values, &defaults.topic);
+        tiering::check_topic(image, &resource.name, &config)?;
+        config::check_consistency(&config).map_err(|why| ApiError::new(ErrorCode::InvalidConfig, why))?;
     }
     Ok(())
 }

@@ -75,7 +75,7 @@ fn create_one(
         return Err(ApiError::new(ErrorCode::InvalidTopicException, text));
     }
 
-    let configs = check_configs(topic, cx)?;
+    let configs = check_configs(draft.image(), topic, cx)?;
     let parts = if topic.assignments.is_empty() {
         automatic(draft.image(), topic, loads, cx)?
     } else {
@@ -113,7 +113,7 @@ fn new_id(image: &Image, cx: &mut Cx<'_>) -> TopicId {
     }
 }
 
-fn check_configs(topic: &NewTopic, cx: &Cx<'_>) -> Result<BTreeMap<String, String>, ApiError> {
+fn check_configs(image: &Image, topic: &NewTopic, cx: &Cx<'_>) -> Result<BTreeMap<String, String>, ApiError> {
     let nulls: Vec<&str> = topic.configs.iter().filter(|(_, v)| v.is_none()).map(|(k, _)| k.as_str()).collect();
     if !nulls.is_empty() {
         let text = format!("Topic configs need a value: {}", nulls.join(","));
@@ -122,7 +122,7 @@ fn check_configs(topic: &NewTopic, cx: &Cx<'_>) -> Result<BTreeMap<String, Strin
     let values: BTreeMap<String, String> =
         topic.configs.iter().filter_map(|(k, v)| Some((k.clone(), v.clone()?))).collect();
     let resource = ConfigResource::new(ResourceKind::Topic, &topic.name);
-    configs::validate(&resource, &values, values.keys(), cx.defaults)?;
+    configs::validate(image, &resource, &values, values.keys(), cx.defaults)?;
     Ok(values)
 }
 

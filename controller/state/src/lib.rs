@@ -30,6 +30,7 @@ mod sessions;
 mod snapshot;
 #[cfg(test)]
 mod tests;
+mod tiering;
 mod validation;
 
 use millrace_metadata::config::BrokerDefaults;
@@ -173,6 +174,9 @@ pub fn decide_into(draft: &mut Draft, command: &Command, cx: &mut Cx<'_>) -> Rep
             let result = documents::alter(draft, changes, cx);
             operations::forget_deleted_topics(draft, cx.wall_ms);
             Reply::AlterDocuments(result)
+        }
+        Command::Tiering { broker, broker_epoch, command } => {
+            Reply::Tiering(tiering::decide(draft, *broker, *broker_epoch, command, cx))
         }
     }
 }

@@ -8,7 +8,7 @@ use millrace_metadata::{ApiError, NodeId, PartitionImage, Record};
 
 use crate::draft::elr_enabled;
 use crate::partition_change::ChangeBuilder;
-use crate::{Defaults, Draft};
+use crate::{Defaults, Draft, tiering};
 
 /// Ignores outdated reports. A broker reports again until the image shows its report.
 pub(crate) fn report(
@@ -40,7 +40,12 @@ pub(crate) fn report(
                 add_candidate(&mut logs, Candidate { node, broker_epoch, log, has_waited });
             }
             LogStatus::Appended if node == partition.leader => confirm_leader(&mut logs),
-            LogStatus::Trimmed { start } if node == partition.leader => advance_start(&mut logs, start),
+            LogStatus::Trimmed { start } if node == partition.leader => {
+                advance_start(&mut logs, start);
+                if let Some(record) = tiering::advance_start(draft.image(), key, start) {
+                    draft.push(record);
+                }
+            }
             LogStatus::Appended | LogStatus::Trimmed { .. } => {}
             LogStatus::Cleaned { clean_end, is_waiting } => {
                 add_cleaner(&mut logs, partition, CleanerProgress { node, clean_end, is_waiting });

@@ -22,6 +22,7 @@ pub fn recovered_records(image: &Image, lost: &[NodeId]) -> impl Iterator<Item =
             Record::ProducerIds { next, .. } => *next = next.saturating_add(PRODUCER_ID_GAP),
             // The lost majority may have ended the comparison and let records commit.
             Record::ReplicaLogs { logs, .. } => logs.comparison = None,
+            Record::BucketClaim(claim) => claim.is_rolled_back = true,
             Record::Partition { partition, .. } => {
                 partition.leader_epoch = partition.leader_epoch.saturating_add(EPOCH_GAP.into());
                 partition.partition_epoch = partition.partition_epoch.saturating_add(EPOCH_GAP.into());

@@ -27,6 +27,7 @@ pub fn records(image: &Image) -> impl Iterator<Item = Record> + '_ {
         .chain(topics(image))
         .chain(replica_logs(image))
         .chain(configs(image))
+        .chain(tiering(image))
         .chain(image.acls().iter().map(|acl| Record::Acl(Box::new((**acl).clone()))))
         .chain(image.scram().decoy.map(|decoy| Record::ScramDecoy(Box::new(decoy))))
         .chain(scram_users(image))
@@ -41,6 +42,16 @@ pub fn records(image: &Image) -> impl Iterator<Item = Record> + '_ {
 fn replica_logs(image: &Image) -> impl Iterator<Item = Record> + '_ {
     let all = image.all_replica_logs();
     all.map(|(&(topic, index), logs)| Record::ReplicaLogs { topic, index, logs: Box::new(logs.clone()) })
+}
+
+fn tiering(image: &Image) -> impl Iterator<Item = Record> + '_ {
+    let claim = image.tiering().claim().map(|claim| Record::BucketClaim(Box::new(claim)));
+    let heads = image.tiering().heads().map(|(&(topic, index), head)| Record::RemoteHead {
+        topic,
+        index,
+        head: Some(Box::new((**head).clone())),
+    });
+    claim.into_iter().chain(heads)
 }
 
 fn configurations(image: &Image) -> impl Iterator<Item = Record> + '_ {

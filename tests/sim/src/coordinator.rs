@@ -217,7 +217,10 @@ fn commit_error(error: CommitError) -> LogError {
 fn read_error(error: &ReadError) -> LogError {
     match error {
         ReadError::Storage(error) => LogError::Storage(error.to_string()),
-        ReadError::OutOfRange { .. } | ReadError::OffsetNotAvailable => LogError::Unknown(error.to_string()),
+        ReadError::OutOfRange { .. }
+        | ReadError::OffsetNotAvailable
+        | ReadError::MovedToTieredStorage
+        | ReadError::Remote(_) => LogError::Unknown(error.to_string()),
         _ => LogError::NotLeader,
     }
 }

@@ -1,7 +1,9 @@
 //! ListOffsets (`ReplicaManager.fetchOffset`, `Partition.fetchOffsetForTimestamp`).
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use futures::future::join_all;
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::image::Image;
 use millrace_replica::{Isolation, OffsetQuery, OffsetSpec};
@@ -9,6 +11,7 @@ use millrace_security::{Granted, Operation};
 use millrace_wire::messages::list_offsets_request::ListOffsetsPartition;
 use millrace_wire::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
 use millrace_wire::messages::{ListOffsetsRequest, ListOffsetsResponse};
+use tokio::time::{Instant, timeout_at};
 
 use crate::{Cx, Response, error_codes};
 
@@ -19,7 +22,10 @@ const DEBUGGING: i32 = -2;
 const OFFSET_NOT_AVAILABLE: i16 = 5;
 const READ_COMMITTED: i8 = 1;
 
-/// Queries the partitions sequentially.
+/// Lookups of one topic that may wait for the bucket at a time.
+const CONCURRENT_LOOKUPS: usize = 16;
+
+/// Queries the partitions sequentially, unless they are tiered.
 pub fn handle(
     cx: Cx,
     request: ListOffsetsRequest,
@@ -33,6 +39,7 @@ pub fn handle(
                 (_, _) => Isolation::LogEnd,
             },
             any_replica: request.replica_id == DEBUGGING,
+            remote_deadline: remote_deadline(&cx, &request),
         };
 
         let mut response = ListOffsetsResponse::default();
@@ -40,13 +47,11 @@ pub fn handle(
             let mut out =
                 ListOffsetsTopicResponse { name: name.to_owned(), partitions: Vec::with_capacity(partitions.len()) };
             let granted = cx.authorize_topic(Operation::Describe, name);
-            for (index, requested) in partitions {
-                let found = match (&granted, requested) {
-                    (Err(error), _) => Err(*error),
-                    (Ok(_), Requested::Duplicate) => Err(ErrorCode::InvalidRequest),
-                    (Ok(topic), Requested::Once(requested)) => find(&cx, &image, &options, topic, requested).await,
-                };
-                out.partitions.push(result(index, found));
+            let partitions: Vec<_> = partitions.into_iter().collect();
+            for group in partitions.chunks(if image.is_tiered(name) { CONCURRENT_LOOKUPS } else { 1 }) {
+                let lookups =
+                    group.iter().map(|(index, requested)| lookup(&cx, &image, &options, &granted, *index, requested));
+                out.partitions.extend(join_all(lookups).await);
             }
 
             response.topics.push(out);
@@ -56,9 +61,34 @@ pub fn handle(
     }
 }
 
+async fn lookup(
+    cx: &Cx,
+    image: &Image,
+    options: &ReadOptions,
+    granted: &Result<Granted<&str>, ErrorCode>,
+    index: i32,
+    requested: &Requested<'_>,
+) -> ListOffsetsPartitionResponse {
+    let found = match (granted, requested) {
+        (Err(error), _) => Err(*error),
+        (Ok(_), Requested::Duplicate) => Err(ErrorCode::InvalidRequest),
+        (Ok(topic), Requested::Once(requested)) => find(cx, image, options, topic, requested).await,
+    };
+    result(index, found)
+}
+
+/// The request's own timeout (KIP-1075), or else the broker's.
+fn remote_deadline(cx: &Cx, request: &ListOffsetsRequest) -> Instant {
+    let requested_ms = u64::try_from(request.timeout_ms).ok().filter(|ms| *ms > 0);
+    let timeout_ms = requested_ms.unwrap_or(cx.broker.config.current().tiering.lookup_timeout_ms);
+    Instant::now() + Duration::from_millis(timeout_ms.min(u32::MAX.into()))
+}
+
 struct ReadOptions {
     isolation: Isolation,
     any_replica: bool,
+    /// When lookups in the bucket end.
+    remote_deadline: Instant,
 }
 
 /// The request for one partition. Duplicates are rejected.
@@ -88,8 +118,7 @@ fn offset_spec(timestamp: i64, version: i16) -> Option<OffsetSpec> {
         -3 => (OffsetSpec::MaxTimestamp, 7),
         -4 => (OffsetSpec::EarliestLocal, 8),
         -5 => (OffsetSpec::LatestTiered, 9),
-        // The earliest offset that waits for an upload (KIP-1023). Without tiered storage there is none.
-        -6 => (OffsetSpec::LatestTiered, 11),
+        -6 => (OffsetSpec::EarliestPendingUpload, 11),
         time if time >= 0 => (OffsetSpec::Timestamp(time), 1),
         _ => return None,
     };
@@ -119,7 +148,15 @@ async fn find(
         any_replica: options.any_replica,
     };
 
-    match partition.list_offset(query).await {
+    let lookup = partition.list_offset(query);
+    let may_use_bucket = matches!(spec, OffsetSpec::MaxTimestamp | OffsetSpec::Timestamp(_)) && image.is_tiered(topic);
+    let found = if may_use_bucket {
+        timeout_at(options.remote_deadline, lookup).await.map_err(|_| ErrorCode::RequestTimedOut)?
+    } else {
+        lookup.await
+    };
+
+    match found {
         Ok(Some(found)) => Ok((found.offset, found.timestamp, found.leader_epoch)),
         Ok(None) => Ok((-1, -1, -1)),
         Err(error) => Err(match error_codes::read(&error) {

@@ -4,6 +4,7 @@ use std::error::Error;
 use std::sync::Arc;
 
 use millrace_security::tls::{TlsError, TlsSettings, anonymous_client_config, client_config};
+use object_store::client::{HttpClient, HttpConnector};
 use reqwest::redirect::Policy;
 use reqwest::{ClientBuilder, Url};
 use rustls::{ClientConfig, RootCertStore};
@@ -28,6 +29,23 @@ pub fn verifying_tls(truststore: Option<&str>) -> Result<ClientConfig, TlsError>
         _ => None,
     });
     client_config(&settings).map(Arc::unwrap_or_clone)
+}
+
+/// Trusts the system's CAs, of which there may be none.
+pub fn system_tls() -> ClientConfig {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    anonymous_client_config(roots)
+}
+
+/// Makes `object_store` use one of these clients.
+#[derive(Debug, Clone)]
+pub struct Connector(pub reqwest::Client);
+
+impl HttpConnector for Connector {
+    fn connect(&self, _: &object_store::ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(self.0.clone()))
+    }
 }
 
 /// Trusts no server. `reqwest` needs a TLS configuration even for HTTP, and the host may have no CA certificates.

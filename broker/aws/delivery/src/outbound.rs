@@ -4,13 +4,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use millrace_aws::Encoding;
-use millrace_aws_client::http::{direct, root_cause};
-use millrace_security::tls::anonymous_client_config;
+use millrace_aws_client::http::{Connector, direct, root_cause, system_tls};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsAuthorizer, AwsCredentialProvider};
-use object_store::client::{HttpClient, HttpConnector};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
 use reqwest::header::{HeaderMap, HeaderValue};
-use reqwest::{Client, Method, StatusCode, Url};
+use reqwest::{Method, StatusCode, Url};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio_rustls::rustls;
@@ -76,16 +74,6 @@ impl Response {
     }
 }
 
-/// Makes `object_store` use our client, which follows no redirects.
-#[derive(Debug, Clone)]
-struct Connector(Client);
-
-impl HttpConnector for Connector {
-    fn connect(&self, _: &object_store::ClientOptions) -> object_store::Result<HttpClient> {
-        Ok(HttpClient::new(self.0.clone()))
-    }
-}
-
 pub struct Outbound {
     pub settings: Settings,
     pub tls: rustls::ClientConfig,
@@ -97,9 +85,7 @@ pub struct Outbound {
 impl Outbound {
     /// Reads the system's CA certificates and the `AWS_*` variables. It sends nothing.
     pub fn new(settings: Settings) -> Result<Outbound, String> {
-        let mut roots = rustls::RootCertStore::empty();
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        let tls = anonymous_client_config(roots);
+        let tls = system_tls();
 
         let client = direct(tls.clone())
             .connect_timeout(CONNECT_TIMEOUT)

@@ -23,6 +23,7 @@ use millrace_transactions::{ProducerIds, TransactionCoordinator};
 use tokio::sync::{Semaphore, watch};
 
 use crate::aws_consumers::AwsConsumers;
+use crate::bucket::Tiering;
 use crate::clock::Clock;
 use crate::fetch_sessions::FetchSessions;
 use crate::logging::Loggers;
@@ -77,6 +78,8 @@ pub struct Broker {
     pub validation_permits: Arc<Semaphore>,
     pub storage: Arc<StorageHealth>,
     pub backups: Backups,
+    /// `None` if tiered storage is off.
+    pub tiering: Option<Arc<Tiering>>,
     pub tls: Arc<TlsListeners>,
 }
 

@@ -129,7 +129,10 @@ fn read_error(error: &ReadError) -> LogError {
         | ReadError::FencedEpoch { .. }
         | ReadError::UnknownEpoch { .. }
         | ReadError::UnknownReplica { .. } => LogError::NotLeader,
-        ReadError::OutOfRange { .. } | ReadError::OffsetNotAvailable => LogError::Unknown(error.to_string()),
+        ReadError::OutOfRange { .. }
+        | ReadError::OffsetNotAvailable
+        | ReadError::MovedToTieredStorage
+        | ReadError::Remote(_) => LogError::Unknown(error.to_string()),
         ReadError::Storage(error) => LogError::Storage(error.to_string()),
     }
 }

@@ -65,6 +65,7 @@ pub fn configure(replicas: &ReplicaManager, config: &BrokerConfig) {
         fetch_backoff_ms: i64::from(settings.backoff_ms),
         checkpoint_interval_ms: settings.checkpoint_interval_ms,
         move_rate: settings.move_rate,
+        follower_skips_uploaded: config.tiering.follower_skips_uploaded,
     });
 }
 

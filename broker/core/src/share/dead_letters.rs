@@ -9,7 +9,7 @@ use millrace_client::inter_broker::produce;
 use millrace_metadata::command::{Command, NewTopic};
 use millrace_metadata::config::parse_bool;
 use millrace_metadata::image::TopicImage;
-use millrace_replica::{AppendCx, Origin};
+use millrace_replica::{AppendCx, DelayedFetch, Origin};
 use millrace_share::dead_letter::{self, Source};
 use millrace_share::{DeadLetters, Rules};
 use millrace_tasks::Backoff;
@@ -65,8 +65,7 @@ async fn write(
 ) -> Result<Vec<DeadLetters>, String> {
     let Some(name) = &rules.dead_letter_topic else { return Ok(pending) };
     let topic = usable_topic(broker, name).await?;
-    let data = fetch::read(&hosted.replica, pending[0].first, READ_BYTES, true, false).await;
-    let batches: Vec<Bytes> = data.map_err(|error| error.to_string())?.batches;
+    let batches = read(hosted, pending[0].first).await?;
     let source = Source {
         group: hosted.key.group.clone(),
         topic: hosted.replica.topic().clone(),
@@ -83,6 +82,21 @@ async fn write(
         append(broker, &topic, hosted.key.partition % topic.partitions.len().max(1) as i32, batch).await?;
     }
     if covered.is_empty() { Err("the records are not readable yet".to_owned()) } else { Ok(covered) }
+}
+
+/// Waits for records that are only in the bucket.
+async fn read(hosted: &Hosted, offset: i64) -> Result<Vec<Bytes>, String> {
+    loop {
+        let data =
+            fetch::read(&hosted.replica, offset, READ_BYTES, true, false).await.map_err(|error| error.to_string())?;
+        if !data.awaits_remote {
+            return Ok(data.batches);
+        }
+
+        let loaded = DelayedFetch::new(1);
+        hosted.replica.watch(&loaded, data.seen);
+        let _ = tokio::time::timeout(MAX_BACKOFF, loaded.woken()).await;
+    }
 }
 
 /// Whoever may configure a group must not be able to write to any topic, so the topic has to consent.

@@ -172,7 +172,7 @@ impl Fetch<'_> {
                 waiter.fire();
                 return Ok(Delivered::default());
             }
-            Err(ReadError::Storage(_)) => return Err(ErrorCode::KafkaStorageError),
+            Err(ReadError::Storage(_) | ReadError::Remote(_)) => return Err(ErrorCode::KafkaStorageError),
             Err(_) => return Err(ErrorCode::NotLeaderOrFollower),
         };
 

@@ -89,7 +89,7 @@ async fn reset_offset(broker: &Broker, hosted: &Hosted, reset: OffsetReset) -> R
             // Every record is older.
             Ok(None) => spec = OffsetSpec::Latest,
             Err(ReadError::OffsetNotAvailable) => tokio::time::sleep(RETRY_BACKOFF).await,
-            Err(ReadError::Storage(_)) => return Err(ErrorCode::KafkaStorageError),
+            Err(ReadError::Storage(_) | ReadError::Remote(_)) => return Err(ErrorCode::KafkaStorageError),
             Err(_) => return Err(ErrorCode::NotLeaderOrFollower),
         }
     }

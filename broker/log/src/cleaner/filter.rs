@@ -58,6 +58,8 @@ pub struct Progress {
     pub removed_markers: Vec<i64>,
     /// The earliest delete horizon that is still ahead.
     pub next_horizon_ms: i64,
+    /// The offset of the first batch that awaits its horizon.
+    pub first_scheduled: Option<i64>,
     /// Reused for each batch.
     keep: Vec<bool>,
     pub records: Vec<Hashed>,
@@ -70,6 +72,7 @@ impl Default for Progress {
             leader_epoch: -1,
             removed_markers: Vec::new(),
             next_horizon_ms: NEVER,
+            first_scheduled: None,
             keep: Vec::new(),
             records: Vec::new(),
         }
@@ -185,6 +188,7 @@ impl BatchFilter {
     fn schedule_deletion(&mut self, batch: BatchView<'_>) -> i64 {
         let horizon = batch.delete_horizon().unwrap_or(self.now_ms.saturating_add(self.delete_retention_ms));
         self.progress.next_horizon_ms = self.progress.next_horizon_ms.min(horizon);
+        self.progress.first_scheduled.get_or_insert(batch.base_offset());
         horizon
     }
 }

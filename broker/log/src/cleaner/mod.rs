@@ -5,6 +5,7 @@ mod aborted;
 mod filter;
 mod key_map;
 mod plan;
+mod remote;
 mod sorter;
 mod survivors;
 
@@ -16,6 +17,7 @@ use millrace_records::{BatchView, DecodeError};
 use millrace_store::{Batch, BatchMeta, KvBatch, ReadSpec, StoreError};
 
 pub use plan::{CleaningBounds, CleaningPlan};
+pub use remote::RemotePass;
 
 use crate::partition_log::{LogLocation, PartitionLog, stored_batch};
 use crate::rows;

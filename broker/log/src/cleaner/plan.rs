@@ -187,28 +187,6 @@ impl PartitionLog {
         Ok(Checkpoint::load(&self.location())?.next_horizon_ms <= now_ms)
     }
 
-    /// Bytes of the batches that end in `[from, until)`.
-    fn bytes_between(&self, mut from: i64, until: i64) -> Result<u64, StoreError> {
-        let mut bytes = 0;
-        while from < until {
-            let extents = self.extents(from, CHUNK)?;
-            let Some(last) = extents.last() else { break };
-            for extent in extents.iter().filter(|extent| extent.first_offset < until) {
-                let range = from.max(extent.first_offset)..until.min(extent.last_offset + 1);
-                bytes += if range == (extent.first_offset..extent.last_offset + 1) {
-                    extent.bytes
-                } else {
-                    let batches = self.index(range.start, CHUNK)?.into_iter();
-                    batches.filter(|batch| range.contains(&batch.last_offset)).map(|batch| u64::from(batch.size)).sum()
-                };
-            }
-
-            from = last.last_offset + 1;
-        }
-
-        Ok(bytes)
-    }
-
     /// The start of the first batch in the range with a record after `newest_ms`, or else the range's end. A batch
     /// without timestamps is newer unless it lies below `old_end`.
     fn first_newer(

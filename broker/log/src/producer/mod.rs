@@ -200,6 +200,24 @@ impl Producer {
         }
     }
 
+    /// Continues this state with `later`, which was derived from later batches alone.
+    pub(crate) fn followed_by(&self, later: &Producer) -> Producer {
+        let mut merged = *later;
+        if later.coordinator_epoch == NO_COORDINATOR_EPOCH {
+            merged.coordinator_epoch = self.coordinator_epoch;
+        }
+
+        if later.epoch == self.epoch {
+            let kept = self.batches().len().min(WINDOW - later.batches().len());
+            let batches = self.batches()[self.batches().len() - kept..].iter().chain(later.batches());
+            for (slot, batch) in merged.batches.iter_mut().zip(batches) {
+                *slot = *batch;
+            }
+            merged.len += kept as u8;
+        }
+        merged
+    }
+
     pub fn is_expired(&self, now_ms: i64, expiration_ms: i64) -> bool {
         self.txn_first_offset < 0 && now_ms.saturating_sub(self.last_timestamp) >= expiration_ms
     }

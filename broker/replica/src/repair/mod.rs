@@ -45,6 +45,20 @@ impl PartitionRepair {
         }
     }
 
+    /// Removes the damage that the bucket has a copy of, so that reads go there.
+    fn evict_uploaded(&mut self, replicas: &ReplicaManager, key: PartitionKey) {
+        let Ok(partition) = replicas.partition_by_id(&key.0, key.1) else { return };
+
+        self.extents.retain(|extent| {
+            let offsets = extent.damage.offsets();
+            let is_evicted = partition.evict_damaged(*offsets.end());
+            if is_evicted {
+                tracing::warn!(topic = %partition.topic(), partition = key.1, ?offsets, "evicted damaged records, which the bucket has");
+            }
+            !is_evicted
+        });
+    }
+
     /// Whether this broker leads, and has damage that it cannot remove as the leader.
     fn must_resign(&self, replicas: &ReplicaManager, (topic, index): PartitionKey, now_ms: i64) -> bool {
         let Ok(partition) = replicas.partition_by_id(&topic, index) else { return false };
@@ -71,6 +85,12 @@ impl Repairs {
             let mut repair = previous.remove(&key).unwrap_or_else(|| PartitionRepair::new(now_ms));
             repair.extents = extents;
             repair.has_no_copy |= known.replicas.len() == 1;
+            if repair.has_no_copy {
+                repair.evict_uploaded(replicas, key);
+            }
+            if repair.extents.is_empty() {
+                continue;
+            }
 
             // The damage can keep followers out of the ISR. An ELR member has all committed records, so it can lead.
             if repair.must_resign(replicas, key, now_ms) && has_running_elr_member(&image, known) {
@@ -123,9 +143,9 @@ impl Repairs {
         repair.has_no_copy = attempt.outcome == Outcome::NoCopy;
         repair.needs_recopy = matches!(attempt.outcome, Outcome::Recopy(_));
 
-        if let Outcome::Recopy(log) = attempt.outcome
-            && let Ok(partition) = replicas.partition_by_id(&topic, index)
-        {
+        let Ok(partition) = replicas.partition_by_id(&topic, index) else { return };
+
+        if let Outcome::Recopy(log) = attempt.outcome {
             replicas.fetchers().recopy(&partition, log);
         }
     }

@@ -33,8 +33,10 @@ impl MetadataApplier {
         loop {
             let image = incoming.borrow_and_update().clone();
             self.apply(image).await;
-            if incoming.changed().await.is_err() {
-                return;
+            tokio::select! {
+                changed = incoming.changed() => if changed.is_err() { return },
+                // Its coordinator must load.
+                () = self.replicas.leader_rebuilt() => {}
             }
         }
     }

@@ -19,6 +19,7 @@ use futures::future::OptionFuture;
 use millrace_api::dispatch::Dispatcher;
 use millrace_config::{BrokerConfig, CONSOLE_LISTENER, LiveConfig, flush};
 use millrace_controller::{Controller, ControllerLink, StartError as ControllerError};
+use millrace_core::bucket::Tiering;
 use millrace_core::clock::Clock;
 use millrace_core::fetch_sessions::FetchSessions;
 use millrace_core::integrity::monitor::write_partition_lists;
@@ -92,6 +93,7 @@ struct Components {
     config: Arc<BrokerConfig>,
     controller: Arc<ControllerLink>,
     replicas: Arc<ReplicaManager>,
+    tiering: Option<Arc<Tiering>>,
     authorizer: Arc<Authorizer>,
     access_keys: Option<KeyFile>,
     quotas: Arc<Quotas>,
@@ -230,6 +232,7 @@ async fn open_components(
     let node_id = config.node_id;
     let replicas = tokio::task::spawn_blocking(move || ReplicaManager::start(ReplicaOptions { node_id, dirs })).await;
     let replicas = Arc::new(replicas.map_err(|error| StartError::part("partitions", error))?);
+    let tiering = Tiering::open(&live, &replicas).map_err(|error| StartError::part("rsm.config.url", error))?;
     let authorizer = config.authorizer.clone().map_or_else(Authorizer::allow_all, Authorizer::acls);
     let authorizer = Arc::new(authorizer.with_access_keys(access_keys.as_ref().map(|file| file.keys.clone())));
     let quotas = Arc::new(Quotas::new(config.quota_windows));
@@ -242,6 +245,7 @@ async fn open_components(
             config,
             controller,
             replicas,
+            tiering,
             authorizer,
             access_keys,
             quotas,
@@ -329,7 +333,7 @@ async fn serve(
     let live = base.live.clone();
     let follow_settings = move |server| options::follow_settings(live.clone(), server, sasl.clone());
     tasks.restarting("connection-limits", server.clone(), follow_settings);
-    start_storage_tasks(&mut tasks, &broker, &data);
+    start_storage_tasks(&mut tasks, &broker, &data).await;
     if let Some(file) = access_keys {
         tasks.critical("access-keys", file.follow());
     }
@@ -431,6 +435,7 @@ fn assemble(
         config: base.live.clone(),
         producer_ids: ProducerIds::new(ProducerIdBlocks::new(base.controller.clone(), config.node_id, epoch.clone())),
         epoch,
+        tiering: base.tiering.clone(),
         controller: base.controller.clone(),
         images: metadata.images,
         applied_index: metadata.applied_index,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use millrace_schema::{Format, Reader, Value, structure};
 
+use super::tiering::{DescribeTieringRequest, DescribeTieringResponse, TieringCutRequest, TieringCutResponse};
 use crate::declare::apis;
 
 /// The first extension API key.
@@ -19,6 +20,8 @@ apis! {
     LeaseTables: LeaseTablesRequest => LeaseTablesResponse, FIRST_KEY + 5, 0..=0, 0;
     DescribeAwsConsumers: DescribeAwsConsumersRequest => DescribeAwsConsumersResponse, FIRST_KEY + 6, 0..=0, 0;
     DescribeLag: DescribeLagRequest => DescribeLagResponse, FIRST_KEY + 7, 0..=0, 0;
+    DescribeTiering: DescribeTieringRequest => DescribeTieringResponse, FIRST_KEY + 8, 0..=0, 0;
+    TieringCut: TieringCutRequest => TieringCutResponse, FIRST_KEY + 9, 0..=0, 0;
 }
 
 structure! {

@@ -6,9 +6,11 @@
 
 mod marker_attempt;
 mod message;
+mod tiering;
 
 pub use marker_attempt::{MarkerAttempt, MarkerLeadership};
 pub use message::*;
+pub use tiering::*;
 
 /// The tagged field of a topic in a broker's AddPartitionsToTxn request that holds the sender's 16-byte id of the topic.
 pub const TXN_TOPIC_ID_TAG: i32 = 20_000;
@@ -51,6 +53,8 @@ mod tests {
             LeaseTablesRequest::KEY,
             DescribeAwsConsumersRequest::KEY,
             DescribeLagRequest::KEY,
+            DescribeTieringRequest::KEY,
+            TieringCutRequest::KEY,
         ];
         assert!(APIS.iter().map(|api| api.schema.api_key).eq(keys));
     }

@@ -7,6 +7,7 @@ pub mod client_metrics;
 pub mod def;
 pub mod group;
 pub mod properties;
+mod remote_config;
 pub mod revision;
 pub mod topic;
 pub mod topic_config;
@@ -14,6 +15,7 @@ mod url_credentials;
 
 pub use check::{Invalid, MAX_VALUE_CHARS, check_support, check_value, list_items, parse_bool};
 pub use def::{Check, ConfigDef, Dynamic, Importance, Kind, SetBy, Support};
+pub use remote_config::{RemoteConfig, Retention};
 pub use topic_config::{BrokerDefaults, CleanupPolicy, CompressionType, TimestampType, TopicConfig, check_consistency};
 pub use url_credentials::hide_url_credentials;
 
@@ -181,7 +183,7 @@ mod tests {
         bad("cleanup.policy", "delete,delete");
         ok("delete.retention.ms", "900");
         ok("local.retention.ms", "60000");
-        bad("remote.storage.enable", "true");
+        ok("remote.storage.enable", "true");
         bad("errors.deadletterqueue.group.enable", "yes");
         ok("retention.ms", " -1 ");
         bad("retention.ms", "-2");

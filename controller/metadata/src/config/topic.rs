@@ -1,12 +1,8 @@
 //! Topic settings of Kafka 4.4 (`TopicConfig.java`, `LogConfig.java`) and the broker settings that provide their
 //! defaults (`ServerTopicConfigSynonyms.java`).
-//!
-//! As in Kafka, tiering settings do not affect a topic that does not use it. They are accepted because
-//! migration tools set them on every topic. Values that would enable it are rejected.
 
 use super::def::{Check, ConfigDef, Kind};
 
-const NO_TIERS: &str = "tiered storage is not available in this version; leave it off";
 const LONG_MAX: &str = "9223372036854775807";
 
 /// Valid values of `compression.type`.
@@ -44,9 +40,9 @@ pub static TABLE: &[ConfigDef] = &[
     def("leader.replication.throttled.replicas", Kind::List, "", Check::ThrottledReplicas,
         "Replicas whose outgoing replication is throttled: partition:broker pairs, or * for all."),
     def("local.retention.bytes", Kind::Long, "-2", Check::AtLeast(-2),
-        "Size kept on local disks when older data is tiered; -2 means retention.bytes.").unused(),
+        "Size kept on local disks when older data is tiered; -2 means retention.bytes."),
     def("local.retention.ms", Kind::Long, "-2", Check::AtLeast(-2),
-        "Age kept on local disks when older data is tiered; -2 means retention.ms.").unused(),
+        "Age kept on local disks when older data is tiered; -2 means retention.ms."),
     def("max.compaction.lag.ms", Kind::Long, LONG_MAX, Check::AtLeast(1),
         "Maximum time that a record of a compacted topic may stay uncompacted."),
     def("max.decompressed.message.bytes", Kind::Int, "2147483639", Check::Between(1, 2_147_483_639),
@@ -66,15 +62,15 @@ pub static TABLE: &[ConfigDef] = &[
         "Minimum ISR size, including the leader, for a write with acks=all."),
     def("preallocate", Kind::Bool, "false", Check::Any, "Preallocates segment files. Storage manages its own files.").unused(),
     def("remote.copy.lag.bytes", Kind::Long, "-1", Check::AtLeast(-1),
-        "Size that newer data of a tiered topic must reach before it is copied to remote storage.").unused(),
+        "Size that newer data of a tiered topic must reach before older data is copied to remote storage; -1 means the local retention."),
     def("remote.copy.lag.ms", Kind::Long, "0", Check::AtLeast(-1),
-        "Age that data of a tiered topic must reach before it is copied to remote storage.").unused(),
+        "Age that data of a tiered topic must reach before it is copied to remote storage; -1 means the local retention."),
     def("remote.log.copy.disable", Kind::Bool, "false", Check::Any,
-        "Stops copying data of a tiered topic to remote storage.").only(&["false"], NO_TIERS),
+        "Stops copying data of a tiered topic to remote storage."),
     def("remote.log.delete.on.disable", Kind::Bool, "false", Check::Any,
-        "Deletes remote data when tiering of a topic is turned off.").only(&["false"], NO_TIERS),
+        "Deletes remote data when tiering of a topic is turned off."),
     def("remote.storage.enable", Kind::Bool, "false", Check::Any,
-        "Moves older data of the topic to remote storage.").only(&["false"], NO_TIERS),
+        "Copies the topic to remote storage, so that only its newest data needs local disks."),
     def("retention.bytes", Kind::Long, "-1", Check::Any, "Size per partition above which the oldest data is dropped; -1 sets no limit."),
     def("retention.ms", Kind::Long, "604800000", Check::AtLeast(-1), "Age above which data is dropped; -1 sets no limit."),
     def("segment.bytes", Kind::Int, "1073741824", Check::AtLeast(1_048_576),

@@ -1,6 +1,7 @@
 //! The effective config of a topic: its overrides on top of the broker's defaults.
 
 use super::check::{list_items, parse_bool};
+use super::remote_config::{RemoteConfig, Retention};
 use super::topic::{TABLE, scale, synonyms};
 
 /// `compression.type`.
@@ -67,6 +68,7 @@ pub struct TopicConfig {
     pub message_timestamp_after_max_ms: i64,
     pub message_timestamp_before_max_ms: i64,
     pub min_insync_replicas: i32,
+    pub remote: RemoteConfig,
     pub retention_bytes: i64,
     pub retention_ms: i64,
     pub segment_bytes: i32,
@@ -96,6 +98,7 @@ impl Default for TopicConfig {
             message_timestamp_after_max_ms: 3_600_000,
             message_timestamp_before_max_ms: i64::MAX,
             min_insync_replicas: 1,
+            remote: RemoteConfig::default(),
             retention_bytes: -1,
             retention_ms: 604_800_000,
             segment_bytes: 1_073_741_824,
@@ -144,7 +147,24 @@ impl TopicConfig {
         config
     }
 
+    /// The limits of the whole partition, with its uploaded part.
+    pub fn retention(&self) -> Retention {
+        if !self.cleanup_policy.delete {
+            return Retention::UNLIMITED;
+        }
+        Retention { ms: self.retention_ms, bytes: self.retention_bytes }
+    }
+
+    /// The limits of one replica.
+    pub fn local_retention(&self) -> Retention {
+        self.remote.local_retention(self.retention())
+    }
+
     fn set(&mut self, key: &str, value: &str) {
+        fn put_flag(slot: &mut bool, value: &str) {
+            *slot = parse_bool(value).unwrap_or(*slot);
+        }
+
         fn put<T: std::str::FromStr>(slot: &mut T, value: &str) {
             if let Ok(parsed) = value.trim().parse() {
                 *slot = parsed;
@@ -180,13 +200,18 @@ impl TopicConfig {
             "message.timestamp.after.max.ms" => put(&mut self.message_timestamp_after_max_ms, value),
             "message.timestamp.before.max.ms" => put(&mut self.message_timestamp_before_max_ms, value),
             "min.insync.replicas" => put(&mut self.min_insync_replicas, value),
+            "local.retention.bytes" => put(&mut self.remote.local_retention.bytes, value),
+            "local.retention.ms" => put(&mut self.remote.local_retention.ms, value),
+            "remote.copy.lag.bytes" => put(&mut self.remote.copy_lag.bytes, value),
+            "remote.copy.lag.ms" => put(&mut self.remote.copy_lag.ms, value),
+            "remote.log.copy.disable" => put_flag(&mut self.remote.is_copy_disabled, value),
+            "remote.log.delete.on.disable" => put_flag(&mut self.remote.deletes_on_disable, value),
+            "remote.storage.enable" => put_flag(&mut self.remote.is_enabled, value),
             "retention.bytes" => put(&mut self.retention_bytes, value),
             "retention.ms" => put(&mut self.retention_ms, value),
             "segment.bytes" => put(&mut self.segment_bytes, value),
             "segment.ms" => put(&mut self.segment_ms, value),
-            "unclean.leader.election.enable" => {
-                self.unclean_leader_election_enable = parse_bool(value).unwrap_or(self.unclean_leader_election_enable);
-            }
+            "unclean.leader.election.enable" => put_flag(&mut self.unclean_leader_election_enable, value),
             _ => {}
         }
     }
@@ -200,7 +225,7 @@ pub fn check_consistency(config: &TopicConfig) -> Result<(), String> {
             config.min_compaction_lag_ms, config.max_compaction_lag_ms
         ));
     }
-    Ok(())
+    config.remote.check(config.retention())
 }
 
 // Former names.

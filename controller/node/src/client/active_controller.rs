@@ -275,6 +275,7 @@ fn is_idempotent(command: &Command) -> bool {
         | Command::AlterClientQuotas { .. }
         | Command::AlterDocuments { .. }
         | Command::ReportLogs { .. }
+        | Command::Tiering { .. }
         | Command::AssignReplicasToDirs { .. } => true,
         Command::DeleteTopics { .. }
         | Command::ElectLeaders { .. }

@@ -66,6 +66,7 @@ impl PeerIdentity {
             Command::AllocateProducerIds { broker, .. }
             | Command::AlterPartition { broker, .. }
             | Command::ReportLogs { broker, .. }
+            | Command::Tiering { broker, .. }
             | Command::AssignReplicasToDirs { broker, .. } => *broker,
             Command::Configuration { command: ConfigurationCommand::Report(report), .. } => report.broker,
             Command::FenceBroker { .. } => {

@@ -28,6 +28,8 @@ pub static TABLE: &[ConfigDef] = &[
         "URL of the OpenSearch cluster for delivery streams that name a DomainARN.").null(),
     def("aws.region", String, "", Check::Any,
         "The region in ARNs. Defaults to that of the access key file's ClusterArn, or else to the region of each request.").null(),
+    shared("aws.remote.storage.enable", Bool, "false", Check::Any,
+        "Creates the topics of new Kinesis streams and video streams with remote.storage.enable=true.").cluster_wide(),
     shared("aws.replication.factor", Int, "3", Check::AtLeast(1),
         "Replicas of a new stream's topic. A cluster with fewer brokers uses all of them."),
     def("aws.s3.directory", String, "", Check::Any,

@@ -1,21 +1,21 @@
 //! Tiered storage (`RemoteLogManagerConfig.java`).
 
 use super::{def, shared};
-use crate::config::def::Kind::{Bool, Double, Int, Long, String};
+use crate::config::def::Kind::{Bool, Double, Int, Long, Password, String};
 use crate::config::def::{Check, ConfigDef};
-
-const NO_TIERS: &str = "tiered storage is not available in this version; leave it off";
 
 #[rustfmt::skip]
 pub static TABLE: &[ConfigDef] = &[
     shared("log.remote.copy.lag.bytes", Long, "-1", Check::AtLeast(-1),
-        "Size that newer data must reach before it is copied to remote storage. Default for topics.").cluster_wide().unused(),
+        "Size that newer data must reach before it is copied to remote storage. Default for topics.").cluster_wide(),
     shared("log.remote.copy.lag.ms", Long, "0", Check::AtLeast(-1),
-        "Age that data must reach before it is copied to remote storage. Default for topics.").cluster_wide().unused(),
+        "Age that data must reach before it is copied to remote storage. Default for topics.").cluster_wide(),
     shared("remote.fetch.max.wait.ms", Int, "500", Check::AtLeast(1),
-        "Maximum wait time of a fetch for remote data.").cluster_wide().unused(),
+        "Maximum wait time of a fetch for remote data.").cluster_wide(),
     shared("remote.list.offsets.request.timeout.ms", Long, "30000", Check::AtLeast(1),
-        "Timeout for a remote offset lookup.").cluster_wide().unused(),
+        "Timeout for a remote offset lookup.").cluster_wide(),
+    shared("remote.log.erasure.deadline.ms", Long, "345600000", Check::AtLeast(1_000),
+        "Maximum time from the deletion of a record until it has left remote storage. Snapshots are kept for a quarter of it."),
     shared("remote.log.index.file.cache.total.size.bytes", Long, "1073741824", Check::AtLeast(1),
         "Disk space for cached remote indexes.").low().cluster_wide().unused(),
     shared("remote.log.index.file.cache.ttl.ms", Long, "900000", Check::AtLeast(-1),
@@ -23,7 +23,7 @@ pub static TABLE: &[ConfigDef] = &[
     shared("remote.log.manager.copier.thread.pool.size", Int, "10", Check::AtLeast(1),
         "Number of threads that copy data to remote storage.").cluster_wide().unused(),
     shared("remote.log.manager.copy.max.bytes.per.second", Long, "9223372036854775807", Check::AtLeast(1),
-        "Throttle for copying to remote storage.").cluster_wide().unused(),
+        "Throttle for copying to remote storage.").cluster_wide(),
     shared("remote.log.manager.copy.quota.window.num", Int, "11", Check::AtLeast(1),
         "Number of samples kept for the copy throttle.").unused(),
     shared("remote.log.manager.copy.quota.window.size.seconds", Int, "1", Check::AtLeast(1),
@@ -31,7 +31,7 @@ pub static TABLE: &[ConfigDef] = &[
     shared("remote.log.manager.expiration.thread.pool.size", Int, "10", Check::AtLeast(1),
         "Number of threads that delete remote data.").cluster_wide().unused(),
     shared("remote.log.manager.fetch.max.bytes.per.second", Long, "9223372036854775807", Check::AtLeast(1),
-        "Throttle for reading from remote storage.").cluster_wide().unused(),
+        "Throttle for reading from remote storage.").cluster_wide(),
     shared("remote.log.manager.fetch.quota.window.num", Int, "11", Check::AtLeast(1),
         "Number of samples kept for the fetch throttle.").unused(),
     shared("remote.log.manager.fetch.quota.window.size.seconds", Int, "1", Check::AtLeast(1),
@@ -39,7 +39,7 @@ pub static TABLE: &[ConfigDef] = &[
     shared("remote.log.manager.follower.thread.pool.size", Int, "2", Check::AtLeast(1),
         "Number of threads for followers of tiered partitions.").cluster_wide().unused(),
     shared("remote.log.manager.task.interval.ms", Long, "30000", Check::AtLeast(1),
-        "How often logs are checked for data to tier.").low().unused(),
+        "How often a broker uploads the new records of tiered topics.").low(),
     shared("remote.log.manager.task.retry.backoff.max.ms", Long, "30000", Check::AtLeast(1),
         "Maximum backoff between retries of a remote storage task.").low().unused().hidden(),
     shared("remote.log.manager.task.retry.backoff.ms", Long, "500", Check::AtLeast(1),
@@ -69,5 +69,15 @@ pub static TABLE: &[ConfigDef] = &[
     shared("remote.log.storage.manager.impl.prefix", String, "rsm.config.", Check::NonEmpty,
         "Prefix of the settings passed to the remote storage manager.").unused(),
     shared("remote.log.storage.system.enable", Bool, "false", Check::Any,
-        "Moves older data of topics to remote storage.").only(&["false"], NO_TIERS),
+        "Lets topics use the remote storage at rsm.config.url."),
+    def("rsm.config.aws.access.key.id", Password, "", Check::Any,
+        "Access key for remote storage in S3. Defaults to the AWS_* variables.").null(),
+    def("rsm.config.aws.secret.access.key", Password, "", Check::Any,
+        "Secret of rsm.config.aws.access.key.id.").null(),
+    def("rsm.config.s3.endpoint.url", String, "", Check::Any,
+        "URL of the S3 server for remote storage. Defaults to Amazon S3.").null(),
+    def("rsm.config.s3.region", String, "", Check::Any,
+        "Region of the bucket for remote storage. Defaults to the AWS_* variables, or else to us-east-1.").null(),
+    def("rsm.config.url", String, "", Check::Any,
+        "Location of remote storage, as s3://bucket/prefix or file:///directory. All brokers need the same one.").null(),
 ];

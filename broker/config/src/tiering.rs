@@ -1,0 +1,79 @@
+//! Tiered storage settings.
+
+use std::fmt;
+
+use crate::reader::Reader;
+
+/// Times in ms.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TieringConfig {
+    /// `None` unless `remote.log.storage.system.enable` is set.
+    pub bucket: Option<BucketConfig>,
+    pub upload_interval_ms: u64,
+    pub erasure_deadline_ms: i64,
+    pub fetch_wait_ms: u64,
+    pub lookup_timeout_ms: u64,
+    /// In bytes per second; `None` is unlimited.
+    pub upload_rate: Option<u64>,
+    pub download_rate: Option<u64>,
+    /// An empty follower starts at the end of the uploaded records.
+    pub follower_skips_uploaded: bool,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+pub struct BucketConfig {
+    pub url: String,
+    pub endpoint: Option<String>,
+    pub region: Option<String>,
+    /// The id and the secret.
+    pub access_key: Option<(String, String)>,
+    pub instance_credentials: bool,
+}
+
+impl fmt::Debug for BucketConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("BucketConfig").field("url", &self.url).finish_non_exhaustive()
+    }
+}
+
+pub(super) fn tiering(read: &Reader<'_>) -> Result<TieringConfig, String> {
+    let rate = |key: &str| Some(read.number::<u64>(key)).filter(|rate| *rate < i64::MAX as u64);
+
+    Ok(TieringConfig {
+        bucket: read.flag("remote.log.storage.system.enable").then(|| bucket(read)).transpose()?,
+        upload_interval_ms: read.number("remote.log.manager.task.interval.ms"),
+        erasure_deadline_ms: read.number("remote.log.erasure.deadline.ms"),
+        fetch_wait_ms: read.number("remote.fetch.max.wait.ms"),
+        lookup_timeout_ms: read.number("remote.list.offsets.request.timeout.ms"),
+        upload_rate: rate("remote.log.manager.copy.max.bytes.per.second"),
+        download_rate: rate("remote.log.manager.fetch.max.bytes.per.second"),
+        follower_skips_uploaded: read.flag("follower.fetch.last.tiered.offset.enable"),
+    })
+}
+
+/// The errors omit the values, which may have passwords.
+fn bucket(read: &Reader<'_>) -> Result<BucketConfig, String> {
+    let is_url = |url: &String| url.starts_with("s3://") || url.starts_with("file:///");
+    let url = read.optional("rsm.config.url").filter(is_url).ok_or(
+        "remote.log.storage.system.enable=true needs rsm.config.url=s3://bucket/prefix or file:///directory; plug-ins are not loaded",
+    )?;
+
+    let endpoint = read.optional("rsm.config.s3.endpoint.url");
+    if endpoint.as_ref().is_some_and(|url| !url.starts_with("http://") && !url.starts_with("https://")) {
+        return Err("rsm.config.s3.endpoint.url must be a URL that starts with http:// or https://".to_owned());
+    }
+
+    let id = read.optional("rsm.config.aws.access.key.id");
+    let secret = read.optional("rsm.config.aws.secret.access.key");
+    if id.is_some() != secret.is_some() {
+        return Err("set both rsm.config.aws.access.key.id and rsm.config.aws.secret.access.key, or neither".to_owned());
+    }
+
+    Ok(BucketConfig {
+        url,
+        endpoint,
+        region: read.optional("rsm.config.s3.region"),
+        access_key: id.zip(secret),
+        instance_credentials: read.flag("aws.s3.instance.credentials"),
+    })
+}

@@ -1,0 +1,38 @@
+//! Deletes unused objects once in each generation.
+
+use std::sync::atomic::Ordering;
+
+use millrace_tasks::Backoff;
+use millrace_tiering::{Activity, sweep};
+use tokio::time::{Duration, sleep};
+
+use super::context::Context;
+
+pub async fn run(cx: Context) {
+    let interval = cx.upload_interval();
+    let generation = Duration::from_millis(cx.tiering.settings().generation_ms().unsigned_abs());
+    let mut backoff = Backoff::new(interval.min(generation), generation);
+
+    loop {
+        // A broker that restarts often must still sweep.
+        sleep(backoff.next_delay()).await;
+        let claim = cx.claim().filter(|claim| cx.maintains_bucket() && claim.is_open(claim.generation));
+        let Some(claim) = claim else {
+            backoff.reset();
+            continue;
+        };
+
+        let job =
+            async move |cx: &Context| sweep::run(&cx.tiering.objects, claim, &cx.tiering.settings(), cx.now_ms()).await;
+        let result = cx.run(job).await;
+        cx.tiering.status.record(Activity::Sweep, &result, cx.now_ms());
+
+        if let Ok(deleted) = result {
+            tracing::debug!(deleted, "deleted unused objects from the bucket");
+            cx.tiering.deleted_objects.fetch_add(deleted, Ordering::Relaxed);
+            cx.tiering.sweep_ms.store(cx.now_ms(), Ordering::Relaxed);
+            backoff.reset();
+            sleep(generation).await;
+        }
+    }
+}

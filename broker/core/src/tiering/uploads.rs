@@ -1,0 +1,128 @@
+//! Each upload interval: checks the claim, uploads and commits, and then evicts.
+
+use std::time::Duration;
+
+use millrace_metadata::ApiError;
+use millrace_metadata::tiering::{BucketClaim, HeadUpdate, TieringCommand};
+use millrace_replica::Eviction;
+use millrace_tasks::Backoff;
+use millrace_tiering::{Activity, TieringError, claim};
+use tokio::time::{Instant, sleep_until};
+
+use super::context::Context;
+
+const MAX_UPDATES_PER_COMMAND: usize = 2_500;
+/// After a failure, the delay doubles from this to the upload interval.
+const MIN_BACKOFF: Duration = Duration::from_millis(500);
+/// A failed read is reported for this long after the last attempt.
+const READ_FAILURE_MS: i64 = 300_000;
+
+#[derive(Debug, thiserror::Error)]
+enum RoundError {
+    #[error(transparent)]
+    Tiering(#[from] TieringError),
+    #[error("the controller did not commit: {0}")]
+    Controller(#[from] ApiError),
+}
+
+pub async fn run(cx: Context) {
+    let interval = cx.upload_interval();
+    let mut backoff = Backoff::new(MIN_BACKOFF.min(interval), interval);
+
+    loop {
+        let started = Instant::now();
+        let result = round(&cx).await;
+        evict(&cx, &result).await;
+        forget_stale_failures(&cx);
+
+        match &result {
+            Ok(_) => cx.tiering.status.clear(Activity::Round),
+            Err(error) => cx.tiering.status.fail(Activity::Round, error, cx.now_ms()),
+        }
+        match result {
+            Ok(Next::AtOnce) => backoff.reset(),
+            Ok(Next::AfterInterval) => {
+                backoff.reset();
+                sleep_until(started + interval).await;
+            }
+            Ok(Next::AfterClaim) | Err(_) => sleep_until(Instant::now() + backoff.next_delay()).await,
+        }
+    }
+}
+
+enum Next {
+    AtOnce,
+    AfterInterval,
+    /// The cluster does not own the bucket yet.
+    AfterClaim,
+}
+
+async fn round(cx: &Context) -> Result<Next, RoundError> {
+    cx.begin().await;
+    let Some(claim) = cx.claim() else { return Ok(Next::AfterClaim) };
+
+    let head_changes = cx.run(async |cx| cx.tiering.uploader.head_changes(&cx.broker.image(), cx.now_ms())).await;
+    commit(cx, head_changes).await?;
+
+    let claim = if cx.maintains_bucket() { advance_claim(cx, claim).await? } else { claim };
+    let verified = cx.run(async move |cx| claim::verify(&*cx.tiering.objects.bucket, claim).await).await;
+    if claim.generation.number == 0 && matches!(verified, Ok(()) | Err(TieringError::Unclaimed)) {
+        return Ok(Next::AfterClaim);
+    }
+    verified?;
+
+    let upload = async move |cx: &Context| {
+        cx.tiering.uploader.round(claim.generation, &cx.tiering.settings(), cx.now_ms()).await
+    };
+    let round = cx.run(upload).await?;
+    commit(cx, round.updates).await?;
+    Ok(if round.has_more { Next::AtOnce } else { Next::AfterInterval })
+}
+
+async fn advance_claim(cx: &Context, claim: BucketClaim) -> Result<BucketClaim, RoundError> {
+    let advance = async move |cx: &Context| {
+        let bucket = &*cx.tiering.objects.bucket;
+        claim::advance(bucket, &cx.broker.cluster_id, claim, &cx.tiering.settings(), cx.now_ms()).await
+    };
+
+    if let Some(command) = cx.run(advance).await? {
+        cx.submit(command).await?;
+    }
+    Ok(cx.claim().unwrap_or(claim))
+}
+
+async fn commit(cx: &Context, updates: Vec<HeadUpdate>) -> Result<(), ApiError> {
+    for updates in updates.chunks(MAX_UPDATES_PER_COMMAND) {
+        cx.submit(TieringCommand::Commit { updates: updates.to_vec() }).await?;
+    }
+    Ok(())
+}
+
+/// Evicts nothing unless the bucket is this cluster's. While that is unknown, only a nearly full disk evicts.
+async fn evict(cx: &Context, round: &Result<Next, RoundError>) {
+    let eviction = match round {
+        Ok(Next::AtOnce | Next::AfterInterval) => Eviction::Regular,
+        Err(RoundError::Tiering(TieringError::Bucket(_)) | RoundError::Controller(_)) => Eviction::ForSpace,
+        Ok(Next::AfterClaim) | Err(RoundError::Tiering(_)) => return,
+    };
+    cx.run(async move |cx| cx.broker.replicas.evict(eviction, cx.now_ms())).await;
+}
+
+fn forget_stale_failures(cx: &Context) {
+    let image = cx.broker.image();
+    let now_ms = cx.now_ms();
+
+    cx.tiering.status.retain(|activity, failure| {
+        let Some(key) = activity.partition() else { return activity == Activity::Round || cx.maintains_bucket() };
+        let Ok(partition) = cx.broker.replicas.partition_by_id(&key.0, key.1) else { return false };
+        let is_repeated = match activity {
+            Activity::Read(_) => now_ms - failure.last_ms < READ_FAILURE_MS,
+            Activity::Rebuild(_) => {
+                partition.log().remote_head().is_some_and(|head| partition.log_end_offset() < head.end)
+                    || !partition.is_leader() && !partition.is_follower()
+            }
+            _ => partition.is_leader(),
+        };
+        is_repeated && image.tiering().head(key).is_some()
+    });
+}

@@ -1,0 +1,106 @@
+//! Compaction of uploaded batches. The caller reads and writes them.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use millrace_metadata::config::TopicConfig;
+use millrace_metadata::tiering::RemoteCleaning;
+use millrace_records::{BatchView, DecodeError};
+
+use super::aborted::Aborted;
+use super::filter::{BatchFilter, LastWrite, Progress, unpack};
+use super::key_map::KeyMap;
+use crate::remote_state::RemoteState;
+use crate::transactions::CompletedTxn;
+
+/// One pass: [`RemotePass::map_keys`] for the dirty batches, then [`RemotePass::filter`] for all from the log start.
+pub struct RemotePass {
+    filter: BatchFilter,
+    dirty_start: i64,
+}
+
+impl RemotePass {
+    /// `dirty` must end at a batch boundary. Tombstones and markers from `expiry_offset` on stay.
+    pub fn new(
+        config: &TopicConfig,
+        state: &RemoteState,
+        dirty: Range<i64>,
+        expiry_offset: i64,
+        map_bytes: usize,
+        now_ms: i64,
+    ) -> RemotePass {
+        let filter = BatchFilter {
+            keys: KeyMap::new(dirty.start, (dirty.end - dirty.start).max(0) as usize, map_bytes),
+            survivors: None,
+            until: dirty.end,
+            aborted: Aborted::new(Vec::new()),
+            producers: state.producers.iter().map(|(id, producer)| (id, LastWrite::of(producer))).collect(),
+            now_ms,
+            last_offset: dirty.end,
+            expiry_offset,
+            delete_retention_ms: config.delete_retention_ms,
+            max_message_bytes: usize::try_from(config.max_message_bytes).unwrap_or(0),
+            progress: Progress::default(),
+        };
+        RemotePass { filter, dirty_start: dirty.start }
+    }
+
+    /// The pass leaves the records from this offset on untouched.
+    pub fn until(&self) -> i64 {
+        self.filter.until
+    }
+
+    /// Lowers [`RemotePass::until`]. Call it before the keys from `offset` on are mapped.
+    pub fn stop_at(&mut self, offset: i64) {
+        self.filter.until = self.filter.until.min(offset);
+    }
+
+    /// Keeps the records from `offset` on, because clients expect a log to end with a record.
+    pub fn keep_from(&mut self, offset: i64) {
+        self.filter.last_offset = offset;
+    }
+
+    /// Sets the aborted transactions that overlap the next batches.
+    pub fn set_aborted(&mut self, aborted: &[CompletedTxn]) {
+        self.filter.aborted = Aborted::new(aborted.to_vec());
+    }
+
+    /// Whether consumers get records from the batch.
+    pub fn has_records(&self, batch: BatchView<'_>) -> bool {
+        batch.count() > 0 && !batch.is_control() && !self.filter.aborted.contains(batch)
+    }
+
+    /// Notes the keys of the next dirty batch. A full key map lowers [`RemotePass::until`].
+    pub fn map_keys(&mut self, batch: BatchView<'_>) -> Result<(), DecodeError> {
+        if !self.has_records(batch) || batch.base_offset() >= self.until() {
+            return Ok(());
+        }
+
+        let filter = &mut self.filter;
+        let unpacked = unpack(batch, filter.max_message_bytes)?;
+        filter.keys.hash(unpacked.records(), &mut filter.progress.records)?;
+        for record in &filter.progress.records {
+            let offset = batch.base_offset() + i64::from(record.offset_delta);
+            if offset >= self.dirty_start && record.key.is_some_and(|key| !filter.keys.insert(key, offset)) {
+                filter.until = offset;
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// What remains of the next batch, whose header is `batch`.
+    pub fn filter(&mut self, batch: BatchView<'_>, bytes: &Bytes) -> Result<Option<Bytes>, DecodeError> {
+        self.filter.apply(batch, bytes)
+    }
+
+    pub fn finish(self) -> RemoteCleaning {
+        let BatchFilter { until, now_ms, progress, .. } = self.filter;
+        RemoteCleaning {
+            clean_end: until,
+            cleaned_ms: now_ms,
+            next_horizon_ms: progress.next_horizon_ms,
+            expiry_offset: progress.first_scheduled.unwrap_or(until),
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! Advances a leader's log start offset: DeleteRecords and retention.
+//!
+//! A partition with uploaded records has its log start offset in the metadata. Its leader asks the controller for a new
+//! one, and deletes local records only once the metadata has it.
+
+use std::sync::Arc;
+
+use millrace_metadata::tiering::RemoteHead;
+use millrace_store::StoreError;
+
+use crate::error::{DeleteRecordsError, ReadError};
+use crate::partition::Partition;
+use crate::read::run_blocking;
+
+impl Partition {
+    /// Advances the log start offset to `offset`, or to the high watermark for −1. Returns the new log start offset,
+    /// for [`Partition::wait_for_low_watermark`].
+    pub async fn delete_records(&self, offset: i64) -> Result<i64, DeleteRecordsError> {
+        let policy = self.log().config().cleanup_policy;
+        if self.is_leader() && policy.compact && !policy.delete {
+            return Err(DeleteRecordsError::NotDeletable);
+        }
+        self.trim(offset).await
+    }
+
+    /// As [`Partition::delete_records`], regardless of `cleanup.policy`.
+    pub async fn trim(&self, offset: i64) -> Result<i64, DeleteRecordsError> {
+        if !self.is_leader() {
+            return Err(DeleteRecordsError::NotLeader);
+        }
+
+        let high_watermark = self.high_watermark();
+        let to = if offset == -1 { high_watermark } else { offset };
+        if to < 0 || to > high_watermark {
+            return Err(DeleteRecordsError::OutOfRange { offset, high_watermark });
+        }
+
+        let mut trimmed = Ok(());
+        if self.log().remote_head().is_none() {
+            let log = self.log().clone();
+            trimmed = run_blocking(move || Ok(log.set_log_start(to)?)).await;
+        }
+        let start = self.log_start_offset().max(to);
+        self.request_start(start);
+
+        trimmed.map(|()| start).map_err(|error| match error {
+            ReadError::Storage(error) => DeleteRecordsError::Storage(error),
+            _ => DeleteRecordsError::NotLeader,
+        })
+    }
+
+    /// Deletes the committed records below `offset`, as the leader. Blocks on disk.
+    pub fn advance_start(&self, offset: i64) -> Result<(), StoreError> {
+        if self.log().remote_head().is_none() {
+            self.log().set_log_start(offset)?;
+        }
+        self.request_start(offset);
+        Ok(())
+    }
+
+    /// Also follows a local deletion, because the first upload may have begun meanwhile.
+    fn request_start(&self, offset: i64) {
+        if self.log().remote_head().is_none_or(|head| head.start >= offset) {
+            return self.progress().log_start_moved();
+        }
+
+        let mut starts = self.shared().pending.starts.lock();
+        let requested = starts.entry(self.key()).or_default();
+        *requested = offset.max(*requested);
+        self.shared().report_due.notify_one();
+    }
+
+    /// Applies retention as far as that needs no bucket, and returns whether it deletes anything. Blocks on disk.
+    pub(crate) fn apply_retention(&self, now_ms: i64) -> Result<bool, StoreError> {
+        let retention = self.log().config().retention();
+        let mut from = self.local_start_offset();
+
+        if let Some(head) = self.log().remote_head().filter(|_| self.log_start_offset() < from) {
+            from = from.max(head.end);
+            let is_expired = retention.ms >= 0 && head.newest_ms < now_ms.saturating_sub(retention.ms);
+            let is_excess = retention.bytes >= 0
+                && self.log().bytes_between(from, self.log_end_offset())? >= retention.bytes.unsigned_abs();
+            if !is_expired && !is_excess {
+                return Ok(false);
+            }
+        }
+
+        let new_start = self.log().retained_from(from..self.high_watermark(), retention, now_ms)?;
+        if new_start <= self.log_start_offset() {
+            return Ok(false);
+        }
+        self.advance_start(new_start).map(|()| true)
+    }
+
+    /// Applies the partition's head from the metadata. Blocks on disk.
+    pub(crate) fn set_remote_head(&self, head: Option<Arc<RemoteHead>>) -> Result<(), StoreError> {
+        let before = self.log_start_offset();
+        // First, so that no lookup finds a local record once the deletion is visible. Followers learn it by fetching.
+        let trimmed = head.as_ref().filter(|_| self.is_leader()).map_or(Ok(()), |head| self.adopt_start(head));
+
+        self.log().set_remote_head(head);
+        if self.log_start_offset() != before {
+            self.progress().log_start_moved();
+        }
+        trimmed
+    }
+
+    fn adopt_start(&self, head: &RemoteHead) -> Result<(), StoreError> {
+        self.progress().restore_high_watermark(head.start.min(self.durable_end_offset()));
+        self.log().set_log_start(head.start)
+    }
+
+    /// Prepares this idle replica to lead. False if its log does not continue the uploaded records. Blocks on disk.
+    pub(crate) fn align_with(&self, head: &RemoteHead) -> Result<bool, StoreError> {
+        let end = self.log_end_offset();
+        if head.restore.is_some_and(|restore| end < restore.end) {
+            return Ok(false);
+        }
+
+        if head.root.is_some() {
+            if end < head.end {
+                return Ok(false);
+            }
+
+            let epoch = self.log().epoch_of(head.end - 1)?;
+            // A log that begins after the uploaded records need not know their epochs.
+            let is_unknown = epoch < 0 && self.local_start_offset() >= head.end;
+            if epoch != head.last_epoch && !is_unknown {
+                return Ok(false);
+            }
+        } else if end < head.start {
+            self.log().truncate_fully_and_start_at(head.start)?;
+            self.after_truncation();
+        }
+
+        self.adopt_start(head).map(|()| true)
+    }
+}

@@ -1,0 +1,40 @@
+//! What tiered replicas wait for: the bucket, or the controller.
+
+use std::collections::BTreeMap;
+
+use millrace_log::{PartitionKey, RemoteState};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+/// The start of a follower's next copy of a log.
+pub(crate) struct Seed {
+    pub offset: i64,
+    pub state: RemoteState,
+}
+
+#[derive(Default)]
+pub(crate) struct PendingWork {
+    /// The replicas that cannot continue without the bucket, and in which leader epoch. They do not fetch meanwhile.
+    pub rebuilds: Mutex<BTreeMap<PartitionKey, i32>>,
+    pub rebuild_requested: Notify,
+    /// A replica has begun to lead although the metadata has not changed.
+    pub leader_rebuilt: Notify,
+    pub seeds: Mutex<BTreeMap<PartitionKey, Seed>>,
+    /// The log start offsets that leaders have yet to commit.
+    pub starts: Mutex<BTreeMap<PartitionKey, i64>>,
+}
+
+impl PendingWork {
+    pub fn request_rebuild(&self, key: PartitionKey, leader_epoch: i32) {
+        let mut rebuilds = self.rebuilds.lock();
+        let requested = rebuilds.entry(key).or_insert(leader_epoch);
+        *requested = leader_epoch.max(*requested);
+        self.rebuild_requested.notify_one();
+    }
+
+    pub fn forget(&self, key: &PartitionKey) {
+        self.rebuilds.lock().remove(key);
+        self.seeds.lock().remove(key);
+        self.starts.lock().remove(key);
+    }
+}

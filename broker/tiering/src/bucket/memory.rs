@@ -1,0 +1,57 @@
+//! A bucket in memory, for tests and the simulation. Its requests complete at once.
+
+use std::collections::BTreeMap;
+use std::future::ready;
+use std::ops::Range;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use futures::stream::{self, BoxStream};
+use parking_lot::Mutex;
+
+use super::api::{Bucket, BucketError};
+
+#[derive(Debug, Default)]
+pub struct MemoryBucket {
+    pub objects: Mutex<BTreeMap<String, Bytes>>,
+}
+
+impl Bucket for MemoryBucket {
+    fn put<'a>(&'a self, name: &'a str, parts: Vec<Bytes>) -> BoxFuture<'a, Result<(), BucketError>> {
+        self.objects.lock().insert(name.to_owned(), parts.concat().into());
+        Box::pin(ready(Ok(())))
+    }
+
+    fn create<'a>(&'a self, name: &'a str, bytes: Bytes) -> BoxFuture<'a, Result<bool, BucketError>> {
+        let mut objects = self.objects.lock();
+        let is_new = !objects.contains_key(name);
+        objects.entry(name.to_owned()).or_insert(bytes);
+        Box::pin(ready(Ok(is_new)))
+    }
+
+    fn get<'a>(
+        &'a self,
+        name: &'a str,
+        range: Option<Range<u64>>,
+    ) -> BoxFuture<'a, Result<Option<Bytes>, BucketError>> {
+        let found = self.objects.lock().get(name).map(|bytes| {
+            let within = |position: u64| position.min(bytes.len() as u64) as usize;
+            range.map_or_else(|| bytes.clone(), |range| bytes.slice(within(range.start)..within(range.end)))
+        });
+        Box::pin(ready(Ok(found)))
+    }
+
+    fn list<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<String, BucketError>> {
+        let prefix = format!("{folder}/");
+        let names: Vec<_> = self.objects.lock().keys().filter(|name| name.starts_with(&prefix)).cloned().collect();
+        Box::pin(stream::iter(names.into_iter().map(Ok)))
+    }
+
+    fn delete(&self, names: Vec<String>) -> BoxFuture<'_, Result<(), BucketError>> {
+        let mut objects = self.objects.lock();
+        for name in names {
+            objects.remove(&name);
+        }
+        Box::pin(ready(Ok(())))
+    }
+}

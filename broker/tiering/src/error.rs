@@ -1,0 +1,71 @@
+//! Why work with the bucket failed.
+
+use millrace_log::LogError;
+use millrace_records::DecodeError;
+use millrace_replica::{FollowError, RemoteError};
+use millrace_store::StoreError;
+
+use crate::bucket::BucketError;
+
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum TieringError {
+    /// The request may succeed later.
+    #[error(transparent)]
+    Bucket(#[from] BucketError),
+    #[error("the bucket lacks the object {0}; restore it from the bucket's versions, or delete the records")]
+    Missing(String),
+    #[error("the object {0} is damaged; restore it from the bucket's versions, or delete the records")]
+    Damaged(String),
+    #[error(
+        "the bucket lacks this cluster's claim; give all brokers the same rsm.config.url, and share a directory between them"
+    )]
+    Unclaimed,
+    #[error(
+        "the bucket belongs to another cluster, with the id {0}; choose another prefix in rsm.config.url, or run `millrace backup restore`"
+    )]
+    Foreign(String),
+    #[error("another cluster was restored from the bucket and owns it now; this one no longer uploads or deletes")]
+    Superseded,
+    #[error("this cluster was restored or recovered, and waits until no other copy of it writes to the bucket")]
+    AwaitsTakeover,
+    #[error("cannot read the batch at offset {offset}: {cause}")]
+    Batch { offset: i64, cause: DecodeError },
+    /// The log or its leader changed. The work is due again.
+    #[error("the log changed meanwhile")]
+    Interrupted,
+    #[error(transparent)]
+    Storage(StoreError),
+    #[error(transparent)]
+    Rebuild(FollowError),
+}
+
+impl From<StoreError> for TieringError {
+    fn from(error: StoreError) -> TieringError {
+        if matches!(error, StoreError::Closed) { TieringError::Interrupted } else { TieringError::Storage(error) }
+    }
+}
+
+impl From<LogError> for TieringError {
+    fn from(error: LogError) -> TieringError {
+        match error {
+            LogError::OffsetOutOfRange { .. } => TieringError::Interrupted,
+            LogError::Storage(error) => error.into(),
+        }
+    }
+}
+
+impl From<FollowError> for TieringError {
+    fn from(error: FollowError) -> TieringError {
+        match error {
+            FollowError::Stale => TieringError::Interrupted,
+            FollowError::Storage(error) => error.into(),
+            FollowError::LeaderLacksCommitted { .. } | FollowError::Append(_) => TieringError::Rebuild(error),
+        }
+    }
+}
+
+impl From<TieringError> for RemoteError {
+    fn from(error: TieringError) -> RemoteError {
+        RemoteError(error.to_string().into())
+    }
+}

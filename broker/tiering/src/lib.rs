@@ -1,0 +1,26 @@
+//! Tiered storage: uploads partitions to a bucket, reads them back, and deletes what nothing references. See
+//! `README.md`.
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+pub mod bucket;
+pub mod claim;
+mod cursor;
+mod error;
+pub mod format;
+mod objects;
+mod producers;
+pub mod read;
+pub mod rebuild;
+pub mod retention;
+mod settings;
+pub mod snapshots;
+mod status;
+pub mod sweep;
+pub mod upload;
+
+pub use cursor::Cursor;
+pub use error::TieringError;
+pub use objects::{Objects, PageCache};
+pub use producers::load_state;
+pub use settings::Settings;
+pub use status::{Activity, Failure, Status};

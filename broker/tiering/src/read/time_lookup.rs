@@ -1,0 +1,68 @@
+//! Finds an uploaded record by its timestamp. The summaries in the pages lead to its block.
+
+use std::ops::Range;
+
+use millrace_log::TimestampOffset;
+use millrace_log::time_index::first_at_or_after;
+use millrace_metadata::tiering::Location;
+use millrace_replica::TimeQuery;
+
+use crate::cursor::Cursor;
+use crate::error::TieringError;
+use crate::format::{BLOCK, Entry};
+use crate::objects::Objects;
+
+/// Looks among the batches of the manifest `root` that overlap `offsets`.
+pub async fn find_by_time(
+    objects: &Objects,
+    root: Option<Location>,
+    offsets: Range<i64>,
+    query: TimeQuery,
+) -> Result<Option<TimestampOffset>, TieringError> {
+    let target = match query {
+        TimeQuery::AtOrAfter(target) => target,
+        TimeQuery::Max => max_timestamp(objects, root, &offsets).await?,
+    };
+    if target < 0 {
+        return Ok(None);
+    }
+
+    let mut cursor = Cursor::at_root(objects, root).await?;
+    while let Some(entry) = cursor.next_entry(offsets.start).filter(|entry| entry.start < offsets.end) {
+        if entry.max_timestamp < target {
+            continue;
+        }
+        if entry.level != BLOCK {
+            cursor.open(objects, entry).await?;
+            continue;
+        }
+
+        let block = objects.block(entry.location).await?;
+        let batches = block.batches_from(offsets.start).take_while(|batch| batch.base_offset() < offsets.end);
+        let mut candidates = batches.filter(|batch| batch.max_timestamp() >= target);
+        if let Some(found) = candidates.find_map(|batch| first_at_or_after(batch, offsets.start, target)) {
+            return Ok(Some(found));
+        }
+    }
+    Ok(None)
+}
+
+/// Opens only the entries at the two ends of `offsets`.
+async fn max_timestamp(objects: &Objects, root: Option<Location>, offsets: &Range<i64>) -> Result<i64, TieringError> {
+    let is_inside = |entry: &Entry| entry.start >= offsets.start && entry.end <= offsets.end;
+    let mut cursor = Cursor::at_root(objects, root).await?;
+    let mut max = -1;
+
+    while let Some(entry) = cursor.next_entry(offsets.start).filter(|entry| entry.start < offsets.end) {
+        if entry.max_timestamp <= max || is_inside(&entry) {
+            max = max.max(entry.max_timestamp);
+        } else if entry.level != BLOCK {
+            cursor.open(objects, entry).await?;
+        } else {
+            let block = objects.block(entry.location).await?;
+            let batches = block.batches_from(offsets.start).take_while(|batch| batch.base_offset() < offsets.end);
+            max = batches.filter(|batch| batch.count() > 0).map(|batch| batch.max_timestamp()).fold(max, i64::max);
+        }
+    }
+    Ok(max)
+}

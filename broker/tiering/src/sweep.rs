@@ -1,0 +1,94 @@
+//! Deletes the objects that nothing references.
+//!
+//! A head gains only objects of an open generation. So an object that the oldest snapshot does not reach, and whose
+//! generation was closed by then, is in no later snapshot and in no head. That stays true however long a sweep pauses.
+
+use std::collections::BTreeMap;
+
+use futures::stream::FuturesUnordered;
+use futures::{StreamExt, TryStreamExt};
+use millrace_metadata::tiering::{BucketClaim, Location, ObjectId};
+
+use crate::error::TieringError;
+use crate::format::{CHUNK, DATA_FOLDER, Page, parse_object_name};
+use crate::objects::Objects;
+use crate::settings::Settings;
+use crate::{claim, snapshots};
+
+const CONCURRENT_PAGES: usize = 16;
+/// S3's limit for one request.
+const DELETE_BATCH: usize = 1_000;
+const BITMAP_WORDS: usize = 8;
+const BITMAP_BITS: u32 = BITMAP_WORDS as u32 * u64::BITS;
+
+/// A set of objects. A writer numbers its objects consecutively, so each takes little more than a bit.
+#[derive(Debug, Default)]
+pub struct Reachable(BTreeMap<ObjectId, [u64; BITMAP_WORDS]>);
+
+impl Reachable {
+    /// The key of the object's bitmap, its word there, and its bit.
+    fn position(id: ObjectId) -> (ObjectId, usize, u64) {
+        let bit = id.counter % BITMAP_BITS;
+        (ObjectId { counter: id.counter - bit, ..id }, (bit / u64::BITS) as usize, 1 << (bit % u64::BITS))
+    }
+
+    fn insert(&mut self, id: ObjectId) {
+        let (key, word, bit) = Reachable::position(id);
+        self.0.entry(key).or_default()[word] |= bit;
+    }
+
+    pub fn contains(&self, id: ObjectId) -> bool {
+        let (key, word, bit) = Reachable::position(id);
+        self.0.get(&key).is_some_and(|bitmap| bitmap[word] & bit != 0)
+    }
+}
+
+/// The objects of the manifests `roots`. It opens no chunk, because its blocks are in its own object.
+pub async fn mark(objects: &Objects, roots: Vec<Location>) -> Result<Reachable, TieringError> {
+    let mut reachable = Reachable::default();
+    let mut unread = roots;
+    let mut reading = FuturesUnordered::new();
+
+    loop {
+        while reading.len() < CONCURRENT_PAGES
+            && let Some(location) = unread.pop()
+        {
+            reachable.insert(location.object);
+            reading.push(objects.read(location, |bytes| Page::decode(&bytes)));
+        }
+        let Some(page) = reading.next().await.transpose()? else { return Ok(reachable) };
+
+        for location in page.entries.iter().map(|entry| entry.location).chain(page.older_states) {
+            reachable.insert(location.object);
+        }
+        unread.extend(page.entries.iter().filter(|entry| entry.level > CHUNK).map(|entry| entry.location));
+    }
+}
+
+/// Returns the number of deleted objects. It deletes nothing unless it can read every page. `now_ms` is wall-clock time.
+pub async fn run(objects: &Objects, claim: BucketClaim, settings: &Settings, now_ms: i64) -> Result<u64, TieringError> {
+    let bucket = &*objects.bucket;
+    claim::verify(bucket, claim).await?;
+    for folder in [DATA_FOLDER, snapshots::FOLDER] {
+        bucket.remove_interrupted(folder, now_ms - settings.generation_ms()).await?;
+    }
+
+    // The snapshots of an earlier incarnation may follow the one that was restored, so they prove nothing.
+    let oldest = snapshots::list(bucket).await?.first().copied();
+    let Some(oldest) = oldest.filter(|oldest| oldest.incarnation == claim.generation.incarnation) else { return Ok(0) };
+    let snapshot = snapshots::read(bucket, oldest).await?;
+    let open = snapshot.generation.oldest_open();
+    let reachable = mark(objects, snapshot.roots).await?;
+
+    let is_unused =
+        |name: &String| parse_object_name(name).is_some_and(|id| id.generation < open && !reachable.contains(id));
+    let mut batches =
+        bucket.list(DATA_FOLDER).try_filter(|name| std::future::ready(is_unused(name))).try_chunks(DELETE_BATCH);
+    let mut deleted = 0;
+    while let Some(names) = batches.try_next().await.map_err(|error| error.1)? {
+        claim::verify(bucket, claim).await?;
+        deleted += names.len() as u64;
+        bucket.delete(names).await?;
+    }
+    Ok(deleted)
+}

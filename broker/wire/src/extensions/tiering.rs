@@ -1,0 +1,90 @@
+//! The messages of tiered storage.
+
+use millrace_schema::structure;
+
+structure! {
+    /// Asks a broker about its bucket and its replicas of uploaded partitions.
+    DescribeTieringRequest {
+        /// Empty selects every topic that the client may describe.
+        topics: Vec<String>,
+    }
+}
+
+structure! {
+    /// One replica of an uploaded partition. Times are in ms since 1970, and -1 where there is none.
+    TieredReplica {
+        topic: String,
+        partition: i32,
+        is_leader: bool,
+        log_start_offset: i64,
+        local_start_offset: i64,
+        /// One past the last uploaded offset.
+        remote_end_offset: i64,
+        high_watermark: i64,
+        local_bytes: i64,
+        remote_bytes: i64,
+        /// The size of the committed batches that are not uploaded yet.
+        pending_bytes: i64,
+        /// The timestamp of the first of them.
+        pending_since_ms: i64,
+        /// Why the replica keeps its oldest batch.
+        retained_for: String,
+        /// Why the last upload, compaction or read failed.
+        error: Option<String>,
+        error_since_ms: i64,
+    }
+}
+
+structure! {
+    /// The response to [`DescribeTieringRequest`]. Times are in ms since 1970, and -1 where there is none.
+    DescribeTieringResponse {
+        throttle_time_ms: i32,
+        error_code: i16,
+        /// Whether the broker runs with `remote.log.storage.system.enable`.
+        is_enabled: bool,
+        url: Option<String>,
+        /// Why the broker cannot use the bucket.
+        error: Option<String>,
+        error_since_ms: i64,
+        /// The broker's last snapshot and sweep. One broker at a time performs them.
+        snapshot_ms: i64,
+        sweep_ms: i64,
+        /// Why the last snapshot or sweep failed, or what the snapshot lacks.
+        warnings: Vec<String>,
+        replicas: Vec<TieredReplica>,
+    }
+}
+
+structure! {
+    /// A step of the consistent cut that a snapshot in the bucket restores. Only brokers send it.
+    TieringCutRequest {
+        /// Identifies the cut.
+        id: i64,
+        /// Pauses commits for at most this long. With 0, the broker reports its high watermarks and ends the pause.
+        pause_ms: i32,
+        /// The broker applies the metadata up to this index before it reports.
+        metadata_index: i64,
+        /// The report fails unless commits were paused until then.
+        is_paused: bool,
+    }
+}
+
+structure! {
+    /// The high watermark of a partition that the broker leads.
+    CutPosition {
+        topic: String,
+        partition: i32,
+        leader_epoch: i32,
+        high_watermark: i64,
+    }
+}
+
+structure! {
+    /// The response to [`TieringCutRequest`].
+    TieringCutResponse {
+        throttle_time_ms: i32,
+        error_code: i16,
+        error_message: Option<String>,
+        positions: Vec<CutPosition>,
+    }
+}

@@ -1,0 +1,252 @@
+//! What the metadata knows of the bucket: which cluster owns it, and one head for each uploaded partition. The bucket
+//! holds the rest; see `broker/tiering/README.md`.
+
+use std::sync::Arc;
+
+use crate::ids::TopicId;
+use crate::tracked_map::TrackedMap;
+
+/// The topic setting that uploads a topic.
+pub const REMOTE_STORAGE_ENABLE: &str = "remote.storage.enable";
+
+/// The [`RemoteHead::version`] that an update expects of a partition without a head.
+pub const NO_HEAD: u64 = 0;
+
+/// A period in which objects are written. Generations are ordered by age.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Generation {
+    /// Increases with each restore of the cluster.
+    pub incarnation: u32,
+    /// 0 until the bucket is known to hold the claim.
+    pub number: u32,
+}
+
+impl Generation {
+    /// The oldest generation that is open while this is the newest. No head gains an object of an earlier one.
+    pub fn oldest_open(self) -> Generation {
+        Generation { number: self.number.saturating_sub(1).max(1), ..self }
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ObjectId {
+    pub generation: Generation,
+    /// Chosen at random by each process.
+    pub writer: u64,
+    pub counter: u32,
+}
+
+/// A range of bytes in an object.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Location {
+    pub object: ObjectId,
+    pub offset: u32,
+    pub len: u32,
+    /// CRC32C of the range.
+    pub checksum: u32,
+}
+
+/// The cluster's right to write to the bucket and to delete from it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct BucketClaim {
+    /// The newest generation.
+    pub generation: Generation,
+    /// Random. The bucket has the same number, which distinguishes two clusters with one cluster id.
+    pub token: u64,
+    /// When the generation began, in ms since 1970.
+    pub opened_ms: i64,
+    /// The metadata comes from a backup or a recovered quorum, so the bucket may be ahead of it. Nothing is uploaded
+    /// or deleted until the cluster has claimed a new incarnation.
+    pub is_rolled_back: bool,
+}
+
+impl BucketClaim {
+    /// Whether a head may gain objects of `generation`.
+    pub fn is_open(&self, generation: Generation) -> bool {
+        !self.is_rolled_back && (self.generation.oldest_open()..=self.generation).contains(&generation)
+    }
+}
+
+/// How far the uploaded part of a compacted partition is cleaned. Times are in ms since 1970.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RemoteCleaning {
+    /// Below this offset each key occurs once.
+    pub clean_end: i64,
+    pub cleaned_ms: i64,
+    /// The earliest delete horizon below `clean_end`.
+    pub next_horizon_ms: i64,
+    /// Every tombstone below this offset has expired in the bucket, so replicas may remove it too.
+    pub expiry_offset: i64,
+}
+
+/// How a restored partition continues after [`RemoteHead::end`]. Its first leader appends this to its log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RestorePoint {
+    /// A later manifest that has all batches below `end`. Without it those offsets stay unused.
+    pub root: Option<Location>,
+    pub end: i64,
+}
+
+/// The uploaded part of one partition. Times are in ms since 1970.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RemoteHead {
+    /// Changes with every new `root`, and is never reused.
+    pub version: u64,
+    /// The partition's log start offset. It never decreases.
+    pub start: i64,
+    /// One past the last uploaded offset. It never decreases.
+    pub end: i64,
+    /// The leader epoch of the batch before `end`.
+    pub last_epoch: i32,
+    /// The leader's log end offset when it created the head; see [`RemoteHead::log_start`].
+    pub created_end: i64,
+    /// The manifest. `None` exactly if `start` equals `end`.
+    pub root: Option<Location>,
+    /// The log start offset when the manifest was written.
+    pub root_start: i64,
+    /// The size of the uploaded batches from `root_start` on.
+    pub bytes: u64,
+    /// −1 if no batch has a timestamp.
+    pub max_timestamp: i64,
+    /// As `max_timestamp`, but a batch without one counts with the time of its upload.
+    pub newest_ms: i64,
+    /// When the manifest last moved out of all older objects that it shares with other data.
+    pub refreshed_ms: i64,
+    pub cleaning: RemoteCleaning,
+    pub restore: Option<RestorePoint>,
+}
+
+impl RemoteHead {
+    /// A head without uploaded batches.
+    pub fn empty(version: u64, start: i64, now_ms: i64) -> RemoteHead {
+        RemoteHead {
+            version,
+            start,
+            end: start,
+            last_epoch: -1,
+            created_end: start,
+            root: None,
+            root_start: start,
+            bytes: 0,
+            max_timestamp: -1,
+            newest_ms: -1,
+            refreshed_ms: now_ms,
+            cleaning: RemoteCleaning {
+                clean_end: start,
+                cleaned_ms: now_ms,
+                next_horizon_ms: i64::MAX,
+                expiry_offset: start,
+            },
+            restore: None,
+        }
+    }
+
+    /// Deletes the records below `start`; ignores a lower value.
+    pub fn advance_start(&mut self, start: i64) {
+        self.start = self.start.max(start);
+
+        if self.start >= self.end {
+            // An upload that extends the dropped manifest must fail, because a sweep may delete its objects.
+            let version = if self.root.is_some() { !self.version } else { self.version };
+            let emptied = RemoteHead::empty(version, self.start, self.refreshed_ms);
+            *self = RemoteHead { created_end: self.created_end, restore: self.restore, ..emptied };
+        }
+
+        self.restore = self.restore.filter(|restore| restore.end > self.end);
+    }
+
+    /// The log start offset of a replica whose own batches begin at `local_start`.
+    ///
+    /// A replica evicts only uploaded records. If it starts beyond `end` all the same, it deleted those records before
+    /// this head existed, and the earlier ones count as deleted too. In any other case the metadata was rolled back,
+    /// and the uploaded records stay.
+    pub fn log_start(&self, local_start: i64) -> i64 {
+        let was_deleted = local_start > self.end && (self.root.is_none() || local_start <= self.created_end);
+        if was_deleted { local_start } else { self.start }
+    }
+
+    /// The manifests that a sweep must keep.
+    pub fn roots(&self) -> impl Iterator<Item = Location> {
+        self.root.into_iter().chain(self.restore.and_then(|restore| restore.root))
+    }
+}
+
+/// A leader's change of one head. The controller ignores it unless the leader epoch and the version match.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HeadUpdate {
+    pub topic: TopicId,
+    pub partition: i32,
+    pub leader_epoch: i32,
+    /// The current version, or [`NO_HEAD`].
+    pub expected: u64,
+    /// `None` removes the head of a topic that is not uploaded.
+    pub head: Option<RemoteHead>,
+    /// The oldest generation of the objects that the head gains.
+    pub generation: Option<Generation>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TieringCommand {
+    /// Creates the claim, unless there is one.
+    Begin,
+    /// Replaces a rolled back claim.
+    Reclaim {
+        incarnation: u32,
+    },
+    /// Opens the generation that follows the newest, and so closes an earlier one.
+    OpenGeneration {
+        generation: Generation,
+    },
+    Commit {
+        updates: Vec<HeadUpdate>,
+    },
+}
+
+/// The part of the image.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Tiering {
+    pub(crate) claim: Option<BucketClaim>,
+    pub(crate) heads: TrackedMap<(TopicId, i32), Arc<RemoteHead>>,
+    /// The number of topics with [`REMOTE_STORAGE_ENABLE`].
+    pub(crate) topic_count: usize,
+}
+
+impl Tiering {
+    /// `None` until a broker has started with tiered storage.
+    pub fn claim(&self) -> Option<BucketClaim> {
+        self.claim
+    }
+
+    pub fn head(&self, key: (TopicId, i32)) -> Option<&Arc<RemoteHead>> {
+        self.heads.get(&key)
+    }
+
+    pub fn heads(&self) -> impl Iterator<Item = (&(TopicId, i32), &Arc<RemoteHead>)> {
+        self.heads.iter()
+    }
+
+    pub fn has_topics(&self) -> bool {
+        self.topic_count > 0
+    }
+
+    /// The partitions whose heads differ from those in `old`.
+    pub fn changed_since<'a>(&'a self, old: &'a Tiering) -> impl Iterator<Item = (TopicId, i32)> {
+        let written = self.heads.written_since(&old.heads).into_iter().copied();
+        written.filter(|key| self.head(*key) != old.head(*key))
+    }
+
+    pub(crate) fn remove_heads(&mut self, topic: TopicId) {
+        let keys: Vec<_> = self.heads.range((topic, 0)..=(topic, i32::MAX)).map(|(key, _)| *key).collect();
+        for key in keys {
+            self.heads.remove(&key);
+        }
+    }
+
+    /// Counts a topic that is no longer tiered. Internal topics are uploaded only as long as another topic is.
+    pub(crate) fn remove_topic(&mut self) {
+        self.topic_count -= 1;
+        if self.topic_count == 0 {
+            self.heads = TrackedMap::default();
+        }
+    }
+}

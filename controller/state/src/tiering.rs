@@ -1,0 +1,113 @@
+//! The claim of the bucket, the commits of uploads, and the rules for turning tiered storage on and off.
+
+use millrace_metadata::config::TopicConfig;
+use millrace_metadata::features::{self, TIERED_STORAGE};
+use millrace_metadata::tiering::{BucketClaim, Generation, HeadUpdate, NO_HEAD, RemoteHead, TieringCommand};
+use millrace_metadata::{ApiError, ErrorCode, Image, NodeId, Record, TopicId};
+
+use crate::{Cx, Draft};
+
+const FEATURE: &str = "Tiered topics";
+
+/// Ignores what is outdated. The sender sees the outcome in its image.
+pub(crate) fn decide(
+    draft: &mut Draft,
+    node: NodeId,
+    broker_epoch: i64,
+    command: &TieringCommand,
+    cx: &mut Cx<'_>,
+) -> Result<(), ApiError> {
+    features::require(draft.image(), TIERED_STORAGE, FEATURE)?;
+    draft.broker_at(node, broker_epoch)?;
+
+    match (command, draft.image().tiering().claim()) {
+        (TieringCommand::Begin, None) => new_claim(draft, 0, cx),
+        (TieringCommand::Reclaim { incarnation }, Some(claim))
+            if claim.is_rolled_back && *incarnation >= claim.generation.incarnation =>
+        {
+            new_claim(draft, *incarnation, cx);
+        }
+        (TieringCommand::OpenGeneration { generation }, Some(claim)) => {
+            let next = Generation { number: claim.generation.number + 1, ..claim.generation };
+            if *generation == next && !claim.is_rolled_back {
+                draft.push(Record::BucketClaim(Box::new(BucketClaim {
+                    generation: next,
+                    opened_ms: cx.wall_ms,
+                    ..claim
+                })));
+            }
+        }
+        (TieringCommand::Commit { updates }, Some(claim)) => {
+            for update in updates {
+                if let Some(record) = commit(draft.image(), node, claim, update) {
+                    draft.push(record);
+                }
+            }
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
+fn new_claim(draft: &mut Draft, incarnation: u32, cx: &mut Cx<'_>) {
+    let generation = Generation { incarnation, number: 0 };
+    let claim = BucketClaim { generation, token: cx.rng.next_u64(), opened_ms: cx.wall_ms, is_rolled_back: false };
+    draft.push(Record::BucketClaim(Box::new(claim)));
+}
+
+fn commit(image: &Image, node: NodeId, claim: BucketClaim, update: &HeadUpdate) -> Option<Record> {
+    let key = (update.topic, update.partition);
+    let topic = image.topic_by_id(&update.topic)?;
+    let partition = topic.partition(update.partition)?;
+    let current = image.tiering().head(key);
+
+    let is_current = partition.leader == node
+        && partition.leader_epoch == update.leader_epoch
+        && current.map_or(NO_HEAD, |head| head.version) == update.expected
+        && update.generation.is_none_or(|generation| claim.is_open(generation));
+    if !is_current || update.head.is_some() != image.is_uploaded(&topic.name) {
+        return None;
+    }
+
+    let mut head = update.head.clone();
+    if let (Some(head), Some(current)) = (&mut head, current) {
+        if head.end < current.end {
+            return None;
+        }
+        // Deletions do not change the version, so that they do not invalidate an upload.
+        head.advance_start(current.start);
+    }
+    Some(head_record(key, head))
+}
+
+/// The record that deletes a partition's uploaded records below `start`, if it has any.
+pub(crate) fn advance_start(image: &Image, key: (TopicId, i32), start: i64) -> Option<Record> {
+    let mut head = RemoteHead::clone(image.tiering().head(key).filter(|head| head.start < start)?);
+    head.advance_start(start);
+    Some(head_record(key, Some(head)))
+}
+
+fn head_record(key: (TopicId, i32), head: Option<RemoteHead>) -> Record {
+    Record::RemoteHead { topic: key.0, index: key.1, head: head.map(Box::new) }
+}
+
+/// Checks that topic `name`, which need not exist, may get `config`.
+pub(crate) fn check_topic(image: &Image, name: &str, config: &TopicConfig) -> Result<(), ApiError> {
+    let invalid = |why: String| Err(ApiError::new(ErrorCode::InvalidConfig, why));
+    let was_enabled = image.is_tiered(name);
+
+    if was_enabled && !config.remote.is_enabled && !config.remote.deletes_on_disable {
+        return invalid(format!(
+            "Turning off remote.storage.enable deletes the records of {name} that are only in the bucket. To confirm that, also set remote.log.delete.on.disable=true. To keep them and stop uploading, set remote.log.copy.disable=true instead."
+        ));
+    }
+
+    if config.remote.is_enabled && image.tiering().claim().is_none() {
+        features::require(image, TIERED_STORAGE, FEATURE).or_else(|error| invalid(error.message))?;
+        return invalid(
+            "Tiered storage is disabled in this cluster. Start the brokers with remote.log.storage.system.enable=true and rsm.config.url."
+                .to_owned(),
+        );
+    }
+    Ok(())
+}
