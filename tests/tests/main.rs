@@ -44,6 +44,7 @@ mod share_groups;
 #[cfg(debug_assertions)]
 mod supervision;
 mod terraform;
+mod tiering;
 mod tls;
 mod topics;
 mod transactions;

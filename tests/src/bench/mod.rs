@@ -25,6 +25,7 @@ pub mod scenarios;
 pub mod share_groups;
 pub mod shared_files;
 pub mod stream_consumers;
+pub mod tiering;
 pub mod tools;
 pub mod transactions;
 pub mod video;

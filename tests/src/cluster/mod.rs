@@ -11,6 +11,7 @@ pub mod java_producer;
 mod net;
 mod plan;
 pub mod share_consumer;
+pub mod tiering;
 
 pub use admin::{NewTopic, PartitionView, Quorum};
 pub use clock::Clock;

@@ -4,6 +4,7 @@
 mod broker;
 mod conda;
 mod go;
+mod http_proxy;
 mod kafka;
 pub use kafka::{
     benchmark_jars, connect_jars, debezium_jars, flink_jars, jars as kafka_jars, kcl1_jars, kcl2_jars, kinesis_jars,
@@ -22,6 +23,7 @@ mod spec;
 pub use broker::{Broker, Launch, millrace_binary, program};
 pub use conda::conda_package;
 pub use go::lambda_emulator;
+pub use http_proxy::{HttpFault, HttpProxy, HttpRequest};
 pub use logs::{LogScan, Problem};
 pub use node::{node_modules, playwright};
 pub use ports::free_port;

@@ -20,6 +20,11 @@ pub struct SeaweedFs {
 }
 
 impl SeaweedFs {
+    /// The options with which curl signs a request, in the format of its `--config`.
+    pub const CURL_CONFIG: &str = "fail\nsilent\nshow-error\nnoproxy = *\nmax-time = 60\n\
+        aws-sigv4 = \"aws:amz:us-east-1:s3\"\nuser = \"dummy:dummy\"\n\
+        header = \"x-amz-content-sha256: UNSIGNED-PAYLOAD\"";
+
     /// `package` is the conda package `seaweedfs`.
     pub fn start(package: &Path) -> Result<SeaweedFs> {
         let (dir, port) = (Dir::temp()?, free_port()?);
@@ -27,6 +32,7 @@ impl SeaweedFs {
         let admin =
             json!({ "name": "admin", "credentials": credentials, "actions": ["Admin", "Read", "List", "Write"] });
         fs::write(dir.path().join("s3.json"), json!({ "identities": [admin] }).to_string())?;
+        fs::write(dir.path().join("curl"), SeaweedFs::CURL_CONFIG)?;
         let mut command = Command::new(package.join("bin/weed"));
         command.current_dir(dir.path()).env_clear().env("HOME", dir.path()).env("AWS_EC2_METADATA_DISABLED", "true");
         command.args(["server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false"]);
@@ -51,12 +57,22 @@ impl SeaweedFs {
 
     /// Uploads a small object. A bucket's first upload creates the bucket and its volumes.
     pub fn upload_probe(&self, bucket: &str) -> Result<()> {
+        self.curl(&format!("{bucket}/probe"), &["-T", "s3.json"]).map(drop)
+    }
+
+    /// The size of the first 1,000 objects below `folder`.
+    pub fn stored_bytes(&self, bucket: &str, folder: &str) -> Result<u64> {
+        let listing = self.curl(&format!("{bucket}?list-type=2&prefix={}", folder.replace('/', "%2F")), &[])?;
+        let sizes = listing.split("<Size>").skip(1).filter_map(|rest| rest.split('<').next());
+        sizes.map(|size| Ok(size.parse::<u64>()?)).sum()
+    }
+
+    fn curl(&self, target: &str, args: &[&str]) -> Result<String> {
         let mut curl = require::command("curl");
-        curl.args(["-fsS", "--noproxy", "*", "--max-time", "60", "--aws-sigv4", "aws:amz:us-east-1:s3"]);
-        curl.args(["-u", "dummy:dummy", "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "-T"]);
-        let output = curl.arg(self.dir.path().join("s3.json")).arg(format!("{}/{bucket}/probe", self.url)).output()?;
+        curl.current_dir(self.dir.path()).args(["--config", "curl"]).args(args);
+        let output = curl.arg(format!("{}/{target}", self.url)).output()?;
         ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-        Ok(())
+        Ok(String::from_utf8(output.stdout)?)
     }
 }
 

@@ -9,13 +9,16 @@ use std::path::Path;
 use std::time::UNIX_EPOCH;
 
 use anyhow::{Context, Result, ensure};
+use millrace_tests::bench::compaction::set_topic_config;
 use millrace_tests::cluster::Clock;
-use millrace_tests::harness::{Broker, free_port, metrics, repo_root, require};
+use millrace_tests::cluster::tiering::EARLIEST_LOCAL;
+use millrace_tests::harness::{Broker, free_port, metrics, proc, repo_root, require};
+use millrace_tests::raw::FetchPart;
 use millrace_tests::raw::aws::AwsPort;
 use serde_json::json;
 
 use super::data::same;
-use super::node::Node;
+use super::node::{Node, TIMEOUT};
 use super::steps::{RECORDED_AT_MS, Steps};
 use super::{Lines, archive, check_list, fixtures, recording};
 
@@ -80,6 +83,35 @@ fn lease_tables_and_mappings_wait_for_their_level_after_an_upgrade() -> Result<(
     aws.create_mapping("clicks")?;
 
     assert_eq!(shards(&mut aws)?, before, "an existing stream keeps its sequence numbers");
+    broker.stop().map(drop)
+}
+
+#[test]
+fn topics_of_the_previous_release_can_be_tiered_after_the_upgrade() -> Result<()> {
+    require::loopback_only();
+    let mut steps = prepare(AGE_SECONDS)?;
+    archive::unpack(&repo_root().join("tests/compat/8babb661/features.tar.zst"), steps.node.dir())?;
+    let bucket = format!("file://{}", steps.node.dir().join("bucket").display());
+    steps.node.spec = (steps.node.spec.set("remote.log.storage.system.enable", "true"))
+        .set("rsm.config.url", &bucket)
+        .set("remote.log.manager.task.interval.ms", "100");
+    let broker = steps.node.start()?;
+    let mut conn = steps.node.connect()?;
+    let part = FetchPart { topic: "clicks", partition: 0, offset: 0, max_bytes: 1 << 20 };
+    let before = conn.fetch(&part, 0)?;
+    assert!(!before.records.is_empty());
+
+    assert!(set_topic_config(&mut conn, "clicks", "remote.storage.enable", "true").is_err());
+    assert_eq!(conn.update_feature("millrace.version", 15)?.0, 0);
+    proc::wait_for("the claim", TIMEOUT, || {
+        Ok(set_topic_config(&mut conn, "clicks", "remote.storage.enable", "true").ok())
+    })?;
+    set_topic_config(&mut conn, "clicks", "local.retention.ms", "1")?;
+    proc::wait_for("the eviction", TIMEOUT, || {
+        Ok((conn.query_offset("clicks", 0, EARLIEST_LOCAL)?.offset == before.high_watermark).then_some(()))
+    })?;
+
+    assert_eq!(conn.fetch(&part, 5_000)?.records, before.records);
     broker.stop().map(drop)
 }
 

@@ -28,7 +28,8 @@ const SEPARATOR: &str = "::";
 
 /// Default levels of libraries that are too verbose at INFO. openraft warns during every election, and the controller
 /// logs real failures itself. Unauthenticated clients can trigger rustls warnings at will and choose their text.
-const QUIET: &[(&str, &str)] = &[("h2", "WARN"), ("openraft", "ERROR"), ("rustls", "ERROR"), ("tonic", "WARN")];
+const QUIET: &[(&str, &str)] =
+    &[("h2", "WARN"), ("object_store", "WARN"), ("openraft", "ERROR"), ("rustls", "ERROR"), ("tonic", "WARN")];
 
 /// These openraft modules log an error when the Raft core stops before them. The controller logs the real cause.
 const SHUTDOWN_NOISE: [&str; 2] = ["openraft::core::heartbeat", "openraft::raft::raft_inner"];

@@ -54,7 +54,7 @@ use super::metadata_applier::MetadataApplier;
 use super::readiness::BrokerReadiness;
 use super::stale_store::Recorder;
 use super::stores::{self, Opened};
-use super::tasks::{Tasks, start_console_tasks, start_storage_tasks};
+use super::tasks::{Tasks, start_console_tasks, start_storage_tasks, start_tiering};
 use super::{StartError, options};
 use crate::aws::{AwsListeners, AwsServer, StoredConsumers};
 use crate::http::HttpServer;
@@ -323,6 +323,7 @@ async fn serve(
     let addresses = endpoints::display_addresses(&config, &bound);
     let broker = Arc::new(assemble(&base, metadata, handle.epoch.clone(), coordinators, loggers));
     options::apply_dynamic_settings(&mut net, &base.tls, &sasl, &base.live.current());
+    start_tiering(&mut tasks, &broker).await;
 
     let server = Arc::new(Dispatcher(broker.clone()).serve(bound, net));
     tasks.critical("replication", Replication::of(&broker).run());
@@ -333,7 +334,7 @@ async fn serve(
     let live = base.live.clone();
     let follow_settings = move |server| options::follow_settings(live.clone(), server, sasl.clone());
     tasks.restarting("connection-limits", server.clone(), follow_settings);
-    start_storage_tasks(&mut tasks, &broker, &data).await;
+    start_storage_tasks(&mut tasks, &broker, &data);
     if let Some(file) = access_keys {
         tasks.critical("access-keys", file.follow());
     }

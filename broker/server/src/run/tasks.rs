@@ -39,7 +39,7 @@ impl Drop for Tasks {
     }
 }
 
-pub(super) async fn start_storage_tasks(tasks: &mut Tasks, broker: &Arc<Broker>, data: &DataDirs) {
+pub(super) fn start_storage_tasks(tasks: &mut Tasks, broker: &Arc<Broker>, data: &DataDirs) {
     let (withdraw, withdrawn) = watch::channel(Default::default());
     tasks.critical("directory-assignments", DirectoryAssignments::of(broker, withdrawn).run());
     tasks.critical("storage-monitor", StorageMonitor::new(broker.clone(), &data.paths()).run(withdraw));
@@ -51,7 +51,10 @@ pub(super) async fn start_storage_tasks(tasks: &mut Tasks, broker: &Arc<Broker>,
         let broker = broker.clone();
         tasks.restarting("scrubber", dir.clone(), move |dir| scrub::scrub(broker.clone(), dir));
     }
+}
 
+/// Call it before clients are served, so that a new cluster accepts their tiered topics.
+pub(super) async fn start_tiering(tasks: &mut Tasks, broker: &Arc<Broker>) {
     if let Some(tiering) = millrace_core::tiering::start(broker).await {
         tasks.critical("tiering", tiering);
     }

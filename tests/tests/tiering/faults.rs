@@ -1,0 +1,213 @@
+//! A bucket that is slow, absent or damaged.
+
+use std::fs;
+use std::time::Duration;
+
+use anyhow::Result;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::{FetchRequest, TopicName};
+use millrace_tests::bench::compaction::set_topic_config;
+use millrace_tests::cluster::tiering::{BUCKET, EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, S3Bucket};
+use millrace_tests::cluster::{Cluster, Plan};
+use millrace_tests::harness::{HttpFault, HttpProxy, HttpRequest, Peer, conda_package, require};
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+
+use super::fixture::{
+    EVICTED, TIMEOUT, TOPIC, check, delete_records, fast, files_with, label, single_node, start, write,
+};
+
+const NOT_LEADER_OR_FOLLOWER: i16 = 6;
+const KAFKA_STORAGE_ERROR: i16 = 56;
+
+fn start_with_s3(plan: Plan) -> Result<(S3Bucket, Cluster)> {
+    conda_package("seaweedfs")?;
+    require::free_disk_space()?;
+    require::loopback_only();
+    let bucket = S3Bucket::start()?;
+    let cluster = Cluster::start(&bucket.configure(fast(plan)))?;
+    Ok((bucket, cluster))
+}
+
+fn is_upload(request: &HttpRequest) -> bool {
+    request.method == "PUT" && request.target.contains("/data/")
+}
+
+fn is_download(request: &HttpRequest) -> bool {
+    request.method == "GET" && request.target.contains("/data/")
+}
+
+fn is_deletion(request: &HttpRequest) -> bool {
+    request.method == "POST" && request.target.contains("?delete")
+}
+
+fn hold(proxy: &HttpProxy, is_held: fn(&HttpRequest) -> bool) {
+    proxy.set_rule(move |request| if is_held(request) { HttpFault::Hold } else { HttpFault::None });
+}
+
+fn wait_held(cluster: &mut Cluster, proxy: &HttpProxy) -> Result<()> {
+    cluster.wait("a held request", TIMEOUT, |_| Ok((proxy.held_requests() > 0).then_some(())))
+}
+
+fn make_unreliable(proxy: &HttpProxy, seed: u64) {
+    let mut rng = StdRng::seed_from_u64(seed);
+    proxy.set_rule(move |_| match rng.random_range(0..10) {
+        0 => HttpFault::Unavailable,
+        1 => HttpFault::DropResponse,
+        2 => HttpFault::Delay(Duration::from_millis(700)),
+        _ => HttpFault::None,
+    });
+}
+
+fn crash(cluster: &mut Cluster, id: i32) -> Result<()> {
+    cluster.kill9(id)?;
+    cluster.start_node(id)?;
+    cluster.wait_in_sync(TOPIC, TIMEOUT)
+}
+
+/// The error code of the first response to a fetch of `offset` that has an error or records.
+fn fetch_error(cluster: &mut Cluster, offset: i64) -> Result<i16> {
+    let partition = FetchPartition::default().with_fetch_offset(offset).with_partition_max_bytes(1_000);
+    let topic = FetchTopic::default().with_topic(TopicName(TOPIC.into())).with_partitions(vec![partition]);
+    let request = FetchRequest::default().with_topics(vec![topic]).with_max_wait_ms(500).with_min_bytes(1);
+
+    cluster.wait("a fetch to return something", TIMEOUT, |cluster| {
+        let response = cluster.connect(cluster.leader(TOPIC, 0)?)?.request(12, &request)?;
+        let data = &response.responses[0].partitions[0];
+        let has_records = data.records.as_ref().is_some_and(|records| !records.is_empty());
+        Ok((has_records || ![0, NOT_LEADER_OR_FOLLOWER].contains(&data.error_code)).then_some(data.error_code))
+    })
+}
+
+/// While no request gets a response, writes succeed, records stay on the disks, and deletion works.
+fn outage(cluster: &mut Cluster, proxy: &HttpProxy) -> Result<()> {
+    cluster.create_topic("expiring", 1, 2, &EVICTED)?;
+    for topic in [TOPIC, "expiring"] {
+        write(cluster, topic, 0..1_000)?;
+        cluster.wait_evicted(topic, 0, TIMEOUT)?;
+    }
+
+    hold(proxy, is_upload);
+    write(cluster, TOPIC, 1_000..2_000)?;
+    wait_held(cluster, proxy)?;
+    write(cluster, TOPIC, 2_000..6_000)?;
+    assert_eq!(cluster.query_offset(TOPIC, 0, LATEST_TIERED)?.offset, 999);
+    assert_eq!(cluster.query_offset(TOPIC, 0, EARLIEST_LOCAL)?.offset, 1_000);
+
+    // The held upload arrives after its writer has died.
+    crash(cluster, cluster.leader(TOPIC, 0)?)?;
+    proxy.set_rule(|_| HttpFault::Unavailable);
+    assert_eq!(fetch_error(cluster, 0)?, KAFKA_STORAGE_ERROR);
+    assert_eq!(fetch_error(cluster, 1_000)?, 0);
+    write(cluster, TOPIC, 6_000..7_000)?;
+    delete_records(cluster, TOPIC, 500)?;
+    assert_eq!(cluster.query_offset(TOPIC, 0, EARLIEST)?.offset, 500);
+
+    write(cluster, "expiring", 1_000..2_000)?;
+    set_topic_config(&mut cluster.connect(1)?, "expiring", "retention.ms", "1")?;
+    cluster.wait("records to expire that were never uploaded", TIMEOUT, |cluster| {
+        Ok((cluster.query_offset("expiring", 0, EARLIEST)?.offset == 2_000).then_some(()))
+    })?;
+
+    make_unreliable(proxy, 1);
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+    check(cluster, TOPIC, 500..7_000)
+}
+
+fn corrupt_responses(cluster: &mut Cluster, proxy: &HttpProxy) -> Result<()> {
+    proxy.set_rule(|request| if is_download(request) { HttpFault::Corrupt } else { HttpFault::None });
+    // Empties the caches.
+    cluster.brokers().into_iter().try_for_each(|id| crash(cluster, id))?;
+    assert_eq!(fetch_error(cluster, 500)?, KAFKA_STORAGE_ERROR);
+    proxy.heal();
+    check(cluster, TOPIC, 500..7_000)
+}
+
+fn interrupted_sweep(cluster: &mut Cluster, bucket: &S3Bucket) -> Result<()> {
+    delete_records(cluster, TOPIC, 6_500)?;
+    hold(&bucket.proxy, is_deletion);
+    wait_held(cluster, &bucket.proxy)?;
+    crash(cluster, 1)?;
+    write(cluster, TOPIC, 7_000..7_100)?;
+
+    make_unreliable(&bucket.proxy, 2);
+    cluster.wait("a bucket with little more than 600 records", TIMEOUT, |_| {
+        Ok((bucket.server.stored_bytes(BUCKET, "cluster/data")? < 3_000_000).then_some(()))
+    })?;
+    check(cluster, TOPIC, 6_500..7_100)
+}
+
+#[test]
+fn s3_with_outages_corrupt_responses_and_crashes_during_uploads_and_sweeps() -> Result<()> {
+    let (bucket, mut cluster) = start_with_s3(Plan::split(Peer::Millrace, 2, 1))?;
+    cluster.create_topic(TOPIC, 1, 2, &EVICTED)?;
+
+    outage(&mut cluster, &bucket.proxy)?;
+    corrupt_responses(&mut cluster, &bucket.proxy)?;
+    interrupted_sweep(&mut cluster, &bucket)?;
+    assert!(!cluster.logged_errors().iter().any(|line| line.contains("panicked")));
+    Ok(())
+}
+
+#[test]
+fn a_damaged_or_missing_object_fails_only_its_own_reads() -> Result<()> {
+    // No refresh moves the records during the test.
+    let (bucket, mut cluster) = start(single_node().set_on(1, "remote.log.erasure.deadline.ms", "86400000"))?;
+    cluster.create_topic(TOPIC, 1, 1, &EVICTED)?;
+    for first in [0, 5_000, 10_000] {
+        write(&cluster, TOPIC, first..first + 5_000)?;
+        cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+    }
+    cluster.kill9(1)?;
+
+    let text = label(10);
+    let copies = files_with(bucket.path(), &text);
+    let intact = copies.iter().map(fs::read).collect::<Result<Vec<_>, _>>()?;
+    for (path, bytes) in copies.iter().zip(&intact) {
+        let at = bytes.windows(text.len()).position(|window| window == text.as_bytes()).unwrap();
+        fs::write(path, [&bytes[..at], b"!", &bytes[at + 1..]].concat())?;
+    }
+    cluster.start_node(1)?;
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+    assert_eq!(fetch_error(&mut cluster, 10)?, KAFKA_STORAGE_ERROR);
+    assert_eq!(fetch_error(&mut cluster, 14_000)?, 0);
+
+    copies.iter().try_for_each(fs::remove_file)?;
+    assert_eq!(fetch_error(&mut cluster, 11)?, KAFKA_STORAGE_ERROR);
+    write(&cluster, TOPIC, 15_000..15_100)?;
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+
+    copies.iter().zip(intact).try_for_each(|(path, bytes)| fs::write(path, bytes))?;
+    check(&cluster, TOPIC, 0..15_100)
+}
+
+mod full {
+    use super::*;
+
+    #[test]
+    fn random_crashes_with_an_unreliable_bucket() -> Result<()> {
+        let (bucket, mut cluster) = start_with_s3(Plan::combined(Peer::Millrace, 3))?;
+        cluster.create_topic(TOPIC, 1, 3, &EVICTED)?;
+
+        let mut rng = StdRng::seed_from_u64(3);
+        let mut first = 0;
+        for round in 0..15 {
+            let end = (round + 1) * 3_000;
+            hold(&bucket.proxy, if rng.random_bool(0.5) { is_upload } else { is_deletion });
+            write(&cluster, TOPIC, end - 3_000..end)?;
+            wait_held(&mut cluster, &bucket.proxy)?;
+
+            let victim = rng.random_range(1..=3);
+            cluster.kill9(victim)?;
+            make_unreliable(&bucket.proxy, rng.random());
+            cluster.start_node(victim)?;
+            cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+
+            first += rng.random_range(0..2_000);
+            delete_records(&cluster, TOPIC, first)?;
+            check(&cluster, TOPIC, first..end)?;
+        }
+        cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+        check(&cluster, TOPIC, first..45_000)
+    }
+}

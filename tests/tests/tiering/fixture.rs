@@ -1,0 +1,155 @@
+//! Clusters whose bucket is a directory, and clients that write and read numbered records.
+
+use std::fs;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use kafka_protocol::messages::{DeleteRecordsRequest, TopicName};
+use millrace_tests::cluster::tiering::LATEST;
+use millrace_tests::cluster::{Cluster, Plan};
+use millrace_tests::harness::{Dir, Peer, require};
+use rdkafka::consumer::{BaseConsumer, Consumer};
+use rdkafka::error::KafkaError;
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
+use rdkafka::{ClientConfig, Message, Offset, TopicPartitionList};
+
+pub const TIMEOUT: Duration = Duration::from_secs(90);
+pub const TOPIC: &str = "tiered";
+/// Records leave the disks as soon as they are uploaded.
+pub const EVICTED: [(&str, &str); 3] =
+    [("remote.storage.enable", "true"), ("local.retention.ms", "1"), ("retention.ms", "-1")];
+/// Records are uploaded, and stay on the disks.
+pub const COPIED: [(&str, &str); 1] = [("remote.storage.enable", "true")];
+
+/// Shortens the intervals of background work.
+pub fn fast(plan: Plan) -> Plan {
+    plan.set("remote.log.manager.task.interval.ms", "200")
+        .set("remote.log.erasure.deadline.ms", "8000")
+        .set("http.listeners", "")
+        .set("log.initial.task.delay.ms", "100")
+        .set("log.retention.check.interval.ms", "200")
+        .set("log.cleaner.backoff.ms", "100")
+        .set("offsets.topic.num.partitions", "1")
+        .set("transaction.state.log.num.partitions", "1")
+        .set("share.coordinator.state.topic.num.partitions", "1")
+}
+
+pub fn single_node() -> Plan {
+    Plan::combined(Peer::Millrace, 1)
+}
+
+/// Keep the directory until the cluster is gone.
+pub fn start(plan: Plan) -> Result<(Dir, Cluster)> {
+    // A nearly full disk evicts early.
+    require::free_disk_space()?;
+    let bucket = Dir::temp()?;
+    let url = format!("file://{}", bucket.path().display());
+    let plan = fast(plan).set("remote.log.storage.system.enable", "true").set("rsm.config.url", &url);
+    Ok((bucket, Cluster::start(&plan)?))
+}
+
+/// All files below `dir`. Brokers may delete some meanwhile.
+pub fn files(dir: &Path) -> Vec<PathBuf> {
+    let paths = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path());
+    paths.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
+}
+
+pub fn files_with(dir: &Path, text: &str) -> Vec<PathBuf> {
+    let has_text = |path: &PathBuf| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).contains(text);
+    files(dir).into_iter().filter(has_text).collect()
+}
+
+/// Occurs only in the record with this number.
+pub fn label(number: i64) -> String {
+    format!("<record {number}>")
+}
+
+pub fn value(number: i64) -> String {
+    format!("{:.<1000}", label(number))
+}
+
+pub fn client(cluster: &Cluster) -> ClientConfig {
+    let mut config = ClientConfig::new();
+    config.set("bootstrap.servers", cluster.bootstrap()).set("log_level", "0").set("reconnect.backoff.max.ms", "200");
+    config
+}
+
+pub fn producer(cluster: &Cluster) -> Result<BaseProducer> {
+    Ok(client(cluster).set("enable.idempotence", "true").set("batch.num.messages", "50").create()?)
+}
+
+/// Appends the records with these numbers to partition 0, and checks that they have these offsets.
+pub fn write(cluster: &Cluster, topic: &str, numbers: Range<i64>) -> Result<()> {
+    let producer = producer(cluster)?;
+    for number in numbers.clone() {
+        let value = value(number);
+        producer.send(BaseRecord::<(), _>::to(topic).partition(0).payload(&value)).map_err(|(error, _)| error)?;
+    }
+    producer.flush(TIMEOUT)?;
+
+    let end = cluster.query_offset(topic, 0, LATEST)?.offset;
+    ensure!(end == numbers.end, "{topic} ends at {end} after writing {numbers:?}");
+    Ok(())
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Record {
+    pub offset: i64,
+    pub timestamp: Option<i64>,
+    pub value: String,
+}
+
+/// Reads partition 0 from `start` to its end.
+pub fn read_from(cluster: &Cluster, topic: &str, start: Offset, isolation: &str) -> Result<Vec<Record>> {
+    let consumer: BaseConsumer = client(cluster)
+        .set("group.id", "unused")
+        .set("enable.auto.commit", "false")
+        .set("enable.partition.eof", "true")
+        .set("check.crcs", "true")
+        .set("fetch.wait.max.ms", "10")
+        .set("isolation.level", isolation)
+        .create()?;
+    let mut assignment = TopicPartitionList::new();
+    assignment.add_partition_offset(topic, 0, start)?;
+    consumer.assign(&assignment)?;
+
+    let mut records = Vec::new();
+    loop {
+        match consumer.poll(TIMEOUT).with_context(|| format!("{topic} did not reach its end\n{}", cluster.logs()))? {
+            Ok(message) => records.push(Record {
+                offset: message.offset(),
+                timestamp: message.timestamp().to_millis(),
+                value: String::from_utf8_lossy(message.payload().unwrap_or_default()).into_owned(),
+            }),
+            Err(KafkaError::PartitionEOF(_)) => return Ok(records),
+            // librdkafka also reports each connection that a stopped broker refuses.
+            Err(_) => {}
+        }
+    }
+}
+
+/// Checks that partition 0 has exactly the records that [`write`] wrote for `numbers`.
+pub fn check(cluster: &Cluster, topic: &str, numbers: Range<i64>) -> Result<()> {
+    let records = read_from(cluster, topic, Offset::Beginning, "read_committed")?;
+    let offsets = || records.iter().map(|record| record.offset);
+    ensure!(offsets().eq(numbers.clone()), "{:?} to {:?} are not {numbers:?}", offsets().min(), offsets().max());
+
+    let wrong = records.iter().find(|record| record.value != value(record.offset));
+    ensure!(wrong.is_none(), "{wrong:?}");
+    Ok(())
+}
+
+pub fn delete_records(cluster: &Cluster, topic: &str, offset: i64) -> Result<()> {
+    let partition = DeleteRecordsPartition::default().with_offset(offset);
+    let wanted = DeleteRecordsTopic::default().with_name(TopicName(topic.to_owned().into()));
+    let request = DeleteRecordsRequest::default().with_topics(vec![wanted.with_partitions(vec![partition])]);
+
+    let mut conn = cluster.connect_long_timeout(cluster.leader(topic, 0)?)?;
+    let response = conn.request(2, &request.with_timeout_ms(50_000))?;
+    let result = &response.topics[0].partitions[0];
+    ensure!((result.error_code, result.low_watermark) == (0, offset), "{result:?}");
+    Ok(())
+}

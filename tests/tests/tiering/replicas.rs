@@ -1,0 +1,93 @@
+//! Replicas that start from the bucket, or are repaired by it.
+
+use std::fs;
+
+use anyhow::Result;
+use millrace_tests::cluster::failover::lead;
+use millrace_tests::cluster::tiering::{EARLIEST_LOCAL, LATEST};
+use millrace_tests::cluster::{Cluster, Plan};
+use millrace_tests::harness::Peer;
+use millrace_tests::raw::{Batch, ProducePart, producer_fields};
+
+use super::fixture::{COPIED, TIMEOUT, TOPIC, check, files_with, label, single_node, start, value, write};
+
+/// The base offset of the record `number`, which has the sequence number 0.
+fn produce_idempotent(cluster: &Cluster, broker: i32, producer_id: i64, number: i64) -> Result<i64> {
+    let mut batch =
+        Batch::of_values([value(number).as_bytes()], std::time::UNIX_EPOCH.elapsed()?.as_millis() as i64).encode();
+    producer_fields(&mut batch, producer_id, 0, 0);
+    let result = cluster.connect(broker)?.produce(&ProducePart { topic: TOPIC, partition: 0, batch: &batch }, -1)?;
+    assert_eq!(result.error, 0);
+    Ok(result.base_offset)
+}
+
+#[test]
+fn an_emptied_broker_copies_no_history_and_knows_its_producers() -> Result<()> {
+    let (_bucket, mut cluster) = start(Plan::split(Peer::Millrace, 2, 1))?;
+    cluster.create_topic(TOPIC, 1, 2, &COPIED)?;
+    lead(&mut cluster, TOPIC, 1)?;
+    let (producer_id, _) = cluster.on_any_broker(|conn| conn.init_producer_id())?;
+    assert_eq!(produce_idempotent(&cluster, 1, producer_id, 0)?, 0);
+    write(&cluster, TOPIC, 1..5_000)?;
+    cluster.wait_uploaded(TOPIC, 0, TIMEOUT)?;
+
+    cluster.stop(2)?;
+    fs::remove_dir_all(cluster.spec(2).data_dir())?;
+    cluster.start_node(2)?;
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+    assert_eq!(cluster.query_offset(TOPIC, 0, EARLIEST_LOCAL)?.offset, 0);
+    cluster.stop(1)?;
+
+    assert_eq!(cluster.query_offset(TOPIC, 0, EARLIEST_LOCAL)?.offset, 5_000);
+    assert_eq!(produce_idempotent(&cluster, 2, producer_id, 0)?, 0, "a duplicate");
+    write(&cluster, TOPIC, 5_000..5_100)?;
+    check(&cluster, TOPIC, 0..5_100)?;
+
+    cluster.start_node(1)?;
+    cluster.wait_in_sync(TOPIC, TIMEOUT)
+}
+
+#[test]
+fn an_unclean_election_loses_nothing_that_was_uploaded() -> Result<()> {
+    let (_bucket, mut cluster) = start(Plan::split(Peer::Millrace, 2, 1))?;
+    cluster.create_topic(TOPIC, 1, 2, &[COPIED[0], ("unclean.leader.election.enable", "true")])?;
+    write(&cluster, TOPIC, 0..100)?;
+    cluster.stop(2)?;
+    write(&cluster, TOPIC, 100..3_000)?;
+    cluster.wait_uploaded(TOPIC, 0, TIMEOUT)?;
+
+    cluster.kill9(1)?;
+    cluster.start_node(2)?;
+    assert_eq!(cluster.query_offset(TOPIC, 0, LATEST)?.offset, 3_000);
+    write(&cluster, TOPIC, 3_000..3_100)?;
+    check(&cluster, TOPIC, 0..3_100)?;
+
+    cluster.start_node(1)?;
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+    cluster.stop(2)?;
+    check(&cluster, TOPIC, 0..3_100)
+}
+
+#[test]
+fn a_single_node_serves_damaged_records_from_the_bucket() -> Result<()> {
+    let (_bucket, mut cluster) = start(single_node())?;
+    cluster.create_topic(TOPIC, 1, 1, &COPIED)?;
+    write(&cluster, TOPIC, 0..3_000)?;
+    cluster.wait_uploaded(TOPIC, 0, TIMEOUT)?;
+
+    // A clean shutdown moves the records into data files.
+    cluster.restart(1)?;
+    cluster.kill9(1)?;
+    let files = files_with(&cluster.spec(1).data_dir().join("store/db"), &label(1_000));
+    let [file] = &files[..] else { panic!("{files:?}") };
+    let mut bytes = fs::read(file)?;
+    let text = label(1_000);
+    let at = bytes.windows(text.len()).position(|window| window == text.as_bytes()).unwrap();
+    bytes[at] ^= 1;
+    fs::write(file, bytes)?;
+
+    cluster.start_node(1)?;
+    check(&cluster, TOPIC, 0..3_000)?;
+    assert!(cluster.query_offset(TOPIC, 0, EARLIEST_LOCAL)?.offset > 1_000);
+    write(&cluster, TOPIC, 3_000..3_100)
+}
