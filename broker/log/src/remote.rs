@@ -10,7 +10,7 @@ use millrace_metadata::tiering::RemoteHead;
 #[derive(Default)]
 pub(crate) struct RemotePart {
     head: ArcSwapOption<RemoteHead>,
-    /// The leader's log start offset, which a follower may learn before the head has it.
+    /// The log start offset of the latest fetch response, which a follower may learn before the head has it.
     leader_start: AtomicI64,
 }
 
@@ -28,15 +28,15 @@ impl RemotePart {
 
     pub fn follow_start(&self, leader_start: i64) {
         if self.head.load().is_some() {
-            self.leader_start.fetch_max(leader_start, Ordering::AcqRel);
+            self.leader_start.store(leader_start, Ordering::Release);
         }
     }
 
     pub fn logical_start(&self, local_start: i64) -> i64 {
-        match &*self.head.load() {
-            Some(head) => head.log_start(local_start).max(self.leader_start.load(Ordering::Acquire)),
-            None => local_start,
-        }
+        let Some(head) = &*self.head.load() else { return local_start };
+        // The log may have been recreated for a leader that starts earlier.
+        let leader_start = self.leader_start.load(Ordering::Acquire).min(local_start);
+        head.log_start(local_start).max(leader_start)
     }
 
     /// The offset from which the leader epochs are kept. A follower may not have reached the logical start yet.

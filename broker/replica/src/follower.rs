@@ -207,6 +207,7 @@ impl Partition {
             tracing::info!(%topic, partition, end = self.log().end(), log_start, "discarding the log to resume at the leader's log start offset");
             self.log().truncate_fully_and_start_at(log_start)?;
             self.after_truncation();
+            self.log().follow_log_start(log_start)?;
         }
         Ok(self.follower_end()?)
     }

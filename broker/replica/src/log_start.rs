@@ -133,6 +133,8 @@ impl Partition {
             self.after_truncation();
         }
 
+        // From now on only the head counts, not what an earlier leader has reported.
+        self.log().follow_log_start(head.start)?;
         self.adopt_start(head).map(|()| true)
     }
 }

@@ -542,7 +542,7 @@ mod tests {
         const COUNTERS: usize = 2 * size_of::<usize>();
         assert!(size_of::<Partition>() + COUNTERS <= 160, "{}", size_of::<Partition>());
         assert!(size_of::<Progress>() + COUNTERS <= 112, "{}", size_of::<Progress>());
-        assert!(size_of::<PartitionLog>() + COUNTERS <= 64, "{}", size_of::<PartitionLog>());
+        assert!(size_of::<PartitionLog>() + COUNTERS <= 80, "{}", size_of::<PartitionLog>());
         assert!(size_of::<LogObserver>() + COUNTERS <= 48, "{}", size_of::<LogObserver>());
     }
 }

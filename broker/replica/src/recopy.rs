@@ -75,6 +75,7 @@ impl Recopy {
 
         if is_complete {
             self.install(data.high_watermark, leader_epoch)?;
+            self.partition.log().follow_log_start(data.log_start)?;
         }
         Ok(is_complete)
     }

@@ -66,6 +66,10 @@ impl Updates<'_> {
         let Output { objects, settings, ids, .. } = self.output;
         let mut head = RemoteHead::clone(&update.head);
         head.advance_start(update.start);
+        if head.root.is_none() {
+            // The command that created the head may have been delayed while replicas evicted under another one.
+            head.created_end = update.partition.log_end_offset();
+        }
 
         let old = objects.root(head.root).await?;
         let mut state = inline_state(head.root, &old)?;

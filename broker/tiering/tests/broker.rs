@@ -1,0 +1,124 @@
+//! A broker that leads one tiered partition. The tests play the controller.
+
+use std::sync::Arc;
+
+use futures::FutureExt;
+use millrace_log::{DirSetup, LogDerive, Origin};
+use millrace_metadata::config::{RemoteConfig, Retention, TopicConfig};
+use millrace_metadata::record::PartitionDelta;
+use millrace_metadata::tiering::{Generation, RemoteHead};
+use millrace_metadata::{DirId, Image, PartitionImage, Record, TopicId};
+use millrace_records::{BatchBuilder, Marker};
+use millrace_replica::{AppendCx, Partition, ReplicaManager, ReplicaOptions};
+use millrace_store::{MemoryDisk, MemoryStore};
+use millrace_tiering::bucket::MemoryBucket;
+use millrace_tiering::upload::Uploader;
+use millrace_tiering::{Objects, PageCache, Settings, rebuild};
+
+pub const NOW_MS: i64 = 1_000_000;
+const NODE: i32 = 1;
+const OTHER: i32 = 2;
+const TOPIC: TopicId = TopicId([1; 16]);
+
+pub struct Broker {
+    pub replicas: Arc<ReplicaManager>,
+    pub objects: Objects,
+    store: MemoryStore,
+    uploader: Uploader,
+    image: Image,
+}
+
+impl Broker {
+    /// With an empty bucket and a head without records.
+    pub fn new(topic: &str) -> Broker {
+        let objects = Objects { bucket: Arc::new(MemoryBucket::default()), pages: PageCache::new(0) };
+        Broker::start(topic, objects, 0, RemoteHead::empty(1, 0, NOW_MS))
+    }
+
+    /// With an empty disk.
+    pub fn start(topic: &str, objects: Objects, leader_epoch: i32, head: RemoteHead) -> Broker {
+        let store = MemoryStore::open_manual(&MemoryDisk::new(), Arc::new(LogDerive)).unwrap();
+        let dirs = vec![DirSetup { path: "/data".into(), id: DirId([9; 16]), store: Ok(Arc::new(store.clone())) }];
+        let replicas = Arc::new(ReplicaManager::start(ReplicaOptions { node_id: NODE, dirs }));
+        let writer = 100 + u64::from(leader_epoch.unsigned_abs());
+        let uploader = Uploader::new(objects.clone(), replicas.clone(), Arc::default(), writer);
+
+        let mut image = Image::default();
+        let mut partition = Box::new(PartitionImage::new(&[NODE, OTHER], &[DirId::ZERO; 2]));
+        partition.isr = [NODE].into_iter().collect();
+        partition.leader_epoch = leader_epoch;
+        image.apply(&Record::Topic { name: topic.into(), id: TOPIC });
+        image.apply(&Record::Partition { topic: TOPIC, index: 0, partition });
+
+        let mut broker = Broker { replicas, objects, store, uploader, image };
+        broker.set_head(head);
+        broker
+    }
+
+    fn set_head(&mut self, head: RemoteHead) {
+        self.apply(&Record::RemoteHead { topic: TOPIC, index: 0, head: Some(Box::new(head)) });
+    }
+
+    /// Makes this broker a follower.
+    pub fn hand_over(&mut self) {
+        let delta = PartitionDelta {
+            leader: Some(OTHER),
+            isr: Some([OTHER].into_iter().collect()),
+            ..PartitionDelta::default()
+        };
+        self.apply(&Record::PartitionChange { topic: TOPIC, index: 0, delta: Box::new(delta) });
+    }
+
+    fn apply(&mut self, record: &Record) {
+        self.image.index += 1;
+        self.image.apply(record);
+
+        let local_retention = Retention { ms: -2, bytes: 0 };
+        let remote = RemoteConfig { is_enabled: true, local_retention, ..RemoteConfig::default() };
+        let config = Arc::new(TopicConfig { remote, ..TopicConfig::default() });
+        self.replicas.apply(&Arc::new(self.image.clone()), &|_| config.clone());
+    }
+
+    pub fn partition(&self) -> Arc<Partition> {
+        self.replicas.partition_by_id(&TOPIC, 0).unwrap()
+    }
+
+    /// Appends and commits a batch of one record.
+    pub fn produce(&self, mut builder: BatchBuilder) {
+        builder.append(NOW_MS, Some(b"key"), Some(b"value"));
+        self.append(builder.finish());
+    }
+
+    pub fn end_transaction(&self, producer_id: i64, committed: bool) {
+        self.append(Marker { producer_id, producer_epoch: 0, coordinator_epoch: 0, committed }.encode(NOW_MS));
+    }
+
+    fn append(&self, batch: bytes::BytesMut) {
+        let origin = Origin::Coordinator;
+        let cx =
+            AppendCx { acks: -1, origin, api_version: i16::MAX, now_ms: NOW_MS, after_gap: false, leader_epoch: None };
+        self.partition().append_as_leader(batch, cx).unwrap();
+        self.store.commit();
+    }
+
+    /// Runs a round, and commits its head.
+    pub fn upload(&mut self) -> RemoteHead {
+        let generation = Generation { incarnation: 0, number: 1 };
+        let settings = Settings::new(0);
+        let mut round = self.uploader.round(generation, &settings, NOW_MS).now_or_never().unwrap().unwrap();
+
+        let head = round.updates.remove(0).head.unwrap();
+        self.set_head(head.clone());
+        head
+    }
+
+    /// Runs the rebuild for which the leader waits.
+    pub fn rebuild(&self) {
+        assert!(!self.partition().is_leader());
+        let waiting = self.replicas.rebuilds().remove(0);
+        rebuild::run(&self.objects, &self.replicas, &waiting, NOW_MS).now_or_never().unwrap().unwrap();
+
+        self.store.commit();
+        assert!(self.partition().is_leader() && self.replicas.rebuilds().is_empty());
+    }
+}

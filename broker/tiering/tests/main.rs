@@ -1,0 +1,6 @@
+//! One broker with a bucket in memory. `tests/sim` runs whole clusters.
+#![allow(clippy::unwrap_used)]
+
+mod broker;
+mod log_start;
+mod restore;
