@@ -14,6 +14,7 @@ mod partitions;
 mod quotas;
 mod rebalance;
 mod scram;
+mod tiering;
 mod tokens;
 mod topics;
 

@@ -1,0 +1,284 @@
+//! The claim of the bucket, the fencing of commits, and the settings of tiered topics.
+
+use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind, NewTopic, TopicRef};
+use millrace_metadata::features::{MILLRACE_VERSION, TIERED_STORAGE};
+use millrace_metadata::names::TRANSACTION_STATE;
+use millrace_metadata::replica_logs::{LogReport, LogStatus};
+use millrace_metadata::tiering::{BucketClaim, Generation, HeadUpdate, Location, NO_HEAD, RemoteHead, TieringCommand};
+use millrace_metadata::{ApiError, Command, ConfigResource, ErrorCode, Image, NodeId, Record, Reply};
+
+use super::{Cluster, code};
+use crate::snapshot_records;
+
+const ENABLE: (&str, &str) = ("remote.storage.enable", "true");
+const DISABLE: (&str, &str) = ("remote.storage.enable", "false");
+const CONFIRM: (&str, &str) = ("remote.log.delete.on.disable", "true");
+const READ_ONLY: (&str, &str) = ("remote.log.copy.disable", "true");
+
+fn generation(number: u32) -> Generation {
+    Generation { incarnation: 0, number }
+}
+
+fn send(cluster: &mut Cluster, broker: NodeId, command: TieringCommand) -> Result<(), ApiError> {
+    let command = Command::Tiering { broker, broker_epoch: cluster.epoch(broker), command };
+    let Reply::Tiering(result) = cluster.run(&command) else { panic!("wrong reply") };
+    result
+}
+
+fn open(cluster: &mut Cluster, number: u32) {
+    send(cluster, 1, TieringCommand::OpenGeneration { generation: generation(number) }).unwrap();
+}
+
+fn claim(cluster: &Cluster) -> BucketClaim {
+    cluster.image.tiering().claim().unwrap()
+}
+
+fn alter(cluster: &mut Cluster, settings: &[(&str, &str)]) -> Result<(), ApiError> {
+    let op =
+        |&(key, value): &(&str, &str)| ConfigOp { key: key.into(), op: ConfigOpKind::Set, value: Some(value.into()) };
+    let change =
+        ConfigChange { resource: ConfigResource::topic("t"), ops: settings.iter().map(op).collect(), replace: false };
+    let command = Command::AlterConfigs { changes: vec![change], validate_only: false };
+    let Reply::AlterConfigs(mut results) = cluster.run(&command) else { panic!("wrong reply") };
+    results.remove(0).1
+}
+
+/// Broker 1 leads the tiered topic `t`, and generation 1 is open.
+fn tiered() -> Cluster {
+    let mut cluster = Cluster::of(2);
+    cluster.assigned("t", &[1, 2]);
+    send(&mut cluster, 1, TieringCommand::Begin).unwrap();
+    open(&mut cluster, 1);
+    alter(&mut cluster, &[ENABLE]).unwrap();
+    cluster
+}
+
+fn head(cluster: &Cluster, topic: &str) -> Option<RemoteHead> {
+    cluster.image.tiering().head((cluster.image.topic_id(topic)?, 0)).map(|head| RemoteHead::clone(head))
+}
+
+/// The update with which the current leader uploads the offsets below `end`. The version is `end` too.
+fn upload(cluster: &Cluster, topic: &str, end: i64) -> HeadUpdate {
+    HeadUpdate {
+        topic: cluster.image.topic_id(topic).unwrap(),
+        partition: 0,
+        leader_epoch: cluster.partition(topic).leader_epoch,
+        expected: head(cluster, topic).map_or(NO_HEAD, |head| head.version),
+        head: Some(RemoteHead { end, root: Some(Location::default()), ..RemoteHead::empty(end as u64, 0, 0) }),
+        generation: Some(claim(cluster).generation),
+    }
+}
+
+/// Returns whether the controller accepts the update.
+fn commit(cluster: &mut Cluster, broker: NodeId, update: HeadUpdate) -> bool {
+    let index = cluster.image.index;
+    send(cluster, broker, TieringCommand::Commit { updates: vec![update] }).unwrap();
+    cluster.image.index > index
+}
+
+fn upload_to(cluster: &mut Cluster, topic: &str, end: i64) -> bool {
+    let update = upload(cluster, topic, end);
+    commit(cluster, cluster.partition(topic).leader, update)
+}
+
+fn trim(cluster: &mut Cluster, broker: NodeId, start: i64) {
+    let HeadUpdate { topic, partition, leader_epoch, .. } = upload(cluster, "t", 0);
+    let reports = vec![LogReport { topic, partition, leader_epoch, status: LogStatus::Trimmed { start } }];
+    cluster.run(&Command::ReportLogs { broker, broker_epoch: cluster.epoch(broker), reports });
+}
+
+fn offsets(cluster: &Cluster) -> std::ops::Range<i64> {
+    let head = head(cluster, "t").unwrap();
+    head.start..head.end
+}
+
+#[test]
+fn only_the_leader_commits_and_only_in_its_epoch() {
+    let mut cluster = tiered();
+    let update = upload(&cluster, "t", 10);
+    assert!(!commit(&mut cluster, 2, update.clone()));
+
+    let commit_update = TieringCommand::Commit { updates: vec![update.clone()] };
+    let stale = Command::Tiering { broker: 1, broker_epoch: cluster.epoch(1) - 1, command: commit_update };
+    let Reply::Tiering(result) = cluster.run(&stale) else { panic!("wrong reply") };
+    assert_eq!(code(result), Some(ErrorCode::StaleBrokerEpoch));
+
+    cluster.fence(1);
+    assert!(!commit(&mut cluster, 1, update.clone()));
+    assert!(!commit(&mut cluster, 2, update));
+    assert!(upload_to(&mut cluster, "t", 10));
+}
+
+#[test]
+fn a_commit_extends_only_the_current_version() {
+    let mut cluster = tiered();
+    let first = upload(&cluster, "t", 10);
+    let rival = upload(&cluster, "t", 20);
+    assert!(commit(&mut cluster, 1, first.clone()));
+    assert!(!commit(&mut cluster, 1, rival));
+    assert!(!commit(&mut cluster, 1, first));
+
+    assert!(!upload_to(&mut cluster, "t", 9));
+    assert!(upload_to(&mut cluster, "t", 20));
+    assert_eq!(offsets(&cluster), 0..20);
+}
+
+#[test]
+fn a_head_gains_only_objects_of_the_two_newest_generations() {
+    let mut cluster = tiered();
+    for (number, newest) in [(3, 1), (2, 2), (2, 2), (3, 3), (1, 3)] {
+        open(&mut cluster, number);
+        assert_eq!(claim(&cluster).generation, generation(newest));
+    }
+
+    for (number, is_open) in [(0, false), (1, false), (2, true), (3, true), (4, false)] {
+        let update =
+            HeadUpdate { generation: Some(generation(number)), ..upload(&cluster, "t", 10 + i64::from(number)) };
+        assert_eq!(commit(&mut cluster, 1, update), is_open, "{number}");
+    }
+}
+
+#[test]
+fn a_deletion_outlasts_an_upload_that_began_earlier() {
+    let mut cluster = tiered();
+    assert!(upload_to(&mut cluster, "t", 10));
+    let update = upload(&cluster, "t", 20);
+    trim(&mut cluster, 2, 7);
+    trim(&mut cluster, 1, 5);
+    trim(&mut cluster, 1, 3);
+    assert!(commit(&mut cluster, 1, update));
+    assert_eq!(offsets(&cluster), 5..20);
+
+    // A sweep may delete the objects of a manifest that a deletion has dropped.
+    let update = upload(&cluster, "t", 30);
+    trim(&mut cluster, 1, 25);
+    assert!(!commit(&mut cluster, 1, update));
+    assert_eq!(offsets(&cluster), 25..25);
+    assert_eq!(head(&cluster, "t").unwrap().root, None);
+}
+
+#[test]
+fn a_rolled_back_cluster_commits_nothing_until_it_has_a_new_incarnation() {
+    let mut cluster = tiered();
+    let first = claim(&cluster);
+    send(&mut cluster, 2, TieringCommand::Begin).unwrap();
+    send(&mut cluster, 1, TieringCommand::Reclaim { incarnation: 1 }).unwrap();
+    assert_eq!(claim(&cluster), first);
+
+    cluster.commit_records(vec![Record::BucketClaim(Box::new(BucketClaim { is_rolled_back: true, ..first }))]);
+    open(&mut cluster, 2);
+    assert_eq!(claim(&cluster).generation, generation(1));
+    let update = upload(&cluster, "t", 10);
+    assert!(!commit(&mut cluster, 1, update.clone()));
+
+    send(&mut cluster, 1, TieringCommand::Reclaim { incarnation: 1 }).unwrap();
+    assert_ne!(claim(&cluster).token, first.token);
+    assert!(!upload_to(&mut cluster, "t", 10));
+
+    let generation = Generation { incarnation: 1, number: 1 };
+    send(&mut cluster, 1, TieringCommand::OpenGeneration { generation }).unwrap();
+    assert!(!commit(&mut cluster, 1, update));
+    assert!(upload_to(&mut cluster, "t", 10));
+}
+
+#[test]
+fn heads_exist_only_while_their_topic_is_uploaded() {
+    let mut cluster = tiered();
+    cluster.assigned("plain", &[1]);
+    cluster.assigned(TRANSACTION_STATE, &[1]);
+    assert!(!upload_to(&mut cluster, "plain", 10));
+    assert!(upload_to(&mut cluster, "t", 10) && upload_to(&mut cluster, TRANSACTION_STATE, 10));
+    let removal = HeadUpdate { head: None, ..upload(&cluster, "t", 20) };
+    assert!(!commit(&mut cluster, 1, removal));
+
+    assert_eq!(code(alter(&mut cluster, &[DISABLE])), Some(ErrorCode::InvalidConfig));
+    alter(&mut cluster, &[DISABLE, CONFIRM]).unwrap();
+    assert_eq!(cluster.image.tiering().heads().count(), 0);
+    assert!(!upload_to(&mut cluster, "t", 20) && !upload_to(&mut cluster, TRANSACTION_STATE, 20));
+
+    alter(&mut cluster, &[ENABLE]).unwrap();
+    assert!(upload_to(&mut cluster, "t", 20) && upload_to(&mut cluster, TRANSACTION_STATE, 20));
+    cluster.run(&Command::DeleteTopics { topics: vec![TopicRef::Name("t".into())] });
+    assert_eq!(cluster.image.tiering().heads().count(), 0);
+    assert!(!cluster.image.tiering().has_topics());
+}
+
+/// The cases of Kafka's `LogConfig.validateTopicLogConfigValues`.
+#[test]
+fn local_retention_must_fit_the_total_retention() {
+    let cases = [
+        ("1000", "-2", false, true),
+        ("1000", "1000", false, true),
+        ("1000", "1001", false, false),
+        ("1000", "-1", false, false),
+        ("-1", "-1", false, true),
+        ("-1", "1000", false, true),
+        ("1000", "-2", true, true),
+        ("1000", "1000", true, true),
+        ("1000", "999", true, false),
+        ("-1", "1000", true, false),
+    ];
+
+    for (total_key, local_key) in [("retention.ms", "local.retention.ms"), ("retention.bytes", "local.retention.bytes")]
+    {
+        for (total, local, is_read_only, is_valid) in cases {
+            let mut cluster = tiered();
+            let mut settings = vec![(total_key, total), (local_key, local)];
+            settings.extend(is_read_only.then_some(READ_ONLY));
+            assert_eq!(
+                code(alter(&mut cluster, &settings)),
+                (!is_valid).then_some(ErrorCode::InvalidConfig),
+                "{settings:?}"
+            );
+
+            settings.extend([DISABLE, CONFIRM]);
+            assert_eq!(alter(&mut cluster, &settings), Ok(()));
+        }
+    }
+}
+
+#[test]
+fn the_copy_lag_must_fit_the_local_retention() {
+    let mut cluster = tiered();
+    alter(&mut cluster, &[("local.retention.ms", "100"), ("remote.copy.lag.ms", "100")]).unwrap();
+    assert_eq!(code(alter(&mut cluster, &[("remote.copy.lag.ms", "101")])), Some(ErrorCode::InvalidConfig));
+}
+
+/// Kafka refuses it.
+#[test]
+fn a_compacted_topic_can_be_tiered() {
+    assert_eq!(alter(&mut tiered(), &[("cleanup.policy", "compact"), ("local.retention.ms", "0")]), Ok(()));
+}
+
+#[test]
+fn tiered_topics_need_the_feature_level_and_a_bucket() {
+    let level = |level: i16| vec![Record::FeatureLevel { name: MILLRACE_VERSION.into(), level }];
+    let topic = || NewTopic { configs: vec![(ENABLE.0.into(), Some(ENABLE.1.into()))], ..NewTopic::new("t", 1, 1) };
+    let mut cluster = Cluster::of(1);
+
+    cluster.commit_records(level(TIERED_STORAGE - 1));
+    assert_eq!(code(send(&mut cluster, 1, TieringCommand::Begin)), Some(ErrorCode::UnsupportedVersion));
+    let error = cluster.create(topic()).unwrap_err();
+    assert!(error.code == ErrorCode::InvalidConfig && error.message.contains("at level 15"), "{error:?}");
+
+    cluster.commit_records(level(TIERED_STORAGE));
+    let error = cluster.create(topic()).unwrap_err();
+    assert!(error.code == ErrorCode::InvalidConfig && error.message.contains("rsm.config.url"), "{error:?}");
+
+    send(&mut cluster, 1, TieringCommand::Begin).unwrap();
+    cluster.create(topic()).unwrap();
+    assert!(cluster.image.is_tiered("t"));
+}
+
+#[test]
+fn a_snapshot_has_the_claim_and_the_heads() {
+    let mut cluster = tiered();
+    cluster.assigned(TRANSACTION_STATE, &[1]);
+    assert!(upload_to(&mut cluster, "t", 10) && upload_to(&mut cluster, TRANSACTION_STATE, 20));
+
+    let mut image = Image::at(cluster.image.index, cluster.image.term);
+    for record in snapshot_records(&cluster.image) {
+        image.apply(&record);
+    }
+    assert_eq!(image, cluster.image);
+}
