@@ -86,11 +86,9 @@ impl LogState {
         };
 
         // The tail still has batches below the log start offset. Without them, a row could be older than a cold
-        // producer's last batch, and a transaction could be missed.
+        // producer's last batch, and a transaction or the leader epoch of an evicted batch could be missed.
         let deleted = tail.iter().filter_map(|bytes| BatchView::new(bytes));
-        for batch in
-            deleted.filter(|batch| batch.has_producer_id() && (from..bounds.log_start).contains(&batch.last_offset()))
-        {
+        for batch in deleted.filter(|batch| (from..bounds.log_start).contains(&batch.last_offset())) {
             apply(batch)?;
         }
         for_each_batch(plog, from.max(bounds.log_start), bounds.end, &mut apply)

@@ -16,16 +16,23 @@ use millrace_tiering::upload::Uploader;
 use millrace_tiering::{Objects, PageCache, Settings, rebuild};
 
 pub const NOW_MS: i64 = 1_000_000;
-const NODE: i32 = 1;
-const OTHER: i32 = 2;
+pub const NODE: i32 = 1;
+pub const OTHER: i32 = 2;
 const TOPIC: TopicId = TopicId([1; 16]);
 
 pub struct Broker {
     pub replicas: Arc<ReplicaManager>,
     pub objects: Objects,
+    disk: MemoryDisk,
     store: MemoryStore,
     uploader: Uploader,
     image: Image,
+}
+
+fn open(disk: &MemoryDisk) -> (MemoryStore, Arc<ReplicaManager>) {
+    let store = MemoryStore::open_manual(disk, Arc::new(LogDerive)).unwrap();
+    let dirs = vec![DirSetup { path: "/data".into(), id: DirId([9; 16]), store: Ok(Arc::new(store.clone())) }];
+    (store, Arc::new(ReplicaManager::start(ReplicaOptions { node_id: NODE, dirs })))
 }
 
 impl Broker {
@@ -37,9 +44,8 @@ impl Broker {
 
     /// With an empty disk.
     pub fn start(topic: &str, objects: Objects, leader_epoch: i32, head: RemoteHead) -> Broker {
-        let store = MemoryStore::open_manual(&MemoryDisk::new(), Arc::new(LogDerive)).unwrap();
-        let dirs = vec![DirSetup { path: "/data".into(), id: DirId([9; 16]), store: Ok(Arc::new(store.clone())) }];
-        let replicas = Arc::new(ReplicaManager::start(ReplicaOptions { node_id: NODE, dirs }));
+        let disk = MemoryDisk::new();
+        let (store, replicas) = open(&disk);
         let writer = 100 + u64::from(leader_epoch.unsigned_abs());
         let uploader = Uploader::new(objects.clone(), replicas.clone(), Arc::default(), writer);
 
@@ -50,7 +56,7 @@ impl Broker {
         image.apply(&Record::Topic { name: topic.into(), id: TOPIC });
         image.apply(&Record::Partition { topic: TOPIC, index: 0, partition });
 
-        let mut broker = Broker { replicas, objects, store, uploader, image };
+        let mut broker = Broker { replicas, objects, disk, store, uploader, image };
         broker.set_head(head);
         broker
     }
@@ -59,11 +65,10 @@ impl Broker {
         self.apply(&Record::RemoteHead { topic: TOPIC, index: 0, head: Some(Box::new(head)) });
     }
 
-    /// Makes this broker a follower.
-    pub fn hand_over(&mut self) {
+    pub fn elect(&mut self, leader: i32) {
         let delta = PartitionDelta {
-            leader: Some(OTHER),
-            isr: Some([OTHER].into_iter().collect()),
+            leader: Some(leader),
+            isr: Some([leader].into_iter().collect()),
             ..PartitionDelta::default()
         };
         self.apply(&Record::PartitionChange { topic: TOPIC, index: 0, delta: Box::new(delta) });
@@ -72,7 +77,17 @@ impl Broker {
     fn apply(&mut self, record: &Record) {
         self.image.index += 1;
         self.image.apply(record);
+        self.apply_image();
+    }
 
+    /// The broker uploads nothing afterwards.
+    pub fn crash(&mut self) {
+        self.store.crash();
+        (self.store, self.replicas) = open(&self.disk);
+        self.apply_image();
+    }
+
+    fn apply_image(&self) {
         let local_retention = Retention { ms: -2, bytes: 0 };
         let remote = RemoteConfig { is_enabled: true, local_retention, ..RemoteConfig::default() };
         let config = Arc::new(TopicConfig { remote, ..TopicConfig::default() });

@@ -4,7 +4,7 @@ use millrace_log::EpochEnd;
 use millrace_records::BatchBuilder;
 use millrace_replica::LeaderData;
 
-use crate::broker::Broker;
+use crate::broker::{Broker, OTHER};
 
 /// Offsets 0 and 1 are uploaded. Broker 2 leads in the epoch that is returned.
 fn follower() -> (Broker, i32) {
@@ -13,7 +13,7 @@ fn follower() -> (Broker, i32) {
     broker.produce(BatchBuilder::new());
     broker.upload();
 
-    broker.hand_over();
+    broker.elect(OTHER);
     let leader_epoch = broker.partition().leader_epoch();
     (broker, leader_epoch)
 }

@@ -2,5 +2,6 @@
 #![allow(clippy::unwrap_used)]
 
 mod broker;
+mod eviction;
 mod log_start;
 mod restore;
