@@ -1,8 +1,8 @@
 //! Mutation test of the checker: it must detect every injected bug within a bounded number of seeds.
 
 use crate::lease_counter::LINEARIZABLE;
-use crate::mutation::{ALL, CONSUMER_GROUPS, MIXED, Mutation, TRANSACTIONAL};
-use crate::plan::{CONSUMER_GROUP_SEEDS, LEASE_SEEDS, MIXED_SEEDS, TRANSACTIONAL_SEEDS};
+use crate::mutation::{ALL, CONSUMER_GROUPS, MIXED, Mutation, TIERED, TRANSACTIONAL};
+use crate::plan::{CONSUMER_GROUP_SEEDS, LEASE_SEEDS, MIXED_SEEDS, TIERED_SEEDS, TRANSACTIONAL_SEEDS};
 use crate::run::run;
 
 /// A mutation that survives this many seeds counts as undetected.
@@ -34,6 +34,11 @@ fn every_mutation_of_consumer_groups_breaks_its_rule() {
 #[test]
 fn every_mixed_mutation_breaks_its_rule() {
     assert_rules_break(MIXED_SEEDS, &MIXED);
+}
+
+#[test]
+fn every_mutation_of_tiered_storage_breaks_its_rule() {
+    assert_rules_break(TIERED_SEEDS, &TIERED);
 }
 
 #[test]

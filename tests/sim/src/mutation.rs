@@ -5,6 +5,7 @@ use millrace_metadata::{Command, Image, Record};
 use rand::Rng;
 use rand::rngs::StdRng;
 
+use crate::tiering::{erasure, manifest, uploads};
 use crate::{isolation, ownership, restored, table};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,6 +66,18 @@ pub enum Mutation {
     OmitsAssignment,
     /// The coordinator of the lease tables serves a consistent read without verifying its leadership.
     ReadsWithoutBarrier,
+    /// A replica evicts up to its high watermark.
+    EvictsBeforeUpload,
+    /// A leader commits a head although a PUT has failed.
+    IgnoresFailedPut,
+    /// A sweep keeps only what the newest snapshot reaches.
+    SweepsFromNewestSnapshot,
+    /// A follower starts after the uploaded records without their producer state.
+    RebuildsWithoutProducers,
+    /// A partition never leaves its shared objects and its partly deleted chunk.
+    NeverRefreshes,
+    /// A cleaner removes tombstones although the bucket may have the values that they delete.
+    ExpiresBeforeBucket,
 }
 
 /// Each mutation of consumer groups, and a rule that it must break.
@@ -93,6 +106,16 @@ pub const TRANSACTIONAL: [(Mutation, &str); 11] = [
 /// Each mutation that needs mixed seeds, and a rule that it must break.
 pub const MIXED: [(Mutation, &str); 2] =
     [(Mutation::BacksUpWithoutPause, restored::WHOLE), (Mutation::ExpiresAlone, table::REVIVED)];
+
+/// Each mutation of tiered storage, and a rule that it must break.
+pub const TIERED: [(Mutation, &str); 6] = [
+    (Mutation::EvictsBeforeUpload, uploads::RETAINED),
+    (Mutation::IgnoresFailedPut, manifest::READABLE),
+    (Mutation::SweepsFromNewestSnapshot, uploads::SNAPSHOTS),
+    (Mutation::RebuildsWithoutProducers, manifest::PRODUCERS),
+    (Mutation::NeverRefreshes, erasure::ERASED),
+    (Mutation::ExpiresBeforeBucket, table::REVIVED),
+];
 
 pub const ALL: [Mutation; 10] = [
     Mutation::CountsUnsynced,

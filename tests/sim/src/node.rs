@@ -16,6 +16,7 @@ use millrace_replica::{
 };
 use millrace_state::Defaults;
 use millrace_store::MemoryStore;
+use millrace_tiering::Settings;
 
 use crate::coordinator::{Groups, Leases, Transactions};
 use crate::disk::Disk;
@@ -23,6 +24,8 @@ use crate::fetch_session::Session;
 use crate::mirror::{Mirror, SharedCoverage};
 use crate::plan::Plan;
 use crate::rpc::{CallId, SessionId, Tp};
+use crate::tiering::bucket::SimBucket;
+use crate::tiering::tasks::Tasks;
 
 /// The state that outlives a broker process.
 pub struct Node {
@@ -34,6 +37,7 @@ pub struct Node {
     /// How many disks the broker has had.
     disks_used: u8,
     mirrors: Option<SharedCoverage>,
+    tiering: Option<(Arc<SimBucket>, Settings)>,
     /// The chance that the cleaner skips a log in a round.
     pub cleaner_idleness: f64,
     /// The number of process starts.
@@ -88,6 +92,7 @@ pub struct Process {
     pub groups: Groups,
     pub leases: Leases,
     pub transactions: Transactions,
+    pub tiering: Option<Tasks>,
     /// This broker's metadata image.
     pub image: Arc<Image>,
     pub phase: Phase,
@@ -108,13 +113,14 @@ pub struct Process {
 }
 
 impl Node {
-    pub fn new(id: NodeId, plan: &Plan) -> Node {
+    pub fn new(id: NodeId, plan: &Plan, bucket: Option<Arc<SimBucket>>) -> Node {
         let mut node = Node {
             id,
             disks: Vec::new(),
             snapshot: None,
             disks_used: 0,
             mirrors: plan.mirrors.clone(),
+            tiering: bucket.zip(plan.tiering.map(|tiering| tiering.settings)),
             cleaner_idleness: 0.0,
             boot: 0,
             process: None,
@@ -151,12 +157,21 @@ impl Node {
         self.disk_of(replica).bad_batches.affects(replica.log().location().plog.id())
     }
 
-    /// Runs a check that reads damaged batches too, without the broker noticing them.
+    /// Runs a check that reads damaged batches too, without the broker noticing them, and a bucket without faults.
     pub fn inspect<T>(&self, check: impl FnOnce() -> T) -> T {
-        self.disks.iter().for_each(|disk| disk.bad_batches.bypass(true));
+        self.bypass_faults(true);
         let result = check();
-        self.disks.iter().for_each(|disk| disk.bad_batches.bypass(false));
+        self.bypass_faults(false);
         result
+    }
+
+    fn bypass_faults(&self, is_bypassed: bool) {
+        for disk in &self.disks {
+            disk.bad_batches.bypass(is_bypassed);
+        }
+        if let Some((bucket, _)) = &self.tiering {
+            bucket.state().is_bypassed = is_bypassed;
+        }
     }
 
     /// Starts a process on the disk.
@@ -175,6 +190,7 @@ impl Node {
             groups: Groups::start(manager.clone(), now_ms),
             leases: Leases::start(manager.clone(), now_ms),
             transactions: Transactions::start(manager.clone(), now_ms),
+            tiering: self.tiering.as_ref().map(|(bucket, settings)| Tasks::start(bucket, &manager, *settings)),
             manager,
             image: Arc::new(Image::default()),
             phase: Phase::Registering,

@@ -74,8 +74,9 @@ pub fn records(batch: &[u8]) -> Result<Vec<(i64, Rec)>, String> {
             _ => key ^ hash(bytes),
         };
 
+        let timestamp = view.record_timestamp(record.timestamp_delta);
         let is_tombstone = record.value.is_none();
-        let rec = Rec { epoch: view.leader_epoch(), key, value, is_tombstone, producer, commits };
+        let rec = Rec { epoch: view.leader_epoch(), key, value, timestamp, is_tombstone, producer, commits };
         out.push((view.base_offset() + i64::from(record.offset_delta), rec));
     }
     Ok(out)

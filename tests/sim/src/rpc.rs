@@ -170,6 +170,7 @@ pub struct Rec {
     /// A hash of the key.
     pub key: u64,
     pub value: u64,
+    pub timestamp: i64,
     pub is_tombstone: bool,
     /// Set for transactional records and markers.
     pub producer: Option<ProducerEpoch>,
@@ -183,6 +184,7 @@ pub enum Purpose {
     Register,
     Heartbeat,
     Repair,
+    Tiering,
     Isr {
         changes: Vec<IsrChange>,
     },

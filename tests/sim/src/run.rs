@@ -66,7 +66,7 @@ fn play(world: &mut World) -> Result<(), Violation> {
     world.start_cluster();
     world.run_until(200_000)?;
     // With a long metadata lag, no broker is unfenced yet, and creating the topics would fail.
-    while world.controller.image().live_brokers().next().is_none() {
+    while !world.can_create_topics() {
         world.run_until(world.now + CHECK_INTERVAL_US / 10)?;
     }
     world.create_topics()?;
@@ -79,8 +79,10 @@ fn play(world: &mut World) -> Result<(), Violation> {
     recover(world, |world| {
         world.transactions_ended()?;
         world.groups_converged()?;
-        world.participants_converged()
+        world.participants_converged()?;
+        world.all_uploaded()
     })?;
+    world.check_erasure()?;
     count(world);
 
     match world.restore_backup()? {
@@ -120,6 +122,7 @@ fn count(world: &mut World) {
         partitions: check.histories.len() as u64,
         excused: check.histories.keys().filter(is_excused).count() as u64,
         recovery_ms: (world.now / 1000).saturating_sub(world.plan.faults_ms),
+        tiering: world.uploads.as_ref().map(|uploads| uploads.bucket.state().stats).unwrap_or_default(),
         ..world.stats
     };
 }

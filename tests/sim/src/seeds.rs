@@ -1,17 +1,19 @@
 //! Runs many seeds, each with its own cluster and faults.
 //!
 //! `SIM_SEEDS=n` sets the count, `SIM_FROM=n` the first seed, `SIM_SEED=n` runs a single seed, and `SIM_TRACE=1` prints
-//! the trace. `SIM_MIXED_SEEDS=n` sets the count of mixed seeds, and `SIM_MIRRORED_SEEDS=n` of those that also run on
-//! the real store. `SIM_ALL=1` lists every failing seed, and `SIM_SHRINK=0` keeps all faults of one.
+//! the trace. `SIM_MIXED_SEEDS=n` sets the count of mixed seeds, `SIM_MIRRORED_SEEDS=n` of those that also run on
+//! the real store, and `SIM_TIERED_SEEDS=n` of those with a bucket. `SIM_ALL=1` lists every failing seed, and
+//! `SIM_SHRINK=0` keeps all faults of one.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 use crate::mirror::SharedCoverage;
-use crate::plan::{CONSUMER_GROUP_SEEDS, LEASE_SEEDS, MIXED_SEEDS, Plan, TRANSACTIONAL_SEEDS};
+use crate::plan::{CONSUMER_GROUP_SEEDS, LEASE_SEEDS, MIXED_SEEDS, Plan, TIERED_SEEDS, TRANSACTIONAL_SEEDS};
 use crate::run::{Failure, run, run_plan, shrink};
 use crate::stats::Stats;
+use crate::tiering::stats::COUNTS;
 
 /// Seeds of `make test`. `make test-full` runs 4,000 with optimization.
 const SEEDS: u64 = 200;
@@ -19,7 +21,10 @@ const SEEDS: u64 = 200;
 /// Mixed seeds of `make test`. `make test-full` runs 10,000.
 const MIXED_COUNT: u64 = 40;
 
-/// Those that run on the real store too. `make test-full` runs 200.
+/// Tiered seeds of `make test`. `make test-full` runs 3,000.
+const TIERED_COUNT: u64 = 20;
+
+/// Mixed seeds that run on the real store too. `make test-full` runs 200.
 const MIRRORED_COUNT: u64 = 3;
 
 /// Regression seeds.
@@ -50,6 +55,7 @@ const REGRESSION_SEEDS: &[u64] = &[
     3_000_007_336,
     3_000_009_411,
     3_000_009_793,
+    5_000_000_030,
 ];
 
 fn number(name: &str) -> Option<u64> {
@@ -106,6 +112,11 @@ fn mixed_seeds() {
 }
 
 #[test]
+fn tiered_seeds() {
+    run_many(TIERED_SEEDS, number("SIM_TIERED_SEEDS").unwrap_or(TIERED_COUNT));
+}
+
+#[test]
 fn mixed_seeds_on_the_real_store() {
     let coverage = SharedCoverage::default();
     let from = number("SIM_FROM").unwrap_or(MIXED_SEEDS);
@@ -157,7 +168,12 @@ fn run_many(from: u64, count: u64) {
         let details = if keep_going { String::new() } else { report(first) };
         panic!("{} of {count} seeds failed\n{details}", found.len());
     }
-    if from >= MIXED_SEEDS {
+    if from >= TIERED_SEEDS {
+        for count in COUNTS {
+            assert!(stats.tiering.get(count) > runs / 20, "too few of {count:?}: {stats:?}");
+        }
+        assert!(stats.excused < stats.partitions / 4, "{stats:?}");
+    } else if from >= MIXED_SEEDS {
         assert!(stats.removed_tombstones > runs * 5 && stats.removed_markers > runs * 5, "{stats:?}");
         assert!(stats.damaged_batches.min(stats.rollbacks).min(stats.restores) >= runs / 20, "{stats:?}");
         assert!(stats.excused < stats.partitions / 4, "{stats:?}");
@@ -176,9 +192,8 @@ fn add(sum: &mut (Stats, u64), stats: Stats) {
 
 #[test]
 fn runs_are_deterministic() {
-    for seed in
-        (1..6).flat_map(|seed| [seed, TRANSACTIONAL_SEEDS + seed, CONSUMER_GROUP_SEEDS + seed, LEASE_SEEDS + seed])
-    {
+    let ranges = [0, TRANSACTIONAL_SEEDS, CONSUMER_GROUP_SEEDS, LEASE_SEEDS];
+    for seed in (1..6).flat_map(|seed| ranges.map(|first| first + seed)).chain([TIERED_SEEDS]) {
         let once = run(seed, None, false).map(|s| format!("{s:?}")).map_err(|f| f.to_string());
         let again = run(seed, None, true).map(|s| format!("{s:?}")).map_err(|f| f.to_string());
         match (once, again) {

@@ -26,6 +26,7 @@ mod run;
 mod seeds;
 mod stats;
 mod table;
+mod tiering;
 mod trace;
 mod txn_producer;
 mod world;

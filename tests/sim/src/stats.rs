@@ -2,6 +2,8 @@
 
 use std::ops::AddAssign;
 
+use crate::tiering::stats::TieringStats;
+
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Stats {
     pub events: u64,
@@ -26,6 +28,7 @@ pub struct Stats {
     pub excused: u64,
     /// The longest simulated recovery time, in ms.
     pub recovery_ms: u64,
+    pub tiering: TieringStats,
 }
 
 impl AddAssign for Stats {
@@ -45,6 +48,7 @@ impl AddAssign for Stats {
         self.restores += other.restores;
         self.partitions += other.partitions;
         self.excused += other.excused;
+        self.tiering += other.tiering;
         self.recovery_ms = self.recovery_ms.max(other.recovery_ms);
     }
 }

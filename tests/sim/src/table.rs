@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use millrace_records::{BatchView, Marker};
-use millrace_replica::{CompletedTxn, Partition};
+use millrace_replica::{CompletedTxn, FetchSpec, Isolation, Partition, Reader};
 use millrace_store::ReadSpec;
 
 use crate::invariants::Violation;
@@ -17,6 +17,8 @@ pub const REVIVED: &str = "no deleted key returns";
 pub const LATEST: &str = "a key has its latest value";
 pub const SAME_TABLE: &str = "all replicas yield the same table";
 pub const EXPIRES: &str = "tombstones expire";
+
+const EVICTED_FETCH_BYTES: usize = 700;
 
 /// The records that a consumer receives.
 #[derive(Debug)]
@@ -51,11 +53,41 @@ impl Received {
         let log = replica.log();
         log.load().ok()?;
 
-        let from = replica.log_start_offset();
         let until = replica.last_stable_offset();
+        let mut received = node.inspect(|| Received::evicted(replica, until))?;
+        let from = received.end;
+        if from < replica.local_start_offset() {
+            return Some(received);
+        }
+
         let spec = ReadSpec { from, until, max_bytes: usize::MAX, at_least_one: true, copy: false };
         let chunk = node.inspect(|| log.read(spec)).ok()?;
-        Some(Received::filter(from, &chunk.batches, log.aborted_txns(from, until)?))
+        received.extend(Received::filter(from, &chunk.batches, log.aborted_txns(from, until)?));
+        Some(received)
+    }
+
+    /// The records below `until` that are only in the bucket. Small fetches end near the first local batch.
+    fn evicted(replica: &Partition, until: i64) -> Option<Received> {
+        let mut received = Received::filter(replica.log_start_offset(), &[], Vec::new());
+        while received.end < replica.local_start_offset().min(until) {
+            let spec = FetchSpec {
+                offset: received.end,
+                max_bytes: EVICTED_FETCH_BYTES,
+                at_least_one: true,
+                isolation: Isolation::ReadCommitted,
+                current_leader_epoch: -1,
+                last_fetched_epoch: -1,
+                reader: Reader::ConsumerAnywhere,
+            };
+            let data = replica.read_blocking(spec).ok().filter(|data| !data.batches.is_empty())?;
+            received.extend(Received::filter(spec.offset, &data.batches, data.aborted));
+        }
+        Some(received)
+    }
+
+    fn extend(&mut self, later: Received) {
+        self.end = later.end;
+        self.records.extend(later.records);
     }
 
     /// The offset of each key's value.
@@ -71,8 +103,9 @@ impl Received {
         table
     }
 
-    /// Compares the table with the committed log. It skips the keys whose latest record is beyond `end`, or undecided.
-    pub fn check_table(&self, log: &[Rec]) -> Result<(), Violation> {
+    /// Compares the table with the committed log. It skips the keys whose latest record is beyond `end`, undecided, or
+    /// deleted. The records below `deletable` may be.
+    pub fn check_table(&self, log: &[Rec], deletable: i64) -> Result<(), Violation> {
         let decisions = decisions(log);
         if let Some(found) = self.records.iter().find(|(at, _)| decisions.get(**at as usize) == Some(&Some(false))) {
             return Err(Violation::new(ABORTED_READ, format!("the table has {found:?}")));
@@ -81,8 +114,9 @@ impl Received {
         let committed = (0..).zip(log).filter(|(offset, _)| decisions[*offset as usize] != Some(false));
         let latest: BTreeMap<u64, (i64, &Rec)> = committed.map(|(offset, rec)| (rec.key, (offset, rec))).collect();
         let table = self.table();
+        let offsets = self.start.min(deletable)..self.end;
         for (offset, rec) in
-            latest.into_values().filter(|(offset, _)| *offset < self.end && decisions[*offset as usize].is_some())
+            latest.into_values().filter(|(offset, _)| offsets.contains(offset) && decisions[*offset as usize].is_some())
         {
             let found = table.get(&rec.key).copied();
             if found != (!rec.is_tombstone).then_some(offset) {

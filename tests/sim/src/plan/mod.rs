@@ -1,6 +1,7 @@
 //! Derives a plan from a seed: the cluster, its topics and a fault schedule.
 
 mod mixed;
+mod tiered;
 
 use millrace_groups::OFFSETS_TOPIC;
 use millrace_metadata::NodeId;
@@ -8,6 +9,7 @@ use millrace_metadata::names::{LEASE_TABLES, TRANSACTION_STATE};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
+pub use self::tiered::{BucketFault, TIERED_TOPICS, TieringMode, TieringPlan};
 use crate::mirror::SharedCoverage;
 
 /// The time allowed for recovery after the faults end, in ms.
@@ -21,6 +23,8 @@ pub const CONSUMER_GROUP_SEEDS: u64 = 2_000_000_000;
 pub const MIXED_SEEDS: u64 = 3_000_000_000;
 /// Mixed seeds from this one on also write to a lease table.
 pub const LEASE_SEEDS: u64 = 4_000_000_000;
+/// Mixed seeds from this one on also upload to a bucket: see `tiered.rs`.
+pub const TIERED_SEEDS: u64 = 5_000_000_000;
 /// The topics that transactions write to. The first also has other producers.
 pub const SHARED: &str = "shared";
 pub const COMPACTED: &str = "compacted";
@@ -183,6 +187,21 @@ pub enum Fault {
     Recreate {
         topic: usize,
     },
+    /// Affects the requests of one broker, or of all.
+    Bucket {
+        node: Option<NodeId>,
+        fault: BucketFault,
+        ms: u64,
+    },
+    Tiering {
+        topic: usize,
+        mode: TieringMode,
+    },
+    /// Deletes all but the last `keep` committed records of a partition of the plain topic.
+    DeleteRecords {
+        partition: i32,
+        keep: i64,
+    },
 }
 
 #[derive(Debug, Clone)]
@@ -209,6 +228,7 @@ pub struct Plan {
     pub dirs: usize,
     /// If set, the real store repeats the writes of every disk.
     pub mirrors: Option<SharedCoverage>,
+    pub tiering: Option<TieringPlan>,
     /// The chance that a copy of a request arrives late. Requests of transactions have their own.
     pub late: f64,
     pub retention_ms: i64,
@@ -248,6 +268,7 @@ impl Plan {
             transactional_ids: 0,
             dirs: 1,
             mirrors: None,
+            tiering: None,
             late: 0.0,
             retention_ms: -1,
             delete_retention_ms: 500,
@@ -261,6 +282,9 @@ impl Plan {
             faults_ms: *pick(&[6_000, 6_000, 6_000, 15_000], rng),
             faults: Vec::new(),
         };
+        if seed >= TIERED_SEEDS {
+            return tiered::plan(mixed::plan(plan, rng), rng);
+        }
         if seed >= MIXED_SEEDS {
             return mixed::plan(plan, rng);
         }

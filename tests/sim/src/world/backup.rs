@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use millrace_metadata::{Image, NodeId};
+use millrace_metadata::tiering::BucketClaim;
+use millrace_metadata::{Image, NodeId, Record};
 use millrace_replica::BackupCut;
 use rand::Rng;
 
@@ -119,7 +120,7 @@ impl World {
 
     /// Restarts the whole cluster from the backup, without clients. `None` if no backup was completed.
     pub fn restore_backup(&mut self) -> Result<Option<Original>, Violation> {
-        let Some(Backup { acknowledged, stale, mut disks, cut: Some(cut), .. }) = self.backup.take() else {
+        let Some(Backup { acknowledged, stale, mut disks, cut: Some(mut cut), .. }) = self.backup.take() else {
             return Ok(None);
         };
         if self.is_state_lost() {
@@ -136,6 +137,11 @@ impl World {
         self.calls.clear();
         self.clients.clear();
 
+        if let (Some(uploads), Some(claim)) = (&self.uploads, cut.image.tiering().claim()) {
+            // A sweep keeps the objects of a backup only as long as those of a snapshot of the same age.
+            uploads.bucket.undelete();
+            cut.image.apply(&Record::BucketClaim(Box::new(BucketClaim { is_rolled_back: true, ..claim })));
+        }
         self.controller.restore(cut.image, self.now_ms());
         let restored = Checker::restored(self.controller.image(), &self.check, stale);
         let histories = std::mem::replace(&mut self.check, restored).histories;

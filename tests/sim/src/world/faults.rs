@@ -1,12 +1,14 @@
 //! Injects faults and recovers from them.
 
 use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind, NewTopic, Reassignment, TopicRef};
+use millrace_metadata::names::is_internal;
 use millrace_metadata::{Command, ConfigResource, NodeId};
 use rand::Rng;
 
+use super::tiering::topic_settings;
 use crate::invariants::Violation;
 use crate::net::Addr;
-use crate::plan::{Fault, Peer, Plan, TopicPlan, is_compacted};
+use crate::plan::{Fault, Peer, Plan, TIERED_TOPICS, TieringMode, TopicPlan, is_compacted};
 use crate::world::{Event, World};
 
 /// The event that ends a fault.
@@ -146,9 +148,21 @@ impl World {
                     self.begin_after(down_ms, Fault::Crash { node: other, keep: 0, down_ms: 1_200 });
                 }
             }
+            Fault::Bucket { node, fault, ms } => {
+                let until_ms = self.now_ms() + ms.cast_signed();
+                self.uploads.as_ref().unwrap().bucket.begin_fault(node, fault, until_ms);
+            }
+            Fault::Tiering { topic, mode } => self.switch_tiering(topic, mode)?,
+            Fault::DeleteRecords { partition, keep } => self.delete_all_but(partition, keep),
             admin => self.administer(admin)?,
         }
         Ok(())
+    }
+
+    fn switch_tiering(&mut self, topic: usize, mode: TieringMode) -> Result<(), Violation> {
+        let (Some(uploads), Some(plan)) = (&mut self.uploads, self.plan.tiering) else { return Ok(()) };
+        uploads.was_switched |= mode != TieringMode::On;
+        self.submit_admin(set(self.plan.topics[topic].name.clone(), topic_settings(plan, mode)))
     }
 
     fn cut_power(&mut self, spread_ms: u64, down_ms: u64) {
@@ -227,9 +241,9 @@ impl World {
             }
             Fault::CancelReassign { topic, partition } => vec![reassign(name(topic), partition, None)],
             Fault::ElectPreferred => vec![Command::ElectLeaders { unclean: false, partitions: None }],
-            Fault::MinIsr { topic, value } => vec![set(name(topic), "min.insync.replicas", value.to_string())],
+            Fault::MinIsr { topic, value } => vec![set(name(topic), vec![("min.insync.replicas", value.to_string())])],
             Fault::Unclean { topic, on } => {
-                vec![set(name(topic), "unclean.leader.election.enable", on.to_string())]
+                vec![set(name(topic), vec![("unclean.leader.election.enable", on.to_string())])]
             }
             Fault::Recreate { topic } => {
                 let delete = Command::DeleteTopics { topics: vec![TopicRef::Name(name(topic))] };
@@ -252,6 +266,11 @@ impl World {
         let now = self.now;
         self.trace.record(now, format_args!("administrator: {command:?} → {reply:?}"));
         self.publish(before)
+    }
+
+    pub fn can_create_topics(&self) -> bool {
+        let image = self.controller.image();
+        image.live_brokers().next().is_some() && image.tiering().claim().is_some() == self.uploads.is_some()
     }
 
     pub fn create_topics(&mut self) -> Result<(), Violation> {
@@ -290,7 +309,11 @@ impl World {
             self.fill_disk(id, false);
             self.start_node(id);
         }
-        Ok(())
+
+        if let Some(uploads) = &self.uploads {
+            uploads.bucket.state().is_healthy = true;
+        }
+        TIERED_TOPICS.into_iter().try_for_each(|topic| self.switch_tiering(topic, TieringMode::On))
     }
 }
 
@@ -299,15 +322,16 @@ fn reassign(topic: String, partition: i32, replicas: Option<Vec<NodeId>>) -> Com
     Command::AlterPartitionReassignments { partitions, allow_rf_change: true }
 }
 
-fn set(topic: String, key: &str, value: String) -> Command {
-    let op = ConfigOp { key: key.to_owned(), op: ConfigOpKind::Set, value: Some(value) };
-    let change = ConfigChange { resource: ConfigResource::topic(topic), ops: vec![op], replace: false };
+fn set(topic: String, settings: Vec<(&str, String)>) -> Command {
+    let op = |(key, value): (&str, String)| ConfigOp { key: key.to_owned(), op: ConfigOpKind::Set, value: Some(value) };
+    let ops = settings.into_iter().map(op).collect();
+    let change = ConfigChange { resource: ConfigResource::topic(topic), ops, replace: false };
     Command::AlterConfigs { changes: vec![change], validate_only: false }
 }
 
 fn create(plan: &TopicPlan, cluster: &Plan) -> Command {
     let policy = if is_compacted(&plan.name) { "compact" } else { "delete" };
-    let configs = vec![
+    let mut configs = vec![
         ("cleanup.policy".to_owned(), Some(policy.to_owned())),
         ("retention.ms".to_owned(), Some(cluster.retention_ms.to_string())),
         ("delete.retention.ms".to_owned(), Some(cluster.delete_retention_ms.to_string())),
@@ -315,6 +339,11 @@ fn create(plan: &TopicPlan, cluster: &Plan) -> Command {
         ("min.insync.replicas".to_owned(), Some(plan.min_isr.to_string())),
         ("unclean.leader.election.enable".to_owned(), Some(plan.unclean.to_string())),
     ];
+    if let Some(tiering) = cluster.tiering.filter(|_| !is_internal(&plan.name)) {
+        let settings = topic_settings(tiering, TieringMode::On);
+        configs.extend(settings.into_iter().map(|(key, value)| (key.to_owned(), Some(value))));
+    }
+
     let topic = NewTopic { configs, ..NewTopic::new(plan.name.clone(), plan.partitions, plan.factor) };
     Command::CreateTopics { topics: vec![topic], validate_only: false }
 }

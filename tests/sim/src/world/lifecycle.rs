@@ -43,6 +43,7 @@ impl World {
             fetchers_per_leader: self.plan.fetchers,
             fetch_max_bytes: self.plan.fetch_bytes,
             fetch_backoff_ms: FETCH_BACKOFF_MS,
+            follower_skips_uploaded: self.plan.tiering.is_some_and(|tiering| tiering.follower_skips_uploaded),
             ..ReplicationSettings::default()
         };
         let now_ms = self.now_ms();
@@ -54,6 +55,9 @@ impl World {
         self.tick(id, 50_000, Tick::Fetchers);
         self.tick(id, 200_000, Tick::Replicas);
         self.tick(id, 100_000, Tick::Maintenance);
+        if self.uploads.is_some() {
+            self.tick(id, 10_000, Tick::Tiering);
+        }
         self.node(id).cleaner_idleness = *pick(&[0.0, 0.0, 0.5, 0.9], &mut self.rng);
         self.touch(id);
     }
@@ -143,6 +147,7 @@ impl World {
             Tick::Sync => self.sync(id),
             Tick::Images(index) => return self.images(id, index),
             Tick::Maintenance => return self.maintain(id),
+            Tick::Tiering => return self.run_tiering(id),
             Tick::Watch => self.watch(id),
             Tick::Replicas => self.replicas_tick(id),
             Tick::Fetchers => self.fetchers_tick(id),
@@ -184,6 +189,7 @@ impl World {
             Purpose::Verify { produce, write, guard } => self.verified(id, produce, (write, guard), response),
             Purpose::Marker { task, target } => self.on_marker_response(id, task, target, response),
             Purpose::Repair => self.on_repair_response(id, response),
+            Purpose::Tiering => self.on_tiering_response(id, response),
             Purpose::Ignore | Purpose::Client => {}
         }
         Ok(())
@@ -386,6 +392,11 @@ impl World {
                     }
                 }
                 self.check.on_commit(&was.image, &is.image)?;
+
+                let has_outcomes = !self.is_state_lost();
+                if let Some(uploads) = &mut self.uploads {
+                    uploads.on_commit(&was.image, &is.image, &self.check, has_outcomes)?;
+                }
             }
         }
         for id in 1..=self.plan.brokers {

@@ -36,6 +36,7 @@ impl World {
             if self.befalls(0.3) {
                 self.check.observe(&self.nodes[id as usize - 1])?;
                 self.check_table(id, replica)?;
+                self.check_lookups(id, replica)?;
             }
         }
 
@@ -48,9 +49,14 @@ impl World {
     /// Runs one pass if it is due, as `broker/core/src/log_cleaner.rs` does.
     fn clean(&mut self, id: NodeId, replica: &Partition) {
         let now_ms = self.now_ms();
-        let mut limits = self.node(id).manager().unwrap().cleaning_bounds(replica);
-        if self.mutation == Some(Mutation::ExpiresAlone) {
-            limits.expiry_offset = i64::MAX;
+        let manager = self.node(id).manager().unwrap();
+        let mut limits = manager.cleaning_bounds(replica);
+        match self.mutation {
+            Some(Mutation::ExpiresAlone) => limits.expiry_offset = i64::MAX,
+            Some(Mutation::ExpiresBeforeBucket) => {
+                limits.expiry_offset = manager.replica_cleaning_bounds(replica).expiry_offset
+            }
+            _ => {}
         }
         let Ok(Some(plan)) = replica.log().plan_cleaning(limits, 1, now_ms) else { return };
 

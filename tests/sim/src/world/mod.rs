@@ -16,6 +16,7 @@ mod participants;
 mod read_committed;
 mod replication;
 mod tables;
+mod tiering;
 mod transactional_producer;
 mod transactions;
 
@@ -46,6 +47,8 @@ use crate::ownership::Ownership;
 use crate::plan::{Fault, Plan, pick};
 use crate::rpc::{Call, CallId, Purpose, Request, Response};
 use crate::stats::Stats;
+use crate::tiering::bucket::SimBucket;
+use crate::tiering::uploads::Uploads;
 use crate::trace::Trace;
 
 /// The wall-clock time at which every run starts, in ms since the Unix epoch.
@@ -74,6 +77,8 @@ pub enum Tick {
     /// Wakes fetchers whose backoff has ended and fetches whose wait has expired.
     Fetchers,
     Maintenance,
+    /// Polls the tasks of tiered storage.
+    Tiering,
 }
 
 #[derive(Debug)]
@@ -124,6 +129,8 @@ pub struct World {
     pub counter: Counter,
     pub outcomes: Outcomes,
     pub ownership: Ownership,
+    /// Set if the plan has tiered topics.
+    pub uploads: Option<Uploads>,
     backup: Option<Backup>,
     pub mutation: Option<Mutation>,
     /// Whether clients still send requests. Group members go on, so that their groups converge.
@@ -143,7 +150,8 @@ impl World {
     pub fn new(seed: u64, plan: Plan, trace: Trace, mutation: Option<Mutation>, runtime: Rc<Runtime>) -> World {
         let mut rng = StdRng::seed_from_u64(seed);
         let controller = Controller::new(StdRng::seed_from_u64(rng.random()), START_MS);
-        let nodes = (1..=plan.brokers).map(|id| Node::new(id, &plan)).collect();
+        let bucket = plan.tiering.map(|_| SimBucket::new(seed, mutation));
+        let nodes = (1..=plan.brokers).map(|id| Node::new(id, &plan, bucket.clone())).collect();
         World {
             now: 0,
             rng,
@@ -157,6 +165,7 @@ impl World {
             counter: Counter::default(),
             outcomes: Outcomes::default(),
             ownership: Ownership::default(),
+            uploads: bucket.map(Uploads::new),
             backup: None,
             mutation,
             working: true,

@@ -74,7 +74,7 @@ impl World {
                 return Err(Violation::new(HANGING, format!("{topic}-{index} on {id} is stable to {stable} of {end}")));
             }
             // A replica that was copied after a deletion or compaction never saw some first offsets.
-            if topic != COMPACTED && replica.log_start_offset() == 0 {
+            if topic != COMPACTED && replica.local_start_offset() == 0 {
                 indexes.push(replica.log().aborted_txns(0, end));
             }
         }

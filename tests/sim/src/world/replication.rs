@@ -131,14 +131,21 @@ impl World {
 
     /// Handles DeleteRecords.
     fn serve_delete_records(&mut self, id: NodeId, call: CallId, (tp, offset): (Tp, i64)) {
+        self.delete_records(id, tp, offset);
+        self.respond(call, Response::RecordsDeleted);
+        self.schedule_sync(id);
+    }
+
+    pub fn delete_records(&mut self, id: NodeId, tp: Tp, offset: i64) {
         if let Some(process) = &self.node(id).process
             && let Ok(partition) = process.manager.partition_by_id(&tp.0, tp.1)
         {
             // Fails unless this replica leads and the offset is committed.
-            drop(super::run_alone(partition.delete_records(offset)));
+            let deleted = super::run_alone(partition.delete_records(offset));
+            if let (Ok(_), Some(uploads)) = (deleted, &mut self.uploads) {
+                uploads.allow_deletion(tp, offset);
+            }
         }
-        self.respond(call, Response::RecordsDeleted);
-        self.schedule_sync(id);
         self.touch(id);
     }
 

@@ -14,6 +14,9 @@ use crate::rpc::Tp;
 use crate::table::{EXPIRES, Received, SAME_TABLE};
 use crate::world::World;
 
+/// The most records that a client sends in one batch.
+const BATCH_RECORDS_MAX: i64 = 3;
+
 impl World {
     /// Checks the table of a compacted replica that could lead now.
     pub fn check_table(&self, id: NodeId, replica: &Partition) -> Result<(), Violation> {
@@ -26,7 +29,8 @@ impl World {
         }
 
         let Some(received) = Received::of(&self.nodes[id as usize - 1], replica) else { return Ok(()) };
-        received.check_table(&history.committed).map_err(|violation| violation.on(id, replica))
+        let deletable = self.uploads.as_ref().map_or(0, |uploads| uploads.deletable(tp));
+        received.check_table(&history.committed, deletable).map_err(|violation| violation.on(id, replica))
     }
 
     pub fn is_in_sync(&self, id: NodeId, tp: Tp) -> bool {
@@ -69,7 +73,8 @@ impl World {
                 let log = replica.log();
                 let name = format!("broker {} has {} {:?}", node.id, replica.topic(), replica.key());
                 let aborted = log.aborted_txns(0, i64::MAX);
-                self.trace.record(self.now, format_args!("{name}: {:?}, {aborted:?}", log.bounds()));
+                self.trace
+                    .record(self.now, format_args!("{name}: {:?}, {aborted:?}, {:?}", log.bounds(), log.remote_head()));
 
                 let spec = ReadSpec {
                     from: log.log_start(),
@@ -107,15 +112,17 @@ fn compare(leader: &Received, replica: &Received, topic: &str) -> Result<(), Vio
         return Ok(());
     }
 
+    let start = leader.start.max(replica.start);
     let contents = |received: &Received| -> BTreeSet<(i64, u64)> {
         if is_compacted(topic) {
-            received.table().into_values().map(|offset| (offset, received.records[&offset].value)).collect()
-        } else {
             received
-                .records
-                .range(leader.start.max(replica.start)..)
-                .map(|(offset, rec)| (*offset, rec.value))
+                .table()
+                .into_values()
+                .filter(|offset| *offset >= start)
+                .map(|offset| (offset, received.records[&offset].value))
                 .collect()
+        } else {
+            received.records.range(start..).map(|(offset, rec)| (*offset, rec.value)).collect()
         }
     };
     let expected = contents(leader);
@@ -138,7 +145,11 @@ fn check_expiry(replica: &Partition, received: &Received) -> Result<(), Violatio
     }
 
     let last = received.records.keys().next_back().copied().unwrap_or(0);
-    let tail = replica.log().location().plog.index(last, 1).unwrap().pop().map_or(0, |batch| batch.base_offset);
+    let tail = if last < replica.local_start_offset() {
+        last + 1 - BATCH_RECORDS_MAX
+    } else {
+        replica.log().location().plog.index(last, 1).unwrap().pop().map_or(0, |batch| batch.base_offset)
+    };
     match received.records.range(..tail).find(|(_, rec)| rec.is_tombstone) {
         Some((offset, _)) => Err(Violation::new(EXPIRES, format!("offset {offset} of {} remains", received.end))),
         None => Ok(()),

@@ -1,0 +1,92 @@
+//! What must leave the bucket within `remote.log.erasure.deadline.ms`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use millrace_metadata::Image;
+use millrace_tiering::format::Block;
+
+use super::stats::Count;
+use super::uploads::Uploads;
+use crate::checker::Checker;
+use crate::invariants::Violation;
+use crate::isolation::decisions;
+use crate::payload::records;
+use crate::plan::{COMPACTED, SHARED};
+use crate::rpc::Rec;
+
+pub const SWEPT: &str = "unreachable objects are deleted";
+pub const ERASED: &str = "deleted records leave the bucket";
+
+pub struct Garbage {
+    objects: Vec<String>,
+    /// The offset, value and timestamp of each overwritten record.
+    records: BTreeSet<(i64, u64, i64)>,
+    /// The same of the records below a log start offset. They stay as long as their batch has a retained record.
+    trimmed: BTreeSet<(i64, u64, i64)>,
+}
+
+fn identify((offset, rec): (i64, &Rec)) -> (i64, u64, i64) {
+    (offset, rec.value, rec.timestamp)
+}
+
+/// Markers and tombstones of different partitions can be equal.
+fn has_value((_, rec): &(i64, &Rec)) -> bool {
+    rec.commits.is_none() && !rec.is_tombstone
+}
+
+impl Garbage {
+    pub fn now(uploads: &Uploads, image: &Image, check: &Checker) -> Garbage {
+        let reachable = uploads.reachable(image);
+        let objects =
+            uploads.bucket.state().versions.keys().filter(|name| !reachable.contains(name)).cloned().collect();
+        let mut garbage = Garbage { objects, records: BTreeSet::new(), trimmed: BTreeSet::new() };
+
+        for (tp, history) in check.histories.iter().filter(|(_, history)| !history.loss_allowed) {
+            let topic = image.topic_by_id(&tp.0).map(|topic| &*topic.name);
+            let start = match (topic, image.tiering().head(*tp)) {
+                (None, _) => i64::MAX,
+                (Some(SHARED | COMPACTED), Some(head)) => head.start,
+                _ => continue,
+            };
+
+            let log = || (0..).zip(&history.committed);
+            garbage.trimmed.extend(log().filter(has_value).take_while(|(offset, _)| *offset < start).map(identify));
+            if topic == Some(COMPACTED) {
+                let decisions = decisions(&history.committed);
+                let decided = || log().take_while(|(offset, _)| decisions[*offset as usize].is_some());
+                let committed = decided().filter(|(offset, _)| decisions[*offset as usize] == Some(true));
+                let latest: BTreeMap<u64, i64> = committed.map(|(offset, rec)| (rec.key, offset)).collect();
+                let overwritten =
+                    decided().filter(|(offset, rec)| latest.get(&rec.key).is_some_and(|last| last > offset));
+                garbage.records.extend(overwritten.filter(has_value).map(identify));
+            }
+        }
+
+        uploads.bucket.count(Count::ErasedRecords, (garbage.records.len() + garbage.trimmed.len()) as u64);
+        garbage
+    }
+
+    pub fn check_gone(&self, uploads: &Uploads, image: &Image) -> Result<(), Violation> {
+        let bucket = &uploads.bucket;
+        let stored = bucket.stored.objects.lock().clone();
+        // An upload or a compaction may have been committed since.
+        let reachable = uploads.reachable(image);
+        if let Some(name) = self.objects.iter().find(|name| stored.contains_key(*name) && !reachable.contains(name)) {
+            return Err(Violation::new(SWEPT, format!("{name} remains")));
+        }
+
+        for (name, parts) in bucket.state().versions.iter().filter(|(name, _)| stored.contains_key(*name)) {
+            for block in parts.iter().cloned().filter_map(Block::decode) {
+                for batch in block.batches() {
+                    let found = records(batch.bytes()).unwrap();
+                    let ids: Vec<_> = found.iter().map(|(offset, rec)| identify((*offset, rec))).collect();
+                    let is_trimmed = ids.last().is_some_and(|last| self.trimmed.contains(last));
+                    if is_trimmed || ids.iter().any(|id| self.records.contains(id)) {
+                        return Err(Violation::new(ERASED, format!("{name} has {found:?}")));
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}

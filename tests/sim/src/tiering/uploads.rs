@@ -1,0 +1,193 @@
+//! The invariants of the heads, of the snapshots, and of what leaves the disks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use millrace_metadata::Image;
+use millrace_metadata::names::is_internal;
+use millrace_metadata::tiering::{Location, RemoteHead};
+use millrace_replica::Partition;
+use millrace_tiering::format::{BLOCK, CHUNK, Entry};
+use millrace_tiering::snapshots::{self, SnapshotId};
+
+use super::bucket::{SimBucket, finish};
+use super::manifest::{self, COVERS, Manifest, PREFIX, READABLE};
+use super::stats::Count;
+use crate::checker::Checker;
+use crate::invariants::Violation;
+use crate::plan::is_compacted;
+use crate::rpc::Tp;
+
+pub const RETAINED: &str = "a retained record is on the disk or in the bucket";
+pub const SNAPSHOTS: &str = "every retained snapshot is readable";
+
+type Checked = Result<(), Violation>;
+
+/// A manifest that was committed and verified.
+struct Verified {
+    objects: BTreeSet<String>,
+    entries: Vec<Entry>,
+}
+
+pub struct Uploads {
+    pub bucket: Arc<SimBucket>,
+    manifests: BTreeMap<Location, Verified>,
+    /// The offset below which each partition's records may be deleted.
+    deletable: BTreeMap<Tp, i64>,
+    /// Uploads have not always been on. A cleaner may then have used records that were not uploaded.
+    pub was_switched: bool,
+    /// The highest snapshot that has been the oldest. A sweep may have started from it.
+    swept_from: Option<SnapshotId>,
+}
+
+impl Uploads {
+    pub fn new(bucket: Arc<SimBucket>) -> Uploads {
+        Uploads {
+            bucket,
+            manifests: BTreeMap::new(),
+            deletable: BTreeMap::new(),
+            was_switched: false,
+            swept_from: None,
+        }
+    }
+
+    pub fn deletable(&self, tp: Tp) -> i64 {
+        self.deletable.get(&tp).copied().unwrap_or(0)
+    }
+
+    pub fn allow_deletion(&mut self, tp: Tp, offset: i64) {
+        self.deletable.insert(tp, offset.max(self.deletable(tp)));
+    }
+
+    /// The objects that the heads of `image` reach.
+    pub fn reachable(&self, image: &Image) -> BTreeSet<&String> {
+        let roots = image.tiering().heads().flat_map(|(_, head)| head.roots());
+        roots.flat_map(|root| &self.manifests[&root].objects).collect()
+    }
+
+    /// Checks the heads that an entry changes. `has_outcomes` is false if transactions may have been torn.
+    pub fn on_commit(&mut self, was: &Image, is: &Image, check: &Checker, has_outcomes: bool) -> Checked {
+        let generation = |image: &Image| image.tiering().claim().map(|claim| claim.generation);
+        self.bucket.count(Count::Generations, generation(was) != generation(is));
+
+        for tp in is.tiering().changed_since(was.tiering()) {
+            let old = was.tiering().head(tp);
+            let Some(new) = is.tiering().head(tp) else {
+                self.allow_deletion(tp, old.map_or(0, |old| old.end));
+                self.bucket.count(Count::RemovedHeads, true);
+                continue;
+            };
+
+            let topic = &is.topic_by_id(&tp.0).unwrap().name;
+            let locate = |v: Violation| Violation::new(v.rule, format!("{topic} {tp:?}: {}; {new:?}", v.text));
+            let goes_back = old.is_some_and(|old| new.end < old.end || new.start < old.start);
+            if goes_back || new.root.is_some() != (new.start < new.end) {
+                return Err(locate(Violation::new(COVERS, format!("it follows {old:?}"))));
+            }
+
+            let Some(root) = new.root.filter(|root| !self.manifests.contains_key(root)) else { continue };
+            let manifest = Manifest::read(&self.bucket.objects(), root).map_err(locate)?;
+            manifest.check_order(new).map_err(locate)?;
+            if !check.is_loss_allowed(&tp) {
+                manifest.check_records(&check.histories[&tp].committed).map_err(locate)?;
+                if !is_compacted(topic) {
+                    manifest.check_state(new).map_err(locate)?;
+                }
+                if has_outcomes {
+                    self.check_consumed(tp, topic, new, check).map_err(locate)?;
+                }
+            }
+
+            self.count(old.map(|old| &**old), new, &manifest);
+            self.manifests.insert(root, Verified { objects: manifest.objects, entries: manifest.entries });
+        }
+        Ok(())
+    }
+
+    fn check_consumed(&self, tp: Tp, topic: &str, head: &RemoteHead, check: &Checker) -> Checked {
+        let received = manifest::consume(&self.bucket.objects(), head)?;
+        let log = check.decided_log(tp);
+        if !is_compacted(topic) {
+            return manifest::check_received(&received, &log, 0);
+        }
+
+        let compacted_end = if self.was_switched { log.len() } else { head.end as usize };
+        manifest::check_received(&received, &log, compacted_end)?;
+        received.check_table(&check.histories[&tp].committed, head.start)
+    }
+
+    fn count(&self, old: Option<&RemoteHead>, new: &RemoteHead, manifest: &Manifest) {
+        let bucket = &self.bucket;
+        bucket.count(Count::Chunks, manifest.entries.iter().any(|entry| entry.level == CHUNK));
+        bucket.count(Count::InnerPages, manifest.entries.iter().any(|entry| entry.level > CHUNK));
+        bucket.count(Count::SpilledStates, manifest.has_older_states);
+
+        let Some((old, root)) = old.and_then(|old| Some((old, old.root?))) else { return };
+        let is_rewritten =
+            |entry: &Entry| entry.level == BLOCK && entry.end > new.start && !manifest.entries.contains(entry);
+        if old.cleaning != new.cleaning {
+            bucket.count(Count::Compactions, true);
+        } else if old.refreshed_ms != new.refreshed_ms {
+            bucket.count(Count::Refreshes, true);
+        } else {
+            bucket.count(Count::Merges, self.manifests[&root].entries.iter().any(is_rewritten));
+        }
+    }
+
+    /// Checks that no object is deleted that a head or a snapshot reaches.
+    pub fn check_bucket(&mut self, image: &Image) -> Checked {
+        if !std::mem::take(&mut self.bucket.state().has_changed) {
+            return Ok(());
+        }
+
+        let stored = &*self.bucket.stored;
+        let is_missing = |name: &&String| !stored.objects.lock().contains_key(*name);
+        if let Some(name) = self.reachable(image).into_iter().find(is_missing) {
+            return Err(Violation::new(READABLE, format!("{name} was deleted")));
+        }
+
+        let ids = finish(snapshots::list(stored)).unwrap();
+        self.swept_from = self.swept_from.max(ids.first().copied());
+        let mut roots = BTreeMap::new();
+        // A snapshot that arrives after all older ones have expired was never retained.
+        for id in ids.into_iter().filter(|id| Some(*id) >= self.swept_from) {
+            roots.extend(finish(snapshots::read(stored, id)).unwrap().roots.into_iter().map(|root| (root, id)));
+        }
+
+        for (root, id) in roots {
+            let Some(manifest) = self.manifests.get(&root) else {
+                return Err(Violation::new(PREFIX, format!("snapshot {id} has the uncommitted manifest {root:?}")));
+            };
+            if let Some(name) = manifest.objects.iter().find(is_missing) {
+                return Err(Violation::new(SNAPSHOTS, format!("snapshot {id} needs {name}")));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that the replica has deleted or evicted only what it may. Records before `expired_ms` are past retention.
+    pub fn check_replica(&mut self, replica: &Partition, image: &Image, check: &Checker, expired_ms: i64) -> Checked {
+        let tp = replica.key();
+        let start = replica.log_start_offset();
+        let local_start = replica.local_start_offset();
+        let Some(history) = check.histories.get(&tp).filter(|history| !history.loss_allowed) else { return Ok(()) };
+        if image.partition_by_id(tp).is_none() {
+            return Ok(());
+        }
+
+        if !is_compacted(replica.topic()) {
+            let from = self.deletable(tp);
+            let expired = history.committed.iter().skip(from as usize).take_while(|rec| rec.timestamp < expired_ms);
+            self.allow_deletion(tp, from + expired.count() as i64);
+        }
+
+        let deletable = self.deletable(tp);
+        let head = image.tiering().head(tp);
+        let evictable = head.filter(|_| !is_internal(replica.topic())).map_or(0, |head| head.end);
+        if start.max(head.map_or(0, |head| head.start)) > deletable || local_start > evictable.max(deletable) {
+            let text = format!("starts at {start}, its disk at {local_start}; {deletable} may be deleted; {head:?}");
+            return Err(Violation::new(RETAINED, text));
+        }
+        Ok(())
+    }
+}

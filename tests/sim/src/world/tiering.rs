@@ -1,0 +1,186 @@
+//! Runs the brokers' tasks of tiered storage, carries their commands, and calls the checks of the bucket.
+
+use futures::FutureExt;
+use millrace_metadata::{Command, NodeId, Reply};
+use millrace_replica::Partition;
+use rand::Rng;
+
+use super::run_alone;
+use crate::invariants::Violation;
+use crate::net::Addr;
+use crate::node::Phase;
+use crate::plan::{SHARED, TieringMode, TieringPlan};
+use crate::rpc::{Purpose, Request, Response};
+use crate::tiering::erasure::Garbage;
+use crate::tiering::lookups::{check_epochs, check_times};
+use crate::tiering::manifest::{Manifest, PRODUCERS};
+use crate::tiering::tasks::Submission;
+use crate::world::{Tick, World};
+
+const INTERVAL_US: u64 = 20_000;
+const TIMEOUT_US: u64 = 1_000_000;
+/// Lookups by time go back this far.
+const LOOKUP_MS: i64 = 4_000;
+
+const UPLOADED: &str = "all stable records are uploaded";
+
+/// The settings of a tiered topic.
+pub fn topic_settings(plan: TieringPlan, mode: TieringMode) -> Vec<(&'static str, String)> {
+    let is_read_only = mode == TieringMode::ReadOnly;
+    let local = |limit: i64| if is_read_only { -2 } else { limit };
+    vec![
+        ("remote.storage.enable", (mode != TieringMode::Off).to_string()),
+        ("remote.log.delete.on.disable", (mode == TieringMode::Off).to_string()),
+        ("remote.log.copy.disable", is_read_only.to_string()),
+        ("local.retention.ms", local(plan.local_retention_ms).to_string()),
+        ("local.retention.bytes", local(plan.local_retention_bytes).to_string()),
+        ("remote.copy.lag.ms", plan.copy_lag_ms.to_string()),
+    ]
+}
+
+impl World {
+    pub fn run_tiering(&mut self, id: NodeId) -> Result<(), Violation> {
+        let pause_us = self.rng.random_range(INTERVAL_US / 2..INTERVAL_US * 3 / 2);
+        self.tick(id, pause_us, Tick::Tiering);
+        let now_ms = self.now_ms();
+        let Some(uploads) = &mut self.uploads else { return Ok(()) };
+        uploads.bucket.advance(now_ms);
+        uploads.check_bucket(self.controller.image())?;
+
+        let Some(process) = &mut self.nodes[id as usize - 1].process else { return Ok(()) };
+        let (Phase::Registered(broker_epoch), Some(tasks)) = (process.phase, &mut process.tiering) else {
+            return Ok(());
+        };
+        tasks.poll(&process.image);
+        let cx = tasks.cx.clone();
+        for error in cx.errors.take() {
+            self.trace.record(self.now, format_args!("broker {id}: tiering: {error}"));
+        }
+
+        if process.manager.leader_rebuilt().now_or_never().is_some() {
+            // Its coordinator must load.
+            let image = process.image.clone();
+            self.run_tasks();
+            self.node(id).process.as_mut().unwrap().apply(image);
+            cx.has_changed.set(true);
+        }
+        if cx.has_changed.take() {
+            self.schedule_sync(id);
+            self.touch(id);
+        }
+
+        match cx.submission.take() {
+            Submission::Unsent(command) => {
+                cx.submission.replace(Submission::Sent);
+                let request = Request::Command(Box::new(Command::Tiering { broker: id, broker_epoch, command }));
+                self.call((Addr::Node(id), Addr::Controller), request, Purpose::Tiering, TIMEOUT_US);
+            }
+            other => drop(cx.submission.replace(other)),
+        }
+        self.check_retained(id)
+    }
+
+    pub fn on_tiering_response(&mut self, id: NodeId, response: Option<Response>) {
+        let outcome = match response {
+            Some(Response::Reply(Reply::Tiering(Ok(())))) => Submission::Decided(self.controller.index()),
+            _ => Submission::Failed,
+        };
+        if let Some(tasks) = self.node(id).process.as_ref().and_then(|process| process.tiering.as_ref()) {
+            tasks.cx.submission.replace(outcome);
+        }
+    }
+
+    fn check_retained(&mut self, id: NodeId) -> Result<(), Violation> {
+        let expired_ms = if self.plan.retention_ms < 0 { i64::MIN } else { self.now_ms() - self.plan.retention_ms };
+        let (Some(manager), Some(uploads)) = (self.node(id).manager(), &mut self.uploads) else { return Ok(()) };
+
+        for replica in manager.partitions() {
+            let checked = uploads.check_replica(&replica, self.controller.image(), &self.check, expired_ms);
+            checked.map_err(|violation| violation.on(id, &replica))?;
+        }
+        Ok(())
+    }
+
+    /// Deletes all but the last `keep` committed records of a partition of the plain topic.
+    pub fn delete_all_but(&mut self, partition: i32, keep: i64) {
+        let is_target = |replica: &Partition| &**replica.topic() == SHARED && replica.index() == partition;
+        if let Some((id, leader)) = self.leaders().into_iter().find(|(_, leader)| is_target(leader)) {
+            self.delete_records(id, leader.key(), (leader.high_watermark() - keep).max(0));
+            self.schedule_sync(id);
+        }
+    }
+
+    pub fn check_lookups(&mut self, id: NodeId, replica: &Partition) -> Result<(), Violation> {
+        let Some(was_switched) = self.uploads.as_ref().map(|uploads| uploads.was_switched) else { return Ok(()) };
+        let timestamp = self.now_ms() - self.rng.random_range(0..LOOKUP_MS);
+        let Some(history) = self.check.histories.get(&replica.key()).filter(|history| !history.loss_allowed) else {
+            return Ok(());
+        };
+
+        let checked = self.nodes[id as usize - 1].inspect(|| {
+            if &**replica.topic() != SHARED {
+                return Ok(());
+            }
+            check_epochs(replica, &history.committed, was_switched)?;
+            if replica.is_leader() { run_alone(check_times(replica, &history.committed, timestamp)) } else { Ok(()) }
+        });
+        checked.map_err(|violation| violation.on(id, replica))
+    }
+
+    /// The final check of the heads, and of the producers on every replica.
+    pub fn all_uploaded(&self) -> Result<(), Violation> {
+        let Some(uploads) = &self.uploads else { return Ok(()) };
+
+        for (id, leader) in self.leaders() {
+            let tp = leader.key();
+            if self.check.has_two_histories(&self.nodes, tp) {
+                continue;
+            }
+
+            let stable = leader.last_stable_offset();
+            let head = self.controller.image().tiering().head(tp);
+            let Some(head) = head.filter(|head| head.end >= stable) else {
+                return Err(Violation::new(UPLOADED, format!("stable to {stable}, but {head:?}")).on(id, &leader));
+            };
+
+            let is_whole = head.start == 0 && head.end == leader.log_end_offset() && !self.check.is_loss_allowed(&tp);
+            if let Some(root) = head.root.filter(|_| is_whole && &**leader.topic() == SHARED) {
+                self.check_producers(&leader, &Manifest::read(&uploads.bucket.objects(), root)?)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn check_producers(&self, leader: &Partition, manifest: &Manifest) -> Result<(), Violation> {
+        for id in leader.state().replicas.iter().copied() {
+            let replica = self.nodes[id as usize - 1].replica(leader.key()).unwrap();
+            let producers = replica.log().producers().unwrap_or_default();
+
+            for (producer_id, expected) in manifest.state.producers.iter() {
+                let found = producers.iter().find(|(id, _)| *id == producer_id).map(|(_, found)| found);
+                let position = |producer: &millrace_log::Producer| {
+                    (producer.epoch, producer.last_sequence(), producer.txn_first_offset)
+                };
+                if found.map(position) != Some(position(expected)) {
+                    let text = format!("producer {producer_id} is {found:?}, not {expected:?}");
+                    return Err(Violation::new(PRODUCERS, text).on(id, &replica));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Lets the erasure deadline pass in a recovered cluster.
+    pub fn check_erasure(&mut self) -> Result<(), Violation> {
+        let (Some(uploads), Some(plan)) = (&self.uploads, self.plan.tiering) else { return Ok(()) };
+        // Only its leader moves a partition out of the objects that it shares with deleted records.
+        let image = self.controller.image();
+        if image.topics().flat_map(|topic| &topic.partitions).any(|partition| !partition.has_leader()) {
+            return Ok(());
+        }
+
+        let garbage = Garbage::now(uploads, image, &self.check);
+        self.run_until(self.now + plan.settings.erasure_deadline_ms.unsigned_abs() * 1000)?;
+        garbage.check_gone(self.uploads.as_ref().unwrap(), self.controller.image())
+    }
+}
