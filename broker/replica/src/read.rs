@@ -11,9 +11,10 @@ use millrace_store::{ReadChunk, ReadSpec, TailRead};
 
 use crate::change_feed::Subscriber;
 use crate::error::ReadError;
+use crate::high_watermark::Progress;
 use crate::isr::{FollowerPosition, InvalidFollower, IsrContext};
 use crate::partition::{Partition, ProducerInfo};
-use crate::remote_log::{RemoteBatches, RemoteLog, RemoteRead};
+use crate::remote_log::{DelayedFetches, RemoteBatches, RemoteLog, RemoteRead};
 
 /// A read of up to this many bytes may copy them from the page cache on a runtime thread.
 const MAX_INLINE_BYTES: usize = 4 << 20;
@@ -202,7 +203,7 @@ impl Partition {
         head: Arc<RemoteHead>,
         spec: ReadSpec,
     ) -> Result<Option<RemoteBatches>, ReadError> {
-        let read = RemoteRead { partition: self.key(), head, spec, progress: self.progress().clone() };
+        let read = RemoteRead { partition: self.key(), head, spec, fetches: self.progress().clone() };
         self.remote_log()?.read(read).transpose().map_err(|error| ReadError::Remote(error.0))
     }
 
@@ -435,6 +436,12 @@ impl Partition {
         let log = self.log().clone();
         let producers = run_blocking(move || Ok(log.producers()?)).await?;
         Ok(producers.into_iter().map(|(id, producer)| ProducerInfo::new(id, &producer)).collect())
+    }
+}
+
+impl DelayedFetches for Progress {
+    fn wake(&self) {
+        self.wake_fetches();
     }
 }
 

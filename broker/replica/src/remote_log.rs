@@ -1,5 +1,6 @@
 //! How a replica reads the records that are only in the bucket.
 
+use std::fmt::Debug;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -9,12 +10,16 @@ use millrace_log::{CompletedTxn, PartitionKey, TimestampOffset};
 use millrace_metadata::tiering::RemoteHead;
 use millrace_store::ReadSpec;
 
-use crate::high_watermark::Progress;
-
 /// Why the bucket could not be read.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{0}")]
 pub struct RemoteError(pub Arc<str>);
+
+/// The delayed fetches of one partition.
+pub(crate) trait DelayedFetches: Debug + Send + Sync {
+    /// Also wakes those that have read and are about to wait.
+    fn wake(&self);
+}
 
 /// A read below the local start offset.
 #[derive(Debug, Clone)]
@@ -22,13 +27,13 @@ pub struct RemoteRead {
     pub partition: PartitionKey,
     pub head: Arc<RemoteHead>,
     pub spec: ReadSpec,
-    pub(crate) progress: Arc<Progress>,
+    pub(crate) fetches: Arc<dyn DelayedFetches>,
 }
 
 impl RemoteRead {
     /// Makes the fetches that wait for the partition read again.
     pub fn wake_fetches(&self) {
-        self.progress.wake_fetches();
+        self.fetches.wake();
     }
 }
 
