@@ -1,12 +1,51 @@
 //! Mutation test of the checker: it must detect every injected bug within a bounded number of seeds.
 
 use crate::lease_counter::LINEARIZABLE;
-use crate::mutation::{ALL, CONSUMER_GROUPS, MIXED, Mutation, TIERED, TRANSACTIONAL};
+use crate::mutation::{ALL, Mutation};
 use crate::plan::{CONSUMER_GROUP_SEEDS, LEASE_SEEDS, MIXED_SEEDS, TIERED_SEEDS, TRANSACTIONAL_SEEDS};
 use crate::run::run;
+use crate::tiering::{erasure, manifest, uploads};
+use crate::{isolation, ownership, restored, table};
 
 /// A mutation that survives this many seeds counts as undetected.
 const SEEDS: u64 = 2_000;
+
+/// Each mutation of consumer groups, and a rule that it must break.
+const CONSUMER_GROUPS: [(Mutation, &str); 4] = [
+    (Mutation::SharesPartition, ownership::ONE_OWNER),
+    (Mutation::ReportsEarlyRevocation, ownership::EXCLUSIVE),
+    (Mutation::ForgetsMembers, ownership::STAYS),
+    (Mutation::OmitsAssignment, ownership::CONVERGES),
+];
+
+/// Each mutation of transactions, and a rule that it must break.
+const TRANSACTIONAL: [(Mutation, &str); 11] = [
+    (Mutation::AdmitsLateMarkers, isolation::TORN),
+    (Mutation::IgnoresConnections, isolation::ABORTED_READ),
+    (Mutation::IgnoresStableOffset, isolation::DIRTY_READ),
+    (Mutation::OmitsAborted, isolation::ABORTED_READ),
+    (Mutation::ListsOldAborted, isolation::SKIPPED),
+    (Mutation::ForgetsAborted, isolation::REPLICAS),
+    (Mutation::SkipsVerification, isolation::HANGING),
+    (Mutation::SendsMarkersOnce, isolation::HANGING),
+    (Mutation::AbortsOneTopic, isolation::TORN),
+    (Mutation::EndsEarly, isolation::LOST),
+    (Mutation::IgnoresProducerEpoch, isolation::ZOMBIE),
+];
+
+/// Each mutation that needs mixed seeds, and a rule that it must break.
+const MIXED: [(Mutation, &str); 2] =
+    [(Mutation::BacksUpWithoutPause, restored::WHOLE), (Mutation::ExpiresAlone, table::REVIVED)];
+
+/// Each mutation of tiered storage, and a rule that it must break.
+const TIERED: [(Mutation, &str); 6] = [
+    (Mutation::EvictsBeforeUpload, uploads::RETAINED),
+    (Mutation::IgnoresFailedPut, manifest::READABLE),
+    (Mutation::SweepsFromNewestSnapshot, uploads::SNAPSHOTS),
+    (Mutation::RebuildsWithoutProducers, manifest::PRODUCERS),
+    (Mutation::NeverRefreshes, erasure::ERASED),
+    (Mutation::ExpiresBeforeBucket, table::REVIVED),
+];
 
 #[test]
 fn every_mutation_is_detected() {

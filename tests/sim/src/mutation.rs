@@ -5,9 +5,6 @@ use millrace_metadata::{Command, Image, Record};
 use rand::Rng;
 use rand::rngs::StdRng;
 
-use crate::tiering::{erasure, manifest, uploads};
-use crate::{isolation, ownership, restored, table};
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mutation {
     /// A follower acknowledges records that it has not synced.
@@ -79,43 +76,6 @@ pub enum Mutation {
     /// A cleaner removes tombstones although the bucket may have the values that they delete.
     ExpiresBeforeBucket,
 }
-
-/// Each mutation of consumer groups, and a rule that it must break.
-pub const CONSUMER_GROUPS: [(Mutation, &str); 4] = [
-    (Mutation::SharesPartition, ownership::ONE_OWNER),
-    (Mutation::ReportsEarlyRevocation, ownership::EXCLUSIVE),
-    (Mutation::ForgetsMembers, ownership::STAYS),
-    (Mutation::OmitsAssignment, ownership::CONVERGES),
-];
-
-/// Each mutation of transactions, and a rule that it must break.
-pub const TRANSACTIONAL: [(Mutation, &str); 11] = [
-    (Mutation::AdmitsLateMarkers, isolation::TORN),
-    (Mutation::IgnoresConnections, isolation::ABORTED_READ),
-    (Mutation::IgnoresStableOffset, isolation::DIRTY_READ),
-    (Mutation::OmitsAborted, isolation::ABORTED_READ),
-    (Mutation::ListsOldAborted, isolation::SKIPPED),
-    (Mutation::ForgetsAborted, isolation::REPLICAS),
-    (Mutation::SkipsVerification, isolation::HANGING),
-    (Mutation::SendsMarkersOnce, isolation::HANGING),
-    (Mutation::AbortsOneTopic, isolation::TORN),
-    (Mutation::EndsEarly, isolation::LOST),
-    (Mutation::IgnoresProducerEpoch, isolation::ZOMBIE),
-];
-
-/// Each mutation that needs mixed seeds, and a rule that it must break.
-pub const MIXED: [(Mutation, &str); 2] =
-    [(Mutation::BacksUpWithoutPause, restored::WHOLE), (Mutation::ExpiresAlone, table::REVIVED)];
-
-/// Each mutation of tiered storage, and a rule that it must break.
-pub const TIERED: [(Mutation, &str); 6] = [
-    (Mutation::EvictsBeforeUpload, uploads::RETAINED),
-    (Mutation::IgnoresFailedPut, manifest::READABLE),
-    (Mutation::SweepsFromNewestSnapshot, uploads::SNAPSHOTS),
-    (Mutation::RebuildsWithoutProducers, manifest::PRODUCERS),
-    (Mutation::NeverRefreshes, erasure::ERASED),
-    (Mutation::ExpiresBeforeBucket, table::REVIVED),
-];
 
 pub const ALL: [Mutation; 10] = [
     Mutation::CountsUnsynced,

@@ -18,14 +18,14 @@ use millrace_state::Defaults;
 use millrace_store::MemoryStore;
 use millrace_tiering::Settings;
 
+use crate::bucket::store::SimBucket;
+use crate::bucket::tasks::Tasks;
 use crate::coordinator::{Groups, Leases, Transactions};
 use crate::disk::Disk;
 use crate::fetch_session::Session;
 use crate::mirror::{Mirror, SharedCoverage};
 use crate::plan::Plan;
 use crate::rpc::{CallId, SessionId, Tp};
-use crate::tiering::bucket::SimBucket;
-use crate::tiering::tasks::Tasks;
 
 /// The state that outlives a broker process.
 pub struct Node {

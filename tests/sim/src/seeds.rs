@@ -9,11 +9,11 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
+use crate::bucket::stats::COUNTS;
 use crate::mirror::SharedCoverage;
 use crate::plan::{CONSUMER_GROUP_SEEDS, LEASE_SEEDS, MIXED_SEEDS, Plan, TIERED_SEEDS, TRANSACTIONAL_SEEDS};
 use crate::run::{Failure, run, run_plan, shrink};
 use crate::stats::Stats;
-use crate::tiering::stats::COUNTS;
 
 /// Seeds of `make test`. `make test-full` runs 4,000 with optimization.
 const SEEDS: u64 = 200;

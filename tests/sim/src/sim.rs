@@ -1,6 +1,7 @@
 //! Deterministic simulation of a cluster: see `README.md`.
 #![allow(clippy::unwrap_used)]
 
+mod bucket;
 mod checker;
 mod controller;
 mod coordinator;

@@ -2,7 +2,7 @@
 
 use std::ops::AddAssign;
 
-use crate::tiering::stats::TieringStats;
+use crate::bucket::stats::TieringStats;
 
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Stats {

@@ -23,8 +23,8 @@ use millrace_tiering::{Objects, PageCache, Settings, Status, TieringError};
 use millrace_tiering::{claim, load_state, read, rebuild, retention, sweep};
 use rand::Rng;
 
-use super::bucket::{Connection, SimBucket};
 use super::stats::Count;
+use super::store::{Connection, SimBucket};
 use crate::controller::CLUSTER;
 use crate::mutation::Mutation;
 
@@ -79,6 +79,8 @@ pub struct Context {
     pub submission: RefCell<Submission>,
     /// A task may have changed a replica.
     pub has_changed: Cell<bool>,
+    /// The followers that have just started from the bucket.
+    pub rebuilt: RefCell<Vec<Rebuild>>,
     /// For the trace.
     pub errors: RefCell<Vec<String>>,
 }
@@ -104,6 +106,7 @@ impl Tasks {
             image: RefCell::default(),
             submission: RefCell::default(),
             has_changed: Cell::new(false),
+            rebuilt: RefCell::default(),
             errors: RefCell::default(),
         });
 
@@ -238,7 +241,11 @@ impl Context {
             self.note(&result);
 
             let count = if waiting.is_leader { Count::RebuiltLeaders } else { Count::RebuiltFollowers };
-            self.bucket.count(count, result.is_ok() && waiting.partition.log().location().plog.id() != log);
+            let is_replaced = result.is_ok() && waiting.partition.log().location().plog.id() != log;
+            self.bucket.count(count, is_replaced);
+            if is_replaced && !waiting.is_leader {
+                self.rebuilt.borrow_mut().push(waiting);
+            }
             self.has_changed.set(true);
         }
         Ok(())

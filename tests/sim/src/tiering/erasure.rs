@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use millrace_metadata::Image;
 use millrace_tiering::format::Block;
 
-use super::stats::Count;
 use super::uploads::Uploads;
+use crate::bucket::stats::Count;
 use crate::checker::Checker;
 use crate::invariants::Violation;
 use crate::isolation::decisions;

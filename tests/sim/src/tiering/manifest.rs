@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use millrace_log::RemoteState;
+use millrace_log::{Producer, RemoteState};
 use millrace_metadata::tiering::{Location, RemoteHead};
 use millrace_records::BatchView;
+use millrace_replica::Partition;
 use millrace_store::ReadSpec;
 use millrace_tiering::format::{BLOCK, Entry, object_name};
 use millrace_tiering::{Objects, TieringError, load_state, read};
 
-use super::bucket::finish;
+use crate::bucket::store::finish;
 use crate::invariants::Violation;
 use crate::isolation::{ABORTED_READ, decisions};
 use crate::payload::records;
@@ -28,7 +29,7 @@ pub struct Manifest {
     /// The root's own entries.
     pub entries: Vec<Entry>,
     pub has_older_states: bool,
-    pub state: RemoteState,
+    state: RemoteState,
     batches: Vec<Bytes>,
 }
 
@@ -122,6 +123,23 @@ fn view(bytes: &Bytes) -> BatchView<'_> {
 
 fn end_of(bytes: &Bytes) -> i64 {
     view(bytes).last_offset() + 1
+}
+
+/// Compares the producers of a replica that ends where `head` does. It need not know those without a retained batch.
+pub fn check_producers(objects: &Objects, head: &RemoteHead, replica: &Partition) -> Result<(), Violation> {
+    // The head of a follower can be so old that its objects are gone.
+    let (Ok(state), Ok(producers)) = (finish(load_state(objects, head.root)), replica.log().producers()) else {
+        return Ok(());
+    };
+    let position = |producer: &Producer| (producer.epoch, producer.last_sequence(), producer.txn_first_offset >= 0);
+
+    for (id, expected) in state.producers.iter().filter(|(_, producer)| producer.last_offset() >= head.start) {
+        let found = producers.iter().find(|(other, _)| *other == id).map(|(_, found)| found);
+        if found.map(position) != Some(position(expected)) {
+            return Err(Violation::new(PRODUCERS, format!("producer {id} is {found:?}, not {expected:?}")));
+        }
+    }
+    Ok(())
 }
 
 /// What a `read_committed` consumer gets from the bucket alone.

@@ -1,9 +1,6 @@
-//! Tiered storage: the bucket, each broker's tasks, and the invariants of what is uploaded.
+//! The invariants of tiered storage.
 
-pub mod bucket;
 pub mod erasure;
 pub mod lookups;
 pub mod manifest;
-pub mod stats;
-pub mod tasks;
 pub mod uploads;

@@ -10,9 +10,9 @@ use millrace_replica::Partition;
 use millrace_tiering::format::{BLOCK, CHUNK, Entry};
 use millrace_tiering::snapshots::{self, SnapshotId};
 
-use super::bucket::{SimBucket, finish};
 use super::manifest::{self, COVERS, Manifest, PREFIX, READABLE};
-use super::stats::Count;
+use crate::bucket::stats::Count;
+use crate::bucket::store::{SimBucket, finish};
 use crate::checker::Checker;
 use crate::invariants::Violation;
 use crate::plan::is_compacted;

@@ -35,6 +35,7 @@ use self::backup::Backup;
 use self::clients::Client;
 use self::faults::FaultEnd;
 use self::groups::OffsetBounds;
+use crate::bucket::store::SimBucket;
 use crate::checker::Checker;
 use crate::controller::Controller;
 use crate::invariants::Violation;
@@ -47,7 +48,6 @@ use crate::ownership::Ownership;
 use crate::plan::{Fault, Plan, pick};
 use crate::rpc::{Call, CallId, Purpose, Request, Response};
 use crate::stats::Stats;
-use crate::tiering::bucket::SimBucket;
 use crate::tiering::uploads::Uploads;
 use crate::trace::Trace;
 

@@ -2,10 +2,11 @@
 
 use futures::FutureExt;
 use millrace_metadata::{Command, NodeId, Reply};
-use millrace_replica::Partition;
+use millrace_replica::{Partition, Rebuild};
 use rand::Rng;
 
 use super::run_alone;
+use crate::bucket::tasks::Submission;
 use crate::invariants::Violation;
 use crate::net::Addr;
 use crate::node::Phase;
@@ -13,8 +14,7 @@ use crate::plan::{SHARED, TieringMode, TieringPlan};
 use crate::rpc::{Purpose, Request, Response};
 use crate::tiering::erasure::Garbage;
 use crate::tiering::lookups::{check_epochs, check_times};
-use crate::tiering::manifest::{Manifest, PRODUCERS};
-use crate::tiering::tasks::Submission;
+use crate::tiering::manifest::check_producers;
 use crate::world::{Tick, World};
 
 const INTERVAL_US: u64 = 20_000;
@@ -57,6 +57,10 @@ impl World {
             self.trace.record(self.now, format_args!("broker {id}: tiering: {error}"));
         }
 
+        for Rebuild { partition, head, .. } in cx.rebuilt.take() {
+            let checked = check_producers(&uploads.bucket.objects(), &head, &partition);
+            checked.map_err(|violation| violation.on(id, &partition))?;
+        }
         if process.manager.leader_rebuilt().now_or_never().is_some() {
             // Its coordinator must load.
             let image = process.image.clone();
@@ -143,27 +147,12 @@ impl World {
                 return Err(Violation::new(UPLOADED, format!("stable to {stable}, but {head:?}")).on(id, &leader));
             };
 
-            let is_whole = head.start == 0 && head.end == leader.log_end_offset() && !self.check.is_loss_allowed(&tp);
-            if let Some(root) = head.root.filter(|_| is_whole && &**leader.topic() == SHARED) {
-                self.check_producers(&leader, &Manifest::read(&uploads.bucket.objects(), root)?)?;
-            }
-        }
-        Ok(())
-    }
-
-    fn check_producers(&self, leader: &Partition, manifest: &Manifest) -> Result<(), Violation> {
-        for id in leader.state().replicas.iter().copied() {
-            let replica = self.nodes[id as usize - 1].replica(leader.key()).unwrap();
-            let producers = replica.log().producers().unwrap_or_default();
-
-            for (producer_id, expected) in manifest.state.producers.iter() {
-                let found = producers.iter().find(|(id, _)| *id == producer_id).map(|(_, found)| found);
-                let position = |producer: &millrace_log::Producer| {
-                    (producer.epoch, producer.last_sequence(), producer.txn_first_offset)
-                };
-                if found.map(position) != Some(position(expected)) {
-                    let text = format!("producer {producer_id} is {found:?}, not {expected:?}");
-                    return Err(Violation::new(PRODUCERS, text).on(id, &replica));
+            let is_complete = head.end == leader.log_end_offset() && !self.check.is_loss_allowed(&tp);
+            if is_complete && &**leader.topic() == SHARED {
+                for id in leader.state().replicas.iter().copied() {
+                    let replica = self.nodes[id as usize - 1].replica(tp).unwrap();
+                    let checked = check_producers(&uploads.bucket.objects(), head, &replica);
+                    checked.map_err(|violation| violation.on(id, &replica))?;
                 }
             }
         }

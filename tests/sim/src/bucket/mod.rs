@@ -1,0 +1,5 @@
+//! The bucket with its faults, and the brokers' tasks that use it.
+
+pub mod stats;
+pub mod store;
+pub mod tasks;
