@@ -1,6 +1,7 @@
 //! Deterministic simulation of a cluster: see `README.md`.
 #![allow(clippy::unwrap_used)]
 
+mod bucket;
 mod checker;
 mod controller;
 mod coordinator;
@@ -26,6 +27,7 @@ mod run;
 mod seeds;
 mod stats;
 mod table;
+mod tiering;
 mod trace;
 mod txn_producer;
 mod world;
