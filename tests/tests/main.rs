@@ -9,6 +9,7 @@ mod analytics;
 mod anomalies;
 mod applications;
 mod aws;
+mod bucket_restore;
 mod chaos;
 mod clients;
 mod cluster;

@@ -18,7 +18,7 @@ use super::manifest::{self, Entry, FORMAT, METADATA, Manifest, broker_dir, io_er
 use super::sparse::SparseFile;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::{Error, check};
-use crate::output::{Progress, Summary, list, report_error};
+use crate::output::{Progress, Summary, list, report_error, warn};
 use crate::terminal::DryRun;
 
 const NAMED_PARTITIONS_MAX: usize = 10;
@@ -98,9 +98,13 @@ impl Subcommand for Create {
             brokers: cut.members.running_ids(),
             absent_brokers: cut.members.absent.clone(),
             warnings: defects.iter().map(Error::what).collect(),
+            notes: cut.note.iter().cloned().collect(),
             files,
         };
         manifest.write(&self.directory)?;
+        for note in &manifest.notes {
+            warn(note);
+        }
         Ok(self.summary(cut.members, manifest.warnings, Some(bytes)))
     }
 }

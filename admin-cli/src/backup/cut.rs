@@ -46,6 +46,8 @@ pub struct Cut {
     pub snapshot: Option<i64>,
     /// The partitions of which no running broker has all records.
     pub incomplete: Vec<String>,
+    /// What the backup depends on.
+    pub note: Option<String>,
 }
 
 impl Cut {
@@ -75,7 +77,12 @@ impl Cut {
             }
             Err(error) => Err(error),
             Ok(()) if response.brokers != members.running_ids() => Err(unavailable("A broker has started or stopped.")),
-            Ok(()) => Ok(Cut { members, snapshot: Some(response.snapshot), incomplete: response.incomplete }),
+            Ok(()) => Ok(Cut {
+                members,
+                snapshot: Some(response.snapshot),
+                incomplete: response.incomplete,
+                note: response.error_message.filter(|note| !note.is_empty()),
+            }),
         }
     }
 
@@ -84,7 +91,7 @@ impl Cut {
             let what = format!("broker {id} is not running, and a backup of release 0.2.0 needs all brokers");
             return Err(Error::failed(what, "Start it, or unregister it with `millrace broker remove`."));
         }
-        Ok(Cut { members, snapshot: None, incomplete: Vec::new() })
+        Ok(Cut { members, snapshot: None, incomplete: Vec::new(), note: None })
     }
 }
 

@@ -30,6 +30,9 @@ pub struct Manifest {
     /// Why the backup may lack records or tear transactions.
     #[serde(default)]
     pub warnings: Vec<String>,
+    /// What the backup depends on.
+    #[serde(default)]
+    pub notes: Vec<String>,
     pub files: Vec<Entry>,
 }
 

@@ -1,5 +1,6 @@
 //! `millrace backup`.
 
+mod bucket;
 mod create;
 mod cut;
 mod manifest;

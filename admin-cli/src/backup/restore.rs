@@ -7,27 +7,33 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use indicatif::BinaryBytes;
+use millrace_admin::storage_tool::BucketReport;
 use serde::Serialize;
 
+use super::bucket::{self, BucketOptions};
 use super::manifest::{self, Entry, METADATA, Manifest, broker_dir, io_error};
 use super::sparse::SparseFile;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
-use crate::output::{Page, Progress, Render, list, report_error};
-use crate::terminal::DryRun;
+use crate::output::{Page, Progress, Render, list, report_error, warn};
+use crate::terminal::Destructive;
 
 /// The name under which a controller looks for the metadata.
 const RESTORED_METADATA: &str = "restored-metadata";
 const BUFFER_BYTES: usize = 1 << 20;
 
-/// Fill the empty data directories of a stopped node from a backup.
+/// Fill the empty data directories of a stopped node from a backup, or from the bucket of tiered storage.
 ///
 /// To restore a cluster, stop all its nodes, run this for each of them, controllers included, and start them. Run it as
 /// the user that runs the node. Every file's checksum is verified before anything is written. A broker that was down
 /// during the backup gets only the metadata, and copies its replicas from the others when it starts.
+///
+/// From a bucket, it restores tiered topics, offsets, users, ACLs and settings onto any number of brokers, and lists what
+/// is lost. Run it on all nodes before you start any. The old cluster then no longer uploads. The keys for S3 come from
+/// AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
 #[derive(Debug, Args)]
 pub struct Restore {
-    /// The directory that `millrace backup create` wrote
+    /// The directory that `millrace backup create` wrote, or the cluster's rsm.config.url
     backup: PathBuf,
     /// The node's log.dirs, in their order; for a node that is only a controller, its metadata directory
     #[arg(required = true)]
@@ -42,25 +48,34 @@ pub struct Restore {
     #[arg(long, value_name = "DIRECTORY")]
     metadata_dir: Option<PathBuf>,
     #[command(flatten)]
-    only: DryRun,
+    guard: Destructive,
+    #[command(flatten)]
+    bucket: BucketOptions,
 }
 
 #[derive(Debug, Serialize)]
 pub struct Restored {
     dry_run: bool,
     cluster_id: String,
-    /// Null for a controller.
+    /// Null for a controller, and for a restore from a bucket.
     node: Option<i32>,
     directories: Vec<PathBuf>,
     bytes: u64,
+    /// Null for a restore from a directory.
+    bucket: Option<BucketReport>,
 }
 
 impl Render for Restored {
     fn page(&self, page: &mut Page) {
-        let node = self.node.map_or("a controller".to_owned(), |id| format!("node {id}"));
         let done = if self.dry_run { "would be restored" } else { "restored" };
-        let size = BinaryBytes(self.bytes);
         let places = self.names().join(", ");
+        if let Some(report) = &self.bucket {
+            bucket::describe(report, page);
+            return page.line(format_args!("the metadata of cluster {} {done} to {places}", self.cluster_id));
+        }
+
+        let node = self.node.map_or("a controller".to_owned(), |id| format!("node {id}"));
+        let size = BinaryBytes(self.bytes);
         page.line(format_args!("{node} of cluster {} {done} to {places}: {size}", self.cluster_id));
     }
 
@@ -73,6 +88,29 @@ impl Render for Restored {
 type RestoredFile<'a> = (&'a Entry, &'a Path, &'a str);
 
 impl Restore {
+    fn restore_bucket(&self, url: &str) -> Result<Restored, Error> {
+        if self.node.is_some() || self.controller {
+            return Err(Error::usage(
+                "all nodes get the same metadata from a bucket",
+                "Omit --node and --controller. --brokers names the new brokers.",
+            ));
+        }
+        for dir in self.directories.iter().chain(&self.metadata_dir) {
+            manifest::check_empty(dir)?;
+        }
+
+        let dir = self.metadata_dir.as_ref().unwrap_or(&self.directories[0]);
+        let report = self.bucket.restore(url, dir, self.guard)?;
+        Ok(Restored {
+            dry_run: self.guard.dry_run(),
+            cluster_id: report.cluster_id.clone(),
+            node: None,
+            directories: vec![dir.clone()],
+            bytes: dir.join(RESTORED_METADATA).metadata().map_or(0, |file| file.len()),
+            bucket: Some(report),
+        })
+    }
+
     fn node(&self, manifest: &Manifest) -> Result<Option<i32>, Error> {
         match (self.node, manifest.brokers.as_slice()) {
             _ if self.controller => Ok(None),
@@ -124,6 +162,18 @@ impl Subcommand for Restore {
     ];
 
     async fn run(self, _: &mut Cx) -> Result<Restored, Error> {
+        // A directory of that name was a valid backup in earlier releases.
+        if let Some(url) = self.backup.to_str().filter(|name| name.contains("://") && !self.backup.exists()) {
+            return self.restore_bucket(url);
+        }
+        if self.bucket != BucketOptions::default() {
+            return Err(Error::usage(
+                "a flag applies only to a restore from a bucket",
+                "Omit it, or name the bucket as s3://bucket/prefix or file:///directory.",
+            ));
+        }
+
+        let dry_run = self.guard.dry_run();
         let manifest = Manifest::read(&self.backup)?;
         let node = self.node(&manifest)?;
         let files = self.place(&manifest, node)?;
@@ -135,7 +185,7 @@ impl Subcommand for Restore {
         let bytes = files.iter().map(|(entry, ..)| entry.bytes).sum();
         let mut progress = Progress::bytes(2 * bytes);
         let mut done = 0;
-        for writes in if self.only.dry_run { &[false][..] } else { &[false, true] } {
+        for writes in if dry_run { &[false][..] } else { &[false, true] } {
             for (entry, dir, name) in &files {
                 if *writes {
                     copy(&self.backup, entry, &mut SparseFile::new(manifest::create_file(dir, name)?))?;
@@ -150,16 +200,18 @@ impl Subcommand for Restore {
         }
 
         // A broker that was down gets no files in its other directories, and creates them when it starts.
-        for dir in targets().filter(|dir| !self.only.dry_run && dir.exists()) {
+        for dir in targets().filter(|dir| !dry_run && dir.exists()) {
             manifest::sync(dir)?;
         }
         for warning in &manifest.warnings {
             report_error(&Error::failed(warning, "Check the restored data, or use another backup."));
         }
+        for note in &manifest.notes {
+            warn(note);
+        }
 
-        let dry_run = self.only.dry_run;
         let directories = self.directories.clone();
-        Ok(Restored { dry_run, cluster_id: manifest.cluster_id.clone(), node, directories, bytes })
+        Ok(Restored { dry_run, cluster_id: manifest.cluster_id.clone(), node, directories, bytes, bucket: None })
     }
 }
 

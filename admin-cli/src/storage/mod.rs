@@ -3,7 +3,7 @@
 mod dump;
 mod recover_quorum;
 mod repair;
-mod tool;
+pub mod tool;
 mod verify;
 
 use crate::command::command_group;

@@ -1,6 +1,7 @@
 //! The messages between `millrace storage` and `millrace-broker --storage-tool`, which links RocksDB. The request is a
 //! JSON argument, and each response is a JSON line.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use millrace_metadata::NodeId;
@@ -24,6 +25,60 @@ pub enum Action {
     Dump(DumpSelection),
     /// Responds with a [`RepairOutcome`].
     Repair(RepairSteps),
+    /// Responds with a [`BucketReport`]. The directory is the one for the metadata, and need not exist.
+    RestoreBucket(BucketRestore),
+}
+
+/// The keys for S3 come from the environment, because other users can read arguments.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct BucketRestore {
+    pub url: String,
+    pub endpoint: Option<String>,
+    pub region: Option<String>,
+    pub instance_credentials: bool,
+    pub key_file: Option<PathBuf>,
+    pub snapshot: Option<String>,
+    pub brokers: Option<BTreeSet<NodeId>>,
+    pub step: RestoreStep,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RestoreStep {
+    /// Changes nothing.
+    Plan,
+    /// Fails if the restore needs [`BucketReport::confirmation`].
+    Commit,
+    CommitConfirmed,
+}
+
+/// Times are in ms since 1970.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct BucketReport {
+    pub cluster_id: String,
+    pub snapshot: String,
+    pub snapshot_ms: i64,
+    /// The snapshot has no consistent cut.
+    pub partial: bool,
+    pub encrypted: bool,
+    /// The brokers that get the replicas.
+    pub brokers: BTreeSet<NodeId>,
+    /// The tiered topics.
+    pub topics: Vec<String>,
+    /// The topics that are restored without records.
+    pub empty_topics: Vec<String>,
+    /// The partitions, as `topic-index`, that may lack records from before the snapshot.
+    pub incomplete_partitions: Vec<String>,
+    pub lost_credentials: Vec<String>,
+    /// The replication factors and settings that had to change.
+    pub changes: Vec<String>,
+    pub damaged_snapshots: Vec<String>,
+    /// A later snapshot, which is partial.
+    pub newer_snapshot: Option<String>,
+    pub newer_snapshot_ms: Option<i64>,
+    /// All snapshots in the bucket, oldest first.
+    pub snapshots: Vec<String>,
+    /// What the user must accept before the restore claims the bucket.
+    pub confirmation: Option<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -105,6 +105,7 @@ with_throttle_time!(
     StreamsGroupHeartbeatResponse,
     StreamsGroupTopologyDescriptionUpdateResponse,
     SyncGroupResponse,
+    TieringCutResponse,
     TxnOffsetCommitResponse,
     UnregisterBrokerResponse,
     UnregisterControllerResponse,

@@ -1,6 +1,8 @@
 //! Which cluster owns the bucket. Each incarnation of a cluster creates one object, `claims/INCARNATION`, and only
 //! the newest may write and delete. Claims are never deleted.
 
+use std::collections::BTreeSet;
+
 use futures::TryStreamExt;
 use millrace_metadata::tiering::{BucketClaim, Generation, TieringCommand};
 use serde::{Deserialize, Serialize};
@@ -12,10 +14,10 @@ use crate::snapshots;
 
 const FOLDER: &str = "claims";
 /// A cluster that has written no snapshot for this many upload intervals no longer runs.
-const SILENT_INTERVALS: i64 = 6;
+pub const SILENT_INTERVALS: i64 = 6;
 
 /// The JSON of a claim.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredClaim {
     pub cluster_id: String,
     /// [`BucketClaim::token`]
@@ -23,6 +25,12 @@ pub struct StoredClaim {
     /// The snapshot from which this incarnation was restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<String>,
+    /// The brokers on which that restore placed the replicas.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub brokers: BTreeSet<i32>,
+    /// When that restore began, in ms since 1970; otherwise 0.
+    #[serde(default)]
+    pub restored_ms: i64,
 }
 
 fn name(incarnation: u32) -> String {
@@ -83,7 +91,7 @@ pub async fn advance(
     }
 
     if generation.number == 0 {
-        let stored = StoredClaim { cluster_id: cluster_id.to_owned(), token: claim.token, snapshot: None };
+        let stored = StoredClaim { cluster_id: cluster_id.to_owned(), token: claim.token, ..StoredClaim::default() };
         create(bucket, generation.incarnation, &stored).await?;
         verify(bucket, claim).await?;
     } else if now_ms - claim.opened_ms < settings.generation_ms() {

@@ -5,12 +5,14 @@
 pub mod bucket;
 pub mod claim;
 mod cursor;
+pub mod cut;
 mod error;
 pub mod format;
 mod objects;
 mod producers;
 pub mod read;
 pub mod rebuild;
+pub mod restore;
 pub mod retention;
 mod settings;
 pub mod snapshots;

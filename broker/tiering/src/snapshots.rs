@@ -1,8 +1,8 @@
 //! Snapshots of the cluster's metadata in the bucket. A restore starts from one, and a sweep from the oldest.
 //!
 //! ```text
-//! name       snapshots/INCARNATION-INDEX-TIME      hexadecimal, hexadecimal, decimal
-//! snapshot   "millrace-snapshot 1\n" incarnation:u32 generation:u32 count:u32 location* body CRC32C:u32
+//! name       snapshots/INCARNATION-INDEX-TIME[-partial]      hexadecimal, hexadecimal, decimal
+//! snapshot   "millrace-snapshot 1\n" incarnation:u32 generation:u32 partial:u8 count:u32 location* body CRC32C:u32
 //! ```
 
 use std::collections::BTreeSet;
@@ -20,6 +20,7 @@ use crate::settings::Settings;
 
 pub(crate) const FOLDER: &str = "snapshots";
 const MAGIC: &[u8] = b"millrace-snapshot 1\n";
+const PARTIAL_SUFFIX: &str = "-partial";
 /// The newest snapshots, which all stay.
 const RECENT: usize = 10;
 /// Of the older ones, one stays for each such fraction of [`Settings::period_ms`].
@@ -33,22 +34,26 @@ pub struct SnapshotId {
     pub index: u64,
     /// In ms since 1970.
     pub time_ms: i64,
+    /// See [`Snapshot::is_partial`].
+    pub is_partial: bool,
 }
 
 impl fmt::Display for SnapshotId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:08x}-{:016x}-{}", self.incarnation, self.index, self.time_ms)
+        let suffix = if self.is_partial { PARTIAL_SUFFIX } else { "" };
+        write!(f, "{:08x}-{:016x}-{}{suffix}", self.incarnation, self.index, self.time_ms)
     }
 }
 
 impl SnapshotId {
     pub fn parse(text: &str) -> Option<SnapshotId> {
-        let (incarnation, rest) = text.split_once('-')?;
+        let (incarnation, rest) = text.trim_end_matches(PARTIAL_SUFFIX).split_once('-')?;
         let (index, time_ms) = rest.split_once('-')?;
         let id = SnapshotId {
             incarnation: u32::from_str_radix(incarnation, 16).ok()?,
             index: u64::from_str_radix(index, 16).ok()?,
             time_ms: time_ms.parse().ok()?,
+            is_partial: text.ends_with(PARTIAL_SUFFIX),
         };
         (id.to_string() == text && id.time_ms >= 0).then_some(id)
     }
@@ -62,6 +67,8 @@ impl SnapshotId {
 pub struct Snapshot {
     /// The newest generation of the image.
     pub generation: Generation,
+    /// The body has no consistent cut.
+    pub is_partial: bool,
     /// The manifests of the image. A sweep needs nothing else, and so needs no key.
     pub roots: Vec<Location>,
     /// What a restore reads. It may reference the manifests of later images of the same incarnation.
@@ -73,12 +80,18 @@ impl Snapshot {
     pub fn of(image: &Image, body: Bytes) -> Option<Snapshot> {
         let claim = image.tiering().claim().filter(|claim| claim.is_open(claim.generation))?;
         let roots = image.tiering().heads().flat_map(|(_, head)| head.roots()).collect();
-        Some(Snapshot { generation: claim.generation, roots, body })
+        Some(Snapshot { generation: claim.generation, is_partial: false, roots, body })
+    }
+
+    /// Its id, if the image has the Raft index `index` and was current at `time_ms`.
+    pub fn id(&self, index: u64, time_ms: i64) -> SnapshotId {
+        SnapshotId { incarnation: self.generation.incarnation, index, time_ms, is_partial: self.is_partial }
     }
 
     pub fn encode(&self) -> Bytes {
         let mut out = MAGIC.to_vec();
         put_generation(&mut out, self.generation);
+        out.put_u8(self.is_partial.into());
         out.put_u32(self.roots.len() as u32);
         for root in &self.roots {
             put_location(&mut out, *root);
@@ -96,8 +109,9 @@ impl Snapshot {
             content.strip_prefix(MAGIC).filter(|_| crc_fast::crc32_iscsi(content).to_be_bytes() == *checksum)?;
 
         let generation = get_generation(&mut input)?;
+        let is_partial = input.try_get_u8().ok().filter(|flag| *flag <= 1)? == 1;
         let roots = (0..input.try_get_u32().ok()?).map(|_| get_location(&mut input)).collect::<Option<_>>()?;
-        Some(Snapshot { generation, roots, body: bytes.slice_ref(input) })
+        Some(Snapshot { generation, is_partial, roots, body: bytes.slice_ref(input) })
     }
 }
 
@@ -111,8 +125,14 @@ pub async fn list(bucket: &dyn Bucket) -> Result<Vec<SnapshotId>, TieringError> 
 
 pub async fn read(bucket: &dyn Bucket, id: SnapshotId) -> Result<Snapshot, TieringError> {
     let bytes = bucket.get(&id.name(), None).await?.ok_or_else(|| TieringError::Missing(id.name()))?;
-    let snapshot = Snapshot::decode(&bytes).filter(|snapshot| snapshot.generation.incarnation == id.incarnation);
+    let snapshot = Snapshot::decode(&bytes).filter(|snapshot| snapshot.id(id.index, id.time_ms) == id);
     snapshot.ok_or_else(|| TieringError::Damaged(id.name()))
+}
+
+/// Whether a sweep may have started from a later image than that of `id`, and so have deleted objects that it needs.
+pub async fn may_be_swept(bucket: &dyn Bucket, id: SnapshotId) -> Result<bool, TieringError> {
+    let oldest = list(bucket).await?.first().copied();
+    Ok(oldest.is_some_and(|oldest| (oldest.incarnation, oldest.index) > (id.incarnation, id.index)))
 }
 
 /// Stores the snapshot of the image with the Raft index `index`, which was current at `time_ms`.
@@ -122,23 +142,26 @@ pub async fn write(
     index: u64,
     time_ms: i64,
 ) -> Result<SnapshotId, TieringError> {
-    let id = SnapshotId { incarnation: snapshot.generation.incarnation, index, time_ms };
+    let id = snapshot.id(index, time_ms);
     bucket.put(&id.name(), vec![snapshot.encode()]).await?;
     Ok(id)
 }
 
 /// Deletes the snapshots that are older than [`Settings::period_ms`], and thins out the others. `newest` is the one
-/// that the caller has just written; it and all later ones stay.
+/// that the caller has just written; it and all later ones stay, and within the period so does the newest whole one.
 pub async fn expire(bucket: &dyn Bucket, newest: SnapshotId, settings: &Settings) -> Result<(), TieringError> {
     let mut older = list(bucket).await?;
     older.retain(|id| *id < newest);
     let recent_start = older.len().saturating_sub(RECENT);
+    let last_whole = older.iter().rposition(|id| !id.is_partial);
     let slot_ms = (settings.period_ms() / SLOTS).max(1);
 
     let mut slots = BTreeSet::new();
     let mut expired = Vec::new();
     for (place, id) in older.into_iter().enumerate() {
-        let is_selected = slots.insert((id.incarnation, id.time_ms / slot_ms)) || place >= recent_start;
+        let is_selected = slots.insert((id.incarnation, id.is_partial, id.time_ms / slot_ms))
+            || place >= recent_start
+            || Some(place) == last_whole;
         if !is_selected || newest.time_ms - id.time_ms > settings.period_ms() {
             expired.push(id.name());
         }
@@ -148,4 +171,36 @@ pub async fn expire(bucket: &dyn Bucket, newest: SnapshotId, settings: &Settings
         bucket.delete(expired).await?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::bucket::MemoryBucket;
+
+    async fn add(bucket: &MemoryBucket, index: u64, time_ms: i64, is_partial: bool) -> SnapshotId {
+        let snapshot =
+            Snapshot { generation: Generation::default(), is_partial, roots: Vec::new(), body: Bytes::new() };
+        let id = write(bucket, &snapshot, index, time_ms).await.unwrap();
+        assert_eq!(read(bucket, id).await.unwrap(), snapshot);
+
+        expire(bucket, id, &Settings::new(0)).await.unwrap();
+        id
+    }
+
+    #[tokio::test]
+    async fn the_newest_whole_snapshot_stays_for_the_period() {
+        let bucket = MemoryBucket::default();
+        add(&bucket, 1, 1, false).await;
+        let whole = add(&bucket, 2, 2, false).await;
+        for index in 3..40 {
+            add(&bucket, index, index.cast_signed(), true).await;
+        }
+        assert!(list(&bucket).await.unwrap().contains(&whole));
+        assert!(!may_be_swept(&bucket, whole).await.unwrap());
+
+        let last = add(&bucket, 40, Settings::new(0).period_ms() + 40, true).await;
+        assert_eq!(list(&bucket).await.unwrap(), [last]);
+        assert!(may_be_swept(&bucket, whole).await.unwrap());
+    }
 }

@@ -16,7 +16,7 @@ mod server;
 mod tests;
 mod transport;
 
-pub use backup::export_metadata;
+pub use backup::{check_metadata_size, encode_metadata, export_metadata, export_records, import_metadata};
 pub use client::heartbeat::{HeartbeatResponse, HeartbeatSession};
 pub use client::metadata_follower::RemoteOptions;
 pub use clock::Clock;

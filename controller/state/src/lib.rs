@@ -4,6 +4,7 @@
 mod acls;
 mod alter_partition;
 mod brokers;
+mod bucket_restore;
 mod configs;
 mod create_partitions;
 mod create_topics;
@@ -38,6 +39,7 @@ use millrace_metadata::features::{Feature, TABLE};
 use millrace_metadata::{Command, Image, NodeId, Record, Reply};
 use rand::RngCore;
 
+pub use bucket_restore::{RestoredMetadata, restored_metadata};
 pub use delegation_tokens::remove_expired as remove_expired_tokens;
 pub use draft::{Draft, min_isr_of};
 pub use election::{balance_leaders, elect_unclean};

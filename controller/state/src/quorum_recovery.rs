@@ -8,9 +8,9 @@ use crate::draft::elr_enabled;
 use crate::snapshot;
 
 /// The leader epochs and partition epochs that each partition skips.
-const EPOCH_GAP: u16 = 10_000;
+pub(crate) const EPOCH_GAP: u16 = 10_000;
 /// The producer ids that the cluster skips.
-const PRODUCER_ID_GAP: i64 = 1 << 32;
+pub(crate) const PRODUCER_ID_GAP: i64 = 1 << 32;
 
 /// The snapshot records of the new quorum. The `lost` voters are registered with [`DirId::LOST`], which lets their
 /// replacements become voters.

@@ -26,8 +26,8 @@ async fn run(broker: &Arc<Broker>, request: BackupRequest) -> Result<BackupRespo
     let empty = BackupResponse { snapshot: id, ..Default::default() };
     match request.action {
         backup_action::CUT => {
-            let CutReport { id, brokers, incomplete } = backup::cut(broker, request.max_pause_ms).await?;
-            Ok(BackupResponse { snapshot: id, brokers, incomplete, ..empty })
+            let CutReport { id, brokers, incomplete, note } = backup::cut(broker, request.max_pause_ms).await?;
+            Ok(BackupResponse { snapshot: id, brokers, incomplete, error_message: note, ..empty })
         }
         backup_action::BEGIN => {
             let opened =

@@ -135,6 +135,7 @@ fn extension_api_errors_encode() {
     check(&DescribeOperationsRequest::default(), describe_operations::refuse);
     check(&AlterOperationsRequest::default(), alter_operations::refuse);
     check(&BackupRequest::default(), backup::refuse);
+    check(&TieringCutRequest::default(), tiering_cut::refuse);
     check(&LeaseTablesRequest::default(), lease_tables::refuse);
     check(&DescribeAwsConsumersRequest::default(), describe_aws_consumers::refuse);
     check(&DescribeLagRequest::default(), describe_lag::refuse);

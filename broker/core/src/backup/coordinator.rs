@@ -27,6 +27,8 @@ pub struct CutReport {
     pub brokers: Vec<NodeId>,
     /// See [`BackupCut::incomplete`].
     pub incomplete: Vec<String>,
+    /// What a backup of a cluster with tiered topics depends on.
+    pub note: Option<String>,
 }
 
 /// Whether all running brokers know the steps. A cut stores nothing new, so the level need not be finalized.
@@ -56,6 +58,17 @@ pub async fn cut(broker: &Arc<Broker>, max_pause_ms: i32) -> Result<CutReport, A
 async fn current_image(broker: &Broker) -> Result<Arc<Image>, ApiError> {
     broker.submit_and_apply(Command::BARRIER).await?;
     Ok(broker.image())
+}
+
+fn tiering_note(broker: &Broker) -> String {
+    const HOUR_MS: f64 = 3_600_000.0;
+
+    let period = broker.tiering.as_ref().map(|tiering| tiering.settings().period_ms() as f64 / HOUR_MS);
+    let period = period.map_or(String::new(), |hours| format!(" ({hours:.1} hours)"));
+    format!(
+        "the backup has only the local records of tiered topics; it finds the others in the bucket for about a quarter \
+         of remote.log.erasure.deadline.ms{period} after it was taken"
+    )
 }
 
 struct Coordinator {
@@ -89,9 +102,10 @@ impl Coordinator {
         tracing::info!(paused_ms = started.elapsed().as_millis(), "took the snapshots of a backup");
 
         let BackupCut { image, incomplete } = BackupCut::prove(&before, &after, &self.brokers)?;
+        let note = image.tiering().has_topics().then(|| tiering_note(&self.broker));
         let id = self.id;
         run_blocking(&self.broker, move |broker| broker.backups.set_image(id, Arc::new(image))).await?;
-        Ok(CutReport { id, brokers: self.brokers.clone(), incomplete })
+        Ok(CutReport { id, brokers: self.brokers.clone(), incomplete, note })
     }
 
     /// Returns the images from before and after the snapshots.

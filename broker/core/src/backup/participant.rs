@@ -70,7 +70,7 @@ async fn wait_for_followers(partition: Arc<Partition>) -> Result<(), ApiError> {
 }
 
 /// With older metadata, this broker could still confirm records to a fenced leader, which is not paused.
-async fn wait_for_metadata(broker: &Broker, index: u64) -> Result<(), ApiError> {
+pub(super) async fn wait_for_metadata(broker: &Broker, index: u64) -> Result<(), ApiError> {
     let mut applied = broker.applied_index.clone();
     let waiting = async { applied.wait_for(|applied| *applied >= index).await.is_ok() };
     if tokio::time::timeout(CATCH_UP_TIMEOUT, waiting).await == Ok(true) {

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -131,13 +131,27 @@ impl Backups {
         self.with(id, |session| {
             session.require(Stage::Prepared)?;
             session.stage = Stage::Paused;
-            replicas.pause_commits(id);
 
-            resume_after(limit, Arc::downgrade(replicas), id).map_err(|error| {
-                drop(replicas.resume_commits(id));
-                ApiError::new(ErrorCode::UnknownServerError, format!("Failed to start a thread: {error}"))
-            })
+            let warn = move || {
+                tracing::warn!(?limit, "resumed commits, because a backup did not finish its snapshots in time");
+            };
+            pause_for(limit, replicas, id, warn)
         })?
+    }
+
+    /// As [`Backups::pause`], for a snapshot in the bucket. A backup replaces this pause, and is never replaced by it.
+    pub(crate) fn pause_unless_paused(
+        &self,
+        id: i64,
+        replicas: &Arc<ReplicaManager>,
+        limit: Duration,
+    ) -> Result<(), ApiError> {
+        // A backup pauses under the same lock.
+        let session = self.session.try_lock_for(limit);
+        if session.is_none() || replicas.are_commits_paused() {
+            return Err(ApiError::new(ErrorCode::PolicyViolation, "a backup or another cut has paused commits"));
+        }
+        pause_for(limit, replicas, id, move || tracing::debug!(?limit, "resumed commits before a cut was complete"))
     }
 
     pub(crate) fn snapshot(&self, id: i64, replicas: &ReplicaManager, image: &Image) -> Result<(), ApiError> {
@@ -213,14 +227,25 @@ impl Backups {
 }
 
 /// Uses a thread, so that the pause also ends while the runtime is overloaded or shutting down.
-fn resume_after(limit: Duration, replicas: Weak<ReplicaManager>, id: i64) -> io::Result<()> {
+fn pause_for(
+    limit: Duration,
+    replicas: &Arc<ReplicaManager>,
+    id: i64,
+    on_expiry: impl FnOnce() + Send + 'static,
+) -> Result<(), ApiError> {
+    replicas.pause_commits(id);
+
+    let paused = Arc::downgrade(replicas);
     let resume = move || {
         std::thread::sleep(limit);
-        if replicas.upgrade().is_some_and(|replicas| replicas.resume_commits(id).is_ok()) {
-            tracing::warn!(?limit, "resumed commits, because a backup did not finish its snapshots in time");
+        if paused.upgrade().is_some_and(|replicas| replicas.resume_commits(id).is_ok()) {
+            on_expiry();
         }
     };
-    std::thread::Builder::new().name("backup-pause".to_owned()).spawn(resume).map(drop)
+    std::thread::Builder::new().name("backup-pause".to_owned()).spawn(resume).map(drop).map_err(|error| {
+        drop(replicas.resume_commits(id));
+        ApiError::new(ErrorCode::UnknownServerError, format!("Failed to start a thread: {error}"))
+    })
 }
 
 /// In parallel, because commits wait.

@@ -523,6 +523,7 @@ fn operation_cases() -> Vec<Case> {
             &[cluster(ClusterAction)],
             CLUSTER_DENIED,
         ),
+        case(0, millrace_wire::extensions::TieringCutRequest::default(), &[cluster(ClusterAction)], CLUSTER_DENIED),
         case(0, DescribeOperationsRequest::default(), &[cluster(Describe)], CLUSTER_DENIED),
         case(0, ended, &[cluster(Alter)], CLUSTER_DENIED),
     ]

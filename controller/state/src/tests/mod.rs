@@ -2,6 +2,7 @@
 
 mod acls;
 mod brokers;
+mod bucket_restore;
 mod configs;
 mod documents;
 mod drain;

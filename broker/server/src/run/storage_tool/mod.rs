@@ -1,8 +1,11 @@
-//! The part of `millrace storage` that needs RocksDB. It takes a JSON request and prints one JSON object per line.
+//! The part of `millrace storage` and of a restore that needs RocksDB. It takes a JSON request and prints one
+//! JSON object per line.
 
 mod losses;
 mod rebuild;
 mod recover_quorum;
+mod restore_bucket;
+mod snapshot_source;
 mod survey;
 
 use std::io::{BufWriter, Write};
@@ -28,13 +31,20 @@ type Failure = Box<dyn std::error::Error>;
 
 pub fn run(request: &str) -> Result<(), StartError> {
     let Request { dir, action } = serde_json::from_str(request).map_err(|error| StartError::part("storage", error))?;
-    let claimed = Stopped::claim(&dir)?;
+    let claim = || Stopped::claim(&dir);
     let mut out = BufWriter::new(std::io::stdout().lock());
     let done = match action {
-        Action::RecoverQuorum { commit } => recover_quorum::run(&dir, commit, &mut out),
-        Action::Verify => verify(&dir, &claimed, &mut out),
-        Action::Dump(selection) => dump(&dir, &selection, &mut out),
-        Action::Repair(steps) => repair(&dir, &claimed, steps, &mut out),
+        Action::RecoverQuorum { commit } => {
+            let _locked = claim()?;
+            recover_quorum::run(&dir, commit, &mut out)
+        }
+        Action::Verify => verify(&dir, &claim()?, &mut out),
+        Action::Dump(selection) => {
+            let _locked = claim()?;
+            dump(&dir, &selection, &mut out)
+        }
+        Action::Repair(steps) => repair(&dir, &claim()?, steps, &mut out),
+        Action::RestoreBucket(request) => restore_bucket::run(&dir, &request, &mut out),
     };
 
     done.and_then(|()| Ok(out.flush()?)).map_err(|error| StartError::part("storage", error))

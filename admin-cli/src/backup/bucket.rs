@@ -1,0 +1,109 @@
+//! `millrace backup restore` from the bucket of tiered storage.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use millrace_admin::storage_tool::{Action, BucketReport, BucketRestore, RestoreStep};
+
+use crate::error::Error;
+use crate::output::{Page, list};
+use crate::storage::tool;
+use crate::terminal::Destructive;
+use crate::timestamp::second;
+
+#[derive(Debug, Default, PartialEq, Eq, Args)]
+#[command(next_help_heading = "Restoring from a bucket")]
+pub struct BucketOptions {
+    /// The node.id of each new broker [default: those of the snapshot]
+    #[arg(long, value_name = "ID,…", value_delimiter = ',', value_parser = clap::value_parser!(i32).range(0..))]
+    brokers: Vec<i32>,
+    /// The snapshot to restore [default: the newest whole one]
+    #[arg(long, value_name = "NAME")]
+    snapshot: Option<String>,
+    /// The cluster's secrets.keys.location, if it had one
+    #[arg(long, value_name = "FILE")]
+    keys: Option<PathBuf>,
+    /// The URL of an S3-compatible server
+    #[arg(long, value_name = "URL")]
+    s3_endpoint: Option<String>,
+    /// The region of the bucket [default: AWS_REGION]
+    #[arg(long, value_name = "REGION")]
+    s3_region: Option<String>,
+    /// Without AWS_ACCESS_KEY_ID, use the credentials of the instance or container
+    #[arg(long)]
+    instance_credentials: bool,
+}
+
+impl BucketOptions {
+    /// Writes the metadata into `dir`, which is empty.
+    pub fn restore(&self, url: &str, dir: &Path, guard: Destructive) -> Result<BucketReport, Error> {
+        if !url.starts_with("s3://") && !url.starts_with("file:///") {
+            return Err(Error::usage("the URL names no bucket", "Use s3://bucket/prefix or file:///directory."));
+        }
+        if self.s3_endpoint.as_ref().is_some_and(|url| !url.starts_with("http://") && !url.starts_with("https://")) {
+            return Err(Error::usage("--s3-endpoint is no URL", "Begin it with http:// or https://."));
+        }
+
+        let plan = self.call(url, dir, RestoreStep::Plan)?;
+        if guard.dry_run() {
+            return Ok(plan);
+        }
+
+        let Some(risk) = &plan.confirmation else { return self.call(url, dir, RestoreStep::Commit) };
+        guard.confirm(risk)?;
+        self.call(url, dir, RestoreStep::CommitConfirmed)
+    }
+
+    fn call(&self, url: &str, dir: &Path, step: RestoreStep) -> Result<BucketReport, Error> {
+        let request = BucketRestore {
+            url: url.to_owned(),
+            endpoint: self.s3_endpoint.clone(),
+            region: self.s3_region.clone(),
+            instance_credentials: self.instance_credentials,
+            key_file: self.keys.clone(),
+            snapshot: self.snapshot.clone(),
+            brokers: (!self.brokers.is_empty()).then(|| self.brokers.iter().copied().collect()),
+            step,
+        };
+
+        let report: BucketReport = tool::call(dir, Action::RestoreBucket(request))?;
+        if self.keys.is_some() && !report.encrypted && step == RestoreStep::Plan {
+            crate::output::warn("the snapshot is not encrypted, so the keys cannot prove who wrote it");
+        }
+        Ok(report)
+    }
+}
+
+/// Lists the snapshot, and everything that differs from the cluster that wrote it.
+pub fn describe(report: &BucketReport, page: &mut Page) {
+    let BucketReport { snapshot, topics, brokers, .. } = report;
+    page.line(format_args!("snapshot {snapshot} of {}: {} tiered topic(s)", second(report.snapshot_ms), topics.len()));
+
+    for name in &report.damaged_snapshots {
+        page.line(format_args!("skipped: snapshot {name}, which is damaged"));
+    }
+    if let Some((name, time_ms)) = report.newer_snapshot.as_ref().zip(report.newer_snapshot_ms) {
+        page.line(format_args!("newer, but may tear transactions: --snapshot {name} of {}", second(time_ms)));
+    }
+    if report.partial {
+        page.line("partial: transactions may be torn, and transactional ids get new producer ids");
+    }
+
+    for topic in &report.empty_topics {
+        page.line(format_args!("lost: the records of {topic}, which is not tiered"));
+    }
+    for partition in &report.incomplete_partitions {
+        page.line(format_args!("lost: the records of {partition} that were not uploaded"));
+    }
+    for credential in &report.lost_credentials {
+        page.line(format_args!("lost: {credential}, because the snapshot was written without a key file"));
+    }
+    for change in &report.changes {
+        page.line(format_args!("changed: {change}"));
+    }
+
+    if let Some(risk) = &report.confirmation {
+        page.line(risk);
+    }
+    page.line(format_args!("the replicas are on the brokers {}; --brokers chooses others", list(brokers)));
+}

@@ -1,0 +1,66 @@
+//! One broker's steps in the cut of a snapshot in the bucket.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use millrace_metadata::{ApiError, ErrorCode, Image};
+use millrace_replica::Partition;
+use millrace_wire::extensions::{CutPosition, TieringCutRequest};
+
+use super::participant::{run_blocking, wait_for_metadata};
+use crate::Broker;
+
+/// The longest pause of commits for such a cut.
+pub const SNAPSHOT_PAUSE_MS_MAX: i32 = 1_000;
+
+/// Pauses commits, or reports the partitions that this broker leads and ends the pause.
+pub async fn run_snapshot_step(
+    broker: &Arc<Broker>,
+    request: &TieringCutRequest,
+) -> Result<Vec<CutPosition>, ApiError> {
+    let TieringCutRequest { id, pause_ms, metadata_index, is_paused } = *request;
+    if !(0..=SNAPSHOT_PAUSE_MS_MAX).contains(&pause_ms) {
+        let why = format!("The pause limit is {pause_ms} ms; choose 0 to {SNAPSHOT_PAUSE_MS_MAX}.");
+        return Err(ApiError::new(ErrorCode::InvalidRequest, why));
+    }
+
+    if pause_ms > 0 {
+        let limit = Duration::from_millis(pause_ms.unsigned_abs().into());
+        run_blocking(broker, move |broker| broker.backups.pause_unless_paused(id, &broker.replicas, limit)).await?;
+        return Ok(Vec::new());
+    }
+
+    wait_for_metadata(broker, metadata_index.cast_unsigned()).await?;
+    run_blocking(broker, move |broker| {
+        let image = broker.image();
+        let positions = broker.replicas.partitions().iter().filter_map(|it| position(it, &image)).collect();
+
+        // Success confirms that the pause has lasted until now.
+        if broker.replicas.resume_commits(id).is_err() && is_paused {
+            return Err(ApiError::new(ErrorCode::PolicyViolation, "commits resumed before the cut was complete"));
+        }
+        Ok(positions)
+    })
+    .await
+}
+
+fn position(partition: &Partition, image: &Image) -> Option<CutPosition> {
+    let leader_epoch = partition.leader_epoch();
+    let high_watermark = if partition.is_high_watermark_current() {
+        partition.high_watermark()
+    } else if image.is_uploaded(partition.topic()) {
+        // An earlier leader may have committed more.
+        return None;
+    } else {
+        // No record of it is restored, so an upper bound suffices.
+        partition.log_end_offset()
+    };
+
+    let is_same_leader = partition.is_leader() && partition.leader_epoch() == leader_epoch;
+    is_same_leader.then(|| CutPosition {
+        topic: partition.topic().to_string(),
+        partition: partition.index(),
+        leader_epoch,
+        high_watermark,
+    })
+}

@@ -1,0 +1,138 @@
+//! Writes snapshots of the metadata to the bucket, at most one per upload interval.
+//!
+//! A whole snapshot has a consistent cut, and waits until that is uploaded. Sweeps and takeovers need regular snapshots,
+//! so partial ones are written during a long wait, and whenever no cut can be taken.
+
+mod credentials;
+mod positions;
+mod write;
+
+use std::time::Duration;
+
+use millrace_tiering::cut::{self, Cut};
+use millrace_tiering::{Activity, TieringError, claim};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use self::positions::{Coordinator, Positions};
+use self::write::{Written, write};
+use super::context::Context;
+
+/// How often a waiting cut looks for new heads in each upload interval.
+const CHECKS_PER_INTERVAL: u32 = 50;
+/// A cut waits for the longest transaction, and for this many upload intervals.
+const EXTRA_INTERVALS: u32 = 4;
+/// An operator is warned once the snapshots have been partial for this long.
+const PARTIAL_WARNING: Duration = Duration::from_secs(300);
+
+pub async fn run(cx: Context) {
+    let mut task = Task { coordinator: Coordinator::new(cx.broker.clone()), cx, partial_since: None };
+
+    loop {
+        let started = Instant::now();
+        if let Err(error) = task.snapshot().await {
+            task.cx.tiering.status.fail(Activity::Snapshot, &error, task.cx.now_ms());
+        }
+
+        // A pause interrupts retention and eviction, so it must not meet them in every interval.
+        let interval = task.cx.upload_interval();
+        sleep_until(started + interval).await;
+        sleep(interval.mul_f64(rand::random_range(0.0..0.1))).await;
+    }
+}
+
+struct Task {
+    cx: Context,
+    coordinator: Coordinator,
+    /// The first partial snapshot after the last whole one.
+    partial_since: Option<Instant>,
+}
+
+impl Task {
+    async fn snapshot(&mut self) -> Result<(), TieringError> {
+        let cx = self.cx.clone();
+        let Some(claim) = cx.claim().filter(|claim| cx.maintains_bucket() && claim.is_open(claim.generation)) else {
+            self.partial_since = None;
+            return Ok(());
+        };
+        // A cluster that has lost the bucket must not pause its clients.
+        cx.run(async move |cx| claim::verify(&*cx.tiering.objects.bucket, claim).await).await?;
+
+        match self.take_cut().await {
+            Ok((cut, time_ms)) => self.complete(cut, time_ms).await,
+            Err(why) => self.write_partial(&why).await,
+        }
+    }
+
+    /// Returns the cut and its wall-clock time.
+    async fn take_cut(&mut self) -> Result<(Cut, i64), String> {
+        let Positions { image, ends, time_ms } = self.coordinator.consistent().await?;
+
+        let job = async move |cx: &Context| {
+            let is_delayed = |topic: &str| {
+                let config = cx.broker.config.topic_config(&image, topic);
+                config.remote.is_copy_disabled || config.remote.copy_lag(config.retention()).is_some()
+            };
+            Cut::new(image.clone(), ends, is_delayed)
+        };
+        self.cx.run(job).await.map(|cut| (cut, time_ms)).map_err(|why| why.to_string())
+    }
+
+    /// Waits for the uploads, and writes the snapshot.
+    async fn complete(&mut self, mut cut: Cut, time_ms: i64) -> Result<(), TieringError> {
+        let cx = self.cx.clone();
+        let interval = cx.upload_interval();
+        let transaction_ms = cx.broker.config.current().transactions.max_timeout_ms.unsigned_abs();
+        let deadline = Instant::now() + Duration::from_millis(transaction_ms.into()) + interval * EXTRA_INTERVALS;
+        let mut partial_due = Instant::now() + interval * 3 / 2;
+        let mut seen = cut.image().index;
+
+        while let Some(awaited) = cut.awaited().filter(|_| Instant::now() < deadline) {
+            if !cx.maintains_bucket() {
+                return Ok(());
+            }
+            if Instant::now() >= partial_due {
+                self.write_partial(&format!("{awaited} has an open transaction, or its upload is behind")).await?;
+                partial_due = Instant::now() + interval;
+            }
+
+            sleep(interval / CHECKS_PER_INTERVAL).await;
+            let image = cx.broker.image();
+            if std::mem::replace(&mut seen, image.index) != image.index {
+                match cx.run(async move |_| cut.observe(&image).map(|()| cut)).await {
+                    Ok(observed) => cut = observed,
+                    Err(why) => return self.write_partial(&why.to_string()).await,
+                }
+            }
+        }
+
+        let written = cx.run(async move |cx| write(cx, cut.image(), cut.restorable(time_ms), time_ms).await).await?;
+        self.report(written, "a partition of __transaction_state has no leader, or its upload is behind");
+        Ok(())
+    }
+
+    /// `why` there is no whole snapshot.
+    async fn write_partial(&mut self, why: &str) -> Result<(), TieringError> {
+        tracing::debug!(why, "writing a partial snapshot");
+        let Positions { image, ends, time_ms } = self.coordinator.latest().await;
+
+        let job = async move |cx: &Context| write(cx, &image, cut::partial(&image, &ends, time_ms), time_ms).await;
+        let written = self.cx.run(job).await?;
+        self.report(written, why);
+        Ok(())
+    }
+
+    fn report(&mut self, written: Option<Written>, why_partial: &str) {
+        let Some(Written { is_partial, mut warnings }) = written else { return };
+        self.partial_since = is_partial.then(|| self.partial_since.unwrap_or_else(Instant::now));
+
+        if self.partial_since.is_some_and(|since| since.elapsed() >= PARTIAL_WARNING) {
+            let seconds = PARTIAL_WARNING.as_secs();
+            warnings.push(format!("the snapshots have had no consistent cut for over {seconds} s: {why_partial}"));
+        }
+        if warnings.is_empty() {
+            self.cx.tiering.status.clear(Activity::Snapshot);
+        } else {
+            self.cx.tiering.status.fail(Activity::Snapshot, &warnings.join("; "), self.cx.now_ms());
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! Collects the high watermarks of all leaders.
+//!
+//! ```text
+//! pause commits everywhere ─▶ barrier: the image ─▶ each leader reads its high watermarks, and resumes
+//! ```
+//! Each leader of the image was paused from before the barrier until it read, so all report the state at the barrier.
+//! Only a report in the image's leader epoch counts.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use millrace_metadata::names::{TRANSACTION_STATE, is_internal};
+use millrace_metadata::{Command, Image, NodeId};
+use millrace_tiering::cut::Ends;
+use millrace_wire::extensions::{CutPosition, TieringCutRequest};
+use tokio::time::timeout;
+
+use crate::Broker;
+use crate::backup::{SNAPSHOT_PAUSE_MS_MAX, run_snapshot_step};
+use crate::peers::Lane;
+
+/// The limit of a pause. It doubles, up to [`SNAPSHOT_PAUSE_MS_MAX`], while that is too short for the cluster.
+const MIN_PAUSE_MS: i32 = 250;
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub struct Positions {
+    /// It is older than the ends, so its heads and the offsets in its documents do not exceed them.
+    pub image: Arc<Image>,
+    pub ends: Ends,
+    /// Wall-clock time.
+    pub time_ms: i64,
+}
+
+pub struct Coordinator {
+    broker: Arc<Broker>,
+    pause_ms: i32,
+}
+
+impl Coordinator {
+    pub fn new(broker: Arc<Broker>) -> Coordinator {
+        Coordinator { broker, pause_ms: MIN_PAUSE_MS }
+    }
+
+    /// The positions of the brokers that respond, each from another instant.
+    pub async fn latest(&self) -> Positions {
+        let image = self.broker.image();
+        let time_ms = self.broker.clock.now_ms();
+        let (ends, _) = self.report(&image, &live_brokers(&image), TieringCutRequest::default()).await;
+        Positions { image, ends, time_ms }
+    }
+
+    /// Positions at which no marker or committed offset lacks its records. An error says why there are none.
+    pub async fn consistent(&mut self) -> Result<Positions, String> {
+        let image = self.current_image().await?;
+        let time_ms = self.broker.clock.now_ms();
+        let brokers = live_brokers(&image);
+
+        // This also keeps the others from pausing for a broker that is down.
+        let (first, outcome) = self.report(&image, &brokers, TieringCutRequest::default()).await;
+        outcome?;
+        if has_transactions(&image) {
+            return self.in_pause(&brokers).await;
+        }
+
+        // The internal topics have offsets into the others, so their positions must be the earlier ones.
+        let (mut ends, outcome) = self.report(&image, &brokers, TieringCutRequest::default()).await;
+        outcome?;
+        let is_early = |topic| image.topic_name(&topic).is_some_and(is_internal);
+        ends.retain(|(topic, _), _| !is_early(*topic));
+        ends.extend(first.into_iter().filter(|((topic, _), _)| is_early(*topic)));
+
+        if has_transactions(&*self.current_image().await?) {
+            return Err("the first transaction began during the cut".to_owned());
+        }
+        Ok(Positions { image, ends, time_ms })
+    }
+
+    async fn in_pause(&mut self, brokers: &[NodeId]) -> Result<Positions, String> {
+        let step = TieringCutRequest { id: rand::random(), ..TieringCutRequest::default() };
+        let limit = Duration::from_millis(self.pause_ms.unsigned_abs().into());
+        let started = std::time::Instant::now();
+
+        let pause = async {
+            let request = TieringCutRequest { pause_ms: self.pause_ms, ..step.clone() };
+            for paused in join_all(brokers.iter().map(|node| self.call(*node, &request))).await {
+                paused?;
+            }
+            self.current_image().await
+        };
+        let image = timeout(limit, pause).await.unwrap_or_else(|_| Err(format!("the cut took over {limit:?}")));
+        let time_ms = self.broker.clock.now_ms();
+
+        let positions = match image {
+            Ok(image) => {
+                let (ends, outcome) = self.report(&image, brokers, TieringCutRequest { is_paused: true, ..step }).await;
+                outcome.map(|()| Positions { image, ends, time_ms })
+            }
+            Err(why) => {
+                // A broker that misses this resumes by itself.
+                join_all(brokers.iter().map(|node| self.call(*node, &step))).await;
+                Err(why)
+            }
+        };
+
+        let elapsed = started.elapsed();
+        if positions.is_err() && elapsed >= limit {
+            self.pause_ms = (self.pause_ms * 2).min(SNAPSHOT_PAUSE_MS_MAX);
+        } else if positions.is_ok() && elapsed < limit / 4 {
+            self.pause_ms = (self.pause_ms / 2).max(MIN_PAUSE_MS);
+        }
+        positions
+    }
+
+    async fn current_image(&self) -> Result<Arc<Image>, String> {
+        match timeout(RESPONSE_TIMEOUT, self.broker.submit_and_apply(Command::BARRIER)).await {
+            Ok(Ok(_)) => Ok(self.broker.image()),
+            Ok(Err(_)) | Err(_) => Err("the active controller did not respond".to_owned()),
+        }
+    }
+
+    /// Returns the ends that the leaders of `image` reported, and the failure of any broker.
+    async fn report(&self, image: &Image, brokers: &[NodeId], step: TieringCutRequest) -> (Ends, Result<(), String>) {
+        let request = TieringCutRequest { metadata_index: image.index.cast_signed(), ..step };
+        let responses = join_all(brokers.iter().map(|node| self.call(*node, &request))).await;
+
+        let mut ends = Ends::new();
+        let mut outcome = Ok(());
+        for (node, response) in brokers.iter().zip(responses) {
+            let end = |position: &CutPosition| {
+                let topic = image.topic(&position.topic)?;
+                let partition = topic.partition(position.partition)?;
+                let is_leader = partition.leader == *node && partition.leader_epoch == position.leader_epoch;
+                is_leader.then_some(((topic.id, position.partition), position.high_watermark))
+            };
+            match response {
+                Ok(positions) => ends.extend(positions.iter().filter_map(end)),
+                Err(why) => outcome = Err(why),
+            }
+        }
+        (ends, outcome)
+    }
+
+    async fn call(&self, node: NodeId, request: &TieringCutRequest) -> Result<Vec<CutPosition>, String> {
+        let exchange = async {
+            if node == self.broker.node_id {
+                return run_snapshot_step(&self.broker, request).await.map_err(|error| error.message);
+            }
+
+            let send = |peer: Arc<millrace_client::Connection>| async move { peer.send(request).await };
+            let response = self.broker.call_peer(node, Lane::Backup, send).await?;
+            if response.error_code == 0 {
+                Ok(response.positions)
+            } else {
+                Err(response.error_message.unwrap_or_default())
+            }
+        };
+
+        let response = timeout(RESPONSE_TIMEOUT, exchange).await;
+        let response = response.unwrap_or_else(|_| Err(format!("no response within {RESPONSE_TIMEOUT:?}")));
+        response.map_err(|why| format!("broker {node}: {why}"))
+    }
+}
+
+fn live_brokers(image: &Image) -> Vec<NodeId> {
+    image.live_brokers().map(|broker| broker.id).collect()
+}
+
+/// Whether a restore could tear a transaction.
+fn has_transactions(image: &Image) -> bool {
+    image.tiering().has_topics() && image.topic(TRANSACTION_STATE).is_some()
+}

@@ -1,0 +1,75 @@
+//! Encodes one snapshot and stores it.
+
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use millrace_controller::{check_metadata_size, encode_metadata};
+use millrace_metadata::Image;
+use millrace_security::encryption::MasterKeys;
+use millrace_tiering::cut::Restorable;
+use millrace_tiering::snapshots::{self, Snapshot};
+use millrace_tiering::{TieringError, claim};
+
+use super::credentials::without_credentials;
+use crate::backup::SnapshotBody;
+use crate::tiering::context::Context;
+
+pub struct Written {
+    pub is_partial: bool,
+    /// Why a restore would lack something.
+    pub warnings: Vec<String>,
+}
+
+/// Stores the snapshot of `image`, which was current at `time_ms`. `None` if that is no longer allowed. Blocks.
+pub async fn write(
+    cx: &Context,
+    image: &Image,
+    restorable: Restorable,
+    time_ms: i64,
+) -> Result<Option<Written>, TieringError> {
+    let bucket = &*cx.tiering.objects.bucket;
+    let Some((claim, snapshot)) = image.tiering().claim().zip(Snapshot::of(image, Bytes::new())) else {
+        return Ok(None);
+    };
+    let snapshot = Snapshot { is_partial: restorable.is_partial, ..snapshot };
+    let id = snapshot.id(image.index, time_ms);
+
+    claim::verify(bucket, claim).await?;
+    if snapshots::may_be_swept(bucket, id).await? {
+        return Ok(None);
+    }
+
+    let (body, warnings) = encode(cx, restorable, &id.to_string());
+    snapshots::write(bucket, &Snapshot { body, ..snapshot }, image.index, time_ms).await?;
+    cx.tiering.snapshot_ms.fetch_max(time_ms, Ordering::Relaxed);
+    snapshots::expire(bucket, id, &cx.tiering.settings()).await?;
+    Ok(Some(Written { is_partial: id.is_partial, warnings }))
+}
+
+/// Returns the body and the warnings. Unless the body is encrypted, it has no credentials.
+fn encode(cx: &Context, restorable: Restorable, name: &str) -> (Bytes, Vec<String>) {
+    let Restorable { image, incomplete, .. } = restorable;
+    let upload_interval_ms = cx.tiering.settings().upload_interval_ms;
+    let mut body = SnapshotBody { incomplete, upload_interval_ms, ..SnapshotBody::default() };
+    let mut warnings = Vec::new();
+
+    // Read each time, because keys are rotated without a restart.
+    let key_file = cx.broker.config.current().aws.secret_keys.clone();
+    let keys = key_file.ok_or("secrets.keys.location is not set".to_owned()).and_then(|path| MasterKeys::load(&path));
+    let encrypted = keys.and_then(|keys| {
+        body.metadata = encode_metadata(&image, Some);
+        body.encrypt(&keys, name)
+    });
+
+    let bytes = encrypted.unwrap_or_else(|why| {
+        (body.metadata, body.omitted) = without_credentials(image);
+        if let Some(first) = body.omitted.first() {
+            let count = body.omitted.len();
+            warnings.push(format!("it was written without {count} credential(s), including {first}, because {why}"));
+        }
+        body.to_plain()
+    });
+
+    warnings.extend(check_metadata_size(body.metadata.len()).err().map(|error| error.message));
+    (bytes, warnings)
+}

@@ -1,0 +1,302 @@
+//! A consistent cut of the cluster, and the heads that restore it.
+//!
+//! Leaders upload at their own pace, so the heads of one image are no cut. A cut has each partition's high watermark at
+//! one instant, and is complete once later heads reach all of them.
+//!
+//! ```text
+//! start            head of the cut's image        high watermark        first later head
+//!   ├── the restored head ──┤── restore point ──────────┤── ignored ───────────┤
+//! ```
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use millrace_log::PartitionKey;
+use millrace_metadata::names::{TRANSACTION_STATE, is_internal};
+use millrace_metadata::tiering::{Location, RemoteHead, RestorePoint};
+use millrace_metadata::{Image, Record, TopicImage};
+
+/// The version of a head that only the restore creates.
+const FIRST_VERSION: u64 = 1;
+
+/// High watermarks that were read after an image. A partition whose leader did not report has none.
+pub type Ends = BTreeMap<PartitionKey, i64>;
+
+/// Why a cut must be taken again.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Spoiled {
+    #[error("the leader of {0} did not report a current high watermark")]
+    Unreported(String),
+    #[error("{0} had an unclean election after the cut")]
+    UncleanElection(String),
+    #[error("{0} was compacted beyond the cut")]
+    Compacted(String),
+    #[error("the cluster has claimed another incarnation")]
+    Reclaimed,
+}
+
+/// What a restore needs of the first head that reached a high watermark.
+#[derive(Debug, Clone, Copy)]
+struct Covering {
+    root: Option<Location>,
+    start: i64,
+}
+
+/// The metadata that a snapshot restores.
+#[derive(Debug)]
+pub struct Restorable {
+    /// Its heads make each partition continue at its end.
+    pub image: Image,
+    /// The uploaded partitions, as `topic-index`, that may lack records below their end.
+    pub incomplete: Vec<String>,
+    /// The partitions end at different times, and the state of the transactions is left out.
+    pub is_partial: bool,
+}
+
+#[derive(Debug)]
+pub struct Cut {
+    image: Arc<Image>,
+    ends: Ends,
+    pending: BTreeSet<PartitionKey>,
+    covered: BTreeMap<PartitionKey, Covering>,
+}
+
+impl Cut {
+    /// `is_delayed` tells the topics whose settings hold back uploads. The cut does not wait for them.
+    pub fn new(image: Arc<Image>, ends: Ends, is_delayed: impl Fn(&str) -> bool) -> Result<Cut, Spoiled> {
+        let mut pending = BTreeSet::new();
+
+        for topic in image.topics() {
+            let is_awaited = image.is_uploaded(&topic.name) && !is_delayed(&topic.name);
+            for (index, _) in (0..).zip(&topic.partitions).filter(|(_, partition)| partition.has_leader()) {
+                let key = (topic.id, index);
+                let uploaded = image.tiering().head(key).map_or(0, |head| head.end);
+                let end = ends.get(&key).filter(|end| **end >= uploaded);
+                let end = end.ok_or_else(|| Spoiled::Unreported(name(topic, index)))?;
+
+                if is_awaited && *end > uploaded {
+                    pending.insert(key);
+                }
+            }
+        }
+        Ok(Cut { image, ends, pending, covered: BTreeMap::new() })
+    }
+
+    pub fn image(&self) -> &Arc<Image> {
+        &self.image
+    }
+
+    /// A partition, as `topic-index`, whose upload the cut still waits for.
+    pub fn awaited(&self) -> Option<String> {
+        let (topic, index) = self.pending.first()?;
+        Some(name(self.image.topic_by_id(topic)?, *index))
+    }
+
+    /// Notes the heads of a later image that have reached the cut.
+    pub fn observe(&mut self, later: &Image) -> Result<(), Spoiled> {
+        let owner = |image: &Image| image.tiering().claim().map(|claim| (claim.token, claim.is_rolled_back));
+        if owner(later) != owner(&self.image) {
+            return Err(Spoiled::Reclaimed);
+        }
+
+        for key in std::mem::take(&mut self.pending) {
+            let Some(topic) = later.topic_by_id(&key.0).filter(|topic| later.is_uploaded(&topic.name)) else {
+                continue;
+            };
+            let end = self.ends.get(&key).copied().unwrap_or(0);
+            let Some(head) = later.tiering().head(key).filter(|head| head.end >= end) else {
+                self.pending.insert(key);
+                continue;
+            };
+
+            let states = self.image.partition_by_id(key).zip(topic.partition(key.1));
+            if states.is_some_and(|(was, now)| now.unclean_epoch() > was.leader_epoch) {
+                return Err(Spoiled::UncleanElection(name(topic, key.1)));
+            }
+            // A record after the cut may have replaced one before it.
+            if head.cleaning.clean_end > end && head.start < end {
+                return Err(Spoiled::Compacted(name(topic, key.1)));
+            }
+            self.covered.insert(key, Covering { root: head.root, start: head.start });
+        }
+        Ok(())
+    }
+
+    /// Partitions that the cut still waits for are incomplete. `now_ms` is wall-clock time.
+    pub fn restorable(&self, now_ms: i64) -> Restorable {
+        // A coordinator that lacks a transaction would leave it open in the partitions for ever.
+        let state = self.image.topic(TRANSACTION_STATE).filter(|topic| self.image.is_uploaded(&topic.name));
+        let mut keys = state.iter().flat_map(|topic| (0..).zip(&topic.partitions).map(|(index, _)| (topic.id, index)));
+        if keys.all(|key| self.is_complete(key)) {
+            restorable(&self.image, &self.ends, Some(&self.covered), now_ms)
+        } else {
+            partial(&self.image, &self.ends, now_ms)
+        }
+    }
+
+    fn is_complete(&self, key: PartitionKey) -> bool {
+        let uploaded = self.image.tiering().head(key).map_or(0, |head| head.end);
+        self.covered.contains_key(&key) || self.ends.get(&key) == Some(&uploaded)
+    }
+}
+
+/// The metadata for a restore of just the heads of `image`. `now_ms` is wall-clock time.
+pub fn partial(image: &Image, ends: &Ends, now_ms: i64) -> Restorable {
+    restorable(image, ends, None, now_ms)
+}
+
+fn restorable(image: &Image, ends: &Ends, cut: Option<&BTreeMap<PartitionKey, Covering>>, now_ms: i64) -> Restorable {
+    let mut result = Restorable { image: image.clone(), incomplete: Vec::new(), is_partial: cut.is_none() };
+
+    for topic in image.topics() {
+        let is_uploaded = image.is_uploaded(&topic.name);
+        let is_dropped =
+            if is_uploaded { result.is_partial && &*topic.name == TRANSACTION_STATE } else { is_internal(&topic.name) };
+
+        for (index, _) in (0..).zip(&topic.partitions) {
+            let key = (topic.id, index);
+            let current = image.tiering().head(key);
+            let end = ends.get(&key).copied();
+
+            let head = if is_dropped {
+                None
+            } else if is_uploaded {
+                let head = current.map_or_else(|| RemoteHead::empty(FIRST_VERSION, 0, now_ms), |head| (**head).clone());
+                let head = continue_at(head, end, cut.and_then(|covered| covered.get(&key).copied()));
+                if end.is_none() || head.restore.is_some_and(|restore| restore.root.is_none()) {
+                    result.incomplete.push(name(topic, index));
+                }
+                Some(head)
+            } else {
+                // It restarts empty at its old end, so that committed offsets and sequence numbers stay valid.
+                let end = end.or(current.map(|head| head.end)).filter(|end| *end > 0);
+                end.map(|end| RemoteHead::empty(FIRST_VERSION, end, now_ms))
+            };
+            result.image.apply(&Record::RemoteHead { topic: topic.id, index, head: head.map(Box::new) });
+        }
+    }
+    result
+}
+
+fn continue_at(mut head: RemoteHead, end: Option<i64>, covering: Option<Covering>) -> RemoteHead {
+    if let Some(covering) = covering {
+        head.advance_start(covering.start);
+    }
+
+    // The manifest of an earlier restore belongs to another cut, so only its end stays.
+    let end = end.max(head.restore.map(|restore| restore.end)).filter(|end| *end > head.end);
+    head.restore = end.map(|end| RestorePoint { root: covering.and_then(|covering| covering.root), end });
+    head
+}
+
+fn name(topic: &TopicImage, index: i32) -> String {
+    format!("{}-{index}", topic.name)
+}
+
+#[cfg(test)]
+mod tests {
+    use millrace_metadata::partition::PartitionDelta;
+    use millrace_metadata::tiering::REMOTE_STORAGE_ENABLE;
+    use millrace_metadata::{ConfigResource, DirId, NO_NODE, PartitionImage, TopicId};
+
+    use super::*;
+
+    const TIERED: PartitionKey = (TopicId([1; 16]), 0);
+    const LOCAL: PartitionKey = (TopicId([2; 16]), 0);
+    const STATE: PartitionKey = (TopicId([3; 16]), 0);
+
+    fn root(end: i64) -> Option<Location> {
+        Some(Location { offset: end as u32, ..Location::default() })
+    }
+
+    fn head(start: i64, end: i64) -> RemoteHead {
+        RemoteHead { end, root: root(end), ..RemoteHead::empty(7, start, 0) }
+    }
+
+    fn with_head(mut image: Image, key: PartitionKey, head: RemoteHead) -> Image {
+        image.apply(&Record::RemoteHead { topic: key.0, index: key.1, head: Some(Box::new(head)) });
+        image
+    }
+
+    fn changed(mut image: Image, key: PartitionKey, delta: PartitionDelta) -> Image {
+        image.apply(&Record::PartitionChange { topic: key.0, index: key.1, delta: Box::new(delta) });
+        image
+    }
+
+    /// The uploaded partitions have their heads at 10 and 5.
+    fn image() -> Image {
+        let mut image = Image::default();
+        for (name, (id, index)) in [("tiered", TIERED), ("local", LOCAL), (TRANSACTION_STATE, STATE)] {
+            let partition = Box::new(PartitionImage::new(&[1], &[DirId::UNASSIGNED]));
+            image.apply(&Record::Topic { name: name.to_owned(), id });
+            image.apply(&Record::Partition { topic: id, index, partition });
+        }
+
+        image.apply(&Record::config(ConfigResource::topic("tiered"), REMOTE_STORAGE_ENABLE, Some("true".to_owned())));
+        with_head(with_head(image, TIERED, head(0, 10)), STATE, head(0, 5))
+    }
+
+    fn ends() -> Ends {
+        Ends::from([(TIERED, 20), (LOCAL, 30), (STATE, 5)])
+    }
+
+    fn cut() -> Cut {
+        Cut::new(image().into(), ends(), |_| false).unwrap()
+    }
+
+    #[test]
+    fn the_first_head_that_reaches_the_cut_is_restored_up_to_it() {
+        let mut cut = cut();
+        cut.observe(&with_head(image(), TIERED, head(0, 19))).unwrap();
+        assert_eq!(cut.awaited().as_deref(), Some("tiered-0"));
+        cut.observe(&with_head(image(), TIERED, head(3, 25))).unwrap();
+        cut.observe(&with_head(image(), TIERED, head(4, 40))).unwrap();
+        assert_eq!(cut.awaited(), None);
+
+        let Restorable { image, incomplete, is_partial } = cut.restorable(0);
+        let restored = |key| RemoteHead::clone(image.tiering().head(key).unwrap());
+        let restore = Some(RestorePoint { root: root(25), end: 20 });
+        assert_eq!(restored(TIERED), RemoteHead { start: 3, restore, ..head(0, 10) });
+        assert_eq!(restored(LOCAL), RemoteHead::empty(FIRST_VERSION, 30, 0));
+        assert_eq!(restored(STATE), head(0, 5));
+        assert!(incomplete.is_empty() && !is_partial);
+    }
+
+    #[test]
+    fn a_delayed_topic_is_incomplete_and_keeps_its_offsets() {
+        let cut = Cut::new(image().into(), ends(), |topic| topic == "tiered").unwrap();
+        let restorable = cut.restorable(0);
+
+        assert_eq!(cut.awaited(), None);
+        assert_eq!(restorable.incomplete, ["tiered-0"]);
+        let restore = restorable.image.tiering().head(TIERED).unwrap().restore;
+        assert_eq!(restore, Some(RestorePoint { root: None, end: 20 }));
+    }
+
+    #[test]
+    fn without_the_state_of_all_transactions_the_cut_is_partial() {
+        let image = changed(image(), STATE, PartitionDelta { leader: Some(NO_NODE), ..PartitionDelta::default() });
+        let mut cut = Cut::new(image.clone().into(), Ends::from([(TIERED, 20), (LOCAL, 30)]), |_| false).unwrap();
+        cut.observe(&with_head(image, TIERED, head(0, 20))).unwrap();
+
+        let restorable = cut.restorable(0);
+        assert!(restorable.is_partial && restorable.image.tiering().head(STATE).is_none());
+        assert_eq!(restorable.image.tiering().head(TIERED).unwrap().restore.unwrap().root, None);
+    }
+
+    #[test]
+    fn what_could_tear_a_cut_spoils_it() {
+        let name = || "tiered-0".to_owned();
+        for ends in [Ends::from([(LOCAL, 30), (STATE, 5)]), Ends::from([(TIERED, 9), (LOCAL, 30), (STATE, 5)])] {
+            assert_eq!(Cut::new(image().into(), ends, |_| false).unwrap_err(), Spoiled::Unreported(name()));
+        }
+
+        let mut compacted = head(0, 25);
+        compacted.cleaning.clean_end = 21;
+        assert_eq!(cut().observe(&with_head(image(), TIERED, compacted)), Err(Spoiled::Compacted(name())));
+
+        let unclean = PartitionDelta { leader: Some(1), recovering: Some(true), ..PartitionDelta::default() };
+        let later = with_head(changed(image(), TIERED, unclean), TIERED, head(0, 25));
+        assert_eq!(cut().observe(&later), Err(Spoiled::UncleanElection(name())));
+    }
+}

@@ -1,0 +1,79 @@
+//! Chooses the snapshot that a restore reads.
+
+use std::cmp::Reverse;
+
+use crate::bucket::Bucket;
+use crate::claim::{self, StoredClaim};
+use crate::error::TieringError;
+use crate::snapshots::{self, SnapshotId};
+
+/// What the bucket has for a restore.
+#[derive(Debug)]
+pub struct Inventory {
+    /// The newest incarnation that is claimed.
+    pub incarnation: u32,
+    /// Its claim; `None` if that is damaged.
+    pub claim: Option<StoredClaim>,
+    /// Oldest first.
+    pub snapshots: Vec<SnapshotId>,
+}
+
+impl Inventory {
+    /// `None` if no cluster has claimed the bucket.
+    pub async fn read(bucket: &dyn Bucket) -> Result<Option<Inventory>, TieringError> {
+        let Some(incarnation) = claim::newest_incarnation(bucket).await? else { return Ok(None) };
+        let claim = match claim::read(bucket, incarnation).await {
+            Err(TieringError::Damaged(_)) => None,
+            claim => claim?,
+        };
+
+        let mut snapshots = snapshots::list(bucket).await?;
+        snapshots.retain(|id| id.incarnation <= incarnation);
+        Ok(Some(Inventory { incarnation, claim, snapshots }))
+    }
+
+    /// The snapshot from which the newest incarnation was restored.
+    fn origin(&self) -> Option<SnapshotId> {
+        SnapshotId::parse(self.claim.as_ref()?.snapshot.as_deref()?)
+    }
+
+    /// The claim and the snapshot of a restore whose cluster has not written a snapshot yet.
+    pub fn unfinished_restore(&self) -> Option<(&StoredClaim, SnapshotId)> {
+        let has_started = self.snapshots.iter().any(|id| id.incarnation == self.incarnation);
+        self.claim.as_ref().zip(self.origin()).filter(|_| !has_started)
+    }
+
+    /// All snapshots, the best first: by incarnation, whole ones before partial ones, and then by age. The origin of the
+    /// newest incarnation counts as its oldest snapshot.
+    pub fn by_preference(&self) -> Vec<SnapshotId> {
+        let origin = self.origin();
+        let incarnation = |id: &SnapshotId| if Some(*id) == origin { self.incarnation } else { id.incarnation };
+
+        let mut snapshots = self.snapshots.clone();
+        snapshots.sort_by_key(|id| Reverse((incarnation(id), !id.is_partial, *id)));
+        snapshots
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn id(incarnation: u32, index: u64, is_partial: bool) -> SnapshotId {
+        SnapshotId { incarnation, index, time_ms: 0, is_partial }
+    }
+
+    #[test]
+    fn a_whole_snapshot_of_the_newest_history_comes_first() {
+        let origin = id(0, 5, false);
+        let claim = StoredClaim { snapshot: Some(origin.to_string()), ..StoredClaim::default() };
+        let snapshots = vec![origin, id(0, 6, false), id(0, 7, true)];
+        let mut inventory = Inventory { incarnation: 1, claim: Some(claim), snapshots };
+        assert_eq!(inventory.unfinished_restore().unwrap().1, origin);
+
+        inventory.snapshots.extend([id(1, 1, false), id(1, 2, true)]);
+        assert_eq!(inventory.unfinished_restore(), None);
+        let expected = [id(1, 1, false), origin, id(1, 2, true), id(0, 6, false), id(0, 7, true)];
+        assert_eq!(inventory.by_preference(), expected);
+    }
+}

@@ -1,0 +1,111 @@
+//! Only one cluster writes to a bucket, and only a restore that succeeds claims it.
+
+use std::fs;
+
+use anyhow::Result;
+use millrace_tests::cluster::Cluster;
+use serde_json::json;
+
+use super::{
+    Bucket, EARLIEST_LOCAL, EVICTED, LATEST_TIERED, TIERED, append, destroy, offset, succeed, wait_for_log,
+    wait_for_offset,
+};
+use crate::compaction::read_committed;
+
+const TOPIC: &str = "orders";
+
+/// A node whose only record is in the bucket, and in a snapshot.
+fn start(bucket: &Bucket) -> Result<Cluster> {
+    let mut cluster = Cluster::start(&bucket.plan(1))?;
+    cluster.create_topic(TOPIC, 1, 1, &[TIERED, EVICTED])?;
+    append(&mut cluster, TOPIC)?;
+    wait_for_offset(&mut cluster, TOPIC, EARLIEST_LOCAL, 1)?;
+    bucket.wait_for_whole_snapshot(&mut cluster)?;
+    Ok(cluster)
+}
+
+/// Checks that the cluster reads the first record, and uploads a second.
+fn check_owns_bucket(cluster: &mut Cluster) -> Result<()> {
+    assert_eq!(append(cluster, TOPIC)?, 1);
+    wait_for_offset(cluster, TOPIC, EARLIEST_LOCAL, 2)?;
+    assert_eq!(read_committed(cluster, TOPIC, 0)?.len(), 2);
+    Ok(())
+}
+
+#[test]
+fn a_running_cluster_loses_the_bucket_only_to_a_confirmed_restore() -> Result<()> {
+    let bucket = Bucket::new()?;
+    let mut old = start(&bucket)?;
+
+    let unused = bucket.scratch("unused");
+    let in_use = old.spec(1).data_dir().display().to_string();
+    for (dir, flags, expected, part) in [
+        (&unused, &[][..], 2, "may still run"),
+        (&unused, &["--dry-run"], 0, "would be restored"),
+        (&unused, &["--yes", "--snapshot=monday"], 1, "has no snapshot monday"),
+        (&unused, &["--yes", "--node=1"], 2, "--brokers"),
+        (&in_use, &["--yes"], 1, "is not empty"),
+    ] {
+        let (code, out, err) = bucket.try_restore(dir, flags)?;
+        assert!(code == expected && (out.clone() + &err).contains(part), "{flags:?}: {code}\n{out}{err}");
+    }
+    assert!(bucket.list("claims").len() == 1 && !fs::exists(&unused)?);
+
+    let (mut new, _) = bucket.restore(&bucket.plan(1), &[])?;
+    wait_for_log(&mut old, "failed to upload to the bucket: another cluster was restored")?;
+    append(&mut old, TOPIC)?;
+    check_owns_bucket(&mut new)?;
+    bucket.wait_for_whole_snapshot(&mut new)?;
+    assert_eq!((offset(&mut old, TOPIC, LATEST_TIERED)?, read_committed(&old, TOPIC, 0)?.len()), (0, 2));
+    Ok(())
+}
+
+#[test]
+fn a_new_cluster_leaves_the_bucket_alone_and_a_damaged_snapshot_is_skipped() -> Result<()> {
+    let bucket = Bucket::new()?;
+    let mut old = start(&bucket)?;
+    destroy(&mut old)?;
+
+    let contents = || ["claims", "snapshots", "data", "data/00000000-00000001"].map(|folder| bucket.list(folder));
+    let before = contents();
+    old.start_node(1)?;
+    old.create_topic(TOPIC, 1, 1, &[TIERED, EVICTED])?;
+    append(&mut old, TOPIC)?;
+    wait_for_log(&mut old, "the bucket belongs to another cluster")?;
+    destroy(&mut old)?;
+    assert_eq!(contents(), before);
+
+    let newest = bucket.list("snapshots").into_iter().rfind(|name| !name.ends_with("partial")).unwrap();
+    fs::write(bucket.path().join("snapshots").join(&newest), "damaged")?;
+    let (mut new, report) = bucket.restore(&bucket.plan(1), &[])?;
+    assert_eq!(report["damaged_snapshots"], json!([newest]));
+    check_owns_bucket(&mut new)
+}
+
+#[test]
+fn a_restore_with_other_choices_replaces_an_earlier_one_only_if_confirmed() -> Result<()> {
+    let bucket = Bucket::new()?;
+    destroy(&mut start(&bucket)?)?;
+    assert_eq!(bucket.try_restore(bucket.scratch("first"), &["--yes", "--brokers=7,8"])?.0, 0);
+
+    let (code, _, err) = bucket.try_restore(bucket.scratch("second"), &["--brokers=1"])?;
+    assert!(code == 2 && err.contains("the brokers 7,8") && bucket.list("claims").len() == 2, "{code} {err}");
+    check_owns_bucket(&mut bucket.restore(&bucket.plan(1), &["--brokers=1"])?.0)
+}
+
+#[test]
+fn a_directory_backup_takes_over_the_bucket_of_its_silent_cluster() -> Result<()> {
+    let bucket = Bucket::new()?;
+    let mut cluster = start(&bucket)?;
+    let backup = bucket.scratch("backup");
+    let note = "only the local records of tiered topics";
+    assert!(succeed(&cluster, &["backup", "create", &backup])?.contains(note));
+    destroy(&mut cluster)?;
+
+    let data = cluster.spec(1).data_dir().display().to_string();
+    assert!(succeed(&cluster, &["backup", "restore", &backup, &data])?.contains(note));
+    cluster.start_node(1)?;
+    check_owns_bucket(&mut cluster)?;
+    assert_eq!(bucket.list("claims"), ["00000000", "00000001"]);
+    Ok(())
+}
