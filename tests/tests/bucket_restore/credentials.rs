@@ -25,7 +25,7 @@ fn plan(bucket: &Bucket) -> Plan {
 
 /// Leaves a bucket with the snapshots of a cluster that had a user, an ACL and settings.
 fn fill(bucket: &Bucket, plan: &Plan, warning: Option<&str>) -> Result<()> {
-    let mut cluster = Cluster::start(plan)?;
+    let mut cluster = bucket.start(plan)?;
     cluster.create_topic("orders", 1, 1, &[TIERED, ("retention.ms", RETENTION_MS)])?;
     succeed(&cluster, &["config", "set", "cluster", "message.max.bytes=765432", "--yes"])?;
 

@@ -3,6 +3,7 @@
 mod credentials;
 mod load;
 mod ownership;
+mod pause;
 mod transactions;
 
 use std::fs;
@@ -57,6 +58,13 @@ impl Bucket {
             .set("log.cleaner.backoff.ms", "100")
             .set("offsets.topic.num.partitions", "2")
             .set("transaction.state.log.num.partitions", "2")
+    }
+
+    /// Starts a new cluster, and waits until it accepts tiered topics.
+    fn start(&self, plan: &Plan) -> Result<Cluster> {
+        let mut cluster = Cluster::start(plan)?;
+        cluster.wait("the claim", TIMEOUT, |_| Ok((!self.list("claims").is_empty()).then_some(())))?;
+        Ok(cluster)
     }
 
     /// The sorted names in `folder`, without the files that are being written.

@@ -16,7 +16,7 @@ const TOPIC: &str = "orders";
 
 /// A node whose only record is in the bucket, and in a snapshot.
 fn start(bucket: &Bucket) -> Result<Cluster> {
-    let mut cluster = Cluster::start(&bucket.plan(1))?;
+    let mut cluster = bucket.start(&bucket.plan(1))?;
     cluster.create_topic(TOPIC, 1, 1, &[TIERED, EVICTED])?;
     append(&mut cluster, TOPIC)?;
     wait_for_offset(&mut cluster, TOPIC, EARLIEST_LOCAL, 1)?;
@@ -69,9 +69,9 @@ fn a_new_cluster_leaves_the_bucket_alone_and_a_damaged_snapshot_is_skipped() -> 
     let contents = || ["claims", "snapshots", "data", "data/00000000-00000001"].map(|folder| bucket.list(folder));
     let before = contents();
     old.start_node(1)?;
+    wait_for_log(&mut old, "the bucket belongs to another cluster")?;
     old.create_topic(TOPIC, 1, 1, &[TIERED, EVICTED])?;
     append(&mut old, TOPIC)?;
-    wait_for_log(&mut old, "the bucket belongs to another cluster")?;
     destroy(&mut old)?;
     assert_eq!(contents(), before);
 

@@ -1,19 +1,18 @@
 //! A restore has a committed prefix of each partition, and each transaction whole or not at all.
 
 use anyhow::Result;
-use millrace_tests::cluster::Cluster;
 use rdkafka::producer::Producer;
 use serde_json::json;
 
 use super::load::{self, Counts, TOPICS, check, committed_offset, destroy_under_load};
-use super::{Bucket, EARLIEST, LATEST, TIERED, TIMEOUT, append, destroy, offset};
+use super::{Bucket, EARLIEST, LATEST, LATEST_TIERED, TIERED, TIMEOUT, append, destroy, offset, wait_for_offset};
 use crate::compaction::read_committed;
 use crate::transactions::producer;
 
 /// Restores three nodes onto `nodes`, and those onto one again.
 fn restores_twice(nodes: i32, flags: &[&str]) -> Result<()> {
     let bucket = Bucket::new()?;
-    let mut first = Cluster::start(&bucket.plan(3))?;
+    let mut first = bucket.start(&bucket.plan(3))?;
     load::create_topics(&mut first)?;
     first.create_topic("local", 1, 3, &[])?;
     append(&mut first, "local")?;
@@ -37,11 +36,22 @@ fn restores_twice(nodes: i32, flags: &[&str]) -> Result<()> {
 }
 
 #[test]
-fn three_nodes_are_restored_onto_one() -> Result<()> {
-    restores_twice(1, &["--brokers=1"])
+fn transactions_are_whole_after_a_crash_under_load() -> Result<()> {
+    let bucket = Bucket::new()?;
+    let mut old = bucket.start(&bucket.plan(3))?;
+    load::create_topics(&mut old)?;
+    let acknowledged = destroy_under_load(&bucket, &mut old, Counts::default())?;
+
+    let (mut new, _) = bucket.restore(&bucket.plan(1), &["--brokers=1"])?;
+    check(&mut new, acknowledged).map(drop)
 }
 
 mod full {
+    #[test]
+    fn three_nodes_are_restored_onto_one() -> anyhow::Result<()> {
+        super::restores_twice(1, &["--brokers=1"])
+    }
+
     #[test]
     fn three_nodes_are_restored_onto_three() -> anyhow::Result<()> {
         super::restores_twice(3, &[])
@@ -51,7 +61,7 @@ mod full {
 #[test]
 fn a_long_transaction_leaves_a_choice_between_a_whole_and_a_newer_snapshot() -> Result<()> {
     let bucket = Bucket::new()?;
-    let mut old = Cluster::start(&bucket.plan(1))?;
+    let mut old = bucket.start(&bucket.plan(1))?;
     load::create_topics(&mut old)?;
     old.create_topic("other", 1, 1, &[TIERED])?;
     let long = producer(&old, "long", "600000")?;
@@ -60,8 +70,7 @@ fn a_long_transaction_leaves_a_choice_between_a_whole_and_a_newer_snapshot() -> 
     load::begin(&long, "long", "open")?;
     long.flush(TIMEOUT)?;
     append(&mut old, "other")?;
-    bucket.wait_for_snapshot(&mut old, "-partial")?;
-    super::wait_for_offset(&mut old, "other", super::LATEST_TIERED, 0)?;
+    wait_for_offset(&mut old, "other", LATEST_TIERED, 0)?;
     bucket.wait_for_snapshot(&mut old, "-partial")?;
     drop(long);
     destroy(&mut old)?;
@@ -84,7 +93,7 @@ fn a_long_transaction_leaves_a_choice_between_a_whole_and_a_newer_snapshot() -> 
 #[test]
 fn a_topic_that_delays_its_uploads_keeps_its_offsets() -> Result<()> {
     let bucket = Bucket::new()?;
-    let mut old = Cluster::start(&bucket.plan(1))?;
+    let mut old = bucket.start(&bucket.plan(1))?;
     old.create_topic("late", 1, 1, &[TIERED, ("remote.log.copy.disable", "true")])?;
     append(&mut old, "late")?;
     committed_offset(&mut old, "group", "late")?;

@@ -233,10 +233,10 @@ rows! {
     DescribeOperationsRequest => describe_operations, 0..=0, Authenticated, Rule::Cluster(Operation::Describe), LIGHT;
     AlterOperationsRequest => alter_operations, 0..=0, Authenticated, Rule::Cluster(Operation::Alter), LIGHT;
     BackupRequest => backup, 0..=0, Authenticated, Rule::Cluster(Operation::ClusterAction), LIGHT;
-    TieringCutRequest => tiering_cut, 0..=0, Authenticated, Rule::Cluster(Operation::ClusterAction), LIGHT;
     LeaseTablesRequest => lease_tables, 0..=0, Authenticated, Rule::Cluster(Operation::ClusterAction), MARKERS;
     DescribeAwsConsumersRequest => describe_aws_consumers, 0..=0, Authenticated, Rule::Each(&[(Describe, Group), (Describe, Cluster), (Describe, Topic)]), LIGHT;
     DescribeLagRequest => describe_lag, 0..=0, Authenticated, Rule::Each(&[(Describe, Topic)]), LIGHT;
+    TieringCutRequest => tiering_cut, 0..=0, Authenticated, Rule::Cluster(Operation::ClusterAction), LIGHT;
 }
 
 /// Strips the `Request` suffix.
