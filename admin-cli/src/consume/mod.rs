@@ -10,6 +10,7 @@ use clap::Args;
 use millrace_client::consumer::{GroupMember, PartitionReader, PartitionRecords};
 use millrace_client::{Client, IsolationLevel, Offsets, TopicPartition, name_of};
 use millrace_wire::kp::messages::MetadataResponse;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::command::{Cx, Example, Subcommand, example};
@@ -141,7 +142,7 @@ impl Consume {
         let bar = || Progress::items(u64::try_from(all).unwrap_or(0), "offsets");
         let mut progress = (!self.follow && is_redirected_to_file()).then(bar);
         let mut passed = 0;
-        let mut idle = IdleTimer::new(self.idle);
+        let mut idle = IdleTimer::new(self.idle, &reader);
         let mut unread = pin!(unread());
 
         loop {
@@ -186,11 +187,12 @@ fn report_blocked(reader: &PartitionReader) {
 struct IdleTimer {
     limit: Option<Duration>,
     since: Instant,
+    has_backlog: watch::Receiver<bool>,
 }
 
 impl IdleTimer {
-    fn new(limit: Option<Duration>) -> IdleTimer {
-        IdleTimer { limit, since: Instant::now() }
+    fn new(limit: Option<Duration>, reader: &PartitionReader) -> IdleTimer {
+        IdleTimer { limit, since: Instant::now(), has_backlog: reader.has_backlog() }
     }
 
     fn record(&mut self, portion: &PartitionRecords) {
@@ -199,11 +201,12 @@ impl IdleTimer {
         }
     }
 
-    async fn expired(&self) {
-        match self.limit {
-            Some(limit) => tokio::time::sleep_until(self.since + limit).await,
-            None => std::future::pending().await,
-        }
+    /// Does not resolve while records are on their way, as from a slow bucket.
+    async fn expired(&mut self) {
+        let Some(limit) = self.limit else { return std::future::pending().await };
+        tokio::time::sleep_until(self.since + limit).await;
+        // An error means that the reader is gone.
+        let _ = self.has_backlog.wait_for(|has_backlog| !has_backlog).await;
     }
 }
 
@@ -287,7 +290,7 @@ impl GroupConsumer {
         let ends = self.subcommand.ends(client, &metadata, &bounds).await?;
         let mut reader = PartitionReader::new(client, between(&from, &ends), self.subcommand.view());
         let mut beat = tokio::time::interval(HEARTBEAT_INTERVAL);
-        let mut idle = IdleTimer::new(self.subcommand.idle);
+        let mut idle = IdleTimer::new(self.subcommand.idle, &reader);
         let mut unread = pin!(unread());
 
         loop {

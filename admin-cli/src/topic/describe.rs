@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use millrace_admin::health::Health;
+use millrace_admin::tiering::TopicTiering;
 use millrace_admin::topics::{Extent, Extents};
 use millrace_client::{Client, name_of, topic_name};
 use millrace_metadata::TopicId;
@@ -12,6 +13,7 @@ use millrace_wire::kp::messages::describe_topic_partitions_request::{Cursor, Top
 use millrace_wire::kp::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
 use serde::Serialize;
 
+use super::tiering::{self, TieredPartition};
 use crate::admin::configs;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
@@ -38,6 +40,9 @@ pub struct Described {
     /// The topic's overrides; null if sensitive.
     settings: configs::Values,
     partitions: Vec<Partition>,
+    /// Absent unless the topic is tiered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tiering: Option<TopicTiering>,
 }
 
 #[derive(Debug, Serialize)]
@@ -109,6 +114,12 @@ impl Render for Described {
             ("settings", settings.into()),
         ]);
         page.table(&self.partitions);
+
+        if let Some(topic) = &self.tiering {
+            let row =
+                |it: &Partition| Some(TieredPartition { partition: it.partition, tiering: it.extent.tiering.clone()? });
+            tiering::show(topic, &self.partitions.iter().filter_map(row).collect::<Vec<_>>(), page);
+        }
     }
 
     fn names(&self) -> Vec<String> {
@@ -201,7 +212,7 @@ fn described_as(
     let mut partitions: Vec<Partition> = topic.partitions.iter().map(partition).collect();
     partitions.sort_by_key(|partition| partition.partition);
     let id = TopicId(*topic.topic_id.as_bytes()).to_string();
-    Described { name, id, internal: topic.is_internal, settings, partitions }
+    Described { name, id, internal: topic.is_internal, settings, partitions, tiering: extents.tiering(topic) }
 }
 
 fn state(partition: &MetadataResponsePartition, is_under_replicated: bool) -> State {

@@ -1,6 +1,7 @@
 //! `millrace topic list`.
 
 use clap::Args;
+use indicatif::BinaryBytes;
 use millrace_admin::health::Health;
 use millrace_admin::topics::{Extents, Listed};
 use millrace_client::name_of;
@@ -28,7 +29,7 @@ impl Row for Listed {
         columns.number("PARTITIONS", |topic| topic.partitions);
         columns.number("REPLICAS", |topic| topic.replication_factor);
         columns.number("RECORDS", |topic| topic.records);
-        columns.number("SIZE", |topic| topic.bytes.map(Cell::bytes));
+        columns.number("SIZE", size);
         columns.text("STATE", |topic| match (topic.offline, topic.under_replicated) {
             _ if topic.stale => Cell::bad("unknown"),
             (0, 0) => Cell::good("ok"),
@@ -37,6 +38,14 @@ impl Row for Listed {
         });
         columns.text("ID", |topic| topic.id.clone()).wide();
         columns.text("INTERNAL", |topic| topic.internal).wide();
+    }
+}
+
+/// For a tiered topic, also the part that is on the disks.
+fn size(topic: &Listed) -> Cell {
+    match (topic.bytes, topic.tiering.as_ref().and_then(|tiering| tiering.local_bytes)) {
+        (Some(bytes), Some(local)) => format!("{} ({} local)", BinaryBytes(bytes), BinaryBytes(local)).into(),
+        (bytes, _) => bytes.map(Cell::bytes).into(),
     }
 }
 

@@ -12,6 +12,7 @@ mod delete;
 mod describe;
 mod list;
 mod offset_map;
+mod tiering;
 mod trim;
 
 use crate::command::command_group;

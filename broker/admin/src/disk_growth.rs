@@ -17,8 +17,8 @@ const WINDOW_MS: i64 = 24 * HOUR_MS;
 const MIN_HISTORY_MS: i64 = HOUR_MS;
 const MILLION: i128 = 1_000_000;
 
-/// Each partition's hourly growth, in parts per million of its size. Omits partitions that retention keeps at a steady
-/// size.
+/// Each partition's hourly growth, in parts per million of its size. Omits partitions that retention or eviction keeps at
+/// a steady size.
 pub struct Growth(BTreeMap<TopicPartition, i64>);
 
 /// The measurements of one partition.
@@ -35,9 +35,11 @@ impl Growth {
     pub async fn fetch(client: &Client, metadata: &MetadataResponse, brokers: &[Broker]) -> Result<Growth, Error> {
         let now = now_ms();
         let led = led_by(brokers, metadata);
-        let begins = client.list_offsets(&led, |_, _| true, EARLIEST).await?;
-        let ends = client.list_offsets(&led, |_, _| true, LATEST).await?;
-        let since = client.list_offsets_with_timestamps(&led, |_, _| true, now - WINDOW_MS).await?;
+        let evicted = client.evicted_partitions(&led).await?;
+        let is_local = |topic: &str, partition| !evicted.contains(&(topic.to_owned(), partition));
+        let begins = client.list_offsets(&led, is_local, EARLIEST).await?;
+        let ends = client.list_offsets(&led, is_local, LATEST).await?;
+        let since = client.list_offsets_with_timestamps(&led, is_local, now - WINDOW_MS).await?;
 
         // Retention settings matter only if records were already deleted.
         let trimmed = |topic: &str, partition| begins.get(&(topic.to_owned(), partition)).is_some_and(|at| *at > 0);

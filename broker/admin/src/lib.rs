@@ -27,6 +27,7 @@ pub mod replica_sizes;
 pub mod stop_check;
 pub mod storage_tool;
 pub mod text;
+pub mod tiering;
 pub mod timestamp;
 pub mod topics;
 pub mod transactions;

@@ -58,6 +58,7 @@ with_throttle_time!(
     DescribeAclsResponse,
     DescribeAwsConsumersResponse,
     DescribeLagResponse,
+    DescribeTieringResponse,
     DescribeClientQuotasResponse,
     DescribeClusterResponse,
     DescribeConfigsResponse,

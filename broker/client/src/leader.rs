@@ -91,6 +91,12 @@ impl Fetched {
     pub fn at_end(end_offset: i64) -> Fetched {
         Fetched { next_offset: end_offset, end_offset, ..Fetched::default() }
     }
+
+    /// Whether a read at `from` has returned nothing although records follow, as while the leader loads them from the
+    /// bucket. The caller must repeat it.
+    pub fn is_pending(&self, from: i64) -> bool {
+        self.next_offset <= from && from < self.end_offset
+    }
 }
 
 impl Leader<'_> {

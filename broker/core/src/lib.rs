@@ -29,6 +29,7 @@ mod submit_limits;
 pub mod suspect_leaders;
 pub mod throttle;
 pub mod tiering;
+pub mod tiering_report;
 pub mod transactions;
 
 pub use broker::{Broker, LeaderLease};

@@ -112,6 +112,22 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot compact {{ $value }} partitions'
           description: They keep growing. The broker's log names each partition and the cause.
+      - alert: MillraceUploadsStalled
+        expr: >-
+          max by (instance) (millrace_tiered_upload_lag_seconds) > 600
+          or max by (instance) (millrace_bucket_failures{activity="upload"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} cannot upload to the bucket, or is over ten minutes behind'
+          description: Its disks fill meanwhile. `millrace doctor` names the cause.
+      - alert: MillraceBucketFailing
+        expr: millrace_bucket_failures{activity!="upload"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} fails at work with the bucket: {{ $labels.activity }}'
+          description: '`millrace doctor` names the partitions and the cause.'
       - alert: MillraceTransactionOpenTooLong
         expr: millrace_transaction_oldest_open_seconds > 600
         labels: {severity: warning}

@@ -27,6 +27,7 @@ mod scripts;
 mod settings;
 mod support_bundle;
 mod terminal;
+pub mod tiered;
 mod topics;
 mod usage;
 mod users_and_acls;

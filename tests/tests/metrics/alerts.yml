@@ -128,6 +128,24 @@ tests:
           - {labels: '{alertname="MillraceStorageSetAside"}', value: 1}
           - {labels: '{alertname="MillraceWorkersBusy"}', value: 1}
 
+  - name: uploads fail on one broker and fall behind on another, and recover
+    interval: 1m
+    input_series:
+      - {series: 'millrace_active_controllers{instance="a"}', values: 1x60}
+      - {series: 'millrace_bucket_failures{instance="a", activity="upload"}', values: 1x30 0x30}
+      - {series: 'millrace_bucket_failures{instance="a", activity="sweep"}', values: 1x30 0x30}
+      - {series: 'millrace_tiered_upload_lag_seconds{instance="b"}', values: 0+60x30 30x30}
+      - {series: 'millrace_tiered_upload_lag_seconds{instance="c"}', values: 30x60}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="MillraceBucketFailing"}', value: 1}
+          - {labels: '{alertname="MillraceUploadsStalled"}', value: 2}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 40m
+        exp_samples: []
+
   - name: clients cause trouble or have it
     interval: 1m
     input_series:

@@ -107,6 +107,7 @@ fn dashboards_for_kafka_and_msk_find_their_series() {
         JMX.iter().chain(&CONFLUENT).chain(&MSK).filter(|name| value(&page, name).is_none()).collect();
     assert!(missing.is_empty(), "{missing:#?} are not in\n{page}");
     assert_eq!(value(&page, JMX[23]), Some(7.0));
+    assert!(!page.contains("brokertopicmetrics_remote"), "tiered storage is off");
     assert!(!page.contains("\nmillrace_"), "native names were not requested");
     broker.stop().unwrap();
 }

@@ -23,10 +23,15 @@ fn busy() -> (Broker, u16) {
     let authority = Authority::new(&spec.dir.path().join("certs"), "authority");
     let (secure, http, aws) = (free_port().unwrap(), free_port().unwrap(), free_port().unwrap());
     let listeners = format!("PLAINTEXT://{},SSL://127.0.0.1:{secure}", spec.addr());
+    let bucket = format!("file://{}/bucket", spec.dir.path().display());
     let spec = spec
         .set("listeners", &listeners)
         .set("http.listeners", &format!("127.0.0.1:{http}"))
         .set("aws.listeners", &format!("127.0.0.1:{aws}"))
+        .set("remote.log.storage.system.enable", "true")
+        .set("rsm.config.url", &bucket)
+        .set("remote.log.manager.task.interval.ms", "200")
+        .expect_log("the bucket")
         .set("ssl.keystore.type", "PEM")
         .set("ssl.keystore.location", &authority.issue("broker"));
     std::fs::create_dir_all(spec.data_dir().join("store.damaged-1")).unwrap();
@@ -41,6 +46,11 @@ fn busy() -> (Broker, u16) {
     let kinesis = Kinesis::new(aws).unwrap();
     kinesis.call("CreateStream", &json!({"StreamName": "s", "ShardCount": 1})).unwrap();
     kinesis.call("PutRecord", &json!({"StreamName": "s", "PartitionKey": "k", "Data": ""})).unwrap();
+
+    conn.create_and_wait("tiered", 1, &[("remote.storage.enable", "true")]).unwrap();
+    let late = ["millrace_bucket_snapshot_", "millrace_bucket_sweep_", "reason=\"empty\""];
+    let has_all = |page: String| late.iter().all(|part| page.contains(part));
+    proc::wait_for("the bucket's series", TIMEOUT, || Ok(has_all(metrics(http)?).then_some(()))).unwrap();
     (broker, http)
 }
 

@@ -50,8 +50,11 @@ async fn clocks(client: &Client, cluster: &Cluster, working: &[Broker]) -> Resul
         );
     }
 
+    // The checks must not wait for a bucket.
+    let evicted = client.evicted_partitions(&cluster.metadata).await;
+    let is_local = |topic: &str, index| evicted.as_ref().is_ok_and(|all| !all.contains(&(topic.to_owned(), index)));
     let latest =
-        client.list_offsets_with_timestamps(&cluster.metadata, |_, _| true, MAX_TIMESTAMP).await.unwrap_or_default();
+        client.list_offsets_with_timestamps(&cluster.metadata, is_local, MAX_TIMESTAMP).await.unwrap_or_default();
     let ahead = latest.into_iter().filter(|(_, (_, time))| *time > now_ms() + CLOCK_MS);
     let ahead = some(ahead.map(|((topic, partition), _)| format!("{topic}-{partition}")));
 

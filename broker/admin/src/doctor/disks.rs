@@ -9,8 +9,10 @@ use super::finding::{Finding, Severity};
 use crate::brokers::Cluster;
 use crate::disk_growth::Growth;
 use crate::error::Error;
+use crate::tiering::{NO_LOCAL_RETENTION, TieringReport};
 
-const DAY_MS: i64 = 24 * 60 * 60 * 1000;
+const HOUR_MS: i64 = 60 * 60 * 1000;
+const DAY_MS: i64 = 24 * HOUR_MS;
 /// Hours until a disk is full at which it is urgent, and at which it is first reported.
 const URGENT_HOURS: i64 = 24;
 const SOON_HOURS: i64 = 7 * 24;
@@ -20,6 +22,15 @@ const SOON_PERCENT: i64 = 10;
 /// A remedy names only a topic with more than this share of a directory's data.
 const MIN_TOPIC_PERCENT: i128 = 1;
 const REMEDY: &str = "Add disk space, move replicas away, or shorten retention";
+
+/// The topics that a remedy may name.
+#[derive(Default)]
+struct Candidates {
+    /// Tiered topics whose local retention is their total retention.
+    fully_local: BTreeSet<String>,
+    /// Other topics with a long retention.
+    long_retention: BTreeSet<String>,
+}
 
 /// The reported faults and the failed directories, without the forecast.
 pub async fn faults(client: &Client, brokers: &[Broker]) -> Result<Vec<Finding>, Error> {
@@ -47,7 +58,12 @@ async fn describe(client: &Client, brokers: &[Broker]) -> Result<(Vec<LogDir>, V
     Ok((dirs, findings))
 }
 
-pub async fn check(client: &Client, cluster: &Cluster, brokers: &[Broker]) -> Result<Vec<Finding>, Error> {
+pub async fn check(
+    client: &Client,
+    cluster: &Cluster,
+    brokers: &[Broker],
+    tiered: &TieringReport,
+) -> Result<Vec<Finding>, Error> {
     let (mut dirs, mut findings) = describe(client, brokers).await?;
     let growth = match Growth::fetch(client, &cluster.metadata, brokers).await {
         // A damaged partition cannot be searched by timestamp.
@@ -55,9 +71,19 @@ pub async fn check(client: &Client, cluster: &Cluster, brokers: &[Broker]) -> Re
         growth => growth?,
     };
     // Only a directory with a finding needs the configs of its topics.
-    dirs.retain(|dir| evaluate(dir, &growth, &BTreeSet::new()).is_some());
+    dirs.retain(|dir| evaluate(dir, &growth, &Candidates::default()).is_some());
+
     // Without the configs, a finding lacks only its command.
-    let topics = topics_with_long_retention(client, &dirs).await.unwrap_or_default();
+    let long_retention = topics_with_long_retention(client, &dirs).await.unwrap_or_default();
+    let mut topics = Candidates { long_retention, ..Candidates::default() };
+    for (_, replica) in tiered.replicas() {
+        // A shorter retention would mostly delete records from the bucket.
+        topics.long_retention.remove(&replica.topic);
+        if replica.retained_for == NO_LOCAL_RETENTION {
+            topics.fully_local.insert(replica.topic.clone());
+        }
+    }
+
     findings.extend(dirs.iter().filter_map(|dir| evaluate(dir, &growth, &topics)));
     Ok(findings)
 }
@@ -89,7 +115,7 @@ fn failure(dir: &LogDir) -> Option<Finding> {
 }
 
 /// The finding's command names one of `topics`.
-fn evaluate(dir: &LogDir, growth: &Growth, topics: &BTreeSet<String>) -> Option<Finding> {
+fn evaluate(dir: &LogDir, growth: &Growth, topics: &Candidates) -> Option<Finding> {
     if dir.error.is_some() {
         return failure(dir);
     }
@@ -107,7 +133,13 @@ fn evaluate(dir: &LogDir, growth: &Growth, topics: &BTreeSet<String>) -> Option<
     let forecast = hours.map(|hours| format!(", and full in about {hours} h at the rate of the last day"));
     let size = indicatif::BinaryBytes(u64::try_from(free).unwrap_or(0));
     let what = format!("{percent} % ({size}) of the disk is free under {place}{}", forecast.unwrap_or_default());
-    Some(match topic_to_shorten(dir, growth, topics) {
+
+    if let Some(topic) = topic_to_shorten(dir, growth, &topics.fully_local) {
+        let remedy = format!("The tiered topic {topic} keeps all its records on the disks too. Set a local retention:");
+        let command = format!("millrace topic alter {topic} --config local.retention.ms={HOUR_MS}");
+        return Some(Finding::new(severity, what, remedy).command(command));
+    }
+    Some(match topic_to_shorten(dir, growth, &topics.long_retention) {
         Some(topic) => Finding::new(severity, what, format!("{REMEDY}:"))
             .command(format!("millrace topic alter {topic} --config retention.ms={DAY_MS}")),
         None => Finding::new(severity, what, format!("{REMEDY}.")),
@@ -145,10 +177,21 @@ mod tests {
     }
 
     #[test]
+    fn a_tiered_topic_gets_a_local_retention_instead_of_losing_records() {
+        let topics = Candidates { fully_local: ["orders".to_owned()].into(), ..Candidates::default() };
+        let finding = evaluate(&dir(8_000), &Growth::from(BTreeMap::new()), &topics).unwrap();
+        assert_eq!(finding.command.unwrap(), "millrace topic alter orders --config local.retention.ms=3600000");
+    }
+
+    #[test]
     fn reports_a_disk_before_it_is_full() {
         let severity = |free, growth: i64| {
-            evaluate(&dir(free), &Growth::from(BTreeMap::from([(("orders".to_owned(), 0), growth)])), &BTreeSet::new())
-                .map(|finding| finding.severity)
+            evaluate(
+                &dir(free),
+                &Growth::from(BTreeMap::from([(("orders".to_owned(), 0), growth)])),
+                &Candidates::default(),
+            )
+            .map(|finding| finding.severity)
         };
         assert_eq!(severity(50_000, 0), None);
         assert_eq!(severity(8_000, 0), Some(Severity::Warning));

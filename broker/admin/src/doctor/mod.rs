@@ -10,6 +10,7 @@ mod mappings;
 mod replicas;
 mod shards;
 mod share_groups;
+mod tiering;
 mod transactions;
 
 use millrace_client::{Broker, Client};
@@ -17,6 +18,7 @@ use serde::Serialize;
 
 use crate::error::Error;
 use crate::health::Health;
+use crate::tiering::TieringReport;
 pub use finding::{Finding, Severity};
 pub use shards::{WINDOW_MINUTES as SHARD_WINDOW_MINUTES, is_hot as is_hot_shard};
 
@@ -64,10 +66,11 @@ pub async fn diagnose(client: &Client) -> Result<Report, Error> {
     let deadline = health.incident_deadline();
     let reached = connectivity::probe_brokers(client, &health).await;
     let working = health.responsive_brokers();
+    let tiered = TieringReport::fetch(client, &working, &[], deadline.half()).await;
 
     let (partitions, disks, controllers, acls, transactions, groups) = futures::join!(
         deadline.run(replicas::check(client, &health)),
-        deadline.run(disks::check(client, cluster, &working)),
+        deadline.run(disks::check(client, cluster, &working, &tiered)),
         controllers::check(client, &health),
         deadline.run(acls::check(client, &reached)),
         transactions::check(client, deadline),
@@ -82,6 +85,9 @@ pub async fn diagnose(client: &Client) -> Result<Report, Error> {
     report.add("access rules", acls);
     report.add("transactions", transactions);
     report.add("groups", groups);
+    if tiered.is_in_use() {
+        report.add(tiering::NAME, deadline.run(tiering::check(client, tiered)).await);
+    }
 
     let features = async {
         add_features(&mut report, client, &working).await;
@@ -119,15 +125,21 @@ async fn add_features(report: &mut Report, client: &Client, working: &[Broker]) 
 pub async fn incidents(client: &Client, health: &Health) -> Report {
     let deadline = health.deadline();
     let working = health.responsive_brokers();
-    let (disks, transactions, groups) = futures::join!(
+    let (disks, transactions, groups, tiered) = futures::join!(
         deadline.run(disks::faults(client, &working)),
         transactions::check(client, deadline),
         groups::check(client, deadline),
+        TieringReport::fetch(client, &working, &[], deadline),
     );
 
     let mut report = Report::new(health);
     let without_notes = |all: Vec<Finding>| all.into_iter().filter(|it| it.severity != Severity::Note).collect();
-    for (name, found) in [("disks", disks), ("transactions", transactions.map(without_notes)), ("groups", groups)] {
+    let mut checks = vec![("disks", disks), ("transactions", transactions.map(without_notes)), ("groups", groups)];
+    if tiered.is_in_use() {
+        checks.push((tiering::NAME, deadline.run(tiering::check(client, tiered)).await));
+    }
+
+    for (name, found) in checks {
         report.checks.push(Check { name, skipped: found.as_ref().err().map(Error::what) });
         report.findings.extend(found.unwrap_or_default());
     }

@@ -57,6 +57,9 @@ impl From<ClientError> for Error {
                     ClientError::NoLeader { .. } => {
                         "it has no leader, or has had too few in-sync replicas since its election".to_owned()
                     }
+                    ClientError::Api { code: ErrorCode::KafkaStorageError, .. } => {
+                        "its leader cannot read its disk or the bucket".to_owned()
+                    }
                     ClientError::Api { message, .. } => message,
                     cause => Error::from(cause).what(),
                 };

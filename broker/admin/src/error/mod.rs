@@ -134,6 +134,7 @@ fn remedy(code: ErrorCode) -> &'static str {
         ErrorCode::BrokerIdNotRegistered => "`millrace broker list` lists all brokers.",
         ErrorCode::SecurityDisabled => "ACLs require authorizer.class.name to be set on the brokers.",
         ErrorCode::MessageTooLarge => "`millrace config explain topic NAME max.message.bytes` shows the limit.",
+        ErrorCode::KafkaStorageError => "A disk or the bucket has failed. Run `millrace doctor` to find the cause.",
         ErrorCode::NonEmptyGroup => "Stop its members first.",
         ErrorCode::NotController | ErrorCode::RequestTimedOut | ErrorCode::LeaderNotAvailable => {
             "An election may be in progress; check `millrace cluster status`. Repeat the command when \

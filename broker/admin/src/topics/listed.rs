@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::extents::Extents;
 use crate::health::Health;
+use crate::tiering::TopicTiering;
 
 #[derive(Debug, Serialize)]
 pub struct Listed {
@@ -23,12 +24,16 @@ pub struct Listed {
     pub stale: bool,
     /// The sum of end minus start offsets; null if any is unknown.
     pub records: Option<i64>,
-    /// The size of one replica of each partition; null if any is unknown.
+    /// The size of one replica of each partition, with the records that are only in the bucket; null if any is unknown.
     pub bytes: Option<u64>,
+    /// Absent unless the topic is tiered.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tiering: Option<TopicTiering>,
 }
 
 impl Listed {
     pub fn new(topic: &MetadataResponseTopic, extents: &Extents, health: &Health) -> Listed {
+        let tiering = extents.tiering(topic);
         let extents: Vec<_> = topic.partitions.iter().map(|partition| extents.of(name_of(topic), partition)).collect();
         let counts = health.partitions_of(topic);
         Listed {
@@ -42,6 +47,7 @@ impl Listed {
             stale: health.is_stale(),
             records: extents.iter().map(|extent| extent.records).sum(),
             bytes: extents.iter().map(|extent| extent.bytes).sum(),
+            tiering,
         }
     }
 }

@@ -1,6 +1,7 @@
 //! DescribeLag (Millrace extension): what consumers at given offsets have yet to receive. Like ListOffsets, it reveals
 //! only offsets and timestamps.
 
+use futures::future::join_all;
 use millrace_metadata::{ErrorCode, Image};
 use millrace_security::Operation;
 use millrace_wire::extensions::{
@@ -9,7 +10,10 @@ use millrace_wire::extensions::{
 
 use crate::{Cx, Response, error_codes};
 
-/// Queries the positions sequentially.
+/// Lookups that may wait for the bucket at a time.
+const CONCURRENT_LOOKUPS: usize = 64;
+
+/// Queries the positions sequentially, unless the cluster has tiered topics.
 pub async fn handle(cx: Cx, request: DescribeLagRequest) -> Response<DescribeLagResponse> {
     if request.positions.len() > MAX_LAG_POSITIONS {
         return Response::Send(refuse(&request, cx.version(), ErrorCode::InvalidRequest));
@@ -17,9 +21,10 @@ pub async fn handle(cx: Cx, request: DescribeLagRequest) -> Response<DescribeLag
 
     let image = cx.broker.image();
     let mut ranges = Vec::with_capacity(request.positions.len());
-    for position in &request.positions {
-        let failed = |error: ErrorCode| UnreadRange { error_code: error.code(), ..UnreadRange::default() };
-        ranges.push(describe(&cx, &image, position).await.unwrap_or_else(failed));
+    let failed = |error: ErrorCode| UnreadRange { error_code: error.code(), ..UnreadRange::default() };
+    for positions in request.positions.chunks(if image.tiering().has_topics() { CONCURRENT_LOOKUPS } else { 1 }) {
+        let results = join_all(positions.iter().map(|position| describe(&cx, &image, position))).await;
+        ranges.extend(results.into_iter().map(|result| result.unwrap_or_else(failed)));
     }
     Response::Send(DescribeLagResponse { ranges, ..DescribeLagResponse::default() })
 }

@@ -138,6 +138,7 @@ fn extension_api_errors_encode() {
     check(&LeaseTablesRequest::default(), lease_tables::refuse);
     check(&DescribeAwsConsumersRequest::default(), describe_aws_consumers::refuse);
     check(&DescribeLagRequest::default(), describe_lag::refuse);
+    check(&DescribeTieringRequest::default(), describe_tiering::refuse);
 }
 
 #[test]

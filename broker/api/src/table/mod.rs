@@ -236,6 +236,7 @@ rows! {
     LeaseTablesRequest => lease_tables, 0..=0, Authenticated, Rule::Cluster(Operation::ClusterAction), MARKERS;
     DescribeAwsConsumersRequest => describe_aws_consumers, 0..=0, Authenticated, Rule::Each(&[(Describe, Group), (Describe, Cluster), (Describe, Topic)]), LIGHT;
     DescribeLagRequest => describe_lag, 0..=0, Authenticated, Rule::Each(&[(Describe, Topic)]), LIGHT;
+    DescribeTieringRequest => describe_tiering, 0..=0, Authenticated, Rule::Each(&[(Describe, Topic), (Describe, Cluster), (DescribeConfigs, Cluster)]), LIGHT;
 }
 
 /// Strips the `Request` suffix.

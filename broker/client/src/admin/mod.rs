@@ -10,5 +10,6 @@ pub mod offsets;
 pub mod quotas;
 pub mod scram;
 pub mod share_groups;
+mod tiering;
 pub mod topics;
 pub mod transactions;

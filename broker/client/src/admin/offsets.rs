@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use millrace_metadata::ErrorCode;
 use millrace_records::BatchView;
 use millrace_records::batch::MAGIC_V2;
 use millrace_wire::kp::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -20,6 +21,8 @@ pub const EARLIEST: i64 = -2;
 pub const LATEST: i64 = -1;
 /// For the record with the highest timestamp (KIP-734).
 pub const MAX_TIMESTAMP: i64 = -3;
+/// For the first offset on the leader's disk (KIP-405).
+pub const EARLIEST_LOCAL: i64 = -4;
 
 /// The replica ids of a consumer, and of a tool that also sees records above the high watermark.
 pub(super) const CONSUMER: i32 = -1;
@@ -27,6 +30,9 @@ const DEBUGGING: i32 = -2;
 
 /// The pause before leaders are asked again.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+
+/// The offset and the timestamp of each partition that has a leader, or its error code.
+type Lookups = BTreeMap<TopicPartition, Result<(i64, i64), i16>>;
 
 /// Timestamps of a batch, in ms since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,7 +57,7 @@ impl Client {
     /// As [`Client::list_offsets`], but omits no partition: it follows leader elections for the request timeout.
     ///
     /// # Errors
-    /// The last failure: an unreachable leader, or [`Error::FetchTimeout`] for a partition without one.
+    /// The last failure: an unreachable leader, or [`Error::FetchTimeout`] for a partition without an offset.
     pub async fn list_all_offsets(
         &self,
         metadata: &MetadataResponse,
@@ -68,11 +74,12 @@ impl Client {
 
         loop {
             let leaders = refreshed.as_ref().unwrap_or(metadata);
-            let error = match self.list_offsets(leaders, &filter, timestamp).await {
-                Ok(found) => match wanted.iter().find(|key| !found.contains_key(*key)) {
-                    Some(missing) => unavailable(missing),
-                    // A refreshed topic can have more partitions.
-                    None => return Ok(wanted.iter().map(|key| (key.clone(), found[key])).collect()),
+            let lookups = self.query_offsets(leaders, &filter, CONSUMER, timestamp, IsolationLevel::ReadUncommitted);
+            let error = match lookups.await {
+                // A refreshed topic can have more partitions.
+                Ok(found) => match wanted.iter().map(|key| Ok((key.clone(), offset_of(&found, key)?))).collect() {
+                    Ok(offsets) => return Ok(offsets),
+                    Err(error) => error,
                 },
                 Err(error) if error.is_connection_failure() => error,
                 Err(error) => return Err(error),
@@ -93,20 +100,21 @@ impl Client {
         filter: impl Fn(&str, i32) -> bool,
         timestamp: i64,
     ) -> Result<BTreeMap<TopicPartition, (i64, i64)>, Error> {
-        self.query_offsets(metadata, filter, CONSUMER, timestamp, IsolationLevel::ReadUncommitted).await
+        let found = self.query_offsets(metadata, filter, CONSUMER, timestamp, IsolationLevel::ReadUncommitted).await?;
+        Ok(found.into_iter().filter_map(|(key, lookup)| Some((key, lookup.ok()?))).collect())
     }
 
     /// The first offset of the oldest open transaction, or else the high watermark.
     pub async fn last_stable_offsets(&self, metadata: &MetadataResponse) -> Result<Offsets, Error> {
         let found = self.query_offsets(metadata, |_, _| true, CONSUMER, LATEST, IsolationLevel::ReadCommitted).await?;
-        Ok(found.into_iter().map(|(key, (offset, _))| (key, offset)).collect())
+        Ok(successful_offsets(found))
     }
 
     /// The leaders' log end offsets, which include the records above the high watermark.
     pub async fn log_end_offsets(&self, metadata: &MetadataResponse) -> Result<Offsets, Error> {
         let found =
             self.query_offsets(metadata, |_, _| true, DEBUGGING, LATEST, IsolationLevel::ReadUncommitted).await?;
-        Ok(found.into_iter().map(|(key, (offset, _))| (key, offset)).collect())
+        Ok(successful_offsets(found))
     }
 
     async fn query_offsets(
@@ -116,7 +124,7 @@ impl Client {
         replica_id: i32,
         timestamp: i64,
         isolation: IsolationLevel,
-    ) -> Result<BTreeMap<TopicPartition, (i64, i64)>, Error> {
+    ) -> Result<Lookups, Error> {
         let mut by_leader: BTreeMap<i32, Vec<ListOffsetsTopic>> = BTreeMap::new();
         for topic in &metadata.topics {
             let name = name_of(topic);
@@ -144,11 +152,10 @@ impl Client {
             let response = self.broker(&Broker::from(broker)).send(&request).await?;
 
             for topic in &response.topics {
-                for partition in topic.partitions.iter().filter(|partition| partition.error_code == 0) {
-                    found.insert(
-                        (topic.name.to_string(), partition.partition_index),
-                        (partition.offset, partition.timestamp),
-                    );
+                for partition in &topic.partitions {
+                    let code = partition.error_code;
+                    let lookup = if code == 0 { Ok((partition.offset, partition.timestamp)) } else { Err(code) };
+                    found.insert((topic.name.to_string(), partition.partition_index), lookup);
                 }
             }
         }
@@ -192,10 +199,27 @@ impl Client {
     }
 }
 
-fn unavailable(partition: &TopicPartition) -> Error {
+fn successful_offsets(lookups: Lookups) -> Offsets {
+    lookups.into_iter().filter_map(|(key, lookup)| Some((key, lookup.ok()?.0))).collect()
+}
+
+fn offset_of(lookups: &Lookups, partition: &TopicPartition) -> Result<i64, Error> {
+    let code = match lookups.get(partition) {
+        Some(Ok((offset, _))) => return Ok(*offset),
+        Some(Err(code)) => ErrorCode::from_code(*code),
+        None => None,
+    };
+
     let (topic, index) = partition.clone();
-    let cause = Box::new(Error::NoLeader { topic: topic.clone(), partitions: vec![index] });
-    Error::FetchTimeout { topic, partition: index, cause }
+    let cause = match code {
+        // The leader cannot read its disk or the bucket.
+        Some(code @ (ErrorCode::KafkaStorageError | ErrorCode::RequestTimedOut)) => {
+            let resource = format!("partition {topic}-{index}");
+            Error::Api { resource, code, message: code.default_message().to_owned() }
+        }
+        _ => Error::NoLeader { topic: topic.clone(), partitions: vec![index] },
+    };
+    Err(Error::FetchTimeout { topic, partition: index, cause: Box::new(cause) })
 }
 
 fn timestamps(batch: &[u8]) -> Option<BatchTimestamps> {

@@ -7,6 +7,7 @@ use millrace_metadata::ErrorCode;
 use millrace_wire::kp::messages::fetch_request::{FetchPartition, FetchTopic};
 use millrace_wire::kp::messages::fetch_response::PartitionData;
 use millrace_wire::kp::messages::{BrokerId, FetchRequest, FetchResponse};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::aborted::AbortedFilter;
@@ -56,6 +57,9 @@ struct Position {
     /// Since when fetches have been failing, and the latest error.
     failure: Option<(Instant, Error)>,
     out_of_range: bool,
+    /// Whether the last response showed nothing more to read. One without records does not, because the leader may be
+    /// loading them from the bucket.
+    is_at_end: bool,
     /// Whether `to` was lowered to the start of an open transaction.
     is_blocked: bool,
     /// The response that last had records of this partition. Requests list the least recently served partition
@@ -83,6 +87,7 @@ pub struct PartitionReader {
     last_refresh: Option<Instant>,
     responses: u64,
     blocked: Offsets,
+    has_backlog: watch::Sender<bool>,
 }
 
 impl PartitionReader {
@@ -100,9 +105,11 @@ impl PartitionReader {
             last_refresh: None,
             responses: 0,
             blocked: Offsets::new(),
+            has_backlog: watch::Sender::new(false),
         };
 
         reader.remove_finished();
+        reader.update_backlog();
         reader
     }
 
@@ -114,6 +121,11 @@ impl PartitionReader {
     /// The finished ranges that ended early, with the offset at which an open transaction begins.
     pub fn blocked(&self) -> &Offsets {
         &self.blocked
+    }
+
+    /// Whether an available partition may have unread records. It changes during [`PartitionReader::poll`].
+    pub fn has_backlog(&self) -> watch::Receiver<bool> {
+        self.has_backlog.subscribe()
     }
 
     /// Replaces the set of paused partitions. At least one unfinished partition must stay unpaused.
@@ -138,6 +150,7 @@ impl PartitionReader {
 
             let fetch = fetch.map_err(|error| millrace_wire::ClientError::Io(error.into()))?;
             let fetched = self.complete(fetch)?;
+            self.update_backlog();
             // Prefetch while the caller processes these records.
             self.send_fetches();
             if !fetched.is_empty() {
@@ -146,6 +159,10 @@ impl PartitionReader {
         }
 
         Ok(None)
+    }
+
+    fn update_backlog(&self) {
+        self.has_backlog.send_replace(self.positions.values().any(Position::has_backlog));
     }
 
     fn remove_finished(&mut self) {
@@ -173,6 +190,7 @@ impl PartitionReader {
                 return Err(Error::FetchTimeout { topic: topic.clone(), partition: *partition, cause });
             }
 
+            self.update_backlog();
             if let Some(last) = self.last_refresh {
                 tokio::time::sleep(REFRESH_BACKOFF.saturating_sub(last.elapsed())).await;
             }
@@ -288,6 +306,11 @@ impl PartitionReader {
 }
 
 impl Position {
+    fn has_backlog(&self) -> bool {
+        let is_storage_error = |error: &Error| error.code() == Some(ErrorCode::KafkaStorageError);
+        !self.is_at_end && self.failure.as_ref().is_none_or(|(_, error)| is_storage_error(error))
+    }
+
     /// Records a failure, and forces a metadata refresh.
     fn fail(&mut self, error: Error) {
         let since = self.failure.take().map_or_else(Instant::now, |(since, _)| since);
@@ -320,7 +343,6 @@ impl Position {
             return Ok(None);
         }
 
-        self.failure = None;
         let read_committed = isolation == IsolationLevel::ReadCommitted;
         // A bounded range ends at an open transaction instead of waiting for it. A new leader can briefly report a lower
         // high watermark than its predecessor, which must not end the range.
@@ -344,6 +366,12 @@ impl Position {
         })?;
 
         self.offset = next_offset;
+        self.is_at_end = next_offset >= if read_committed { data.last_stable_offset } else { data.high_watermark };
+        // While a bucket keeps failing, errors alternate with the empty responses of each new attempt to read it.
+        if self.is_at_end || next_offset > from || !self.has_backlog() {
+            self.failure = None;
+        }
+
         if let Some(to) = self.to {
             records.retain(|record| record.offset < to);
         }

@@ -9,7 +9,7 @@ use millrace_admin::topics::{Alteration, Extent, Extents, Listed, recent};
 use millrace_metadata::acl::Operation;
 use serde::Serialize;
 
-use super::topics::RATE_SECONDS;
+use super::topics::{RATE_SECONDS, within_rate_timeout};
 use crate::context::Cx;
 use crate::need::{Need, Resource};
 use crate::params::invalid;
@@ -63,9 +63,9 @@ pub async fn partitions(cx: &Cx<'_>) -> Result<Reply, Error> {
     let topic = metadata.topics.first().ok_or(millrace_client::Error::MissingEntry("topic"))?;
     let health = Health::fetch(&cx.client).await?;
     let extents = Extents::fetch(&cx.client, &metadata).await?;
-    let recent = recent(&cx.client, &metadata, RATE_SECONDS * 1000).await.ok();
+    let recent = within_rate_timeout(recent(&cx.client, &metadata, RATE_SECONDS * 1000)).await;
     let rate = |partition: i32| {
-        let range = recent.as_ref()?.get(&(name.to_owned(), partition))?;
+        let range = recent.get(&(name.to_owned(), partition))?;
         Some((range.end - range.start) as f64 / RATE_SECONDS as f64)
     };
 

@@ -1,16 +1,19 @@
 //! Lists, creates and deletes topics.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
+use std::time::Duration;
 
 use millrace_admin::config_hints::with_hint;
 use millrace_admin::configs::setting_with_unit;
+use millrace_admin::deadline::Deadline;
 use millrace_admin::error::{Error, check};
 use millrace_admin::groups::lags;
 use millrace_admin::health::Health;
 use millrace_admin::lag::Lag;
 use millrace_admin::topics::{Extents, Listed, recent};
 use millrace_client::admin::topics::NewTopic;
-use millrace_client::{Client, name_of};
+use millrace_client::{Client, TopicPartition, name_of};
 use millrace_metadata::{ResourceKind, names};
 use serde::Serialize;
 
@@ -21,6 +24,10 @@ use crate::table::Table;
 
 /// Rates are averages over this period, by record timestamp.
 pub const RATE_SECONDS: i64 = 60;
+/// Rates that take longer are unknown, so that a page does not wait for a slow bucket.
+const RATE_TIMEOUT: Duration = Duration::from_secs(5);
+
+type Recent = BTreeMap<TopicPartition, Range<i64>>;
 
 #[derive(Serialize)]
 struct TopicsPage {
@@ -38,6 +45,8 @@ struct TopicRow {
     stale: bool,
     records: Option<i64>,
     bytes: Option<u64>,
+    /// The part of a tiered topic that is on the disks.
+    local_bytes: Option<u64>,
     /// Records per second.
     rate: Option<f64>,
     /// `None` if some groups are not listed.
@@ -48,6 +57,11 @@ struct TopicRow {
 /// Includes the topics of delivery streams and video streams.
 pub fn is_internal(topic: &str) -> bool {
     topic.starts_with("__")
+}
+
+/// The offsets of [`recent`], or none after a failure.
+pub async fn within_rate_timeout(recent: impl Future<Output = Result<Recent, Error>>) -> Recent {
+    Deadline::after(RATE_TIMEOUT).run(recent).await.unwrap_or_default()
 }
 
 pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
@@ -83,6 +97,7 @@ pub async fn list(cx: &Cx<'_>) -> Result<Reply, Error> {
             stale,
             records,
             bytes,
+            local_bytes: None,
             rate: None,
             groups,
             lag,
@@ -108,16 +123,17 @@ async fn complete(
         Some(extents) => extents,
         None => Extents::fetch(client, &metadata).await?,
     };
-    let recent = recent(client, &metadata, RATE_SECONDS * 1000).await.unwrap_or_default();
+    let recent = within_rate_timeout(recent(client, &metadata, RATE_SECONDS * 1000)).await;
 
     for topic in &metadata.topics {
-        let Listed { name, records, bytes, .. } = Listed::new(topic, &extents, health);
+        let Listed { name, records, bytes, tiering, .. } = Listed::new(topic, &extents, health);
         let Some(row) = rows.remove(&name) else { continue };
         let own = topic.partitions.iter().map(|partition| recent.get(&(name.clone(), partition.partition_index)));
         let written = own.map(|range| range.map(|range| range.end - range.start)).sum::<Option<i64>>();
         row.rate = written.map(|count| count as f64 / RATE_SECONDS as f64);
         row.records = records;
         row.bytes = bytes;
+        row.local_bytes = tiering.and_then(|tiering| tiering.local_bytes);
     }
 
     Ok(())

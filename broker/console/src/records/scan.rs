@@ -28,6 +28,9 @@ const MAX_WINDOW_GROWTH: usize = 16;
 /// An unfinished window is wasted work, so it may exceed the step's time by this much.
 const WINDOW_GRACE: Duration = Duration::from_secs(2);
 const MAX_WINDOW_OFFSETS: i64 = 1 << 32;
+/// How long a fetch waits for records that the leader loads from the bucket: in all, and in each further request.
+const BUCKET_TIMEOUT: Duration = Duration::from_secs(10);
+const BUCKET_WAIT: Duration = Duration::from_millis(500);
 
 /// How much of a record is shown.
 #[derive(Clone, Copy)]
@@ -115,7 +118,7 @@ impl Partition {
     }
 }
 
-/// Reads committed records from one offset on.
+/// Reads committed records from one offset on. Makes no progress only at the end of the partition.
 pub async fn fetch(
     client: &Client,
     topic: &str,
@@ -126,7 +129,17 @@ pub async fn fetch(
     let no_leader = || millrace_client::Error::NoLeader { topic: topic.to_owned(), partitions: vec![partition] };
     let connection = client.broker(&client.leader(topic, partition).ok_or_else(no_leader)?).connection().await?;
     let leader = Leader { connection: &connection, topic, partition, epoch: -1 };
-    Ok(leader.fetch(Read { from, max_bytes, wait: Duration::ZERO }).await?)
+    let deadline = Instant::now() + BUCKET_TIMEOUT;
+
+    let mut fetched = leader.fetch(Read { from, max_bytes, wait: Duration::ZERO }).await?;
+    while fetched.is_pending(from) {
+        if Instant::now() >= deadline {
+            let what = format!("Partition {topic}-{partition} has not returned the records at offset {from} in time.");
+            return Err(Error::failed(what, "The broker may still be loading them from the bucket. Try again."));
+        }
+        fetched = leader.fetch(Read { from, max_bytes, wait: BUCKET_WAIT }).await?;
+    }
+    Ok(fetched)
 }
 
 impl Scan<'_> {

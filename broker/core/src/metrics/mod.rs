@@ -4,6 +4,7 @@ mod histogram;
 mod replication;
 pub mod requests;
 mod traces;
+mod upload_lag;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -18,6 +19,7 @@ pub use histogram::HistogramSnapshot;
 pub use replication::ReplicationMetrics;
 pub use requests::RequestMetrics;
 pub use traces::{TracedRequest, Tracer};
+pub use upload_lag::UploadLag;
 
 #[derive(Debug, Default)]
 pub struct Metrics {

@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use millrace_metadata::NodeId;
 use parking_lot::Mutex;
 
+use super::upload_lag::UploadLag;
+
 /// Totals since startup.
 #[derive(Debug, Default)]
 pub struct ReplicationMetrics {
@@ -16,6 +18,8 @@ pub struct ReplicationMetrics {
     failed_updates: AtomicU64,
     /// By leader and fetcher id: the largest partition lag in the last response, in offsets.
     lags: Mutex<BTreeMap<(NodeId, usize), i64>>,
+    /// How far the bucket trails the leaders.
+    pub uploads: UploadLag,
 }
 
 impl ReplicationMetrics {

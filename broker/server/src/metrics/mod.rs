@@ -27,6 +27,7 @@ mod security;
 mod series;
 mod share_groups;
 mod storage;
+mod tiering;
 mod topics;
 mod transactions;
 mod unread;

@@ -14,7 +14,7 @@ const fn log(name: &'static str, help: &'static str, bean: &'static str) -> Seri
     Series::gauge(name, help).bean("kafka.log", "Log", bean).at(Level::PerTopicPerPartition)
 }
 
-const SIZE: Series = log("millrace_partition_bytes", "Bytes of retained record batches.", "Size");
+const SIZE: Series = log("millrace_partition_bytes", "Bytes of record batches on the disk.", "Size");
 const START: Series = log("millrace_partition_start_offset", "Log start offset.", "LogStartOffset");
 const END: Series = log("millrace_partition_end_offset", "Log end offset.", "LogEndOffset");
 const UNDER: Series =
@@ -69,7 +69,7 @@ fn snapshot(partition: Arc<Partition>) -> Snapshot {
         (in_sync, replicas, min_isr)
     });
     let index = partition.index().to_string();
-    Snapshot { start: bounds.log_start, end: bounds.end, bytes: bounds.bytes, led, index, partition }
+    Snapshot { start: partition.log_start_offset(), end: bounds.end, bytes: bounds.bytes, led, index, partition }
 }
 
 /// Adds the per-partition series.

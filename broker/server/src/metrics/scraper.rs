@@ -24,6 +24,7 @@ use super::jmx_names::Aliases;
 use super::partition_counts::{BrokerCounts, ClusterCounts, PerImage};
 use super::process::Process;
 use super::series::Series;
+use super::tiering::TieredReplicas;
 use super::unread::UnreadCache;
 use super::{
     aws_consumers, cleaner, clients, cloudwatch, consumer_lag, controller, firehose, groups, kinesis, lambda, network,
@@ -79,6 +80,7 @@ pub struct Scraper {
 struct State {
     history: History,
     unread: UnreadCache,
+    tiered: TieredReplicas,
     process: Process,
     cluster: PerImage<ClusterCounts>,
     share: PerImage<BrokerCounts>,
@@ -138,6 +140,7 @@ impl Scraper {
             replication::collect(&mut page, broker, share);
             storage::collect(&mut page, broker);
             cleaner::collect(&mut page, broker);
+            state.tiered.collect(&mut page, broker);
             transactions::collect(&mut page, broker);
 
             let reports = broker.groups.reports();
@@ -155,6 +158,7 @@ impl Scraper {
 
             // The most numerous series come last, so that the series limit cuts them first.
             topics::collect(&mut page, broker);
+            state.tiered.collect_details(&mut page);
             partitions::collect(&mut page, broker);
             clients::collect(&mut page, broker);
             if let Some(aws) = aws {

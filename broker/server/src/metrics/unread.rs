@@ -44,6 +44,8 @@ struct Cached {
     /// The committed offset at the time of the lookup.
     offset: i64,
     range: UnreadRange,
+    /// Whether the timestamp is that of an earlier offset, because the batch was not loaded from the bucket yet.
+    is_approximate: bool,
     /// Number of the scrape that looked it up.
     scrape: u64,
 }
@@ -95,9 +97,8 @@ impl UnreadCache {
         }
 
         for (index, (known, partition, position)) in lagging.into_iter().enumerate() {
-            let found = (index < MAX_LOOKUPS).then(|| partition.unread(position.offset).ok()).flatten();
             let found =
-                found.map(|it| Cached { offset: position.offset, range: unread_range(it), scrape: self.scrape });
+                (index < MAX_LOOKUPS).then(|| self.look_up(&partition, position.offset, known.as_ref())).flatten();
             let Some(cached) = found.or(known) else { continue };
 
             if let Some(range) = &mut position.range {
@@ -109,6 +110,26 @@ impl UnreadCache {
             }
             self.local.insert(position.cache_key(), cached);
         }
+    }
+
+    /// A batch that is only in the bucket has no timestamp until it is loaded, which the first lookup starts.
+    fn look_up(&self, partition: &Partition, offset: i64, known: Option<&Cached>) -> Option<Cached> {
+        let from = offset.max(partition.log_start_offset());
+        let known = known.filter(|known| from < partition.local_start_offset() && known.offset <= offset);
+        let is_exact = |known: &&Cached| known.range.timestamp >= 0 && !known.is_approximate;
+        // A stalled group must not cost a GET in each scrape.
+        if let Some(known) = known.filter(is_exact).filter(|known| known.range.first_offset == from) {
+            return Some(Cached { offset, scrape: self.scrape, ..known.clone() });
+        }
+
+        let mut range = unread_range(partition.unread(offset).ok()?);
+        // A group that keeps reading is at another batch in each scrape. The previous one has been loaded since.
+        let earlier = known.filter(|known| range.timestamp < 0 && known.offset < offset);
+        if let Some(earlier) = earlier {
+            let loaded = || Some(partition.unread(earlier.offset).ok()?.first?.timestamp);
+            range.timestamp = if is_exact(&earlier) { earlier.range.timestamp } else { loaded().unwrap_or(-1) };
+        }
+        Some(Cached { offset, range, is_approximate: earlier.is_some(), scrape: self.scrape })
     }
 
     fn resolve_remote(&mut self, broker: &Broker, image: &Image, positions: Vec<&mut Position<'_>>) {
@@ -139,7 +160,12 @@ impl UnreadCache {
 
         self.remote.clear();
         for (position, range) in positions.iter().zip(ranges) {
-            let cached = range.map(|range| Cached { offset: position.offset, range, scrape: self.scrape });
+            let cached = range.map(|range| Cached {
+                offset: position.offset,
+                range,
+                is_approximate: false,
+                scrape: self.scrape,
+            });
             self.remote.extend(cached.map(|cached| (position.cache_key(), cached)));
         }
         self.last_query = Some(Instant::now());

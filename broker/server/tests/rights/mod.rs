@@ -5,6 +5,7 @@
 mod aws_cases;
 mod cases;
 mod share_cases;
+mod tiering_cases;
 mod unauthorized;
 
 use std::collections::BTreeSet;
@@ -221,6 +222,8 @@ fn settings(dir: &Path, default: AclDefault) -> Settings {
         "group.consumer.max.session.timeout.ms=3600000".to_owned(),
         "group.consumer.session.timeout.ms=3600000".to_owned(),
         "delegation.token.secret.key=secret".to_owned(),
+        "remote.log.storage.system.enable=true".to_owned(),
+        format!("rsm.config.url=file://{}", dir.join(tiering_cases::BUCKET).display()),
     ];
     Settings::load(None, std::iter::empty(), &overrides).unwrap()
 }
@@ -241,10 +244,12 @@ async fn call_every_api(default: AclDefault) {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     aws_cases::prepare(&broker).await;
+    tiering_cases::prepare(&Client::connect(&broker, Some("root"))).await;
 
     // Before the cases that delete groups and topics.
     let mut cases = share_cases::cases(broker.image().topic_id(cases::TOPIC).unwrap().0);
     cases.extend(aws_cases::cases());
+    cases.extend(tiering_cases::cases());
     cases.extend(self::cases());
     let (served, tested): (BTreeSet<i16>, BTreeSet<i16>) =
         (ROWS.iter().map(|row| row.key).collect(), cases.iter().map(|case| case.key).collect());

@@ -1,6 +1,7 @@
 //! Plays incidents, and compares what the command, the console, the metrics and the alerts say about each.
 
 mod limited;
+mod tiering;
 mod views;
 
 use std::net::Ipv4Addr;

@@ -46,6 +46,14 @@ impl Expected {
     }
 }
 
+/// A console page's text, with single spaces.
+pub fn page_text(port: u16, path: &str) -> Result<String> {
+    let (status, html) = console_get(port, path)?;
+    ensure!(status == 200, "{path}: {status} {html}");
+    let texts = html.split('<').map(|part| part.split_once('>').map_or(part, |(_, text)| text));
+    Ok(texts.flat_map(str::split_whitespace).collect::<Vec<_>>().join(" "))
+}
+
 impl Views<'_> {
     /// The error names the first difference.
     pub fn compare(&self, expected: &Expected) -> Result<()> {
@@ -63,12 +71,8 @@ impl Views<'_> {
         Ok((code, serde_json::from_str(&out).with_context(|| format!("{args}: {err}"))?))
     }
 
-    /// A page's text, with single spaces.
     pub fn page(&self, path: &str) -> Result<String> {
-        let (status, html) = console_get(self.console, path)?;
-        ensure!(status == 200, "{path}: {status} {html}");
-        let texts = html.split('<').map(|part| part.split_once('>').map_or(part, |(_, text)| text));
-        Ok(texts.flat_map(str::split_whitespace).collect::<Vec<_>>().join(" "))
+        page_text(self.console, path)
     }
 
     fn command(&self, expected: &Expected) -> Result<()> {

@@ -1,0 +1,94 @@
+//! DescribeTiering (Millrace extension): a broker's bucket, and its replicas of uploaded partitions.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
+
+use millrace_core::tiering_report::{Failures, ReplicaReport, describe_replicas};
+use millrace_metadata::ErrorCode;
+use millrace_security::Operation;
+use millrace_wire::extensions::{DescribeTieringRequest, DescribeTieringResponse, TieredReplica};
+
+use crate::{Cx, Response};
+
+/// Stands for an offset or a time that does not exist.
+const NONE: i64 = -1;
+
+pub async fn handle(cx: Cx, request: DescribeTieringRequest) -> Response<DescribeTieringResponse> {
+    let described = tokio::task::spawn_blocking(move || describe(&cx, &request.topics)).await;
+    Response::Send(described.unwrap_or(Err(ErrorCode::UnknownServerError)).unwrap_or_else(failed))
+}
+
+fn describe(cx: &Cx, topics: &[String]) -> Result<DescribeTieringResponse, ErrorCode> {
+    let named: BTreeSet<&str> = topics.iter().map(String::as_str).collect();
+    for topic in &named {
+        cx.authorize_topic(Operation::Describe, topic)?;
+    }
+    let is_wanted = |topic: &str| if named.is_empty() { cx.is_topic_visible(topic) } else { named.contains(topic) };
+    let replicas = describe_replicas(&cx.broker, is_wanted);
+
+    // The URL and the causes of errors can name hosts and paths.
+    let sees_bucket = cx.allows_cluster_wide(Operation::Describe) || cx.allows_cluster_wide(Operation::DescribeConfigs);
+    let tiering = cx.broker.tiering.as_ref();
+    let failures = Failures::of(&cx.broker);
+
+    Ok(DescribeTieringResponse {
+        is_enabled: tiering.is_some(),
+        url: tiering.filter(|_| sees_bucket).map(|tiering| tiering.url.clone()),
+        error: failures.round().map(|failure| error_text(&failure.message, sees_bucket)),
+        error_since_ms: failures.round().map_or(NONE, |failure| failure.since_ms),
+        snapshot_ms: tiering.map_or(NONE, |tiering| tiering.snapshot_ms.load(Ordering::Relaxed)),
+        sweep_ms: tiering.map_or(NONE, |tiering| tiering.sweep_ms.load(Ordering::Relaxed)),
+        warnings: failures.maintenance().map(|failure| error_text(&failure.message, sees_bucket)).collect(),
+        replicas: replicas.iter().map(|report| replica(report, sees_bucket)).collect(),
+        ..Default::default()
+    })
+}
+
+fn replica(report: &ReplicaReport, sees_bucket: bool) -> TieredReplica {
+    TieredReplica {
+        topic: report.topic.to_string(),
+        partition: report.partition,
+        is_leader: report.is_leader,
+        log_start_offset: report.log_start,
+        local_start_offset: report.local_start,
+        remote_end_offset: report.remote_end.unwrap_or(NONE),
+        high_watermark: report.high_watermark,
+        local_bytes: report.local_bytes.cast_signed(),
+        remote_bytes: report.remote_bytes.cast_signed(),
+        pending_bytes: report.pending_bytes.cast_signed(),
+        pending_since_ms: report.pending_since_ms.unwrap_or(NONE),
+        retained_for: report.retained_for.name().to_owned(),
+        error: report.failure.as_ref().map(|failure| error_text(&failure.message, sees_bucket)),
+        error_since_ms: report.failure.as_ref().map_or(NONE, |failure| failure.since_ms),
+    }
+}
+
+/// A message names the failed work, and after a colon the cause.
+fn error_text(message: &str, sees_bucket: bool) -> String {
+    if sees_bucket {
+        return message.to_owned();
+    }
+    let work = message.split_once(':').map_or("a problem with the bucket", |(work, _)| work);
+    format!("{work}: a user with Describe on the cluster sees the cause")
+}
+
+fn failed(error: ErrorCode) -> DescribeTieringResponse {
+    DescribeTieringResponse { error_code: error.code(), ..Default::default() }
+}
+
+pub fn refuse(_: &DescribeTieringRequest, _: i16, error: ErrorCode) -> DescribeTieringResponse {
+    failed(error)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_cause_of_an_error_needs_rights_on_the_cluster() {
+        let message = "failed to upload to the bucket: cannot reach http://store.internal";
+        assert_eq!(error_text(message, true), message);
+        assert!(error_text(message, false).starts_with("failed to upload to the bucket: a user with"));
+        assert!(!error_text("/etc/key is missing", false).contains("/etc"));
+    }
+}

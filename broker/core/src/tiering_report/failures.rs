@@ -1,0 +1,93 @@
+//! The work with the bucket whose last attempt failed.
+
+use std::collections::BTreeMap;
+
+use millrace_log::PartitionKey;
+use millrace_tiering::{Activity, Failure, TieringError};
+
+use crate::Broker;
+
+/// The kinds of work, as the metrics name them.
+pub const ACTIVITIES: [&str; 7] = ["upload", "snapshot", "sweep", "compaction", "retention", "rebuild", "read"];
+
+/// Empty on a broker without a bucket.
+#[derive(Debug, Default)]
+pub struct Failures(BTreeMap<Activity, Failure>);
+
+impl Failures {
+    pub fn of(broker: &Broker) -> Failures {
+        Failures(broker.tiering.as_ref().map(|tiering| tiering.status.failures()).unwrap_or_default())
+    }
+
+    /// Why the broker uploads nothing at all.
+    pub fn round(&self) -> Option<&Failure> {
+        self.0.get(&Activity::Round)
+    }
+
+    /// Those of snapshots and sweeps.
+    pub fn maintenance(&self) -> impl Iterator<Item = &Failure> {
+        [Activity::Snapshot, Activity::Sweep].into_iter().filter_map(|activity| self.0.get(&activity))
+    }
+
+    /// `name` is one of [`ACTIVITIES`].
+    pub fn count(&self, name: &str) -> usize {
+        self.0.keys().filter(|activity| name_of(**activity) == name).count()
+    }
+
+    /// The most serious failure of one partition.
+    pub(super) fn of_partition(&self, key: PartitionKey) -> Option<&Failure> {
+        let activities =
+            [Activity::Rebuild, Activity::Upload, Activity::Read, Activity::Compaction, Activity::Retention];
+        activities.into_iter().find_map(|activity| self.0.get(&activity(key)))
+    }
+
+    pub(super) fn has(&self, activity: Activity) -> bool {
+        self.0.contains_key(&activity)
+    }
+
+    /// Whether the bucket responds, but does not have this cluster's claim as its newest.
+    pub(super) fn lacks_claim(&self) -> bool {
+        let Some(failure) = self.round() else { return false };
+        let errors = [
+            TieringError::Unclaimed,
+            TieringError::Foreign(String::new()),
+            TieringError::Superseded,
+            TieringError::AwaitsTakeover,
+        ];
+
+        // A failure keeps only its text, and the first clause of each of these is constant.
+        let matches = |text: String| text.split([',', ';']).next().is_some_and(|it| failure.message.contains(it));
+        errors.iter().map(TieringError::to_string).any(matches)
+    }
+}
+
+fn name_of(activity: Activity) -> &'static str {
+    match activity {
+        Activity::Round | Activity::Upload(_) => "upload",
+        Activity::Snapshot => "snapshot",
+        Activity::Sweep => "sweep",
+        Activity::Compaction(_) => "compaction",
+        Activity::Retention(_) => "retention",
+        Activity::Rebuild(_) => "rebuild",
+        Activity::Read(_) => "read",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use millrace_tiering::Status;
+
+    use super::*;
+
+    #[test]
+    fn a_missing_claim_differs_from_other_failures() {
+        let lacks_claim = |error: TieringError| {
+            let status = Status::default();
+            status.fail(Activity::Round, &error, 0);
+            Failures(status.failures()).lacks_claim()
+        };
+        assert!(lacks_claim(TieringError::Foreign("other".to_owned())));
+        assert!(lacks_claim(TieringError::Superseded));
+        assert!(!lacks_claim(TieringError::Damaged("claims/1".to_owned())));
+    }
+}

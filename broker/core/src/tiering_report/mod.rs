@@ -1,0 +1,9 @@
+//! The state of tiered storage on this broker, for DescribeTiering and the metrics. Nothing here reads the bucket.
+
+mod failures;
+mod reason;
+mod replica;
+
+pub use failures::{ACTIVITIES, Failures};
+pub use reason::Reason;
+pub use replica::{ReplicaReport, describe_replicas};
