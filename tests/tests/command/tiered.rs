@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::time::Duration;
-use std::{fs, io};
+use std::{fs, io, thread};
 
 use anyhow::{Result, ensure};
 use millrace_tests::harness::{Broker, Peer, Spec, console_get, free_port, metrics, proc};
@@ -124,10 +124,16 @@ fn readers_wait_for_a_slow_bucket_and_report_a_broken_one() -> Result<()> {
     ensure!(plan.to_string().contains(r#""begin":0"#), "{plan}");
 
     broker.break_bucket()?;
-    for args in ["consume broken --from begin --follow --idle 0.01", "topic trim broken --before 2023-01-01 --yes"] {
-        let (code, out, err) = cli.run(&format!("{args} --timeout 2"));
-        ensure!(code == 1 && out.is_empty() && err.contains("broken-0 cannot be read"), "{args}: {code} {out}{err}");
-    }
+    let fails = |args: &str| {
+        let (code, out, err) = cli.run(&format!("{args} --timeout 6"));
+        assert!(code == 1 && out.is_empty() && err.contains("broken-0 cannot be read"), "{args}: {code} {out}{err}");
+    };
+    // Both retry until their timeout.
+    thread::scope(|scope| {
+        scope.spawn(|| fails("consume broken --from begin --follow --idle 0.01"));
+        fails("topic trim broken --before 2023-01-01 --yes");
+    });
+
     let page = broker.page("records?name=broken")?;
     ensure!(page.contains("Cannot read partition 0"), "{page}");
     let (_, report, _) = cli.run("doctor");
