@@ -41,8 +41,6 @@ const REPLICA_STATE: i16 = 15;
 const CONSUMER: i32 = -1;
 /// The `isolation_level` value for `read_committed`.
 const READ_COMMITTED: i8 = 1;
-/// How long a front end's fetch waits for the bucket. Its callers take an empty response for the end of a stream.
-const FRONT_END_REMOTE_WAIT: Duration = Duration::from_secs(10);
 
 /// Updates the fetch session in arrival order. The future reads and waits.
 pub fn handle(cx: Cx, request: FetchRequest) -> impl Future<Output = Response<FetchResponse>> + Send + 'static {
@@ -229,8 +227,9 @@ fn limits(cx: &Cx, request: &FetchRequest, replica: i32) -> Limits {
         throttled_bytes: usize::MAX,
         min_bytes: (request.min_bytes.max(0) as usize).min(max_bytes),
         max_wait: Duration::from_millis(request.max_wait_ms.max(0) as u64),
+        // A front end has few large fetches at a time. It waits for the bucket with small ones.
         remote_wait: if cx.claims_front_end() {
-            FRONT_END_REMOTE_WAIT
+            Duration::ZERO
         } else {
             Duration::from_millis(cx.broker.config.current().tiering.fetch_wait_ms)
         },
