@@ -11,4 +11,5 @@ mod lease_tables;
 mod loads;
 mod sdks;
 mod secured;
+mod tiering;
 mod video;

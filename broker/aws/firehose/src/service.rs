@@ -31,7 +31,8 @@ pub struct Firehose {
     pub(crate) buckets: Arc<Buckets>,
     pub(crate) functions: Arc<Invoker>,
     pub(crate) memory: Memory,
-    pub(crate) scans: Semaphore,
+    /// The cluster, for the reads that measure buffers.
+    pub(crate) scans: Cluster,
     pub(crate) conversions: Semaphore,
     pub(crate) queries: QueryPool,
     pub(crate) keys: RwLock<MasterKeys>,
@@ -49,7 +50,7 @@ impl Firehose {
         let memory = Memory::new(settings.memory_bytes);
         let keys = settings.key_file.as_deref().map(MasterKeys::load).transpose();
         let keys = keys.map_err(|why| format!("secrets.keys.location or aws.video.keys.location={why}"))?;
-        let scans = Semaphore::new(MAX_CONCURRENT_SCANS);
+        let scans = cluster.with_read_limit(MAX_CONCURRENT_SCANS);
 
         Ok(Arc::new(Firehose {
             cluster,

@@ -227,22 +227,15 @@ async fn resolve(view: &View, shard: &Shard, start: Start) -> Result<i64, Cluste
     Ok(offset.max(shard.first_offset))
 }
 
-async fn fetch(view: &View, shard: &Shard, mut read: Read) -> Result<Fetched, ClusterError> {
+async fn fetch(view: &View, shard: &Shard, read: Read) -> Result<Fetched, ClusterError> {
     let end = shard.end_offset().unwrap_or(i64::MAX);
     let Some(route) = route(view, shard)?.filter(|_| read.from < end) else {
         return Ok(Fetched::at_end(end));
     };
 
-    match route.read(read).await {
-        // Retention has deleted the offset, or an unclean election has truncated it.
-        Err(ClusterError::OutOfRange) => {
-            let start = route.start().await?;
-            if start <= read.from {
-                return Ok(Fetched::at_end(shard.end_offset().unwrap_or(route.end().await?)));
-            }
-            read.from = start;
-            route.read(read).await
-        }
-        fetched => fetched,
+    match (route.read_retained(read).await?, shard.end_offset()) {
+        (Some(fetched), _) => Ok(fetched),
+        (None, Some(end)) => Ok(Fetched::at_end(end)),
+        (None, None) => route.end().await.map(Fetched::at_end),
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use millrace_aws::cluster::{self, Cluster, ClusterError, Route};
+use millrace_aws::cluster::{self, Cluster, ClusterError, RETENTION_CONFIG, Route};
 use millrace_aws::{Error, Timestamp, Volumes};
 use millrace_aws_model::kinesis::EncryptionType;
 use millrace_http::Budget;
@@ -18,7 +18,6 @@ use crate::stream::{KEY_PREFIX, Shard, ShardId, Stream, document_key};
 use crate::subscriptions::Subscriptions;
 use crate::traffic::{Counters, Traffic};
 
-pub const RETENTION_CONFIG: &str = "retention.ms";
 pub const HOUR_MS: i64 = 3_600_000;
 pub const MAX_RETENTION_HOURS: i64 = 365 * 24;
 

@@ -10,6 +10,7 @@ use millrace_client::leader::{Fetched, Read};
 use millrace_metadata::ErrorCode;
 use millrace_records::BatchBuilder;
 use millrace_security::encryption::Cipher;
+use tokio::time::timeout;
 
 use crate::index::Entry;
 use crate::stream::{View, not_found};
@@ -22,6 +23,8 @@ pub const INDEX_PARTITION: i32 = 1;
 pub const CHUNK_BYTES: usize = 256 << 10;
 /// About 400 entries.
 const PAGE_BYTES: usize = 128 << 10;
+/// How long a tiered stream's last entry may take. An outage of the bucket must not stop uploads.
+const LAST_ENTRY_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone)]
 pub struct Storage {
@@ -104,20 +107,39 @@ impl Storage {
     /// The plaintext of the entry's chunk `index`.
     pub async fn chunk(&self, cipher: &Cipher, entry: &Entry, index: usize) -> Result<Bytes, Error> {
         let damaged = || Error::internal(format!("Fragment {} is damaged, and cannot be decrypted.", entry.number));
-        let from = *entry.chunks.get(index).ok_or_else(damaged)?;
+        let expired = || Error::not_found(format!("Fragment {} has expired.", entry.number)).with_status(404);
+
+        let offset = *entry.chunks.get(index).ok_or_else(damaged)?;
+        let value = self.ciphertext(offset).await?.ok_or_else(expired)?;
+        cipher.decrypt(&chunk_context(entry, index), &value).map(Bytes::from).ok_or_else(damaged)
+    }
+
+    /// Whether a restore has brought back the entry without all its chunks. The partitions are uploaded separately.
+    pub async fn is_lost(&self, cipher: &Cipher, entry: &Entry) -> Result<bool, Error> {
+        let claim = self.cluster.image().tiering().claim();
+        let is_restored = claim.is_some_and(|claim| claim.is_rolled_back || claim.generation.incarnation > 0);
+        let Some(offset) = entry.chunks.last().filter(|_| is_restored) else { return Ok(false) };
+
+        // A later upload may have taken the offset.
+        let context = chunk_context(entry, entry.chunks.len() - 1);
+        Ok(self.ciphertext(*offset).await?.is_none_or(|value| cipher.decrypt(&context, &value).is_none()))
+    }
+
+    /// `None` if the media partition no longer has the offset.
+    async fn ciphertext(&self, from: i64) -> Result<Option<Bytes>, Error> {
         let read = |route: Route| async move {
-            // A new leader's high watermark can lag.
-            let lags = || ClusterError::Retriable("the leader has not committed the fragment".to_owned());
             match route.read(Read { from, max_bytes: 1, wait: Duration::ZERO }).await {
-                Ok(fetched) => fetched.records.into_iter().next().map(Some).ok_or_else(lags),
+                // A new leader's high watermark can lag.
+                Ok(fetched) if fetched.next_offset == from && route.log_end().await? > from => {
+                    Err(ClusterError::Retriable("the leader has not committed the fragment".to_owned()))
+                }
+                Ok(fetched) => Ok(fetched.records.into_iter().find(|record| record.offset == from)),
                 Err(ClusterError::OutOfRange) => Ok(None),
                 Err(error) => Err(error),
             }
         };
 
-        let expired = || Error::not_found(format!("Fragment {} has expired.", entry.number)).with_status(404);
-        let value = self.request(MEDIA_PARTITION, read).await?.ok_or_else(expired)?.value.unwrap_or_default();
-        cipher.decrypt(&chunk_context(entry, index), &value).map(Bytes::from).ok_or_else(damaged)
+        Ok(self.request(MEDIA_PARTITION, read).await?.map(|record| record.value.unwrap_or_default()))
     }
 
     /// The entries from offset `from` on. Waits up to `wait` if there is none.
@@ -133,12 +155,9 @@ impl Storage {
 
     async fn read_index(&self, read: Read) -> Result<Page, Error> {
         let fetch = |route: Route| async move {
-            match route.read(read).await {
-                Err(ClusterError::OutOfRange) => match route.start().await? {
-                    start if start > read.from => route.read(Read { from: start, ..read }).await,
-                    _ => route.end().await.map(Fetched::at_end),
-                },
-                result => result,
+            match route.read_retained(read).await? {
+                Some(fetched) => Ok(fetched),
+                None => route.end().await.map(Fetched::at_end),
             }
         };
 
@@ -159,8 +178,24 @@ impl Storage {
         self.request(INDEX_PARTITION, |route| async move { route.end().await }).await
     }
 
-    pub async fn last_entry(&self) -> Result<Option<Entry>, Error> {
-        self.entry(self.end().await? - 1).await
+    /// The entry before `end`, for uploads and live readers. `None` also if the bucket does not return it promptly.
+    pub async fn last_entry(&self, end: i64) -> Result<Option<Entry>, Error> {
+        if !self.is_tiered() {
+            return self.entry(end - 1).await;
+        }
+        timeout(LAST_ENTRY_TIMEOUT, self.entry(end - 1)).await.unwrap_or(Ok(None))
+    }
+
+    /// The entry that a new upload follows on the timeline.
+    pub async fn predecessor(&self) -> Result<Option<Entry>, Error> {
+        let end = self.end().await?;
+        // No entry has more discontinuities than predecessors, so playlists show one here.
+        let unknown = (end > 0 && self.is_tiered()).then(|| Entry { discontinuities: end, ..Entry::default() });
+        Ok(self.last_entry(end).await?.or(unknown))
+    }
+
+    fn is_tiered(&self) -> bool {
+        self.cluster.image().is_tiered(&self.view.topic.name)
     }
 
     /// The offset of the first retained entry with this server timestamp or a later one, or else the end.

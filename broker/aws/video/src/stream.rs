@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use millrace_aws::cluster::{self, ClusterError};
+use millrace_aws::cluster::{self, ClusterError, RETENTION_CONFIG};
 use millrace_aws::tags::Tags;
 use millrace_aws::{Error, Timestamp};
 use millrace_metadata::command::DocumentChange;
@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::keys::DataKey;
 
-pub const RETENTION_CONFIG: &str = "retention.ms";
 pub const MAX_RETENTION_HOURS: i64 = 10 * 365 * 24;
 const HOUR_MS: i64 = 3_600_000;
 /// What a stream without retention keeps.

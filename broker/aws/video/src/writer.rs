@@ -65,7 +65,7 @@ fn storage_failure(error: Error) -> MediaError {
 impl Writer {
     pub async fn new(stream: OpenStream, ingest: Ingest, acks: mpsc::Sender<Bytes>) -> Result<Writer, Error> {
         let producer_id = i64::from_be_bytes(random()?) & i64::MAX | MIN_PRODUCER_ID;
-        let previous = stream.storage.last_entry().await?.map(|entry| (entry, false));
+        let previous = stream.storage.predecessor().await?.map(|entry| (entry, false));
         Ok(Writer {
             stream,
             ingest,

@@ -10,6 +10,7 @@ use millrace_aws::cluster::Node;
 use millrace_client::transport::{Connector, Stream};
 use millrace_client::{ClientConfig, Connection};
 use millrace_core::{Broker, peers};
+use millrace_metadata::config::BrokerDefaults;
 use millrace_metadata::names::FRONT_END_CLIENT_ID;
 use millrace_metadata::{ApiError, Command, Image, NodeId, Reply};
 use millrace_net::Server;
@@ -87,5 +88,13 @@ impl Node for LocalNode {
             let peer = image.broker(id).ok_or_else(|| format!("broker {id} is not registered"))?;
             peers::connect(peer, FRONT_END_CLIENT_ID.to_owned(), &config, &self.broker.tls).await
         })
+    }
+
+    fn tiers_streams(&self) -> bool {
+        self.broker.config.current().aws.tiers_streams
+    }
+
+    fn topic_defaults(&self) -> BrokerDefaults {
+        self.broker.config.current().topic_defaults.clone()
     }
 }

@@ -52,7 +52,7 @@ impl Scanner {
 
     /// Reads until there is enough for a plan or nothing more. A partition that fails does not stop the others.
     pub async fn scan(&mut self, firehose: &Firehose, stream: &DeliveryStream, limits: Limits) -> Result<(), Failure> {
-        let topic = source_of(&firehose.cluster, stream)?;
+        let topic = source_of(&firehose.scans, stream)?;
         let queued: BTreeSet<i32> = self.queue.iter().copied().collect();
         self.queue.extend(topic.partitions().filter(|partition| !queued.contains(partition)));
 
@@ -60,7 +60,6 @@ impl Scanner {
         while self.plan_length() == self.cutter.full.len()
             && let Some(partition) = self.queue.pop_front()
         {
-            let _permit = firehose.scans.acquire().await;
             match self.read(&topic, stream, partition, limits).await {
                 Ok(()) => _ = self.failing_since.remove(&partition),
                 Err(ClusterError::OutOfRange) => result = self.reset(&topic, partition).await,
@@ -74,11 +73,10 @@ impl Scanner {
 
     /// Continues a backlog. It leaves a partition that fails to [`Scanner::scan`], which reports that.
     pub async fn scan_ahead(&mut self, firehose: &Firehose, stream: &DeliveryStream, limits: Limits) {
-        let Ok(topic) = source_of(&firehose.cluster, stream) else { return };
+        let Ok(topic) = source_of(&firehose.scans, stream) else { return };
         while self.plan_length() == self.cutter.full.len()
             && let Some(partition) = self.queue.pop_front()
         {
-            let _permit = firehose.scans.acquire().await;
             if self.read(&topic, stream, partition, limits).await.is_err() {
                 return self.queue.push_front(partition);
             }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use millrace_aws::cluster::{Cluster, ClusterError};
 use millrace_client::leader::{Fetched, Read};
-use millrace_delivery::failure::Failure;
+use millrace_delivery::failure::{Code, Failure};
 use millrace_delivery::kpl::{self, UserRecord};
 use millrace_delivery::topic::{Topic, expired};
 
@@ -24,11 +24,23 @@ pub fn read_from(from: i64) -> Read {
     Read { from, max_bytes: READ_BYTES, wait: Duration::ZERO }
 }
 
-/// Drops the offsets that were deleted from the buffers.
-pub async fn trim(topic: &Topic, buffers: &mut [Buffer]) -> Result<(), ClusterError> {
+/// Drops the offsets that were deleted from the buffers. Returns whether there were any.
+pub async fn trim(topic: &Topic, buffers: &mut [Buffer]) -> Result<bool, ClusterError> {
+    let mut is_trimmed = false;
     for range in buffers.iter_mut().flat_map(|buffer| &mut buffer.ranges) {
         let start = topic.request(range.partition, |route| async move { route.start().await }).await?;
-        range.from = start.clamp(range.from, range.to);
+        let from = start.clamp(range.from, range.to);
+        is_trimmed |= from > range.from;
+        range.from = from;
+    }
+    Ok(is_trimmed)
+}
+
+/// Reads the buffers of a tiered topic and drops their records, to learn whether the bucket returns them.
+pub async fn check_bucket(topic: &Topic, buffers: &[Buffer]) -> Result<(), Failure> {
+    if topic.cluster.image().is_tiered(&topic.image()?.name) {
+        let mut reader = RangeReader::new(topic, buffers);
+        while reader.next().await?.is_some() {}
     }
     Ok(())
 }
@@ -62,6 +74,7 @@ impl<'a> RangeReader<'a> {
         };
         let Fetched { mut records, next_offset, .. } = match topic.cluster.retry(read).await {
             Err(ClusterError::OutOfRange) => return Err(expired(partition, from)),
+            Err(error @ ClusterError::Retriable(_)) => return Err(Failure::new(Code::SourceUnavailable, error)),
             fetched => fetched?,
         };
         records.retain(|record| record.offset < to);

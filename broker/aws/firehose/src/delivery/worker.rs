@@ -15,7 +15,7 @@ use super::attempt::{Attempt, Tasks};
 use super::buffering::Limits;
 use super::retention::{Retention, delete_before};
 use super::scanner::Scanner;
-use super::source::{source_of, trim};
+use super::source::{check_bucket, source_of, trim};
 use super::staging::stage;
 use crate::config::pipeline::{Pipeline, Target};
 use crate::documents::{Buffer, DeliveryStream, Plan, Progress, STREAMS, SourceKind, Staged};
@@ -106,6 +106,10 @@ impl Worker {
 
     async fn step(&mut self) -> Result<(), Stop> {
         let configuration = self.configuration()?;
+        if self.progress.error.as_ref().is_some_and(|error| error.code == Code::SourceUnavailable) {
+            self.check_source(&configuration.stream).await?;
+        }
+
         if self.progress.plan.is_some() {
             self.deliver(&configuration).await
         } else if !self.due.is_empty() {
@@ -113,6 +117,19 @@ impl Worker {
         } else {
             self.scan(&configuration).await
         }
+    }
+
+    /// A retry that waited for the bucket would hold memory that other deliveries need.
+    async fn check_source(&mut self, stream: &DeliveryStream) -> Result<(), Failure> {
+        let buffers = match &self.progress.plan {
+            Some(plan) if plan.staged.is_some() => return Ok(()),
+            Some(plan) => &plan.source,
+            None => &self.due,
+        };
+        if buffers.is_empty() {
+            return Ok(());
+        }
+        check_bucket(&source_of(&self.firehose.scans, stream)?, buffers).await
     }
 
     fn configuration(&mut self) -> Result<Arc<Configuration>, Stop> {
@@ -265,11 +282,17 @@ impl Worker {
         trim(&source, &mut self.due).await?;
         let Some(mut plan) = self.progress.plan.clone() else { return Ok(()) };
 
-        trim(&source, &mut plan.source).await?;
+        let is_source_trimmed = trim(&source, &mut plan.source).await?;
         if let Some(staged) = &mut plan.staged
             && let Some(topic) = self.staging_topic(staged)
+            && trim(&topic, &mut staged.buffers).await?
+            && !is_source_trimmed
         {
-            trim(&topic, &mut staged.buffers).await?;
+            // A restore from the bucket empties the staging topic, but a tiered source still has the records.
+            self.progress.plan = None;
+            self.due = plan.source;
+            self.setback = None;
+            return self.save().await;
         }
 
         // A former owner also finds its records deleted. It fails to store the shorter plan.

@@ -4,20 +4,17 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use millrace_aws::cluster::ClusterError;
 use millrace_aws::{Call, Empty, Error, Response};
 use millrace_aws_model::kinesis::{
     EnableEnhancedMonitoringInput, EnhancedMonitoringOutput, IncreaseStreamRetentionPeriodInput, MetricsName,
     StreamMode, UpdateMaxRecordSizeInput, UpdateStreamModeInput,
 };
 use millrace_aws_model::required;
-use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind};
-use millrace_metadata::{Command, ConfigResource, Reply};
 use millrace_security::Operation;
 
 use super::names::{StreamRef, stream_arn};
 use super::shapes;
-use crate::service::{HOUR_MS, Kinesis, MAX_RETENTION_HOURS, RETENTION_CONFIG};
+use crate::service::{HOUR_MS, Kinesis, MAX_RETENTION_HOURS};
 use crate::stream::Stream;
 
 const MIN_RETENTION_HOURS: i64 = 24;
@@ -49,19 +46,7 @@ async fn set_retention(kinesis: &Kinesis, mut call: Call, refused: Ordering, ins
         )));
     }
 
-    let op = ConfigOp {
-        key: RETENTION_CONFIG.to_owned(),
-        op: ConfigOpKind::Set,
-        value: Some((hours * HOUR_MS).to_string()),
-    };
-    let changes = vec![ConfigChange { resource: ConfigResource::topic(name), ops: vec![op], replace: false }];
-    if let Reply::AlterConfigs(results) =
-        kinesis.cluster.submit(Command::AlterConfigs { changes, validate_only: false }).await?
-    {
-        for (_, result) in results {
-            result.map_err(ClusterError::from)?;
-        }
-    }
+    kinesis.cluster.set_retention(name, hours * HOUR_MS).await?;
     call.reply(&Empty {})
 }
 

@@ -20,7 +20,7 @@ use super::names::{self, StreamRef, stream_arn};
 use super::shapes;
 use crate::plan;
 use crate::reader::hash_key;
-use crate::service::{HOUR_MS, Kinesis, RETENTION_CONFIG, View};
+use crate::service::{HOUR_MS, Kinesis, View};
 use crate::stream::{DEFAULT_MAX_RECORD_KIB, MAX_RECORD_BYTES, MAX_SHARDS, ShardId, Stream, document_key};
 
 const ON_DEMAND_SHARDS: usize = 4;
@@ -72,17 +72,15 @@ pub async fn create(kinesis: Arc<Kinesis>, mut call: Call) -> Result<Response, E
     call.charge_partitions(layout.shards.len())?;
 
     // One batch holds a whole call, with the overhead of its records.
-    let retention = (24 * HOUR_MS).to_string();
     let max_batch = (MAX_RECORD_BYTES + (64 << 10)).to_string();
     let configs = [
         ("cleanup.policy", "delete"),
         ("max.message.bytes", &max_batch),
         ("message.timestamp.type", "LogAppendTime"),
         ("retention.bytes", "-1"),
-        (RETENTION_CONFIG, &retention),
     ];
 
-    let create_topic = Some(kinesis.cluster.new_topic(&name, layout.partitions, &configs));
+    let create_topic = Some(kinesis.cluster.new_stream_topic(&name, layout.partitions, &configs, 24 * HOUR_MS).await?);
     let change =
         DocumentChange { create_topic, layout: Some(layout), ..cluster::put(&document_key(&name), ABSENT, &stream)? };
     match kinesis.cluster.alter(vec![change]).await {

@@ -7,6 +7,7 @@ mod error;
 mod groups;
 mod pool;
 mod route;
+mod streams;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use std::time::Duration;
 use millrace_metadata::command::{DocumentChange, NewTopic};
 use millrace_metadata::operation::ReplicaLocation;
 use millrace_metadata::{Command, Image, NodeId, Reply, TopicImage};
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout};
 
 pub use self::documents::{delete, load, parse, put};
@@ -22,8 +23,9 @@ pub use self::error::ClusterError;
 pub use self::pool::Node;
 use self::pool::Pool;
 pub use self::route::Route;
+pub use self::streams::RETENTION_CONFIG;
 
-/// How long a request waits for a leader election or for resharding. SDKs time out after 30 s or more.
+/// How long a request waits for a leader election, for resharding or for the bucket. SDKs time out after 30 s or more.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
 const RETRY_BACKOFF: Duration = Duration::from_millis(25);
 /// Without a controller, requests are served from the local metadata after this long.
@@ -35,11 +37,24 @@ pub struct Cluster {
     images: watch::Receiver<Arc<Image>>,
     pool: Arc<Pool>,
     replication_factor: usize,
+    read_limit: Option<Arc<Semaphore>>,
 }
 
 impl Cluster {
     pub fn new(node: Arc<dyn Node>, replication_factor: usize) -> Cluster {
-        Cluster { images: node.images(), pool: Arc::new(Pool::new(node.clone())), node, replication_factor }
+        Cluster {
+            images: node.images(),
+            pool: Arc::new(Pool::new(node.clone())),
+            node,
+            replication_factor,
+            read_limit: None,
+        }
+    }
+
+    /// A handle that, with its clones, has at most `reads` large responses in flight. Waits for the bucket do not count.
+    #[must_use]
+    pub fn with_read_limit(&self, reads: usize) -> Cluster {
+        Cluster { read_limit: Some(Arc::new(Semaphore::new(reads))), ..self.clone() }
     }
 
     /// This broker.
@@ -92,7 +107,7 @@ impl Cluster {
 
     /// The partition's leader according to `topic`.
     pub fn route(&self, topic: &Arc<TopicImage>, partition: i32) -> Route {
-        Route { pool: self.pool.clone(), topic: topic.clone(), partition }
+        Route { pool: self.pool.clone(), read_limit: self.read_limit.clone(), topic: topic.clone(), partition }
     }
 
     /// Starts the retries of one request.

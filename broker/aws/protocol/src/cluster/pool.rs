@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use millrace_client::Connection;
+use millrace_metadata::config::BrokerDefaults;
 use millrace_metadata::{ApiError, Command, Image, NodeId, Reply};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -31,6 +32,16 @@ pub trait Node: Send + Sync {
 
     /// Connects to a broker, which may be this one, with the client id of front ends.
     fn connect(&self, broker: NodeId) -> BoxFuture<'_, Result<Connection, String>>;
+
+    /// The current `aws.remote.storage.enable`.
+    fn tiers_streams(&self) -> bool {
+        false
+    }
+
+    /// The settings of a topic without overrides.
+    fn topic_defaults(&self) -> BrokerDefaults {
+        BrokerDefaults::default()
+    }
 }
 
 struct Idle {

@@ -1,4 +1,4 @@
-//! Requests to a partition's leader. None is retried.
+//! Requests to a partition's leader. None is retried after an error.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,17 +7,28 @@ use bytes::BytesMut;
 use futures::future::BoxFuture;
 use millrace_client::leader::{Fetched, Leader, Produced, Read};
 use millrace_metadata::limits::FRONT_END_WAITING_FETCH_BYTES;
-use millrace_metadata::{Image, TopicImage};
+use millrace_metadata::{ErrorCode, Image, TopicImage};
 use millrace_wire::extensions::{LeaseTablesRequest, LeaseTablesResponse};
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
 
 use super::error::ClusterError;
 use super::pool::Pool;
+
+/// A read waits this often for records that the leader is loading from the bucket, and this long each time.
+const MAX_LOAD_WAITS: usize = 5;
+const LOAD_WAIT: Duration = Duration::from_secs(1);
+/// For a lookup by time, which may read the bucket. It is below the request timeout of 30 s.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(20);
+/// A disk or a bucket does not recover as fast as a leader changes.
+const STORAGE_BACKOFF: Duration = Duration::from_millis(500);
 
 /// A partition, with its leader and leader epoch as of one image. Once either changes, requests are
 /// [`ClusterError::Retriable`] and need a new route.
 #[derive(Clone)]
 pub struct Route {
     pub(super) pool: Arc<Pool>,
+    pub(super) read_limit: Option<Arc<Semaphore>>,
     pub(super) topic: Arc<TopicImage>,
     pub(super) partition: i32,
 }
@@ -33,31 +44,102 @@ impl Route {
     }
 
     /// `read.wait` must be well below the request timeout of 30 s.
+    ///
+    /// Records that the bucket does not return in time are [`ClusterError::Retriable`], and never an empty result.
     pub async fn read(&self, read: Read) -> Result<Fetched, ClusterError> {
-        // A read that waits would hold a permit for seconds. It is small instead.
+        let mut wait = read.wait;
+        for _ in 0..=MAX_LOAD_WAITS {
+            let fetched = self.read_once(Read { wait, ..read }).await?;
+            if !is_withheld(&fetched, read) || !self.is_tiered() {
+                return Ok(fetched);
+            }
+            wait = LOAD_WAIT;
+        }
+        Err(self.slow_bucket())
+    }
+
+    /// As [`Route::read`], but from the log start offset if retention has deleted `read.from`. `None` if the offset is
+    /// beyond the end, because an unclean election has truncated the log.
+    pub async fn read_retained(&self, read: Read) -> Result<Option<Fetched>, ClusterError> {
+        match self.read(read).await {
+            Err(ClusterError::OutOfRange) => {}
+            result => return result.map(Some),
+        }
+
+        let from = self.start().await?.max(read.from);
+        if from == read.from && from > self.end().await? {
+            return Ok(None);
+        }
+        match self.read(Read { from, ..read }).await {
+            Err(ClusterError::OutOfRange) => Err(ClusterError::Retriable(format!("offset {from} has just expired"))),
+            result => result.map(Some),
+        }
+    }
+
+    async fn read_once(&self, read: Read) -> Result<Fetched, ClusterError> {
+        // A read that waits, for a new record or for the bucket, would hold a permit for seconds. It is small instead.
         if !read.wait.is_zero() {
-            let fetched =
-                self.fetch(Read { max_bytes: read.max_bytes.min(FRONT_END_WAITING_FETCH_BYTES), ..read }).await?;
-            let is_batch_withheld = fetched.next_offset == read.from && read.from < fetched.end_offset;
-            if !is_batch_withheld {
+            let small = Read { max_bytes: read.max_bytes.min(FRONT_END_WAITING_FETCH_BYTES), ..read };
+            let fetched = self.check_storage(self.fetch(small).await?).await?;
+            if !is_withheld(&fetched, read) {
                 return Ok(fetched);
             }
         }
 
-        let _permit = match self.topic.partition(self.partition) {
+        let own_permit = match &self.read_limit {
+            Some(limit) => limit.acquire().await.ok(),
+            None => None,
+        };
+        let permit = match self.topic.partition(self.partition) {
             Some(state) => self.pool.admit_read(state.leader).await,
             None => None,
         };
-        self.fetch(Read { wait: Duration::ZERO, ..read }).await
+        let response = self.fetch(Read { wait: Duration::ZERO, ..read }).await?;
+
+        drop(permit);
+        drop(own_permit);
+        self.check_storage(response).await
     }
 
-    async fn fetch(&self, read: Read) -> Result<Fetched, ClusterError> {
-        Ok(self.send(ClusterError::Retriable, |leader| Box::pin(leader.fetch(read))).await??)
+    async fn fetch(&self, read: Read) -> Result<Result<Fetched, millrace_client::Error>, ClusterError> {
+        self.send(ClusterError::Retriable, |leader| Box::pin(leader.fetch(read))).await
     }
 
     /// See [`Leader::offset_at`].
     pub async fn offset_at(&self, timestamp: i64) -> Result<Option<i64>, ClusterError> {
-        Ok(self.send(ClusterError::Retriable, |leader| Box::pin(leader.offset_at(timestamp))).await??)
+        let sent = self.send(ClusterError::Retriable, |leader| Box::pin(leader.offset_at(timestamp)));
+        let response = if timestamp >= 0 && self.is_tiered() {
+            timeout(LOOKUP_TIMEOUT, sent).await.map_err(|_| self.slow_bucket())?
+        } else {
+            sent.await
+        };
+        self.check_storage(response?).await
+    }
+
+    fn is_tiered(&self) -> bool {
+        self.pool.node.images().borrow().is_tiered(&self.topic.name)
+    }
+
+    fn slow_bucket(&self) -> ClusterError {
+        ClusterError::Retriable(format!(
+            "tiered storage has not returned the records of {}-{} in time; retry",
+            self.topic.name, self.partition
+        ))
+    }
+
+    /// Names the bucket in the errors that it causes, and delays their retry.
+    async fn check_storage<T>(&self, response: Result<T, millrace_client::Error>) -> Result<T, ClusterError> {
+        match response.as_ref().err().and_then(millrace_client::Error::code) {
+            Some(ErrorCode::RequestTimedOut) if self.is_tiered() => Err(self.slow_bucket()),
+            Some(ErrorCode::KafkaStorageError) if self.is_tiered() => {
+                sleep(STORAGE_BACKOFF).await;
+                Err(ClusterError::Retriable(format!(
+                    "the leader of {}-{} cannot read tiered storage or its disk; retry, and run `millrace doctor`",
+                    self.topic.name, self.partition
+                )))
+            }
+            _ => Ok(response?),
+        }
     }
 
     /// The log start offset.
@@ -117,4 +199,9 @@ impl Route {
         self.pool.give_back(broker.id, broker.epoch, connection);
         Ok(response)
     }
+}
+
+/// Whether the leader has a next batch and did not return it: it is too large, or is being loaded from the bucket.
+fn is_withheld(fetched: &Fetched, read: Read) -> bool {
+    fetched.next_offset == read.from && read.from < fetched.end_offset
 }

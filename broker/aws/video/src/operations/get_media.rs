@@ -60,7 +60,7 @@ async fn start_offset(selector: StartSelector, storage: &Storage) -> Result<i64,
         StartSelectorType::Now => {
             let end = storage.end().await?;
             let is_live = |latest: Entry| latest.is_recent(IDLE_TIMEOUT.as_millis() as i64);
-            return Ok(end - i64::from(storage.entry(end - 1).await?.is_some_and(is_live)));
+            return Ok(end - i64::from(storage.last_entry(end).await?.is_some_and(is_live)));
         }
         StartSelectorType::FragmentNumber => required("afterFragmentNumber", selector.after_fragment_number)?,
         StartSelectorType::ContinuationToken => required("continuationToken", selector.continuation_token)?,
@@ -87,6 +87,12 @@ async fn next_entries(storage: &Storage, offset: &mut i64) -> Result<Option<Vec<
     Ok(None)
 }
 
+/// A fragment that cannot be sent whole would abort every response that reaches it.
+async fn unless_lost(stream: OpenStream, entry: Entry) -> Result<Option<Entry>, Error> {
+    let is_lost = stream.storage.is_lost(&stream.cipher, &entry).await?;
+    Ok((!is_lost).then_some(entry))
+}
+
 pub async fn get_media(video: Arc<Video>, mut call: Call) -> Result<Response, Error> {
     let input: GetMediaInput = call.decode()?;
     let target = StreamRef::new(&input.stream_name, &input.stream_arn);
@@ -97,7 +103,12 @@ pub async fn get_media(video: Arc<Video>, mut call: Call) -> Result<Response, Er
         let entries = next_entries(&storage, &mut offset).await?;
         Ok::<_, Error>(entries.map(|entries| (stream::iter(entries).map(Ok::<_, Error>), (storage, offset))))
     });
-    let entries = pages.try_flatten().take_until(video.stop.clone().cancelled_owned());
+    let complete = {
+        let stream = stream.clone();
+        pages.try_flatten().try_filter_map(move |entry| unless_lost(stream.clone(), entry))
+    };
+
+    let entries = complete.take_until(video.stop.clone().cancelled_owned());
     let fragments = entries.and_then(move |entry| {
         let _held = &permit;
         // A response can outlast its user's permission.
@@ -115,7 +126,8 @@ pub async fn for_fragment_list(video: Arc<Video>, mut call: Call) -> Result<Resp
     let mut entries = Vec::new();
     for number in &input.fragments {
         let missing = || Error::not_found(format!("The stream has no fragment {number}.")).with_status(404);
-        entries.push(stream.storage.by_number(parse_number(number)?).await?.ok_or_else(missing)?);
+        let entry = stream.storage.by_number(parse_number(number)?).await?.ok_or_else(missing)?;
+        entries.push(unless_lost(stream.clone(), entry).await?.ok_or_else(missing)?);
     }
 
     let media = stream::iter(entries).flat_map(move |entry| {

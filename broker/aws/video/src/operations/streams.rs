@@ -21,7 +21,7 @@ use super::shapes::{data_endpoint, new_version, next_version, random_id};
 use crate::keys::{self, DataKey};
 use crate::service::Video;
 use crate::storage::{CHUNK_BYTES, PARTITIONS};
-use crate::stream::{RETENTION_CONFIG, Stream, View, acl_topic, document_key, resource, retention_ms};
+use crate::stream::{Stream, View, acl_topic, document_key, resource, retention_ms};
 
 const DEFAULT_KEY_ALIAS: &str = "alias/aws/kinesisvideo";
 const MAX_PAGE: usize = 10_000;
@@ -46,9 +46,9 @@ fn foreign_key_id(video: &Video, requested: Option<String>) -> Result<Option<Str
 }
 
 /// The suffix separates long names, names that differ only in `.` and `_`, and successive streams of one name.
-fn new_topic(video: &Video, name: &str, retention_hours: i64) -> NewTopic {
-    let [retention, max_batch, unlimited] =
-        [retention_ms(retention_hours), 2 * CHUNK_BYTES as i64, i64::MAX].map(|it| it.to_string());
+async fn new_topic(video: &Video, name: &str, retention_hours: i64) -> Result<NewTopic, ClusterError> {
+    let max_batch = (2 * CHUNK_BYTES).to_string();
+    let unlimited = i64::MAX.to_string();
     let configs = [
         ("cleanup.policy", "delete"),
         ("compression.type", "producer"),
@@ -57,10 +57,10 @@ fn new_topic(video: &Video, name: &str, retention_hours: i64) -> NewTopic {
         ("message.timestamp.before.max.ms", &unlimited),
         ("message.timestamp.type", "CreateTime"),
         ("retention.bytes", "-1"),
-        (RETENTION_CONFIG, &retention),
     ];
 
-    video.cluster.new_topic(&format!("{:.240}.{}", acl_topic(name), random_id(VIDEO_ID_CHARS)), PARTITIONS, &configs)
+    let topic = format!("{:.240}.{}", acl_topic(name), random_id(VIDEO_ID_CHARS));
+    video.cluster.new_stream_topic(&topic, PARTITIONS, &configs, retention_ms(retention_hours)).await
 }
 
 pub async fn create(video: Arc<Video>, mut call: Call) -> Result<Response, Error> {
@@ -92,7 +92,7 @@ pub async fn create(video: Arc<Video>, mut call: Call) -> Result<Response, Error
     tags::add(&mut stream.tags, input.tags.unwrap_or_default())?;
     call.charge_partitions(PARTITIONS as usize)?;
 
-    let create_topic = Some(new_topic(&video, name, hours));
+    let create_topic = Some(new_topic(&video, name, hours).await?);
     match video
         .cluster
         .alter(vec![DocumentChange { create_topic, ..cluster::put(&document_key(name), ABSENT, &stream)? }])
