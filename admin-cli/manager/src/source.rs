@@ -3,13 +3,12 @@
 use std::fmt;
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use futures::StreamExt;
 use md5::{Digest, Md5};
 use millrace_files::Replacement;
-use object_store::aws::{AmazonS3, AmazonS3Builder};
-use object_store::{ClientOptions, GetOptions, ObjectStore, RetryConfig};
+use object_store::aws::AmazonS3;
+use object_store::{GetOptions, ObjectStore};
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Context, Error, Result};
@@ -19,8 +18,6 @@ use crate::files;
 pub const MAX_FILE_BYTES: u64 = 1 << 30;
 /// In place of a bucket's ARN, this prefix and a directory name files on the manager's machine.
 const LOCAL: &str = "file://";
-const READ_TIMEOUT: Duration = Duration::from_secs(30);
-const MAX_RETRIES: usize = 3;
 const CHUNK_BYTES: usize = 1 << 20;
 
 /// Where a file is.
@@ -118,16 +115,8 @@ fn s3(bucket: &str) -> Result<AmazonS3, String> {
         return Err("start the manager with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY set".to_owned());
     };
 
-    crate::http::install_crypto_provider();
     let region = variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION"));
-    let options = ClientOptions::new().with_timeout_disabled().with_read_timeout(READ_TIMEOUT).with_allow_http(true);
-    let mut builder = AmazonS3Builder::new()
-        .with_bucket_name(bucket)
-        .with_region(region.as_deref().unwrap_or("us-east-1"))
-        .with_access_key_id(id)
-        .with_secret_access_key(secret)
-        .with_client_options(options)
-        .with_retry(RetryConfig { max_retries: MAX_RETRIES, ..RetryConfig::default() });
+    let mut builder = crate::http::s3(bucket, region.as_deref()).with_access_key_id(id).with_secret_access_key(secret);
 
     if let Some(token) = variable("AWS_SESSION_TOKEN") {
         builder = builder.with_token(token);

@@ -51,6 +51,16 @@ fn two_brokers_survive_the_loss_of_either() -> Result<()> {
 }
 
 #[test]
+fn a_tiered_cluster_owns_its_prefix() -> Result<()> {
+    Machine::isolated()?.python("tiering", "created")
+}
+
+#[test]
+fn a_local_cluster_becomes_tiered() -> Result<()> {
+    Machine::isolated()?.python("tiering", "updated")
+}
+
+#[test]
 fn commands_need_no_running_manager() -> Result<()> {
     Machine::isolated()?.python("clusters", "commands")
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use millrace_admin::features::Levels;
 use millrace_client::admin::scram::ScramCredentials;
 use millrace_client::{Client, ClientConfig, Error as ClientError, Security, check, name_of, str_bytes};
 use millrace_metadata::ErrorCode;
@@ -61,6 +62,12 @@ impl Admin {
     pub async fn missing_broker(&self, ids: &[i32]) -> Result<Option<i32>> {
         let known = self.0.brokers().await?;
         Ok(ids.iter().copied().find(|id| known.iter().all(|broker| broker.id != *id)))
+    }
+
+    /// The finalized level of a feature.
+    pub async fn level(&self, feature: &str) -> Result<i16> {
+        let levels = Levels::fetch(&*self.0.any_broker().await?).await.context("failed to read the feature levels")?;
+        Ok(levels.finalized(feature))
     }
 
     /// Describes a replica that is out of sync, on any broker but `except`.

@@ -34,6 +34,8 @@ pub struct Broker<'a> {
     pub dir: &'a Path,
     pub cluster_arn: &'a str,
     pub keys: &'a Path,
+    /// The directory of tiered storage, if it is one.
+    pub bucket_dir: Option<&'a Path>,
     pub http_address: &'a str,
     pub instance_bytes: u64,
 }
@@ -55,17 +57,15 @@ impl Driver {
             return Launch { env, ..Launch::new(program()).args([settings]) };
         };
 
-        let mount = |path: &Path, options: &str| {
-            let dir = path.parent().unwrap_or(path).display().to_string().replace('"', "\"\"");
-            format!(r#"--mount=type=bind,"source={dir}","target={dir}"{options}"#)
-        };
+        let mount_parent = |path: &Path, options: &str| mount(path.parent().unwrap_or(path), options);
         let user = format!("--user={}:{}", rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw());
 
         let launch = Launch::new("docker")
             .args(["run", "--name", broker.name, "--rm", "--network=host", "--no-healthcheck", "--log-driver=none"])
             .args(["--pull=never", "--cap-drop=ALL", "--security-opt=no-new-privileges", "--entrypoint", PROGRAM])
             // The key file's directory is mounted, because a mounted file would not follow a replacement.
-            .args([user, mount(broker.keys, ",readonly"), mount(broker.dir, "")])
+            .args([user, mount_parent(broker.keys, ",readonly"), mount_parent(broker.dir, "")])
+            .args(broker.bucket_dir.map(|dir| mount(dir, "")))
             .args([format!("--memory={}", broker.instance_bytes), format!("--workdir={}", broker.dir.display())])
             // The image's own value would override the settings file.
             .args([format!("--env=KAFKA_HTTP_LISTENERS={}", broker.http_address)])
@@ -98,6 +98,12 @@ impl Driver {
         })
         .await
     }
+}
+
+/// The argument of `docker run` that mounts a directory at its own path.
+fn mount(dir: &Path, options: &str) -> String {
+    let dir = dir.display().to_string().replace('"', "\"\"");
+    format!(r#"--mount=type=bind,"source={dir}","target={dir}"{options}"#)
 }
 
 /// The broker beside this program, or else on `PATH`.

@@ -3,6 +3,7 @@
 mod admin;
 pub mod api;
 mod aws_secrets;
+mod bucket;
 mod certificates;
 mod configuration;
 mod connectivity;

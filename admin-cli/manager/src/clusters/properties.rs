@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::bucket::{self, Bucket};
 use super::certificates::{CA, NODE, NODE_CA, SERVER, node_name};
 use super::record::{Cluster, Node};
 use super::spec::{GIB, Listener, Spec};
@@ -43,6 +44,8 @@ pub struct Files<'a> {
     pub dir: &'a Path,
     /// The access key file.
     pub keys: &'a Path,
+    /// Set for a broker of a tiered cluster.
+    pub bucket: Option<&'a Bucket>,
 }
 
 /// A node's `server.properties`. It overrides the `operator`'s settings.
@@ -50,6 +53,7 @@ pub fn node(cluster: &Cluster, node: &Node, files: &Files<'_>, operator: Setting
     let spec = cluster.goal();
     let mut settings = operator;
     settings.0.extend(portable(cluster, spec)?.0);
+    bucket::configure(&mut settings, files.bucket);
 
     let voters = cluster.controllers().map(|node| format!("{}@{INTERNAL_HOST}:{}", node.id, node.controller_port));
     settings.set("node.id", node.id);
@@ -82,7 +86,7 @@ pub fn client_authorities(cluster: &Cluster) -> Option<String> {
     (!certificates.is_empty()).then(|| certificates.join("\n"))
 }
 
-fn add_broker(settings: &mut Settings, cluster: &Cluster, node: &Node, Files { dir, keys }: &Files<'_>) {
+fn add_broker(settings: &mut Settings, cluster: &Cluster, node: &Node, Files { dir, keys, .. }: &Files<'_>) {
     let spec = cluster.goal();
     let is_controller = cluster.controllers().any(|controller| controller == node);
     settings.set("process.roles", if is_controller { "broker,controller" } else { "broker" });

@@ -26,6 +26,7 @@ impl Workload for Clusters {
     async fn reconcile(&self, name: &str, cluster: Cluster) -> Result<Next> {
         if cluster.deleting {
             self.stop_all(&cluster).await?;
+            self.delete_bucket(&cluster).await?;
             return self.store.remove(name).await.map(|()| Next::Later);
         }
         if cluster.failure().is_some() {

@@ -219,14 +219,18 @@ impl Cluster {
         Ok(())
     }
 
+    /// Checks that an operation can start.
+    pub fn check_changeable(&self) -> Result<()> {
+        let name = &self.meta.name;
+        let state = self.state();
+        let is_idle = matches!(state, ClusterState::Active | ClusterState::Healing);
+        ensure!(is_idle, "cluster {name} is {state}, and only an ACTIVE cluster can change");
+        Ok(())
+    }
+
     /// Starts an operation towards `target` and returns its ARN. `reboot` lists the brokers of a [`Kind::RebootNode`].
     pub fn begin(&mut self, kind: Kind, target: Spec, reboot: &[i32], taken: BTreeSet<u16>) -> Result<String> {
-        if !matches!(self.state(), ClusterState::Active | ClusterState::Healing) {
-            let name = &self.meta.name;
-            let state = self.state();
-            return Err(Error::Invalid(format!("cluster {name} is {state}, and only an ACTIVE cluster can change")));
-        }
-
+        self.check_changeable()?;
         target.check()?;
         let now_ms = crate::process::now_ms();
         self.add_nodes(&target, taken, now_ms)?;
@@ -246,6 +250,12 @@ impl Cluster {
                 leaving().map(Action::Drain).chain(leaving().map(Action::Remove)).collect()
             }
             Kind::UpdateBrokerType | Kind::UpdateSecurity => ids().map(Action::Restart).collect(),
+            // A new storage mode can wait for the replicas, unless they need the larger volume to catch up.
+            Kind::UpdateStorage
+                if target.is_tiered() != self.spec.is_tiered() && target.volume_gib() == self.spec.volume_gib() =>
+            {
+                ids().map(Action::Restart).collect()
+            }
             Kind::UpdateBrokerStorage | Kind::UpdateStorage => ids().map(Action::Resize).collect(),
             Kind::UpdateClusterConfiguration => vec![Action::Configure],
             Kind::UpdateClusterKafkaVersion if target.configuration_info != self.spec.configuration_info => {

@@ -6,11 +6,12 @@ use std::time::{Duration, Instant};
 
 use millrace_aws::Volumes;
 use millrace_http::origin::Host;
-use millrace_metadata::config::revision;
+use millrace_metadata::config::{parse_bool, revision};
 use tokio::sync::Mutex;
 
 use super::admin::Admin;
 use super::aws_secrets::AwsSecrets;
+use super::bucket::{self, Bucket};
 use super::configuration::Configuration;
 use super::driver::{Broker, Driver, SETTINGS_FILE};
 use super::record::{Cluster, Node};
@@ -61,6 +62,8 @@ pub struct Clusters {
     keys: PathBuf,
     /// The operator's settings for all brokers. It may not exist.
     broker_file: PathBuf,
+    /// Holds the clusters' tiered storage, unless the operator's settings name another location.
+    default_bucket_dir: PathBuf,
     http: reqwest::Client,
 }
 
@@ -78,6 +81,7 @@ impl Clusters {
             placement,
             keys: keys.to_owned(),
             broker_file: data_dir.join("broker.properties"),
+            default_bucket_dir: data_dir.join("tiered-storage"),
             http: http::client(PROBE_TIMEOUT)?,
         })
     }
@@ -154,9 +158,36 @@ impl Clusters {
         Ok(Cluster { authorities, ..cluster })
     }
 
-    pub(super) fn create(&self, cluster: &Cluster) -> Result<()> {
+    pub(super) fn create(&self, cluster: &Cluster, bucket: Option<&Bucket>) -> Result<()> {
         let Cluster { meta, host, .. } = cluster;
-        self.store.create_with(&meta.name, cluster.clone(), |dir| certificates::generate(dir, meta.id(), host))
+        self.store.create_with(&meta.name, cluster.clone(), |dir| {
+            certificates::generate(dir, meta.id(), host)?;
+            bucket.map_or(Ok(()), |bucket| bucket.store(dir))
+        })
+    }
+
+    /// Chooses and checks the location for a cluster that has no tiered storage yet.
+    pub(super) async fn plan_bucket(&self, meta: &Meta) -> Result<Bucket> {
+        let operator = self.operator_settings()?;
+        let bucket = Bucket::new(meta, &operator, &self.default_bucket_dir)?;
+        bucket.check(&operator).await.map(|()| bucket)
+    }
+
+    /// Deletes the tiered data of a cluster whose brokers have stopped.
+    pub(super) async fn delete_bucket(&self, cluster: &Cluster) -> Result<()> {
+        let Some(bucket) = Bucket::load(&self.dir(cluster), &cluster.meta)? else { return Ok(()) };
+        bucket.delete(&self.operator_settings()?).await
+    }
+
+    /// `None` unless the node is a broker that starts with tiered storage.
+    fn bucket_of(&self, cluster: &Cluster, node: &Node) -> Result<Option<Bucket>> {
+        if !node.is_broker() || !cluster.goal().is_tiered() {
+            return Ok(None);
+        }
+
+        let dir = self.dir(cluster);
+        let missing = || Error::Failed(format!("{} has no {}; restore the file", dir.display(), bucket::FILE));
+        Bucket::load(&dir, &cluster.meta)?.ok_or_else(missing).map(Some)
     }
 
     /// What the operator's settings declare about the data directory's volume.
@@ -183,7 +214,14 @@ impl Clusters {
         let Some(info) = &spec.configuration_info else { return Ok(()) };
         let (name, properties) = self.revision(info)?;
         let brokers = spec.number_of_broker_nodes;
-        let listeners = revision::parts(&properties).at_start.remove("aws.listeners").unwrap_or_default();
+        let mut at_start = revision::parts(&properties).at_start;
+        ensure!(
+            at_start.get(bucket::ENABLE).is_none_or(|value| parse_bool(value) == Some(spec.is_tiered())),
+            "configuration {name} sets {} against the cluster's StorageMode; use a revision without it",
+            bucket::ENABLE
+        );
+
+        let listeners = at_start.remove("aws.listeners").unwrap_or_default();
         ensure!(
             brokers <= 1 || listeners.is_empty(),
             "configuration {name} sets aws.listeners, and {brokers} brokers on one machine cannot share a port; \
@@ -232,7 +270,11 @@ impl Clusters {
         process.ensure_running(|| {
             let cluster_dir = self.dir(cluster);
             let dir = self.node_dir(cluster, node.id);
-            let named = properties::Files { dir: &cluster_dir, keys: &self.keys };
+            let bucket = self.bucket_of(cluster, node)?;
+            let bucket_dir = bucket.as_ref().and_then(Bucket::directory);
+            bucket_dir.as_deref().map(files::create_dir).transpose()?;
+
+            let named = properties::Files { dir: &cluster_dir, keys: &self.keys, bucket: bucket.as_ref() };
             let settings = properties::node(cluster, node, &named, self.operator_settings()?)?;
             if let Some(others) = properties::client_authorities(cluster) {
                 let own = cluster_dir.join(certificates::CA);
@@ -250,6 +292,7 @@ impl Clusters {
                 dir: &dir,
                 cluster_arn: &cluster.meta.arn,
                 keys: &self.keys,
+                bucket_dir: bucket_dir.as_deref(),
                 http_address: &properties::http_address(node),
                 instance_bytes: cluster.goal().instance_bytes()?,
             }))

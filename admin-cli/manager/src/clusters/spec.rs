@@ -14,6 +14,8 @@ pub const KAFKA_VERSION: &str = "4.3.x";
 pub const MAX_BROKERS: usize = 15;
 pub const MAX_VOLUME_GIB: u64 = 16_384;
 pub const GIB: u64 = 1 << 30;
+pub const TIERED: &str = "TIERED";
+const LOCAL: &str = "LOCAL";
 const DEFAULT_VOLUME_GIB: u64 = 1000;
 const MAX_AUTHORITIES: usize = 16;
 const MAX_SUBNET_BYTES: usize = 128;
@@ -166,7 +168,7 @@ impl Spec {
     pub fn with_defaults(mut self) -> Spec {
         self.broker_node_group_info.storage_info.ebs_storage_info.volume_size = Some(self.volume_gib());
         self.enhanced_monitoring = Some(self.metrics_level().to_owned());
-        self.storage_mode.get_or_insert_with(|| "LOCAL".to_owned());
+        self.storage_mode.get_or_insert_with(|| LOCAL.to_owned());
         let transit = &mut self.encryption_info.encryption_in_transit;
         transit.client_broker.get_or_insert_default();
         transit.in_cluster.get_or_insert(true);
@@ -179,6 +181,10 @@ impl Spec {
 
     pub fn volume_gib(&self) -> u64 {
         self.broker_node_group_info.storage_info.ebs_storage_info.volume_size.unwrap_or(DEFAULT_VOLUME_GIB)
+    }
+
+    pub fn is_tiered(&self) -> bool {
+        self.storage_mode.as_deref() == Some(TIERED)
     }
 
     pub fn metrics_level(&self) -> &str {
@@ -247,8 +253,8 @@ impl Spec {
         let levels = MONITORING_LEVELS.join(", ");
         ensure!(MONITORING_LEVELS.contains(&level), "invalid EnhancedMonitoring {level:?}: use one of {levels}");
 
-        let is_local = self.storage_mode.as_deref().is_none_or(|mode| mode == "LOCAL");
-        ensure!(is_local, "tiered storage is not supported: set StorageMode to LOCAL");
+        let mode = self.storage_mode.as_deref().unwrap_or(LOCAL);
+        ensure!([LOCAL, TIERED].contains(&mode), "invalid StorageMode {mode:?}: use {LOCAL} or {TIERED}");
         ensure!(
             self.rebalancing.as_ref().is_none_or(|rebalancing| rebalancing["status"] != "ACTIVE"),
             "automatic rebalancing is not supported: leave Rebalancing out, and run `millrace rebalance apply`"

@@ -61,7 +61,7 @@ def test_fields_that_cannot_be_honoured():
         ("distinct names", {"subnets": ["a\nlisteners=x"]}),
         ("unknown instance type", {"instance": "kafka.m5.3xlarge"}),
         ("16384 GiB", {"volume": 0}),
-        ("tiered storage", {"StorageMode": "TIERED"}),
+        ("LOCAL or TIERED", {"StorageMode": "COLD"}),
         ("EnhancedMonitoring", {"EnhancedMonitoring": "ALL"}),
         ("rebalancing", {"Rebalancing": {"Status": "ACTIVE"}}),
         ("needs encryption", {"ClientAuthentication": {"Sasl": {"Iam": ON}}}),

@@ -23,6 +23,7 @@ resource "aws_msk_cluster" "minimal" {
   cluster_name           = "minimal"
   kafka_version          = var.updated ? "3.9.x" : "3.8.x"
   number_of_broker_nodes = var.updated ? 2 : 1
+  storage_mode           = var.updated ? "TIERED" : "LOCAL"
   tags                   = local.tags
 
   broker_node_group_info {

@@ -19,7 +19,7 @@ pub async fn create(clusters: &Clusters, call: &mut Call) -> Result<msk::CreateC
     let mut input: msk::CreateClusterRequest = rest::input(call)?;
     let tags = input.tags.take().unwrap_or_default();
     let cluster = plan(clusters, call, input.cluster_name.clone(), tags, input.into()).await?;
-    store(clusters, call, cluster)
+    store(clusters, call, cluster).await
 }
 
 pub async fn create_v2(clusters: &Clusters, call: &mut Call) -> Result<msk::CreateClusterV2Response> {
@@ -33,7 +33,7 @@ pub async fn create_v2(clusters: &Clusters, call: &mut Call) -> Result<msk::Crea
     let cluster = plan(clusters, call, cluster_name, tags.unwrap_or_default(), spec).await?;
     let cluster = Cluster { serverless_vpcs, ..cluster };
     let cluster_type = Some(cluster_type(&cluster));
-    Ok(msk::CreateClusterV2Response { cluster_type, ..store(clusters, call, cluster)? })
+    Ok(msk::CreateClusterV2Response { cluster_type, ..store(clusters, call, cluster).await? })
 }
 
 async fn plan(clusters: &Clusters, call: &Call, name: String, tags: Tags, spec: Spec) -> Result<Cluster> {
@@ -44,9 +44,10 @@ async fn plan(clusters: &Clusters, call: &Call, name: String, tags: Tags, spec: 
     clusters.plan(meta, driver, spec).await
 }
 
-fn store(clusters: &Clusters, call: &Call, cluster: Cluster) -> Result<msk::CreateClusterV2Response> {
+async fn store(clusters: &Clusters, call: &Call, cluster: Cluster) -> Result<msk::CreateClusterV2Response> {
+    let bucket = if cluster.spec.is_tiered() { Some(clusters.plan_bucket(&cluster.meta).await?) } else { None };
     if !rest::accept_dry_run(call) {
-        clusters.create(&cluster)?;
+        clusters.create(&cluster, bucket.as_ref())?;
     }
 
     call.name_resource(&cluster.meta.arn);

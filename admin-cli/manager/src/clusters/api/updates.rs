@@ -4,11 +4,14 @@ use std::collections::BTreeMap;
 
 use millrace_aws::Call;
 use millrace_aws_model::msk;
+use millrace_metadata::features::{MILLRACE_VERSION, TIERED_STORAGE};
 use serde_json::{Map, Value};
 
+use crate::clusters::bucket::Bucket;
 use crate::clusters::operation::Kind;
+use crate::clusters::record::Cluster;
 use crate::clusters::service::Clusters;
-use crate::clusters::spec::{Authentication, Encryption, MAX_BROKERS, Sasl, Spec, Switch};
+use crate::clusters::spec::{Authentication, Encryption, MAX_BROKERS, Sasl, Spec, Switch, TIERED};
 use crate::error::{Error, Result, ensure};
 use crate::rest;
 
@@ -47,12 +50,48 @@ pub fn broker_storage(clusters: &Clusters, call: &mut Call) -> Result<Started> {
     })
 }
 
-pub fn storage(clusters: &Clusters, call: &mut Call) -> Result<Started> {
+pub async fn storage(clusters: &Clusters, call: &mut Call) -> Result<Started> {
     let input: msk::UpdateStorageRequest = rest::input(call)?;
+    let cluster = clusters.store.find(call.label("arn"))?;
+    cluster.meta.check_version(&input.current_version)?;
+
+    let starts_tiering = input.storage_mode.as_deref() == Some(TIERED) && !cluster.spec.is_tiered();
+    let bucket = if starts_tiering { plan_tiering(clusters, &cluster).await? } else { None };
+    let is_dry_run = rest::accept_dry_run(call);
+
     update(clusters, call, &input.current_version, |spec| {
+        let was_tiered = spec.is_tiered();
         replace(&mut spec.storage_mode, input.storage_mode);
-        resize(spec, input.volume_size_gb, input.provisioned_throughput).map(|()| Kind::UpdateStorage)
+        ensure!(
+            spec.is_tiered() || !was_tiered,
+            "StorageMode cannot change from {TIERED}; turn tiering off for each topic"
+        );
+        resize(spec, input.volume_size_gb, input.provisioned_throughput)?;
+
+        // The file precedes the record that needs it.
+        if let Some(bucket) = bucket.filter(|_| !is_dry_run) {
+            bucket.store(&clusters.dir(&cluster))?;
+        }
+        Ok(Kind::UpdateStorage)
     })
+}
+
+/// Checks that a running cluster can be tiered. Returns its location, unless an earlier attempt has chosen one.
+async fn plan_tiering(clusters: &Clusters, cluster: &Cluster) -> Result<Option<Bucket>> {
+    cluster.check_changeable()?;
+    let level = clusters.admin(cluster).await?.level(MILLRACE_VERSION).await?;
+    ensure!(
+        level >= TIERED_STORAGE,
+        "tiered storage needs {MILLRACE_VERSION} {TIERED_STORAGE}, and the cluster has {level}; reboot each broker, \
+         then run `millrace cluster upgrade` with the cluster's admin.properties"
+    );
+
+    // Its brokers may have uploaded records before the rollback.
+    let was_attempted = cluster.operations.iter().any(|operation| operation.target.is_tiered());
+    if was_attempted && Bucket::load(&clusters.dir(cluster), &cluster.meta)?.is_some() {
+        return Ok(None);
+    }
+    clusters.plan_bucket(&cluster.meta).await.map(Some)
 }
 
 pub fn configuration(clusters: &Clusters, call: &mut Call) -> Result<Started> {
