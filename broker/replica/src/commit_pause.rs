@@ -19,9 +19,22 @@ impl ReplicaManager {
     /// Stops high watermarks and acknowledgements until [`ReplicaManager::resume_commits`], also in partitions that
     /// this broker leads only later. Replaces an earlier pause. The caller must bound the time, and use `id` only once.
     pub fn pause_commits(&self, id: i64) {
+        self.pause(id, true);
+    }
+
+    /// As [`ReplicaManager::pause_commits`], for a cut that copies no files. Retention and eviction continue.
+    pub fn pause_commits_without_backup(&self, id: i64) {
+        self.pause(id, false);
+    }
+
+    pub(crate) fn is_paused_for_backup(&self) -> bool {
+        self.are_commits_paused() && self.commit_pause().lock().as_ref().is_some_and(|pause| pause.is_for_backup)
+    }
+
+    fn pause(&self, id: i64, is_for_backup: bool) {
         let mut pause = self.commit_pause().lock();
         self.set_commits_paused(true);
-        *pause = Some(CommitPause { id, partitions: self.partitions() });
+        *pause = Some(CommitPause { id, is_for_backup, partitions: self.partitions() });
     }
 
     /// Ends the pause `id`.

@@ -125,7 +125,9 @@ impl Partition {
             let epoch = self.log().epoch_of(head.end - 1)?;
             // A log that begins after the uploaded records need not know their epochs.
             let is_unknown = epoch < 0 && self.local_start_offset() >= head.end;
-            if epoch != head.last_epoch && !is_unknown {
+            // A restore reads a later manifest, in which compaction may have removed all batches of that epoch.
+            let is_compacted = epoch < head.last_epoch && head.restore.is_some_and(|restore| restore.root.is_some());
+            if epoch != head.last_epoch && !is_unknown && !is_compacted {
                 return Ok(false);
             }
         } else if end < head.start {

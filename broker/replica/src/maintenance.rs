@@ -43,7 +43,7 @@ impl ReplicaManager {
     pub fn apply_retention(&self, now_ms: i64) -> usize {
         let mut shortened = 0;
         for partition in self.partitions().iter().filter(|p| p.failure().is_none()) {
-            if self.are_commits_paused() {
+            if self.is_paused_for_backup() {
                 // A new log start offset would make the backup repeat its snapshots. The next check continues.
                 break;
             }

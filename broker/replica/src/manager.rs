@@ -55,6 +55,7 @@ pub struct ReplicaManager {
 /// See [`ReplicaManager::pause_commits`].
 pub(crate) struct CommitPause {
     pub id: i64,
+    pub is_for_backup: bool,
     /// The replicas at the start of the pause.
     pub partitions: Vec<Arc<Partition>>,
 }

@@ -28,6 +28,10 @@ pub enum TieringError {
     Superseded,
     #[error("this cluster was restored or recovered, and waits until no other copy of it writes to the bucket")]
     AwaitsTakeover,
+    #[error(
+        "this cluster's metadata is too old for the bucket, which has deleted objects that it needs; restore with `millrace backup restore URL`, or turn tiering off for all topics, which deletes their history"
+    )]
+    Outdated,
     #[error("cannot read the batch at offset {offset}: {cause}")]
     Batch { offset: i64, cause: DecodeError },
     /// The log or its leader changed. The work is due again.

@@ -35,7 +35,7 @@ impl Activity {
     fn verb(self) -> &'static str {
         match self {
             Activity::Round | Activity::Upload(_) => "upload to the bucket",
-            Activity::Snapshot => "write a snapshot to the bucket",
+            Activity::Snapshot => "write a complete snapshot to the bucket",
             Activity::Sweep => "delete unused objects from the bucket",
             Activity::Compaction(_) => "compact uploaded records",
             Activity::Retention(_) => "apply retention to uploaded records",

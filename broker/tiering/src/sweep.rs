@@ -41,6 +41,10 @@ impl Reachable {
         let (key, word, bit) = Reachable::position(id);
         self.0.get(&key).is_some_and(|bitmap| bitmap[word] & bit != 0)
     }
+
+    fn count(&self) -> u64 {
+        self.0.values().flatten().map(|word| u64::from(word.count_ones())).sum()
+    }
 }
 
 /// The objects of the manifests `roots`. It opens no chunk, because its blocks are in its own object.
@@ -63,6 +67,22 @@ pub async fn mark(objects: &Objects, roots: Vec<Location>) -> Result<Reachable, 
         }
         unread.extend(page.entries.iter().filter(|entry| entry.level > CHUNK).map(|entry| entry.location));
     }
+}
+
+/// Fails if a sweep has deleted an object of the manifests `roots`. Such metadata must not take over the bucket, because
+/// its snapshots would replace those that can still restore the records.
+pub async fn require_unswept(objects: &Objects, roots: Vec<Location>) -> Result<(), TieringError> {
+    let needed = match mark(objects, roots).await {
+        Err(TieringError::Missing(_)) => return Err(TieringError::Outdated),
+        needed => needed?,
+    };
+
+    let mut names = objects.bucket.list(DATA_FOLDER);
+    let mut found = 0;
+    while let Some(name) = names.try_next().await? {
+        found += u64::from(parse_object_name(&name).is_some_and(|id| needed.contains(id)));
+    }
+    if found < needed.count() { Err(TieringError::Outdated) } else { Ok(()) }
 }
 
 /// Returns the number of deleted objects. It deletes nothing unless it can read every page. `now_ms` is wall-clock time.

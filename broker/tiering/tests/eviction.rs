@@ -23,3 +23,15 @@ fn the_epochs_of_evicted_batches_survive_a_crash() {
     assert_eq!([0, 1].map(|offset| partition.log().epoch_of(offset).unwrap()), [0, head.last_epoch]);
     assert!(partition.is_leader());
 }
+
+#[test]
+fn only_the_pause_of_a_backup_stops_an_eviction() {
+    let mut broker = Broker::new("t");
+    broker.produce(BatchBuilder::new());
+    broker.upload();
+
+    broker.replicas.pause_commits(1);
+    assert_eq!(broker.replicas.evict(Eviction::Regular, NOW_MS), 0);
+    broker.replicas.pause_commits_without_backup(2);
+    assert_eq!(broker.replicas.evict(Eviction::Regular, NOW_MS), 1);
+}

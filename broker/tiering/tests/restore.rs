@@ -92,3 +92,10 @@ fn a_partition_without_uploaded_records_skips_its_lost_offsets() {
     assert_eq!(batches(&broker), [(49, None)]);
     assert_eq!(broker.partition().log_start_offset(), 7);
 }
+
+#[test]
+fn an_internal_topic_leads_although_compaction_has_removed_the_last_epoch_of_its_head() {
+    let (original, head, later) = original(TRANSACTION_STATE);
+    let broker = restore(&original, RemoteHead { last_epoch: 1, ..head }, RestorePoint { root: later.root, end: 6 });
+    assert_eq!(batches(&broker), batches(&original));
+}

@@ -12,8 +12,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Result, ensure};
-use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use kafka_protocol::messages::{ListOffsetsRequest, TopicName};
+use millrace_tests::cluster::tiering::{EARLIEST, EARLIEST_LOCAL, LATEST, LATEST_TIERED};
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{self, Dir, Peer};
 use millrace_tests::raw::{ProducePart, sample_batch};
@@ -22,11 +21,6 @@ use serde_json::Value;
 const TIMEOUT: Duration = Duration::from_secs(60);
 const TIERED: (&str, &str) = ("remote.storage.enable", "true");
 const EVICTED: (&str, &str) = ("local.retention.ms", "0");
-/// The timestamps of ListOffsets.
-const LATEST: i64 = -1;
-const EARLIEST: i64 = -2;
-const EARLIEST_LOCAL: i64 = -4;
-const LATEST_TIERED: i64 = -5;
 
 /// A directory with a bucket in it. Declare it before the clusters that use it.
 struct Bucket(Dir);
@@ -149,14 +143,8 @@ fn destroy(cluster: &mut Cluster) -> Result<()> {
 fn offset(cluster: &mut Cluster, topic: &str, timestamp: i64) -> Result<i64> {
     cluster.wait(&format!("offset {timestamp} of {topic}"), TIMEOUT, |cluster| {
         let Ok(leader) = cluster.leader(topic, 0) else { return Ok(None) };
-        let partition = ListOffsetsPartition::default().with_timestamp(timestamp);
-        let name = TopicName(topic.to_owned().into());
-        let topics = vec![ListOffsetsTopic::default().with_name(name).with_partitions(vec![partition])];
-        let request = ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(topics);
-
-        let response = cluster.connect_long_timeout(leader)?.request(9, &request)?;
-        let listed = &response.topics[0].partitions[0];
-        Ok((listed.error_code == 0).then_some(listed.offset))
+        let listed = cluster.connect_long_timeout(leader)?.query_offset(topic, 0, timestamp)?;
+        Ok((listed.error == 0).then_some(listed.offset))
     })
 }
 

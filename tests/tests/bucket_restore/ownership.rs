@@ -7,7 +7,7 @@ use millrace_tests::cluster::Cluster;
 use serde_json::json;
 
 use super::{
-    Bucket, EARLIEST_LOCAL, EVICTED, LATEST_TIERED, TIERED, append, destroy, offset, succeed, wait_for_log,
+    Bucket, EARLIEST_LOCAL, EVICTED, LATEST_TIERED, TIERED, TIMEOUT, append, destroy, offset, succeed, wait_for_log,
     wait_for_offset,
 };
 use crate::compaction::read_committed;
@@ -108,4 +108,32 @@ fn a_directory_backup_takes_over_the_bucket_of_its_silent_cluster() -> Result<()
     check_owns_bucket(&mut cluster)?;
     assert_eq!(bucket.list("claims"), ["00000000", "00000001"]);
     Ok(())
+}
+
+#[test]
+fn a_directory_backup_whose_objects_were_swept_leaves_the_bucket_restorable() -> Result<()> {
+    let bucket = Bucket::new()?;
+    let plan = bucket.plan(1).set("remote.log.erasure.deadline.ms", "4000");
+    let mut cluster = bucket.start(&plan)?;
+    cluster.create_topic(TOPIC, 1, 1, &[TIERED, EVICTED])?;
+    append(&mut cluster, TOPIC)?;
+    wait_for_offset(&mut cluster, TOPIC, EARLIEST_LOCAL, 1)?;
+
+    let backup = bucket.scratch("backup");
+    succeed(&cluster, &["backup", "create", &backup])?;
+    let folders = bucket.list("data");
+    cluster.wait("the sweep of the backup's objects", TIMEOUT, |_| {
+        Ok(folders.iter().all(|folder| bucket.list(&format!("data/{folder}")).is_empty()).then_some(()))
+    })?;
+    bucket.wait_for_whole_snapshot(&mut cluster)?;
+
+    destroy(&mut cluster)?;
+    let snapshots = bucket.list("snapshots");
+    succeed(&cluster, &["backup", "restore", &backup, &cluster.spec(1).data_dir().display().to_string()])?;
+    cluster.start_node(1)?;
+    wait_for_log(&mut cluster, "too old for the bucket")?;
+    assert_eq!((bucket.list("claims").len(), bucket.list("snapshots")), (1, snapshots));
+
+    destroy(&mut cluster)?;
+    check_owns_bucket(&mut bucket.restore(&plan, &[])?.0)
 }

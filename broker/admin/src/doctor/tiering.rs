@@ -21,7 +21,7 @@ const BEHIND_MS: i64 = 300_000;
 const BEHIND_INTERVALS: i64 = 10;
 
 /// By a part of the broker's message. The first match applies, so causes come before kinds of work.
-const REMEDIES: [(&str, Severity, &str); 11] = [
+const REMEDIES: [(&str, Severity, &str); 12] = [
     (
         "belongs to another cluster",
         Severity::Problem,
@@ -37,6 +37,12 @@ const REMEDIES: [(&str, Severity, &str); 11] = [
         "restored from the bucket and owns it",
         Severity::Problem,
         "The restored cluster may delete records that this one has evicted. Move the clients to it, and stop this one.",
+    ),
+    (
+        "too old for the bucket",
+        Severity::Problem,
+        "Nothing is uploaded or evicted, and the bucket is unchanged. Restore a cluster from the bucket, and copy the \
+         other topics to it.",
     ),
     (
         "waits until no other copy",

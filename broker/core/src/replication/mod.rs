@@ -99,9 +99,6 @@ impl Replication {
         tasks.spawn(restarting("cleaner-reports", self.clone(), log_reports::report_cleaning));
         tasks.spawn(restarting("follower-lag", self.clone(), check_follower_lag));
         tasks.spawn(restarting("replication-settings", self.clone(), apply_config_changes));
-        if self.settings().tiering.bucket.is_some() {
-            tasks.spawn(restarting("upload-lag", self.clone(), sample_upload_lag));
-        }
 
         let mut started = BTreeSet::new();
         loop {
@@ -128,15 +125,6 @@ async fn check_follower_lag(replication: Replication) {
         let lag_ms = replication.settings().replication.lag_time_max_ms.max(0) as u64;
         sleep(Duration::from_millis((lag_ms / 2).max(MIN_TICK_MS))).await;
         replication.replicas.tick(replication.clock.monotonic_ms());
-    }
-}
-
-/// Samples the upload lag once per upload interval. It has its own task, because a round of uploads may hang.
-async fn sample_upload_lag(replication: Replication) {
-    loop {
-        sleep(Duration::from_millis(replication.settings().tiering.upload_interval_ms.max(MIN_TICK_MS))).await;
-        let Replication { meters, replicas, clock, .. } = replication.clone();
-        blocking(move || meters.uploads.sample(&replicas, clock.now_ms())).await;
     }
 }
 

@@ -135,7 +135,8 @@ impl Backups {
             let warn = move || {
                 tracing::warn!(?limit, "resumed commits, because a backup did not finish its snapshots in time");
             };
-            pause_for(limit, replicas, id, warn)
+            replicas.pause_commits(id);
+            resume_after(limit, replicas, id, warn)
         })?
     }
 
@@ -151,7 +152,8 @@ impl Backups {
         if session.is_none() || replicas.are_commits_paused() {
             return Err(ApiError::new(ErrorCode::PolicyViolation, "a backup or another cut has paused commits"));
         }
-        pause_for(limit, replicas, id, move || tracing::debug!(?limit, "resumed commits before a cut was complete"))
+        replicas.pause_commits_without_backup(id);
+        resume_after(limit, replicas, id, move || tracing::debug!(?limit, "resumed commits before a cut was complete"))
     }
 
     pub(crate) fn snapshot(&self, id: i64, replicas: &ReplicaManager, image: &Image) -> Result<(), ApiError> {
@@ -227,14 +229,12 @@ impl Backups {
 }
 
 /// Uses a thread, so that the pause also ends while the runtime is overloaded or shutting down.
-fn pause_for(
+fn resume_after(
     limit: Duration,
     replicas: &Arc<ReplicaManager>,
     id: i64,
     on_expiry: impl FnOnce() + Send + 'static,
 ) -> Result<(), ApiError> {
-    replicas.pause_commits(id);
-
     let paused = Arc::downgrade(replicas);
     let resume = move || {
         std::thread::sleep(limit);

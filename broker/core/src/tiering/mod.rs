@@ -32,6 +32,7 @@ pub async fn start(broker: &Arc<Broker>) -> Option<BoxFuture<'static, ()>> {
     Some(Box::pin(async move {
         let mut tasks = JoinSet::new();
         tasks.spawn(restarting("tiering-uploads", cx.clone(), uploads::run));
+        tasks.spawn(restarting("upload-lag", cx.clone(), uploads::sample_lag));
         tasks.spawn(restarting("tiering-rebuilds", cx.clone(), partitions::rebuild));
         tasks.spawn(restarting("tiering-retention", cx.clone(), partitions::apply_retention));
         tasks.spawn(restarting("tiering-compaction", cx.clone(), partitions::compact));

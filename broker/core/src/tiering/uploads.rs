@@ -6,8 +6,8 @@ use millrace_metadata::ApiError;
 use millrace_metadata::tiering::{BucketClaim, HeadUpdate, TieringCommand};
 use millrace_replica::Eviction;
 use millrace_tasks::Backoff;
-use millrace_tiering::{Activity, TieringError, claim};
-use tokio::time::{Instant, sleep_until};
+use millrace_tiering::{Activity, TieringError, claim, sweep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::context::Context;
 
@@ -50,6 +50,14 @@ pub async fn run(cx: Context) {
     }
 }
 
+/// It has its own task, because a round may hang.
+pub async fn sample_lag(cx: Context) {
+    loop {
+        sleep(cx.upload_interval()).await;
+        cx.run(async |cx| cx.broker.replication_metrics.uploads.sample(&cx.broker.replicas, cx.now_ms())).await;
+    }
+}
+
 enum Next {
     AtOnce,
     AfterInterval,
@@ -82,7 +90,12 @@ async fn round(cx: &Context) -> Result<Next, RoundError> {
 async fn advance_claim(cx: &Context, claim: BucketClaim) -> Result<BucketClaim, RoundError> {
     let advance = async move |cx: &Context| {
         let bucket = &*cx.tiering.objects.bucket;
-        claim::advance(bucket, &cx.broker.cluster_id, claim, &cx.tiering.settings(), cx.now_ms()).await
+        let command = claim::advance(bucket, &cx.broker.cluster_id, claim, &cx.tiering.settings(), cx.now_ms()).await?;
+        if claim.is_rolled_back {
+            let roots = cx.broker.image().tiering().heads().flat_map(|(_, head)| head.roots()).collect();
+            sweep::require_unswept(&cx.tiering.objects, roots).await?;
+        }
+        Ok::<_, TieringError>(command)
     };
 
     if let Some(command) = cx.run(advance).await? {

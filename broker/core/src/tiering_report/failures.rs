@@ -53,6 +53,7 @@ impl Failures {
             TieringError::Foreign(String::new()),
             TieringError::Superseded,
             TieringError::AwaitsTakeover,
+            TieringError::Outdated,
         ];
 
         // A failure keeps only its text, and the first clause of each of these is constant.

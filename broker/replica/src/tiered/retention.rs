@@ -30,7 +30,7 @@ impl ReplicaManager {
 
         for partition in self.partitions().iter().filter(|partition| partition.is_evictable()) {
             // See `apply_retention`.
-            if self.are_commits_paused() {
+            if self.is_paused_for_backup() {
                 break;
             }
 
@@ -49,6 +49,10 @@ impl ReplicaManager {
                     tracing::warn!(topic = %partition.topic(), partition = partition.index(), %error, "failed to evict uploaded records");
                 }
             }
+        }
+
+        if shortened > 0 && !short_of_space.is_empty() {
+            tracing::info!("a disk has less than {LOW_SPACE_PERCENT}% free space, so uploaded records leave it early");
         }
         shortened
     }
