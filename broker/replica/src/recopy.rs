@@ -32,7 +32,7 @@ impl Recopy {
             topic = %partition.topic(),
             partition = partition.index(),
             end = partition.log_end_offset(),
-            "the local log is damaged, or compaction has outdated it; copying the partition again from the leader"
+            "the local log is damaged, outdated or incomplete; copying the partition again from the leader"
         );
         let copy = Recopy { partition: partition.clone(), replacement, observer, start, common_end };
 

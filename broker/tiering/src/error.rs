@@ -29,7 +29,7 @@ pub enum TieringError {
     #[error("this cluster was restored or recovered, and waits until no other copy of it writes to the bucket")]
     AwaitsTakeover,
     #[error(
-        "this cluster's metadata is too old for the bucket, which has deleted objects that it needs; restore with `millrace backup restore URL`, or turn tiering off for all topics, which deletes their history"
+        "this cluster's metadata is too old for the bucket; restore with `millrace backup restore URL`, or turn tiering off for all topics and choose an empty prefix in rsm.config.url"
     )]
     Outdated,
     #[error("cannot read the batch at offset {offset}: {cause}")]

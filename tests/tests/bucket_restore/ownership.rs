@@ -7,8 +7,8 @@ use millrace_tests::cluster::Cluster;
 use serde_json::json;
 
 use super::{
-    Bucket, EARLIEST_LOCAL, EVICTED, LATEST_TIERED, TIERED, TIMEOUT, append, destroy, offset, succeed, wait_for_log,
-    wait_for_offset,
+    Bucket, EARLIEST_LOCAL, EVICTED, LATEST_TIERED, TIERED, TIMEOUT, append, destroy, offset, run, succeed,
+    wait_for_log, wait_for_offset,
 };
 use crate::compaction::read_committed;
 
@@ -131,7 +131,10 @@ fn a_directory_backup_whose_objects_were_swept_leaves_the_bucket_restorable() ->
     let snapshots = bucket.list("snapshots");
     succeed(&cluster, &["backup", "restore", &backup, &cluster.spec(1).data_dir().display().to_string()])?;
     cluster.start_node(1)?;
-    wait_for_log(&mut cluster, "too old for the bucket")?;
+    cluster.wait("doctor to name the cause", TIMEOUT, |cluster| {
+        let (_, report, _) = run(&["--bootstrap-server", &cluster.bootstrap(), "doctor", "-o", "json"])?;
+        Ok(report.contains("too old for the bucket").then_some(()))
+    })?;
     assert_eq!((bucket.list("claims").len(), bucket.list("snapshots")), (1, snapshots));
 
     destroy(&mut cluster)?;

@@ -18,6 +18,8 @@ use super::fixture::{
 };
 
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
+/// While it is long, no refresh moves records to other objects.
+const DEADLINE: &str = "remote.log.erasure.deadline.ms";
 const KAFKA_STORAGE_ERROR: i16 = 56;
 
 fn start_with_s3(plan: Plan) -> Result<(S3Bucket, Cluster)> {
@@ -151,8 +153,7 @@ fn s3_with_outages_corrupt_responses_and_crashes_during_uploads_and_sweeps() -> 
 
 #[test]
 fn a_damaged_or_missing_object_fails_only_its_own_reads() -> Result<()> {
-    // No refresh moves the records during the test.
-    let (bucket, mut cluster) = start(single_node().set_on(1, "remote.log.erasure.deadline.ms", "86400000"))?;
+    let (bucket, mut cluster) = start(single_node().set_on(1, DEADLINE, "86400000"))?;
     cluster.create_topic(TOPIC, 1, 1, &EVICTED)?;
     for first in [0, 5_000, 10_000] {
         write(&cluster, TOPIC, first..first + 5_000)?;
@@ -179,6 +180,29 @@ fn a_damaged_or_missing_object_fails_only_its_own_reads() -> Result<()> {
 
     copies.iter().zip(intact).try_for_each(|(path, bytes)| fs::write(path, bytes))?;
     check(&cluster, TOPIC, 0..15_100)
+}
+
+#[test]
+fn a_damaged_shared_block_does_not_stop_later_uploads() -> Result<()> {
+    let (bucket, mut cluster) = start(single_node().set_on(1, DEADLINE, "86400000"))?;
+    cluster.create_topic(TOPIC, 1, 1, &EVICTED)?;
+    for first in [0, 10] {
+        write(&cluster, TOPIC, first..first + 10)?;
+        cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+    }
+    cluster.kill9(1)?;
+    files_with(bucket.path(), &label(0)).iter().try_for_each(fs::remove_file)?;
+
+    // Every update is now a refresh, which needs that block.
+    *cluster.spec_mut(1)? = cluster.spec(1).clone().set(DEADLINE, "1000");
+    cluster.start_node(1)?;
+    for first in [20, 5_020] {
+        write(&cluster, TOPIC, first..first + 5_000)?;
+        cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+    }
+
+    delete_records(&cluster, TOPIC, 10)?;
+    check(&cluster, TOPIC, 10..10_020)
 }
 
 mod full {

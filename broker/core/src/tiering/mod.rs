@@ -4,6 +4,7 @@ mod context;
 mod partitions;
 mod snapshots;
 mod sweeps;
+mod takeover;
 mod uploads;
 
 use std::sync::Arc;

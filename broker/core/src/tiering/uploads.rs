@@ -6,10 +6,11 @@ use millrace_metadata::ApiError;
 use millrace_metadata::tiering::{BucketClaim, HeadUpdate, TieringCommand};
 use millrace_replica::Eviction;
 use millrace_tasks::Backoff;
-use millrace_tiering::{Activity, TieringError, claim, sweep};
+use millrace_tiering::{Activity, TieringError, claim};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::context::Context;
+use super::takeover::Takeover;
 
 const MAX_UPDATES_PER_COMMAND: usize = 2_500;
 /// After a failure, the delay doubles from this to the upload interval.
@@ -28,11 +29,13 @@ enum RoundError {
 pub async fn run(cx: Context) {
     let interval = cx.upload_interval();
     let mut backoff = Backoff::new(MIN_BACKOFF.min(interval), interval);
+    let mut takeover = Takeover::default();
+    let mut lacks_claim = false;
 
     loop {
         let started = Instant::now();
-        let result = round(&cx).await;
-        evict(&cx, &result).await;
+        let result = round(&cx, &mut takeover).await;
+        evict(&cx, &result, &mut lacks_claim).await;
         forget_stale_failures(&cx);
 
         match &result {
@@ -65,14 +68,14 @@ enum Next {
     AfterClaim,
 }
 
-async fn round(cx: &Context) -> Result<Next, RoundError> {
+async fn round(cx: &Context, takeover: &mut Takeover) -> Result<Next, RoundError> {
     cx.begin().await;
     let Some(claim) = cx.claim() else { return Ok(Next::AfterClaim) };
 
     let head_changes = cx.run(async |cx| cx.tiering.uploader.head_changes(&cx.broker.image(), cx.now_ms())).await;
     commit(cx, head_changes).await?;
 
-    let claim = if cx.maintains_bucket() { advance_claim(cx, claim).await? } else { claim };
+    let claim = if cx.maintains_bucket() { advance_claim(cx, claim, takeover).await? } else { claim };
     let verified = cx.run(async move |cx| claim::verify(&*cx.tiering.objects.bucket, claim).await).await;
     if claim.generation.number == 0 && matches!(verified, Ok(()) | Err(TieringError::Unclaimed)) {
         return Ok(Next::AfterClaim);
@@ -87,18 +90,13 @@ async fn round(cx: &Context) -> Result<Next, RoundError> {
     Ok(if round.has_more { Next::AtOnce } else { Next::AfterInterval })
 }
 
-async fn advance_claim(cx: &Context, claim: BucketClaim) -> Result<BucketClaim, RoundError> {
+async fn advance_claim(cx: &Context, claim: BucketClaim, takeover: &mut Takeover) -> Result<BucketClaim, RoundError> {
     let advance = async move |cx: &Context| {
         let bucket = &*cx.tiering.objects.bucket;
-        let command = claim::advance(bucket, &cx.broker.cluster_id, claim, &cx.tiering.settings(), cx.now_ms()).await?;
-        if claim.is_rolled_back {
-            let roots = cx.broker.image().tiering().heads().flat_map(|(_, head)| head.roots()).collect();
-            sweep::require_unswept(&cx.tiering.objects, roots).await?;
-        }
-        Ok::<_, TieringError>(command)
+        claim::advance(bucket, &cx.broker.cluster_id, claim, &cx.tiering.settings(), cx.now_ms()).await
     };
-
-    if let Some(command) = cx.run(advance).await? {
+    let command = if claim.is_rolled_back { Some(takeover.check(cx, claim).await?) } else { cx.run(advance).await? };
+    if let Some(command) = command {
         cx.submit(command).await?;
     }
     Ok(cx.claim().unwrap_or(claim))
@@ -111,13 +109,18 @@ async fn commit(cx: &Context, updates: Vec<HeadUpdate>) -> Result<(), ApiError> 
     Ok(())
 }
 
-/// Evicts nothing unless the bucket is this cluster's. While that is unknown, only a nearly full disk evicts.
-async fn evict(cx: &Context, round: &Result<Next, RoundError>) {
+/// Evicts nothing unless the bucket was this cluster's at the last check. During an outage, only a nearly full disk evicts.
+async fn evict(cx: &Context, round: &Result<Next, RoundError>, lacks_claim: &mut bool) {
     let eviction = match round {
-        Ok(Next::AtOnce | Next::AfterInterval) => Eviction::Regular,
-        Err(RoundError::Tiering(TieringError::Bucket(_)) | RoundError::Controller(_)) => Eviction::ForSpace,
-        Ok(Next::AfterClaim) | Err(RoundError::Tiering(_)) => return,
+        Ok(Next::AtOnce | Next::AfterInterval) => Some(Eviction::Regular),
+        Err(RoundError::Tiering(TieringError::Bucket(_)) | RoundError::Controller(_)) => {
+            Some(Eviction::ForSpace).filter(|_| !*lacks_claim)
+        }
+        Ok(Next::AfterClaim) | Err(RoundError::Tiering(_)) => None,
     };
+    *lacks_claim = eviction.is_none();
+
+    let Some(eviction) = eviction else { return };
     cx.run(async move |cx| cx.broker.replicas.evict(eviction, cx.now_ms())).await;
 }
 

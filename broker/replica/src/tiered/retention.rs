@@ -71,6 +71,17 @@ impl Partition {
         remote.is_enabled && !remote.is_copy_disabled && !is_internal(self.topic()) && self.failure().is_none()
     }
 
+    /// Whether tiering was turned off, and the leader has earlier records on its disk. As leader, this replica would
+    /// delete them.
+    pub(crate) fn lacks_history(&self, leader_start: i64) -> bool {
+        if leader_start >= self.local_start_offset() || self.log().remote_head().is_some() {
+            return false;
+        }
+
+        let remote = self.log().config().remote;
+        remote.deletes_on_disable && !remote.is_enabled
+    }
+
     /// The offset below which this replica may evict.
     fn evictable_end(&self) -> i64 {
         self.log().remote_head().map_or(0, |head| head.end.min(self.high_watermark()))

@@ -54,7 +54,7 @@ use super::metadata_applier::MetadataApplier;
 use super::readiness::BrokerReadiness;
 use super::stale_store::Recorder;
 use super::stores::{self, Opened};
-use super::tasks::{Tasks, start_console_tasks, start_storage_tasks, start_tiering};
+use super::tasks::{Tasks, follow_access_keys, start_console_tasks, start_storage_tasks, start_tiering};
 use super::{StartError, options};
 use crate::aws::{AwsListeners, AwsServer, StoredConsumers};
 use crate::http::HttpServer;
@@ -335,9 +335,7 @@ async fn serve(
     let follow_settings = move |server| options::follow_settings(live.clone(), server, sasl.clone());
     tasks.restarting("connection-limits", server.clone(), follow_settings);
     start_storage_tasks(&mut tasks, &broker, &data);
-    if let Some(file) = access_keys {
-        tasks.critical("access-keys", file.follow());
-    }
+    follow_access_keys(&mut tasks, access_keys);
 
     let sources = NodeSources { tls: base.tls.clone(), metadata_dir: data.metadata_path() };
     let aws = aws.serve(&broker, &server, aws_keys)?;

@@ -11,6 +11,7 @@ use millrace_tasks::{restarting, spawn_critical};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+use super::access_keys::KeyFile;
 use super::identity::DataDirs;
 use super::{ballast, options};
 
@@ -57,6 +58,12 @@ pub(super) fn start_storage_tasks(tasks: &mut Tasks, broker: &Arc<Broker>, data:
 pub(super) async fn start_tiering(tasks: &mut Tasks, broker: &Arc<Broker>) {
     if let Some(tiering) = millrace_core::tiering::start(broker).await {
         tasks.critical("tiering", tiering);
+    }
+}
+
+pub(super) fn follow_access_keys(tasks: &mut Tasks, file: Option<KeyFile>) {
+    if let Some(file) = file {
+        tasks.critical("access-keys", file.follow());
     }
 }
 

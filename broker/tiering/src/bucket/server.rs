@@ -65,10 +65,14 @@ fn open_s3(config: &BucketConfig, location: &str) -> Result<ServerBucket, Bucket
 
     let mut builder = AmazonS3Builder::from_env();
     if let Some((id, secret)) = &config.access_key {
-        let region = builder.get_config_value(&AmazonS3ConfigKey::Region);
         // The variables may have the session token of another key.
-        builder = AmazonS3Builder::new().with_access_key_id(id).with_secret_access_key(secret);
-        builder = region.into_iter().fold(builder, AmazonS3Builder::with_region);
+        let variables = std::mem::take(&mut builder);
+        for key in [AmazonS3ConfigKey::Region, AmazonS3ConfigKey::Endpoint, AmazonS3ConfigKey::S3Endpoint] {
+            if let Some(value) = variables.get_config_value(&key) {
+                builder = builder.with_config(key, value);
+            }
+        }
+        builder = builder.with_access_key_id(id).with_secret_access_key(secret);
     }
     // Without keys, `object_store` asks the instance metadata service. Only the setting permits that.
     if builder.get_config_value(&AmazonS3ConfigKey::AccessKeyId).is_none() && !config.instance_credentials {

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use millrace_metadata::tiering::Location;
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{Semaphore, watch};
 
 use crate::error::TieringError;
 use crate::format::Block;
@@ -17,6 +17,8 @@ use crate::objects::Objects;
 
 /// A smaller block counts as this large, which bounds the number of blocks.
 const MIN_BLOCK_BYTES: usize = 16 << 10;
+/// Each takes a connection.
+const CONCURRENT_GETS: usize = 64;
 /// The share of the cache that unfinished blocks may take before reading ahead stops.
 const READ_AHEAD_PERCENT: usize = 75;
 /// A waiting fetch evicts unfinished blocks that were loaded this long ago.
@@ -102,11 +104,12 @@ pub struct BlockCache {
     objects: Objects,
     capacity: usize,
     slots: Mutex<Slots>,
+    gets: Semaphore,
 }
 
 impl BlockCache {
     pub fn new(objects: Objects, capacity: usize) -> Arc<BlockCache> {
-        Arc::new(BlockCache { objects, capacity, slots: Mutex::default() })
+        Arc::new(BlockCache { objects, capacity, slots: Mutex::default(), gets: Semaphore::new(CONCURRENT_GETS) })
     }
 
     pub fn bytes(&self) -> usize {
@@ -153,6 +156,7 @@ impl BlockCache {
     }
 
     async fn fill(&self, location: Location) -> Result<(), TieringError> {
+        let _permit = self.gets.acquire().await;
         let loaded = self.objects.block(location).await;
         let mut slots = self.slots.lock();
         let block = loaded.inspect_err(|_| slots.remove(location))?;

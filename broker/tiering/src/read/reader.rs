@@ -26,6 +26,8 @@ use crate::status::{Activity, Status};
 const MAX_WINDOW: usize = 32;
 /// Positions that are being loaded. A fetch of any other returns nothing, and its client asks again.
 const MAX_LOADS: usize = 4_096;
+/// The loads that open pages or wait for room at a time, and likewise those that read ahead.
+const ACTIVE_LOADS: usize = 64;
 /// How long fetches get the error of a failed load before the next attempt.
 const FAILURE_HOLD: Duration = Duration::from_secs(1);
 /// How often a load checks whether the cache has room.
@@ -47,6 +49,8 @@ struct Inner {
     loads: Mutex<BTreeMap<Position, Option<RemoteError>>>,
     /// The ends of the blocks behind which pages are being opened.
     reading_ahead: Mutex<BTreeSet<Position>>,
+    active_loads: Semaphore,
+    active_read_aheads: Semaphore,
     lookups: Semaphore,
 }
 
@@ -60,6 +64,8 @@ impl Reader {
             runtime: Handle::current(),
             loads: Mutex::default(),
             reading_ahead: Mutex::default(),
+            active_loads: Semaphore::new(ACTIVE_LOADS),
+            active_read_aheads: Semaphore::new(ACTIVE_LOADS),
             lookups: Semaphore::new(CONCURRENT_LOOKUPS),
         }))
     }
@@ -119,6 +125,7 @@ impl Reader {
 
 impl Inner {
     async fn load_ahead(&self, head: &RemoteHead, from: i64, window: usize) -> Result<(), TieringError> {
+        let _permit = self.active_read_aheads.acquire().await;
         let mut cursor = Cursor::at_root(&self.objects, head.root).await?;
         for _ in 0..window {
             let Some(entry) = cursor.next_block(&self.objects, from).await? else { break };
@@ -131,6 +138,7 @@ impl Inner {
 
     /// Loads the first block of the read, and the pages that lead to it.
     async fn load(&self, read: &RemoteRead) -> Result<(), TieringError> {
+        let _permit = self.active_loads.acquire().await;
         let mut cursor = Cursor::at_root(&self.objects, read.head.root).await?;
         let entry = cursor.next_block(&self.objects, read.spec.from).await?.ok_or(TieringError::Interrupted)?;
 

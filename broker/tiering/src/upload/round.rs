@@ -95,7 +95,7 @@ impl Uploader {
         let output = self.output(generation, settings);
         let shared = SharedObjects::new(output);
         let memory = Semaphore::new(settings.upload_memory_bytes);
-        let updates = Updates { output, shared: &shared, memory: &memory, now_ms };
+        let updates = Updates { output, shared: &shared, memory: &memory, status: &self.status, now_ms };
         let is_unavailable = AtomicBool::new(false);
 
         let run = async |planned: Planned| {

@@ -17,6 +17,7 @@ use crate::error::TieringError;
 use crate::format::{BLOCK, Block, CHUNK, Entry, Page};
 use crate::producers::{inline_state, with_older_states};
 use crate::settings::Settings;
+use crate::status::{Activity, Status};
 
 /// Bytes per read of the log.
 const READ_BYTES: usize = 1 << 20;
@@ -57,6 +58,7 @@ pub struct Updates<'a> {
     pub shared: &'a SharedObjects<'a>,
     /// One permit per byte of [`Settings::upload_memory_bytes`].
     pub memory: &'a Semaphore,
+    pub status: &'a Status,
     pub now_ms: i64,
 }
 
@@ -83,22 +85,19 @@ impl Updates<'_> {
         let needed = memory_bytes(&update, &old.entries, settings);
         let _memory = self.memory.acquire_many(needed as u32).await.map_err(|_| TieringError::Interrupted)?;
 
-        let mut entries = old.entries.clone();
-        if let Some(compacted) = update.compacted.take().filter(|_| head.root.is_some()) {
-            let rest = self.drop_below(entries, compacted.end).await?;
-            entries = compacted.written.share(self.shared).await?;
-            entries.extend(self.cut_first(&update, rest, compacted.end).await?);
-            head.cleaning = compacted.cleaning;
-        }
-        entries = self.drop_below(entries, head.start).await?;
-        if update.is_refresh {
-            entries = self.refresh(&update, self.cut_first(&update, entries, head.start).await?).await?;
-            head.refreshed_ms = self.now_ms;
-        }
-
-        let merged = entries.split_off(entries.len() - merged_blocks(&entries, &update, settings));
-        let mut writer = Writer::new(self.output, entries);
-        self.copy_blocks(&update, &merged, &mut writer).await?;
+        let mut writer = match self.rewrite(&mut update, &head, old.entries.clone()).await {
+            Ok((writer, rewritten)) => {
+                head = rewritten;
+                writer
+            }
+            // One lost object must not keep all later records out of the bucket.
+            Err(error @ (TieringError::Missing(_) | TieringError::Damaged(_))) => {
+                self.status.fail(Activity::Read(update.partition.key()), &error, self.now_ms);
+                update.is_refresh = false;
+                self.merge_readable(&update, old.entries.clone()).await?
+            }
+            Err(error) => return Err(error),
+        };
         self.append(&update, &mut writer, &mut state, &mut head).await?;
         let entries = writer.finish().await?.share(self.shared).await?;
 
@@ -110,6 +109,51 @@ impl Updates<'_> {
         state.epochs.truncate_start(head.start);
         let page = Page { entries, ..self.store_state(state, older_states, update.is_refresh).await? };
         self.finish(head, page).await
+    }
+
+    /// Drops the deleted records, installs the compaction, refreshes and merges. Returns the head that results.
+    async fn rewrite(
+        &self,
+        update: &mut Update,
+        head: &RemoteHead,
+        mut entries: Vec<Entry>,
+    ) -> Result<(Writer<'_>, RemoteHead), TieringError> {
+        let mut head = head.clone();
+        if let Some(compacted) = update.compacted.take().filter(|_| head.root.is_some()) {
+            let rest = self.drop_below(entries, compacted.end).await?;
+            entries = compacted.written.share(self.shared).await?;
+            entries.extend(self.cut_first(update, rest, compacted.end).await?);
+            head.cleaning = compacted.cleaning;
+        }
+        entries = self.drop_below(entries, head.start).await?;
+        if update.is_refresh {
+            entries = self.refresh(update, self.cut_first(update, entries, head.start).await?).await?;
+            head.refreshed_ms = self.now_ms;
+        }
+
+        let count = merged_blocks(&entries, update, self.output.settings);
+        Ok((self.merge(update, entries, count).await?, head))
+    }
+
+    /// Merges only the blocks that follow the last damaged one.
+    async fn merge_readable(&self, update: &Update, entries: Vec<Entry>) -> Result<Writer<'_>, TieringError> {
+        let mut count = 0;
+        for entry in entries.iter().rev().take(merged_blocks(&entries, update, self.output.settings)) {
+            match self.block(update, *entry).await {
+                Ok(_) => count += 1,
+                Err(TieringError::Missing(_) | TieringError::Damaged(_)) => break,
+                Err(error) => return Err(error),
+            }
+        }
+        self.merge(update, entries, count).await
+    }
+
+    /// A writer that continues `entries`, and has the batches of the last `count` again.
+    async fn merge(&self, update: &Update, mut entries: Vec<Entry>, count: usize) -> Result<Writer<'_>, TieringError> {
+        let merged = entries.split_off(entries.len() - count);
+        let mut writer = Writer::new(self.output, entries);
+        self.copy_blocks(update, &merged, &mut writer).await?;
+        Ok(writer)
     }
 
     /// Opens the pages that reach below `offset`, and drops the entries that end there. The first chunk or block may

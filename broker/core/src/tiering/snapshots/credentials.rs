@@ -22,10 +22,15 @@ pub fn without_credentials(mut image: Image) -> (Vec<u8>, Vec<String>) {
         let Some(what) = with_plain_secret(&document) else { continue };
         omitted.insert(what);
         // Nothing can read the topic without its document.
-        image.apply(&match document.topic {
-            Some(id) => Record::RemoveTopic { id },
-            None => Record::RemoveDocument { key: document.key.clone() },
-        });
+        let mut without_topic = image.clone();
+        if let Some(id) = document.topic {
+            without_topic.apply(&Record::RemoveTopic { id });
+        }
+        // The last tiered topic stays, because its removal would drop the heads of all others.
+        if without_topic.tiering().has_topics() == image.tiering().has_topics() {
+            image = without_topic;
+        }
+        image.apply(&Record::RemoveDocument { key: document.key.clone() });
     }
 
     let metadata = encode_metadata(&image, |record| filter(record, &mut omitted));
