@@ -105,5 +105,5 @@ pub fn describe(report: &BucketReport, page: &mut Page) {
     if let Some(risk) = &report.confirmation {
         page.line(risk);
     }
-    page.line(format_args!("the replicas are on the brokers {}; --brokers chooses others", list(brokers)));
+    page.line(format_args!("brokers that get the replicas: {}; --brokers chooses others", list(brokers)));
 }

@@ -173,6 +173,10 @@ impl Subcommand for Restore {
             ));
         }
 
+        if self.backup.join("claims").is_dir() {
+            return Err(Error::usage("the directory is a bucket of tiered storage", "Name it as file:///directory."));
+        }
+
         let dry_run = self.guard.dry_run();
         let manifest = Manifest::read(&self.backup)?;
         let node = self.node(&manifest)?;

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 
 use millrace_client::Client;
+use millrace_metadata::config::parse_bool;
+use millrace_metadata::tiering::REMOTE_STORAGE_ENABLE;
 use millrace_metadata::{ConfigResource, ResourceKind};
 
 use crate::cleanup_policy::{
@@ -34,6 +36,12 @@ pub async fn losses(client: &Client, of: &ConfigResource, changes: &Changes) -> 
                 }
                 for policy in policies {
                     losses.extend(cleanup_policy::loss(client, policy, std::slice::from_ref(&of.name)).await);
+                }
+            }
+            (ResourceKind::Topic, REMOTE_STORAGE_ENABLE) => {
+                let is_on = |value: Option<&str>| value.and_then(parse_bool) == Some(true);
+                if is_on(before) && !is_on(after(key).as_deref()) {
+                    losses.push(format!("This deletes the records of {} that are only in the bucket.", of.name));
                 }
             }
             (ResourceKind::Broker, BROKER_KEY) => {

@@ -53,10 +53,13 @@ pub(super) fn tiering(read: &Reader<'_>) -> Result<TieringConfig, String> {
 
 /// The errors omit the values, which may have passwords.
 fn bucket(read: &Reader<'_>) -> Result<BucketConfig, String> {
-    let is_url = |url: &String| url.starts_with("s3://") || url.starts_with("file:///");
-    let url = read.optional("rsm.config.url").filter(is_url).ok_or(
-        "remote.log.storage.system.enable=true needs rsm.config.url=s3://bucket/prefix or file:///directory; plug-ins are not loaded",
+    let is_url = |url: &str| url.starts_with("s3://") || url.starts_with("file:///");
+    let url = read.optional("rsm.config.url").ok_or(
+        "remote.log.storage.system.enable=true needs rsm.config.url=s3://bucket/prefix or file:///directory instead of a plug-in",
     )?;
+    if !is_url(&url) {
+        return Err("rsm.config.url must begin with s3://, or with file:/// for an absolute path".to_owned());
+    }
 
     let endpoint = read.optional("rsm.config.s3.endpoint.url");
     if endpoint.as_ref().is_some_and(|url| !url.starts_with("http://") && !url.starts_with("https://")) {

@@ -98,7 +98,7 @@ pub(crate) fn check_topic(image: &Image, name: &str, config: &TopicConfig) -> Re
 
     if was_enabled && !config.remote.is_enabled && !config.remote.deletes_on_disable {
         return invalid(format!(
-            "Turning off remote.storage.enable deletes the records of {name} that are only in the bucket. To confirm that, also set remote.log.delete.on.disable=true. To keep them and stop uploading, set remote.log.copy.disable=true instead."
+            "Turning off remote.storage.enable deletes the records of {name} that are only in the bucket. To confirm that, also set remote.log.delete.on.disable=true. To keep them and stop uploading, set remote.log.copy.disable=true, local.retention.ms=-2 and local.retention.bytes=-2 instead."
         ));
     }
 

@@ -39,6 +39,11 @@ fn only_millrace(variant: Variant, measure: impl FnOnce() -> Result<()>) -> Resu
     if variant == Variant::Millrace { measure() } else { Ok(()) }
 }
 
+/// In memory, because a real bucket does not share the broker's disk.
+fn start_bucket() -> Result<S3Bucket> {
+    S3Bucket::start(Dir::temp_in("/dev/shm".as_ref())?)
+}
+
 fn single_node(bucket: &S3Bucket) -> Plan {
     bucket.configure(Plan::combined(Peer::Millrace, 1))
 }
@@ -56,14 +61,22 @@ impl Bench {
         Ok(load::produce(&load, &self.options)?.values as f64)
     }
 
-    /// The CPU includes the uploads. Latency is measured while another topic gets 20 MB/s.
+    /// The CPU includes the uploads. Latency is measured while another producer writes 20 MB/s.
     fn tiered_produce(&mut self) -> Result<()> {
-        let bucket = S3Bucket::start()?;
+        let bucket = start_bucket()?;
         for (name, configs) in [("off", &[][..]), ("on", &[TIERED])] {
             let plan = single_node(&bucket).set("rsm.config.s3.endpoint.url", &bucket.server.url);
             let plan = if name == "on" { plan.set(UPLOAD_INTERVAL, "5000") } else { Plan::combined(Peer::Millrace, 1) };
             let mut cluster = Cluster::start(&plan)?;
             cluster.create_topic(TOPIC, PARTITIONS, 1, configs)?;
+
+            // First, because the disk is busy for long after the large load.
+            std::process::Command::new("sync").status()?;
+            let acks = self.latency_beside_a_load(&cluster)?.acks;
+            for (quantile, share) in [("p50", 0.5), ("p99", 0.99)] {
+                let ms = acks.value_at_quantile(share) as f64 / 1e3;
+                self.add_tiered(&format!("tiering {name}, 1,000 × 100 B per s beside 20 MB/s, ack {quantile} ms"), ms);
+            }
 
             let mut cpu_per_gb = 0.0;
             for gigabytes in [WARM_UP_GB, 2.0] {
@@ -76,12 +89,6 @@ impl Bench {
                 cpu_per_gb = meter.stop()?.cpu / (bytes / GB);
             }
             self.add_tiered(&format!("tiering {name}, produce 128 KiB, CPU s/GB"), cpu_per_gb);
-
-            let acks = self.latency_beside_a_load(&cluster)?;
-            for (quantile, share) in [("p50", 0.5), ("p99", 0.99)] {
-                let ms = acks.acks.value_at_quantile(share) as f64 / 1e3;
-                self.add_tiered(&format!("tiering {name}, 1,000 × 100 B per s beside 20 MB/s, ack {quantile} ms"), ms);
-            }
         }
         Ok(())
     }
@@ -112,7 +119,7 @@ impl Bench {
     }
 
     fn tiered_read(&mut self) -> Result<()> {
-        let bucket = S3Bucket::start()?;
+        let bucket = start_bucket()?;
         let mut cluster = Cluster::start(&single_node(&bucket).set(UPLOAD_INTERVAL, "2000"))?;
         cluster.create_topic(TOPIC, PARTITIONS, 1, &EVICTED)?;
         self.fill(&cluster, 2.0)?;
@@ -161,7 +168,7 @@ impl Bench {
         let start = Instant::now();
         cluster.start_node(2)?;
         cluster.wait_in_sync(TOPIC, TIMEOUT)?;
-        let row = format!("replace a broker that has {:.0} GB, s", gigabytes * self.options.scale);
+        let row = format!("replace a broker that has {:.1} GB, s", gigabytes * self.options.scale);
         self.add_tiered(&row, start.elapsed().as_secs_f64());
         Ok(())
     }
@@ -171,7 +178,7 @@ impl Bench {
         const COUNT: i32 = 10_000;
         const INTERVAL: Duration = Duration::from_secs(30);
         let rounds = (6.0 * self.options.scale).max(2.0) as u32;
-        let bucket = S3Bucket::start()?;
+        let bucket = start_bucket()?;
         let mut cluster = Cluster::start(&single_node(&bucket))?;
         let configs = EVICTED.to_vec();
         cluster.create(&NewTopic { name: TOPIC, partitions: COUNT, replicas: 1, assignment: Vec::new(), configs })?;

@@ -7,7 +7,7 @@ use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest, TopicName};
 
 use super::{Cluster, Plan};
-use crate::harness::{HttpProxy, SeaweedFs, conda_package};
+use crate::harness::{Dir, HttpProxy, SeaweedFs, conda_package};
 use crate::raw::Conn;
 
 pub const LATEST: i64 = -1;
@@ -25,8 +25,9 @@ pub struct S3Bucket {
 }
 
 impl S3Bucket {
-    pub fn start() -> Result<S3Bucket> {
-        let server = SeaweedFs::start(&conda_package("seaweedfs")?)?;
+    /// The server keeps its data in `dir`.
+    pub fn start(dir: Dir) -> Result<S3Bucket> {
+        let server = SeaweedFs::start_in(&conda_package("seaweedfs")?, dir)?;
         server.upload_probe(BUCKET)?;
         Ok(S3Bucket { proxy: HttpProxy::start(&server.url)?, server })
     }

@@ -27,7 +27,11 @@ impl SeaweedFs {
 
     /// `package` is the conda package `seaweedfs`.
     pub fn start(package: &Path) -> Result<SeaweedFs> {
-        let (dir, port) = (Dir::temp()?, free_port()?);
+        SeaweedFs::start_in(package, Dir::temp()?)
+    }
+
+    pub fn start_in(package: &Path, dir: Dir) -> Result<SeaweedFs> {
+        let port = free_port()?;
         let credentials = json!([{ "accessKey": "dummy", "secretKey": "dummy" }]);
         let admin =
             json!({ "name": "admin", "credentials": credentials, "actions": ["Admin", "Read", "List", "Write"] });

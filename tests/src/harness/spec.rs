@@ -43,6 +43,10 @@ impl Dir {
     pub fn temp() -> anyhow::Result<Dir> {
         // `MILLRACE_TEST_DIR` places the data on a chosen disk.
         let base = std::env::var_os("MILLRACE_TEST_DIR").map_or_else(std::env::temp_dir, PathBuf::from);
+        Dir::temp_in(&base)
+    }
+
+    pub fn temp_in(base: &Path) -> anyhow::Result<Dir> {
         // `tests/sweep.sh` finds the owner by the process id in the name.
         let prefix = format!("millrace-test-{}-", std::process::id());
         let dir = tempfile::Builder::new().prefix(&prefix).tempdir_in(base)?;

@@ -1,6 +1,7 @@
 //! Transactions that run until the brokers are killed, and what a restored cluster must show of them.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
@@ -36,31 +37,28 @@ pub fn create_topics(cluster: &mut Cluster) -> Result<()> {
 
 /// Continues each writer after `counts`, and destroys the cluster under that load. Returns what the bucket must have.
 pub fn destroy_under_load(bucket: &Bucket, cluster: &mut Cluster, counts: Counts) -> Result<Counts> {
-    let producers = WRITERS.map(|name| producer(cluster, name, "60000"));
-    let committed = counts.map(AtomicI64::new);
-    let is_stopped = &AtomicBool::new(false);
+    let committed = counts.map(|count| Arc::new(AtomicI64::new(count)));
+    let is_stopped = Arc::new(AtomicBool::new(false));
     let current = || committed.each_ref().map(|count| count.load(Ordering::SeqCst));
 
-    std::thread::scope(|scope| {
-        for ((name, producer), count) in WRITERS.into_iter().zip(producers).zip(&committed) {
-            scope.spawn(move || {
-                if let Err(error) = producer.and_then(|producer| write(&producer, name, count, is_stopped)) {
-                    eprintln!("{name} has stopped: {error}");
-                }
-            });
-        }
+    for (name, count) in WRITERS.into_iter().zip(committed.clone()) {
+        let producer = producer(cluster, name, "60000")?;
+        let is_stopped = is_stopped.clone();
+        // Not joined: without brokers, librdkafka can stay in `send_offsets_to_transaction` beyond its timeout.
+        std::thread::spawn(move || {
+            if let Err(error) = write(&producer, name, &count, &is_stopped) {
+                eprintln!("{name} has stopped: {error}");
+            }
+        });
+    }
 
-        let mut work = || {
-            let has_progress = || current().iter().zip(counts).all(|(now, before)| *now >= before + 3);
-            cluster.wait("transactions of each writer", TIMEOUT, |_| Ok(has_progress().then_some(())))?;
-            let acknowledged = current();
-            bucket.wait_for_whole_snapshot(cluster)?;
-            destroy(cluster).map(|()| acknowledged)
-        };
-        let result = work();
-        is_stopped.store(true, Ordering::SeqCst);
-        result
-    })
+    let has_progress = || current().iter().zip(counts).all(|(now, before)| *now >= before + 3);
+    cluster.wait("transactions of each writer", TIMEOUT, |_| Ok(has_progress().then_some(())))?;
+    let acknowledged = current();
+    bucket.wait_for_whole_snapshot(cluster)?;
+    destroy(cluster)?;
+    is_stopped.store(true, Ordering::SeqCst);
+    Ok(acknowledged)
 }
 
 /// Each transaction also commits its number as the offset of the writer's group.

@@ -9,7 +9,7 @@ use kafka_protocol::messages::{FetchRequest, TopicName};
 use millrace_tests::bench::compaction::set_topic_config;
 use millrace_tests::cluster::tiering::{BUCKET, EARLIEST, EARLIEST_LOCAL, LATEST_TIERED, S3Bucket};
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::{HttpFault, HttpProxy, HttpRequest, Peer, conda_package, require};
+use millrace_tests::harness::{Dir, HttpFault, HttpProxy, HttpRequest, Peer, conda_package, require};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
@@ -26,7 +26,7 @@ fn start_with_s3(plan: Plan) -> Result<(S3Bucket, Cluster)> {
     conda_package("seaweedfs")?;
     require::free_disk_space()?;
     require::loopback_only();
-    let bucket = S3Bucket::start()?;
+    let bucket = S3Bucket::start(Dir::temp()?)?;
     let cluster = Cluster::start(&bucket.configure(fast(plan)))?;
     Ok((bucket, cluster))
 }

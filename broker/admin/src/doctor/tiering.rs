@@ -25,7 +25,8 @@ const REMEDIES: [(&str, Severity, &str); 12] = [
     (
         "belongs to another cluster",
         Severity::Problem,
-        "Nothing is uploaded or evicted. Give each cluster its own prefix in rsm.config.url, and restart the brokers.",
+        "Nothing is uploaded or evicted. If this cluster replaces a lost one, stop it, empty its directories and run \
+         `millrace backup restore URL DIR`. Otherwise give it its own prefix in rsm.config.url.",
     ),
     (
         "lacks this cluster's claim",

@@ -62,6 +62,7 @@ impl Tiering {
         let reader = Reader::new(open(true)?, settings.block_cache_bytes, status.clone());
         let objects = open(false)?;
         let background = Background::start().map_err(|error| BucketError(format!("cannot start a thread: {error}")))?;
+        tracing::info!(url = bucket.url, "tiered storage is enabled");
         replicas.set_remote_log(Arc::new(reader.clone()));
 
         Ok(Tiering {

@@ -59,7 +59,7 @@ pub const LOGGERS: &[(&str, &[&str])] = &[
     ("millrace_share", &["millrace_core::share"]),
     ("millrace_state", &[]),
     ("millrace_store", &["millrace_kv"]),
-    ("millrace_tiering", &["millrace_core::tiering"]),
+    ("millrace_tiering", &["millrace_core::bucket", "millrace_core::tiering"]),
     ("millrace_transactions", &["millrace_core::peers", "millrace_core::transactions"]),
     ("millrace_wire", &[]),
     ("object_store", &[]),

@@ -25,7 +25,7 @@ structure! {
         remote_bytes: i64,
         /// The size of the committed batches that are not uploaded yet.
         pending_bytes: i64,
-        /// The timestamp of the first of them.
+        /// Since when the first of them has been ready for its upload.
         pending_since_ms: i64,
         /// Why the replica keeps its oldest batch.
         retained_for: String,
