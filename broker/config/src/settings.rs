@@ -494,8 +494,8 @@ mod tests {
     fn bad_values_name_setting_value_and_limit() {
         let error = gather(&["num.partitions=0"]).unwrap_err().to_string();
         assert_eq!(error, "num.partitions=0 (--override): must be at least 1");
-        let error = gather(&["remote.log.storage.system.enable=true"]).unwrap_err().to_string();
-        assert!(error.contains("is not available"), "{error}");
+        let error = gather(&["create.topic.policy.class.name=Policy"]).unwrap_err().to_string();
+        assert!(error.contains("classes cannot be loaded"), "{error}");
         assert!(gather(&["leader.replication.throttled.rate=5"]).is_err());
         assert!(gather(&["num.partitions"]).is_err());
     }

@@ -88,8 +88,9 @@ fn the_format_stays_until_write_once_segments_are_allowed_and_used() {
 
 #[test]
 fn a_minority_retention_class_is_copied() {
-    // From format 3 on, a class with more than a tenth shares the segment.
-    for (format, count, percent) in [(2, 10, 80..=90), (3, 12, 80..=92)] {
+    // From format 3 on, a class with more than a tenth shares the segment. One log in 24 stays below that wherever
+    // the segments end, which depends on timing.
+    for (format, count, percent) in [(2, 10, 80..=90), (3, 24, 80..=95)] {
         let options = StoreOptions { write_once_bytes: 2 << 20, ..StoreOptions::small() };
         let s = OnDisk::create(tempfile::tempdir().unwrap(), options, format);
         let logs = logs(&s, count);
