@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use futures::StreamExt;
 use millrace_aws_client::http::root_cause;
+use millrace_aws_client::s3_url::S3Url;
 use millrace_metadata::config::{hide_url_credentials, parse_bool};
 use object_store::ObjectStore;
 use object_store::aws::AmazonS3;
@@ -134,15 +135,12 @@ impl Bucket {
 
     /// A client with the brokers' keys. Like them, it takes none from the manager's environment.
     fn s3(&self, operator: &Settings) -> Result<(AmazonS3, Prefix), String> {
-        let is_name = |name: &str| {
-            !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
-        };
-        let location = self.url.strip_prefix("s3://").and_then(|location| location.split_once('/'));
-        let location = location.filter(|(name, prefix)| is_name(name) && !prefix.contains(['?', '#']));
-        let (name, prefix) = location.ok_or_else(|| format!("{URL} has an invalid bucket name or prefix"))?;
-        let prefix = Prefix::parse(prefix).map_err(|error| format!("{URL} has an invalid prefix: {error}"))?;
+        if self.url.contains(['?', '#']) {
+            return Err(format!("{URL} must not contain ? or #"));
+        }
+        let url = S3Url::parse(&self.url).map_err(|error| format!("{URL} {error}"))?;
 
-        let mut builder = http::s3(name, self.region.as_deref());
+        let mut builder = http::s3(url.bucket, self.region.as_deref());
         match (setting(operator, KEY_ID), setting(operator, SECRET_KEY)) {
             (Some(id), Some(secret)) => builder = builder.with_access_key_id(id).with_secret_access_key(secret),
             (None, None) if setting(operator, INSTANCE_CREDENTIALS).and_then(parse_bool) == Some(true) => {}
@@ -155,7 +153,7 @@ impl Bucket {
             }
             builder = builder.with_endpoint(endpoint);
         }
-        Ok((builder.build().map_err(|error| describe(&error))?, prefix))
+        Ok((builder.build().map_err(|error| describe(&error))?, url.prefix))
     }
 }
 

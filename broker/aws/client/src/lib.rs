@@ -4,6 +4,7 @@ mod client;
 mod error;
 pub mod http;
 mod request;
+pub mod s3_url;
 
 pub use client::Client;
 pub use error::{Error, Refusal};

@@ -10,6 +10,7 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
 use millrace_aws_client::http::{Connector, direct, root_cause, system_tls};
+use millrace_aws_client::s3_url::S3Url;
 use millrace_config::BucketConfig;
 use millrace_metadata::config::hide_url_credentials;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
@@ -38,10 +39,7 @@ struct ServerBucket {
 
 /// Sends no request. The bucket's connections belong to the runtime that first uses them.
 pub fn open(config: &BucketConfig) -> Result<Arc<dyn Bucket>, BucketError> {
-    let bucket = match config.url.strip_prefix("s3://") {
-        Some(location) => open_s3(config, location),
-        None => open_directory(&config.url),
-    };
+    let bucket = if config.url.starts_with("s3://") { open_s3(config) } else { open_directory(&config.url) };
     Ok(Arc::new(bucket?))
 }
 
@@ -56,12 +54,8 @@ fn open_directory(url: &str) -> Result<ServerBucket, BucketError> {
     Ok(ServerBucket { store: Box::new(store), directory: Some(path) })
 }
 
-fn open_s3(config: &BucketConfig, location: &str) -> Result<ServerBucket, BucketError> {
-    let (name, prefix) = location.split_once('/').unwrap_or((location, ""));
-    if name.is_empty() || !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte)) {
-        return Err(BucketError("the URL must be s3://bucket/prefix, with a valid bucket name".to_owned()));
-    }
-    let prefix = Path::parse(prefix).map_err(|error| BucketError(format!("the URL has an invalid prefix: {error}")))?;
+fn open_s3(config: &BucketConfig) -> Result<ServerBucket, BucketError> {
+    let url = S3Url::parse(&config.url).map_err(|error| BucketError(format!("the URL {error}")))?;
 
     let mut builder = AmazonS3Builder::from_env();
     if let Some((id, secret)) = &config.access_key {
@@ -91,14 +85,14 @@ fn open_s3(config: &BucketConfig, location: &str) -> Result<ServerBucket, Bucket
     let client = direct(system_tls()).connect_timeout(CONNECT_TIMEOUT).pool_max_idle_per_host(MAX_IDLE_CONNECTIONS);
     let client = client.build().map_err(|error| BucketError(root_cause(&error)))?;
     let store = builder
-        .with_bucket_name(name)
+        .with_bucket_name(url.bucket)
         .with_http_connector(Connector(client))
         // The CRC protects an object on its way as a signed hash would, at a fraction of the CPU.
         .with_unsigned_payload(true)
         .with_checksum_algorithm(Checksum::CRC64NVME)
         .with_retry(RetryConfig { max_retries: MAX_RETRIES, retry_timeout: REQUEST_TIMEOUT, ..RetryConfig::default() })
         .build();
-    Ok(ServerBucket { store: Box::new(PrefixStore::new(store.map_err(failed)?, prefix)), directory: None })
+    Ok(ServerBucket { store: Box::new(PrefixStore::new(store.map_err(failed)?, url.prefix)), directory: None })
 }
 
 fn failed(error: Error) -> BucketError {

@@ -50,7 +50,7 @@ impl Route {
         let mut wait = read.wait;
         for _ in 0..=MAX_LOAD_WAITS {
             let fetched = self.read_once(Read { wait, ..read }).await?;
-            if !is_withheld(&fetched, read) || !self.is_tiered() {
+            if !fetched.is_pending(read.from) || !self.is_tiered() {
                 return Ok(fetched);
             }
             wait = LOAD_WAIT;
@@ -81,7 +81,7 @@ impl Route {
         if !read.wait.is_zero() {
             let small = Read { max_bytes: read.max_bytes.min(FRONT_END_WAITING_FETCH_BYTES), ..read };
             let fetched = self.check_storage(self.fetch(small).await?).await?;
-            if !is_withheld(&fetched, read) {
+            if !fetched.is_pending(read.from) {
                 return Ok(fetched);
             }
         }
@@ -199,9 +199,4 @@ impl Route {
         self.pool.give_back(broker.id, broker.epoch, connection);
         Ok(response)
     }
-}
-
-/// Whether the leader has a next batch and did not return it: it is too large, or is being loaded from the bucket.
-fn is_withheld(fetched: &Fetched, read: Read) -> bool {
-    fetched.next_offset == read.from && read.from < fetched.end_offset
 }
