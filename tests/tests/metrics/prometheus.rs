@@ -133,13 +133,17 @@ fn dashboard() -> Vec<String> {
 #[test]
 fn prometheus_fills_the_dashboard_and_alerts_on_a_dead_broker() {
     let ports = [0; 3].map(|_| free_port().unwrap());
-    let mut plan = Plan::combined(Peer::Millrace, 3).set("metrics.level", "PER_TOPIC_PER_PARTITION");
+    let bucket = TempDir::new().unwrap();
+    let mut plan = Plan::combined(Peer::Millrace, 3)
+        .set("metrics.level", "PER_TOPIC_PER_PARTITION")
+        .set("remote.log.storage.system.enable", "true")
+        .set("rsm.config.url", &format!("file://{}", bucket.path().display()));
     let ids = plan.prepare().unwrap().ids();
     for (id, port) in ids.iter().zip(ports) {
         plan = plan.set_on(*id, "http.listeners", &format!("127.0.0.1:{port}"));
     }
     let mut cluster = Cluster::start(&plan).unwrap();
-    cluster.create_topic("t", 1, 3, &[]).unwrap();
+    cluster.create_topic("t", 1, 3, &[("remote.storage.enable", "true")]).unwrap();
     let leader = cluster.leader("t", 0).unwrap();
     let mut conn = cluster.connect(leader).unwrap();
     // Use the current time, or the group's lag would be half a century.
