@@ -2,7 +2,7 @@
 //!
 //! A program finds the brokers in its environment, as lists in node order: `AWS_ENDPOINTS`, `KAFKA_BROKERS` and
 //! `METRICS_URLS`. It prints `@kill N`, `@stop N`, `@start N`, `@pause N` or `@resume N` to control a node, and reads a line once that is done.
-//! The reply to `@pid N` is the node's process id.
+//! The reply to `@pid N` is the node's process id, and that to `@dir N` its data directory.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -106,6 +106,10 @@ impl Aws {
                 Some(("@resume", id)) => self.cluster.resume(id.parse()?)?,
                 Some(("@pid", id)) => {
                     writeln!(input, "{}", self.cluster.pid(id.parse()?).context("the node is not running")?)?;
+                    continue;
+                }
+                Some(("@dir", id)) => {
+                    writeln!(input, "{}", self.cluster.spec(id.parse()?).data_dir().display())?;
                     continue;
                 }
                 _ => continue,

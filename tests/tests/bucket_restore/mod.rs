@@ -4,6 +4,8 @@ mod credentials;
 mod load;
 mod ownership;
 mod pause;
+mod s3;
+mod share_groups;
 mod transactions;
 
 use std::fs;
