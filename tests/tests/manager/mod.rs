@@ -56,6 +56,11 @@ fn a_tiered_cluster_owns_its_prefix() -> Result<()> {
 }
 
 #[test]
+fn the_command_creates_a_tiered_cluster() -> Result<()> {
+    Machine::isolated()?.python("tiering", "command")
+}
+
+#[test]
 fn a_local_cluster_becomes_tiered() -> Result<()> {
     Machine::isolated()?.python("tiering", "updated")
 }

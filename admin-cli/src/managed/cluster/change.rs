@@ -31,6 +31,9 @@ pub struct Create {
     /// Most disk space that each broker may use
     #[arg(long, value_name = "GIB", default_value_t = 1000)]
     volume_size: u32,
+    /// Give the cluster tiered storage
+    #[arg(long)]
+    tiered: bool,
     /// Listeners for clients
     #[arg(long, value_name = "KINDS", value_delimiter = ',', value_enum, default_value = "plaintext")]
     listeners: Vec<Listener>,
@@ -99,6 +102,7 @@ impl Subcommand for Create {
                 },
                 encryption_at_rest: None,
             },
+            storage_mode: self.tiered.then(|| "TIERED".to_owned()),
             ..Default::default()
         });
         if let Some(image) = &self.docker_image {

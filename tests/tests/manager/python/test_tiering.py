@@ -96,3 +96,13 @@ def updated():
 
         manager.delete(arn)
         assert list(base.iterdir()) == []
+
+
+def command():
+    operator_sets()
+    with Manager() as manager:
+        millrace("cluster", "create", "shop", "--broker-count", "1", "--tiered")
+        [cluster] = manager.kafka.list_clusters()["ClusterInfoList"]
+        assert cluster["StorageMode"] == "TIERED"
+        uploads("shop", prefix(DATA / "tiered-storage", cluster["ClusterArn"]))
+        manager.delete(cluster["ClusterArn"])
