@@ -41,7 +41,10 @@ pub async fn losses(client: &Client, of: &ConfigResource, changes: &Changes) -> 
             (ResourceKind::Topic, REMOTE_STORAGE_ENABLE) => {
                 let is_on = |value: Option<&str>| value.and_then(parse_bool) == Some(true);
                 if is_on(before) && !is_on(after(key).as_deref()) {
-                    losses.push(format!("This deletes the records of {} that are only in the bucket.", of.name));
+                    losses.push(format!(
+                        "This deletes the records of {} that are only in the bucket, or beyond the local retention.",
+                        of.name
+                    ));
                 }
             }
             (ResourceKind::Broker, BROKER_KEY) => {

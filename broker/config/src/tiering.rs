@@ -4,6 +4,9 @@ use std::fmt;
 
 use crate::reader::Reader;
 
+/// Each step of an erasure can take one upload interval longer than its share of the deadline.
+const MIN_DEADLINE_INTERVALS: u64 = 32;
+
 /// Times in ms.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TieringConfig {
@@ -39,7 +42,7 @@ impl fmt::Debug for BucketConfig {
 pub(super) fn tiering(read: &Reader<'_>) -> Result<TieringConfig, String> {
     let rate = |key: &str| Some(read.number::<u64>(key)).filter(|rate| *rate < i64::MAX as u64);
 
-    Ok(TieringConfig {
+    let config = TieringConfig {
         bucket: read.flag("remote.log.storage.system.enable").then(|| bucket(read)).transpose()?,
         upload_interval_ms: read.number("remote.log.manager.task.interval.ms"),
         erasure_deadline_ms: read.number("remote.log.erasure.deadline.ms"),
@@ -48,7 +51,17 @@ pub(super) fn tiering(read: &Reader<'_>) -> Result<TieringConfig, String> {
         upload_rate: rate("remote.log.manager.copy.max.bytes.per.second"),
         download_rate: rate("remote.log.manager.fetch.max.bytes.per.second"),
         follower_skips_uploaded: read.flag("follower.fetch.last.tiered.offset.enable"),
-    })
+    };
+
+    let min_deadline_ms = config.upload_interval_ms.saturating_mul(MIN_DEADLINE_INTERVALS);
+    if config.bucket.is_some() && config.erasure_deadline_ms.unsigned_abs() < min_deadline_ms {
+        return Err(format!(
+            "remote.log.erasure.deadline.ms={} is shorter than {MIN_DEADLINE_INTERVALS} upload intervals; raise it to \
+             {min_deadline_ms}, or lower remote.log.manager.task.interval.ms",
+            config.erasure_deadline_ms
+        ));
+    }
+    Ok(config)
 }
 
 /// The errors omit the values, which may have passwords.

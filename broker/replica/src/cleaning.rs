@@ -14,7 +14,8 @@ impl ReplicaManager {
         let head = partition.log().remote_head();
         let is_uploading = self.shared().remote.get().is_some()
             && !partition.log().config().remote.is_copy_disabled
-            && self.shared().image().is_uploaded(partition.topic());
+            && self.shared().image().is_uploaded(partition.topic())
+            && !self.shared().pending.uploads.lock().has_ended;
 
         // A record must not go because of a later one that is not uploaded yet: a restore would lack both.
         if is_uploading {

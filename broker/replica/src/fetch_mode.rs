@@ -60,12 +60,14 @@ impl FetchMode {
         let data = LeaderData { records, high_watermark, log_start };
 
         match (self.clone(), error, diverging) {
-            (FetchMode::Append, ErrorCode::None, None) if partition.lacks_history(log_start) => {
-                *self = FetchMode::Probe
-            }
             (FetchMode::Append, ErrorCode::None, None) => return append(partition, leader_epoch, data),
             (FetchMode::Append, ErrorCode::OffsetOutOfRange, _) if log_start > partition.log_end_offset() => {
                 partition.truncate_fully_and_start_at(log_start, leader_epoch)?;
+            }
+            (FetchMode::Append, ErrorCode::OffsetOutOfRange, _)
+                if partition.lacks_history(partition.log_start_offset(), log_start) =>
+            {
+                *self = FetchMode::Probe;
             }
             (FetchMode::Append | FetchMode::Probe, ErrorCode::None, Some(leader)) => {
                 if partition.misses_open_transaction(last_stable_offset)? {

@@ -390,6 +390,11 @@ impl Progress {
         self.update_isr(cx, |tracker, log| tracker.fetched(position, log, cx))
     }
 
+    /// See [`IsrTracker::expel`].
+    pub(crate) fn expel_replica(&self, id: NodeId, cx: &IsrContext<'_>) -> bool {
+        self.update_isr(cx, |tracker, log| tracker.expel(id, log, cx))
+    }
+
     /// Re-evaluates all followers. True if there is an ISR change to propose.
     pub(crate) fn evaluate_isr(&self, cx: &IsrContext<'_>) -> bool {
         self.update_isr(cx, |tracker, log| tracker.evaluate_isr(log, cx))

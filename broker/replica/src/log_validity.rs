@@ -89,6 +89,11 @@ impl Partition {
         let image = self.shared().image();
         let Some(elected) = image.replica_logs(self.key()).elected() else { return Ok(()) };
 
+        // That start may be the one of a replica that had left its earlier records to the bucket.
+        if self.lacks_history(elected.start, self.local_start_offset()) {
+            return Ok(());
+        }
+
         // Only committed records can be deleted.
         let start = elected.start.min(self.durable_end_offset());
         self.progress().restore_high_watermark(start);

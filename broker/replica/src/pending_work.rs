@@ -1,6 +1,6 @@
 //! What tiered replicas wait for: the bucket, or the controller.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_log::{PartitionKey, RemoteState};
 use parking_lot::Mutex;
@@ -12,8 +12,20 @@ pub(crate) struct Seed {
     pub state: RemoteState,
 }
 
+/// What eviction and cleaning must know of this broker's uploads.
+#[derive(Default)]
+pub(crate) struct UploadState {
+    /// When it last applied the local retention, in ms since 1970.
+    pub evicted_ms: Option<i64>,
+    /// The bucket has lost the manifests of these partitions, so the disks may have the only copy of their records.
+    pub damaged: BTreeSet<PartitionKey>,
+    /// Another cluster was restored from the bucket, so this one never uploads again.
+    pub has_ended: bool,
+}
+
 #[derive(Default)]
 pub(crate) struct PendingWork {
+    pub uploads: Mutex<UploadState>,
     /// The replicas that cannot continue without the bucket, and in which leader epoch. They do not fetch meanwhile.
     pub rebuilds: Mutex<BTreeMap<PartitionKey, i32>>,
     pub rebuild_requested: Notify,

@@ -337,7 +337,7 @@ impl Partition {
 
         let until = match (spec.reader, spec.isolation) {
             (Reader::Replica { .. }, _) => {
-                self.record_follower_fetch(&spec)?;
+                self.record_follower_fetch(&spec, data.log_start_offset)?;
                 // This fetch may just have advanced it.
                 data.high_watermark = self.high_watermark();
                 // Includes records that are not durable yet. The high watermark also waits for the leader's durable end
@@ -369,8 +369,8 @@ impl Partition {
         }
     }
 
-    /// Records the position of a follower whose fetch offset is within this log.
-    fn record_follower_fetch(&self, spec: &FetchSpec<'_>) -> Result<(), ReadError> {
+    /// Records the position of a follower whose fetch offset is within this log, which starts at `own_start`.
+    fn record_follower_fetch(&self, spec: &FetchSpec<'_>, own_start: i64) -> Result<(), ReadError> {
         let Reader::Replica { id, broker_epoch, log_start, now_ms, subscriber } = spec.reader else {
             return Ok(());
         };
@@ -383,6 +383,19 @@ impl Partition {
             lag_time_max_ms: shared.settings().lag_time_max_ms,
             brokers: &brokers,
         };
+
+        // The error makes it copy the log again. Until then it must neither lead nor delay acknowledgements.
+        if self.lacks_history(log_start, own_start) {
+            if self.progress().expel_replica(id, &cx) {
+                shared.isr.push(self.key());
+            }
+            return Err(ReadError::OutOfRange {
+                offset: spec.offset,
+                log_start: own_start,
+                end: self.log_end_offset(),
+            });
+        }
+
         let position = FollowerPosition { id, broker_epoch, end: spec.offset, log_start, subscriber };
         if self.progress().replica_fetched(position, &cx) {
             shared.isr.push(self.key());

@@ -5,16 +5,14 @@ use std::collections::BTreeSet;
 
 use futures::TryStreamExt;
 use millrace_metadata::tiering::{BucketClaim, Generation, TieringCommand};
+use millrace_metadata::{Image, NodeId};
 use serde::{Deserialize, Serialize};
 
 use crate::bucket::Bucket;
 use crate::error::TieringError;
 use crate::settings::Settings;
-use crate::snapshots;
 
 const FOLDER: &str = "claims";
-/// A cluster that has written no snapshot for this many upload intervals no longer runs.
-pub const SILENT_INTERVALS: i64 = 6;
 
 /// The JSON of a claim.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +29,12 @@ pub struct StoredClaim {
     /// When that restore began, in ms since 1970; otherwise 0.
     #[serde(default)]
     pub restored_ms: i64,
+}
+
+/// Whether the broker does what the cluster needs once: the claim, the snapshots, the sweeps, and the refresh of
+/// partitions without a leader. It does no harm if two brokers believe that.
+pub fn maintains_bucket(image: &Image, broker: NodeId) -> bool {
+    image.brokers().find(|first| first.is_active()).is_some_and(|first| first.id == broker)
 }
 
 fn name(incarnation: u32) -> String {
@@ -56,7 +60,7 @@ pub async fn newest_incarnation(bucket: &dyn Bucket) -> Result<Option<u32>, Tier
     Ok(names.iter().filter_map(|name| u32::from_str_radix(name.rsplit('/').next()?, 16).ok()).max())
 }
 
-async fn check_token(bucket: &dyn Bucket, claim: BucketClaim) -> Result<(), TieringError> {
+pub(crate) async fn check_token(bucket: &dyn Bucket, claim: BucketClaim) -> Result<(), TieringError> {
     match read(bucket, claim.generation.incarnation).await? {
         Some(stored) if stored.token == claim.token => Ok(()),
         Some(stored) => Err(TieringError::Foreign(stored.cluster_id)),
@@ -77,7 +81,7 @@ pub async fn verify(bucket: &dyn Bucket, claim: BucketClaim) -> Result<(), Tieri
     }
 }
 
-/// The next step in the life of the claim, if one is due. `now_ms` is wall-clock time.
+/// The command that opens the next generation, if that is due. `now_ms` is wall-clock time.
 pub async fn advance(
     bucket: &dyn Bucket,
     cluster_id: &str,
@@ -87,7 +91,7 @@ pub async fn advance(
 ) -> Result<Option<TieringCommand>, TieringError> {
     let generation = claim.generation;
     if claim.is_rolled_back {
-        return take_over(bucket, claim, settings, now_ms).await.map(Some);
+        return Err(TieringError::AwaitsTakeover);
     }
 
     if generation.number == 0 {
@@ -98,25 +102,4 @@ pub async fn advance(
         return Ok(None);
     }
     Ok(Some(TieringCommand::OpenGeneration { generation: Generation { number: generation.number + 1, ..generation } }))
-}
-
-/// A backup that is restored beside its running cluster must not take the bucket from it.
-async fn take_over(
-    bucket: &dyn Bucket,
-    claim: BucketClaim,
-    settings: &Settings,
-    now_ms: i64,
-) -> Result<TieringCommand, TieringError> {
-    let newest = newest_incarnation(bucket).await?;
-    let is_unwritten =
-        claim.generation.number == 0 && newest.is_none_or(|newest| newest < claim.generation.incarnation);
-    if !is_unwritten {
-        check_token(bucket, claim).await?;
-    }
-
-    let written_ms = snapshots::list(bucket).await?.iter().map(|snapshot| snapshot.time_ms).max();
-    if written_ms.is_some_and(|written_ms| now_ms - written_ms < SILENT_INTERVALS * settings.upload_interval_ms) {
-        return Err(TieringError::AwaitsTakeover);
-    }
-    Ok(TieringCommand::Reclaim { incarnation: newest.map_or(claim.generation.incarnation, |newest| newest + 1) })
 }

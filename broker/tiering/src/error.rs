@@ -43,6 +43,50 @@ pub enum TieringError {
     Rebuild(FollowError),
 }
 
+/// The failures that have a remedy of their own, whatever work met them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cause {
+    /// An object is missing or damaged.
+    Damage,
+    Unclaimed,
+    Foreign,
+    Superseded,
+    AwaitsTakeover,
+    Outdated,
+}
+
+impl Cause {
+    /// The name in responses.
+    pub fn name(self) -> &'static str {
+        match self {
+            Cause::Damage => "damage",
+            Cause::Unclaimed => "unclaimed",
+            Cause::Foreign => "foreign",
+            Cause::Superseded => "superseded",
+            Cause::AwaitsTakeover => "awaits_takeover",
+            Cause::Outdated => "outdated",
+        }
+    }
+}
+
+impl TieringError {
+    pub fn cause(&self) -> Option<Cause> {
+        match self {
+            TieringError::Missing(_) | TieringError::Damaged(_) => Some(Cause::Damage),
+            TieringError::Unclaimed => Some(Cause::Unclaimed),
+            TieringError::Foreign(_) => Some(Cause::Foreign),
+            TieringError::Superseded => Some(Cause::Superseded),
+            TieringError::AwaitsTakeover => Some(Cause::AwaitsTakeover),
+            TieringError::Outdated => Some(Cause::Outdated),
+            TieringError::Bucket(_)
+            | TieringError::Batch { .. }
+            | TieringError::Interrupted
+            | TieringError::Storage(_)
+            | TieringError::Rebuild(_) => None,
+        }
+    }
+}
+
 impl From<StoreError> for TieringError {
     fn from(error: StoreError) -> TieringError {
         if matches!(error, StoreError::Closed) { TieringError::Interrupted } else { TieringError::Storage(error) }

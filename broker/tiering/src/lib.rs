@@ -18,10 +18,11 @@ mod settings;
 pub mod snapshots;
 mod status;
 pub mod sweep;
+pub mod takeover;
 pub mod upload;
 
 pub use cursor::Cursor;
-pub use error::TieringError;
+pub use error::{Cause, TieringError};
 pub use objects::{Objects, PageCache};
 pub use producers::load_state;
 pub use settings::Settings;

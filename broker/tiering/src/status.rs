@@ -1,11 +1,11 @@
 //! The current failures, for `doctor`, the console and the metrics.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_log::PartitionKey;
 use parking_lot::Mutex;
 
-use crate::error::TieringError;
+use crate::error::{Cause, TieringError};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Activity {
@@ -14,6 +14,8 @@ pub enum Activity {
     Snapshot,
     Sweep,
     Upload(PartitionKey),
+    /// Moves a partition out of older shared objects.
+    Refresh(PartitionKey),
     Compaction(PartitionKey),
     Retention(PartitionKey),
     Rebuild(PartitionKey),
@@ -25,10 +27,24 @@ impl Activity {
         match self {
             Activity::Round | Activity::Snapshot | Activity::Sweep => None,
             Activity::Upload(key)
+            | Activity::Refresh(key)
             | Activity::Compaction(key)
             | Activity::Retention(key)
             | Activity::Rebuild(key)
             | Activity::Read(key) => Some(key),
+        }
+    }
+
+    /// The name in responses and metrics.
+    pub fn name(self) -> &'static str {
+        match self {
+            Activity::Round | Activity::Upload(_) => "upload",
+            Activity::Snapshot => "snapshot",
+            Activity::Sweep => "sweep",
+            Activity::Compaction(_) => "compaction",
+            Activity::Retention(_) => "retention",
+            Activity::Rebuild(_) => "rebuild",
+            Activity::Read(_) | Activity::Refresh(_) => "read",
         }
     }
 
@@ -40,7 +56,7 @@ impl Activity {
             Activity::Compaction(_) => "compact uploaded records",
             Activity::Retention(_) => "apply retention to uploaded records",
             Activity::Rebuild(_) => "start a replica from the bucket",
-            Activity::Read(_) => "read from the bucket",
+            Activity::Read(_) | Activity::Refresh(_) => "read from the bucket",
         }
     }
 }
@@ -48,11 +64,20 @@ impl Activity {
 /// Times are in ms since 1970.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
-    /// The latest cause.
+    pub activity: Activity,
+    /// Of the latest attempt, like `message`.
+    pub cause: Option<Cause>,
     pub message: String,
     /// The first failure since the last success.
     pub since_ms: i64,
     pub last_ms: i64,
+}
+
+impl Failure {
+    /// Selects the remedy: the name of the cause, or else that of the activity.
+    pub fn kind(&self) -> &'static str {
+        self.cause.map_or(self.activity.name(), Cause::name)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -74,8 +99,31 @@ impl Status {
         self.failures.lock().remove(&activity);
     }
 
+    pub fn fail(&self, activity: Activity, error: &TieringError, now_ms: i64) {
+        self.insert(activity, error.cause(), error, now_ms);
+    }
+
+    /// Notes a failure that does not come from the bucket or the log.
+    pub fn fail_with_text(&self, activity: Activity, why: &str, now_ms: i64) {
+        self.insert(activity, None, &why, now_ms);
+    }
+
+    /// When the last attempt was, if it found a missing or damaged object.
+    pub(crate) fn damage_ms(&self, activity: Activity) -> Option<i64> {
+        let failures = self.failures.lock();
+        failures.get(&activity).filter(|failure| failure.cause == Some(Cause::Damage)).map(|failure| failure.last_ms)
+    }
+
+    /// The partitions whose uploads have stopped at a missing or damaged object.
+    pub(crate) fn damaged_manifests(&self) -> BTreeSet<PartitionKey> {
+        let failures = self.failures.lock();
+        let damaged = failures.values().filter(|failure| failure.cause == Some(Cause::Damage));
+        let uploads = damaged.filter(|failure| matches!(failure.activity, Activity::Upload(_)));
+        uploads.filter_map(|failure| failure.activity.partition()).collect()
+    }
+
     /// Logs only the first failure in a row.
-    pub fn fail(&self, activity: Activity, error: &dyn std::fmt::Display, now_ms: i64) {
+    fn insert(&self, activity: Activity, cause: Option<Cause>, error: &dyn std::fmt::Display, now_ms: i64) {
         let message = format!("failed to {}: {error}", activity.verb());
         let mut failures = self.failures.lock();
         let since_ms = failures.get(&activity).map(|failure| failure.since_ms);
@@ -84,7 +132,8 @@ impl Status {
             let partition = activity.partition().map(|(topic, index)| format!("{topic}-{index}"));
             tracing::warn!(partition, "{message}");
         }
-        failures.insert(activity, Failure { message, since_ms: since_ms.unwrap_or(now_ms), last_ms: now_ms });
+        let since_ms = since_ms.unwrap_or(now_ms);
+        failures.insert(activity, Failure { activity, cause, message, since_ms, last_ms: now_ms });
     }
 
     pub fn failures(&self) -> BTreeMap<Activity, Failure> {

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use futures::stream::FuturesUnordered;
 use futures::{StreamExt, TryStreamExt};
-use millrace_metadata::tiering::{BucketClaim, Location, ObjectId};
+use millrace_metadata::tiering::{BucketClaim, Generation, Location, ObjectId};
 
-use crate::error::TieringError;
+use crate::error::{Cause, TieringError};
 use crate::format::{CHUNK, DATA_FOLDER, Page, parse_object_name};
 use crate::objects::Objects;
 use crate::settings::Settings;
@@ -23,7 +23,7 @@ const BITMAP_BITS: u32 = BITMAP_WORDS as u32 * u64::BITS;
 
 /// A set of objects. A writer numbers its objects consecutively, so each takes little more than a bit.
 #[derive(Debug, Default)]
-pub struct Reachable(BTreeMap<ObjectId, [u64; BITMAP_WORDS]>);
+struct Reachable(BTreeMap<ObjectId, [u64; BITMAP_WORDS]>);
 
 impl Reachable {
     /// The key of the object's bitmap, its word there, and its bit.
@@ -37,7 +37,7 @@ impl Reachable {
         self.0.entry(key).or_default()[word] |= bit;
     }
 
-    pub fn contains(&self, id: ObjectId) -> bool {
+    fn contains(&self, id: ObjectId) -> bool {
         let (key, word, bit) = Reachable::position(id);
         self.0.get(&key).is_some_and(|bitmap| bitmap[word] & bit != 0)
     }
@@ -47,9 +47,34 @@ impl Reachable {
     }
 }
 
-/// The objects of the manifests `roots`. It opens no chunk, because its blocks are in its own object.
-pub async fn mark(objects: &Objects, roots: Vec<Location>) -> Result<Reachable, TieringError> {
-    let mut reachable = Reachable::default();
+/// What a set of manifests needs.
+#[derive(Default)]
+struct Marks {
+    reachable: Reachable,
+    /// The pages that are missing or damaged may reference any object up to this generation.
+    unknown_until: Option<Generation>,
+    /// The error of one such page.
+    damage: Option<TieringError>,
+}
+
+impl Marks {
+    fn may_need(&self, id: ObjectId) -> bool {
+        self.reachable.contains(id) || Some(id.generation) <= self.unknown_until
+    }
+
+    /// A page was committed while its generation was open, so the next one is the newest that it can reference.
+    fn add_unreadable(&mut self, page: Location, error: TieringError) {
+        let generation = page.object.generation;
+        let next = Generation { number: generation.number.saturating_add(1), ..generation };
+        self.unknown_until = self.unknown_until.max(Some(next));
+        self.damage = Some(error);
+    }
+}
+
+/// Marks the objects of the manifests `roots`. It opens no chunk, because its blocks are in its own object.
+async fn mark(objects: &Objects, roots: Vec<Location>) -> Result<Marks, TieringError> {
+    let read = async |location: Location| (location, objects.read(location, |bytes| Page::decode(&bytes)).await);
+    let mut marks = Marks::default();
     let mut unread = roots;
     let mut reading = FuturesUnordered::new();
 
@@ -57,13 +82,21 @@ pub async fn mark(objects: &Objects, roots: Vec<Location>) -> Result<Reachable, 
         while reading.len() < CONCURRENT_PAGES
             && let Some(location) = unread.pop()
         {
-            reachable.insert(location.object);
-            reading.push(objects.read(location, |bytes| Page::decode(&bytes)));
+            marks.reachable.insert(location.object);
+            reading.push(read(location));
         }
-        let Some(page) = reading.next().await.transpose()? else { return Ok(reachable) };
+        let page = match reading.next().await {
+            None => return Ok(marks),
+            Some((_, Ok(page))) => page,
+            Some((location, Err(error))) if error.cause() == Some(Cause::Damage) => {
+                marks.add_unreadable(location, error);
+                continue;
+            }
+            Some((_, Err(error))) => return Err(error),
+        };
 
         for location in page.entries.iter().map(|entry| entry.location).chain(page.older_states) {
-            reachable.insert(location.object);
+            marks.reachable.insert(location.object);
         }
         unread.extend(page.entries.iter().filter(|entry| entry.level > CHUNK).map(|entry| entry.location));
     }
@@ -71,10 +104,12 @@ pub async fn mark(objects: &Objects, roots: Vec<Location>) -> Result<Reachable, 
 
 /// Fails if a sweep has deleted an object of the manifests `roots`. Such metadata must not take over the bucket, because
 /// its snapshots would replace those that can still restore the records.
-pub async fn require_unswept(objects: &Objects, roots: Vec<Location>) -> Result<(), TieringError> {
-    let needed = match mark(objects, roots).await {
-        Err(TieringError::Missing(_)) => return Err(TieringError::Outdated),
-        needed => needed?,
+pub(crate) async fn require_unswept(objects: &Objects, roots: Vec<Location>) -> Result<(), TieringError> {
+    let marks = mark(objects, roots).await?;
+    let needed = match marks.damage {
+        None => marks.reachable,
+        Some(TieringError::Missing(_)) => return Err(TieringError::Outdated),
+        Some(error) => return Err(error),
     };
 
     let mut names = objects.bucket.list(DATA_FOLDER);
@@ -85,8 +120,21 @@ pub async fn require_unswept(objects: &Objects, roots: Vec<Location>) -> Result<
     if found < needed.count() { Err(TieringError::Outdated) } else { Ok(()) }
 }
 
-/// Returns the number of deleted objects. It deletes nothing unless it can read every page. `now_ms` is wall-clock time.
-pub async fn run(objects: &Objects, claim: BucketClaim, settings: &Settings, now_ms: i64) -> Result<u64, TieringError> {
+/// The outcome of a sweep.
+#[derive(Debug, Default)]
+pub struct Swept {
+    pub deleted_objects: u64,
+    /// A page is missing or damaged, so the objects that it may reference have stayed.
+    pub damage: Option<TieringError>,
+}
+
+/// `now_ms` is wall-clock time.
+pub async fn run(
+    objects: &Objects,
+    claim: BucketClaim,
+    settings: &Settings,
+    now_ms: i64,
+) -> Result<Swept, TieringError> {
     let bucket = &*objects.bucket;
     claim::verify(bucket, claim).await?;
     for folder in [DATA_FOLDER, snapshots::FOLDER] {
@@ -95,20 +143,22 @@ pub async fn run(objects: &Objects, claim: BucketClaim, settings: &Settings, now
 
     // The snapshots of an earlier incarnation may follow the one that was restored, so they prove nothing.
     let oldest = snapshots::list(bucket).await?.first().copied();
-    let Some(oldest) = oldest.filter(|oldest| oldest.incarnation == claim.generation.incarnation) else { return Ok(0) };
+    let Some(oldest) = oldest.filter(|oldest| oldest.incarnation == claim.generation.incarnation) else {
+        return Ok(Swept::default());
+    };
     let snapshot = snapshots::read(bucket, oldest).await?;
     let open = snapshot.generation.oldest_open();
-    let reachable = mark(objects, snapshot.roots).await?;
+    let marks = mark(objects, snapshot.roots).await?;
 
     let is_unused =
-        |name: &String| parse_object_name(name).is_some_and(|id| id.generation < open && !reachable.contains(id));
+        |name: &String| parse_object_name(name).is_some_and(|id| id.generation < open && !marks.may_need(id));
     let mut batches =
         bucket.list(DATA_FOLDER).try_filter(|name| std::future::ready(is_unused(name))).try_chunks(DELETE_BATCH);
-    let mut deleted = 0;
+    let mut deleted_objects = 0;
     while let Some(names) = batches.try_next().await.map_err(|error| error.1)? {
         claim::verify(bucket, claim).await?;
-        deleted += names.len() as u64;
+        deleted_objects += names.len() as u64;
         bucket.delete(names).await?;
     }
-    Ok(deleted)
+    Ok(Swept { deleted_objects, damage: marks.damage.clone() })
 }

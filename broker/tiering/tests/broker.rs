@@ -120,7 +120,8 @@ impl Broker {
     pub fn upload(&mut self) -> RemoteHead {
         let generation = Generation { incarnation: 0, number: 1 };
         let settings = Settings::new(0);
-        let mut round = self.uploader.round(generation, &settings, NOW_MS).now_or_never().unwrap().unwrap();
+        let mut round =
+            self.uploader.round(&self.image, generation, &settings, NOW_MS).now_or_never().unwrap().unwrap();
 
         let head = round.updates.remove(0).head.unwrap();
         self.set_head(head.clone());

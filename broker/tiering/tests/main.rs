@@ -5,3 +5,4 @@ mod broker;
 mod eviction;
 mod log_start;
 mod restore;
+mod takeover;

@@ -171,7 +171,7 @@ impl RemoteHead {
     }
 }
 
-/// A leader's change of one head. The controller ignores it unless the leader epoch and the version match.
+/// A change of one head, by the leader if there is one. The controller ignores it unless the leader epoch and the version match.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HeadUpdate {
     pub topic: TopicId,

@@ -66,6 +66,7 @@ fn alter_one(draft: &mut Draft, change: &ConfigChange, defaults: &Defaults) -> R
     }
 
     let in_maintenance = draft.image().brokers_in_maintenance();
+    let was_tiered = resource.kind == ResourceKind::Topic && draft.image().is_tiered(&resource.name);
     for (key, value) in &after {
         // A broker reloads the file that a setting points to, such as a key store, even if the value is unchanged.
         let reload = resource.kind == ResourceKind::Broker && touched.contains(key);
@@ -78,6 +79,9 @@ fn alter_one(draft: &mut Draft, change: &ConfigChange, defaults: &Defaults) -> R
         draft.push(Record::config(resource.clone(), key, None));
     }
 
+    if was_tiered && !draft.image().is_tiered(&resource.name) {
+        tiering::turn_off(draft, &resource.name);
+    }
     update_partitions(draft, resource, &before, &after, defaults);
     if touched.contains(MAINTENANCE_BROKERS) || in_maintenance != draft.image().brokers_in_maintenance() {
         maintenance::move_leaders(draft, &in_maintenance, defaults);

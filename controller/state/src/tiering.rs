@@ -2,6 +2,7 @@
 
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::features::{self, TIERED_STORAGE};
+use millrace_metadata::record::PartitionDelta;
 use millrace_metadata::tiering::{BucketClaim, Generation, HeadUpdate, NO_HEAD, RemoteHead, TieringCommand};
 use millrace_metadata::{ApiError, ErrorCode, Image, NodeId, Record, TopicId};
 
@@ -61,7 +62,11 @@ fn commit(image: &Image, node: NodeId, claim: BucketClaim, update: &HeadUpdate) 
     let partition = topic.partition(update.partition)?;
     let current = image.tiering().head(key);
 
-    let is_current = partition.leader == node
+    // Any broker may move the records of a partition without a leader to other objects.
+    let keeps_end = current.zip(update.head.as_ref()).is_some_and(|(current, head)| head.end == current.end);
+    let may_commit = partition.leader == node || (!partition.has_leader() && keeps_end);
+
+    let is_current = may_commit
         && partition.leader_epoch == update.leader_epoch
         && current.map_or(NO_HEAD, |head| head.version) == update.expected
         && update.generation.is_none_or(|generation| claim.is_open(generation));
@@ -89,6 +94,18 @@ pub(crate) fn advance_start(image: &Image, key: (TopicId, i32), start: i64) -> O
 
 fn head_record(key: (TopicId, i32), head: Option<RemoteHead>) -> Record {
     Record::RemoteHead { topic: key.0, index: key.1, head: head.map(Box::new) }
+}
+
+/// Begins a new leader epoch for the partitions of a topic that is no longer tiered. Each follower then fetches with the
+/// start of its own log, from a leader that has the same metadata.
+pub(crate) fn turn_off(draft: &mut Draft, name: &str) {
+    let Some(topic) = draft.image().topic(name).cloned() else { return };
+    for (index, partition) in (0..).zip(&topic.partitions) {
+        if partition.has_leader() && partition.replicas.len() > 1 {
+            let delta = PartitionDelta { leader: Some(partition.leader), ..PartitionDelta::default() };
+            draft.push(Record::PartitionChange { topic: topic.id, index, delta: Box::new(delta) });
+        }
+    }
 }
 
 /// Checks that topic `name`, which need not exist, may get `config`.

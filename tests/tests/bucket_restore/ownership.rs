@@ -4,6 +4,8 @@ use std::fs;
 
 use anyhow::Result;
 use millrace_tests::cluster::Cluster;
+use rdkafka::ClientConfig;
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use serde_json::json;
 
 use super::{
@@ -61,6 +63,31 @@ fn a_running_cluster_loses_the_bucket_only_to_a_confirmed_restore() -> Result<()
 }
 
 #[test]
+fn a_cluster_that_has_lost_the_bucket_evicts_nothing_and_still_compacts() -> Result<()> {
+    let bucket = Bucket::new()?;
+    let mut old = bucket.start(&bucket.plan(1))?;
+    old.create_topic(TOPIC, 1, 1, &[TIERED])?;
+    old.create_topic("table", 1, 1, &[TIERED, ("cleanup.policy", "compact"), ("segment.ms", "100")])?;
+    append(&mut old, TOPIC)?;
+    bucket.wait_for_whole_snapshot(&mut old)?;
+
+    assert_eq!(bucket.try_restore(bucket.scratch("new"), &["--yes"])?.0, 0);
+    wait_for_log(&mut old, "failed to upload to the bucket: another cluster was restored")?;
+    succeed(&old, &["config", "set", "topic", TOPIC, "local.retention.ms=0", "--yes"])?;
+
+    let producer: BaseProducer = ClientConfig::new().set("bootstrap.servers", old.bootstrap()).create()?;
+    for value in ["first", "second"] {
+        producer.send(BaseRecord::to("table").key("key").payload(value)).map_err(|(error, _)| error)?;
+        producer.flush(TIMEOUT)?;
+    }
+    old.wait("the cleaner", TIMEOUT, |old| Ok((read_committed(old, "table", 0)?.len() == 1).then_some(())))?;
+
+    assert!(succeed(&old, &["topic", "describe", TOPIC])?.contains("the bucket does not belong to this cluster"));
+    assert_eq!(offset(&mut old, TOPIC, EARLIEST_LOCAL)?, 0);
+    Ok(())
+}
+
+#[test]
 fn a_new_cluster_leaves_the_bucket_alone_and_a_damaged_snapshot_is_skipped() -> Result<()> {
     let bucket = Bucket::new()?;
     let mut old = start(&bucket)?;
@@ -113,7 +140,7 @@ fn a_directory_backup_takes_over_the_bucket_of_its_silent_cluster() -> Result<()
 #[test]
 fn a_directory_backup_whose_objects_were_swept_leaves_the_bucket_restorable() -> Result<()> {
     let bucket = Bucket::new()?;
-    let plan = bucket.plan(1).set("remote.log.erasure.deadline.ms", "4000");
+    let plan = bucket.plan(1).set("remote.log.erasure.deadline.ms", "6400");
     let mut cluster = bucket.start(&plan)?;
     cluster.create_topic(TOPIC, 1, 1, &[TIERED, EVICTED])?;
     append(&mut cluster, TOPIC)?;

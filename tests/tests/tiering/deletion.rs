@@ -5,20 +5,16 @@ use std::collections::BTreeMap;
 use anyhow::{Result, ensure};
 use millrace_tests::bench::compaction::set_topic_config;
 use millrace_tests::cluster::tiering::EARLIEST;
-use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::{Dir, Peer};
+use millrace_tests::cluster::{NewTopic, Plan};
+use millrace_tests::harness::Peer;
+use millrace_tests::raw::sample_batch;
 use rdkafka::producer::{BaseRecord, Producer};
 
 use super::fixture::{
-    EVICTED, TIMEOUT, TOPIC, check, delete_records, files_with, label, producer, single_node, start, value, write,
+    EVICTED, TIMEOUT, TOPIC, check, configure, delete_records, files_with, label, producer, single_node, start, value,
+    wait_erased, write,
 };
 use crate::compaction::read_committed;
-
-fn wait_erased(cluster: &mut Cluster, bucket: &Dir, text: &str) -> Result<()> {
-    cluster.wait(&format!("the erasure of {text}"), TIMEOUT, |_| {
-        Ok(files_with(bucket.path(), text).is_empty().then_some(()))
-    })
-}
 
 #[test]
 fn deleted_records_and_topics_leave_the_bucket() -> Result<()> {
@@ -91,5 +87,58 @@ fn compaction_erases_evicted_values_and_keeps_the_table_across_failovers() -> Re
         wait_erased(&mut cluster, &bucket, &label(number))?;
     }
     assert_eq!(cluster.logged_errors(), [""; 0]);
+    Ok(())
+}
+
+#[test]
+fn a_partition_without_a_leader_does_not_keep_the_deleted_records_of_others() -> Result<()> {
+    let (bucket, mut cluster) = start(Plan::split(Peer::Millrace, 3, 1))?;
+    let assignment = vec![vec![1, 2], vec![1, 3]];
+    cluster.create(&NewTopic { name: TOPIC, partitions: 2, replicas: 2, assignment, configs: Vec::new() })?;
+    write(&cluster, TOPIC, 0..10)?;
+    assert_eq!(cluster.connect(1)?.produce_all(TOPIC, &[(1, &sample_batch(100, 100))], -1)?[0].1.error, 0);
+
+    // One round uploads both, into one object.
+    configure(&cluster, &["set", "topic", TOPIC, "remote.storage.enable=true", "local.retention.ms=1"])?;
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+    cluster.wait_evicted(TOPIC, 1, TIMEOUT)?;
+    cluster.stop(3)?;
+    cluster.stop(1)?;
+    cluster.wait("broker 2 to lead", TIMEOUT, |cluster| Ok((cluster.leaders(TOPIC)?[0].leader == 2).then_some(())))?;
+
+    delete_records(&cluster, TOPIC, 10)?;
+    wait_erased(&mut cluster, &bucket, &label(0))?;
+
+    cluster.start_node(1)?;
+    cluster.start_node(3)?;
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+    assert_eq!(read_committed(&cluster, TOPIC, 1)?.len(), 1);
+    Ok(())
+}
+
+#[test]
+fn a_compaction_keeps_the_objects_that_it_does_not_change() -> Result<()> {
+    const KEYS: i64 = 30_000;
+    let (bucket, mut cluster) = start(single_node())?;
+    cluster.create_topic(TOPIC, 1, 1, &[("cleanup.policy", "compact")])?;
+    let producer = producer(&cluster)?;
+    let send = |key: i64, number: i64| {
+        producer.send(BaseRecord::to(TOPIC).key(&key.to_string()).payload(&value(number))).map_err(|(error, _)| error)
+    };
+    (0..KEYS).try_for_each(|key| send(key, key))?;
+    producer.flush(TIMEOUT)?;
+
+    configure(&cluster, &["set", "topic", TOPIC, "remote.storage.enable=true", "local.retention.ms=1"])?;
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+    let unchanged = [0, 20_000].map(|number| files_with(bucket.path(), &label(number)));
+
+    send(12_000, KEYS)?;
+    producer.flush(TIMEOUT)?;
+    wait_erased(&mut cluster, &bucket, &label(12_000))?;
+    assert_eq!([0, 20_000].map(|number| files_with(bucket.path(), &label(number))), unchanged);
+
+    let records = read_committed(&cluster, TOPIC, 0)?;
+    let expected = (0..=KEYS).filter(|number| *number != 12_000).map(|number| Some(value(number)));
+    assert!(records.into_iter().map(|(_, value)| value).eq(expected));
     Ok(())
 }

@@ -194,7 +194,8 @@ fn a_damaged_shared_block_does_not_stop_later_uploads() -> Result<()> {
     files_with(bucket.path(), &label(0)).iter().try_for_each(fs::remove_file)?;
 
     // Every update is now a refresh, which needs that block.
-    *cluster.spec_mut(1)? = cluster.spec(1).clone().set(DEADLINE, "1000");
+    *cluster.spec_mut(1)? =
+        cluster.spec(1).clone().set(DEADLINE, "1000").set("remote.log.manager.task.interval.ms", "30");
     cluster.start_node(1)?;
     for first in [20, 5_020] {
         write(&cluster, TOPIC, first..first + 5_000)?;

@@ -3,6 +3,7 @@
 use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -10,7 +11,7 @@ use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, D
 use kafka_protocol::messages::{DeleteRecordsRequest, TopicName};
 use millrace_tests::cluster::tiering::LATEST;
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::{Dir, Peer, require};
+use millrace_tests::harness::{Dir, Peer, program, require};
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::error::KafkaError;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
@@ -151,5 +152,21 @@ pub fn delete_records(cluster: &Cluster, topic: &str, offset: i64) -> Result<()>
     let response = conn.request(2, &request.with_timeout_ms(50_000))?;
     let result = &response.topics[0].partitions[0];
     ensure!((result.error_code, result.low_watermark) == (0, offset), "{result:?}");
+    Ok(())
+}
+
+pub fn wait_erased(cluster: &mut Cluster, bucket: &Dir, text: &str) -> Result<()> {
+    cluster.wait(&format!("the erasure of {text}"), TIMEOUT, |_| {
+        Ok(files_with(bucket.path(), text).is_empty().then_some(()))
+    })
+}
+
+/// Runs `millrace config` with these arguments, and confirms it.
+pub fn configure(cluster: &Cluster, arguments: &[&str]) -> Result<()> {
+    let mut command = Command::new(program("millrace"));
+    command.args(["--bootstrap-server", &cluster.bootstrap(), "config"]).args(arguments).arg("--yes");
+
+    let done = command.output()?;
+    ensure!(done.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&done.stderr));
     Ok(())
 }

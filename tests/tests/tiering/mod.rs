@@ -3,6 +3,8 @@
 mod deletion;
 mod faults;
 mod fixture;
+mod lost_index;
 mod reads;
 mod replicas;
 mod settings;
+mod turning_off;

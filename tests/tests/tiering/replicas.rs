@@ -3,7 +3,6 @@
 use std::fs;
 
 use anyhow::Result;
-use millrace_tests::bench::compaction::set_topic_config;
 use millrace_tests::cluster::failover::lead;
 use millrace_tests::cluster::tiering::{EARLIEST_LOCAL, LATEST};
 use millrace_tests::cluster::{Cluster, Plan};
@@ -91,25 +90,4 @@ fn a_single_node_serves_damaged_records_from_the_bucket() -> Result<()> {
     check(&cluster, TOPIC, 0..3_000)?;
     assert!(cluster.query_offset(TOPIC, 0, EARLIEST_LOCAL)?.offset > 1_000);
     write(&cluster, TOPIC, 3_000..3_100)
-}
-
-#[test]
-fn a_follower_without_history_copies_it_when_tiering_is_turned_off() -> Result<()> {
-    let (_bucket, mut cluster) = start(Plan::split(Peer::Millrace, 2, 1))?;
-    cluster.create_topic(TOPIC, 1, 2, &[COPIED[0], ("remote.log.delete.on.disable", "true")])?;
-    write(&cluster, TOPIC, 0..3_000)?;
-    cluster.wait_uploaded(TOPIC, 0, TIMEOUT)?;
-    cluster.stop(2)?;
-    fs::remove_dir_all(cluster.spec(2).data_dir())?;
-    cluster.start_node(2)?;
-    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
-    write(&cluster, TOPIC, 3_000..3_100)?;
-
-    set_topic_config(&mut cluster.connect(1)?, TOPIC, "remote.storage.enable", "false")?;
-    cluster.wait("the follower's copy", TIMEOUT, |cluster| {
-        Ok((cluster.connect(2)?.log_bytes(TOPIC)? == cluster.connect(1)?.log_bytes(TOPIC)?).then_some(()))
-    })?;
-    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
-    cluster.stop(1)?;
-    check(&cluster, TOPIC, 0..3_100)
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_client::Client;
 use millrace_metadata::{ConfigResource, ResourceKind};
-use millrace_wire::extensions::TieredReplica;
+use millrace_wire::extensions::{TieredReplica, TieringFailure};
 
 use super::finding::{Finding, Severity};
 use crate::config_sources::settings;
@@ -20,55 +20,55 @@ const INTERVAL_KEY: &str = "remote.log.manager.task.interval.ms";
 const BEHIND_MS: i64 = 300_000;
 const BEHIND_INTERVALS: i64 = 10;
 
-/// By a part of the broker's message. The first match applies, so causes come before kinds of work.
-const REMEDIES: [(&str, Severity, &str); 12] = [
+/// By the kind of the failure, in the order of the findings.
+const REMEDIES: [(&str, Severity, &str); 13] = [
     (
-        "belongs to another cluster",
+        "foreign",
         Severity::Problem,
         "Nothing is uploaded or evicted. If this cluster replaces a lost one, stop it, empty its directories and run \
          `millrace backup restore URL DIR`. Otherwise give it its own prefix in rsm.config.url.",
     ),
     (
-        "lacks this cluster's claim",
+        "unclaimed",
         Severity::Problem,
         "Nothing is uploaded or evicted. Check that rsm.config.url is the same on all brokers, that a directory is \
          mounted on all of them, and that nobody has emptied the bucket.",
     ),
     (
-        "restored from the bucket and owns it",
+        "superseded",
         Severity::Problem,
         "The restored cluster may delete records that this one has evicted. Move the clients to it, and stop this one.",
     ),
     (
-        "too old for the bucket",
+        "outdated",
         Severity::Problem,
         "Nothing is uploaded or evicted, and the bucket is unchanged. Restore a cluster from the bucket, and copy the \
          other topics to it.",
     ),
     (
-        "waits until no other copy",
+        "awaits_takeover",
         Severity::Warning,
         "Stop the original cluster. This one takes the bucket over a few upload intervals later.",
     ),
     (
-        "from the bucket's versions",
+        "damage",
         Severity::Problem,
         "Restore the object, or delete its records with `millrace topic trim`. Check that no lifecycle rule deletes \
          objects.",
     ),
     (
-        "failed to upload",
+        "upload",
         Severity::Problem,
         "The disks fill meanwhile. Check the bucket, the network path to it and the keys. Uploads resume by themselves.",
     ),
     (
-        "failed to read",
+        "read",
         Severity::Problem,
         "Consumers of evicted records wait. Check the bucket, and the brokers' right to get objects. The finding ends \
          with a successful read, or five minutes after the last attempt.",
     ),
     (
-        "failed to start a replica",
+        "rebuild",
         Severity::Problem,
         "The replica cannot catch up or lead. Check the bucket, and the broker's right to get objects.",
     ),
@@ -78,14 +78,19 @@ const REMEDIES: [(&str, Severity, &str); 12] = [
         "A restore from the bucket would be outdated or incomplete. Correct the cause; the broker retries by itself.",
     ),
     (
-        "failed to delete",
+        "sweep",
         Severity::Warning,
         "Deleted records stay in the bucket. Check the brokers' right to list and delete objects.",
     ),
     (
-        "uploaded records",
+        "compaction",
         Severity::Warning,
-        "Expired or replaced records stay in the bucket. Check the bucket; the broker retries by itself.",
+        "Replaced records stay in the bucket. Check the bucket; the broker retries by itself.",
+    ),
+    (
+        "retention",
+        Severity::Warning,
+        "Expired records stay in the bucket. Check the bucket; the broker retries by itself.",
     ),
 ];
 const OTHER_REMEDY: &str = "The broker's log has the details.";
@@ -150,7 +155,7 @@ fn broker_findings(report: &TieringReport) -> Vec<Finding> {
 struct Group<'a> {
     /// The first one's.
     message: &'a str,
-    since_ms: Option<i64>,
+    since_ms: i64,
     brokers: BTreeSet<i32>,
     partitions: BTreeSet<(&'a str, i32)>,
 }
@@ -158,17 +163,17 @@ struct Group<'a> {
 fn failures(report: &TieringReport, now_ms: i64) -> Vec<Finding> {
     let mut groups: BTreeMap<Option<usize>, Group<'_>> = BTreeMap::new();
     for (id, broker) in &report.brokers {
-        let of_round = broker.error.iter().map(|message| (message, broker.error_since_ms, None));
-        let warnings = broker.warnings.iter().map(|message| (message, -1, None));
-        let of_replicas = broker.replicas.iter().filter_map(|replica| {
-            Some((replica.error.as_ref()?, replica.error_since_ms, Some((replica.topic.as_str(), replica.partition))))
-        });
+        let of_broker = broker.error.iter().chain(&broker.warnings).map(|failure| (failure, None));
+        let of_replicas = broker
+            .replicas
+            .iter()
+            .filter_map(|replica| Some((replica.error.as_ref()?, Some((replica.topic.as_str(), replica.partition)))));
 
-        for (message, since_ms, partition) in of_round.chain(warnings).chain(of_replicas) {
-            let remedy = REMEDIES.iter().position(|(part, ..)| message.contains(part));
-            let empty = Group { message, since_ms: None, brokers: BTreeSet::new(), partitions: BTreeSet::new() };
+        for (TieringFailure { kind, message, since_ms }, partition) in of_broker.chain(of_replicas) {
+            let remedy = REMEDIES.iter().position(|(name, ..)| name == kind);
+            let empty = Group { message, since_ms: *since_ms, brokers: BTreeSet::new(), partitions: BTreeSet::new() };
             let group = groups.entry(remedy).or_insert(empty);
-            group.since_ms = group.since_ms.into_iter().chain((since_ms >= 0).then_some(since_ms)).min();
+            group.since_ms = group.since_ms.min(*since_ms);
             group.brokers.insert(*id);
             group.partitions.extend(partition);
         }
@@ -189,7 +194,7 @@ impl Group<'_> {
             let names = self.partitions.iter().map(|(topic, index)| format!("{topic}-{index}"));
             scope.push(format!("partition {}", some(names)));
         }
-        scope.extend(self.since_ms.map(|since_ms| format!("for {}", duration(now_ms - since_ms))));
+        scope.push(format!("for {}", duration(now_ms - self.since_ms)));
         visible(format!("{}: {}", scope.join(", "), self.message))
     }
 }
@@ -254,20 +259,22 @@ mod tests {
 
     #[test]
     fn failures_with_one_remedy_are_one_finding() {
-        let failed = |partition, error: &str| TieredReplica { error: Some(error.to_owned()), ..replica(partition) };
-        let first =
-            vec![failed(0, "failed to read from the bucket: a"), failed(1, "failed to compact uploaded records: b")];
+        let failure =
+            |kind: &str, message: &str| TieringFailure { kind: kind.into(), message: message.into(), since_ms: 0 };
+        let failed =
+            |partition, kind, message| TieredReplica { error: Some(failure(kind, message)), ..replica(partition) };
+        let first = vec![failed(0, "read", "a"), failed(1, "compaction", "b")];
         let second = DescribeTieringResponse {
-            warnings: vec!["failed to delete unused objects from the bucket: c".to_owned()],
-            ..broker("s3://a", vec![failed(2, "failed to read from the bucket: d")])
+            warnings: vec![failure("sweep", "c")],
+            ..broker("s3://a", vec![failed(2, "read", "d")])
         };
 
         let found = failures(&report([broker("s3://a", first), second]), 600_000);
         let found: Vec<_> = found.iter().map(|finding| (finding.severity, finding.what.as_str())).collect();
         let expected = [
-            (Severity::Problem, "broker 1, 2, partition t-0, t-2, for 10 minutes: failed to read from the bucket: a"),
-            (Severity::Warning, "broker 2: failed to delete unused objects from the bucket: c"),
-            (Severity::Warning, "broker 1, partition t-1, for 10 minutes: failed to compact uploaded records: b"),
+            (Severity::Problem, "broker 1, 2, partition t-0, t-2, for 10 minutes: a"),
+            (Severity::Warning, "broker 2, for 10 minutes: c"),
+            (Severity::Warning, "broker 1, partition t-1, for 10 minutes: b"),
         ];
         assert_eq!(found, expected);
     }

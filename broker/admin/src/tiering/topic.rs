@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use millrace_wire::extensions::TieredReplica;
+use millrace_wire::extensions::{TieredReplica, TieringFailure};
 use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
 use serde::Serialize;
 
@@ -33,7 +33,7 @@ pub struct PartitionTiering {
 }
 
 impl PartitionTiering {
-    fn new(replica: &TieredReplica, broker_error: Option<&String>, now_ms: i64) -> PartitionTiering {
+    fn new(replica: &TieredReplica, broker_error: Option<&TieringFailure>, now_ms: i64) -> PartitionTiering {
         let size = |bytes: i64| u64::try_from(bytes).unwrap_or(0);
         PartitionTiering {
             local_begin: replica.local_start_offset,
@@ -43,7 +43,7 @@ impl PartitionTiering {
             upload_lag_bytes: size(replica.pending_bytes),
             upload_lag_ms: if replica.pending_since_ms < 0 { 0 } else { (now_ms - replica.pending_since_ms).max(0) },
             retained_for: replica.retained_for.clone(),
-            error: replica.error.as_ref().or(broker_error).cloned(),
+            error: replica.error.as_ref().or(broker_error).map(|failure| failure.message.clone()),
         }
     }
 
@@ -86,7 +86,7 @@ impl TieredTopics {
             for replica in broker.replicas.iter().filter(|replica| replica.retained_for != INTERNAL_TOPIC) {
                 let topic = topics.entry(replica.topic.clone()).or_default();
                 for error in broker.error.iter().chain(&replica.error) {
-                    topic.errors.entry(error.clone()).or_default().insert(*id);
+                    topic.errors.entry(error.message.clone()).or_default().insert(*id);
                 }
                 if replica.is_leader {
                     let partition = PartitionTiering::new(replica, broker.error.as_ref(), now_ms);

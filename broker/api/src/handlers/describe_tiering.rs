@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
-use millrace_core::tiering_report::{Failures, ReplicaReport, describe_replicas};
+use millrace_core::tiering_report::{Failure, Failures, ReplicaReport, describe_replicas};
 use millrace_metadata::ErrorCode;
 use millrace_security::Operation;
-use millrace_wire::extensions::{DescribeTieringRequest, DescribeTieringResponse, TieredReplica};
+use millrace_wire::extensions::{DescribeTieringRequest, DescribeTieringResponse, TieredReplica, TieringFailure};
 
 use crate::{Cx, Response};
 
@@ -34,11 +34,10 @@ fn describe(cx: &Cx, topics: &[String]) -> Result<DescribeTieringResponse, Error
     Ok(DescribeTieringResponse {
         is_enabled: tiering.is_some(),
         url: tiering.filter(|_| sees_bucket).map(|tiering| tiering.url.clone()),
-        error: failures.round().map(|failure| error_text(&failure.message, sees_bucket)),
-        error_since_ms: failures.round().map_or(NONE, |failure| failure.since_ms),
+        error: failures.round().map(|failure| describe_failure(failure, sees_bucket)),
         snapshot_ms: tiering.map_or(NONE, |tiering| tiering.snapshot_ms.load(Ordering::Relaxed)),
         sweep_ms: tiering.map_or(NONE, |tiering| tiering.sweep_ms.load(Ordering::Relaxed)),
-        warnings: failures.maintenance().map(|failure| error_text(&failure.message, sees_bucket)).collect(),
+        warnings: failures.maintenance().map(|failure| describe_failure(failure, sees_bucket)).collect(),
         replicas: replicas.iter().map(|report| replica(report, sees_bucket)).collect(),
         ..Default::default()
     })
@@ -58,8 +57,15 @@ fn replica(report: &ReplicaReport, sees_bucket: bool) -> TieredReplica {
         pending_bytes: report.pending_bytes.cast_signed(),
         pending_since_ms: report.pending_since_ms.unwrap_or(NONE),
         retained_for: report.retained_for.name().to_owned(),
-        error: report.failure.as_ref().map(|failure| error_text(&failure.message, sees_bucket)),
-        error_since_ms: report.failure.as_ref().map_or(NONE, |failure| failure.since_ms),
+        error: report.failure.as_ref().map(|failure| describe_failure(failure, sees_bucket)),
+    }
+}
+
+fn describe_failure(failure: &Failure, sees_bucket: bool) -> TieringFailure {
+    TieringFailure {
+        kind: if sees_bucket { failure.kind() } else { failure.activity.name() }.to_owned(),
+        message: error_text(&failure.message, sees_bucket),
+        since_ms: failure.since_ms,
     }
 }
 

@@ -10,8 +10,11 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use millrace_config::LiveConfig;
 use millrace_tiering::bucket::{Bucket, BucketError};
-use parking_lot::Mutex;
+use tokio::sync::Mutex;
 use tokio::time::Instant;
+
+/// How often a waiting request looks for a changed rate.
+const RATE_CHECK: Duration = Duration::from_millis(200);
 
 /// The requests of one direction since the start. A request counts once, whatever its retries.
 #[derive(Debug, Default)]
@@ -19,21 +22,47 @@ pub struct Traffic {
     pub requests: AtomicU64,
     pub errors: AtomicU64,
     pub bytes: AtomicU64,
-    /// When the rate allows the next request.
-    next: Mutex<Option<Instant>>,
+    /// Requests wait for this lock in order.
+    debt: Mutex<Debt>,
+}
+
+/// The bytes that the rate must still allow before the next request.
+#[derive(Debug, Default)]
+struct Debt {
+    bytes: f64,
+    /// When `bytes` was computed.
+    at: Option<Instant>,
+}
+
+impl Debt {
+    /// Reduces it by what `rate` has allowed meanwhile. Returns how long the rest takes.
+    fn repay(&mut self, rate: u64) -> Duration {
+        let now = Instant::now();
+        let rate = rate.max(1) as f64;
+        let elapsed = self.at.replace(now).map_or(Duration::ZERO, |at| now - at);
+
+        self.bytes = (self.bytes - elapsed.as_secs_f64() * rate).max(0.0);
+        Duration::from_secs_f64(self.bytes / rate)
+    }
 }
 
 impl Traffic {
-    async fn pace(&self, bytes: u64, rate: Option<u64>) {
-        let Some(rate) = rate else { return };
-        let now = Instant::now();
-        let due = {
-            let mut next = self.next.lock();
-            let due = next.map_or(now, |next| next.max(now));
-            *next = Some(due + Duration::from_secs_f64(bytes as f64 / rate.max(1) as f64));
-            due
-        };
-        tokio::time::sleep_until(due).await;
+    /// `rate` gives the current limit in bytes per second.
+    async fn pace(&self, bytes: u64, rate: impl Fn() -> Option<u64>) {
+        if rate().is_none() {
+            return;
+        }
+
+        let mut debt = self.debt.lock().await;
+        while let Some(rate) = rate() {
+            let wait = debt.repay(rate);
+            if wait.is_zero() {
+                debt.bytes = bytes as f64;
+                return;
+            }
+            tokio::time::sleep(wait.min(RATE_CHECK)).await;
+        }
+        *debt = Debt::default();
     }
 
     fn count<T>(&self, result: &Result<T, BucketError>, bytes: usize) {
@@ -58,7 +87,7 @@ impl Bucket for MeteredBucket {
     fn put<'a>(&'a self, name: &'a str, parts: Vec<Bytes>) -> BoxFuture<'a, Result<(), BucketError>> {
         Box::pin(async move {
             let bytes: usize = parts.iter().map(Bytes::len).sum();
-            self.puts.pace(bytes as u64, self.config.current().tiering.upload_rate).await;
+            self.puts.pace(bytes as u64, || self.config.current().tiering.upload_rate).await;
 
             let result = self.inner.put(name, parts).await;
             self.puts.count(&result, bytes);
@@ -81,7 +110,7 @@ impl Bucket for MeteredBucket {
         range: Option<Range<u64>>,
     ) -> BoxFuture<'a, Result<Option<Bytes>, BucketError>> {
         Box::pin(async move {
-            let rate = self.config.current().tiering.download_rate.filter(|_| self.serves_consumers);
+            let rate = || self.config.current().tiering.download_rate.filter(|_| self.serves_consumers);
             self.gets.pace(range.as_ref().map_or(0, |range| range.end - range.start), rate).await;
 
             let result = self.inner.get(name, range).await;
@@ -100,5 +129,25 @@ impl Bucket for MeteredBucket {
 
     fn remove_interrupted<'a>(&'a self, folder: &'a str, before_ms: i64) -> BoxFuture<'a, Result<(), BucketError>> {
         self.inner.remove_interrupted(folder, before_ms)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn requests_keep_the_rate_and_follow_its_change() {
+        let traffic = Traffic::default();
+        let start = Instant::now();
+        for _ in 0..4 {
+            traffic.pace(1_000, || Some(100)).await;
+        }
+        assert_eq!(start.elapsed().as_secs(), 30);
+
+        // Without the change, the last 1,000 bytes would take as many seconds.
+        let rate = || Some(if start.elapsed().as_secs() < 35 { 1 } else { 1_000 });
+        traffic.pace(1_000, rate).await;
+        assert!((35..=36).contains(&start.elapsed().as_secs()), "{:?}", start.elapsed());
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use millrace_metadata::features::{MILLRACE_VERSION, TIERED_STORAGE};
 use millrace_metadata::tiering::{BucketClaim, TieringCommand};
 use millrace_metadata::{ApiError, Command, Reply};
+use millrace_tiering::claim;
 
 use crate::Broker;
 use crate::bucket::Tiering;
@@ -29,10 +30,9 @@ impl Context {
         self.broker.image().tiering().claim()
     }
 
-    /// Whether this broker does what the cluster needs once: the claim, the snapshots and the sweeps. It does no harm
-    /// if two brokers believe that.
+    /// See [`claim::maintains_bucket`].
     pub fn maintains_bucket(&self) -> bool {
-        self.broker.image().brokers().find(|broker| broker.is_active()).is_some_and(|it| it.id == self.broker.node_id)
+        claim::maintains_bucket(&self.broker.image(), self.broker.node_id)
     }
 
     /// Runs `job` on a background thread, which it may block.

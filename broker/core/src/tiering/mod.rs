@@ -4,7 +4,6 @@ mod context;
 mod partitions;
 mod snapshots;
 mod sweeps;
-mod takeover;
 mod uploads;
 
 use std::sync::Arc;
@@ -37,6 +36,7 @@ pub async fn start(broker: &Arc<Broker>) -> Option<BoxFuture<'static, ()>> {
         tasks.spawn(restarting("tiering-rebuilds", cx.clone(), partitions::rebuild));
         tasks.spawn(restarting("tiering-retention", cx.clone(), partitions::apply_retention));
         tasks.spawn(restarting("tiering-compaction", cx.clone(), partitions::compact));
+        tasks.spawn(restarting("tiering-replacements", cx.clone(), partitions::replace_damaged));
         tasks.spawn(restarting("tiering-snapshots", cx.clone(), snapshots::run));
         tasks.spawn(restarting("tiering-sweeps", cx, sweeps::run));
         tasks.join_all().await;

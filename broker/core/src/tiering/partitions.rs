@@ -1,8 +1,10 @@
-//! The work on single partitions that runs beside the uploads: rebuilds, retention and compaction.
+//! The work on single partitions that runs beside the uploads: rebuilds, retention, compaction and the replacement of
+//! damaged manifests.
 
 use std::time::Duration;
 
 use futures::{StreamExt, stream};
+use millrace_metadata::tiering::Generation;
 use millrace_replica::Rebuild;
 use millrace_tasks::{Backoff, blocking};
 use millrace_tiering::{Activity, TieringError, rebuild, retention};
@@ -108,11 +110,27 @@ async fn compact_due(cx: &Context) {
     let uploader = &cx.tiering.uploader;
 
     for compaction in uploader.due_compactions(&settings, cx.now_ms()).await {
-        // The rounds check the claim.
-        let is_uploading = !cx.tiering.status.failures().contains_key(&Activity::Round);
-        let Some(claim) = cx.claim().filter(|claim| is_uploading && claim.is_open(claim.generation)) else { return };
-        if !uploader.compact(compaction, claim.generation, &settings, cx.now_ms()).await {
+        let Some(generation) = writable_generation(cx) else { return };
+        if !uploader.compact(compaction, generation, &settings, cx.now_ms()).await {
             return;
         }
     }
+}
+
+pub async fn replace_damaged(cx: Context) {
+    loop {
+        sleep(cx.upload_interval()).await;
+        if let Some(generation) = writable_generation(&cx) {
+            let job = async move |cx: &Context| {
+                cx.tiering.uploader.replace_damaged(generation, &cx.tiering.settings(), cx.now_ms()).await
+            };
+            cx.run(job).await;
+        }
+    }
+}
+
+/// `None` while the rounds fail, which check the claim.
+fn writable_generation(cx: &Context) -> Option<Generation> {
+    let is_uploading = !cx.tiering.status.failures().contains_key(&Activity::Round);
+    cx.claim().filter(|claim| is_uploading && claim.is_open(claim.generation)).map(|claim| claim.generation)
 }

@@ -24,15 +24,24 @@ pub async fn run(cx: Context) {
 
         let job =
             async move |cx: &Context| sweep::run(&cx.tiering.objects, claim, &cx.tiering.settings(), cx.now_ms()).await;
-        let result = cx.run(job).await;
-        cx.tiering.status.record(Activity::Sweep, &result, cx.now_ms());
+        let swept = match cx.run(job).await {
+            Ok(swept) => swept,
+            Err(error) => {
+                cx.tiering.status.fail(Activity::Sweep, &error, cx.now_ms());
+                continue;
+            }
+        };
 
-        if let Ok(deleted) = result {
-            tracing::debug!(deleted, "deleted unused objects from the bucket");
-            cx.tiering.deleted_objects.fetch_add(deleted, Ordering::Relaxed);
-            cx.tiering.sweep_ms.store(cx.now_ms(), Ordering::Relaxed);
-            backoff.reset();
-            sleep(generation).await;
+        tracing::debug!(deleted = swept.deleted_objects, "deleted unused objects from the bucket");
+        cx.tiering.deleted_objects.fetch_add(swept.deleted_objects, Ordering::Relaxed);
+        if let Some(error) = swept.damage {
+            cx.tiering.status.fail(Activity::Sweep, &error, cx.now_ms());
+            continue;
         }
+
+        cx.tiering.status.clear(Activity::Sweep);
+        cx.tiering.sweep_ms.store(cx.now_ms(), Ordering::Relaxed);
+        backoff.reset();
+        sleep(generation).await;
     }
 }

@@ -6,11 +6,11 @@ use millrace_metadata::ApiError;
 use millrace_metadata::tiering::{BucketClaim, HeadUpdate, TieringCommand};
 use millrace_replica::Eviction;
 use millrace_tasks::Backoff;
+use millrace_tiering::takeover::{Now, Takeover};
 use millrace_tiering::{Activity, TieringError, claim};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::context::Context;
-use super::takeover::Takeover;
 
 const MAX_UPDATES_PER_COMMAND: usize = 2_500;
 /// After a failure, the delay doubles from this to the upload interval.
@@ -35,12 +35,16 @@ pub async fn run(cx: Context) {
     loop {
         let started = Instant::now();
         let result = round(&cx, &mut takeover).await;
+        if matches!(result, Err(RoundError::Tiering(TieringError::Superseded))) {
+            cx.broker.replicas.end_uploads();
+        }
         evict(&cx, &result, &mut lacks_claim).await;
         forget_stale_failures(&cx);
 
         match &result {
             Ok(_) => cx.tiering.status.clear(Activity::Round),
-            Err(error) => cx.tiering.status.fail(Activity::Round, error, cx.now_ms()),
+            Err(RoundError::Tiering(error)) => cx.tiering.status.fail(Activity::Round, error, cx.now_ms()),
+            Err(error) => cx.tiering.status.fail_with_text(Activity::Round, &error.to_string(), cx.now_ms()),
         }
         match result {
             Ok(Next::AtOnce) => backoff.reset(),
@@ -83,7 +87,7 @@ async fn round(cx: &Context, takeover: &mut Takeover) -> Result<Next, RoundError
     verified?;
 
     let upload = async move |cx: &Context| {
-        cx.tiering.uploader.round(claim.generation, &cx.tiering.settings(), cx.now_ms()).await
+        cx.tiering.uploader.round(&cx.broker.image(), claim.generation, &cx.tiering.settings(), cx.now_ms()).await
     };
     let round = cx.run(upload).await?;
     commit(cx, round.updates).await?;
@@ -95,11 +99,25 @@ async fn advance_claim(cx: &Context, claim: BucketClaim, takeover: &mut Takeover
         let bucket = &*cx.tiering.objects.bucket;
         claim::advance(bucket, &cx.broker.cluster_id, claim, &cx.tiering.settings(), cx.now_ms()).await
     };
-    let command = if claim.is_rolled_back { Some(takeover.check(cx, claim).await?) } else { cx.run(advance).await? };
+    let command =
+        if claim.is_rolled_back { Some(take_over(cx, claim, takeover).await?) } else { cx.run(advance).await? };
     if let Some(command) = command {
         cx.submit(command).await?;
     }
     Ok(cx.claim().unwrap_or(claim))
+}
+
+async fn take_over(cx: &Context, claim: BucketClaim, takeover: &mut Takeover) -> Result<TieringCommand, TieringError> {
+    let mut state = *takeover;
+    let check = async move |cx: &Context| {
+        let now = Now { wall_ms: cx.now_ms(), monotonic_ms: cx.broker.clock.monotonic_ms() };
+        let command = state.check(&cx.tiering.objects, &cx.broker.image(), claim, &cx.tiering.settings(), now).await;
+        (state, command)
+    };
+
+    let (state, command) = cx.run(check).await;
+    *takeover = state;
+    command
 }
 
 async fn commit(cx: &Context, updates: Vec<HeadUpdate>) -> Result<(), ApiError> {
@@ -130,6 +148,11 @@ fn forget_stale_failures(cx: &Context) {
 
     cx.tiering.status.retain(|activity, failure| {
         let Some(key) = activity.partition() else { return activity == Activity::Round || cx.maintains_bucket() };
+        let is_leaderless = image.partition_by_id(key).is_some_and(|known| !known.has_leader());
+        if is_leaderless && matches!(activity, Activity::Upload(_) | Activity::Refresh(_)) {
+            return cx.maintains_bucket();
+        }
+
         let Ok(partition) = cx.broker.replicas.partition_by_id(&key.0, key.1) else { return false };
         let is_repeated = match activity {
             Activity::Read(_) => now_ms - failure.last_ms < READ_FAILURE_MS,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use millrace_log::PartitionKey;
-use millrace_tiering::{Activity, Failure, TieringError};
+use millrace_tiering::{Activity, Cause, Failure};
 
 use crate::Broker;
 
@@ -31,13 +31,19 @@ impl Failures {
 
     /// `name` is one of [`ACTIVITIES`].
     pub fn count(&self, name: &str) -> usize {
-        self.0.keys().filter(|activity| name_of(**activity) == name).count()
+        self.0.keys().filter(|activity| activity.name() == name).count()
     }
 
     /// The most serious failure of one partition.
     pub(super) fn of_partition(&self, key: PartitionKey) -> Option<&Failure> {
-        let activities =
-            [Activity::Rebuild, Activity::Upload, Activity::Read, Activity::Compaction, Activity::Retention];
+        let activities = [
+            Activity::Rebuild,
+            Activity::Upload,
+            Activity::Read,
+            Activity::Refresh,
+            Activity::Compaction,
+            Activity::Retention,
+        ];
         activities.into_iter().find_map(|activity| self.0.get(&activity(key)))
     }
 
@@ -47,36 +53,13 @@ impl Failures {
 
     /// Whether the bucket responds, but does not have this cluster's claim as its newest.
     pub(super) fn lacks_claim(&self) -> bool {
-        let Some(failure) = self.round() else { return false };
-        let errors = [
-            TieringError::Unclaimed,
-            TieringError::Foreign(String::new()),
-            TieringError::Superseded,
-            TieringError::AwaitsTakeover,
-            TieringError::Outdated,
-        ];
-
-        // A failure keeps only its text, and the first clause of each of these is constant.
-        let matches = |text: String| text.split([',', ';']).next().is_some_and(|it| failure.message.contains(it));
-        errors.iter().map(TieringError::to_string).any(matches)
-    }
-}
-
-fn name_of(activity: Activity) -> &'static str {
-    match activity {
-        Activity::Round | Activity::Upload(_) => "upload",
-        Activity::Snapshot => "snapshot",
-        Activity::Sweep => "sweep",
-        Activity::Compaction(_) => "compaction",
-        Activity::Retention(_) => "retention",
-        Activity::Rebuild(_) => "rebuild",
-        Activity::Read(_) => "read",
+        self.round().and_then(|failure| failure.cause).is_some_and(|cause| cause != Cause::Damage)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use millrace_tiering::Status;
+    use millrace_tiering::{Status, TieringError};
 
     use super::*;
 

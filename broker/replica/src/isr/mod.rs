@@ -47,6 +47,8 @@ struct FollowerState {
     fetched_ms: i64,
     /// Not in the ISR but about to join. The high watermark waits for it; otherwise it could never reach a moving one.
     joining: bool,
+    /// It has not caught up since [`IsrTracker::expel`].
+    is_expelled: bool,
     feed: Option<(Weak<ChangeFeed>, u32)>,
 }
 
@@ -61,6 +63,7 @@ impl FollowerState {
             leader_end: 0,
             fetched_ms: NEVER_MS,
             joining: false,
+            is_expelled: false,
             feed: None,
         }
     }
@@ -279,7 +282,11 @@ impl IsrTracker {
 
         follower.leader_end = log.durable_end;
         follower.fetched_ms = cx.now_ms;
-        self.maybe_expand(at, log, cx)
+        follower.is_expelled &= follower.caught_up_ms == NEVER_MS;
+
+        // Another change may have been pending when it was expelled.
+        let shrinks = follower.is_expelled && self.maybe_shrink(log, cx);
+        self.maybe_expand(at, log, cx) | shrinks
     }
 
     /// In-sync followers whose log reaches `offset`.

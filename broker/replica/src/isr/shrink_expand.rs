@@ -47,9 +47,20 @@ impl IsrTracker {
         has_change | self.maybe_shrink(log, cx)
     }
 
+    /// Treats the follower as lagging until it has caught up again. True if there is an ISR change to propose.
+    pub(crate) fn expel(&mut self, id: NodeId, log: LeaderOffsets, cx: &IsrContext<'_>) -> bool {
+        let Some(follower) = self.followers.iter_mut().find(|follower| follower.id == id) else { return false };
+        follower.end = UNKNOWN;
+        follower.joining = false;
+        follower.is_expelled = true;
+        follower.reset_caught_up();
+
+        self.maybe_shrink(log, cx)
+    }
+
     /// Proposes removing followers that have not caught up within `replica.lag.time.max.ms`, unless a change is
     /// pending.
-    fn maybe_shrink(&mut self, log: LeaderOffsets, cx: &IsrContext<'_>) -> bool {
+    pub(super) fn maybe_shrink(&mut self, log: LeaderOffsets, cx: &IsrContext<'_>) -> bool {
         if self.pending.is_some() {
             return false;
         }

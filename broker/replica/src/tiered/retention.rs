@@ -1,8 +1,10 @@
 //! Evicts uploaded records from the disks, and decides what is ready for an upload.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use millrace_log::LogDir;
+use millrace_log::{LogDir, PartitionKey};
+use millrace_metadata::Image;
 use millrace_metadata::config::Retention;
 use millrace_metadata::names::is_internal;
 use millrace_store::StoreError;
@@ -23,12 +25,53 @@ pub enum Eviction {
 }
 
 impl ReplicaManager {
+    /// Stops the cleaners from waiting for uploads, because another cluster owns the bucket for good.
+    pub fn end_uploads(&self) {
+        self.shared().pending.uploads.lock().has_ended = true;
+    }
+
+    /// Stops the eviction of exactly these partitions, whose manifests the bucket has lost.
+    pub fn set_damaged_manifests(&self, partitions: BTreeSet<PartitionKey>) {
+        self.shared().pending.uploads.lock().damaged = partitions;
+    }
+
+    fn may_evict(&self, partition: &Partition) -> bool {
+        partition.is_evictable() && !self.shared().pending.uploads.lock().damaged.contains(&partition.key())
+    }
+
+    /// Applies the local retention a last time on the leaders for which `next` turns tiering off. Otherwise each follower
+    /// that has evicted since its leader did would have to copy its log again. Call it before [`ReplicaManager::apply`].
+    /// `now_ms` is wall-clock time. Blocks on disk.
+    pub fn evict_before(&self, next: &Image, upload_interval_ms: i64, now_ms: i64) {
+        let evicted_ms = self.shared().pending.uploads.lock().evicted_ms;
+        let Some(evicted_ms) = evicted_ms.filter(|_| !self.is_paused_for_backup()) else { return };
+        // While the bucket fails, nobody evicts. The records that have stayed for that reason may be the only copy.
+        let followers_ms = evicted_ms.saturating_add(upload_interval_ms.saturating_mul(2));
+
+        let current = self.shared().image();
+        for key in next.tiering().changed_since(current.tiering()) {
+            if next.tiering().head(key).is_none()
+                && next.partition_by_id(key).is_some()
+                && let Ok(partition) = self.partition_by_id(&key.0, key.1)
+                && partition.is_leader()
+                && self.may_evict(&partition)
+            {
+                let retention = partition.log().config().local_retention();
+                let retention = if now_ms <= followers_ms { retention } else { Retention { bytes: -1, ..retention } };
+                partition.evict(retention, now_ms.min(followers_ms));
+            }
+        }
+    }
+
     /// Returns the number of replicas that it shortened. `now_ms` is wall-clock time. Blocks on disk.
     pub fn evict(&self, eviction: Eviction, now_ms: i64) -> usize {
         let short_of_space: Vec<_> = self.dirs().iter().filter(|dir| is_short_of_space(dir)).collect();
         let mut shortened = 0;
+        if eviction == Eviction::Regular {
+            self.shared().pending.uploads.lock().evicted_ms = Some(now_ms);
+        }
 
-        for partition in self.partitions().iter().filter(|partition| partition.is_evictable()) {
+        for partition in self.partitions().iter().filter(|partition| self.may_evict(partition)) {
             // See `apply_retention`.
             if self.is_paused_for_backup() {
                 break;
@@ -42,13 +85,7 @@ impl ReplicaManager {
                 continue;
             }
 
-            match partition.evict(retention, now_ms) {
-                Ok(is_shortened) => shortened += usize::from(is_shortened),
-                Err(StoreError::Closed) => {}
-                Err(error) => {
-                    tracing::warn!(topic = %partition.topic(), partition = partition.index(), %error, "failed to evict uploaded records");
-                }
-            }
+            shortened += usize::from(partition.evict(retention, now_ms));
         }
 
         if shortened > 0 && !short_of_space.is_empty() {
@@ -71,10 +108,10 @@ impl Partition {
         remote.is_enabled && !remote.is_copy_disabled && !is_internal(self.topic()) && self.failure().is_none()
     }
 
-    /// Whether tiering was turned off, and the leader has earlier records on its disk. As leader, this replica would
-    /// delete them.
-    pub(crate) fn lacks_history(&self, leader_start: i64) -> bool {
-        if leader_start >= self.local_start_offset() || self.log().remote_head().is_some() {
+    /// Whether tiering was turned off, and a follower's log starts after its leader's. As leader, that replica would
+    /// delete the earlier records.
+    pub(crate) fn lacks_history(&self, follower_start: i64, leader_start: i64) -> bool {
+        if follower_start <= leader_start || self.log().remote_head().is_some() {
             return false;
         }
 
@@ -87,7 +124,19 @@ impl Partition {
         self.log().remote_head().map_or(0, |head| head.end.min(self.high_watermark()))
     }
 
-    fn evict(&self, retention: Retention, now_ms: i64) -> Result<bool, StoreError> {
+    /// Returns whether the log is shorter.
+    fn evict(&self, retention: Retention, now_ms: i64) -> bool {
+        match self.try_evict(retention, now_ms) {
+            Ok(is_shortened) => return is_shortened,
+            Err(StoreError::Closed) => {}
+            Err(error) => {
+                tracing::warn!(topic = %self.topic(), partition = self.index(), %error, "failed to evict uploaded records");
+            }
+        }
+        false
+    }
+
+    fn try_evict(&self, retention: Retention, now_ms: i64) -> Result<bool, StoreError> {
         let start = self.local_start_offset();
         let new_start = self.log().retained_from(start..self.evictable_end(), retention, now_ms)?;
         if new_start > start {

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use millrace_config::LiveConfig;
+use millrace_core::clock::Clock;
 use millrace_metadata::Image;
 use millrace_replica::ReplicaManager;
 use millrace_security::Authorizer;
@@ -62,6 +63,8 @@ impl MetadataApplier {
         let target = image.clone();
         let applied = blocking(move || {
             let settings = |topic: &str| Arc::new(config.topic_config(&target, topic));
+            let upload_interval_ms = config.current().tiering.upload_interval_ms.cast_signed();
+            replicas.evict_before(&target, upload_interval_ms, Clock.now_ms());
             replicas.apply(&target, &settings);
         });
         applied.await;

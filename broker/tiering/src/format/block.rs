@@ -24,13 +24,19 @@ pub struct Block {
 impl Block {
     /// Keeps those of `aborted` that overlap the batches.
     pub fn encode(batches: &[Bytes], aborted: impl Iterator<Item = CompletedTxn>) -> Bytes {
+        let mut out = Vec::new();
+        Block::encode_into(&mut out, batches, aborted);
+        out.into()
+    }
+
+    pub(crate) fn encode_into(out: &mut Vec<u8>, batches: &[Bytes], aborted: impl Iterator<Item = CompletedTxn>) {
         let start = batches.first().and_then(|bytes| BatchView::new(bytes)).map_or(0, |first| first.base_offset());
         let end = batches.last().and_then(|bytes| BatchView::new(bytes)).map_or(0, |last| last.last_offset() + 1);
         let mut aborted: Vec<_> = aborted.filter(|txn| txn.marker_offset >= start && txn.first_offset < end).collect();
         aborted.sort_by_key(|txn| (txn.first_offset, txn.producer_id));
 
         let batch_bytes: usize = batches.iter().map(Bytes::len).sum();
-        let mut out = Vec::with_capacity(PREFIX_BYTES + aborted.len() * ABORTED_BYTES + batch_bytes);
+        out.reserve_exact(PREFIX_BYTES + aborted.len() * ABORTED_BYTES + batch_bytes);
         out.put_u8(VERSION);
         out.put_u32(aborted.len() as u32);
         for txn in aborted {
@@ -41,7 +47,6 @@ impl Block {
         for batch in batches {
             out.put_slice(batch);
         }
-        out.into()
     }
 
     /// `None` if the bytes are malformed.

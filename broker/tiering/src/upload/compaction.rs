@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use millrace_log::PartitionKey;
+use bytes::Bytes;
 use millrace_log::cleaner::RemotePass;
-use millrace_metadata::tiering::{Generation, RemoteCleaning, RemoteHead};
+use millrace_log::{CompletedTxn, PartitionKey};
+use millrace_metadata::tiering::{Generation, RemoteHead};
 use millrace_records::{BatchView, DecodeError};
 use millrace_replica::Partition;
 
@@ -13,6 +14,7 @@ use super::update::Compacted;
 use super::writer::Writer;
 use crate::cursor::Cursor;
 use crate::error::TieringError;
+use crate::format::{CHUNK, Entry};
 use crate::objects::Objects;
 use crate::producers::load_state;
 use crate::settings::Settings;
@@ -32,12 +34,29 @@ pub struct Finished {
     pub compacted: Compacted,
     pub generation: Generation,
     leader_epoch: i32,
-    replaced: RemoteCleaning,
+    /// The head that the pass has read.
+    replaced: Arc<RemoteHead>,
+    has_kept_chunks: bool,
+}
+
+/// What a pass leaves of one block.
+struct Filtered {
+    batches: Vec<Bytes>,
+    aborted: Vec<CompletedTxn>,
+    newest_ms: i64,
+    is_changed: bool,
 }
 
 impl Finished {
     pub fn applies_to(&self, leader_epoch: i32, head: &RemoteHead) -> bool {
-        leader_epoch == self.leader_epoch && head.cleaning == self.replaced && self.compacted.end <= head.end
+        let replaced = &self.replaced;
+        // A refresh rewrites a partly deleted chunk, and a sweep may then delete the one that the pass has kept.
+        let may_be_cut = head.start != replaced.start && head.refreshed_ms != replaced.refreshed_ms;
+
+        leader_epoch == self.leader_epoch
+            && head.cleaning == replaced.cleaning
+            && self.compacted.end <= head.end
+            && !(self.has_kept_chunks && may_be_cut)
     }
 }
 
@@ -101,28 +120,67 @@ impl Compaction {
         let mut writer = Writer::new(output, Vec::new());
         let mut cursor = Cursor::at_root(objects, head.root).await?;
         let mut end = head.start;
+        let mut has_kept_chunks = false;
         while end < pass.until()
-            && let Some(entry) = cursor.next_block(objects, end).await?
+            && let Some(entry) = cursor.next_entry(end)
         {
-            self.check_leader()?;
-            let block = objects.block(entry.location).await?;
-            pass.set_aborted(&block.aborted);
-            // A consumer that is told of a transaction whose marker has expired skips the producer's next one too.
-            writer.add_aborted(block.aborted.iter().copied().filter(|txn| txn.marker_offset >= pass.until()));
+            if entry.level > CHUNK {
+                cursor.open(objects, entry).await?;
+                continue;
+            }
 
-            for batch in block.batches_from(head.start) {
-                let retained = pass.filter(batch, &block.share(batch)).map_err(malformed(batch))?;
-                if let Some(bytes) = retained {
-                    // A slice would keep the whole block in memory.
-                    writer.push(bytes.to_vec().into(), entry.newest_ms).await?;
-                }
+            let blocks = self.filter(objects, &mut pass, entry).await?;
+            // A small chunk is merged with its neighbours.
+            let is_whole_chunk =
+                entry.level == CHUNK && entry.start >= head.start && entry.bytes >= output.settings.block_bytes as u64;
+            if is_whole_chunk && blocks.iter().all(|block| !block.is_changed) {
+                writer.keep(entry).await?;
+                has_kept_chunks = true;
+            } else {
+                write(&mut writer, blocks).await?;
             }
             end = entry.end;
         }
 
-        let compacted = Compacted { written: writer.finish().await?, end, cleaning: pass.finish() };
-        let generation = output.generation;
-        Ok(Some(Finished { compacted, generation, leader_epoch: self.leader_epoch, replaced: head.cleaning }))
+        Ok(Some(Finished {
+            compacted: Compacted { written: writer.finish().await?, end, cleaning: pass.finish() },
+            generation: output.generation,
+            leader_epoch: self.leader_epoch,
+            replaced: self.head,
+            has_kept_chunks,
+        }))
+    }
+
+    /// Filters one chunk or shared block.
+    async fn filter(
+        &self,
+        objects: &Objects,
+        pass: &mut RemotePass,
+        part: Entry,
+    ) -> Result<Vec<Filtered>, TieringError> {
+        let start = self.head.start;
+        let mut cursor = Cursor::new(&[part]);
+        let mut blocks = Vec::new();
+
+        while let Some(entry) = cursor.next_block(objects, start).await? {
+            self.check_leader()?;
+            let block = objects.block(entry.location).await?;
+            pass.set_aborted(&block.aborted);
+
+            // A consumer that is told of a transaction whose marker has expired skips the producer's next one too.
+            let aborted: Vec<_> =
+                block.aborted.iter().copied().filter(|txn| txn.marker_offset >= pass.until()).collect();
+            let mut is_changed = aborted.len() < block.aborted.len();
+            let mut batches = Vec::new();
+
+            for batch in block.batches_from(start) {
+                let retained = pass.filter(batch, &block.share(batch)).map_err(malformed(batch))?;
+                is_changed |= retained.as_deref() != Some(batch.bytes());
+                batches.extend(retained);
+            }
+            blocks.push(Filtered { batches, aborted, newest_ms: entry.newest_ms, is_changed });
+        }
+        Ok(blocks)
     }
 
     /// Ends the pass before the first dirty batch that is newer than `newest_ms`.
@@ -172,6 +230,17 @@ impl Compaction {
         let is_leader = self.partition.leader_epoch() == self.leader_epoch && self.partition.is_leader();
         if is_leader { Ok(()) } else { Err(TieringError::Interrupted) }
     }
+}
+
+async fn write(writer: &mut Writer<'_>, blocks: Vec<Filtered>) -> Result<(), TieringError> {
+    for block in blocks {
+        writer.add_aborted(block.aborted);
+        for batch in block.batches {
+            // A slice would keep the whole block in memory.
+            writer.push(Bytes::copy_from_slice(&batch), block.newest_ms).await?;
+        }
+    }
+    Ok(())
 }
 
 fn malformed(batch: BatchView<'_>) -> impl FnOnce(DecodeError) -> TieringError {

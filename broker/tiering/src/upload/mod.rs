@@ -1,8 +1,13 @@
 //! Everything that writes data objects. Only a partition's leader does, and only [`Uploader::round`] changes a head.
 
+mod buffers;
 mod compaction;
+mod draft;
 mod local;
+mod merge;
 mod output;
+mod plan;
+mod replacement;
 mod round;
 mod update;
 mod writer;

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use millrace_metadata::tiering::{Generation, Location, ObjectId};
 use parking_lot::Mutex;
 
+use super::buffers::Buffers;
 use crate::bucket::BucketError;
 use crate::format::{locate, object_name};
 use crate::objects::Objects;
@@ -39,6 +40,7 @@ impl Ids {
 pub struct Output<'a> {
     pub objects: &'a Objects,
     pub ids: &'a Ids,
+    pub buffers: &'a Buffers,
     pub generation: Generation,
     pub settings: &'a Settings,
 }
@@ -63,6 +65,10 @@ pub struct NewObject {
 }
 
 impl NewObject {
+    pub fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
     pub fn add(&mut self, part: Bytes) -> Location {
         let location = locate(self.id, self.len, &part);
         self.len += part.len();

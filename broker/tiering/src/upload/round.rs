@@ -12,9 +12,13 @@ use millrace_replica::{Partition, ReplicaManager};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
+use super::buffers::Buffers;
 use super::compaction::{Compaction, Finished};
 use super::output::{Ids, Output, SharedObjects};
-use super::update::{Update, Updates};
+use super::plan::{Planned, Planner, empty_commit};
+use super::replacement::{Replaced, Replacement};
+use super::update::Updates;
+use crate::claim;
 use crate::error::TieringError;
 use crate::objects::Objects;
 use crate::settings::Settings;
@@ -22,8 +26,6 @@ use crate::status::{Activity, Status};
 
 /// Partitions that are written at a time. [`Settings::upload_memory_bytes`] limits the large ones further.
 const CONCURRENT_UPDATES: usize = 32;
-/// Further refreshes wait for the next round.
-const MAX_REFRESHES: usize = 1_000;
 
 /// The result of a round. Its objects are in the bucket.
 #[derive(Debug, Default)]
@@ -41,22 +43,25 @@ pub struct Uploader {
     ids: Ids,
     /// Compactions that wait for the next round.
     compacted: Mutex<BTreeMap<PartitionKey, Finished>>,
-}
-
-/// An update, with the fields of its commit.
-struct Planned {
-    update: Update,
-    commit: HeadUpdate,
+    /// Likewise, the replacements of damaged manifests.
+    replaced: Mutex<BTreeMap<PartitionKey, Replaced>>,
 }
 
 impl Uploader {
     /// `writer` must be random.
     pub fn new(objects: Objects, replicas: Arc<ReplicaManager>, status: Arc<Status>, writer: u64) -> Uploader {
-        Uploader { objects, replicas, status, ids: Ids::new(writer), compacted: Mutex::default() }
+        Uploader {
+            objects,
+            replicas,
+            status,
+            ids: Ids::new(writer),
+            compacted: Mutex::default(),
+            replaced: Mutex::default(),
+        }
     }
 
-    fn output<'a>(&'a self, generation: Generation, settings: &'a Settings) -> Output<'a> {
-        Output { objects: &self.objects, ids: &self.ids, generation, settings }
+    fn output<'a>(&'a self, buffers: &'a Buffers, generation: Generation, settings: &'a Settings) -> Output<'a> {
+        Output { objects: &self.objects, ids: &self.ids, buffers, generation, settings }
     }
 
     /// The replicas that this broker leads, each with an epoch in which it led.
@@ -82,17 +87,24 @@ impl Uploader {
                 (Some(_), false) => None,
                 (Some(_), true) | (None, false) => continue,
             };
-            updates.push(HeadUpdate { head, ..empty_commit(&partition, leader_epoch, expected) });
+            updates.push(HeadUpdate { head, ..empty_commit(partition.key(), leader_epoch, expected) });
         }
         updates
     }
 
     /// Writes the objects for everything that is due. `now_ms` is wall-clock time. Blocks on disk.
-    pub async fn round(&self, generation: Generation, settings: &Settings, now_ms: i64) -> Result<Round, TieringError> {
-        let mut round = Round::default();
-        let planned = self.plan(generation, settings, now_ms, &mut round);
+    pub async fn round(
+        &self,
+        image: &Image,
+        generation: Generation,
+        settings: &Settings,
+        now_ms: i64,
+    ) -> Result<Round, TieringError> {
+        let (planned, has_more) = self.plan(image, generation, settings, now_ms).finish();
+        let mut round = Round { updates: Vec::new(), has_more };
 
-        let output = self.output(generation, settings);
+        let buffers = Buffers::default();
+        let output = self.output(&buffers, generation, settings);
         let shared = SharedObjects::new(output);
         let memory = Semaphore::new(settings.upload_memory_bytes);
         let updates = Updates { output, shared: &shared, memory: &memory, status: &self.status, now_ms };
@@ -103,13 +115,14 @@ impl Uploader {
             if is_unavailable.load(Ordering::Relaxed) {
                 return Err(TieringError::Interrupted);
             }
-            let activity = Activity::Upload(planned.update.partition.key());
+            let activity = Activity::Upload(planned.update.key);
             let head = updates.run(planned.update).await;
             self.status.record(activity, &head, now_ms);
             is_unavailable.fetch_or(matches!(head, Err(TieringError::Bucket(_))), Ordering::Relaxed);
             Ok(HeadUpdate { head: Some(head?), ..planned.commit })
         };
         let results: Vec<_> = stream::iter(planned).map(run).buffer_unordered(CONCURRENT_UPDATES).collect().await;
+        self.replicas.set_damaged_manifests(self.status.damaged_manifests());
         shared.finish().await?;
 
         let mut unavailable = None;
@@ -128,50 +141,48 @@ impl Uploader {
         }
     }
 
-    /// The small updates come first, and those of partitions that have failed come last.
-    fn plan(&self, generation: Generation, settings: &Settings, now_ms: i64, round: &mut Round) -> Vec<Planned> {
+    fn plan<'a>(&'a self, image: &Image, generation: Generation, settings: &'a Settings, now_ms: i64) -> Planner<'a> {
+        let mut planner = Planner::new(&self.status, generation, settings, now_ms);
         let mut compacted = std::mem::take(&mut *self.compacted.lock());
-        let mut planned = Vec::new();
-        let mut refreshes = 0;
+        let mut replaced = std::mem::take(&mut *self.replaced.lock());
 
         for (partition, leader_epoch) in self.leaders() {
-            let Some(head) = partition.log().remote_head() else { continue };
-            let activity = Activity::Upload(partition.key());
-            let commit = empty_commit(&partition, leader_epoch, head.version);
-            let finished = compacted.remove(&partition.key()).filter(|done| done.applies_to(leader_epoch, &head));
-            let generation = finished.as_ref().map_or(generation, |done| done.generation.min(generation));
+            let key = partition.key();
+            planner.add_led(partition, leader_epoch, compacted.remove(&key), replaced.remove(&key));
+        }
+        if claim::maintains_bucket(image, self.replicas.node_id()) {
+            planner.add_leaderless(image);
+        }
+        planner
+    }
 
-            let is_refresh_due = head.root.is_some() && now_ms - head.refreshed_ms >= settings.period_ms();
-            refreshes += usize::from(is_refresh_due);
-            let is_refresh = is_refresh_due && refreshes <= MAX_REFRESHES;
-            round.has_more |= is_refresh_due && !is_refresh;
+    /// Uploads the partitions again whose manifests are damaged, as far as the logs allow it; the next round commits them.
+    /// Returns their number. Blocks on disk.
+    pub async fn replace_damaged(&self, generation: Generation, settings: &Settings, now_ms: i64) -> usize {
+        let mut count = 0;
+        let mut waiting_bytes: usize = self.replaced.lock().values().map(|done| done.written.memory_bytes()).sum();
 
-            match pending(partition, head, now_ms) {
-                Ok(update) => {
-                    let update = Update { is_refresh, compacted: finished.map(|done| done.compacted), ..update };
-                    if is_due(&update) {
-                        planned.push(Planned { update, commit: HeadUpdate { generation: Some(generation), ..commit } });
-                    } else {
-                        self.status.clear(activity);
-                    }
+        for (partition, leader_epoch) in self.leaders() {
+            let key = partition.key();
+            if waiting_bytes >= settings.object_bytes || self.replaced.lock().contains_key(&key) {
+                continue;
+            }
+            // The damage stays reported, and the rounds report errors of the log and the bucket.
+            let Ok(Some(due)) = Replacement::plan(partition, leader_epoch, &self.status, settings, now_ms) else {
+                continue;
+            };
+
+            match due.run(self.output(&Buffers::default(), generation, settings), now_ms).await {
+                Ok(replaced) => {
+                    count += 1;
+                    waiting_bytes += replaced.written.memory_bytes();
+                    self.replaced.lock().insert(key, replaced);
                 }
-                failed @ Err(_) => self.status.record(activity, &failed, now_ms),
+                Err(TieringError::Bucket(_)) => break,
+                Err(_) => {}
             }
         }
-
-        let object_bytes = settings.object_bytes as u64;
-        let large = planned.iter().filter(|planned| planned.update.new_bytes > object_bytes).count();
-        let max_bytes = (settings.round_bytes / large.max(1) as u64).max(object_bytes);
-        for Planned { update, .. } in &mut planned {
-            round.has_more |= update.new_bytes > max_bytes;
-            update.new_bytes = update.new_bytes.min(max_bytes);
-        }
-
-        let failures = self.status.failures();
-        planned.sort_by_key(|Planned { update, .. }| {
-            (failures.contains_key(&Activity::Upload(update.partition.key())), update.new_bytes)
-        });
-        planned
+        count
     }
 
     /// The compactions that are due. Blocks on disk.
@@ -206,7 +217,7 @@ impl Uploader {
         now_ms: i64,
     ) -> bool {
         let key = compaction.key();
-        let result = compaction.run(self.output(generation, settings), now_ms).await;
+        let result = compaction.run(self.output(&Buffers::default(), generation, settings), now_ms).await;
         self.status.record(Activity::Compaction(key), &result, now_ms);
         let is_unavailable = matches!(result, Err(TieringError::Bucket(_)));
 
@@ -215,33 +226,4 @@ impl Uploader {
         let waiting: usize = compacted.values().map(|finished| finished.compacted.written.memory_bytes()).sum();
         !is_unavailable && waiting < settings.object_bytes
     }
-}
-
-fn empty_commit(partition: &Partition, leader_epoch: i32, expected: u64) -> HeadUpdate {
-    HeadUpdate {
-        topic: partition.topic_id(),
-        partition: partition.index(),
-        leader_epoch,
-        expected,
-        head: None,
-        generation: None,
-    }
-}
-
-/// The update that appends the batches that are ready.
-fn pending(partition: Arc<Partition>, head: Arc<RemoteHead>, now_ms: i64) -> Result<Update, TieringError> {
-    // In this order, a deletion in between cannot look like a gap.
-    let local_start = partition.local_start_offset();
-    let start = partition.log_start_offset();
-    let from = head.end.max(local_start).max(start);
-    let until = partition.upload_end(from, now_ms)?;
-    let new_bytes = partition.log().bytes_between(from, until)?;
-
-    Ok(Update { partition, head, start, new: from..until, new_bytes, is_refresh: false, compacted: None })
-}
-
-fn is_due(update: &Update) -> bool {
-    let head = &update.head;
-    let has_deleted = update.start > if head.root.is_some() { head.root_start } else { head.start };
-    update.new_bytes > 0 || has_deleted || update.is_refresh || update.compacted.is_some()
 }

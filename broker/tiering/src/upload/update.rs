@@ -3,15 +3,16 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use millrace_log::RemoteState;
+use millrace_log::{PartitionKey, RemoteState};
 use millrace_metadata::tiering::{Location, RemoteCleaning, RemoteHead};
-use millrace_records::BatchView;
 use millrace_replica::Partition;
 use tokio::sync::Semaphore;
 
-use super::local;
+use super::draft::Draft;
 use super::output::{Output, SharedObjects};
+use super::replacement::{REPAIRED, Replaced};
 use super::writer::{Writer, Written};
+use super::{local, merge};
 use crate::cursor::Cursor;
 use crate::error::TieringError;
 use crate::format::{BLOCK, Block, CHUNK, Entry, Page};
@@ -19,12 +20,6 @@ use crate::producers::{inline_state, with_older_states};
 use crate::settings::Settings;
 use crate::status::{Activity, Status};
 
-/// Bytes per read of the log.
-const READ_BYTES: usize = 1 << 20;
-/// Small blocks are merged once there are this many of a similar size.
-const MERGE_BLOCKS: usize = 8;
-/// All shared blocks at the end of a root are merged once there are this many.
-const MAX_SHARED_BLOCKS: usize = 64;
 /// The older producer states are merged once there are this many.
 const MAX_OLDER_STATES: usize = 8;
 /// The producers that a replica learns from the bucket. As after an expiration, the others may use any sequence.
@@ -39,7 +34,9 @@ pub struct Compacted {
 
 /// What a round does for one partition.
 pub struct Update {
-    pub partition: Arc<Partition>,
+    pub key: PartitionKey,
+    /// This broker's leader replica. `None` for a partition without a leader.
+    pub partition: Option<Arc<Partition>>,
     pub head: Arc<RemoteHead>,
     /// The log start offset.
     pub start: i64,
@@ -50,6 +47,29 @@ pub struct Update {
     /// Moves everything out of the shared objects and out of a partly deleted chunk.
     pub is_refresh: bool,
     pub compacted: Option<Compacted>,
+    /// Takes the place of the old manifest, which is not read. `new` follows it.
+    pub replaced: Option<Replaced>,
+}
+
+impl Update {
+    /// An update that changes nothing.
+    pub fn new(key: PartitionKey, head: Arc<RemoteHead>) -> Update {
+        Update {
+            key,
+            partition: None,
+            start: head.start,
+            new: head.end..head.end,
+            head,
+            new_bytes: 0,
+            is_refresh: false,
+            compacted: None,
+            replaced: None,
+        }
+    }
+
+    fn merged_blocks(&self, entries: &[Entry], settings: &Settings) -> usize {
+        merge::merged_blocks(entries, self.new_bytes, self.is_refresh, settings)
+    }
 }
 
 /// What the updates of one round share.
@@ -68,13 +88,20 @@ impl Updates<'_> {
         let Output { objects, settings, ids, .. } = self.output;
         let mut head = RemoteHead::clone(&update.head);
         head.advance_start(update.start);
-        if head.root.is_none() {
+        if let Some(partition) = update.partition.as_ref().filter(|_| head.root.is_none()) {
             // The command that created the head may have been delayed while replicas evicted under another one.
-            head.created_end = update.partition.log_end_offset();
+            head.created_end = partition.log_end_offset();
         }
 
-        let old = objects.root(head.root).await?;
-        let mut state = inline_state(head.root, &old)?;
+        let is_replaced = update.replaced.is_some();
+        let (old, mut state) = match update.replaced.take() {
+            Some(replaced) => self.install(replaced, &mut head).await?,
+            None => {
+                let root = objects.root(head.root).await?;
+                let state = inline_state(head.root, &root)?;
+                (root, state)
+            }
+        };
         let mut older_states = old.older_states.clone();
         if update.new.start > head.end && !update.new.is_empty() {
             // The missing offsets may have had markers.
@@ -85,21 +112,32 @@ impl Updates<'_> {
         let needed = memory_bytes(&update, &old.entries, settings);
         let _memory = self.memory.acquire_many(needed as u32).await.map_err(|_| TieringError::Interrupted)?;
 
-        let mut writer = match self.rewrite(&mut update, &head, old.entries.clone()).await {
+        let writer = match self.rewrite(&mut update, &head, old.entries.clone()).await {
             Ok((writer, rewritten)) => {
                 head = rewritten;
                 writer
             }
             // One lost object must not keep all later records out of the bucket.
             Err(error @ (TieringError::Missing(_) | TieringError::Damaged(_))) => {
-                self.status.fail(Activity::Read(update.partition.key()), &error, self.now_ms);
+                let activity = if update.is_refresh { Activity::Refresh } else { Activity::Read };
+                self.status.fail(activity(update.key), &error, self.now_ms);
                 update.is_refresh = false;
                 self.merge_readable(&update, old.entries.clone()).await?
             }
             Err(error) => return Err(error),
         };
-        self.append(&update, &mut writer, &mut state, &mut head).await?;
+
+        let mut draft = Draft { writer, state, head };
+        if let Some(partition) = &update.partition {
+            // The remote end never decreases, so a replacement must reach it.
+            let max_bytes = if draft.head.end < update.head.end { u64::MAX } else { update.new_bytes };
+            draft.append(partition.log(), update.new.clone(), max_bytes, self.now_ms).await?;
+        }
+        let Draft { writer, mut state, mut head } = draft;
         let entries = writer.finish().await?.share(self.shared).await?;
+        if is_replaced {
+            self.end_replacement(&update, &head)?;
+        }
 
         head.version = ids.next_version();
         if entries.is_empty() {
@@ -109,6 +147,33 @@ impl Updates<'_> {
         state.epochs.truncate_start(head.start);
         let page = Page { entries, ..self.store_state(state, older_states, update.is_refresh).await? };
         self.finish(head, page).await
+    }
+
+    /// Makes `head` end where the replacement does. Returns a root with its entries, and its state.
+    async fn install(
+        &self,
+        replaced: Replaced,
+        head: &mut RemoteHead,
+    ) -> Result<(Arc<Page>, RemoteState), TieringError> {
+        head.end = replaced.head.end;
+        head.last_epoch = replaced.head.last_epoch;
+        head.cleaning = replaced.head.cleaning;
+
+        let entries = replaced.written.share(self.shared).await?;
+        Ok((Arc::new(Page { entries, ..Page::default() }), replaced.state))
+    }
+
+    fn end_replacement(&self, update: &Update, head: &RemoteHead) -> Result<(), TieringError> {
+        if head.end < update.head.end {
+            return Err(TieringError::Interrupted);
+        }
+
+        let (topic, partition) = update.key;
+        tracing::warn!(%topic, partition, "uploaded the whole partition again, because the bucket had lost a part of it");
+        for activity in REPAIRED {
+            self.status.clear(activity(update.key));
+        }
+        Ok(())
     }
 
     /// Drops the deleted records, installs the compaction, refreshes and merges. Returns the head that results.
@@ -131,14 +196,14 @@ impl Updates<'_> {
             head.refreshed_ms = self.now_ms;
         }
 
-        let count = merged_blocks(&entries, update, self.output.settings);
+        let count = update.merged_blocks(&entries, self.output.settings);
         Ok((self.merge(update, entries, count).await?, head))
     }
 
     /// Merges only the blocks that follow the last damaged one.
     async fn merge_readable(&self, update: &Update, entries: Vec<Entry>) -> Result<Writer<'_>, TieringError> {
         let mut count = 0;
-        for entry in entries.iter().rev().take(merged_blocks(&entries, update, self.output.settings)) {
+        for entry in entries.iter().rev().take(update.merged_blocks(&entries, self.output.settings)) {
             match self.block(update, *entry).await {
                 Ok(_) => count += 1,
                 Err(TieringError::Missing(_) | TieringError::Damaged(_)) => break,
@@ -186,7 +251,7 @@ impl Updates<'_> {
         Ok(cut)
     }
 
-    /// Rewrites the shared blocks that precede a chunk. [`merged_blocks`] selects the others.
+    /// Rewrites the shared blocks that precede a chunk. [`merge::merged_blocks`] selects the others.
     async fn refresh(&self, update: &Update, entries: Vec<Entry>) -> Result<Vec<Entry>, TieringError> {
         let mut refreshed = Vec::with_capacity(entries.len());
         let mut blocks = Vec::new();
@@ -223,41 +288,10 @@ impl Updates<'_> {
     /// A block of the manifest, from the nearest place that has it.
     async fn block(&self, update: &Update, entry: Entry) -> Result<Block, TieringError> {
         let unwritten = self.shared.unwritten(entry.location).await.and_then(Block::decode);
-        match unwritten.or_else(|| local::uploaded_block(update.partition.log(), entry)) {
+        match unwritten.or_else(|| local::uploaded_block(update.partition.as_ref()?.log(), entry)) {
             Some(block) => Ok(block),
             None => self.output.objects.block(entry.location).await,
         }
-    }
-
-    async fn append(
-        &self,
-        update: &Update,
-        writer: &mut Writer<'_>,
-        state: &mut RemoteState,
-        head: &mut RemoteHead,
-    ) -> Result<(), TieringError> {
-        let mut from = update.new.start;
-        let mut bytes = 0;
-
-        while from < update.new.end && bytes < update.new_bytes {
-            let max_bytes = READ_BYTES.min(self.output.settings.block_bytes);
-            let read = local::read(update.partition.log(), from..update.new.end, max_bytes)?;
-            if read.batches.is_empty() {
-                break;
-            }
-
-            writer.add_aborted(read.aborted);
-            for batch_bytes in read.batches {
-                let batch = BatchView::new(&batch_bytes).ok_or(TieringError::Interrupted)?;
-                state.apply(batch);
-                head.end = batch.last_offset() + 1;
-                head.last_epoch = batch.leader_epoch();
-                bytes += batch_bytes.len() as u64;
-                writer.push(batch_bytes, self.now_ms).await?;
-            }
-            from = head.end;
-        }
-        Ok(())
     }
 
     /// A root without entries. It keeps the recent producers, so that most rounds write only those.
@@ -304,47 +338,11 @@ impl Updates<'_> {
     }
 }
 
-fn shared_tail(entries: &[Entry]) -> &[Entry] {
-    let count = entries.iter().rev().take_while(|entry| entry.level == BLOCK).count();
-    &entries[entries.len() - count..]
-}
-
-/// How many of the shared blocks at the end are written again with the new batches. A byte is written a logarithmic
-/// number of times until its block is no longer small, and once more when the blocks suffice for a chunk.
-fn merged_blocks(entries: &[Entry], update: &Update, settings: &Settings) -> usize {
-    let tail = shared_tail(entries);
-    let tail_bytes: u64 = tail.iter().map(|entry| entry.bytes).sum();
-    if update.is_refresh
-        || tail_bytes + update.new_bytes >= settings.chunk_bytes as u64
-        || tail.len() >= MAX_SHARED_BLOCKS
-    {
-        return tail.len();
-    }
-
-    let mut later_bytes = 0;
-    let mut count = 0;
-    for entry in tail.iter().rev() {
-        let is_similar = count < MERGE_BLOCKS || entry.bytes <= later_bytes;
-        if entry.bytes >= settings.small_block_bytes as u64 || !is_similar {
-            break;
-        }
-        later_bytes += entry.bytes;
-        count += 1;
-    }
-
-    // The oldest of them must not outweigh the others.
-    while count >= MERGE_BLOCKS && tail[tail.len() - count].bytes * 2 > later_bytes {
-        later_bytes -= tail[tail.len() - count].bytes;
-        count -= 1;
-    }
-    if count >= MERGE_BLOCKS { count } else { 0 }
-}
-
 /// The most that the update holds at a time.
 fn memory_bytes(update: &Update, entries: &[Entry], settings: &Settings) -> usize {
     let may_cut = update.is_refresh || update.compacted.is_some();
     let cut_bytes = if may_cut { entries.iter().map(|entry| entry.bytes).sum() } else { 0 };
-    let merged = &entries[entries.len() - merged_blocks(entries, update, settings)..];
+    let merged = &entries[entries.len() - update.merged_blocks(entries, settings)..];
     let bytes = cut_bytes + merged.iter().map(|entry| entry.bytes).sum::<u64>() + update.new_bytes;
 
     bytes.min(settings.object_bytes.min(settings.upload_memory_bytes) as u64) as usize

@@ -4,7 +4,8 @@
 //! chunk object   block* │ the page that lists them │ the inner pages that this chunk completes
 //! ```
 //!
-//! An inner page is in the object of its last chunk, so that no object outlives its records because of a page.
+//! An inner page is in the object of its last chunk, so that no object outlives its records because of a page. If that
+//! chunk was written earlier, the page gets an object without records.
 
 use std::collections::BTreeMap;
 
@@ -15,6 +16,7 @@ use millrace_records::BatchView;
 use super::output::{NewObject, Output, SharedObjects};
 use crate::error::TieringError;
 use crate::format::{BLOCK, Block, CHUNK, Entry, Page};
+use crate::settings::Settings;
 
 /// A block without a location.
 pub struct NewBlock {
@@ -60,6 +62,10 @@ impl<'a> Writer<'a> {
     pub fn new(output: Output<'a>, entries: Vec<Entry>) -> Writer<'a> {
         let written = Written { entries, remainder: Vec::new() };
         Writer { output, written, has_chunk: false, batches: Vec::new(), summary: None, aborted: BTreeMap::new() }
+    }
+
+    pub fn settings(&self) -> &Settings {
+        self.output.settings
     }
 
     /// Call it before [`Writer::push`] for the batches that the transactions overlap.
@@ -110,6 +116,19 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
+    /// Continues with a chunk that is in the bucket already.
+    pub async fn keep(&mut self, chunk: Entry) -> Result<(), TieringError> {
+        self.end_block();
+        self.write_chunk().await?;
+
+        let mut object = self.output.begin_object();
+        self.add_chunk(chunk, &mut object);
+        if !object.is_empty() {
+            self.output.put(object).await?;
+        }
+        Ok(())
+    }
+
     pub async fn finish(mut self) -> Result<Written, TieringError> {
         self.end_block();
         // A busy partition would upload a shared remainder again in its next round.
@@ -128,7 +147,15 @@ impl<'a> Writer<'a> {
             committed: false,
         });
 
-        self.written.remainder.push(NewBlock { entry, bytes: Block::encode(&self.batches, aborted) });
+        // The memory limits count a block by its size, so a smaller one must not hold a full buffer.
+        let block_bytes = self.output.settings.block_bytes;
+        let bytes = if (block_bytes - block_bytes / 4..=block_bytes).contains(&(entry.bytes as usize)) {
+            self.output.buffers.fill(block_bytes, |out| Block::encode_into(out, &self.batches, aborted))
+        } else {
+            Block::encode(&self.batches, aborted)
+        };
+
+        self.written.remainder.push(NewBlock { entry, bytes });
         self.batches.clear();
         self.aborted.retain(|_, marker_offset| *marker_offset >= entry.end);
     }
@@ -139,6 +166,13 @@ impl<'a> Writer<'a> {
         let blocks = blocks.map(|block| Entry { location: object.add(block.bytes), ..block.entry }).collect();
         let Some(chunk) = add_page(&mut object, blocks) else { return Ok(()) };
 
+        self.add_chunk(chunk, &mut object);
+        self.has_chunk = true;
+        Ok(self.output.put(object).await?)
+    }
+
+    /// The inner pages that the chunk completes go into `object`.
+    fn add_chunk(&mut self, chunk: Entry, object: &mut NewObject) {
         let entries = &mut self.written.entries;
         let page_entries = self.output.settings.page_entries;
         entries.push(chunk);
@@ -147,11 +181,8 @@ impl<'a> Writer<'a> {
                 break;
             }
             let children = entries.split_off(entries.len() - page_entries);
-            entries.extend(add_page(&mut object, children));
+            entries.extend(add_page(object, children));
         }
-
-        self.has_chunk = true;
-        Ok(self.output.put(object).await?)
     }
 }
 

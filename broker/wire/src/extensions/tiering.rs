@@ -11,6 +11,17 @@ structure! {
 }
 
 structure! {
+    /// Work with the bucket whose last attempt failed.
+    TieringFailure {
+        /// The cause, if it has a remedy of its own, or else the kind of work.
+        kind: String,
+        message: String,
+        /// The first failure since the last success, in ms since 1970.
+        since_ms: i64,
+    }
+}
+
+structure! {
     /// One replica of an uploaded partition. Times are in ms since 1970, and -1 where there is none.
     TieredReplica {
         topic: String,
@@ -30,8 +41,7 @@ structure! {
         /// Why the replica keeps its oldest batch.
         retained_for: String,
         /// Why the last upload, compaction or read failed.
-        error: Option<String>,
-        error_since_ms: i64,
+        error: Option<TieringFailure>,
     }
 }
 
@@ -44,13 +54,12 @@ structure! {
         is_enabled: bool,
         url: Option<String>,
         /// Why the broker cannot use the bucket.
-        error: Option<String>,
-        error_since_ms: i64,
+        error: Option<TieringFailure>,
         /// The broker's last snapshot and sweep. One broker at a time performs them.
         snapshot_ms: i64,
         sweep_ms: i64,
         /// Why the last snapshot or sweep failed, or what the snapshot lacks.
-        warnings: Vec<String>,
+        warnings: Vec<TieringFailure>,
         replicas: Vec<TieredReplica>,
     }
 }

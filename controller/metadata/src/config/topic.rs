@@ -69,6 +69,8 @@ pub static TABLE: &[ConfigDef] = &[
         "Stops copying data of a tiered topic to remote storage."),
     def("remote.log.delete.on.disable", Kind::Bool, "false", Check::Any,
         "Deletes remote data when tiering of a topic is turned off."),
+    def("remote.log.msk.disable.policy", Kind::String, "", Check::OneOfAnyCase(&["Delete", "None"]),
+        "Amazon MSK's form of remote.log.delete.on.disable: Delete means true.").null().hidden(),
     def("remote.storage.enable", Kind::Bool, "false", Check::Any,
         "Copies the topic to remote storage, so that only its newest data needs local disks."),
     def("retention.bytes", Kind::Long, "-1", Check::Any, "Size per partition above which the oldest data is dropped; -1 sets no limit."),

@@ -206,6 +206,9 @@ impl TopicConfig {
             "remote.copy.lag.ms" => put(&mut self.remote.copy_lag.ms, value),
             "remote.log.copy.disable" => put_flag(&mut self.remote.is_copy_disabled, value),
             "remote.log.delete.on.disable" => put_flag(&mut self.remote.deletes_on_disable, value),
+            "remote.log.msk.disable.policy" => {
+                self.remote.deletes_on_disable |= value.trim().eq_ignore_ascii_case("Delete");
+            }
             "remote.storage.enable" => put_flag(&mut self.remote.is_enabled, value),
             "retention.bytes" => put(&mut self.retention_bytes, value),
             "retention.ms" => put(&mut self.retention_ms, value),

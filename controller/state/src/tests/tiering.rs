@@ -282,3 +282,35 @@ fn a_snapshot_has_the_claim_and_the_heads() {
     }
     assert_eq!(image, cluster.image);
 }
+
+#[test]
+fn any_broker_moves_the_records_of_a_partition_without_a_leader_but_adds_none() {
+    let mut cluster = tiered();
+    assert!(upload_to(&mut cluster, "t", 10));
+    cluster.fence(2);
+    cluster.fence(1);
+    assert!(!cluster.partition("t").has_leader());
+
+    let longer = upload(&cluster, "t", 20);
+    assert!(!commit(&mut cluster, 2, longer));
+    let mut moved = upload(&cluster, "t", 10);
+    moved.head.as_mut().unwrap().version = 11;
+    assert!(commit(&mut cluster, 2, moved));
+}
+
+#[test]
+fn turning_it_off_with_either_confirmation_begins_a_leader_epoch() {
+    for confirmation in [CONFIRM, ("remote.log.msk.disable.policy", "Delete")] {
+        let mut cluster = tiered();
+        let before = cluster.partition("t").clone();
+        let unconfirmed = alter(&mut cluster, &[DISABLE, ("remote.log.msk.disable.policy", "None")]);
+        assert_eq!(code(unconfirmed), Some(ErrorCode::InvalidConfig));
+
+        alter(&mut cluster, &[DISABLE, confirmation]).unwrap();
+        let after = cluster.partition("t");
+        assert_eq!(
+            (after.leader, &after.isr, after.leader_epoch),
+            (before.leader, &before.isr, before.leader_epoch + 1)
+        );
+    }
+}

@@ -11,6 +11,7 @@ pub enum Count {
     Merges,
     Refreshes,
     Compactions,
+    Replacements,
     SpilledStates,
     Generations,
     SweptObjects,
@@ -25,12 +26,13 @@ pub enum Count {
     ErasedRecords,
 }
 
-pub const COUNTS: [Count; 15] = [
+pub const COUNTS: [Count; 16] = [
     Count::Chunks,
     Count::InnerPages,
     Count::Merges,
     Count::Refreshes,
     Count::Compactions,
+    Count::Replacements,
     Count::SpilledStates,
     Count::Generations,
     Count::SweptObjects,

@@ -18,6 +18,7 @@ use millrace_replica::{
     Eviction, Rebuild, RemoteBatches, RemoteError, RemoteLog, RemoteRead, ReplicaManager, TimeQuery,
 };
 use millrace_tiering::snapshots::{self, Snapshot};
+use millrace_tiering::takeover::{Now, Takeover};
 use millrace_tiering::upload::Uploader;
 use millrace_tiering::{Objects, PageCache, Settings, Status, TieringError};
 use millrace_tiering::{claim, load_state, read, rebuild, retention, sweep};
@@ -76,6 +77,7 @@ pub struct Context {
     uploader: Uploader,
     settings: Settings,
     image: RefCell<Arc<Image>>,
+    takeover: Cell<Takeover>,
     pub submission: RefCell<Submission>,
     /// A task may have changed a replica.
     pub has_changed: Cell<bool>,
@@ -104,6 +106,7 @@ impl Tasks {
             replicas: replicas.clone(),
             settings,
             image: RefCell::default(),
+            takeover: Cell::default(),
             submission: RefCell::default(),
             has_changed: Cell::new(false),
             rebuilt: RefCell::default(),
@@ -166,8 +169,7 @@ impl Context {
     }
 
     fn maintains_bucket(&self) -> bool {
-        let image = self.image();
-        image.brokers().find(|broker| broker.is_active()).is_some_and(|first| first.id == self.replicas.node_id())
+        claim::maintains_bucket(&self.image(), self.replicas.node_id())
     }
 
     /// Returns once this broker has applied the outcome.
@@ -213,7 +215,7 @@ impl Context {
 
         let bucket = &*self.objects.bucket;
         if self.maintains_bucket()
-            && let Some(command) = claim::advance(bucket, CLUSTER, claim, &self.settings, self.now_ms()).await?
+            && let Some(command) = self.advance_claim(claim).await?
         {
             self.submit(command).await?;
         }
@@ -224,13 +226,27 @@ impl Context {
         }
         while let Some(claim) = self.open_claim() {
             claim::verify(bucket, claim).await?;
-            let round = self.uploader.round(claim.generation, &settings, self.now_ms()).await?;
+            let round = self.uploader.round(&self.image(), claim.generation, &settings, self.now_ms()).await?;
             self.commit(round.updates).await?;
             if !round.has_more {
                 return Ok(true);
             }
         }
         Ok(false)
+    }
+
+    async fn advance_claim(&self, claim: BucketClaim) -> Result<Option<TieringCommand>, TieringError> {
+        if !claim.is_rolled_back {
+            return claim::advance(&*self.objects.bucket, CLUSTER, claim, &self.settings, self.now_ms()).await;
+        }
+
+        // The restore of a backup brings back the swept objects, so the backup has no age limit.
+        let settings = Settings { erasure_deadline_ms: i64::MAX, ..self.settings };
+        let now = Now { wall_ms: self.now_ms(), monotonic_ms: self.now_ms() };
+        let mut takeover = self.takeover.get();
+        let command = takeover.check(&self.objects, &self.image(), claim, &settings, now).await;
+        self.takeover.set(takeover);
+        command.map(Some)
     }
 
     async fn rebuild(&self) -> Result<(), TieringError> {
@@ -272,6 +288,11 @@ impl Context {
     }
 
     async fn compact(&self) -> Result<(), TieringError> {
+        if let Some(claim) = self.open_claim() {
+            let replaced = self.uploader.replace_damaged(claim.generation, &self.settings, self.now_ms()).await;
+            self.bucket.count(Count::Replacements, replaced as u64);
+        }
+
         for compaction in self.uploader.due_compactions(&self.settings, self.now_ms()).await {
             let Some(claim) = self.open_claim() else { break };
             if !self.uploader.compact(compaction, claim.generation, &self.settings, self.now_ms()).await {
@@ -295,8 +316,9 @@ impl Context {
 
     async fn sweep(&self) -> Result<(), TieringError> {
         if let Some(claim) = self.open_claim().filter(|_| self.maintains_bucket()) {
-            let deleted = sweep::run(&self.objects, claim, &self.settings, self.now_ms()).await?;
-            self.bucket.count(Count::SweptObjects, deleted);
+            let swept = sweep::run(&self.objects, claim, &self.settings, self.now_ms()).await?;
+            self.bucket.count(Count::SweptObjects, swept.deleted_objects);
+            swept.damage.map_or(Ok(()), Err)?;
         }
         Ok(())
     }

@@ -51,7 +51,8 @@ impl Garbage {
 
             let log = || (0..).zip(&history.committed);
             garbage.trimmed.extend(log().filter(has_value).take_while(|(offset, _)| *offset < start).map(identify));
-            if topic == Some(COMPACTED) {
+            // Only a leader compacts.
+            if topic == Some(COMPACTED) && image.partition_by_id(*tp).is_some_and(|known| known.has_leader()) {
                 let decisions = decisions(&history.committed);
                 let decided = || log().take_while(|(offset, _)| decisions[*offset as usize].is_some());
                 let committed = decided().filter(|(offset, _)| decisions[*offset as usize] == Some(true));

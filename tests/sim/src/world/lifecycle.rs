@@ -321,7 +321,10 @@ impl World {
         for step in steps {
             let committed = self.controller.entry(step.index).map(|e| &e.image);
             self.check.same_image(id, &step, committed)?;
+            let now_ms = self.now_ms();
+            let upload_interval_ms = self.plan.tiering.map_or(0, |plan| plan.settings.upload_interval_ms);
             if let Some(process) = &mut self.nodes[id as usize - 1].process {
+                process.manager.evict_before(&step, upload_interval_ms, now_ms);
                 process.apply(step);
             }
             self.check.observe(&self.nodes[id as usize - 1])?;

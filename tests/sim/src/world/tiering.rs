@@ -162,13 +162,7 @@ impl World {
     /// Lets the erasure deadline pass in a recovered cluster.
     pub fn check_erasure(&mut self) -> Result<(), Violation> {
         let (Some(uploads), Some(plan)) = (&self.uploads, self.plan.tiering) else { return Ok(()) };
-        // Only its leader moves a partition out of the objects that it shares with deleted records.
-        let image = self.controller.image();
-        if image.topics().flat_map(|topic| &topic.partitions).any(|partition| !partition.has_leader()) {
-            return Ok(());
-        }
-
-        let garbage = Garbage::now(uploads, image, &self.check);
+        let garbage = Garbage::now(uploads, self.controller.image(), &self.check);
         self.run_until(self.now + plan.settings.erasure_deadline_ms.unsigned_abs() * 1000)?;
         garbage.check_gone(self.uploads.as_ref().unwrap(), self.controller.image())
     }

@@ -132,7 +132,7 @@ impl Task {
         if warnings.is_empty() {
             self.cx.tiering.status.clear(Activity::Snapshot);
         } else {
-            self.cx.tiering.status.fail(Activity::Snapshot, &warnings.join("; "), self.cx.now_ms());
+            self.cx.tiering.status.fail_with_text(Activity::Snapshot, &warnings.join("; "), self.cx.now_ms());
         }
     }
 }

@@ -22,9 +22,10 @@ use millrace_metadata::tiering::{BucketClaim, Generation};
 use millrace_security::encryption::MasterKeys;
 use millrace_state::restored_metadata;
 use millrace_tiering::bucket::{self, Bucket};
-use millrace_tiering::claim::{self, SILENT_INTERVALS, StoredClaim};
+use millrace_tiering::claim::{self, StoredClaim};
 use millrace_tiering::restore::Inventory;
 use millrace_tiering::snapshots::SnapshotId;
+use millrace_tiering::takeover::SILENT_INTERVALS;
 
 use super::snapshot_source::{Source, load_first};
 

@@ -1,0 +1,151 @@
+//! Decides what one round writes for each partition. Everything here blocks on disk.
+
+use std::sync::Arc;
+
+use millrace_log::PartitionKey;
+use millrace_metadata::Image;
+use millrace_metadata::tiering::{Generation, HeadUpdate, RemoteHead};
+use millrace_replica::Partition;
+
+use super::compaction::Finished;
+use super::replacement::Replaced;
+use super::update::Update;
+use crate::error::TieringError;
+use crate::settings::Settings;
+use crate::status::{Activity, Status};
+
+/// Further refreshes wait for the next round.
+const MAX_REFRESHES: usize = 1_000;
+/// A refresh that has found a damaged block is repeated after this many upload intervals, or in the next generation.
+const RETRY_INTERVALS: i64 = 10;
+
+/// An update, with the fields of its commit.
+pub struct Planned {
+    pub update: Update,
+    pub commit: HeadUpdate,
+}
+
+pub struct Planner<'a> {
+    status: &'a Status,
+    generation: Generation,
+    settings: &'a Settings,
+    /// Wall-clock time.
+    now_ms: i64,
+    planned: Vec<Planned>,
+    due_refreshes: usize,
+}
+
+impl<'a> Planner<'a> {
+    pub fn new(status: &'a Status, generation: Generation, settings: &'a Settings, now_ms: i64) -> Planner<'a> {
+        Planner { status, generation, settings, now_ms, planned: Vec::new(), due_refreshes: 0 }
+    }
+
+    /// Adds a partition that this broker leads, with the work that has finished since the last round.
+    pub fn add_led(
+        &mut self,
+        partition: Arc<Partition>,
+        leader_epoch: i32,
+        compacted: Option<Finished>,
+        replaced: Option<Replaced>,
+    ) {
+        let Some(head) = partition.log().remote_head() else { return };
+        let key = partition.key();
+        let replaced = replaced.filter(|done| done.applies_to(&partition, leader_epoch, &head));
+        let compacted = compacted.filter(|done| replaced.is_none() && done.applies_to(leader_epoch, &head));
+
+        let earlier = compacted.iter().map(|done| done.generation).chain(replaced.iter().map(|done| done.generation));
+        let generation = earlier.fold(self.generation, Generation::min);
+        let commit = HeadUpdate { generation: Some(generation), ..empty_commit(key, leader_epoch, head.version) };
+
+        let update = Update {
+            partition: Some(partition.clone()),
+            is_refresh: self.takes_refresh(key, &head),
+            compacted: compacted.map(|done| done.compacted),
+            replaced,
+            ..Update::new(key, head)
+        };
+        match self.with_batches(update, &partition) {
+            Ok(update) if is_due(&update) => self.planned.push(Planned { update, commit }),
+            unplanned => self.status.record(Activity::Upload(key), &unplanned, self.now_ms),
+        }
+    }
+
+    /// Adds the refreshes of the partitions without a leader. Their shared objects also have deleted records of others.
+    pub fn add_leaderless(&mut self, image: &Image) {
+        for (key, head) in image.tiering().heads() {
+            let Some(known) = image.partition_by_id(*key).filter(|known| !known.has_leader()) else { continue };
+            if self.takes_refresh(*key, head) {
+                let commit = empty_commit(*key, known.leader_epoch, head.version);
+                self.planned.push(Planned {
+                    update: Update { is_refresh: true, ..Update::new(*key, head.clone()) },
+                    commit: HeadUpdate { generation: Some(self.generation), ..commit },
+                });
+            }
+        }
+    }
+
+    /// Returns the updates, and whether work remains for the next round. The small updates come first, and those of
+    /// partitions that have failed come last.
+    pub fn finish(self) -> (Vec<Planned>, bool) {
+        let mut planned = self.planned;
+        let mut has_more = self.due_refreshes > MAX_REFRESHES;
+
+        let object_bytes = self.settings.object_bytes as u64;
+        let large = planned.iter().filter(|planned| planned.update.new_bytes > object_bytes).count();
+        let max_bytes = (self.settings.round_bytes / large.max(1) as u64).max(object_bytes);
+        for Planned { update, .. } in &mut planned {
+            has_more |= update.new_bytes > max_bytes;
+            update.new_bytes = update.new_bytes.min(max_bytes);
+        }
+
+        let failures = self.status.failures();
+        planned.sort_by_key(|Planned { update, .. }| {
+            (failures.contains_key(&Activity::Upload(update.key)), update.new_bytes)
+        });
+        (planned, has_more)
+    }
+
+    /// Whether a refresh is due, and this round has room for it.
+    fn takes_refresh(&mut self, key: PartitionKey, head: &RemoteHead) -> bool {
+        if head.root.is_none() || self.now_ms - head.refreshed_ms < self.settings.period_ms() {
+            self.status.clear(Activity::Refresh(key));
+            return false;
+        }
+
+        // Damaged partitions are due in every round, and must not take the places of the others.
+        if self.status.damage_ms(Activity::Upload(key)).is_some() {
+            return true;
+        }
+        let retry_ms = (RETRY_INTERVALS * self.settings.upload_interval_ms).min(self.settings.generation_ms());
+        if self.status.damage_ms(Activity::Refresh(key)).is_some_and(|last_ms| self.now_ms - last_ms < retry_ms) {
+            return false;
+        }
+
+        self.due_refreshes += 1;
+        self.due_refreshes <= MAX_REFRESHES
+    }
+
+    /// Adds the batches that are ready.
+    fn with_batches(&self, mut update: Update, partition: &Partition) -> Result<Update, TieringError> {
+        // In this order, a deletion in between cannot look like a gap.
+        let local_start = partition.local_start_offset();
+        update.start = partition.log_start_offset();
+        let from = update.head.end.max(local_start).max(update.start);
+        let until = partition.upload_end(from, self.now_ms)?;
+
+        let from = update.replaced.as_ref().map_or(from, |replaced| replaced.head.end);
+        update.new = from..until.max(from);
+        update.new_bytes = partition.log().bytes_between(from, update.new.end)?;
+        Ok(update)
+    }
+}
+
+pub fn empty_commit(key: PartitionKey, leader_epoch: i32, expected: u64) -> HeadUpdate {
+    HeadUpdate { topic: key.0, partition: key.1, leader_epoch, expected, head: None, generation: None }
+}
+
+fn is_due(update: &Update) -> bool {
+    let head = &update.head;
+    let has_deleted = update.start > if head.root.is_some() { head.root_start } else { head.start };
+    update.new_bytes > 0 || has_deleted || update.is_refresh || update.compacted.is_some() || update.replaced.is_some()
+}

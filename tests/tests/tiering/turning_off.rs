@@ -1,0 +1,87 @@
+//! Turning tiering off for a topic whose replicas have different parts of it on their disks.
+
+use std::fs;
+
+use anyhow::Result;
+use millrace_tests::cluster::failover::lead;
+use millrace_tests::cluster::tiering::EARLIEST;
+use millrace_tests::cluster::{Cluster, Plan};
+use millrace_tests::harness::{Dir, Peer};
+
+use super::fixture::{COPIED, TIMEOUT, TOPIC, check, configure, start, write};
+
+const THROTTLED: (&str, &str) = ("follower.replication.throttled.replicas", "*");
+const THROTTLE: &str = "follower.replication.throttled.rate";
+
+/// Broker 1 leads 3,000 uploaded records. No follower leaves the ISR because of its lag.
+fn uploaded() -> Result<(Dir, Cluster)> {
+    let (bucket, mut cluster) = start(Plan::split(Peer::Millrace, 2, 1).set("replica.lag.time.max.ms", "3600000"))?;
+    cluster.create_topic(TOPIC, 1, 2, &[COPIED[0], THROTTLED])?;
+    lead(&mut cluster, TOPIC, 1)?;
+    write(&cluster, TOPIC, 0..3_000)?;
+    cluster.wait_uploaded(TOPIC, 0, TIMEOUT)?;
+    Ok((bucket, cluster))
+}
+
+fn turn_off(cluster: &Cluster, confirmation: &str) -> Result<()> {
+    configure(cluster, &["set", "topic", TOPIC, confirmation, "remote.storage.enable=false"])
+}
+
+/// Returns once a new broker 2 has only what follows the uploaded records.
+fn replace_follower(cluster: &mut Cluster) -> Result<()> {
+    cluster.stop(2)?;
+    fs::remove_dir_all(cluster.spec(2).data_dir())?;
+    cluster.start_node(2)?;
+    cluster.wait_in_sync(TOPIC, TIMEOUT)
+}
+
+#[test]
+fn a_follower_without_history_is_out_of_the_isr_until_it_has_copied_it() -> Result<()> {
+    let (_bucket, mut cluster) = uploaded()?;
+    replace_follower(&mut cluster)?;
+    configure(&cluster, &["set", "broker", "2", &format!("{THROTTLE}=1")])?;
+
+    turn_off(&cluster, "remote.log.delete.on.disable=true")?;
+    cluster.wait("a smaller ISR", TIMEOUT, |cluster| Ok((cluster.leaders(TOPIC)?[0].isr == [1]).then_some(())))?;
+    write(&cluster, TOPIC, 3_000..3_100)?;
+
+    // The follower's start takes part in the election.
+    cluster.restart(1)?;
+    cluster.wait("broker 1 to lead", TIMEOUT, |cluster| Ok((cluster.leaders(TOPIC)?[0].leader == 1).then_some(())))?;
+
+    configure(&cluster, &["unset", "broker", "2", THROTTLE])?;
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+    cluster.stop(1)?;
+    check(&cluster, TOPIC, 0..3_100)
+}
+
+#[test]
+fn a_follower_that_has_evicted_before_its_leader_copies_nothing() -> Result<()> {
+    let (_bucket, mut cluster) = uploaded()?;
+    // The leader has one round at its start, and no further one.
+    let spec = cluster.spec(1).clone().set("remote.log.manager.task.interval.ms", "3600000");
+    *cluster.spec_mut(1)? = spec.set("remote.log.erasure.deadline.ms", "360000000");
+    cluster.restart(1)?;
+    lead(&mut cluster, TOPIC, 1)?;
+
+    configure(&cluster, &["set", "topic", TOPIC, "local.retention.ms=1"])?;
+    cluster.wait("the follower's eviction", TIMEOUT, |cluster| {
+        Ok((cluster.connect(2)?.log_bytes(TOPIC)? == 0).then_some(()))
+    })?;
+
+    turn_off(&cluster, "remote.log.delete.on.disable=true")?;
+    write(&cluster, TOPIC, 3_000..3_100)?;
+    assert_eq!(cluster.query_offset(TOPIC, 0, EARLIEST)?.offset, 3_000);
+    assert!(!cluster.log_text(2).contains("copying the partition again"));
+    check(&cluster, TOPIC, 3_000..3_100)
+}
+
+#[test]
+fn the_policy_of_msk_confirms_it_too() -> Result<()> {
+    let (_bucket, cluster) = uploaded()?;
+    assert!(turn_off(&cluster, "remote.log.msk.disable.policy=None").is_err());
+
+    turn_off(&cluster, "remote.log.msk.disable.policy=Delete")?;
+    write(&cluster, TOPIC, 3_000..3_100)?;
+    check(&cluster, TOPIC, 0..3_100)
+}
