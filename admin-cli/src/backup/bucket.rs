@@ -95,6 +95,11 @@ pub fn describe(report: &BucketReport, page: &mut Page) {
     for partition in &report.incomplete_partitions {
         page.line(format_args!("lost: the records of {partition} that were not uploaded"));
     }
+    for partition in &report.unreadable_partitions {
+        page.line(format_args!(
+            "offline: {partition}, whose index is missing or damaged; put the object back, or choose another --snapshot"
+        ));
+    }
     for credential in &report.lost_credentials {
         page.line(format_args!("lost: {credential}, because the snapshot was written without a key file"));
     }

@@ -68,6 +68,8 @@ pub struct BucketReport {
     pub empty_topics: Vec<String>,
     /// The partitions, as `topic-index`, that may lack records from before the snapshot.
     pub incomplete_partitions: Vec<String>,
+    /// The partitions whose index the bucket has lost. They serve nothing until it is back.
+    pub unreadable_partitions: Vec<String>,
     pub lost_credentials: Vec<String>,
     /// The replication factors and settings that had to change.
     pub changes: Vec<String>,

@@ -1,11 +1,17 @@
-//! Chooses the snapshot that a restore reads.
+//! Chooses the snapshot that a restore reads, and checks its manifests.
 
 use std::cmp::Reverse;
 
+use futures::{StreamExt, stream};
+use millrace_metadata::Image;
+
 use crate::bucket::Bucket;
 use crate::claim::{self, StoredClaim};
-use crate::error::TieringError;
+use crate::error::{Cause, TieringError};
+use crate::objects::Objects;
 use crate::snapshots::{self, SnapshotId};
+
+const CONCURRENT_ROOTS: usize = 64;
 
 /// What the bucket has for a restore.
 #[derive(Debug)]
@@ -53,6 +59,27 @@ impl Inventory {
         snapshots.sort_by_key(|id| Reverse((incarnation(id), !id.is_partial, *id)));
         snapshots
     }
+}
+
+/// The partitions of `image`, as `topic-index`, that no leader can serve because a root is missing or damaged.
+pub async fn unreadable_partitions(objects: &Objects, image: &Image) -> Result<Vec<String>, TieringError> {
+    let roots = image.tiering().heads().flat_map(|(key, head)| head.roots().map(|root| (*key, root)));
+    let reads = stream::iter(roots).map(async |(key, root)| (key, objects.page(root).await));
+    let mut reads = reads.buffered(CONCURRENT_ROOTS);
+    let mut unreadable = Vec::new();
+
+    while let Some(((topic, index), page)) = reads.next().await {
+        match page {
+            Ok(_) => {}
+            Err(error) if error.cause() == Some(Cause::Damage) => {
+                unreadable.extend(image.topic_by_id(&topic).map(|topic| format!("{}-{index}", topic.name)));
+            }
+            Err(error) => return Err(error),
+        }
+    }
+
+    unreadable.dedup();
+    Ok(unreadable)
 }
 
 #[cfg(test)]

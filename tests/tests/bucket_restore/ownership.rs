@@ -110,6 +110,22 @@ fn a_new_cluster_leaves_the_bucket_alone_and_a_damaged_snapshot_is_skipped() -> 
 }
 
 #[test]
+fn a_partition_whose_index_is_lost_is_listed_and_waits_for_it() -> Result<()> {
+    let bucket = Bucket::new()?;
+    destroy(&mut start(&bucket)?)?;
+    let data = bucket.path().join("data");
+    fs::rename(&data, bucket.scratch("kept"))?;
+
+    let (code, out, _) = bucket.try_restore(bucket.scratch("unused"), &["--dry-run"])?;
+    assert!(code == 0 && out.contains("offline: orders-0"), "{out}");
+
+    let (mut new, report) = bucket.restore(&bucket.plan(1), &[])?;
+    assert_eq!(report["unreadable_partitions"], json!(["orders-0"]));
+    fs::rename(bucket.scratch("kept"), data)?;
+    check_owns_bucket(&mut new)
+}
+
+#[test]
 fn a_restore_with_other_choices_replaces_an_earlier_one_only_if_confirmed() -> Result<()> {
     let bucket = Bucket::new()?;
     destroy(&mut start(&bucket)?)?;

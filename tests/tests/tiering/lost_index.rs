@@ -1,11 +1,12 @@
 //! The bucket has lost the pages that list a partition's objects.
 
 use std::fs;
+use std::process::Command;
 
 use anyhow::Result;
 use millrace_tests::cluster::Cluster;
 use millrace_tests::cluster::tiering::LATEST_TIERED;
-use millrace_tests::harness::Dir;
+use millrace_tests::harness::{Dir, program};
 
 use super::fixture::{
     COPIED, EVICTED, TIMEOUT, TOPIC, check, configure, delete_records, files, label, single_node, start, wait_erased,
@@ -93,4 +94,25 @@ fn the_leader_keeps_the_only_copy_of_its_records() -> Result<()> {
     delete_records(&cluster, TOPIC, 100)?;
     cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
     check(&cluster, TOPIC, 100..300)
+}
+
+#[test]
+fn a_trim_ends_the_failure_of_retention_before_its_next_check() -> Result<()> {
+    let (bucket, mut cluster) = start(single_node().set_on(1, "log.retention.check.interval.ms", "10000"))?;
+    cluster.create_topic(TOPIC, 1, 1, &EVICTED[..2])?;
+    write(&cluster, TOPIC, 0..100)?;
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+
+    lose_objects(&mut cluster, &bucket)?;
+    cluster.wait("the failure", TIMEOUT, |cluster| {
+        Ok(cluster.log_text(1).contains("failed to apply retention").then_some(()))
+    })?;
+
+    delete_records(&cluster, TOPIC, 100)?;
+    write(&cluster, TOPIC, 100..200)?;
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+    let arguments = ["--bootstrap-server", &cluster.bootstrap(), "topic", "describe", TOPIC];
+    let described = String::from_utf8(Command::new(program("millrace")).args(arguments).output()?.stdout)?;
+    assert!(described.contains(TOPIC) && !described.contains("failed to"), "{described}");
+    Ok(())
 }

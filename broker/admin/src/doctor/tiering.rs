@@ -53,8 +53,10 @@ const REMEDIES: [(&str, Severity, &str); 13] = [
     (
         "damage",
         Severity::Problem,
-        "Restore the object, or delete its records with `millrace topic trim`. Check that no lifecycle rule deletes \
-         objects.",
+        "Its records cannot be read, and uploads may have stopped; `millrace topic describe TOPIC -o wide` shows each \
+         partition's error. Restore the object, or give up the evicted records with `millrace topic trim --before` the \
+         LOCAL BEGIN shown there. A compacted topic needs cleanup.policy=compact,delete for that. Check that no \
+         lifecycle rule deletes objects.",
     ),
     (
         "upload",
@@ -169,7 +171,7 @@ fn failures(report: &TieringReport, now_ms: i64) -> Vec<Finding> {
             .iter()
             .filter_map(|replica| Some((replica.error.as_ref()?, Some((replica.topic.as_str(), replica.partition)))));
 
-        for (TieringFailure { kind, message, since_ms }, partition) in of_broker.chain(of_replicas) {
+        for (TieringFailure { kind, message, since_ms }, partition) in of_replicas.chain(of_broker) {
             let remedy = REMEDIES.iter().position(|(name, ..)| name == kind);
             let empty = Group { message, since_ms: *since_ms, brokers: BTreeSet::new(), partitions: BTreeSet::new() };
             let group = groups.entry(remedy).or_insert(empty);

@@ -7,7 +7,7 @@ use millrace_metadata::tiering::{BucketClaim, HeadUpdate, TieringCommand};
 use millrace_replica::Eviction;
 use millrace_tasks::Backoff;
 use millrace_tiering::takeover::{Now, Takeover};
-use millrace_tiering::{Activity, TieringError, claim};
+use millrace_tiering::{Activity, TieringError, claim, retention};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::context::Context;
@@ -38,8 +38,9 @@ pub async fn run(cx: Context) {
         if matches!(result, Err(RoundError::Tiering(TieringError::Superseded))) {
             cx.broker.replicas.end_uploads();
         }
-        evict(&cx, &result, &mut lacks_claim).await;
+        // First, because the eviction gives a trimmed partition new records that need the bucket.
         forget_stale_failures(&cx);
+        evict(&cx, &result, &mut lacks_claim).await;
 
         match &result {
             Ok(_) => cx.tiering.status.clear(Activity::Round),
@@ -160,6 +161,7 @@ fn forget_stale_failures(cx: &Context) {
                 partition.log().remote_head().is_some_and(|head| partition.log_end_offset() < head.end)
                     || !partition.is_leader() && !partition.is_follower()
             }
+            Activity::Retention(_) => retention::needs_bucket(&partition),
             _ => partition.is_leader(),
         };
         is_repeated && image.tiering().head(key).is_some()

@@ -21,11 +21,12 @@ use millrace_metadata::names::is_internal;
 use millrace_metadata::tiering::{BucketClaim, Generation};
 use millrace_security::encryption::MasterKeys;
 use millrace_state::restored_metadata;
-use millrace_tiering::bucket::{self, Bucket};
+use millrace_tiering::bucket;
 use millrace_tiering::claim::{self, StoredClaim};
-use millrace_tiering::restore::Inventory;
+use millrace_tiering::restore::{Inventory, unreadable_partitions};
 use millrace_tiering::snapshots::SnapshotId;
 use millrace_tiering::takeover::SILENT_INTERVALS;
+use millrace_tiering::{Objects, PageCache};
 
 use super::snapshot_source::{Source, load_first};
 
@@ -59,17 +60,20 @@ pub fn run(dir: &Path, request: &BucketRestore, out: &mut impl Write) -> Result<
         instance_credentials: request.instance_credentials,
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let report = runtime.block_on(async { restore(&*bucket::open(&config)?, dir, request, &keys).await })?;
+    let report = runtime.block_on(async {
+        let objects = Objects { bucket: bucket::open(&config)?, pages: PageCache::new(0) };
+        restore(&objects, dir, request, &keys).await
+    })?;
     Ok(writeln!(out, "{}", serde_json::to_string(&report)?)?)
 }
 
 async fn restore(
-    bucket: &dyn Bucket,
+    objects: &Objects,
     dir: &Path,
     request: &BucketRestore,
     keys: &MasterKeys,
 ) -> Result<BucketReport, Failure> {
-    let mut chosen = plan(bucket, request, keys).await?;
+    let mut chosen = plan(objects, request, keys).await?;
     match (request.step, &chosen.report.confirmation) {
         (RestoreStep::Plan, _) => return Ok(chosen.report),
         (RestoreStep::Commit, Some(risk)) => return Err(format!("{risk} Repeat the command.").into()),
@@ -82,10 +86,10 @@ async fn restore(
     let mut file = Replacement::private(&dir.join(RESTORED_METADATA)).map_err(in_dir)?;
 
     if !chosen.is_claimed {
-        claim::create(bucket, chosen.incarnation, &chosen.claim).await?;
+        claim::create(&*objects.bucket, chosen.incarnation, &chosen.claim).await?;
         // Another node may have been first, and only now does the old cluster stop deleting snapshots.
         let damaged = std::mem::take(&mut chosen.report.damaged_snapshots);
-        chosen = plan(bucket, request, keys).await?;
+        chosen = plan(objects, request, keys).await?;
         chosen.report.damaged_snapshots = damaged;
     }
     if !chosen.is_claimed {
@@ -96,7 +100,8 @@ async fn restore(
     Ok(chosen.report)
 }
 
-async fn plan(bucket: &dyn Bucket, request: &BucketRestore, keys: &MasterKeys) -> Result<Plan, Failure> {
+async fn plan(objects: &Objects, request: &BucketRestore, keys: &MasterKeys) -> Result<Plan, Failure> {
+    let bucket = &*objects.bucket;
     let inventory = Inventory::read(bucket).await?.filter(|inventory| !inventory.snapshots.is_empty());
     let inventory =
         inventory.ok_or("the bucket has no snapshot; pass the cluster's rsm.config.url, with its prefix")?;
@@ -129,6 +134,7 @@ async fn plan(bucket: &dyn Bucket, request: &BucketRestore, keys: &MasterKeys) -
     let report = BucketReport {
         brokers: claim.brokers.clone(),
         changes: restored.changes,
+        unreadable_partitions: unreadable_partitions(objects, &source.image).await?,
         confirmation: if is_claimed { None } else { risk(&inventory, &source) },
         ..describe(&inventory, source)
     };
