@@ -113,7 +113,9 @@ pub fn election(
     if could_compare && is.unclean_epoch() < is.leader_epoch {
         return Ok(Election::Clean);
     }
-    if allowed || (was.elr.is_empty() && !was.last_known_elr.is_empty()) {
+    // The same change may take the last ELR member's disk.
+    let has_no_elr = was.elr.iter().all(|node| is.dir_of(*node) != was.dir_of(*node) && !is.elr.contains(node));
+    if allowed || (has_no_elr && !was.last_known_elr.is_empty()) {
         return Ok(Election::Unclean);
     }
     Err(Violation::new("no unclean election unless it is allowed", format!("{name}: {was:?} → {is:?}")))
