@@ -102,6 +102,10 @@ fn a_partition_without_a_leader_does_not_keep_the_deleted_records_of_others() ->
     configure(&cluster, &["set", "topic", TOPIC, "remote.storage.enable=true", "local.retention.ms=1"])?;
     cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
     cluster.wait_evicted(TOPIC, 1, TIMEOUT)?;
+    // It then knows the high watermark, beyond which a leader deletes nothing.
+    cluster.wait("the follower's eviction", TIMEOUT, |cluster| {
+        Ok((cluster.connect(2)?.log_bytes(TOPIC)? == 0).then_some(()))
+    })?;
     cluster.stop(3)?;
     cluster.stop(1)?;
     cluster.wait("broker 2 to lead", TIMEOUT, |cluster| Ok((cluster.leaders(TOPIC)?[0].leader == 2).then_some(())))?;
