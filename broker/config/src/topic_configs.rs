@@ -27,6 +27,8 @@ pub fn effective(config: &LiveConfig, own: &[(String, String)]) -> Vec<TopicSett
     topic::TABLE
         .iter()
         .filter(|def| !def.name.starts_with(INTERNAL))
+        // As in DescribeConfigs, a hidden setting appears only if the topic has it.
+        .filter(|def| !def.internal || own.iter().any(|(key, _)| key == def.name))
         .map(|def| {
             let set = own.iter().find(|(key, _)| key == def.name);
             let (value, origin) = match set {
