@@ -138,7 +138,7 @@ upgrade: deps
 FUZZ_SECONDS ?= 15
 FUZZ_TARGETS ?= request produce batch filter txn_state txn_rows group_records share_state telemetry login keys jaas journal \
   operator_text aws_request firehose_prefix firehose_kpl firehose_records agent_config agent_records video_media console \
-  reference_table lease_expression lambda_filter cloudwatch_form re2_pattern bucket_formats schemas
+  reference_table lease_expression lambda_filter cloudwatch_form re2_pattern bucket_formats schemas legacy
 
 fuzz: build-deps
 	@command -v cargo-fuzz > /dev/null || $(CARGO) install --locked --debug --root "$(MILLRACE_CACHE)/tools" cargo-fuzz

@@ -9,8 +9,8 @@ use crate::error::{Error, Exit};
 use crate::output::{Format, Output};
 use crate::{
     acl, agent, api_versions, backup, bench, broker, cluster, completion, config, configuration, consume, context,
-    doctor, group, leader, managed, operation, produce, quota, reassign, rebalance, reference, schema, sql, storage,
-    topic, txn, user, video,
+    doctor, group, leader, link, managed, operation, produce, quota, reassign, rebalance, reference, schema, sql,
+    storage, topic, txn, user, video,
 };
 
 const HEADING: &str = "Output";
@@ -71,6 +71,7 @@ command_group! {
         Rebalance(rebalance::Rebalance),
         Configuration(configuration::Configuration),
         Operation(operation::Operation),
+        Link(link::Link),
         Backup(backup::Backup),
         Storage(storage::Storage),
         Context(context::Context),

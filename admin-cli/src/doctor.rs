@@ -11,7 +11,7 @@ use crate::output::{Cell, Page, Render};
 /// Diagnose current and imminent cluster problems, and suggest fixes.
 ///
 /// Connects to every broker at its advertised address, and checks certificates, clocks, partitions, disks, controllers,
-/// ACLs, open transactions, consumer lag and hot shards. Changes nothing. The exit code is 6 if something needs fixing.
+/// ACLs, open transactions, consumer lag, links and hot shards. Changes nothing. The exit code is 6 if something needs fixing.
 #[derive(Debug, Args)]
 pub struct Doctor {}
 

@@ -20,6 +20,7 @@ mod context;
 mod doctor;
 mod group;
 mod leader;
+mod link;
 mod managed;
 mod operation;
 mod output;

@@ -25,6 +25,7 @@ RUST_PARTS = {
     "applications": "test(/^applications::/)",
     "aws": "test(/^aws::/)",
     "faults": "test(/^(chaos|damage)::/)",
+    "links": "test(/^link(_kafka)?::/)",
     "manager": "test(/^(analytics|manager|terraform)::/)",
 }
 

@@ -47,10 +47,11 @@ const CRATES: &[(&str, &str)] = &[
     ("broker/aws/model", ""),
     ("broker/aws/client", "security aws-model"),
     ("broker/tiering", "metadata records store log replica config aws-client"),
+    ("broker/link", "tasks metadata records wire replica coordinator security client aws-client"),
     (
         "broker/core",
         "tasks metadata controller records wire store log replica coordinator groups transactions share leases security \
-         client config net aws-client tiering",
+         client config net aws-client tiering link",
     ),
     (
         "broker/api",
@@ -72,7 +73,7 @@ const CRATES: &[(&str, &str)] = &[
         "broker/server",
         "tasks metadata state kv controller records wire store log replica coordinator groups transactions share security \
          files client http admin console config net core api aws kinesis firehose video leases delivery lambda dynamodb \
-         cloudwatch balance tiering formats registry",
+         cloudwatch balance tiering formats registry link",
     ),
     ("admin-cli/agent", "tasks metadata records wire security client admin files aws-model aws-client"),
     ("admin-cli/manager", "tasks metadata records wire security client http admin files aws-model aws-client aws"),

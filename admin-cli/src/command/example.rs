@@ -22,6 +22,8 @@ pub enum Stage {
     Cluster,
     /// Three nodes and an observer controller, ID 4, at `node4:9093`.
     Observer,
+    /// One node, and another cluster at `kafka-1:9092` that has the topic `orders`.
+    Link,
     /// No cluster, and an empty home directory for the manager.
     Manager,
     /// One node with `aws.listeners`, and the `AWS_*` variables.

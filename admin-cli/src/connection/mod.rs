@@ -4,6 +4,7 @@ mod aws;
 mod contexts;
 mod java;
 mod librdkafka;
+mod link_source;
 pub mod registry;
 mod server_properties;
 mod settings;
@@ -21,6 +22,7 @@ use millrace_registry::client::Client as RegistryClient;
 pub use self::aws::credentials as aws_credentials;
 use crate::error::Error;
 pub use contexts::{Contexts, unknown as unknown_context};
+pub use link_source::link_source;
 use settings::Settings;
 pub use settings::{Properties, absolute};
 

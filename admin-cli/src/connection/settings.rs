@@ -22,7 +22,7 @@ pub(super) const TOKEN: &str = "sasl.oauthbearer.token.endpoint.url";
 /// librdkafka's alternative to [`JAAS`].
 const USERNAME: &str = "sasl.username";
 const PASSWORD: &str = "sasl.password";
-const CHECK_NAMES: &str = "ssl.endpoint.identification.algorithm";
+pub(super) const CHECK_NAMES: &str = "ssl.endpoint.identification.algorithm";
 /// Kafka's default token handler, whose behaviour is built in here.
 const TOKEN_HANDLER: &str = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler";
 /// Settings that name custom Java classes.
@@ -170,7 +170,7 @@ impl RawSettings {
         let aws = sasl.as_ref().filter(|(mechanism, _)| self.uses_iam(*mechanism));
         let text = |key| self.text(key).unwrap_or_default();
         let aws = aws.map(|_| aws::credentials(text(JAAS), text("bootstrap.servers"))).transpose()?;
-        Ok(Security { tls, sasl, aws })
+        Ok(Security { tls, sasl, aws, tokens: None })
     }
 
     fn uses_iam(&self, mechanism: Mechanism) -> bool {

@@ -55,6 +55,9 @@ pub fn append(error: &AppendError) -> ProduceError {
     match error {
         AppendError::NotLeader => ProduceError::new(ErrorCode::NotLeaderOrFollower),
         AppendError::NotEnoughReplicas { .. } => ProduceError::validated(ErrorCode::NotEnoughReplicas),
+        AppendError::ReadOnly => {
+            ProduceError { message: Some(error.to_string()), ..ProduceError::new(ErrorCode::InvalidRecord) }
+        }
         AppendError::Log(error) => log_append(error),
     }
 }
@@ -127,7 +130,7 @@ pub fn delete_records(error: &DeleteRecordsError) -> ErrorCode {
     match error {
         DeleteRecordsError::NotLeader => ErrorCode::NotLeaderOrFollower,
         DeleteRecordsError::OutOfRange { .. } => ErrorCode::OffsetOutOfRange,
-        DeleteRecordsError::NotDeletable => ErrorCode::PolicyViolation,
+        DeleteRecordsError::NotDeletable | DeleteRecordsError::ReadOnly => ErrorCode::PolicyViolation,
         DeleteRecordsError::Storage(_) => ErrorCode::KafkaStorageError,
     }
 }

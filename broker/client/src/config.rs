@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use millrace_security::sasl::{AwsCredentials, Credentials, Mechanism};
+use futures::future::BoxFuture;
+use millrace_security::sasl::{AwsCredentials, Credentials, Mechanism, Secret};
 use tokio_rustls::rustls;
 
 use crate::error::{Error, HandshakeError};
@@ -17,11 +18,25 @@ pub struct Security {
     pub sasl: Option<(Mechanism, Credentials)>,
     /// Signs a new token for each authentication, in place of the password in `sasl`.
     pub aws: Option<AwsCredentials>,
+    /// Supplies the token for each authentication, in place of the password in `sasl`.
+    pub tokens: Option<Arc<dyn TokenSource>>,
+}
+
+/// A source of OAUTHBEARER tokens.
+pub trait TokenSource: Send + Sync {
+    /// The error is the cause in words, without a secret.
+    fn token(&self) -> BoxFuture<'_, Result<Secret, String>>;
 }
 
 impl Security {
     /// What to authenticate with at `address` now.
-    pub(crate) fn credentials(&self, address: &str) -> Result<Option<(Mechanism, Credentials)>, Error> {
+    pub(crate) async fn credentials(&self, address: &str) -> Result<Option<(Mechanism, Credentials)>, Error> {
+        if let (Some(tokens), Some((mechanism, _))) = (&self.tokens, &self.sasl) {
+            let failed = |message| self.mismatch(address, HandshakeError::Sasl { code: 0, message });
+            let password = tokens.token().await.map_err(failed)?;
+            return Ok(Some((*mechanism, Credentials { user: String::new(), password })));
+        }
+
         let (Some(aws), Some((mechanism, _))) = (&self.aws, &self.sasl) else { return Ok(self.sasl.clone()) };
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let token = aws.token(*mechanism, host, UNIX_EPOCH.elapsed().unwrap_or_default());

@@ -133,10 +133,16 @@ impl Connection {
     }
 
     pub async fn send_version<R: Request>(&self, version: i16, request: &R) -> Result<R::Response, Error> {
+        let body = self.send_for_body(version, request).await?;
+        Ok(decode_request(body, version).map_err(ClientError::Codec)?.0)
+    }
+
+    /// Returns the response undecoded and without its header. Nothing else refers to its buffer.
+    pub async fn send_for_body<R: Request>(&self, version: i16, request: &R) -> Result<Bytes, Error> {
         let mut frame = self.round_trip(version, request, true).await?;
         let header = ResponseHeader::decode(&mut frame, response_header_version(R::KEY, version));
         header.map_err(|error| ClientError::Protocol(error.to_string()))?;
-        Ok(decode_request(frame, version).map_err(ClientError::Codec)?.0)
+        Ok(frame)
     }
 
     /// Writes a request that has no response.

@@ -33,7 +33,7 @@ pub mod transport;
 pub use batch::{Record, decode_records, encode_batch, estimated_size};
 pub use broker::BrokerClient;
 pub use client::Client;
-pub use config::{ClientConfig, Event, Security};
+pub use config::{ClientConfig, Event, Security, TokenSource};
 pub use connection::Connection;
 pub use coordinator::retry_while_loading;
 pub use error::{ConnectError, Error, HandshakeError, UnreachableCause, check};

@@ -61,7 +61,7 @@ impl Pipeline {
 
     async fn authenticate(&mut self) -> Result<(), Error> {
         let config = &self.config;
-        let Some(credentials) = &config.security.credentials(&self.address)? else { return Ok(()) };
+        let Some(credentials) = &config.security.credentials(&self.address).await? else { return Ok(()) };
         let exchange = sasl::authenticate(&mut self.stream, &config.client_id, credentials);
         let cause = match within(config.request_timeout, exchange).await? {
             Ok(interval) => {

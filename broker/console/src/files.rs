@@ -24,7 +24,7 @@ pub const TEMPLATES: Files = embed!("templates":
     "sign_in.html" "stream.html" "streams.html" "topic.html" "topic_consumers.html" "topic_layout.html"
     "topic_settings.html" "topics.html" "transactions.html" "users.html" "video.html" "video_streams.html"
     "broker.html" "broker_layout.html" "broker_settings.html" "delete_records.html" "operations.html"
-    "schema.html" "schemas.html"
+    "schema.html" "schemas.html" "links.html"
 );
 
 /// A debug build reads the files from the crate directory in this variable on every request, so edits need no rebuild.

@@ -11,8 +11,8 @@ use millrace_metadata::acl::Operation;
 use crate::context::Cx;
 use crate::need::{Need, Resource};
 use crate::pages::{
-    acls, broker, delivery, groups, operations, overview, plots, produce, quotas, records, schemas, settings, streams,
-    topic, topics, transactions, trim, users, video,
+    acls, broker, delivery, groups, links, operations, overview, plots, produce, quotas, records, schemas, settings,
+    streams, topic, topics, transactions, trim, users, video,
 };
 use crate::reply::Reply;
 
@@ -46,6 +46,7 @@ routes! {
     POST "change-operation" => operations::change [Alter Cluster],
     POST "move-replicas" => operations::start_move [Alter Cluster],
     POST "cancel-move" => operations::cancel_move [Alter Cluster],
+    GET "links" => links::list [Describe Cluster],
     GET "topics" => topics::list,
     POST "create-topic" => topics::create [Create Topic],
     POST "delete-topic" => topics::delete [Delete Topic],

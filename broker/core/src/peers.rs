@@ -116,7 +116,7 @@ pub fn client_config(
     };
     Ok(ClientConfig {
         client_id,
-        security: Security { tls, sasl: config.sasl.inter_broker.clone(), aws: None },
+        security: Security { tls, sasl: config.sasl.inter_broker.clone(), ..Security::default() },
         request_timeout: REQUEST_TIMEOUT,
         ..ClientConfig::new(&address)
     })

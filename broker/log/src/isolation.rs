@@ -1,6 +1,8 @@
 //! What `read_committed` consumers and transaction coordinators need from a log. Nothing here blocks on disk: `None`
 //! means that the caller must first call [`PartitionLog::load`].
 
+use millrace_records::Marker;
+
 use crate::partition_log::PartitionLog;
 use crate::transactions::CompletedTxn;
 
@@ -21,6 +23,19 @@ impl PartitionLog {
     /// First offset of the earliest open transaction. Also `None` if there is none.
     pub fn first_open_txn(&self) -> Option<i64> {
         self.try_state(|state, _| state.producers.first_open_txn())?
+    }
+
+    /// For each open transaction, its first offset and the marker that would abort it. Oldest first.
+    pub fn open_txns(&self) -> Option<Vec<(i64, Marker)>> {
+        self.try_state(|state, _| {
+            let open = state.producers.open_txns().map(|(producer_id, producer)| {
+                let coordinator_epoch = producer.coordinator_epoch.max(0);
+                let marker =
+                    Marker { producer_id, producer_epoch: producer.epoch, coordinator_epoch, committed: false };
+                (producer.txn_first_offset, marker)
+            });
+            open.collect()
+        })
     }
 
     /// The aborted transactions that overlap `[from, until)`.

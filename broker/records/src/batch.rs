@@ -46,7 +46,7 @@ const AT_BASE_SEQUENCE: usize = 53;
 const AT_COUNT: usize = 57;
 
 pub(crate) const CODEC_MASK: i16 = 0x07;
-const LOG_APPEND_TIME_BIT: i16 = 0x08;
+pub(crate) const LOG_APPEND_TIME_BIT: i16 = 0x08;
 pub(crate) const TRANSACTIONAL_BIT: i16 = 0x10;
 pub(crate) const CONTROL_BIT: i16 = 0x20;
 pub(crate) const DELETE_HORIZON_BIT: i16 = 0x40;
@@ -227,6 +227,15 @@ pub fn set_max_timestamp(bytes: &mut [u8], log_append_time: bool, max_timestamp:
     let attributes = (view.attributes() & !LOG_APPEND_TIME_BIT) | flag;
     bytes[AT_ATTRIBUTES..AT_ATTRIBUTES + 2].copy_from_slice(&attributes.to_be_bytes());
     bytes[AT_MAX_TIMESTAMP..AT_MAX_TIMESTAMP + 8].copy_from_slice(&max_timestamp.to_be_bytes());
+    update_crc(bytes);
+}
+
+/// Replaces the producer id of a whole batch, and updates the CRC.
+pub fn set_producer_id(bytes: &mut [u8], producer_id: i64) {
+    if bytes.len() < HEADER_LEN {
+        return;
+    }
+    bytes[AT_PRODUCER_ID..AT_PRODUCER_ID + 8].copy_from_slice(&producer_id.to_be_bytes());
     update_crc(bytes);
 }
 

@@ -6,6 +6,7 @@ mod builder;
 pub mod compression;
 mod error;
 pub mod filter;
+pub mod legacy;
 mod marker;
 mod page;
 mod reader;

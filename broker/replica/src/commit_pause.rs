@@ -27,7 +27,7 @@ impl ReplicaManager {
         self.pause(id, false);
     }
 
-    pub(crate) fn is_paused_for_backup(&self) -> bool {
+    pub fn is_paused_for_backup(&self) -> bool {
         self.are_commits_paused() && self.commit_pause().lock().as_ref().is_some_and(|pause| pause.is_for_backup)
     }
 

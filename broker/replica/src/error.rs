@@ -26,6 +26,9 @@ pub enum AppendError {
     /// NOT_ENOUGH_REPLICAS
     #[error("the ISR has {in_sync} replicas; min.insync.replicas requires {needed}")]
     NotEnoughReplicas { in_sync: usize, needed: usize },
+    /// INVALID_RECORD
+    #[error("a link copies the topic, so it is read-only; write to the source, or run `millrace link promote`")]
+    ReadOnly,
     #[error(transparent)]
     Log(#[from] millrace_log::AppendError),
 }
@@ -116,6 +119,9 @@ pub enum DeleteRecordsError {
     /// The topic's `cleanup.policy` does not include `delete` (POLICY_VIOLATION).
     #[error("records of a topic without cleanup.policy=delete cannot be deleted")]
     NotDeletable,
+    /// POLICY_VIOLATION
+    #[error("a link copies the topic, so its start offset follows the source's")]
+    ReadOnly,
     /// KAFKA_STORAGE_ERROR
     #[error(transparent)]
     Storage(#[from] StoreError),

@@ -8,6 +8,7 @@ mod cleaning;
 mod commit_pause;
 mod conditional_append;
 mod conflicts;
+pub mod copy;
 mod dir_moves;
 mod election_reports;
 mod error;
@@ -64,7 +65,7 @@ pub use remote_log::{RemoteBatches, RemoteError, RemoteLog, RemoteRead, TimeQuer
 pub use repair::{DamagedExtent, RepairAttempt, RepairFetch, Repairs};
 pub use shared::ReplicationSettings;
 pub use stale_leaders::StaleLeaders;
-pub use state::PartitionState;
+pub use state::{PartitionState, Writer};
 pub use tiered::{Eviction, Rebuild, RebuiltLog};
 pub use topic_stats::{HostedTopic, Traffic};
 pub use unread::Unread;

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use millrace_metadata::config::Retention;
 use millrace_metadata::tiering::RemoteHead;
 use millrace_store::StoreError;
 
@@ -27,6 +28,9 @@ impl Partition {
     pub async fn trim(&self, offset: i64) -> Result<i64, DeleteRecordsError> {
         if !self.is_leader() {
             return Err(DeleteRecordsError::NotLeader);
+        }
+        if self.is_read_only() {
+            return Err(DeleteRecordsError::ReadOnly);
         }
 
         let high_watermark = self.high_watermark();
@@ -70,9 +74,14 @@ impl Partition {
         self.shared().report_due.notify_one();
     }
 
+    /// The limits of the whole partition. A copy has none, because it follows its source's log start offset.
+    pub fn retention(&self) -> Retention {
+        if self.is_read_only() { Retention::UNLIMITED } else { self.log().config().retention() }
+    }
+
     /// Applies retention as far as that needs no bucket, and returns whether it deletes anything. Blocks on disk.
     pub(crate) fn apply_retention(&self, now_ms: i64) -> Result<bool, StoreError> {
-        let retention = self.log().config().retention();
+        let retention = self.retention();
         let mut from = self.local_start_offset();
 
         if let Some(head) = self.log().remote_head().filter(|_| self.log_start_offset() < from) {

@@ -10,7 +10,7 @@ use millrace_records::BatchView;
 use millrace_store::{BatchMeta, StoreError};
 
 use crate::partition::Partition;
-use crate::state::PartitionState;
+use crate::state::{PartitionState, Writer};
 
 impl Partition {
     /// Whether the local records below `offset` may be followed by the leader's from there on. Blocks on disk.
@@ -69,11 +69,11 @@ impl Partition {
     }
 
     /// False if this replica must be rebuilt from the bucket before it leads. It is then idle. Blocks on disk.
-    pub(crate) fn prepare_leadership(&self, known: &PartitionImage) -> bool {
+    pub(crate) fn prepare_leadership(&self, known: &PartitionImage, writer: Writer) -> bool {
         let mut prepared = Ok(true);
         if let Some(head) = self.log().remote_head().filter(|_| !self.keeps_leading(known.leader_epoch)) {
             // This waits for a running truncation.
-            self.apply(PartitionState { leader: NO_NODE, ..PartitionState::of(known) });
+            self.apply(PartitionState { leader: NO_NODE, ..PartitionState::of(known, writer) });
             prepared = self.align_with(&head);
         }
 

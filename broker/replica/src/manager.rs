@@ -24,7 +24,7 @@ use crate::partition::{OpenLog, Partition};
 use crate::reconcile;
 use crate::remote_log::RemoteLog;
 use crate::shared::Shared;
-use crate::state::PartitionState;
+use crate::state::{PartitionState, Writer};
 use crate::topic_stats::{HostedTopic, Traffic};
 
 /// Startup options of a [`ReplicaManager`].
@@ -478,13 +478,13 @@ impl ReplicaManager {
                 continue;
             }
             let is_led = image.leader == self.node_id;
-            if is_led && !partition.prepare_leadership(image) {
+            if is_led && !partition.prepare_leadership(image, Writer::of(topic)) {
                 self.fetchers.stop(&partition.key());
                 self.shared.pending.request_rebuild(partition.key(), image.leader_epoch);
                 continue;
             }
 
-            partition.apply(PartitionState::of(image));
+            partition.apply(PartitionState::of(image, Writer::of(topic)));
             self.fetchers.update(&partition);
         }
     }

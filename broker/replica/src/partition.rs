@@ -18,7 +18,7 @@ use crate::high_watermark::{AckLevel, LogObserver, Progress, Role};
 use crate::isr::ReadReplica;
 use crate::purgatory::{Accepted, Acknowledgement, DelayedFetch};
 use crate::shared::Shared;
-use crate::state::PartitionState;
+use crate::state::{PartitionState, Writer};
 use crate::topic_stats::HostedTopic;
 
 /// Parameters of a leader append.
@@ -173,7 +173,7 @@ impl Partition {
     }
 
     /// Asks the controller to confirm this leader, if it is provisional.
-    fn request_confirmation(&self) {
+    pub(crate) fn request_confirmation(&self) {
         if self.is_provisional.load(Ordering::Acquire) && !self.needs_confirmation.swap(true, Ordering::AcqRel) {
             self.shared.report_due.notify_one();
         }
@@ -249,6 +249,15 @@ impl Partition {
     pub(crate) fn locked_state(&self) -> RwLockReadGuard<'_, PartitionState> {
         self.state.read()
     }
+    /// Whether the partition belongs to a copy that is not promoted.
+    pub fn is_read_only(&self) -> bool {
+        self.state.read().writer != Writer::Clients
+    }
+
+    pub(crate) fn hosted_topic(&self) -> &HostedTopic {
+        &self.topic
+    }
+
     /// Whether this replica follows another broker.
     pub fn is_follower(&self) -> bool {
         self.progress.role() == Role::Following
@@ -363,6 +372,9 @@ impl Partition {
         }
         if cx.leader_epoch.is_some_and(|epoch| epoch != state.leader_epoch) || self.progress.is_resigning() {
             return Err(AppendError::NotLeader);
+        }
+        if state.writer != Writer::Clients {
+            return Err(AppendError::ReadOnly);
         }
         if let Some(error) = self.progress.failure() {
             return Err(millrace_log::AppendError::Storage(error).into());

@@ -7,6 +7,7 @@ mod compat;
 mod console;
 mod error;
 pub mod http;
+mod links;
 pub mod metrics;
 mod profile;
 mod registry;

@@ -56,13 +56,13 @@ impl Scan {
 pub fn needs_bucket(partition: &Partition) -> bool {
     partition.is_leader()
         && partition.log_start_offset() < partition.local_start_offset()
-        && !partition.log().config().retention().is_unlimited()
+        && !partition.retention().is_unlimited()
 }
 
 /// After an error, it still deletes what it has found. `now_ms` is wall-clock time. Blocks on disk.
 pub async fn apply(objects: &Objects, partition: &Partition, now_ms: i64) -> Result<(), TieringError> {
     let Some(head) = partition.log().remote_head() else { return Ok(()) };
-    let retention = partition.log().config().retention();
+    let retention = partition.retention();
     let root = objects.root(head.root).await?;
 
     let mut excess_bytes = -1;
@@ -76,7 +76,7 @@ pub async fn apply(objects: &Objects, partition: &Partition, now_ms: i64) -> Res
     let mut scan = Scan { new_start: head.start, excess_bytes, expired_before_ms };
     let scanned = scan.run(objects, Cursor::new(&root.entries)).await;
     // The settings may have changed while the bucket was slow.
-    if scan.new_start > head.start && partition.is_leader() && partition.log().config().retention() == retention {
+    if scan.new_start > head.start && partition.is_leader() && partition.retention() == retention {
         partition.advance_start(scan.new_start)?;
     }
     scanned

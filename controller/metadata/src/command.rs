@@ -7,6 +7,7 @@ use crate::delegation_token::{DelegationToken, TokenCommand};
 use crate::document::OpenShard;
 use crate::error::ApiError;
 use crate::ids::{DirId, NodeId, TopicId};
+use crate::link::LinkCommand;
 use crate::named_config::ConfigurationCommand;
 use crate::operation::OperationCommand;
 use crate::quota::QuotaChange;
@@ -280,6 +281,11 @@ pub enum Command {
         broker_epoch: i64,
         command: TieringCommand,
     },
+    Link {
+        /// The [`crate::link::Link::id`].
+        link: u64,
+        command: LinkCommand,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -364,6 +370,7 @@ pub enum Reply {
     /// `INVALID_UPDATE_VERSION` if a document does not have the expected version.
     AlterDocuments(Result<(), ApiError>),
     Tiering(Result<(), ApiError>),
+    Link(Result<(), ApiError>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

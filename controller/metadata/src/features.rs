@@ -64,6 +64,8 @@ pub const STREAM_CONSUMERS: i16 = 14;
 pub const TIERED_STORAGE: i16 = 15;
 /// The [`MILLRACE_VERSION`] level that adds writes to the schema registry, and the validation of schema ids.
 pub const SCHEMA_REGISTRY: i16 = 16;
+/// The [`MILLRACE_VERSION`] level that adds links.
+pub const LINKS: i16 = 17;
 
 /// Kafka's feature for consumer groups (KIP-848). Earlier versions would ignore their records.
 pub const GROUP_VERSION: &str = "group.version";
@@ -80,7 +82,7 @@ pub const TABLE: &[Feature] = &[
     Feature { name: ELIGIBLE_LEADER_REPLICAS, min: 0, max: 1, default: 1 },
     Feature { name: GROUP_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: METADATA_VERSION, min: 7, max: 30, default: 30 },
-    Feature { name: MILLRACE_VERSION, min: 0, max: SCHEMA_REGISTRY, default: SCHEMA_REGISTRY },
+    Feature { name: MILLRACE_VERSION, min: 0, max: LINKS, default: LINKS },
     Feature { name: SHARE_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: STREAMS_VERSION, min: 0, max: 1, default: 1 },
     Feature { name: TRANSACTION_VERSION, min: 0, max: 2, default: 2 },
@@ -174,6 +176,7 @@ pub fn required_level(record: &Record) -> Option<(&'static str, i16)> {
         Record::Document(_) | Record::RemoveDocument { .. } => Some((MILLRACE_VERSION, DOCUMENTS)),
         Record::ReplicaLogs { .. } => Some((MILLRACE_VERSION, LOG_REPORTS)),
         Record::BucketClaim(_) | Record::RemoteHead { .. } => Some((MILLRACE_VERSION, TIERED_STORAGE)),
+        Record::Link(_) | Record::RemoveLink { .. } | Record::TopicCopy { .. } => Some((MILLRACE_VERSION, LINKS)),
         Record::Partition { partition, .. } if !partition.elr.is_empty() => Some((ELIGIBLE_LEADER_REPLICAS, 1)),
         Record::PartitionChange { delta, .. } if non_empty(&delta.elr) || non_empty(&delta.last_known_elr) => {
             Some((ELIGIBLE_LEADER_REPLICAS, 1))

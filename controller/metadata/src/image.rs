@@ -14,6 +14,7 @@ use crate::delegation_token::DelegationTokens;
 use crate::document::{Document, Documents, LEASE_TABLES_KEY, TopicOwner};
 use crate::ids::{DirId, IncarnationId, NodeId, TopicId};
 use crate::limits::DELETED_TOPICS_KEPT;
+use crate::link::{Link, Links, TopicCopy};
 use crate::named_config::{Configurations, RevisionId};
 use crate::names::is_service_state;
 use crate::operation::{Operations, ReplicaLocation};
@@ -68,9 +69,16 @@ pub struct TopicImage {
     pub partitions: Vec<PartitionImage>,
     /// Set if the topic stores a Kinesis stream or a delivery stream.
     pub owner: Option<Arc<TopicOwner>>,
+    /// Set if a link has created the topic.
+    pub copy: Option<Arc<TopicCopy>>,
 }
 
 impl TopicImage {
+    /// Whether the topic is a copy that is not promoted.
+    pub fn is_read_only(&self) -> bool {
+        self.copy.as_ref().is_some_and(|copy| copy.is_read_only())
+    }
+
     pub fn partition(&self, index: i32) -> Option<&PartitionImage> {
         self.partitions.get(usize::try_from(index).ok()?)
     }
@@ -120,6 +128,7 @@ pub struct Image {
     replica_logs: RedBlackTreeMapSync<(TopicId, i32), ReplicaLogs>,
     deleted_topics: QueueSync<TopicId>,
     tiering: Tiering,
+    links: Arc<Links>,
 }
 
 impl Image {
@@ -317,6 +326,19 @@ impl Image {
         &self.tiering
     }
 
+    pub fn links(&self) -> &Links {
+        &self.links
+    }
+
+    pub fn link_by_id(&self, id: u64) -> Option<&Arc<Link>> {
+        self.links.values().find(|link| link.id == id)
+    }
+
+    /// The topics that a link has created, sorted by name. This visits all topics.
+    pub fn copies(&self, link: u64) -> impl Iterator<Item = (&Arc<TopicImage>, &Arc<TopicCopy>)> {
+        self.topics().filter_map(move |topic| Some((topic, topic.copy.as_ref().filter(|copy| copy.link == link)?)))
+    }
+
     /// Whether the topic has `remote.storage.enable`.
     pub fn is_tiered(&self, topic: &str) -> bool {
         self.tiering.has_topics() && enables_tiering(self.topic_config(topic))
@@ -409,6 +431,11 @@ impl Image {
             Record::RemoveDocument { key } => self.documents.remove(key),
             Record::BucketClaim(claim) => self.tiering.claim = Some(**claim),
             Record::RemoteHead { topic, index, head } => self.set_remote_head((*topic, *index), head.as_deref()),
+            Record::Link(link) => {
+                Arc::make_mut(&mut self.links).insert(link.name.clone(), Arc::new((**link).clone()));
+            }
+            Record::RemoveLink { name } => _ = Arc::make_mut(&mut self.links).remove(name),
+            Record::TopicCopy { topic, copy } => self.set_copy(topic, copy.as_deref()),
         }
     }
 
@@ -454,13 +481,19 @@ impl Image {
         }
     }
 
+    fn set_copy(&mut self, id: &TopicId, copy: Option<&TopicCopy>) {
+        if let Some(topic) = self.topics.get_mut(id) {
+            Arc::make_mut(topic).copy = copy.cloned().map(Arc::new);
+        }
+    }
+
     fn add_topic(&mut self, name: &str, id: TopicId) {
         if self.names.contains_key(name) || self.topics.contains_key(&id) {
             return;
         }
         let name: Arc<str> = Arc::from(name);
         self.names.insert_mut(name.clone(), id);
-        self.topics.insert(id, Arc::new(TopicImage { name, id, partitions: Vec::new(), owner: None }));
+        self.topics.insert(id, Arc::new(TopicImage { name, id, partitions: Vec::new(), owner: None, copy: None }));
     }
 
     fn add_partition(&mut self, topic: &TopicId, index: i32, partition: &PartitionImage) {

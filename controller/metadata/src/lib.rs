@@ -16,6 +16,7 @@ pub mod image;
 #[cfg(test)]
 mod image_tests;
 pub mod limits;
+pub mod link;
 pub mod maintenance;
 pub mod named_config;
 pub mod names;

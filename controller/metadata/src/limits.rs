@@ -69,3 +69,9 @@ pub const DELIVERY_RESERVE_BYTES: usize = DOCUMENTS_BYTES_MAX;
 /// A front end's fetch that waits, and asks for at most this many bytes, gets no larger batch. Those of release 0.2.0 ask
 /// for more.
 pub const FRONT_END_WAITING_FETCH_BYTES: usize = 64 << 10;
+/// Links per cluster.
+pub const LINKS_MAX: usize = 32;
+/// Characters of a link's name.
+pub const LINK_NAME_MAX: usize = 64;
+/// ACLs that one link copies, and likewise its quotas. Each change of them rewrites the link's record.
+pub const LINK_ACLS_MAX: usize = 10_000;

@@ -8,6 +8,7 @@ use crate::delegation_token::DelegationToken;
 use crate::document::Document;
 use crate::enums::numbered;
 use crate::ids::{DirId, IncarnationId, NodeId, TokenId, TopicId};
+use crate::link::{Link, TopicCopy};
 use crate::named_config::{Applied, NewRevision, RevisionReport};
 pub use crate::nodes::Nodes;
 use crate::operation::{Operation, ReplicaLocation};
@@ -225,6 +226,16 @@ pub enum Record {
         topic: TopicId,
         index: i32,
         head: Option<Box<RemoteHead>>,
+    },
+    /// Creates or replaces a link.
+    Link(Box<Link>),
+    RemoveLink {
+        name: String,
+    },
+    /// Replaces or removes what a topic knows of its source.
+    TopicCopy {
+        topic: TopicId,
+        copy: Option<Box<TopicCopy>>,
     },
 }
 

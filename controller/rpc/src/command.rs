@@ -54,6 +54,7 @@ oneof! {
         <=> Configuration(pb::ConfigurationCommand { action: command, validate_only }),
     AlterDocuments { changes } <=> AlterDocuments(pb::AlterDocuments { changes }),
     Tiering { broker, broker_epoch, command } <=> Tiering(pb::TieringCommand { broker, broker_epoch, action: command }),
+    Link { link, command } <=> Link(pb::LinkCommand { link, action: command }),
     ;
     to_pb {
         Command::Operation { command, validate_only } => Kind::Operation(pb::OperationCommand {

@@ -8,6 +8,7 @@ mod delegation;
 mod document;
 mod error;
 mod ids;
+mod link;
 mod operation;
 mod quota;
 mod record;

@@ -83,6 +83,9 @@ oneof! {
     ReplicaLogs { topic, index, logs } <=> ReplicaLogs(pb::PartitionLogs { topic, index, logs }),
     BucketClaim(claim) <=> BucketClaim(claim),
     RemoteHead { topic, index, head } <=> RemoteHead(pb::PartitionHead { topic, index, head }),
+    Link(link) <=> Link(link),
+    RemoveLink { name } <=> RemoveLink(name),
+    TopicCopy { topic, copy } <=> TopicCopy(pb::CopiedTopic { topic, copy }),
     ;
     to_pb {
         Record::PartitionChange { topic, index, delta } => {

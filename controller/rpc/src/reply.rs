@@ -46,6 +46,7 @@ oneof! {
     AssignReplicasToDirs(result) <=> AssignDirs(result),
     ReportLogs(result) <=> ReportLogs(result),
     Tiering(result) <=> Tiering(result),
+    Link(result) <=> Link(result),
     RegisterController(result) <=> RegisterController(result),
     CreateAcls(each) <=> CreateAcls(pb::Outcomes { each }),
     DeleteAcls(filters) <=> DeleteAcls(pb::RemovedAcls { filters }),

@@ -367,8 +367,17 @@ fn replies() -> Vec<Reply> {
         Reply::AlterDocuments(Err(error())),
         Reply::Operation(Ok(4)),
         Reply::Operation(Err(error())),
+        Reply::Link(Ok(())),
+        Reply::Link(Err(error())),
         Reply::DeleteAcls(vec![Ok(vec![]), Ok(vec![sample_acl(Pattern::Literal, "t")]), Err(error())]),
     ]
+}
+
+#[test]
+fn every_sample_record() {
+    let records = samples::records();
+    let bytes = encode(&pb::Records { records: records_to_pb(&records) });
+    assert_eq!(records_from_pb(decode::<pb::Records>(&bytes).unwrap().records), Ok(records));
 }
 
 #[test]

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use millrace_metadata::link::{CopyState, TopicCopy};
 use millrace_metadata::maintenance::MAINTENANCE_BROKERS;
 use millrace_metadata::record::{ConfigChange, Nodes, ResourceKind};
 use millrace_metadata::tiering::BucketClaim;
-use millrace_metadata::{DirId, Image, NO_NODE, NodeId, PartitionImage, Record};
+use millrace_metadata::{DirId, Image, NO_NODE, NodeId, PartitionImage, Record, TopicId};
 
 use crate::draft::elr_enabled;
 use crate::quorum_recovery::{EPOCH_GAP, PRODUCER_ID_GAP};
@@ -74,9 +75,21 @@ impl Restore<'_> {
                 **partition = self.partition(name, partition);
             }
             Record::Config(change) => self.setting(change)?,
+            Record::TopicCopy { copy: Some(copy), .. } if copy.is_read_only() => resume_copy(copy),
+            // A link copies the lost offsets again, so its logs must not skip them.
+            Record::RemoteHead { topic, head: Some(head), .. } if self.is_read_only(topic) => {
+                head.restore = head.restore.filter(|restore| restore.root.is_some());
+                if head.root.is_none() && head.restore.is_none() {
+                    return None;
+                }
+            }
             _ => {}
         }
         Some(record)
+    }
+
+    fn is_read_only(&self, topic: &TopicId) -> bool {
+        self.image.topic_by_id(topic).is_some_and(|topic| topic.is_read_only())
     }
 
     /// The first replica is elected as soon as its broker has registered, and the others copy the log that it builds.
@@ -141,4 +154,12 @@ impl Restore<'_> {
         }
         Some(())
     }
+}
+
+/// The restored logs may end earlier than those for which a promotion began, or which had caught up.
+fn resume_copy(copy: &mut TopicCopy) {
+    if copy.state != CopyState::Failed {
+        copy.state = CopyState::Copying;
+    }
+    copy.caught_up_ms = 0;
 }

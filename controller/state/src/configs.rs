@@ -25,13 +25,25 @@ pub(crate) fn alter(
     changes: &[ConfigChange],
     defaults: &Defaults,
 ) -> Vec<(ConfigResource, Result<(), ApiError>)> {
-    let results = distinct(changes, "resource", |change| &change.resource)
-        .into_iter()
-        .map(|(change, unique)| (change.resource.clone(), unique.and_then(|()| alter_one(draft, change, defaults))));
+    let results = distinct(changes, "resource", |change| &change.resource).into_iter().map(|(change, unique)| {
+        (change.resource.clone(), unique.and_then(|()| alter_for_client(draft, change, defaults)))
+    });
     results.collect()
 }
 
-fn alter_one(draft: &mut Draft, change: &ConfigChange, defaults: &Defaults) -> Result<(), ApiError> {
+fn alter_for_client(draft: &mut Draft, change: &ConfigChange, defaults: &Defaults) -> Result<(), ApiError> {
+    if draft.image().links().is_empty() {
+        return alter_one(draft, change, defaults);
+    }
+
+    let before = draft.image().clone();
+    draft.atomically(|draft| {
+        alter_one(draft, change, defaults)?;
+        crate::read_only::check_settings(&before, draft.image(), &change.resource)
+    })
+}
+
+pub(crate) fn alter_one(draft: &mut Draft, change: &ConfigChange, defaults: &Defaults) -> Result<(), ApiError> {
     let resource = &change.resource;
     let before = draft.image().config(resource).map_or_else(Values::new, |c| (**c).clone());
     let mut after = if change.replace { Values::new() } else { before.clone() };

@@ -8,20 +8,21 @@ use millrace_metadata::{ApiError, ErrorCode, PartitionImage, Record};
 use crate::create_topics::{place, validate_assignment};
 use crate::placement::{Loads, new_partition};
 use crate::validation::{distinct, limit_reached};
-use crate::{Cx, Draft};
+use crate::{Cx, Draft, read_only};
 
 pub(crate) fn topics(draft: &mut Draft, requested: &[NewPartitions], cx: &mut Cx<'_>) -> Vec<TopicResult<String>> {
     let mut loads = Loads::of(draft.image());
     let mut remaining = PARTITIONS_PER_REQUEST_MAX;
     let results = distinct(requested, "topic", |topic| &topic.name).into_iter().map(|(topic, unique)| {
         let result = unique.and_then(|()| check_unowned(draft, &topic.name));
+        let result = result.and_then(|()| read_only::check_partitions(draft.image(), &topic.name));
         let result = result.and_then(|()| expand_topic(draft, topic, &mut loads, &mut remaining, cx));
         result.map(|()| topic.name.clone()).map_err(|error| (topic.name.clone(), error))
     });
     results.collect()
 }
 
-/// Adds partitions to the topic of a document.
+/// Adds partitions to the topic of a document or a link.
 pub(crate) fn for_owner(draft: &mut Draft, requested: &NewPartitions, cx: &mut Cx<'_>) -> Result<(), ApiError> {
     expand_topic(draft, requested, &mut Loads::of(draft.image()), &mut { PARTITIONS_PER_REQUEST_MAX }, cx)
 }

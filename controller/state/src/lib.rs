@@ -14,6 +14,7 @@ mod documents;
 mod draft;
 mod election;
 mod features;
+mod links;
 mod log_dirs;
 mod log_election;
 mod log_reports;
@@ -25,6 +26,7 @@ mod placement;
 mod producer_ids;
 mod quorum_recovery;
 mod quotas;
+mod read_only;
 mod reassignment;
 mod scram;
 mod sessions;
@@ -179,6 +181,11 @@ pub fn decide_into(draft: &mut Draft, command: &Command, cx: &mut Cx<'_>) -> Rep
         }
         Command::Tiering { broker, broker_epoch, command } => {
             Reply::Tiering(tiering::decide(draft, *broker, *broker_epoch, command, cx))
+        }
+        Command::Link { link, command } => {
+            let result = links::decide(draft, *link, command, cx);
+            operations::forget_deleted_topics(draft, cx.wall_ms);
+            Reply::Link(result)
         }
     }
 }

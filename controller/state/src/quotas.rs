@@ -19,7 +19,7 @@ pub(crate) fn alter(draft: &mut Draft, changes: &[QuotaChange]) -> Vec<Result<()
     changes.iter().map(|change| change_one(draft, change)).collect()
 }
 
-fn change_one(draft: &mut Draft, change: &QuotaChange) -> Result<(), ApiError> {
+pub(crate) fn change_one(draft: &mut Draft, change: &QuotaChange) -> Result<(), ApiError> {
     let known = draft.image().quotas().get(&change.entity).copied();
     let now = known.unwrap_or_default();
     let mut changed = change.limits.iter().filter(|(key, value)| now.get(*key) != *value).peekable();

@@ -25,6 +25,7 @@ pub fn records(image: &Image) -> impl Iterator<Item = Record> + '_ {
         .chain(brokers(image))
         .chain(image.deleted_topics().map(|id| Record::RemoveTopic { id: *id }))
         .chain(topics(image))
+        .chain(links(image))
         .chain(replica_logs(image))
         .chain(configs(image))
         .chain(tiering(image))
@@ -37,6 +38,15 @@ pub fn records(image: &Image) -> impl Iterator<Item = Record> + '_ {
         .chain(image.operations().iter().map(|operation| Record::Operation(Box::new((**operation).clone()))))
         .chain(image.drained().iter().map(|holder| Record::Drained { location: *holder, drained: true }))
         .chain(image.documents().under("").map(|document| Record::Document(Box::new((**document).clone()))))
+}
+
+fn links(image: &Image) -> impl Iterator<Item = Record> + '_ {
+    let links = image.links().values().map(|link| Record::Link(Box::new((**link).clone())));
+    let copies = image.topics().filter_map(|topic| {
+        let copy = Box::new((**topic.copy.as_ref()?).clone());
+        Some(Record::TopicCopy { topic: topic.id, copy: Some(copy) })
+    });
+    links.chain(copies)
 }
 
 fn replica_logs(image: &Image) -> impl Iterator<Item = Record> + '_ {

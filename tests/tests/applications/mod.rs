@@ -3,10 +3,10 @@
 mod connect;
 mod flink;
 mod mirror_maker;
-mod pipeline;
-mod process;
+pub mod pipeline;
+pub mod process;
 mod python;
-mod streams;
+pub mod streams;
 mod tools;
 
 use std::path::Path;

@@ -46,11 +46,9 @@ impl Input {
     /// Creates the topic.
     pub fn topic(cluster: &mut Cluster, name: &'static str, configs: &[(&str, &str)]) -> Result<Input> {
         cluster.create_topic(name, PARTITIONS, -1, configs)?;
-        let mut config = ClientConfig::new();
-        config.set("bootstrap.servers", cluster.bootstrap()).set("enable.idempotence", "true");
         // A round start lets an application derive `n` from a timestamp.
         let start_ms = SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis() as i64 / 1_000_000 * 1_000_000;
-        Ok(Input::Topic { producer: config.set("reconnect.backoff.max.ms", "100").create()?, name, start_ms })
+        Ok(Input::Topic { producer: producer(cluster)?, name, start_ms })
     }
 
     fn write(&mut self, mut numbers: impl Iterator<Item = usize>) -> Result<()> {
@@ -74,6 +72,12 @@ impl Input {
             Input::Lines(_) => Ok(()),
         }
     }
+}
+
+fn producer(cluster: &Cluster) -> Result<BaseProducer> {
+    let mut config = ClientConfig::new();
+    config.set("bootstrap.servers", cluster.bootstrap()).set("enable.idempotence", "true");
+    Ok(config.set("reconnect.backoff.max.ms", "100").create()?)
 }
 
 /// Starts a cluster in a network namespace that has only loopback, so call it after all downloads. A single Millrace
@@ -115,6 +119,15 @@ impl Pipeline {
 
     pub fn dir(&self) -> &Path {
         self.dir.path()
+    }
+
+    /// Continues on a cluster that has a copy of the topics, and stops the previous one.
+    pub fn move_to(&mut self, cluster: Cluster) -> Result<()> {
+        if let Input::Topic { producer: current, .. } = &mut self.input {
+            *current = producer(&cluster)?;
+        }
+        self.cluster = cluster;
+        Ok(())
     }
 
     pub fn feed(&mut self, count: usize) -> Result<()> {
@@ -221,7 +234,8 @@ impl Pipeline {
         lines[lines.len().saturating_sub(100)..].join("\n")
     }
 
-    fn feed_until_transaction_is_open(&mut self, application: &mut Process) -> Result<()> {
+    /// Feeds input until the output has records of an open transaction.
+    pub fn feed_until_transaction_is_open(&mut self, application: &mut Process) -> Result<()> {
         let open = proc::wait_for("an open transaction", TIMEOUT, || {
             ensure!(!application.has_exited()?, "the application exited");
             // A flush takes 100 ms, and MirrorMaker's transactions end sooner.

@@ -7,12 +7,15 @@ use std::time::Duration;
 
 use anyhow::Context;
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::{Peer, cache_dir, program, require};
+use millrace_tests::harness::{Broker, Peer, Spec, cache_dir, program, require};
+use millrace_tests::raw::Conn;
 use serde_json::Value;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The placeholder in examples for an observer's address.
 const OBSERVER: &str = "node4:9093";
+/// The same for the source of a link.
+const SOURCE: &str = "kafka-1:9092";
 /// Removes what an example leaves on a shared node.
 const CLEAN: [&str; 3] = [
     "millrace topic list -o name | xargs -r millrace topic delete --yes",
@@ -20,7 +23,8 @@ const CLEAN: [&str; 3] = [
     "millrace user list -o name | xargs -r millrace user delete --yes",
 ];
 /// Prefixes of examples that Apache Kafka does not support, with the reason.
-const NOT_IN_KAFKA: [(&str, &str); 6] = [
+const NOT_IN_KAFKA: [(&str, &str); 7] = [
+    ("millrace link", "it has no links"),
     ("millrace cluster upgrade share.version=1", "a new Kafka cluster has level 2"),
     ("millrace broker maintenance", "it has no maintenance mode"),
     ("millrace backup", "it has no snapshots"),
@@ -61,6 +65,7 @@ fn stage(peer: Peer, on: &str) -> anyhow::Result<Cluster> {
         "node" => Plan::combined(peer, 1)
             .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
             .set("super.users", "User:ANONYMOUS"),
+        "link" => Plan::combined(peer, 1),
         "cluster" => Plan::combined(peer, 3),
         "observer" => Plan::combined(peer, 3).controller(4),
         other => anyhow::bail!("unknown stage {other}"),
@@ -114,7 +119,20 @@ fn run_example(cluster: &mut Cluster, example: &Example) -> anyhow::Result<()> {
     let settings = home.path().join(".config");
     std::fs::create_dir_all(&settings)?;
     std::fs::write(settings.join("kcat.conf"), format!("metadata.broker.list={}\n", cluster.bootstrap()))?;
-    example.given.iter().chain([&example.line]).try_for_each(|line| run(cluster, home.path(), line))
+
+    let source = (example.on == "link").then(link_source).transpose()?;
+    let address = source.as_ref().map_or_else(|| SOURCE.to_owned(), Broker::addr);
+    example
+        .given
+        .iter()
+        .chain([&example.line])
+        .try_for_each(|line| run(cluster, home.path(), &line.replace(SOURCE, &address)))
+}
+
+fn link_source() -> anyhow::Result<Broker> {
+    let source = Broker::start(&Spec::new(Peer::Millrace)?)?;
+    Conn::connect(source.spec.socket())?.create_and_wait("orders", 1, &[])?;
+    Ok(source)
 }
 
 #[test]

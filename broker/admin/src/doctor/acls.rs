@@ -6,9 +6,9 @@ use millrace_metadata::ErrorCode;
 use millrace_metadata::acl::{Acl, AclFilter, Operation, Permission, ResourceKind};
 
 use super::connectivity::BrokerProbe;
-use super::finding::{Finding, Severity};
 use crate::brokers::{describe, may_alter};
 use crate::error::Error;
+use crate::finding::{Finding, Severity};
 
 const SUPER_USERS: &str = "super.users";
 const REMEDY: &str =

@@ -17,10 +17,10 @@ use tokio::time::timeout;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer;
 
-use super::finding::{Finding, Severity};
 use crate::brokers::{Cluster, State};
 use crate::configs::Values;
 use crate::error::Error;
+use crate::finding::{Finding, Severity};
 use crate::health::Health;
 use crate::text::list;
 use crate::timestamp::now_ms;

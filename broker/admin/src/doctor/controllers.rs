@@ -5,9 +5,9 @@ use std::time::Duration;
 use millrace_client::admin::offsets::MAX_TIMESTAMP;
 use millrace_client::{Broker, Client};
 
-use super::finding::{Finding, Severity};
 use crate::brokers::Cluster;
 use crate::error::Error;
+use crate::finding::{Finding, Severity};
 use crate::health::Health;
 use crate::quorum::{Controller, MAJORITY, NO_LEADER, Quorum, Role, is_lagging};
 use crate::text::some;

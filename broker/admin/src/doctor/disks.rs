@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use millrace_client::admin::log_dirs::LogDir;
 use millrace_client::{Broker, Client};
 
-use super::finding::{Finding, Severity};
 use crate::brokers::Cluster;
 use crate::disk_growth::Growth;
 use crate::error::Error;
+use crate::finding::{Finding, Severity};
 use crate::tiering::{NO_LOCAL_RETENTION, TieringReport};
 
 const HOUR_MS: i64 = 60 * 60 * 1000;

@@ -2,9 +2,9 @@
 
 use millrace_client::Client;
 
-use super::finding::{Finding, Severity};
 use crate::deadline::Deadline;
 use crate::error::Error;
+use crate::finding::{Finding, Severity};
 use crate::groups::{GroupLag, lags};
 use crate::lag::{BEHIND_MS, Lag};
 use crate::text::{duration, some, visible};

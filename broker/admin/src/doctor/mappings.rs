@@ -2,7 +2,7 @@
 
 use millrace_client::Client;
 
-use super::finding::{Finding, Severity};
+use crate::finding::{Finding, Severity};
 use crate::groups::aws::{Consumer, describe};
 use crate::text::visible;
 use crate::timestamp::second;

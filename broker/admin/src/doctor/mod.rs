@@ -4,7 +4,6 @@ mod acls;
 mod connectivity;
 mod controllers;
 mod disks;
-mod finding;
 mod groups;
 mod mappings;
 mod replicas;
@@ -16,10 +15,12 @@ mod transactions;
 use millrace_client::{Broker, Client};
 use serde::Serialize;
 
+use crate::deadline::Deadline;
 use crate::error::Error;
+pub use crate::finding::{Finding, Severity};
 use crate::health::Health;
+use crate::links::{self, LinkReport};
 use crate::tiering::TieringReport;
-pub use finding::{Finding, Severity};
 pub use shards::{WINDOW_MINUTES as SHARD_WINDOW_MINUTES, is_hot as is_hot_shard};
 
 /// The checks and their findings.
@@ -89,6 +90,10 @@ pub async fn diagnose(client: &Client) -> Result<Report, Error> {
         report.add(tiering::NAME, deadline.run(tiering::check(client, tiered)).await);
     }
 
+    if let Some(findings) = link_findings(client, &working, deadline).await {
+        report.add("links", Ok(findings));
+    }
+
     let features = async {
         add_features(&mut report, client, &working).await;
         Ok::<_, Error>(())
@@ -101,6 +106,12 @@ pub async fn diagnose(client: &Client) -> Result<Report, Error> {
     controllers::prioritize_lost_quorum(&mut report.findings, &health);
     report.well = report.findings.iter().all(|finding| finding.severity == Severity::Note);
     Ok(report)
+}
+
+/// `None` without links. Other checks report a broker that does not respond.
+async fn link_findings(client: &Client, working: &[Broker], deadline: Deadline) -> Option<Vec<Finding>> {
+    let report = LinkReport::fetch(client, working, None, deadline).await.ok()?;
+    (!report.links.is_empty()).then(|| report.links.iter().flat_map(links::findings).collect())
 }
 
 /// The checks that are listed only if the cluster uses their feature.
@@ -125,11 +136,12 @@ async fn add_features(report: &mut Report, client: &Client, working: &[Broker]) 
 pub async fn incidents(client: &Client, health: &Health) -> Report {
     let deadline = health.deadline();
     let working = health.responsive_brokers();
-    let (disks, transactions, groups, tiered) = futures::join!(
+    let (disks, transactions, groups, tiered, links) = futures::join!(
         deadline.run(disks::faults(client, &working)),
         transactions::check(client, deadline),
         groups::check(client, deadline),
         TieringReport::fetch(client, &working, &[], deadline),
+        link_findings(client, &working, deadline),
     );
 
     let mut report = Report::new(health);
@@ -139,6 +151,7 @@ pub async fn incidents(client: &Client, health: &Health) -> Report {
         checks.push((tiering::NAME, deadline.run(tiering::check(client, tiered)).await));
     }
 
+    checks.extend(links.map(|findings| ("links", Ok(without_notes(findings)))));
     for (name, found) in checks {
         report.checks.push(Check { name, skipped: found.as_ref().err().map(Error::what) });
         report.findings.extend(found.unwrap_or_default());

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_client::{Client, name_of};
 
-use super::finding::{Finding, Severity};
 use crate::brokers::{State, unregistered};
 use crate::error::Error;
+use crate::finding::{Finding, Severity};
 use crate::health::Health;
 use crate::text::list;
 use crate::text::some;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use millrace_client::{Client, name_of};
 use millrace_metadata::document::OPEN_SHARDS_CONFIG;
 
-use super::finding::{Finding, Severity};
 use crate::error::Error;
+use crate::finding::{Finding, Severity};
 use crate::topics::recent;
 
 /// The period over which shards are compared.

@@ -3,8 +3,8 @@
 use millrace_client::admin::offsets::EARLIEST;
 use millrace_client::{Broker, Client};
 
-use super::finding::{Finding, Severity};
 use crate::error::Error;
+use crate::finding::{Finding, Severity};
 use crate::text::{some, visible};
 
 const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";

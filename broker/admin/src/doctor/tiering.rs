@@ -6,9 +6,9 @@ use millrace_client::Client;
 use millrace_metadata::{ConfigResource, ResourceKind};
 use millrace_wire::extensions::{TieredReplica, TieringFailure};
 
-use super::finding::{Finding, Severity};
 use crate::config_sources::settings;
 use crate::error::Error;
+use crate::finding::{Finding, Severity};
 use crate::text::{duration, some, visible};
 use crate::tiering::{AWAITS_BUCKET, TieringReport};
 use crate::timestamp::now_ms;

@@ -2,9 +2,9 @@
 
 use millrace_client::Client;
 
-use super::finding::{Finding, Severity};
 use crate::deadline::Deadline;
 use crate::error::Error;
+use crate::finding::{Finding, Severity};
 use crate::transactions::{Open, Owner, survey};
 
 /// A transaction gets a note, and then a warning, once it has been open this long.

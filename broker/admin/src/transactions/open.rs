@@ -9,11 +9,13 @@ use futures::StreamExt;
 use futures::future::join_all;
 use millrace_client::admin::transactions::{Description, Listing, OpenTransaction};
 use millrace_client::{Broker, Client};
+use millrace_metadata::link::PRODUCER_ID_SHIFT;
 use millrace_wire::extensions::ListingCoverage;
 
 use super::partitions::{InPartitions, missing};
 use crate::deadline::Deadline;
 use crate::error::Error;
+use crate::links::LinkReport;
 use crate::text::{some, visible};
 use crate::timestamp::now_ms;
 
@@ -175,16 +177,27 @@ pub async fn survey(client: &Client, topics: Option<&[String]>, deadline: Deadli
         survey.errors = again.errors;
     }
 
+    let has_copied_ids = by_producer.keys().any(|producer_id| *producer_id >= PRODUCER_ID_SHIFT);
+    let copies = if has_copied_ids { copied_topics(client, &brokers, deadline).await } else { BTreeSet::new() };
+
     let start = |one: &Blocked| (one.partition.clone(), one.producer.current_txn_start_offset);
     let still_open: BTreeSet<_> = again.open.iter().map(start).collect();
     for (producer_id, mut blocked) in by_producer {
-        blocked.retain(|one| still_open.contains(&start(one)));
+        let is_copied = |one: &Blocked| producer_id >= PRODUCER_ID_SHIFT && copies.contains(&one.partition.0);
+        blocked.retain(|one| still_open.contains(&start(one)) && !is_copied(one));
         if !blocked.is_empty() {
             survey.open.push(Open { producer_id, owner: listed.owner_of_unlisted(&blocked), blocked });
         }
     }
 
     Ok(survey)
+}
+
+/// Their transactions have their coordinators at the source, and end when the link copies the markers.
+async fn copied_topics(client: &Client, brokers: &[Broker], deadline: Deadline) -> BTreeSet<String> {
+    let report = LinkReport::fetch(client, brokers, None, deadline).await.unwrap_or_default();
+    let topics = report.links.into_iter().flat_map(|link| link.topics);
+    topics.filter(|topic| !topic.is_promoted()).map(|topic| topic.name).collect()
 }
 
 async fn describe(

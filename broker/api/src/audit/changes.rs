@@ -133,6 +133,9 @@ changes! {
     AlterOperationsRequest(q) if !q.validate_only => [CLUSTER.to_owned()],
     AlterOperationsResponse(r) => [r.error_code];
 
+    AlterLinksRequest(q) => [format!("Link:{}", q.name)],
+    AlterLinksResponse(r) => [r.error_code];
+
     WriteTxnMarkersRequest(q) => marked_topics(q),
     WriteTxnMarkersResponse(r) => r.markers.iter().flat_map(|marker| codes!(marker.topics, partitions));
 

@@ -70,12 +70,16 @@ fn check(cx: &Cx, topics: &[AddPartitionsToTxnTopic], may_write: impl Fn(&str) -
         // Markers go to the topic that has this name here, which must be the one that the leader writes to.
         let leaders_id = topic.unknown_tagged_fields.get(&TXN_TOPIC_ID_TAG);
         let is_recreated = leaders_id.zip(image.topic_id(&topic.name)).is_some_and(|(theirs, own)| theirs[..] != own.0);
+        let is_read_only = image.topic(&topic.name).is_some_and(|known| known.is_read_only());
 
         partitions.entry(topic.name.to_string()).or_default().extend(&topic.partitions);
         for index in &topic.partitions {
             let code = match image.partition(&topic.name, *index).filter(|_| !is_recreated) {
                 _ if !is_allowed => ErrorCode::TopicAuthorizationFailed,
                 None => ErrorCode::UnknownTopicOrPartition,
+                // The leader has seen a promotion that this broker has not applied yet.
+                Some(_) if is_read_only && leaders_id.is_some() => ErrorCode::UnknownTopicOrPartition,
+                Some(_) if is_read_only => ErrorCode::PolicyViolation,
                 Some(_) => ErrorCode::OperationNotAttempted,
             };
             codes.insert((topic.name.to_string(), *index), code);

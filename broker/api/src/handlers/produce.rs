@@ -234,6 +234,10 @@ impl Appender<'_> {
             if !batch.has_producer_id() {
                 return ErrorCode::InvalidProducerIdMapping.into();
             }
+            // Markers are not written to a copy, so no batch may be verified while the topic is one.
+            if partition.is_read_only() {
+                return State::Done(Outcome::failed(error_codes::append(&AppendError::ReadOnly)));
+            }
             if partition.is_leader() && !partition.log().has_open_txn(batch.producer_id(), batch.producer_epoch()) {
                 let guard = if api_version >= EPOCH_PER_TXN {
                     TxnGuard::EpochPerTxn

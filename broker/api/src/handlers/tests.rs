@@ -136,6 +136,10 @@ fn extension_api_errors_encode() {
     check(&AlterOperationsRequest::default(), alter_operations::refuse);
     check(&BackupRequest::default(), backup::refuse);
     check(&TieringCutRequest::default(), tiering_cut::refuse);
+    check(&DescribeLinksRequest::default(), describe_links::refuse);
+    check(&AlterLinksRequest::default(), alter_links::refuse);
+    check(&CheckLinkRequest::default(), check_link::refuse);
+    check(&ReadLinkRequest::default(), read_link::refuse);
     check(&LeaseTablesRequest::default(), lease_tables::refuse);
     check(&DescribeAwsConsumersRequest::default(), describe_aws_consumers::refuse);
     check(&DescribeLagRequest::default(), describe_lag::refuse);

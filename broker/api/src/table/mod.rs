@@ -238,6 +238,10 @@ rows! {
     DescribeLagRequest => describe_lag, 0..=0, Authenticated, Rule::Each(&[(Describe, Topic)]), LIGHT;
     DescribeTieringRequest => describe_tiering, 0..=0, Authenticated, Rule::Each(&[(Describe, Topic), (Describe, Cluster), (DescribeConfigs, Cluster)]), LIGHT;
     TieringCutRequest => tiering_cut, 0..=0, Authenticated, Rule::Cluster(Operation::ClusterAction), LIGHT;
+    DescribeLinksRequest => describe_links, 0..=0, Authenticated, Rule::Cluster(Operation::Describe), LIGHT;
+    AlterLinksRequest => alter_links, 0..=0, Authenticated, Rule::Cluster(Operation::Alter), LISTS;
+    CheckLinkRequest => check_link, 0..=0, Authenticated, Rule::Cluster(Operation::Alter), LISTS;
+    ReadLinkRequest => read_link, 0..=0, Authenticated, Rule::Each(&[(Alter, Cluster), (Read, Topic)]), LIGHT;
 }
 
 /// Strips the `Request` suffix.

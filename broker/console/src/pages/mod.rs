@@ -4,6 +4,7 @@ pub mod acls;
 pub mod broker;
 pub mod delivery;
 pub mod groups;
+pub mod links;
 pub mod operations;
 pub mod overview;
 pub mod plots;

@@ -10,6 +10,7 @@ use millrace_config::LiveConfig;
 use millrace_controller::ControllerLink;
 use millrace_groups::GroupCoordinator;
 use millrace_leases::LeaseCoordinator;
+use millrace_link::Links;
 use millrace_metadata::config::CompressionType;
 use millrace_metadata::{ApiError, Command, ErrorCode, Image, Reply};
 use millrace_net::ResponseMemory;
@@ -61,6 +62,8 @@ pub struct Broker {
     pub aws_consumers: Box<dyn AwsConsumers>,
     /// Set once the broker serves. It is weak, because the registry is a client of this broker.
     pub schema_ids: OnceLock<Weak<dyn SchemaIds>>,
+    /// As `schema_ids`.
+    pub links: OnceLock<Weak<Links>>,
     pub peers: Peers,
     pub producer_ids: ProducerIds,
     pub sessions: FetchSessions,
@@ -153,6 +156,12 @@ impl Broker {
         request: impl FnOnce(Arc<Connection>) -> F,
     ) -> Result<T, String> {
         self.peers.call(&self.config.current(), &self.tls, self.images.clone(), node, lane, request).await
+    }
+
+    /// # Errors
+    /// `BROKER_NOT_AVAILABLE` while the broker starts or stops.
+    pub fn links(&self) -> Result<Arc<Links>, ApiError> {
+        self.links.get().and_then(Weak::upgrade).ok_or_else(|| ErrorCode::BrokerNotAvailable.into())
     }
 
     /// The delivery settings of a share group.

@@ -111,7 +111,7 @@ fn append_error(error: &AppendError) -> LogError {
         AppendError::NotLeader => LogError::NotLeader,
         AppendError::NotEnoughReplicas { .. } => LogError::NotEnoughReplicas,
         AppendError::Log(Log::TooLarge { .. } | Log::LargerThanSegment { .. }) => LogError::TooLarge,
-        AppendError::Log(error) => LogError::Storage(error.to_string()),
+        AppendError::ReadOnly | AppendError::Log(_) => LogError::Storage(error.to_string()),
     }
 }
 

@@ -51,6 +51,7 @@ pub const LOGGERS: &[(&str, &[&str])] = &[
     ("millrace_broker::token_keys", &["millrace_core::security::jwks"]),
     ("millrace_controller", &[]),
     ("millrace_groups", &["millrace_coordinator"]),
+    ("millrace_link", &[]),
     ("millrace_log", &["millrace_core::log_cleaner", "millrace_records"]),
     ("millrace_metadata", &[]),
     ("millrace_registry", &["millrace_formats"]),

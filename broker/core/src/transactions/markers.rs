@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures::future::{BoxFuture, join_all};
+use futures::future::{BoxFuture, join_all, ready};
 use futures::{FutureExt, TryFutureExt};
 use millrace_log::AppendError as LogError;
 use millrace_metadata::ErrorCode;
@@ -87,6 +87,11 @@ fn append(
         return Ok(commit.boxed());
     }
 
+    // No transaction can add a copy's partition, so this one has added a deleted topic of the same name.
+    if expected.is_some() && partition.is_leader() && partition.is_read_only() {
+        return Ok(ready(Ok(())).boxed());
+    }
+
     let now_ms = broker.clock.now_ms();
     let cx = AppendCx {
         acks: -1,
@@ -102,6 +107,7 @@ fn append(
         checked.and_then(|batch| partition.append_as_leader(batch.guarded(guard), cx)).map_err(
             |error| match error {
                 AppendError::NotLeader => ErrorCode::NotLeaderOrFollower,
+                AppendError::ReadOnly => ErrorCode::PolicyViolation,
                 AppendError::NotEnoughReplicas { .. } => ErrorCode::NotEnoughReplicas,
                 AppendError::Log(LogError::InvalidProducerEpoch { .. }) => ErrorCode::InvalidProducerEpoch,
                 AppendError::Log(LogError::CoordinatorFenced { .. }) => ErrorCode::TransactionCoordinatorFenced,

@@ -4,6 +4,7 @@
 mod admin;
 mod change;
 mod consumer;
+mod copied;
 mod join;
 mod members;
 mod offsets;

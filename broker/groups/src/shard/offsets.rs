@@ -6,7 +6,7 @@ use std::sync::Arc;
 use millrace_coordinator::{Now, Records};
 use millrace_metadata::{ErrorCode, Image, TopicId};
 
-use super::{Entry, Group, Shard};
+use super::{Entry, Group, Shard, copied};
 use crate::classic::{ClassicGroup, State};
 use crate::config::MAX_STRING;
 use crate::effects::{Effects, Waiters};
@@ -102,6 +102,8 @@ impl<W: Waiters> Shard<W> {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             // The handler may have checked the topic just before its offsets were removed.
             let is_deleted = is_deleted(&self.images.borrow(), &topic.name, topic.id);
+            let is_copy = || self.images.borrow().topic(&topic.name).is_some_and(|topic| topic.is_read_only());
+            let is_copy = topic.partitions.iter().any(copied::is_from_link) && is_copy();
             for CommitPartition { index, offset, leader_epoch, metadata } in topic.partitions {
                 if is_deleted {
                     partitions.push((index, ErrorCode::UnknownTopicOrPartition));
@@ -113,6 +115,11 @@ impl<W: Waiters> Shard<W> {
                 }
 
                 partitions.push((index, ErrorCode::None));
+                let committed = || self.groups.get(group)?.offsets.get(&topic.name, index);
+                let Some(leader_epoch) = copied::stored_epoch(leader_epoch, offset, is_copy, committed) else {
+                    continue;
+                };
+
                 let value = OffsetValue {
                     offset,
                     leader_epoch,
@@ -296,8 +303,11 @@ impl<W: Waiters> Shard<W> {
     /// Removes expired offsets, then groups without members and offsets.
     pub fn expire(&mut self, now: Now, out: &mut Effects<W>) {
         let retention_ms = self.settings.offsets_retention_ms;
+        let image = self.images.borrow().clone();
         self.delete_where(&mut out.records, |entry, (topic, index), value| {
-            is_expired(&entry.group, topic, value, now.wall_ms, retention_ms) && !entry.pending.contains(topic, index)
+            is_expired(&entry.group, topic, value, now.wall_ms, retention_ms)
+                && !entry.pending.contains(topic, index)
+                && !copied::is_retained(&image, topic, now.wall_ms.saturating_sub(retention_ms))
         });
         self.producers.expire(now.wall_ms.saturating_sub(retention_ms));
 
@@ -397,7 +407,7 @@ fn fetched(index: i32, value: Option<&OffsetValue>) -> FetchedOffset {
         Some(value) => FetchedOffset {
             index,
             offset: value.offset,
-            leader_epoch: value.leader_epoch,
+            leader_epoch: copied::visible_epoch(value.leader_epoch),
             metadata: value.metadata.clone(),
         },
         None => FetchedOffset { index, offset: -1, leader_epoch: -1, metadata: String::new() },

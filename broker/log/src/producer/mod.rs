@@ -429,6 +429,11 @@ impl Producers {
         self.map.iter().map(|(id, producer)| (*id, &**producer))
     }
 
+    /// The producers with an open transaction, oldest first.
+    pub fn open_txns(&self) -> impl Iterator<Item = (i64, &Producer)> {
+        self.open.iter().filter_map(|(_, id)| Some((*id, self.get(*id)?)))
+    }
+
     /// First offset of the earliest open transaction.
     pub fn first_open_txn(&self) -> Option<i64> {
         self.open.first().map(|(first_offset, _)| *first_offset)

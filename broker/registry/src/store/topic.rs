@@ -37,6 +37,11 @@ fn rejected(why: String) -> ClusterError {
 pub fn check_writable(image: &Image, defaults: &BrokerDefaults) -> Result<(), ClusterError> {
     features::require(image, SCHEMA_REGISTRY, "Changes to the schema registry")?;
     let Some(topic) = image.topic(SCHEMAS) else { return Ok(()) };
+    if topic.is_read_only() {
+        return Err(rejected(
+            "a link copies it; change the source's registry, or run `millrace link promote`".to_owned(),
+        ));
+    }
     if topic.partitions.len() != 1 {
         return Err(rejected("it must have one partition; copy its records to such a topic of that name".to_owned()));
     }

@@ -14,6 +14,7 @@ use crate::high_watermark::LogObserver;
 use crate::manager::ReplicaManager;
 use crate::partition::Partition;
 use crate::pending_work::Seed;
+use crate::state::Writer;
 
 /// A replica that waits for the bucket.
 pub struct Rebuild {
@@ -32,6 +33,11 @@ pub struct RebuiltLog<'a> {
 }
 
 impl Rebuild {
+    /// Whether a link continues the log, so that the leader must not use an offset for a batch of its own.
+    pub fn is_copy(&self) -> bool {
+        matches!(self.partition.locked_state().writer, Writer::Link | Writer::Nobody)
+    }
+
     /// Creates an empty log for about `bytes` of batches.
     pub fn begin(&self, bytes: u64) -> Result<RebuiltLog<'_>, FollowError> {
         let partition = &self.partition;

@@ -62,6 +62,14 @@ impl Entry {
     /// # Errors
     /// A syntax error, or an unsupported module or option. No error quotes a value, which may be a password.
     pub fn read(text: &str) -> Result<Entry, String> {
+        Entry::read_allowing(text, &[])
+    }
+
+    /// As [`Entry::read`], for a caller that also honours the `allowed` options.
+    ///
+    /// # Errors
+    /// As [`Entry::read`].
+    pub fn read_allowing(text: &str, allowed: &[&str]) -> Result<Entry, String> {
         let mut tokens = tokens(text)?.into_iter();
         let Some(Token::Word(name)) = tokens.next() else {
             return Err("it does not begin with a login module".to_owned());
@@ -74,10 +82,10 @@ impl Entry {
         if tokens.next().is_some() {
             return Err("it has more than one login module".to_owned());
         }
-        entry.check().map(|()| entry)
+        entry.check(allowed).map(|()| entry)
     }
 
-    fn check(&self) -> Result<(), String> {
+    fn check(&self, allowed: &[&str]) -> Result<(), String> {
         let known = |key: &str| {
             let own = ["username", "password", "serviceName", "debug"].contains(&key);
             match self.module {
@@ -88,7 +96,7 @@ impl Entry {
             }
         };
 
-        match self.options.keys().find(|key| !known(key)) {
+        match self.options.keys().find(|key| !known(key) && !allowed.contains(&key.as_str())) {
             Some(key) => Err(format!("the option {key} is not available")),
             None => Ok(()),
         }
@@ -166,7 +174,10 @@ impl JaasFile {
                 later.options.extend(first.options);
                 later
             });
-        merged.iter().try_for_each(Entry::check).map_err(|reason| format!("JAAS section {name}: {reason}"))?;
+        merged
+            .iter()
+            .try_for_each(|entry| entry.check(&[]))
+            .map_err(|reason| format!("JAAS section {name}: {reason}"))?;
         Ok(merged)
     }
 }

@@ -8,6 +8,7 @@ mod distinguished_name;
 mod error;
 #[cfg(test)]
 mod impersonation_tests;
+mod inline;
 mod jks;
 mod keystore;
 mod node_identity;
@@ -24,6 +25,7 @@ pub use certificate_probe::CertificateProbe;
 pub use client::{anonymous_client_config, client_config};
 pub use context::{NodeAuth, PrincipalError, TlsContext};
 pub use error::TlsError;
+pub use inline::inline_settings;
 pub use node_identity::NodeCertError;
 pub use settings::{SETTINGS as TLS_SETTINGS, TlsSettings};
 

@@ -15,6 +15,7 @@ mod history;
 mod jmx_names;
 mod kinesis;
 mod lambda;
+mod links;
 mod network;
 mod partition_counts;
 mod partitions;

@@ -27,8 +27,8 @@ use super::series::Series;
 use super::tiering::TieredReplicas;
 use super::unread::UnreadCache;
 use super::{
-    aws_consumers, cleaner, clients, cloudwatch, consumer_lag, controller, firehose, groups, kinesis, lambda, network,
-    partitions, registry, replication, requests, security, share_groups, storage, topics, transactions,
+    aws_consumers, cleaner, clients, cloudwatch, consumer_lag, controller, firehose, groups, kinesis, lambda, links,
+    network, partitions, registry, replication, requests, security, share_groups, storage, topics, transactions,
 };
 
 const SECONDS: Series = Series::gauge("millrace_scrape_seconds", "Duration of the previous scrape.");
@@ -159,6 +159,7 @@ impl Scraper {
             if let Some(port) = registry {
                 registry::collect(&mut page, port);
             }
+            links::collect(&mut page, broker);
 
             // The most numerous series come last, so that the series limit cuts them first.
             topics::collect(&mut page, broker);

@@ -35,12 +35,13 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker) {
 fn oldest_in_partitions(broker: &Broker) -> Duration {
     let mut seen = broker.metrics.open_transactions.lock();
     let now = Instant::now();
-    let open =
-        broker.replicas.partitions().into_iter().filter(|partition| partition.is_leader()).filter_map(|partition| {
-            let key = partition.key();
-            let offset = partition.log().first_open_txn()?;
-            Some((key, seen.get(&key).copied().filter(|(known, _)| *known == offset).unwrap_or((offset, now))))
-        });
+    // A copy's transactions belong to its source.
+    let written = broker.replicas.partitions().into_iter().filter(|it| it.is_leader() && !it.is_read_only());
+    let open = written.filter_map(|partition| {
+        let key = partition.key();
+        let offset = partition.log().first_open_txn()?;
+        Some((key, seen.get(&key).copied().filter(|(known, _)| *known == offset).unwrap_or((offset, now))))
+    });
     *seen = open.collect();
     seen.values().map(|(_, since)| now - *since).max().unwrap_or_default()
 }

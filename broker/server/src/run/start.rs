@@ -28,6 +28,7 @@ use millrace_core::security::jwks::TokenKeys;
 use millrace_core::storage::Backups;
 use millrace_core::transactions::marker_sender;
 use millrace_core::{Broker, LeaderLease};
+use millrace_link::Links;
 use millrace_metadata::Image;
 use millrace_metadata::record::BrokerRegistration;
 use millrace_net::tls::TlsListeners;
@@ -303,6 +304,7 @@ async fn serve(
     let registry = registry.serve(&broker, &server);
     tasks.critical("replication", Replication::of(&broker).run());
     tasks.critical("registration-recorder", recorder.follow(base.controller.images()));
+    tasks.restarting("links", crate::links::open(&broker, &server), Links::run);
     tasks.critical("marker-sender", marker_sender::run(broker.clone(), marker_tasks));
     tasks.critical("token-keys", keys.refresh());
 
@@ -429,6 +431,7 @@ fn assemble(
         leases,
         aws_consumers: Box::new(StoredConsumers),
         schema_ids: Default::default(),
+        links: Default::default(),
         peers: Default::default(),
         sessions: FetchSessions::new(config.fetch_session_slots, rand::random()),
         clock: Clock,

@@ -4,6 +4,7 @@
 
 mod aws_cases;
 mod cases;
+mod link_cases;
 mod share_cases;
 mod tiering_cases;
 mod unauthorized;
@@ -250,6 +251,7 @@ async fn call_every_api(default: AclDefault) {
     let mut cases = share_cases::cases(broker.image().topic_id(cases::TOPIC).unwrap().0);
     cases.extend(aws_cases::cases());
     cases.extend(tiering_cases::cases());
+    cases.extend(link_cases::cases());
     cases.extend(self::cases());
     let (served, tested): (BTreeSet<i16>, BTreeSet<i16>) =
         (ROWS.iter().map(|row| row.key).collect(), cases.iter().map(|case| case.key).collect());

@@ -5,6 +5,10 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use millrace_schema::{Format, Reader, Value, structure};
 
+use super::links::{
+    AlterLinksRequest, AlterLinksResponse, CheckLinkRequest, CheckLinkResponse, DescribeLinksRequest,
+    DescribeLinksResponse, ReadLinkRequest, ReadLinkResponse,
+};
 use super::tiering::{DescribeTieringRequest, DescribeTieringResponse, TieringCutRequest, TieringCutResponse};
 use crate::declare::apis;
 
@@ -22,6 +26,10 @@ apis! {
     DescribeLag: DescribeLagRequest => DescribeLagResponse, FIRST_KEY + 7, 0..=0, 0;
     DescribeTiering: DescribeTieringRequest => DescribeTieringResponse, FIRST_KEY + 8, 0..=0, 0;
     TieringCut: TieringCutRequest => TieringCutResponse, FIRST_KEY + 9, 0..=0, 0;
+    DescribeLinks: DescribeLinksRequest => DescribeLinksResponse, FIRST_KEY + 10, 0..=0, 0;
+    AlterLinks: AlterLinksRequest => AlterLinksResponse, FIRST_KEY + 11, 0..=0, 0;
+    CheckLink: CheckLinkRequest => CheckLinkResponse, FIRST_KEY + 12, 0..=0, 0;
+    ReadLink: ReadLinkRequest => ReadLinkResponse, FIRST_KEY + 13, 0..=0, 0;
 }
 
 structure! {

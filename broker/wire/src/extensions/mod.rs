@@ -4,10 +4,12 @@
 //! Clients ignore unknown keys in ApiVersions. These keys are far from Kafka's, which end below 100, and from Confluent
 //! Server's, which start at 10000 and which its tools recognize.
 
+mod links;
 mod marker_attempt;
 mod message;
 mod tiering;
 
+pub use links::*;
 pub use marker_attempt::{MarkerAttempt, MarkerLeadership};
 pub use message::*;
 pub use tiering::*;

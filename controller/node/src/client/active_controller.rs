@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use millrace_metadata::command::ConfigOpKind;
+use millrace_metadata::link::LinkCommand;
 use millrace_metadata::{ApiError, Command, ErrorCode, Image, Reply};
 use millrace_rpc::pb::controller_client::ControllerClient;
 use millrace_rpc::{command_to_pb, error_from_pb, pb, reply_from_pb};
@@ -277,6 +278,8 @@ fn is_idempotent(command: &Command) -> bool {
         | Command::ReportLogs { .. }
         | Command::Tiering { .. }
         | Command::AssignReplicasToDirs { .. } => true,
+        // A retry of these would report a conflict with the first attempt.
+        Command::Link { command, .. } => !matches!(command, LinkCommand::Alter { .. } | LinkCommand::Delete { .. }),
         Command::DeleteTopics { .. }
         | Command::ElectLeaders { .. }
         | Command::AlterPartitionReassignments { .. }

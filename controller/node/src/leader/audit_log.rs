@@ -52,6 +52,11 @@ fn describe(before: &Image, record: &Record) -> Option<(&'static str, String)> {
         Record::RemoveScramUser { name, .. } => ("SCRAM credentials deleted", name.clone()),
         Record::Acl(rule) => ("ACLs added", format!("{} for {}", rule.name, rule.principal)),
         Record::RemoveAcl(rule) => ("ACLs removed", format!("{} for {}", rule.name, rule.principal)),
+        Record::Link(link) => ("links changed", link.name.clone()),
+        Record::RemoveLink { name } => ("links deleted", name.clone()),
+        Record::TopicCopy { topic, copy: Some(copy) } if !copy.is_read_only() => {
+            ("topics promoted", before.topic_name(topic)?.to_owned())
+        }
         _ => return None,
     })
 }

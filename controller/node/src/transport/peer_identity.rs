@@ -88,6 +88,7 @@ impl PeerIdentity {
             | Command::AlterClientQuotas { .. }
             | Command::DelegationToken(_)
             | Command::AlterDocuments { .. }
+            | Command::Link { .. }
             | Command::Configuration { .. }
             | Command::Operation { .. } => return Ok(()),
         };

@@ -18,6 +18,8 @@ import org.apache.flink.connector.kafka.sink.KafkaRecordSerializationSchema;
 import org.apache.flink.connector.kafka.sink.KafkaSink;
 import org.apache.flink.connector.kafka.sink.TransactionNamingStrategy;
 import org.apache.flink.connector.kafka.source.KafkaSource;
+import org.apache.flink.core.execution.JobClient;
+import org.apache.flink.core.execution.SavepointFormatType;
 import org.apache.flink.runtime.state.FunctionInitializationContext;
 import org.apache.flink.runtime.state.FunctionSnapshotContext;
 import org.apache.flink.streaming.api.checkpoint.CheckpointedFunction;
@@ -26,7 +28,8 @@ import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 
 /**
  * Writes each number of `input` to `output` with the count of its key, exactly once. Resumes from the latest checkpoint
- * in the working directory. Arguments: bootstrap servers, transaction naming strategy, and `run` or `halt`.
+ * in the working directory. Arguments: bootstrap servers, transaction naming strategy, and a mode: `run`, `halt`,
+ * `savepoint` (stop with a savepoint once the file `stop` exists) or `restore` (resume from that savepoint).
  */
 public final class Count {
     private static final int KEYS = 30;
@@ -43,6 +46,12 @@ public final class Count {
         settings.setString("jobmanager.bind-host", "127.0.0.1");
         settings.setString("taskmanager.bind-host", "127.0.0.1");
         latest(checkpoints).ifPresent(path -> settings.setString("execution.state-recovery.path", path.toString()));
+        Path savepoints = Path.of("savepoints").toAbsolutePath();
+        if (args[2].equals("restore")) {
+            try (Stream<Path> taken = Files.list(savepoints)) {
+                settings.setString("execution.state-recovery.path", taken.findFirst().orElseThrow().toString());
+            }
+        }
         StreamExecutionEnvironment flink = StreamExecutionEnvironment.createLocalEnvironment(2, settings);
 
         KafkaSource<String> source = KafkaSource.<String>builder()
@@ -70,7 +79,18 @@ public final class Count {
             .reduce((sum, next) -> Tuple2.of(next.f0, sum.f1 + 1));
         counts.map(new HaltBeforeCommit(args[2].equals("halt")));
         counts.sinkTo(sink);
-        flink.execute();
+        if (args[2].equals("savepoint")) {
+            stopOnRequest(flink.executeAsync(), savepoints);
+        } else {
+            flink.execute();
+        }
+    }
+
+    private static void stopOnRequest(JobClient job, Path savepoints) throws Exception {
+        while (!Files.exists(Path.of("stop"))) {
+            Thread.sleep(20);
+        }
+        job.stopWithSavepoint(false, savepoints.toUri().toString(), SavepointFormatType.CANONICAL).get();
     }
 
     private static Optional<Path> latest(Path checkpoints) throws IOException {

@@ -50,7 +50,7 @@ fn streams_is_exactly_once_on_three_nodes() -> Result<()> {
 }
 
 /// The output of `JoinAndWindow.java` for input `n`.
-fn joined_and_counted(n: usize) -> Vec<Record> {
+pub fn joined_and_counted(n: usize) -> Vec<Record> {
     let Some(earlier) = n.checked_sub(1_000) else { return Vec::new() };
     let pair = (format!("pair {earlier}"), format!("{earlier}+{n}"));
     let count = (format!("digit {} in window {}", n % 10, n / 1_000), (n % 1_000 / 10 + 1).to_string());

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use millrace_controller::encode_metadata;
 use millrace_metadata::config::{broker, hide_url_credentials, properties};
 use millrace_metadata::document::{Document, FIREHOSE_KEY_PREFIX, VIDEO_KEY_PREFIX};
+use millrace_metadata::link::{LinkState, StoredCredentials};
 use millrace_metadata::record::ConfigChange;
 use millrace_metadata::{Image, Record};
 use serde::Deserialize;
@@ -45,6 +46,15 @@ fn filter(mut record: Record, omitted: &mut BTreeSet<String>) -> Option<Record> 
         Record::DelegationToken(_) => "the delegation tokens".to_owned(),
         Record::Config(change) if change.value.as_deref().is_some_and(|value| is_secret(&change.key, value)) => {
             describe_setting(change)
+        }
+        Record::Link(link) if link.spec.credentials.is_plain_text() => {
+            // Without them the link would connect in plain text, so it waits for `link alter` and `link resume`.
+            link.spec.credentials = StoredCredentials::default();
+            if link.state == LinkState::Active {
+                link.state = LinkState::Paused;
+            }
+            omitted.insert(format!("the credentials of link {}", link.name));
+            return Some(record);
         }
         Record::Revision(new) => {
             let text = &mut new.revision.properties;

@@ -65,7 +65,7 @@ pub static TABLE: &[ConfigDef] = &[
     def("sasl.aws.msk.iam.keys.location", String, "", Check::Any,
         "JSON file with the access keys and permissions of clients that authenticate with AWS_MSK_IAM or call aws.listeners.").null(),
     def("secrets.keys.location", String, "", Check::Any,
-        "File with the master keys that encrypt the secrets of delivery streams, and the snapshots in remote storage. Defaults to aws.video.keys.location.").null(),
+        "File with the master keys that encrypt the secrets of delivery streams and links, and the snapshots in remote storage. Defaults to aws.video.keys.location.").null(),
     def("software.version", String, VERSION, Check::Any,
         "The release of Millrace that this node runs.").only(&[VERSION], "it reports the release and cannot be set").low(),
     shared("super.users", String, "", Check::Any,

@@ -1,5 +1,6 @@
 //! A doctor finding and its remedy.
 
+use millrace_wire::extensions::LinkFinding;
 use serde::Serialize;
 
 /// Ordered from most to least severe.
@@ -39,5 +40,12 @@ impl Finding {
         if self.command.take().is_some() {
             "Restore the controller quorum, and run `millrace doctor` again.".clone_into(&mut self.remedy);
         }
+    }
+}
+
+impl From<&LinkFinding> for Finding {
+    fn from(found: &LinkFinding) -> Finding {
+        let severity = if found.is_problem { Severity::Problem } else { Severity::Warning };
+        Finding::new(severity, &found.what, &found.remedy)
     }
 }

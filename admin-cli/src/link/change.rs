@@ -1,0 +1,167 @@
+//! `millrace link create`, `alter`, `pause`, `resume` and `delete`.
+
+use clap::Args;
+use millrace_wire::extensions::{AlterLinksRequest, LinkProperty, link_action};
+use serde::Serialize;
+
+use super::options::{LINKED, SettingOptions, SourceOptions};
+use super::requests::{alter, describe, describe_refreshed};
+use crate::command::{Cx, Example, Stage, Subcommand, example};
+use crate::error::Error;
+use crate::output::Summary;
+use crate::terminal::Confirmation;
+use crate::text::some;
+
+#[derive(Debug, Serialize)]
+pub struct Changed {
+    name: String,
+}
+
+fn changed(name: String, what: &str) -> Summary<Changed> {
+    Summary { line: format!("link {name} {what}"), value: Changed { name: name.clone() }, name }
+}
+
+fn request(action: i8, name: &str) -> AlterLinksRequest {
+    AlterLinksRequest { action, name: name.to_owned(), ..Default::default() }
+}
+
+/// Start to copy a cluster's topics and group offsets, and those that it gets later.
+#[derive(Debug, Args)]
+pub struct Create {
+    /// Name of the link
+    name: String,
+    #[command(flatten)]
+    source: SourceOptions,
+    #[command(flatten)]
+    settings: SettingOptions,
+}
+
+impl Subcommand for Create {
+    type Output = Summary<Changed>;
+    const EXAMPLES: &'static [Example] = &[
+        example("millrace link create old --source kafka-1:9092").on(Stage::Link),
+        example("millrace link create old --source kafka-1:9092 --topics 'orders.*' --throttle 50").on(Stage::Link),
+    ];
+
+    async fn run(self, cx: &mut Cx) -> Result<Summary<Changed>, Error> {
+        let connection = self.source.to_wire()?;
+        let settings = self.settings.to_wire();
+        let client = cx.cluster().await?.clone();
+        alter(&client, &AlterLinksRequest { connection, settings, ..request(link_action::CREATE, &self.name) }).await?;
+
+        let next = format!("`millrace link status {}` shows the progress", self.name);
+        let Ok(link) = describe_refreshed(&client, &self.name).await else {
+            return Ok(changed(self.name, &format!("created; {next}")));
+        };
+        for finding in &link.findings {
+            cx.warn(&Error::failed(&finding.what, &finding.remedy));
+        }
+        Ok(changed(self.name, &format!("created, and copies {} topic(s); {next}", link.topics.len())))
+    }
+}
+
+/// Change a link's settings, or its source's address and credentials.
+///
+/// --source and --source-config replace the address and all security settings together. Topics that are copied already
+/// stay in the link until they are promoted or deleted.
+#[derive(Debug, Args)]
+pub struct Alter {
+    /// Name of the link
+    name: String,
+    #[command(flatten)]
+    source: SourceOptions,
+    #[command(flatten)]
+    settings: SettingOptions,
+    /// A setting to return to its default; repeatable
+    #[arg(long, value_name = "KEY")]
+    unset: Vec<String>,
+}
+
+impl Subcommand for Alter {
+    type Output = Summary<Changed>;
+    const EXAMPLES: &'static [Example] =
+        &[example("millrace link alter old --throttle 200").given(LINKED).on(Stage::Link)];
+
+    async fn run(self, cx: &mut Cx) -> Result<Summary<Changed>, Error> {
+        let connection = if self.source.is_given() { self.source.to_wire()? } else { Vec::new() };
+        let mut settings = self.settings.to_wire();
+        settings.extend(self.unset.into_iter().map(|key| LinkProperty { key, value: None }));
+        if connection.is_empty() && settings.is_empty() {
+            return Err(Error::usage("nothing to change", "`millrace link alter --help` lists the settings."));
+        }
+
+        let request = AlterLinksRequest { connection, settings, ..request(link_action::ALTER, &self.name) };
+        alter(cx.cluster().await?, &request).await?;
+        Ok(changed(self.name, "changed"))
+    }
+}
+
+/// Stop all requests to the source. The copies stay readable and read-only.
+#[derive(Debug, Args)]
+pub struct Pause {
+    /// Name of the link
+    name: String,
+}
+
+impl Subcommand for Pause {
+    type Output = Summary<Changed>;
+    const EXAMPLES: &'static [Example] = &[example("millrace link pause old").given(LINKED).on(Stage::Link)];
+
+    async fn run(self, cx: &mut Cx) -> Result<Summary<Changed>, Error> {
+        alter(cx.cluster().await?, &request(link_action::PAUSE, &self.name)).await?;
+        Ok(changed(self.name, "is paused"))
+    }
+}
+
+/// Continue a paused link, and let its failed copies compare with the source again.
+#[derive(Debug, Args)]
+pub struct Resume {
+    /// Name of the link
+    name: String,
+}
+
+impl Subcommand for Resume {
+    type Output = Summary<Changed>;
+    const EXAMPLES: &'static [Example] = &[example("millrace link resume old").given(LINKED).on(Stage::Link)];
+
+    async fn run(self, cx: &mut Cx) -> Result<Summary<Changed>, Error> {
+        alter(cx.cluster().await?, &request(link_action::RESUME, &self.name)).await?;
+        Ok(changed(self.name, "is resumed"))
+    }
+}
+
+/// Delete a link and its credentials. Promoted topics, group offsets, ACLs and quotas stay.
+#[derive(Debug, Args)]
+pub struct Delete {
+    /// Name of the link
+    name: String,
+    /// Also delete the topics that are not promoted. Without it, the link must have none
+    #[arg(long)]
+    delete_copies: bool,
+    #[command(flatten)]
+    confirmation: Confirmation,
+}
+
+impl Subcommand for Delete {
+    type Output = Summary<Changed>;
+    const EXAMPLES: &'static [Example] =
+        &[example("millrace link delete old --delete-copies --yes").given(LINKED).on(Stage::Link)];
+
+    async fn run(self, cx: &mut Cx) -> Result<Summary<Changed>, Error> {
+        let client = cx.cluster().await?;
+        if self.delete_copies {
+            let link = describe(client, &self.name).await?;
+            let copies: Vec<String> =
+                link.topics.into_iter().filter(|it| !it.is_promoted()).map(|it| it.name).collect();
+            if !copies.is_empty() {
+                let count = copies.len();
+                self.confirmation
+                    .ask(&format!("This deletes {count} copied topic(s) on this cluster: {}.", some(copies)))?;
+            }
+        }
+
+        alter(client, &AlterLinksRequest { is_forced: self.delete_copies, ..request(link_action::DELETE, &self.name) })
+            .await?;
+        Ok(changed(self.name, "deleted"))
+    }
+}

@@ -1,0 +1,210 @@
+//! Compares the records of a partition and its copy, in offset order.
+//!
+//! Either side may lack a record of a compacted topic, if it has a later one with that key, or if the record was
+//! aborted, deleted by a tombstone, or is a transaction marker.
+
+use std::collections::HashMap;
+use std::hash::{BuildHasher, RandomState};
+
+use millrace_records::OwnedRecord;
+
+/// The differences that are described. The others are only counted.
+const MAX_EXAMPLES: usize = 5;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Side {
+    Source,
+    Copy,
+}
+
+impl Side {
+    fn other(self) -> Side {
+        if self == Side::Source { Side::Copy } else { Side::Source }
+    }
+}
+
+/// A record with what its batch says about it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Entry {
+    pub record: OwnedRecord,
+    pub kind: Kind,
+}
+
+/// Producer ids are those of the source.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    Plain,
+    Transactional { producer_id: i64 },
+    Marker { producer_id: i64, is_commit: bool },
+}
+
+#[derive(Debug, Default)]
+pub struct Outcome {
+    /// Records that both sides have, and that are equal.
+    pub equal: u64,
+    pub differences: u64,
+    /// The first of them: an offset and what is wrong there.
+    pub examples: Vec<(i64, &'static str)>,
+}
+
+impl Outcome {
+    pub fn add(&mut self, offset: i64, what: &'static str) {
+        self.differences += 1;
+        self.examples.push((offset, what));
+        self.examples.sort_unstable();
+        self.examples.truncate(MAX_EXAMPLES);
+    }
+
+    fn add_missing(&mut self, offset: i64, present: Side) {
+        self.add(
+            offset,
+            if present == Side::Source { "the copy lacks the record" } else { "the source lacks the record" },
+        );
+    }
+}
+
+pub struct Comparison {
+    is_compacted: bool,
+    hasher: RandomState,
+    /// By the side that has it and its key's hash: the last record that the other side lacks without a reason so far.
+    unexplained: HashMap<(Side, u64), i64>,
+    /// By side and producer: such records of a transaction whose outcome is not known yet.
+    undecided: HashMap<(Side, i64), HashMap<u64, i64>>,
+    outcome: Outcome,
+}
+
+impl Comparison {
+    pub fn new(is_compacted: bool) -> Comparison {
+        Comparison {
+            is_compacted,
+            hasher: RandomState::new(),
+            unexplained: HashMap::new(),
+            undecided: HashMap::new(),
+            outcome: Outcome::default(),
+        }
+    }
+
+    /// Both have the same offset.
+    pub fn both(&mut self, source: &Entry, copy: &Entry) {
+        if source == copy {
+            self.outcome.equal += 1;
+        } else {
+            self.outcome.add(source.record.offset, "the records differ");
+        }
+
+        self.observe(Side::Source, source);
+        self.observe(Side::Copy, copy);
+    }
+
+    /// The other side has no record at this offset.
+    pub fn only(&mut self, side: Side, entry: &Entry) {
+        let offset = entry.record.offset;
+        if !self.is_compacted {
+            return self.outcome.add_missing(offset, side);
+        }
+
+        self.observe(side, entry);
+        // A cleaner removes a record without a key.
+        let Some(key) = entry.record.key.as_ref().map(|key| self.hasher.hash_one(key)) else { return };
+        match entry.kind {
+            Kind::Marker { .. } => {}
+            _ if entry.record.value.is_none() => self.forget(side, key),
+            Kind::Plain => _ = self.unexplained.insert((side, key), offset),
+            Kind::Transactional { producer_id } => {
+                self.undecided.entry((side, producer_id)).or_default().insert(key, offset);
+            }
+        }
+    }
+
+    /// Takes a record that is beyond the compared offsets, because it may explain an earlier one.
+    pub fn observe(&mut self, side: Side, entry: &Entry) {
+        if !self.has_open_questions() {
+            return;
+        }
+
+        match (entry.kind, &entry.record.key) {
+            (Kind::Marker { producer_id, is_commit }, _) => {
+                let records = self.undecided.remove(&(side, producer_id)).filter(|_| is_commit).unwrap_or_default();
+                self.unexplained.extend(records.into_iter().map(|(key, offset)| ((side, key), offset)));
+            }
+            (_, Some(key)) => self.forget(side.other(), self.hasher.hash_one(key)),
+            (_, None) => {}
+        }
+    }
+
+    fn forget(&mut self, side: Side, key: u64) {
+        self.unexplained.remove(&(side, key));
+        for (_, records) in self.undecided.iter_mut().filter(|((of, _), _)| *of == side) {
+            records.remove(&key);
+        }
+    }
+
+    pub fn has_open_questions(&self) -> bool {
+        !self.unexplained.is_empty() || !self.undecided.is_empty()
+    }
+
+    /// Records below `start` have been deleted meanwhile, and do not count.
+    pub fn finish(mut self, start: i64) -> Outcome {
+        for ((side, _), offset) in self.unexplained.into_iter().filter(|(_, offset)| *offset >= start) {
+            self.outcome.add_missing(offset, side);
+        }
+        self.outcome
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn entry(offset: i64, key: &'static str, value: Option<&'static str>, kind: Kind) -> Entry {
+        let record = OwnedRecord { offset, key: Some(key.into()), value: value.map(Into::into), ..Default::default() };
+        Entry { record, kind }
+    }
+
+    fn put(offset: i64, key: &'static str) -> Entry {
+        entry(offset, key, Some("v"), Kind::Plain)
+    }
+
+    #[test]
+    fn only_compaction_explains_a_missing_record() {
+        for (is_compacted, expected) in [(true, vec![]), (false, vec![(0, "the source lacks the record")])] {
+            let mut comparison = Comparison::new(is_compacted);
+            comparison.only(Side::Copy, &put(0, "a"));
+            comparison.both(&put(1, "a"), &put(1, "a"));
+
+            assert_eq!(comparison.finish(0).examples, expected);
+        }
+    }
+
+    #[test]
+    fn a_value_whose_tombstone_the_copy_has_missed_is_a_difference() {
+        let mut comparison = Comparison::new(true);
+        comparison.only(Side::Copy, &put(0, "missed"));
+        comparison.only(Side::Copy, &put(1, "deleted"));
+        comparison.only(Side::Copy, &entry(2, "deleted", None, Kind::Plain));
+
+        assert_eq!(comparison.finish(0).examples, [(0, "the source lacks the record")]);
+    }
+
+    #[test]
+    fn a_cleaner_may_remove_an_aborted_record_but_no_committed_one() {
+        let mut comparison = Comparison::new(true);
+        for (offset, is_commit) in [(0, false), (2, true)] {
+            let key = if is_commit { "committed" } else { "aborted" };
+            comparison.only(Side::Source, &entry(offset, key, Some("v"), Kind::Transactional { producer_id: 7 }));
+            comparison.only(Side::Source, &entry(offset + 1, "", Some(""), Kind::Marker { producer_id: 7, is_commit }));
+        }
+
+        assert_eq!(comparison.finish(0).examples, [(2, "the copy lacks the record")]);
+    }
+
+    #[test]
+    fn records_at_one_offset_must_be_equal() {
+        let mut comparison = Comparison::new(true);
+        comparison.both(&put(0, "a"), &put(0, "a"));
+        comparison.both(&put(1, "a"), &entry(1, "a", Some("w"), Kind::Plain));
+        let outcome = comparison.finish(0);
+
+        assert_eq!((outcome.equal, outcome.examples), (1, vec![(1, "the records differ")]));
+    }
+}

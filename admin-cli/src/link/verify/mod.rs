@@ -1,0 +1,224 @@
+//! `millrace link verify`.
+
+mod compare;
+mod cursor;
+
+use clap::Args;
+use millrace_admin::links::{LinkedPartition, LinkedTopic};
+use millrace_metadata::config::list_items;
+use serde::Serialize;
+
+use self::compare::{Comparison, Outcome, Side};
+use self::cursor::{Cursor, Target};
+use super::options::{LINKED, TopicFilter};
+use super::requests::{describe_refreshed, patient_broker};
+use crate::command::{Cx, Example, Stage, Subcommand, example};
+use crate::error::Error;
+use crate::output::{Cell, Columns, Page, Progress, Render, Row};
+
+/// Compare the copied records with the source's: offsets, timestamps, keys, values, headers and transactions.
+///
+/// It reads both sides in full, the source through a broker with the link's credentials. Records that are not copied
+/// yet are counted, and are a difference only in a promoted topic. The exit code is 6 if there is a difference.
+#[derive(Debug, Args)]
+pub struct Verify {
+    /// Name of the link
+    name: String,
+    #[command(flatten)]
+    filter: TopicFilter,
+}
+
+#[derive(Debug, Serialize)]
+pub struct Verified {
+    link: String,
+    /// True if every partition was read, and none has a difference.
+    equal: bool,
+    partitions: Vec<VerifiedPartition>,
+}
+
+#[derive(Debug, Serialize)]
+struct VerifiedPartition {
+    topic: String,
+    partition: i32,
+    /// The compared offsets.
+    start_offset: i64,
+    end_offset: i64,
+    /// The records and transaction markers that are equal on both sides.
+    records: u64,
+    /// The source's offsets from `end_offset` on.
+    not_copied: i64,
+    differences: u64,
+    /// The first five of them.
+    examples: Vec<Difference>,
+}
+
+#[derive(Debug, Serialize)]
+struct Difference {
+    offset: i64,
+    what: &'static str,
+}
+
+impl Row for VerifiedPartition {
+    fn columns(columns: &mut Columns<VerifiedPartition>) {
+        columns.text("PARTITION", |row| format!("{}-{}", row.topic, row.partition));
+        columns.number("FROM", |row| row.start_offset);
+        columns.number("TO", |row| row.end_offset);
+        columns.number("EQUAL", |row| row.records);
+        columns.number("NOT COPIED", |row| row.not_copied);
+        columns.number("DIFFERENCES", |row| row.differences);
+        columns.text("FIRST", |row| {
+            row.examples.first().map(|it| Cell::bad(format!("offset {}: {}", it.offset, it.what)))
+        });
+    }
+}
+
+impl Render for Verified {
+    fn page(&self, page: &mut Page) {
+        page.rows(&self.partitions);
+        page.gap();
+
+        let records: u64 = self.partitions.iter().map(|partition| partition.records).sum();
+        let differences: u64 = self.partitions.iter().map(|partition| partition.differences).sum();
+        let result = match differences {
+            0 if self.equal => Cell::good(format!("{records} record(s) are equal")),
+            0 => Cell::bad("some partitions could not be compared"),
+            _ => Cell::bad(format!("{differences} difference(s)")),
+        };
+        page.fields([("result", result)]);
+    }
+
+    fn names(&self) -> Vec<String> {
+        self.partitions.iter().map(Row::name).collect()
+    }
+}
+
+impl Subcommand for Verify {
+    type Output = Verified;
+    const EXAMPLES: &'static [Example] = &[example("millrace link verify old").given(LINKED).on(Stage::Link)];
+
+    async fn run(self, cx: &mut Cx) -> Result<Verified, Error> {
+        let client = &cx.cluster().await?.clone();
+        let link = describe_refreshed(client, &self.name).await?;
+        self.filter.check(&link)?;
+
+        let topics = self.filter.select(&link);
+        let names: Vec<String> = topics.iter().map(|topic| topic.name.clone()).collect();
+        let policies = client.topic_config(&names, "cleanup.policy").await?;
+        let broker = &patient_broker(client).await?;
+
+        let count: usize = topics.iter().map(|topic| topic.partition_count as usize).sum();
+        let mut progress = Progress::items(count as u64, "partitions");
+        let mut partitions = Vec::new();
+
+        for topic in topics {
+            client.metadata(Some(std::slice::from_ref(&topic.name))).await?;
+            let is_compacted = policies.get(&topic.name).is_some_and(|policy| list_items(policy).contains(&"compact"));
+            if !topic.has_all_partitions() {
+                let what = format!("some partitions of {} have no leader", topic.name);
+                cx.report_error(&Error::failed(what, "Run `millrace doctor` to find the cause."));
+            }
+
+            for partition in &topic.partitions {
+                let target = Target { client, broker, topic: &topic.name, partition: partition.partition };
+                match verify(target, topic, partition, is_compacted).await {
+                    Ok(verified) => partitions.push(verified),
+                    Err(error) => {
+                        let what = format!("{}-{}: {}", topic.name, partition.partition, error.what());
+                        cx.report_error(&Error::failed(what, error.remedy()));
+                    }
+                }
+                progress.at(partitions.len() as u64);
+            }
+        }
+
+        let equal = partitions.len() == count && partitions.iter().all(|partition| partition.differences == 0);
+        if !equal {
+            cx.mark_unhealthy();
+        }
+        Ok(Verified { link: self.name, equal, partitions })
+    }
+}
+
+async fn verify(
+    target: Target<'_>,
+    topic: &LinkedTopic,
+    partition: &LinkedPartition,
+    is_compacted: bool,
+) -> Result<VerifiedPartition, Error> {
+    // The copy first, so that the source cannot seem to end before it or to start after it.
+    let mut copy = Cursor::open(target, Side::Copy).await?;
+    let mut source = Cursor::open(target, Side::Source).await?;
+    let copied_end = if topic.is_promoted() { partition.end_offset } else { copy.end };
+    let copy_start = copy.start;
+    let source_start = source.start;
+    let source_end = source.end;
+
+    let end = copied_end.min(source_end);
+    let mut outcome = compare(&mut source, &mut copy, end, is_compacted).await?;
+    if source_end < copied_end {
+        outcome.add(source_end, "the source ends before the copy");
+    }
+    if topic.is_promoted() && source_end > copied_end {
+        outcome.add(copied_end, "the source has further records");
+    }
+    if !topic.is_promoted() && copy_start > source_start {
+        outcome.add(source_start, "the copy starts after the source");
+    }
+
+    Ok(VerifiedPartition {
+        topic: topic.name.clone(),
+        partition: partition.partition,
+        start_offset: copy_start.max(source_start).min(end),
+        end_offset: end,
+        records: outcome.equal,
+        not_copied: source_end - end.max(source_start).min(source_end),
+        differences: outcome.differences,
+        examples: outcome.examples.into_iter().map(|(offset, what)| Difference { offset, what }).collect(),
+    })
+}
+
+async fn compare<'a>(
+    source: &mut Cursor<'a>,
+    copy: &mut Cursor<'a>,
+    end: i64,
+    is_compacted: bool,
+) -> Result<Outcome, Error> {
+    let mut comparison = Comparison::new(is_compacted);
+
+    loop {
+        // Retention on either side can move the start during the comparison.
+        let start = source.start.max(copy.start);
+        let theirs = source.peek(start).await?.map_or(end, |entry| entry.record.offset);
+        let ours = copy.peek(start).await?.map_or(end, |entry| entry.record.offset);
+        if source.start.max(copy.start) != start {
+            continue;
+        }
+        if theirs.min(ours) >= end {
+            break;
+        }
+
+        let offset = theirs.min(ours);
+        match (source.pop_at(offset), copy.pop_at(offset)) {
+            (Some(theirs), Some(ours)) => comparison.both(&theirs, &ours),
+            (Some(theirs), None) => comparison.only(Side::Source, &theirs),
+            (None, Some(ours)) => comparison.only(Side::Copy, &ours),
+            (None, None) => {}
+        }
+    }
+
+    let start = source.start.max(copy.start);
+    for (side, cursor) in [(Side::Source, source), (Side::Copy, copy)] {
+        if comparison.has_open_questions() {
+            // A cleaner may have used records that have arrived during the comparison.
+            cursor.extend().await?;
+        }
+        while comparison.has_open_questions()
+            && let Some(offset) = cursor.peek(end).await?.map(|entry| entry.record.offset)
+            && let Some(entry) = cursor.pop_at(offset)
+        {
+            comparison.observe(side, &entry);
+        }
+    }
+
+    Ok(comparison.finish(start))
+}

@@ -1,0 +1,9 @@
+//! The status of links, merged from what each broker reports, and what is wrong with them.
+
+mod findings;
+mod report;
+mod status;
+
+pub use findings::findings;
+pub use report::LinkReport;
+pub use status::{AbortedTransaction, Link, LinkedPartition, LinkedTopic};

@@ -1,0 +1,222 @@
+//! Fetches the partitions that one broker of the source leads, with one request in flight.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use millrace_client::{BrokerClient, Connection, Error};
+use millrace_metadata::ErrorCode;
+use millrace_replica::copy::{CopyFailure, Need, SourceData, SourcePosition, TombstoneWindow};
+use millrace_tasks::{Backoff, blocking};
+use tokio::sync::{Notify, watch};
+use tokio::time::sleep;
+
+use super::session::Session;
+use super::slot::Slot;
+use super::throttle::Throttle;
+use crate::context::Context;
+use crate::source::fetch::{self, FetchedPartition, SourcePartition, TopicKey};
+
+const MIN_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_secs(2);
+/// How long the source may wait for records, and how long while a partition has other work due.
+const IDLE_WAIT_MS: i32 = 500;
+const BUSY_WAIT_MS: i32 = 50;
+
+#[derive(Clone)]
+pub(super) struct Assigned {
+    pub slot: Arc<Slot>,
+    pub source: SourcePartition,
+}
+
+impl PartialEq for Assigned {
+    fn eq(&self, other: &Assigned) -> bool {
+        Arc::ptr_eq(&self.slot, &other.slot) && self.source == other.source
+    }
+}
+
+/// Grouped by topic.
+pub(super) type Assignment = Arc<[Assigned]>;
+
+/// What a response has for a partition that was fetched at a position.
+type Outcome = Option<(SourcePosition, Result<SourceData, ErrorCode>)>;
+
+pub(super) struct Fetcher {
+    cx: Arc<Context>,
+    broker: BrokerClient,
+    throttle: Arc<Throttle>,
+    stale: Arc<Notify>,
+    assignment: Assignment,
+    session: Session,
+    /// The position of each partition in `assignment`, under both its topic's name and id.
+    positions: HashMap<(TopicKey, i32), usize>,
+}
+
+impl Fetcher {
+    pub fn new(cx: Arc<Context>, broker: BrokerClient, throttle: Arc<Throttle>, stale: Arc<Notify>) -> Fetcher {
+        let assignment = Assignment::default();
+        Fetcher { cx, broker, throttle, stale, assignment, session: Session::default(), positions: HashMap::new() }
+    }
+
+    pub async fn run(mut self, mut assignments: watch::Receiver<Assignment>) {
+        let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
+        let mut is_failing = false;
+
+        while let Ok(has_changed) = assignments.has_changed() {
+            if has_changed {
+                self.assign(assignments.borrow_and_update().clone());
+            }
+
+            let Err(error) = self.round().await else {
+                backoff.reset();
+                is_failing = false;
+                continue;
+            };
+
+            self.session = Session::default();
+            if !matches!(error.code(), Some(ErrorCode::FetchSessionIdNotFound | ErrorCode::InvalidFetchSessionEpoch)) {
+                if !std::mem::replace(&mut is_failing, true) {
+                    tracing::warn!(link = self.cx.link.name, %error, "failed to fetch from the source; retrying");
+                }
+                for assigned in self.assignment.iter() {
+                    assigned.slot.on_connection_error(&error);
+                }
+                self.stale.notify_one();
+            }
+            sleep(backoff.next_delay()).await;
+        }
+    }
+
+    fn assign(&mut self, assignment: Assignment) {
+        self.positions.clear();
+        for (at, Assigned { source, .. }) in assignment.iter().enumerate() {
+            self.positions.insert((TopicKey::Name(source.topic.clone()), source.index), at);
+            self.positions.insert((TopicKey::Id(source.topic_id), source.index), at);
+        }
+
+        self.assignment = assignment;
+        self.session.reset();
+    }
+
+    async fn round(&mut self) -> Result<(), Error> {
+        let assignment = self.assignment.clone();
+        let waits: Vec<_> = assignment.iter().filter_map(|assigned| assigned.slot.commit_wait()).collect();
+        join_all(waits).await;
+
+        let connection = self.broker.connection().await?;
+        self.locate(&connection).await?;
+
+        let mut wanted = Vec::with_capacity(assignment.len());
+        for Assigned { slot, source } in assignment.iter() {
+            if let Some(Need::Tail(offset)) = slot.need() {
+                slot.read_tail(offset).await;
+            }
+            wanted.push((source, if let Some(Need::Fetch(position)) = slot.need() { Some(position) } else { None }));
+        }
+        if wanted.iter().all(|(_, position)| position.is_none()) {
+            sleep(MIN_BACKOFF).await;
+            return Ok(());
+        }
+
+        let is_busy = wanted.iter().any(|(_, position)| position.is_none())
+            || assignment.iter().any(|assigned| assigned.slot.is_behind_start());
+        let request = self
+            .session
+            .request(&wanted, self.throttle.partition_bytes())
+            .with_max_bytes(self.throttle.response_bytes)
+            .with_max_wait_ms(if is_busy { BUSY_WAIT_MS } else { IDLE_WAIT_MS });
+        let version = fetch::version(&connection, assignment.iter().all(|it| !it.source.topic_id.is_zero()))?;
+
+        let requested_ms = self.cx.host.now_ms();
+        let fetched = fetch::send(&connection, version, &request).await?;
+        if fetched.throttle_ms > 0 && fetched.partitions.is_empty() {
+            // The source's quota has emptied the response, which says nothing about the partitions.
+            self.session.reset();
+        } else {
+            self.session.on_response(fetched.session_id);
+            let unchanged = wanted.iter().map(|(_, position)| Some(((*position)?, Ok(SourceData::Unchanged))));
+            self.apply(unchanged.collect(), fetched.partitions, requested_ms).await;
+        }
+
+        if fetched.throttle_ms > 0 {
+            sleep(Duration::from_millis(fetched.throttle_ms.unsigned_abs().into())).await;
+        }
+        self.throttle.pay(fetched.bytes).await;
+        Ok(())
+    }
+
+    /// Supplies the source's log start offset to the partitions that need it.
+    async fn locate(&self, connection: &Connection) -> Result<(), Error> {
+        let waiting: Vec<&Assigned> = self.assignment.iter().filter(|it| it.slot.need() == Some(Need::Start)).collect();
+        if waiting.is_empty() {
+            return Ok(());
+        }
+
+        let partitions: Vec<&SourcePartition> = waiting.iter().map(|assigned| &assigned.source).collect();
+        let starts = fetch::log_starts(connection, &partitions).await?;
+        if starts.iter().any(Result::is_err) {
+            self.stale.notify_one();
+        }
+
+        for (assigned, start) in waiting.into_iter().zip(starts) {
+            if let Err(failure) = assigned.slot.on_start(start) {
+                self.fail(&assigned.slot, &failure).await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn apply(&self, mut outcomes: Vec<Outcome>, partitions: Vec<FetchedPartition>, requested_ms: i64) {
+        for FetchedPartition { topic, index, data } in partitions {
+            if data.is_err() {
+                self.stale.notify_one();
+            }
+            if let Some((_, outcome)) = self.positions.get(&(topic, index)).and_then(|at| outcomes[*at].as_mut()) {
+                *outcome = data;
+            }
+        }
+
+        let cx = self.cx.clone();
+        let assignment = self.assignment.clone();
+        for (slot, failure) in blocking(move || append(&cx, &assignment, outcomes, requested_ms)).await {
+            self.fail(&slot, &failure).await;
+        }
+    }
+
+    async fn fail(&self, slot: &Slot, failure: &CopyFailure) {
+        let reason = format!("partition {}: {failure}", slot.partition.index());
+        self.cx.fail(slot.partition.topic(), slot.copy, reason).await;
+    }
+}
+
+/// May block on disk.
+fn append(
+    cx: &Context,
+    assignment: &[Assigned],
+    outcomes: Vec<Outcome>,
+    requested_ms: i64,
+) -> Vec<(Arc<Slot>, CopyFailure)> {
+    let image = cx.host.image();
+    let now_ms = cx.host.now_ms();
+    // A new log start offset would make a backup repeat its snapshots.
+    let follows_start = !cx.host.replicas().is_paused_for_backup();
+
+    let mut failures = Vec::new();
+    for (Assigned { slot, .. }, outcome) in assignment.iter().zip(outcomes) {
+        let copy = image.topic_by_id(&slot.copy.topic).and_then(|topic| topic.copy.as_ref());
+        let Some(copy) = copy.filter(|copy| copy.version == slot.copy.version) else { continue };
+        let retention_ms = copy.tombstone_retention_ms;
+        let window = TombstoneWindow { caught_up_ms: copy.caught_up_ms, retention_ms, requested_ms, now_ms };
+
+        match outcome {
+            None => {}
+            Some((_, Err(code))) => slot.on_source_error(code),
+            Some((position, Ok(data))) => {
+                let failure = slot.on_fetch(position, data, window, follows_start).err();
+                failures.extend(failure.map(|failure| (slot.clone(), failure)));
+            }
+        }
+    }
+    failures
+}

@@ -1,0 +1,216 @@
+//! One copied partition in one leader epoch: its [`Copier`], and when it may be fetched.
+
+use std::fmt::Display;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use millrace_metadata::ErrorCode;
+use millrace_metadata::link::CopyRef;
+use millrace_replica::copy::{Copier, CopyError, CopyFailure, Need, SourceData, SourcePosition, TombstoneWindow};
+use millrace_replica::{FetchSpec, Isolation, Partition, ReadError, Reader};
+use millrace_tasks::Backoff;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use crate::context::Context;
+
+const MIN_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_secs(2);
+/// How long the other partitions of a fetcher wait for one whose replicas are slow.
+const COMMIT_WAIT: Duration = Duration::from_millis(250);
+
+pub(super) struct Slot {
+    cx: Arc<Context>,
+    pub partition: Arc<Partition>,
+    leader_epoch: i32,
+    pub copy: CopyRef,
+    state: Mutex<State>,
+}
+
+struct State {
+    copier: Copier,
+    source_epoch: i32,
+    /// The log end offset before the last append. The next fetch waits until that is committed, which bounds memory.
+    previous_end: i64,
+    /// That has taken too long, so the fetcher no longer waits for it.
+    is_stalled: bool,
+    retry_at: Instant,
+    backoff: Backoff,
+}
+
+impl Slot {
+    pub fn new(cx: Arc<Context>, partition: Arc<Partition>, leader_epoch: i32, copy: CopyRef) -> Slot {
+        let state = State {
+            copier: Copier::new(partition.clone(), leader_epoch),
+            source_epoch: -1,
+            previous_end: 0,
+            is_stalled: false,
+            retry_at: Instant::now(),
+            backoff: Backoff::new(MIN_BACKOFF, MAX_BACKOFF),
+        };
+        Slot { cx, partition, leader_epoch, copy, state: Mutex::new(state) }
+    }
+
+    pub fn is_for(&self, partition: &Arc<Partition>, leader_epoch: i32, copy: CopyRef) -> bool {
+        Arc::ptr_eq(&self.partition, partition) && self.leader_epoch == leader_epoch && self.copy == copy
+    }
+
+    /// False for the metadata of a broker that lags, once this slot has copied from a later leader. The former one may
+    /// lack records, which would look like a truncation. A failing slot accepts it, as a restored source goes back.
+    pub fn accepts_source_epoch(&self, epoch: i32) -> bool {
+        let mut state = self.state.lock();
+        if epoch < state.source_epoch && state.backoff.next_delay() < MAX_BACKOFF {
+            return false;
+        }
+
+        if std::mem::replace(&mut state.source_epoch, epoch) != epoch {
+            state.copier.on_source_change();
+        }
+        true
+    }
+
+    /// `None` while it backs off, or waits for its replicas.
+    pub fn need(&self) -> Option<Need> {
+        let state = self.state.lock();
+        let is_ready = Instant::now() >= state.retry_at && self.partition.high_watermark() >= state.previous_end;
+        is_ready.then(|| state.copier.need())
+    }
+
+    /// Whether the source's log start offset is still to be adopted.
+    pub fn is_behind_start(&self) -> bool {
+        self.state.lock().copier.source().is_some_and(|source| source.log_start > self.partition.log_start_offset())
+    }
+
+    /// The wait for the append before the last one, unless that is committed or takes too long.
+    pub fn commit_wait(&self) -> Option<impl Future<Output = ()> + '_> {
+        let state = self.state.lock();
+        let end = state.previous_end;
+        if state.is_stalled || self.partition.high_watermark() >= end {
+            return None;
+        }
+
+        Some(async move {
+            if self.partition.committed(end - 1, COMMIT_WAIT).await.is_err() {
+                self.state.lock().is_stalled = true;
+                if self.partition.is_leader() && !self.partition.has_min_isr() {
+                    self.report_error(&"the copy has fewer in-sync replicas than min.insync.replicas");
+                }
+            }
+        })
+    }
+
+    pub fn on_start(&self, start: Result<i64, ErrorCode>) -> Result<(), CopyFailure> {
+        match start {
+            Ok(start) => {
+                let result = self.state.lock().copier.on_start(start);
+                result.inspect_err(|failure| self.back_off(failure))
+            }
+            Err(code) => {
+                self.on_source_error(code);
+                Ok(())
+            }
+        }
+    }
+
+    pub async fn read_tail(&self, offset: i64) {
+        let spec = FetchSpec {
+            reader: Reader::Consumer,
+            offset,
+            max_bytes: 1,
+            at_least_one: true,
+            isolation: Isolation::LogEnd,
+            current_leader_epoch: self.leader_epoch,
+            last_fetched_epoch: -1,
+        };
+
+        match self.partition.read(spec).await {
+            Ok(data) if data.awaits_remote => self.state.lock().retry_at = Instant::now() + MIN_BACKOFF,
+            Ok(data) => self.state.lock().copier.on_tail(data.batches.into_iter().next()),
+            Err(ReadError::OutOfRange { .. }) => self.state.lock().copier.on_tail(None),
+            Err(error) => self.back_off(&format!("failed to read the copy's last batch: {error}")),
+        }
+    }
+
+    /// May block on disk.
+    pub fn on_fetch(
+        &self,
+        position: SourcePosition,
+        data: SourceData,
+        window: TombstoneWindow,
+        follows_start: bool,
+    ) -> Result<(), CopyFailure> {
+        let bytes = if let SourceData::Records(records, _) = &data { records.len() } else { 0 };
+        let end = self.partition.log_end_offset();
+
+        let mut state = self.state.lock();
+        let mut applied = state.copier.on_fetch(position, data, window);
+        if applied.is_ok() && follows_start {
+            applied = state.copier.follow_start().map_err(CopyError::from);
+        }
+
+        let has_appended = self.partition.log_end_offset() > end;
+        if has_appended {
+            state.previous_end = end;
+            state.is_stalled = false;
+            self.cx.reports.copied_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+        }
+        if applied.is_ok() {
+            state.backoff.reset();
+        }
+        let source = state.copier.source();
+        drop(state);
+
+        self.cx.reports.update(self.partition.key(), |report| {
+            report.source = source.map(|ends| (ends, window.now_ms)).or(report.source);
+            report.error.take_if(|_| applied.is_ok());
+        });
+
+        let Err(error) = applied else { return Ok(()) };
+        self.back_off(&error);
+        if let CopyError::Failed(failure) = error { Err(failure) } else { Ok(()) }
+    }
+
+    pub fn on_source_error(&self, code: ErrorCode) {
+        self.delay();
+        self.report_code(code);
+    }
+
+    pub fn on_connection_error(&self, error: &millrace_client::Error) {
+        self.state.lock().copier.on_source_change();
+        self.report_error(&format!("the source: {error}"));
+    }
+
+    fn delay(&self) {
+        let mut state = self.state.lock();
+        state.retry_at = Instant::now() + state.backoff.next_delay();
+    }
+
+    fn back_off(&self, error: &dyn Display) {
+        self.delay();
+        self.report_error(error);
+    }
+
+    pub fn report_code(&self, code: ErrorCode) {
+        match code {
+            ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => {
+                self.report_error(&"the source does not have the topic; promote the copy with --force, or delete it");
+            }
+            ErrorCode::TopicAuthorizationFailed => {
+                self.report_error(&"the source refuses the topic; allow the link's user Read and Describe on it");
+            }
+            _ => self.report_error(&format!("the source: {} ({})", code.default_message(), code.name())),
+        }
+    }
+
+    pub fn report_error(&self, error: &dyn Display) {
+        let error = error.to_string();
+        let before = self.cx.reports.update(self.partition.key(), |report| report.error.replace(error.clone()));
+
+        if before.is_none() {
+            let topic = self.partition.topic();
+            let partition = self.partition.index();
+            tracing::debug!(link = self.cx.link.name, %topic, partition, error, "failed to copy a partition");
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! A link as this broker sees it.
+
+use std::sync::atomic::Ordering;
+
+use millrace_metadata::link::{CopyState, Link, LinkState, TopicCopy};
+use millrace_metadata::{Image, TopicImage};
+use millrace_replica::Partition;
+use millrace_replica::copy::AbortedTxn;
+use millrace_wire::extensions::{
+    CopiedPartition, CopiedTransaction, CopyDescription, LinkDescription, LinkProperty, link_state,
+};
+
+use crate::context::{PartitionReport, Reports, coordinator};
+use crate::host::Host;
+
+pub(crate) fn link(host: &dyn Host, image: &Image, link: &Link, reports: &Reports) -> LinkDescription {
+    let coordinator = coordinator(image, link).unwrap_or(-1);
+    let mut report = reports.coordinator.lock().clone().filter(|_| coordinator == host.id()).unwrap_or_default();
+    if link.spec.credentials.is_plain_text() {
+        report.findings.warning(
+            "",
+            "the settings for the source's TLS and authentication are stored unencrypted",
+            "Set secrets.keys.location on every broker. The link then encrypts them by itself.",
+        );
+    }
+
+    let state = match link.state {
+        LinkState::Active => link_state::ACTIVE,
+        LinkState::Paused => link_state::PAUSED,
+        LinkState::Promoted => link_state::PROMOTED,
+    };
+    let setting = |(key, value): (&String, &String)| LinkProperty { key: key.clone(), value: Some(value.clone()) };
+
+    LinkDescription {
+        name: link.name.clone(),
+        state: state.to_owned(),
+        bootstrap_servers: link.spec.bootstrap_servers.clone(),
+        source_cluster_id: link.source_cluster_id.clone(),
+        created_ms: link.created_ms,
+        settings: link.spec.settings.iter().map(setting).collect(),
+        copied_bytes: reports.copied_bytes.load(Ordering::Relaxed).cast_signed(),
+        coordinator,
+        refreshed_ms: report.refreshed_ms.unwrap_or(-1),
+        groups: i32::try_from(report.groups).unwrap_or(i32::MAX),
+        active_groups: report.active_groups,
+        findings: report.findings.to_wire(),
+        topics: image.copies(link.id).map(|(local, copy)| topic(host, local, copy, reports)).collect(),
+    }
+}
+
+fn topic(host: &dyn Host, topic: &TopicImage, copy: &TopicCopy, reports: &Reports) -> CopyDescription {
+    let mut partitions = Vec::new();
+    for (index, known) in (0..).zip(&topic.partitions).filter(|(_, known)| known.leader == host.id()) {
+        let Ok(led) = host.replicas().partition_by_id(&topic.id, index) else { continue };
+
+        // The epoch comes first, so that the offsets are not older than it.
+        if led.leader_epoch() == known.leader_epoch && led.is_leader() {
+            let mut report = reports.partitions.lock().get(&led.key()).cloned().unwrap_or_default();
+            report.error.take_if(|_| copy.state != CopyState::Copying);
+            let promoted_end_offset = copy.promoted_ends.get(index as usize).copied().unwrap_or(-1);
+            partitions.push(CopiedPartition { promoted_end_offset, ..partition(&led, known.leader_epoch, report) });
+        }
+    }
+
+    let state = match copy.state {
+        CopyState::Copying => link_state::COPYING,
+        CopyState::Failed => link_state::FAILED,
+        CopyState::Promoting | CopyState::Forcing => link_state::PROMOTING,
+        CopyState::Promoted => link_state::PROMOTED,
+    };
+
+    CopyDescription {
+        name: topic.name.to_string(),
+        state: state.to_owned(),
+        since_ms: copy.since_ms,
+        reason: copy.reason.clone(),
+        partition_count: topic.partitions.len() as i32,
+        partitions,
+    }
+}
+
+fn partition(partition: &Partition, leader_epoch: i32, report: PartitionReport) -> CopiedPartition {
+    let source = report.source.map(|(ends, _)| ends);
+    let txn = |txn: AbortedTxn| CopiedTransaction { producer_id: txn.producer_id, first_offset: txn.first_offset };
+
+    CopiedPartition {
+        index: partition.index(),
+        leader_epoch,
+        log_start_offset: partition.log_start_offset(),
+        last_stable_offset: partition.last_stable_offset(),
+        high_watermark: partition.high_watermark(),
+        log_end_offset: partition.log_end_offset(),
+        promoted_end_offset: -1,
+        source_start_offset: source.map_or(-1, |ends| ends.log_start),
+        source_stable_offset: source.map_or(-1, |ends| ends.last_stable),
+        source_end_offset: source.map_or(-1, |ends| ends.high_watermark),
+        source_seen_ms: report.source.map_or(-1, |(_, seen_ms)| seen_ms),
+        error: report.error,
+        aborted: report.aborted.into_iter().map(txn).collect(),
+    }
+}

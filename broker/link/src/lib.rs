@@ -1,0 +1,23 @@
+//! Links: copies topics and group offsets from another cluster, with the same offsets. See `README.md`.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod alter;
+mod check;
+mod context;
+mod copy;
+mod describe;
+mod error;
+mod findings;
+mod follow;
+mod forced;
+mod host;
+mod links;
+mod local;
+mod settings;
+mod source;
+mod topic_plan;
+
+pub use error::LinkError;
+pub use host::{Host, HostSettings};
+pub use links::Links;

@@ -1,0 +1,226 @@
+//! Fetch and ListOffsets requests to one broker of the source.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::{Buf, Bytes, BytesMut};
+use millrace_client::admin::offsets::EARLIEST;
+use millrace_client::{Client, Connection, Error, IsolationLevel, check, name_of, topic_name};
+use millrace_metadata::{ErrorCode, TopicId};
+use millrace_records::legacy;
+use millrace_replica::copy::{SourceData, SourceEnds, SourcePosition};
+use millrace_wire::kp::messages::fetch_request::{FetchPartition, FetchTopic};
+use millrace_wire::kp::messages::fetch_response::PartitionData;
+use millrace_wire::kp::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
+use millrace_wire::kp::messages::{BrokerId, FetchRequest, FetchResponse, ListOffsetsRequest};
+use millrace_wire::{ClientError, decode_request};
+use uuid::Uuid;
+
+/// The first version with `last_fetched_epoch` (KIP-595), and the last one that names topics.
+pub(crate) const FIRST_VERSION: i16 = 12;
+const LAST_VERSION: i16 = 16;
+
+/// A partition of the source, with its leader epoch according to the source's metadata.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct SourcePartition {
+    pub topic: Arc<str>,
+    pub topic_id: TopicId,
+    pub index: i32,
+    pub leader_epoch: i32,
+}
+
+/// A topic as a Fetch response identifies it.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) enum TopicKey {
+    Name(Arc<str>),
+    Id(TopicId),
+}
+
+impl SourcePartition {
+    /// Appends this partition to the topics of a request.
+    pub fn add_to(&self, topics: &mut Vec<FetchTopic>, position: SourcePosition, max_bytes: i32) {
+        let entry = FetchPartition::default()
+            .with_partition(self.index)
+            .with_current_leader_epoch(self.leader_epoch)
+            .with_fetch_offset(position.offset)
+            .with_last_fetched_epoch(position.last_epoch)
+            .with_partition_max_bytes(max_bytes);
+
+        match topics.last_mut().filter(|last| **last.topic == *self.topic) {
+            Some(last) => last.partitions.push(entry),
+            None => topics.push(
+                FetchTopic::default()
+                    .with_topic(topic_name(&self.topic))
+                    .with_topic_id(Uuid::from_bytes(self.topic_id.0))
+                    .with_partitions(vec![entry]),
+            ),
+        }
+    }
+}
+
+/// With topic ids, a fetch cannot return the records of a recreated topic.
+pub(crate) fn version(connection: &Connection, has_topic_ids: bool) -> Result<i16, Error> {
+    let highest = connection.version::<FetchRequest>()?.min(LAST_VERSION);
+    Ok(if has_topic_ids { highest } else { FIRST_VERSION })
+}
+
+/// A `read_committed` consumer's request without a session.
+pub(crate) fn request(topics: Vec<FetchTopic>, max_bytes: i32, max_wait_ms: i32) -> FetchRequest {
+    FetchRequest::default()
+        .with_isolation_level(IsolationLevel::ReadCommitted as i8)
+        .with_max_wait_ms(max_wait_ms)
+        .with_min_bytes(1)
+        .with_max_bytes(max_bytes)
+        .with_session_epoch(-1)
+        .with_topics(topics)
+}
+
+pub(crate) struct Fetched {
+    pub session_id: i32,
+    pub throttle_ms: i32,
+    pub bytes: usize,
+    pub partitions: Vec<FetchedPartition>,
+}
+
+pub(crate) struct FetchedPartition {
+    pub topic: TopicKey,
+    pub index: i32,
+    pub data: Result<SourceData, ErrorCode>,
+}
+
+/// The records of each partition are an exclusive part of the response's buffer, so that they can change in place.
+pub(crate) async fn send(connection: &Connection, version: i16, request: &FetchRequest) -> Result<Fetched, Error> {
+    let body = connection.send_for_body(version, request).await?;
+    let (response, _): (FetchResponse, _) = decode_request(body.clone(), version).map_err(ClientError::Codec)?;
+    check("fetch", response.error_code, None)?;
+
+    let mut fetched = Fetched {
+        session_id: response.session_id,
+        throttle_ms: response.throttle_time_ms,
+        bytes: 0,
+        partitions: Vec::new(),
+    };
+    let mut ranges = Vec::new();
+
+    for topic in &response.responses {
+        let by_name = || TopicKey::Name(topic.topic.as_str().into());
+        let key = if version > FIRST_VERSION { TopicKey::Id(TopicId(topic.topic_id.into_bytes())) } else { by_name() };
+
+        for partition in &topic.partitions {
+            let index = partition.partition_index;
+            fetched.partitions.push(FetchedPartition { topic: key.clone(), index, data: without_records(partition) });
+            ranges.push(partition.records.as_ref().and_then(|records| range_in(&body, records)));
+        }
+    }
+
+    // This releases every other reference to the buffer.
+    drop(response);
+    let mut rest = BytesMut::from(body);
+    let mut consumed = 0;
+
+    for (partition, range) in fetched.partitions.iter_mut().zip(ranges) {
+        if let (Ok(SourceData::Records(records, _)), Some(range)) = (&mut partition.data, range) {
+            rest.advance(range.start - consumed);
+            *records = rest.split_to(range.len());
+            consumed = range.end;
+            fetched.bytes += range.len();
+        }
+    }
+    Ok(fetched)
+}
+
+/// The decoder slices the body without copying it. `None` for an empty part.
+fn range_in(body: &Bytes, part: &Bytes) -> Option<Range<usize>> {
+    let start = part.as_ptr().addr().checked_sub(body.as_ptr().addr())?;
+    Some(start..start + part.len()).filter(|range| !range.is_empty() && range.end <= body.len())
+}
+
+fn without_records(partition: &PartitionData) -> Result<SourceData, ErrorCode> {
+    let ends = SourceEnds {
+        log_start: partition.log_start_offset,
+        last_stable: partition.last_stable_offset,
+        high_watermark: partition.high_watermark,
+    };
+
+    match code_of(partition.error_code) {
+        ErrorCode::None if partition.diverging_epoch.end_offset >= 0 => Ok(SourceData::Diverged),
+        ErrorCode::None => Ok(SourceData::Records(BytesMut::new(), ends)),
+        ErrorCode::OffsetOutOfRange => Ok(SourceData::OutOfRange),
+        code => Err(code),
+    }
+}
+
+pub(crate) fn code_of(code: i16) -> ErrorCode {
+    ErrorCode::from_code(code).unwrap_or(ErrorCode::UnknownServerError)
+}
+
+/// The log start offset or the error of each partition, in their order.
+pub(crate) async fn log_starts(
+    connection: &Connection,
+    partitions: &[&SourcePartition],
+) -> Result<Vec<Result<i64, ErrorCode>>, Error> {
+    let entry = |partition: &&SourcePartition| {
+        ListOffsetsPartition::default()
+            .with_partition_index(partition.index)
+            .with_current_leader_epoch(partition.leader_epoch)
+            .with_timestamp(EARLIEST)
+    };
+    let topics = partitions.chunk_by(|a, b| a.topic == b.topic).map(|topic| {
+        ListOffsetsTopic::default()
+            .with_name(topic_name(&topic[0].topic))
+            .with_partitions(topic.iter().map(entry).collect())
+    });
+    let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(topics.collect());
+    let response = connection.send(&request).await?;
+
+    let mut found = BTreeMap::new();
+    for topic in &response.topics {
+        for partition in &topic.partitions {
+            let result = match code_of(partition.error_code) {
+                ErrorCode::None if partition.offset >= 0 => Ok(partition.offset),
+                ErrorCode::None => Err(ErrorCode::OffsetNotAvailable),
+                code => Err(code),
+            };
+            found.insert((topic.name.as_str(), partition.partition_index), result);
+        }
+    }
+
+    let result_of = |partition: &&SourcePartition| found.get(&(&*partition.topic, partition.index)).copied();
+    Ok(partitions.iter().map(|it| result_of(it).unwrap_or(Err(ErrorCode::UnknownServerError))).collect())
+}
+
+/// Reads one partition from `offset`, or from its start if that is higher. Returns whole batches of format 2.
+pub(crate) async fn read(
+    client: &Client,
+    topic: &MetadataResponseTopic,
+    index: i32,
+    offset: i64,
+    max_bytes: i32,
+) -> Result<(BytesMut, SourceEnds), Error> {
+    const WAIT_MS: i32 = 100;
+
+    let name = name_of(topic);
+    let failed = |code: ErrorCode| Error::Api {
+        resource: format!("partition {name}-{index}"),
+        code,
+        message: code.default_message().to_owned(),
+    };
+    let partition = SourcePartition { topic: name.into(), topic_id: super::topic_id(topic), index, leader_epoch: -1 };
+    let connection = client.leader_connection(name, index).await?;
+    let start = log_starts(&connection, &[&partition]).await?.remove(0).map_err(failed)?;
+
+    let mut topics = Vec::new();
+    partition.add_to(&mut topics, SourcePosition { offset: offset.max(start), last_epoch: -1 }, max_bytes);
+    let version = version(&connection, !partition.topic_id.is_zero())?;
+    let mut fetched = send(&connection, version, &request(topics, max_bytes, WAIT_MS)).await?;
+
+    match fetched.partitions.pop().map_or(Err(ErrorCode::ThrottlingQuotaExceeded), |partition| partition.data) {
+        Ok(SourceData::Records(records, ends)) => {
+            Ok((legacy::up_convert(records).map_err(|error| Error::CorruptBatch(error.to_string()))?, ends))
+        }
+        Ok(_) => Err(failed(ErrorCode::OffsetOutOfRange)),
+        Err(code) => Err(failed(code)),
+    }
+}

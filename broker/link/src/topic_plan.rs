@@ -1,0 +1,124 @@
+//! The replication factor and the settings of a copy.
+
+use std::collections::BTreeMap;
+
+use millrace_client::name_of;
+use millrace_metadata::command::{ConfigOp, ConfigOpKind, NewTopic};
+use millrace_metadata::config::{TopicConfig, validate_topic};
+use millrace_metadata::operation::ReplicaLocation;
+use millrace_metadata::{ErrorCode, Image};
+use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
+
+use crate::findings::Findings;
+use crate::host::HostSettings;
+use crate::settings::LinkSettings;
+use crate::source::configs::{SourceConfig, SourceConfigs};
+
+pub(crate) struct TopicPlanner<'a> {
+    pub image: &'a Image,
+    pub host: &'a HostSettings,
+    pub link: &'a LinkSettings,
+}
+
+pub(crate) fn source_replicas(topic: &MetadataResponseTopic) -> usize {
+    // A reassignment adds replicas for a time.
+    topic.partitions.iter().map(|partition| partition.replica_nodes.len()).min().unwrap_or(1)
+}
+
+/// The topic's settings. A link copies no topic without them, because it could not know how to clean it.
+pub(crate) fn config_of<'a>(
+    configs: &'a SourceConfigs,
+    topic: &str,
+    findings: &mut Findings,
+) -> Option<&'a SourceConfig> {
+    match configs.get(topic)? {
+        Ok(config) => return Some(config),
+        Err(ErrorCode::UnknownTopicOrPartition) => {}
+        Err(code) => findings.problem(
+            topic,
+            format!("the source does not describe the topic's settings ({})", code.name()),
+            "Allow the link's user DescribeConfigs on the topic, or exclude the topic.",
+        ),
+    }
+    None
+}
+
+impl TopicPlanner<'_> {
+    /// `None` if this cluster has a topic in its way.
+    pub fn new_topic(
+        &self,
+        topic: &MetadataResponseTopic,
+        config: &SourceConfig,
+        findings: &mut Findings,
+    ) -> Option<NewTopic> {
+        let name = name_of(topic);
+        if self.image.colliding_topic(name).is_some() {
+            findings.problem(
+                name,
+                "not copied, because this cluster has another topic of that name",
+                "Delete that topic here, or exclude it from the link.",
+            );
+            return None;
+        }
+
+        let mut configs = self.overrides(name, config, &self.link.copied_configs, findings);
+        configs.extend(self.link.topic_configs.clone());
+
+        let partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
+        let configs = configs.into_iter().map(|(key, value)| (key, Some(value))).collect();
+        Some(NewTopic { configs, ..NewTopic::new(name, partitions, self.replication_factor(topic)) })
+    }
+
+    /// The source's factor as far as there are brokers, and at least this cluster's default.
+    fn replication_factor(&self, topic: &MetadataResponseTopic) -> i16 {
+        let is_drained = |broker| self.image.drained().contains(&ReplicaLocation { broker, dir: None });
+        let brokers = self.image.brokers().filter(|broker| !is_drained(broker.id)).count();
+        let possible = i16::try_from(source_replicas(topic).min(brokers)).unwrap_or(i16::MAX);
+
+        self.link.replication_factor.unwrap_or(possible.max(self.host.replication_factor))
+    }
+
+    /// The changes that make the followed settings of an existing copy equal to the source's.
+    pub fn changes(&self, topic: &str, config: &SourceConfig, findings: &mut Findings) -> Vec<ConfigOp> {
+        let followed = self.link.followed_configs();
+        let wanted = self.overrides(topic, config, followed, findings);
+        let current = self.image.topic_config(topic);
+
+        let change = |key: &&str| {
+            let value = wanted.get(*key);
+            let op = if value.is_some() { ConfigOpKind::Set } else { ConfigOpKind::Delete };
+            let is_changed = value != current.and_then(|current| current.get(*key));
+            is_changed.then(|| ConfigOp { key: (*key).to_owned(), op, value: value.cloned() })
+        };
+        followed.iter().filter_map(change).collect()
+    }
+
+    /// A default of the source becomes an override where this cluster has another one. Otherwise a shorter default
+    /// retention would delete records after the promotion.
+    fn overrides(
+        &self,
+        topic: &str,
+        config: &SourceConfig,
+        keys: &[&str],
+        findings: &mut Findings,
+    ) -> BTreeMap<String, String> {
+        let defaults = &self.host.topic_defaults;
+        let mut overrides = BTreeMap::new();
+
+        for (key, source) in config.0.iter().filter(|(key, _)| keys.contains(&key.as_str())) {
+            if !source.is_override && TopicConfig::resolve([(key, &source.value)], defaults) == defaults.0 {
+                continue;
+            }
+
+            match validate_topic(topic, key, &source.value) {
+                Ok(()) => _ = overrides.insert(key.clone(), source.value.clone()),
+                Err(error) => findings.warning(
+                    topic,
+                    format!("{key} is not copied: {}", error.message),
+                    "The copy uses this cluster's default. To choose another value, set the link's topic.config.NAME.",
+                ),
+            }
+        }
+        overrides
+    }
+}

@@ -1,0 +1,68 @@
+//! Compares the copy's last batch with the source's batch at its last offset.
+
+use std::collections::BTreeMap;
+
+use bytes::{Bytes, BytesMut};
+use millrace_metadata::link::PRODUCER_ID_SHIFT;
+use millrace_records::batch::NO_LEADER_EPOCH;
+use millrace_records::{Batch, Batches, DecodeError, OwnedRecord, decompression_limit, legacy};
+
+use super::failure::{CopyError, CopyFailure};
+
+/// Returns the source's leader epoch of that batch, or −1 if compaction has removed it. `None` if `records` has no
+/// whole batch.
+pub(super) fn compare(tail: &Bytes, mut records: BytesMut, end: i64) -> Result<Option<i32>, CopyError> {
+    let offset = end - 1;
+
+    // Later messages of an old format must not join the first one's batch.
+    let first_len = legacy::entries(&records).next().map_or(0, <[u8]>::len);
+    records.truncate(first_len);
+    let records = legacy::up_convert(records).map_err(|error| CopyError::invalid(offset, error))?;
+    let Some(source) = first_batch(records.freeze(), offset)? else { return Ok(None) };
+    if source.view().base_offset() >= end {
+        return Ok(Some(NO_LEADER_EPOCH));
+    }
+
+    let copy = first_batch(tail.clone(), offset)?;
+    let is_same = copy.map_or(Ok(true), |copy| is_same(&copy, &source));
+    if source.view().last_offset() >= end || !is_same.map_err(|error| CopyError::invalid(offset, error))? {
+        return Err(CopyFailure::Diverged { offset }.into());
+    }
+
+    Ok(Some(source.view().leader_epoch()))
+}
+
+fn first_batch(bytes: Bytes, offset: i64) -> Result<Option<Batch>, CopyError> {
+    Batches::new(bytes).next().transpose().map_err(|error| CopyError::invalid(offset, error))
+}
+
+/// Either cleaner may have removed records, so only those that both batches have count.
+fn is_same(copy: &Batch, source: &Batch) -> Result<bool, DecodeError> {
+    let ours = copy.view().header();
+    let theirs = source.view().header();
+
+    // An empty batch without a producer may be one that a leader of the copy wrote.
+    if ours.count == 0 && ours.producer_id < 0 {
+        return Ok(true);
+    }
+
+    let shift = if theirs.producer_id >= 0 { PRODUCER_ID_SHIFT } else { 0 };
+    let is_same_writer = theirs.producer_id.checked_add(shift) == Some(ours.producer_id)
+        && theirs.producer_epoch == ours.producer_epoch
+        && theirs.base_sequence == ours.base_sequence
+        && source.view().is_control() == copy.view().is_control();
+    if !is_same_writer {
+        return Ok(false);
+    }
+
+    let copied: BTreeMap<i64, OwnedRecord> = decode(copy)?.into_iter().map(|record| (record.offset, record)).collect();
+    Ok(decode(source)?.iter().all(|record| copied.get(&record.offset).is_none_or(|copied| copied == record)))
+}
+
+/// A batch that expands beyond the limit is compared by its header alone.
+fn decode(batch: &Batch) -> Result<Vec<OwnedRecord>, DecodeError> {
+    match batch.records(decompression_limit(batch.view().bytes().len(), 0)) {
+        Err(DecodeError::LimitExceeded) => Ok(Vec::new()),
+        records => records,
+    }
+}

@@ -1,0 +1,208 @@
+//! The messages of links. Times are in ms since 1970. Times and offsets are -1 where there is none.
+
+use bytes::Bytes;
+use millrace_schema::structure;
+
+structure! {
+    /// A setting of a link, or of its connection to the source.
+    LinkProperty {
+        key: String,
+        /// Null restores the default.
+        value: Option<String>,
+    }
+}
+
+structure! {
+    /// Something that a link does not copy, or that an operator should know.
+    LinkFinding {
+        /// False for a warning.
+        is_problem: bool,
+        what: String,
+        /// What the operator can do.
+        remedy: String,
+    }
+}
+
+/// Values of [`AlterLinksRequest::action`].
+pub mod link_action {
+    pub const CREATE: i8 = 0;
+    pub const ALTER: i8 = 1;
+    pub const PAUSE: i8 = 2;
+    pub const RESUME: i8 = 3;
+    pub const DELETE: i8 = 4;
+    /// Begins a promotion. [`super::DescribeLinksRequest`] shows its outcome.
+    pub const PROMOTE: i8 = 5;
+}
+
+structure! {
+    /// Changes one link.
+    AlterLinksRequest {
+        /// One of [`link_action`].
+        action: i8,
+        name: String,
+        /// The source's address and security settings. They change only together; empty keeps them.
+        connection: Vec<LinkProperty>,
+        settings: Vec<LinkProperty>,
+        /// For `PROMOTE`.
+        topics: Vec<String>,
+        /// `PROMOTE` does not compare with the source, and `DELETE` also deletes the topics that are not promoted.
+        is_forced: bool,
+    }
+}
+
+structure! {
+    /// The response to [`AlterLinksRequest`].
+    AlterLinksResponse {
+        throttle_time_ms: i32,
+        error_code: i16,
+        error_message: Option<String>,
+    }
+}
+
+structure! {
+    /// Asks a broker what a link with these settings would do. It changes nothing.
+    CheckLinkRequest {
+        connection: Vec<LinkProperty>,
+        settings: Vec<LinkProperty>,
+    }
+}
+
+structure! {
+    /// The response to [`CheckLinkRequest`]. The counts cover what the link would copy.
+    CheckLinkResponse {
+        throttle_time_ms: i32,
+        error_code: i16,
+        error_message: Option<String>,
+        source_cluster_id: String,
+        brokers: i32,
+        topics: i32,
+        partitions: i32,
+        groups: i32,
+        /// Of one replica; -1 if it is unknown.
+        bytes: i64,
+        /// The time of the first copy, from the rate of a short sample.
+        estimate_ms: i64,
+        findings: Vec<LinkFinding>,
+    }
+}
+
+/// Values of [`LinkDescription::state`] and [`CopyDescription::state`].
+pub mod link_state {
+    pub const ACTIVE: &str = "active";
+    pub const PAUSED: &str = "paused";
+    pub const COPYING: &str = "copying";
+    pub const FAILED: &str = "failed";
+    pub const PROMOTING: &str = "promoting";
+    pub const PROMOTED: &str = "promoted";
+}
+
+structure! {
+    /// Asks a broker for the links, and for the copied partitions that it leads.
+    DescribeLinksRequest {
+        /// Null for all.
+        name: Option<String>,
+    }
+}
+
+structure! {
+    /// A transaction of the source in a copied partition.
+    CopiedTransaction {
+        /// The source's id.
+        producer_id: i64,
+        first_offset: i64,
+    }
+}
+
+structure! {
+    /// A copied partition, as its leader sees it.
+    CopiedPartition {
+        index: i32,
+        leader_epoch: i32,
+        log_start_offset: i64,
+        last_stable_offset: i64,
+        high_watermark: i64,
+        log_end_offset: i64,
+        /// One past the last copied offset of a promoted topic.
+        promoted_end_offset: i64,
+        /// The source's offsets as of `source_seen_ms`.
+        source_start_offset: i64,
+        source_stable_offset: i64,
+        source_end_offset: i64,
+        source_seen_ms: i64,
+        /// Why the last attempt to copy failed.
+        error: Option<String>,
+        /// The transactions that a promotion of this broker has aborted.
+        aborted: Vec<CopiedTransaction>,
+    }
+}
+
+structure! {
+    /// A topic that a link has created.
+    CopyDescription {
+        name: String,
+        state: String,
+        since_ms: i64,
+        /// Why the copy has failed, or why its last promotion was cancelled.
+        reason: Option<String>,
+        partition_count: i32,
+        partitions: Vec<CopiedPartition>,
+    }
+}
+
+structure! {
+    /// A link, without its credentials.
+    LinkDescription {
+        name: String,
+        state: String,
+        bootstrap_servers: String,
+        source_cluster_id: String,
+        created_ms: i64,
+        settings: Vec<LinkProperty>,
+        /// What this broker has copied since it started.
+        copied_bytes: i64,
+        /// The broker that follows the source's topics and groups. Only it reports the next four fields.
+        coordinator: i32,
+        /// When it last began a round that saw all topics of the source.
+        refreshed_ms: i64,
+        /// The groups whose offsets it copies.
+        groups: i32,
+        /// Some of those that have members at the source.
+        active_groups: Vec<String>,
+        findings: Vec<LinkFinding>,
+        topics: Vec<CopyDescription>,
+    }
+}
+
+structure! {
+    /// The response to [`DescribeLinksRequest`].
+    DescribeLinksResponse {
+        throttle_time_ms: i32,
+        error_code: i16,
+        /// The index of the broker's metadata.
+        metadata_index: i64,
+        links: Vec<LinkDescription>,
+    }
+}
+
+structure! {
+    /// Reads the source of a copied partition with the link's credentials, for a comparison.
+    ReadLinkRequest {
+        topic: String,
+        partition: i32,
+        /// A lower offset than the source's first reads from that one.
+        offset: i64,
+    }
+}
+
+structure! {
+    /// The response to [`ReadLinkRequest`].
+    ReadLinkResponse {
+        throttle_time_ms: i32,
+        error_code: i16,
+        error_message: Option<String>,
+        log_start_offset: i64,
+        last_stable_offset: i64,
+        /// Whole batches of format 2 below the last stable offset, with markers and aborted batches.
+        records: Bytes,
+    }
+}

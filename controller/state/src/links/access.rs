@@ -1,0 +1,88 @@
+//! Follows the ACLs and quotas of a link's source. A link never changes those that it has not created.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use millrace_metadata::acl::Acl;
+use millrace_metadata::limits::LINK_ACLS_MAX;
+use millrace_metadata::link::Link;
+use millrace_metadata::quota::{ClientQuota, QuotaChange, QuotaValue};
+use millrace_metadata::{ApiError, Record};
+
+use crate::validation::limit_reached;
+use crate::{Draft, acls, quotas};
+
+pub(super) fn follow(
+    draft: &mut Draft,
+    link: &Link,
+    acls: Option<&[Acl]>,
+    quotas: Option<&[ClientQuota]>,
+) -> Result<(), ApiError> {
+    if acls.map_or(0, <[_]>::len).max(quotas.map_or(0, <[_]>::len)) > LINK_ACLS_MAX {
+        return Err(limit_reached(format!(
+            "A link copies at most {LINK_ACLS_MAX} ACLs and as many quotas; select fewer topics, or create them yourself."
+        )));
+    }
+
+    let mut changed = link.clone();
+    if let Some(source) = acls {
+        changed.acls = follow_acls(draft, &link.acls, source)?;
+    }
+    if let Some(source) = quotas {
+        changed.quotas = follow_quotas(draft, &link.quotas, source)?;
+    }
+
+    if changed != *link {
+        draft.push(Record::Link(Box::new(changed)));
+    }
+    Ok(())
+}
+
+/// Returns the ACLs that the link owns afterwards.
+fn follow_acls(draft: &mut Draft, owned: &[Acl], source: &[Acl]) -> Result<Vec<Acl>, ApiError> {
+    let owned: BTreeSet<&Acl> = owned.iter().collect();
+    let source: BTreeSet<&Acl> = source.iter().collect();
+
+    for acl in owned.difference(&source) {
+        if draft.image().acls().contains(acl) {
+            draft.push(Record::RemoveAcl(Box::new((*acl).clone())));
+        }
+    }
+
+    let is_local = |acl: &Acl| draft.image().acls().contains(acl) && !owned.contains(acl);
+    let copied: Vec<Acl> = source.into_iter().filter(|acl| !is_local(acl)).cloned().collect();
+    acls::create(draft, &copied).into_iter().collect::<Result<(), _>>()?;
+
+    Ok(copied)
+}
+
+/// Returns the quotas that the link owns afterwards. One that was set to another value here is no longer its own.
+fn follow_quotas(
+    draft: &mut Draft,
+    owned: &[ClientQuota],
+    source: &[ClientQuota],
+) -> Result<Vec<ClientQuota>, ApiError> {
+    let current = |quota: &ClientQuota| draft.image().quotas().get(&quota.entity)?.get(quota.key);
+    let key_of = |quota: &ClientQuota| (quota.entity.clone(), quota.key.name());
+
+    let unchanged = owned.iter().filter(|quota| current(quota) == quota.value);
+    let mut dropped: BTreeMap<_, &ClientQuota> = unchanged.map(|quota| (key_of(quota), quota)).collect();
+
+    let mut copied = Vec::new();
+    for quota in source {
+        if dropped.remove(&key_of(quota)).is_some() || current(quota).is_none() {
+            copied.push(quota.clone());
+        }
+    }
+
+    let removals = dropped.into_values().map(|quota| change(quota, None));
+    let updates = copied.iter().map(|quota| change(quota, quota.value));
+    for change in removals.chain(updates) {
+        quotas::change_one(draft, &change)?;
+    }
+
+    Ok(copied)
+}
+
+fn change(quota: &ClientQuota, value: Option<QuotaValue>) -> QuotaChange {
+    QuotaChange { entity: quota.entity.clone(), limits: vec![(quota.key, value)] }
+}
