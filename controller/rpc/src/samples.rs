@@ -1,5 +1,7 @@
 //! Samples of every configuration and operation message, for the round-trip tests.
 
+mod links;
+
 use millrace_metadata::command::{DocumentChange, Layout, NewTopic};
 use millrace_metadata::document::{Document, OpenShard};
 use millrace_metadata::named_config::{
@@ -112,7 +114,7 @@ pub fn records() -> Vec<Record> {
         Record::RemoteHead { topic: millrace_metadata::TopicId([7; 16]), index: 8, head: None },
     ];
 
-    operations.chain(others).collect()
+    operations.chain(others).chain(links::records()).collect()
 }
 
 fn configurations() -> [ConfigurationCommand; 4] {
@@ -165,6 +167,7 @@ pub fn commands() -> impl Iterator<Item = Command> {
         .chain(operations)
         .chain([Command::AlterDocuments { changes: vec![change] }, report_logs()])
         .chain(tiering_commands())
+        .chain(links::commands())
 }
 
 const GENERATION: Generation = Generation { incarnation: 1, number: 2 };

@@ -7,6 +7,7 @@ mod configs;
 mod documents;
 mod drain;
 mod features;
+mod links;
 mod log_reports;
 mod maintenance;
 mod model;

@@ -2,6 +2,7 @@
 
 mod classic;
 mod consumer;
+mod copied;
 mod offsets;
 mod random;
 mod reload;
