@@ -10,7 +10,7 @@ use millrace_store::{Bounds, PlogId, ReadSpec};
 use crate::invariants::{self, Election, Violation};
 use crate::node::Node;
 use crate::payload::{is_stored_as, records};
-use crate::plan::is_compacted;
+use crate::plan::{is_compacted, is_copy};
 use crate::rpc::{Rec, Tp, is_idempotent};
 
 type Checked = Result<(), Violation>;
@@ -50,7 +50,7 @@ pub struct History {
 impl History {
     /// Stands in for a record that was deleted or compacted away.
     fn removed(&self, offset: usize) -> Rec {
-        self.committed.get(offset).copied().unwrap_or(Rec { epoch: -1, ..Rec::default() })
+        self.committed.get(offset).copied().unwrap_or(Rec::ABSENT)
     }
 }
 
@@ -431,7 +431,10 @@ impl Checker {
             for (index, partition) in topic.partitions.iter().enumerate() {
                 let tp = (topic.id, index as i32);
                 self.settled(nodes, tp, partition)?;
-                self.sequences(&tp)?;
+                // A copy has the duplicates of a source that has lost records.
+                if !topic.copy.as_ref().is_some_and(|copy| self.is_loss_allowed(&(copy.source_id, tp.1))) {
+                    self.sequences(&tp)?;
+                }
             }
         }
         Ok(())
@@ -504,8 +507,12 @@ fn read_new_records(
     }
     shadow.log_start = log_start;
     let fill_gap = |recs: &mut Vec<Rec>, until: usize, history: &History| {
-        if is_compacted(partition.topic()) && (until <= history.committed.len() || history.loss_allowed) {
+        // A copy's leader appends after gaps. `link/history.rs` checks those against the source.
+        let may_skip = is_copy(partition.topic());
+        if is_compacted(partition.topic()) && (until <= history.committed.len() || history.loss_allowed || may_skip) {
             recs.extend((recs.len()..until).map(|at| history.removed(at)));
+        } else if may_skip {
+            recs.extend((recs.len()..until).map(|_| Rec::ABSENT));
         }
     };
     while shadow.recs.len() < end {

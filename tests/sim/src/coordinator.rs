@@ -152,7 +152,7 @@ impl CoordinatorLog for InternalLog {
         let append_error = |error| match error {
             AppendError::NotLeader => LogError::NotLeader,
             AppendError::NotEnoughReplicas { .. } => LogError::NotEnoughReplicas,
-            AppendError::Log(error) => LogError::Storage(error.to_string()),
+            AppendError::ReadOnly | AppendError::Log(_) => LogError::Storage(error.to_string()),
         };
         let accepted =
             self.partition(partition).and_then(|p| p.append_at(Some(epoch), batch, cx).map_err(append_error));

@@ -121,7 +121,7 @@ impl Outcomes {
 pub fn decisions(log: &[Rec]) -> Vec<Option<bool>> {
     let mut next_marker = BTreeMap::new();
     let decide = |rec: &Rec| match (rec.producer, rec.commits) {
-        (None, _) => Some(true),
+        (None, _) => Some(!rec.is_absent()),
         (Some(producer), None) => next_marker.get(&producer.id).copied(),
         (Some(producer), Some(commits)) => {
             next_marker.insert(producer.id, commits);

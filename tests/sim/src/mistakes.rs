@@ -1,8 +1,11 @@
 //! Mutation test of the checker: it must detect every injected bug within a bounded number of seeds.
 
 use crate::lease_counter::LINEARIZABLE;
+use crate::link::{history, ledger};
 use crate::mutation::{ALL, Mutation};
-use crate::plan::{CONSUMER_GROUP_SEEDS, LEASE_SEEDS, MIXED_SEEDS, REGISTRY_SEEDS, TIERED_SEEDS, TRANSACTIONAL_SEEDS};
+use crate::plan::{
+    CONSUMER_GROUP_SEEDS, LEASE_SEEDS, LINK_SEEDS, MIXED_SEEDS, REGISTRY_SEEDS, TIERED_SEEDS, TRANSACTIONAL_SEEDS,
+};
 use crate::run::run;
 use crate::schema_ledger::UNIQUE;
 use crate::tiering::{erasure, manifest, uploads};
@@ -48,6 +51,14 @@ const TIERED: [(Mutation, &str); 6] = [
     (Mutation::ExpiresBeforeBucket, table::REVIVED),
 ];
 
+/// Each mutation of links, and a rule that it must break.
+const LINKED: [(Mutation, &str); 4] = [
+    (Mutation::CopiesWithoutComparison, ledger::REPORTED),
+    (Mutation::IgnoresTombstoneWindow, history::TABLE),
+    (Mutation::PromotesWithoutComparison, ledger::COMPLETE),
+    (Mutation::PromotesOpenTransactions, ledger::NONE_OPEN),
+];
+
 #[test]
 fn every_mutation_is_detected() {
     let mut missed = Vec::new();
@@ -79,6 +90,11 @@ fn every_mixed_mutation_breaks_its_rule() {
 #[test]
 fn every_mutation_of_tiered_storage_breaks_its_rule() {
     assert_rules_break(TIERED_SEEDS, &TIERED);
+}
+
+#[test]
+fn every_mutation_of_links_breaks_its_rule() {
+    assert_rules_break(LINK_SEEDS, &LINKED);
 }
 
 #[test]

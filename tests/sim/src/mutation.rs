@@ -77,6 +77,14 @@ pub enum Mutation {
     NeverRefreshes,
     /// A cleaner removes tombstones although the bucket may have the values that they delete.
     ExpiresBeforeBucket,
+    /// A link sends no last fetched epoch, and a new leader of a copy does not compare its last batch.
+    CopiesWithoutComparison,
+    /// A link goes on although it has lagged for longer than the source keeps tombstones.
+    IgnoresTombstoneWindow,
+    /// A planned promotion finishes although the source has more records.
+    PromotesWithoutComparison,
+    /// A forced promotion aborts no transaction.
+    PromotesOpenTransactions,
 }
 
 pub const ALL: [Mutation; 10] = [

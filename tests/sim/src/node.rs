@@ -23,6 +23,7 @@ use crate::bucket::tasks::Tasks;
 use crate::coordinator::{Groups, Leases, Transactions};
 use crate::disk::Disk;
 use crate::fetch_session::Session;
+use crate::link::tasks::LinkTasks;
 use crate::mirror::{Mirror, SharedCoverage};
 use crate::plan::Plan;
 use crate::rpc::{CallId, SessionId, Tp};
@@ -93,6 +94,7 @@ pub struct Process {
     pub leases: Leases,
     pub transactions: Transactions,
     pub tiering: Option<Tasks>,
+    pub link: Option<LinkTasks>,
     /// This broker's metadata image.
     pub image: Arc<Image>,
     pub phase: Phase,
@@ -191,6 +193,7 @@ impl Node {
             leases: Leases::start(manager.clone(), now_ms),
             transactions: Transactions::start(manager.clone(), now_ms),
             tiering: self.tiering.as_ref().map(|(bucket, settings)| Tasks::start(bucket, &manager, *settings)),
+            link: None,
             manager,
             image: Arc::new(Image::default()),
             phase: Phase::Registering,

@@ -8,7 +8,8 @@ const SEEDS: u64 = 40;
 
 fn assert_invariants(min_isr: i32, faults: &[(u64, Fault)]) {
     for seed in 1..=SEEDS {
-        let topic = TopicPlan { name: "t0".to_owned(), partitions: 2, factor: 3, min_isr, unclean: false };
+        let topic =
+            TopicPlan { name: "t0".to_owned(), partitions: 2, factor: 3, min_isr, unclean: false, is_tiered: true };
         let faults = faults.iter().map(|(at_ms, fault)| Planned { at_ms: *at_ms, fault: fault.clone() }).collect();
         let plan = Plan { brokers: 4, topics: vec![topic], groups: 0, faults_ms: 6_000, faults, ..Plan::of(seed) };
         if let Err(failure) = run_plan(seed, plan, None, false) {

@@ -9,7 +9,7 @@ use millrace_replica::Partition;
 use crate::checker::{Checker, History};
 use crate::invariants::Violation;
 use crate::isolation::{Outcomes, txn_of};
-use crate::plan::is_compacted;
+use crate::plan::{is_compacted, is_copy};
 use crate::rpc::Tp;
 use crate::table::Received;
 
@@ -42,7 +42,8 @@ impl Original {
     pub fn check(&self, contents: &[(Arc<Partition>, Received)], outcomes: &Outcomes) -> Result<(), Violation> {
         let is_intact = |replica: &Partition| self.histories.get(&replica.key()).is_some_and(|of| !of.loss_allowed);
         let intact = Vec::from_iter(contents.iter().filter(|(replica, _)| is_intact(replica)));
-        let records = intact.iter().flat_map(|(_, received)| received.records.values());
+        let originals = intact.iter().filter(|(replica, _)| !is_copy(replica.topic()));
+        let records = originals.flat_map(|(_, received)| received.records.values());
         let visible: BTreeSet<usize> = records.filter_map(txn_of).collect();
         if let Some(txn) = visible.iter().find(|txn| !outcomes.was_commit_sent(**txn)) {
             return Err(Violation::new(WHOLE, format!("the aborted transaction {txn} is visible")));
@@ -62,7 +63,8 @@ impl Original {
         visible: &BTreeSet<usize>,
     ) -> Result<(), Violation> {
         let end = replica.high_watermark();
-        if replica.last_stable_offset() < end {
+        // The link's final check covers the open transactions of a copy.
+        if replica.last_stable_offset() < end && !replica.is_read_only() {
             return Err(Violation::new(ENDS, format!("stable to {} of {end}", replica.last_stable_offset())));
         }
 
@@ -70,8 +72,8 @@ impl Original {
         if (end as usize) < acknowledged_end {
             return Err(Violation::new(COMPLETE, format!("it has {end} of {acknowledged_end} offsets")));
         }
-        // The restored coordinators have written to their topics since.
-        if is_internal(replica.topic()) {
+        // The restored coordinators have written to their topics since. A copy may lack a part of a transaction.
+        if is_internal(replica.topic()) || is_copy(replica.topic()) {
             return Ok(());
         }
 

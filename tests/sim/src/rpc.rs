@@ -9,6 +9,7 @@ use millrace_records::Marker;
 use millrace_replica::{RepairFetch, ReplicaFetch, ReplicaFetched, TxnGuard};
 use millrace_transactions::{MarkerRequest, ProducerEpoch};
 
+use crate::link::{LinkRequest, LinkResponse};
 use crate::net::Addr;
 use crate::participant::Participant;
 use crate::schema_ledger::Replayed;
@@ -37,6 +38,7 @@ pub enum Request {
         session: Option<SessionId>,
     },
     Repair(RepairFetch),
+    Link(LinkRequest),
     Produce {
         tp: Tp,
         acks: i16,
@@ -129,6 +131,8 @@ pub enum Response {
     /// The batches for a repair.
     /// `None` if the broker does not serve the partition.
     Copies(Option<Bytes>),
+    /// `None` is an error that the link retries.
+    Link(Option<LinkResponse>),
     /// The batch's base offset.
     Produced(Result<i64, ClientError>),
     RecordsDeleted,
@@ -186,6 +190,16 @@ pub struct Rec {
     pub commits: Option<bool>,
 }
 
+impl Rec {
+    /// Stands for an offset without a record.
+    pub const ABSENT: Rec =
+        Rec { epoch: -1, key: 0, value: 0, timestamp: 0, is_tombstone: false, producer: None, commits: None };
+
+    pub fn is_absent(&self) -> bool {
+        *self == Rec::ABSENT
+    }
+}
+
 /// Selects the handler of the response.
 #[derive(Debug)]
 pub enum Purpose {
@@ -193,6 +207,9 @@ pub enum Purpose {
     Heartbeat,
     Repair,
     Tiering,
+    Link {
+        ticket: u64,
+    },
     Isr {
         changes: Vec<IsrChange>,
     },
@@ -229,7 +246,17 @@ pub struct Call {
 #[derive(Debug, Clone)]
 pub struct OffsetRequest {
     pub group: String,
+    /// The request is for partition 0 of this topic.
+    pub topic: String,
+    pub topic_id: TopicId,
     pub commit: Option<i64>,
+    pub leader_epoch: i32,
+}
+
+impl OffsetRequest {
+    pub fn fetch(group: &str, topic: &str, topic_id: TopicId) -> OffsetRequest {
+        OffsetRequest { group: group.to_owned(), topic: topic.to_owned(), topic_id, commit: None, leader_epoch: -1 }
+    }
 }
 
 /// Marks the values of idempotent producers.

@@ -5,8 +5,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 
 use crate::invariants::Violation;
+use crate::link::stats::LinkCount;
 use crate::mutation::Mutation;
-use crate::plan::{Plan, RECOVERY_MS};
+use crate::plan::{Plan, RECOVERY_MS, is_copy};
 use crate::rpc::Tp;
 use crate::stats::Stats;
 use crate::trace::Trace;
@@ -70,7 +71,8 @@ fn play(world: &mut World) -> Result<(), Violation> {
         world.run_until(world.now + CHECK_INTERVAL_US / 10)?;
     }
     world.create_topics()?;
-    assert_eq!(world.controller.image().topics().count(), world.plan.topics.len(), "a topic was not created");
+    let planned = world.plan.topics.iter().filter(|topic| !is_copy(&topic.name));
+    assert_eq!(world.controller.image().topics().count(), planned.count(), "a topic was not created");
     world.add_clients();
     world.plan_faults();
     let faults_ms = world.plan.faults_ms;
@@ -80,13 +82,18 @@ fn play(world: &mut World) -> Result<(), Violation> {
         world.transactions_ended()?;
         world.groups_converged()?;
         world.participants_converged()?;
+        world.link_converged()?;
         world.all_uploaded()
     })?;
+    world.link.stats.add(LinkCount::Converged, world.link_converged()?);
     world.check_erasure()?;
     count(world);
 
     match world.restore_backup()? {
-        Some(original) => recover(world, |world| world.check_restored(&original)),
+        Some(original) => recover(world, |world| {
+            world.check_restored(&original)?;
+            world.link_converged().map(drop)
+        }),
         None => Ok(()),
     }
 }
@@ -116,6 +123,7 @@ fn count(world: &mut World) {
         read: check.read,
         elections: check.elections,
         committed: world.outcomes.committed().count() as u64,
+        offset_commits: world.offsets.commits,
         handovers: world.ownership.handovers,
         failovers: world.ownership.failovers,
         lease_writes: world.counter.won.len() as u64,
@@ -125,6 +133,7 @@ fn count(world: &mut World) {
         excused: check.histories.keys().filter(is_excused).count() as u64,
         recovery_ms: (world.now / 1000).saturating_sub(world.plan.faults_ms),
         tiering: world.uploads.as_ref().map(|uploads| uploads.bucket.state().stats).unwrap_or_default(),
+        link: world.link.stats,
         ..world.stats
     };
 }

@@ -2,17 +2,18 @@
 //!
 //! `SIM_SEEDS=n` sets the count, `SIM_FROM=n` the first seed, `SIM_SEED=n` runs a single seed, and `SIM_TRACE=1` prints
 //! the trace. `SIM_MIXED_SEEDS=n` sets the count of mixed seeds, `SIM_MIRRORED_SEEDS=n` of those that also run on
-//! the real store, and `SIM_TIERED_SEEDS=n` of those with a bucket. `SIM_ALL=1` lists every failing seed, and
-//! `SIM_SHRINK=0` keeps all faults of one.
+//! the real store, `SIM_TIERED_SEEDS=n` of those with a bucket, and `SIM_LINK_SEEDS=n` of those with a link.
+//! `SIM_ALL=1` lists every failing seed, and `SIM_SHRINK=0` keeps all faults of one.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 use crate::bucket::stats::COUNTS;
+use crate::link::stats::{COMMON, RARE};
 use crate::mirror::SharedCoverage;
 use crate::plan::{
-    CONSUMER_GROUP_SEEDS, LEASE_SEEDS, MIXED_SEEDS, Plan, REGISTRY_SEEDS, TIERED_SEEDS, TRANSACTIONAL_SEEDS,
+    CONSUMER_GROUP_SEEDS, LEASE_SEEDS, LINK_SEEDS, MIXED_SEEDS, Plan, REGISTRY_SEEDS, TIERED_SEEDS, TRANSACTIONAL_SEEDS,
 };
 use crate::run::{Failure, run, run_plan, shrink};
 use crate::stats::Stats;
@@ -25,6 +26,12 @@ const MIXED_COUNT: u64 = 40;
 
 /// Tiered seeds of `make test`. `make test-full` runs 3,000.
 const TIERED_COUNT: u64 = 20;
+
+/// Seeds with a link of `make test`. `make test-full` runs 1,000.
+const LINK_COUNT: u64 = 12;
+
+/// Fewer seeds need not reach the rare states of a link.
+const RARE_STATES_FROM: u64 = 200;
 
 /// Mixed seeds that run on the real store too. `make test-full` runs 200.
 const MIRRORED_COUNT: u64 = 3;
@@ -121,6 +128,11 @@ fn tiered_seeds() {
 }
 
 #[test]
+fn link_seeds() {
+    run_many(LINK_SEEDS, number("SIM_LINK_SEEDS").unwrap_or(LINK_COUNT));
+}
+
+#[test]
 fn mixed_seeds_on_the_real_store() {
     let coverage = SharedCoverage::default();
     let from = number("SIM_FROM").unwrap_or(MIXED_SEEDS);
@@ -172,7 +184,12 @@ fn run_many(from: u64, count: u64) {
         let details = if keep_going { String::new() } else { report(first) };
         panic!("{} of {count} seeds failed\n{details}", found.len());
     }
-    if from >= REGISTRY_SEEDS {
+    if from >= LINK_SEEDS {
+        for count in COMMON.into_iter().chain(RARE.into_iter().filter(|_| runs >= RARE_STATES_FROM)) {
+            assert!(stats.link.get(count) > runs / 100, "too few of {count:?}: {stats:?}");
+        }
+        assert!(stats.excused < stats.partitions / 4, "{stats:?}");
+    } else if from >= REGISTRY_SEEDS {
         assert!(stats.schemas_registered > runs * 5 && stats.schemas_erased > runs * 2, "{stats:?}");
         assert!(stats.excused < stats.partitions / 4, "{stats:?}");
     } else if from >= TIERED_SEEDS {
@@ -200,7 +217,9 @@ fn add(sum: &mut (Stats, u64), stats: Stats) {
 #[test]
 fn runs_are_deterministic() {
     let ranges = [0, TRANSACTIONAL_SEEDS, CONSUMER_GROUP_SEEDS, LEASE_SEEDS];
-    for seed in (1..6).flat_map(|seed| ranges.map(|first| first + seed)).chain([TIERED_SEEDS, REGISTRY_SEEDS]) {
+    for seed in
+        (1..6).flat_map(|seed| ranges.map(|first| first + seed)).chain([TIERED_SEEDS, REGISTRY_SEEDS, LINK_SEEDS])
+    {
         let once = run(seed, None, false).map(|s| format!("{s:?}")).map_err(|f| f.to_string());
         let again = run(seed, None, true).map(|s| format!("{s:?}")).map_err(|f| f.to_string());
         match (once, again) {

@@ -11,6 +11,7 @@ mod group_member;
 mod invariants;
 mod isolation;
 mod lease_counter;
+mod link;
 mod mirror;
 mod mistakes;
 mod mutation;

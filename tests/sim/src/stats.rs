@@ -3,6 +3,7 @@
 use std::ops::AddAssign;
 
 use crate::bucket::stats::TieringStats;
+use crate::link::stats::LinkStats;
 
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Stats {
@@ -12,6 +13,7 @@ pub struct Stats {
     pub elections: u64,
     /// Transactions whose commit was acknowledged.
     pub committed: u64,
+    pub offset_commits: u64,
     /// Partitions that moved between members of a consumer group, and changes of such a group's coordinator.
     pub handovers: u64,
     pub failovers: u64,
@@ -32,6 +34,7 @@ pub struct Stats {
     /// The longest simulated recovery time, in ms.
     pub recovery_ms: u64,
     pub tiering: TieringStats,
+    pub link: LinkStats,
 }
 
 impl AddAssign for Stats {
@@ -41,6 +44,7 @@ impl AddAssign for Stats {
         self.read += other.read;
         self.elections += other.elections;
         self.committed += other.committed;
+        self.offset_commits += other.offset_commits;
         self.handovers += other.handovers;
         self.failovers += other.failovers;
         self.lease_writes += other.lease_writes;
@@ -54,6 +58,7 @@ impl AddAssign for Stats {
         self.partitions += other.partitions;
         self.excused += other.excused;
         self.tiering += other.tiering;
+        self.link += other.link;
         self.recovery_ms = self.recovery_ms.max(other.recovery_ms);
     }
 }

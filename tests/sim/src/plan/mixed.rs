@@ -48,6 +48,10 @@ pub fn plan(base: Plan, rng: &mut StdRng) -> Plan {
         plan.topics.insert(plan.topics.len() - 1, topic);
     }
 
+    if plan.has_link {
+        super::linked::add_copies(&mut plan, rng);
+    }
+
     for _ in 0..rng.random_range(2..=12) {
         let fault = if rng.random_bool(0.4) { super::fault(&plan, rng) } else { fault(&plan, rng) };
         plan.faults.push(Planned { at_ms: rng.random_range(300..plan.faults_ms - 500), fault });

@@ -1,5 +1,6 @@
 //! Derives a plan from a seed: the cluster, its topics and a fault schedule.
 
+mod linked;
 mod mixed;
 mod tiered;
 
@@ -9,6 +10,7 @@ use millrace_metadata::names::{LEASE_TABLES, SCHEMAS, TRANSACTION_STATE};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
+pub use self::linked::{COPIES, LinkFault, is_copy, original};
 pub use self::tiered::{BucketFault, TIERED_TOPICS, TieringMode, TieringPlan};
 use crate::mirror::SharedCoverage;
 
@@ -27,12 +29,14 @@ pub const LEASE_SEEDS: u64 = 4_000_000_000;
 pub const TIERED_SEEDS: u64 = 5_000_000_000;
 /// Tiered seeds from this one on also write to the schema registry.
 pub const REGISTRY_SEEDS: u64 = 6_000_000_000;
+/// Seeds from this one on also copy two topics with a link: see `linked.rs`.
+pub const LINK_SEEDS: u64 = 7_000_000_000;
 /// The topics that transactions write to. The first also has other producers.
 pub const SHARED: &str = "shared";
 pub const COMPACTED: &str = "compacted";
 
 pub fn is_compacted(topic: &str) -> bool {
-    [COMPACTED, TRANSACTION_STATE, OFFSETS_TOPIC, LEASE_TABLES, SCHEMAS].contains(&topic)
+    [COMPACTED, TRANSACTION_STATE, OFFSETS_TOPIC, LEASE_TABLES, SCHEMAS].contains(&original(topic))
 }
 
 #[derive(Debug, Clone)]
@@ -42,6 +46,8 @@ pub struct TopicPlan {
     pub factor: i16,
     pub min_isr: i32,
     pub unclean: bool,
+    /// Has an effect only in a plan with a bucket, and none on an internal topic.
+    pub is_tiered: bool,
 }
 
 /// The other side of a network partition.
@@ -204,6 +210,7 @@ pub enum Fault {
         partition: i32,
         keep: i64,
     },
+    Link(LinkFault),
 }
 
 #[derive(Debug, Clone)]
@@ -227,6 +234,7 @@ pub struct Plan {
     pub lease_clients: usize,
     pub registry_writers: usize,
     pub transactional_ids: usize,
+    pub has_link: bool,
     /// Log directories per broker.
     pub dirs: usize,
     /// If set, the real store repeats the writes of every disk.
@@ -270,6 +278,7 @@ impl Plan {
             lease_clients: if seed >= LEASE_SEEDS { 3 } else { 0 },
             registry_writers: if seed >= REGISTRY_SEEDS { 3 } else { 0 },
             transactional_ids: 0,
+            has_link: seed >= LINK_SEEDS,
             dirs: 1,
             mirrors: None,
             tiering: None,
@@ -286,6 +295,9 @@ impl Plan {
             faults_ms: *pick(&[6_000, 6_000, 6_000, 15_000], rng),
             faults: Vec::new(),
         };
+        if seed >= LINK_SEEDS {
+            return linked::plan(tiered::plan(mixed::plan(plan, rng), rng), rng);
+        }
         if seed >= TIERED_SEEDS {
             return tiered::plan(mixed::plan(plan, rng), rng);
         }
@@ -336,12 +348,14 @@ fn topic(index: usize, rng: &mut StdRng) -> TopicPlan {
         factor,
         min_isr,
         unclean: rng.random_bool(0.1),
+        is_tiered: true,
     }
 }
 
 fn durable_topic(name: &str, rng: &mut StdRng) -> TopicPlan {
     let partitions = rng.random_range(1..=2);
-    TopicPlan { name: name.to_owned(), partitions, factor: 3, min_isr: *pick(&[1, 2], rng), unclean: false }
+    let min_isr = *pick(&[1, 2], rng);
+    TopicPlan { name: name.to_owned(), partitions, factor: 3, min_isr, unclean: false, is_tiered: true }
 }
 
 fn fault(plan: &Plan, rng: &mut StdRng) -> Fault {

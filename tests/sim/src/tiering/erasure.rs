@@ -7,16 +7,17 @@ use millrace_tiering::format::Block;
 
 use super::uploads::Uploads;
 use crate::bucket::stats::Count;
-use crate::checker::Checker;
+use crate::checker::{Checker, History};
 use crate::invariants::Violation;
 use crate::isolation::decisions;
 use crate::payload::records;
-use crate::plan::{COMPACTED, SHARED};
-use crate::rpc::Rec;
+use crate::plan::{COMPACTED, SHARED, original};
+use crate::rpc::{Rec, Tp};
 
 pub const SWEPT: &str = "unreachable objects are deleted";
 pub const ERASED: &str = "deleted records leave the bucket";
 
+#[derive(Default)]
 pub struct Garbage {
     objects: Vec<String>,
     /// The offset, value and timestamp of each overwritten record.
@@ -31,7 +32,7 @@ fn identify((offset, rec): (i64, &Rec)) -> (i64, u64, i64) {
 
 /// Markers and tombstones of different partitions can be equal.
 fn has_value((_, rec): &(i64, &Rec)) -> bool {
-    rec.commits.is_none() && !rec.is_tombstone
+    rec.commits.is_none() && !rec.is_tombstone && !rec.is_absent()
 }
 
 impl Garbage {
@@ -39,31 +40,47 @@ impl Garbage {
         let reachable = uploads.reachable(image);
         let objects =
             uploads.bucket.state().versions.keys().filter(|name| !reachable.contains(name)).cloned().collect();
-        let mut garbage = Garbage { objects, records: BTreeSet::new(), trimmed: BTreeSet::new() };
+        let mut garbage = Garbage { objects, ..Garbage::default() };
 
-        for (tp, history) in check.histories.iter().filter(|(_, history)| !history.loss_allowed) {
-            let topic = image.topic_by_id(&tp.0).map(|topic| &*topic.name);
-            let start = match (topic, image.tiering().head(*tp)) {
-                (None, _) => i64::MAX,
-                (Some(SHARED | COMPACTED), Some(head)) => head.start,
-                _ => continue,
-            };
+        // A copy has the same records as its source, and may keep them for longer or shorter.
+        let mut kept = BTreeSet::new();
+        let is_local = |tp: &Tp| image.topic_by_id(&tp.0).is_some_and(|topic| !image.is_uploaded(&topic.name));
+        for (tp, history) in check.histories.iter().filter(|(tp, _)| !is_local(tp)) {
+            let own = Garbage::of_partition(*tp, history, image);
+            let written = history.written.iter().map(|((_, offset), rec)| identify((*offset as i64, rec)));
+            kept.extend(written.filter(|id| !own.records.contains(id) && !own.trimmed.contains(id)));
 
-            let log = || (0..).zip(&history.committed);
-            garbage.trimmed.extend(log().filter(has_value).take_while(|(offset, _)| *offset < start).map(identify));
-            // Only a leader compacts.
-            if topic == Some(COMPACTED) && image.partition_by_id(*tp).is_some_and(|known| known.has_leader()) {
-                let decisions = decisions(&history.committed);
-                let decided = || log().take_while(|(offset, _)| decisions[*offset as usize].is_some());
-                let committed = decided().filter(|(offset, _)| decisions[*offset as usize] == Some(true));
-                let latest: BTreeMap<u64, i64> = committed.map(|(offset, rec)| (rec.key, offset)).collect();
-                let overwritten =
-                    decided().filter(|(offset, rec)| latest.get(&rec.key).is_some_and(|last| last > offset));
-                garbage.records.extend(overwritten.filter(has_value).map(identify));
-            }
+            garbage.trimmed.extend(own.trimmed.difference(&own.records));
+            garbage.records.extend(own.records);
         }
+        garbage.records.retain(|id| !kept.contains(id) && !garbage.trimmed.contains(id));
+        garbage.trimmed.retain(|id| !kept.contains(id));
 
         uploads.bucket.count(Count::ErasedRecords, (garbage.records.len() + garbage.trimmed.len()) as u64);
+        garbage
+    }
+
+    fn of_partition(tp: Tp, history: &History, image: &Image) -> Garbage {
+        let mut garbage = Garbage::default();
+        let topic = image.topic_by_id(&tp.0).map(|topic| original(&topic.name));
+        let start = match (topic, image.tiering().head(tp)) {
+            _ if history.loss_allowed => return garbage,
+            (None, _) => i64::MAX,
+            (Some(SHARED | COMPACTED), Some(head)) => head.start,
+            _ => return garbage,
+        };
+
+        let log = || (0..).zip(&history.committed);
+        garbage.trimmed.extend(log().filter(has_value).take_while(|(offset, _)| *offset < start).map(identify));
+        // Only a leader compacts.
+        if topic == Some(COMPACTED) && image.partition_by_id(tp).is_some_and(|known| known.has_leader()) {
+            let decisions = decisions(&history.committed);
+            let decided = || log().take_while(|(offset, _)| decisions[*offset as usize].is_some());
+            let committed = decided().filter(|(offset, _)| decisions[*offset as usize] == Some(true));
+            let latest: BTreeMap<u64, i64> = committed.map(|(offset, rec)| (rec.key, offset)).collect();
+            let overwritten = decided().filter(|(offset, rec)| latest.get(&rec.key).is_some_and(|last| last > offset));
+            garbage.records.extend(overwritten.filter(has_value).map(identify));
+        }
         garbage
     }
 

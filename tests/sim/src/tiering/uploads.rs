@@ -175,7 +175,8 @@ impl Uploads {
             return Ok(());
         }
 
-        if !is_compacted(replica.topic()) {
+        let is_read_only = image.topic_by_id(&tp.0).is_some_and(|topic| topic.is_read_only());
+        if !is_compacted(replica.topic()) && !is_read_only {
             let from = self.deletable(tp);
             let expired = history.committed.iter().skip(from as usize).take_while(|rec| rec.timestamp < expired_ms);
             self.allow_deletion(tp, from + expired.count() as i64);

@@ -12,6 +12,7 @@ use rand::Rng;
 use crate::checker::Checker;
 use crate::disk::Disk;
 use crate::invariants::{Violation, unclean_allowed};
+use crate::link::ledger::LinkLedger;
 use crate::mutation::Mutation;
 use crate::restored::{Acknowledged, Original};
 use crate::rpc::Tp;
@@ -145,6 +146,7 @@ impl World {
         self.controller.restore(cut.image, self.now_ms());
         let restored = Checker::restored(self.controller.image(), &self.check, stale);
         let histories = std::mem::replace(&mut self.check, restored).histories;
+        self.link = LinkLedger::restored(std::mem::take(&mut self.link));
 
         self.start_cluster();
         self.stats.restores += 1;

@@ -3,17 +3,19 @@
 
 use bytes::BytesMut;
 use millrace_groups::{OFFSETS_TOPIC, java_string_hash};
-use millrace_metadata::NodeId;
 use millrace_metadata::names::is_service_state;
+use millrace_metadata::{NodeId, TopicId};
 use millrace_records::BatchHeader;
 use rand::Rng;
 
+use super::groups::WORK;
 use crate::group_member::GroupMember;
 use crate::invariants::Violation;
 use crate::lease_counter::Step;
 use crate::net::Addr;
 use crate::participant::{GroupType, Participant};
 use crate::payload;
+use crate::plan::is_copy;
 use crate::rpc::{ClientError, IDEMPOTENT, OffsetRequest, Purpose, Request, Response, Tp};
 use crate::schema_ledger::Change;
 use crate::txn_producer::TxnProducer;
@@ -45,6 +47,8 @@ pub enum Work {
     Leases(Step),
     /// With the change that is being appended.
     Registry(Option<Change>),
+    /// With the request in flight.
+    LinkGroup(Option<OffsetRequest>),
 }
 
 /// Commits increasing offsets for a group and fetches them. A commit with an unknown outcome may still arrive at any
@@ -89,7 +93,7 @@ impl Client {
     }
 
     fn committer(number: usize) -> Client {
-        let request = OffsetRequest { group: String::new(), commit: None };
+        let request = OffsetRequest::fetch("", WORK, TopicId::ZERO);
         let work = Work::Group(Committer { number, group: 0, request, floor: 0 });
         Client { topic: OFFSETS_TOPIC.to_owned(), partition: 0, leader: None, busy: false, work }
     }
@@ -139,10 +143,15 @@ impl World {
         for topic in self.plan.topics.iter().filter(|t| !is_service_state(&t.name)) {
             targets.extend((0..topic.partitions).map(|p| (topic.name.clone(), p)));
         }
+        let originals = targets.iter().filter(|(topic, _)| !is_copy(topic)).count();
         for number in 0..self.plan.producers {
-            let target = targets[number % targets.len()].clone();
+            let target = targets[number % originals].clone();
             let idempotent = self.rng.random_bool(0.6);
             self.clients.push(Client::producer(number as u64 + 1, target, idempotent));
+        }
+        for target in targets.iter().filter(|(topic, _)| is_copy(topic)) {
+            let number = self.clients.len() as u64 + 1;
+            self.clients.push(Client::producer(number, target.clone(), self.rng.random_bool(0.6)));
         }
         for _ in 0..self.plan.consumers {
             let target = targets[self.rng.random_range(0..targets.len())].clone();
@@ -168,6 +177,9 @@ impl World {
         }
         for _ in 0..self.plan.registry_writers {
             self.start_registry_writer();
+        }
+        if self.plan.has_link {
+            self.start_link_group();
         }
         for number in 0..self.plan.members {
             let instance = self.rng.random_bool(0.3).then(|| format!("instance-{number}"));
@@ -206,6 +218,12 @@ impl World {
         if matches!(self.clients[client].work, Work::Registry(_)) {
             return self.registry_turn(client);
         }
+        if matches!(self.clients[client].work, Work::LinkGroup(_)) {
+            return self.link_group_turn(client);
+        }
+        if self.is_stopped_producer(client) {
+            return self.after(BACKOFF_US, Event::Client(client));
+        }
         let group = self.choose_group(client);
         if group.is_some() || self.clients[client].leader.is_none() {
             self.find_leader(client);
@@ -237,7 +255,12 @@ impl World {
             Work::Consume { position, read_committed } => {
                 Request::Consume { tp, offset: *position, anywhere, read_committed: *read_committed }
             }
-            Work::Transact(_) | Work::Member(_) | Work::Participant(_) | Work::Leases(_) | Work::Registry(_) => return,
+            Work::Transact(_)
+            | Work::Member(_)
+            | Work::Participant(_)
+            | Work::Leases(_)
+            | Work::Registry(_)
+            | Work::LinkGroup(_) => return,
             Work::Group(committer) => {
                 if committer.request.commit.is_some() {
                     committer.request.commit = Some(self.offsets.send(&committer.request.group));
@@ -250,6 +273,11 @@ impl World {
         self.call((Addr::Client(client), Addr::Node(leader)), request, Purpose::Client, TIMEOUT_US);
     }
 
+    fn is_stopped_producer(&self, client: usize) -> bool {
+        let Client { topic, work, .. } = &self.clients[client];
+        matches!(work, Work::Produce(_)) && !is_copy(topic) && self.are_writers_stopped()
+    }
+
     pub fn on_client_response(&mut self, at: usize, response: Option<Response>) -> Result<(), Violation> {
         if matches!(self.clients[at].work, Work::Member(_)) {
             return self.on_member_response(at, response);
@@ -259,6 +287,9 @@ impl World {
         }
         if let Work::Registry(change) = self.clients[at].work {
             return self.on_registry_response(at, change, response);
+        }
+        if let Work::LinkGroup(Some(request)) = &self.clients[at].work {
+            return self.on_link_group_response(at, &request.clone(), response);
         }
         if matches!(self.clients[at].work, Work::Participant(_)) {
             return self.on_participant_response(at, response);
@@ -311,7 +342,7 @@ impl World {
         let group = if commit { committer.group } else { self.rng.random_range(0..=committer.group) };
         let group = committer.name(group);
         let partition = (java_string_hash(&group) & i32::MAX) % partitions;
-        committer.request = OffsetRequest { group, commit: commit.then_some(0) };
+        committer.request = OffsetRequest { group, commit: commit.then_some(0), ..committer.request.clone() };
         self.clients[client].partition = partition;
         Some(())
     }
@@ -332,6 +363,10 @@ impl World {
     }
 
     fn produced(&mut self, at: usize, tp: Tp, result: Result<i64, ClientError>) -> Result<u64, Violation> {
+        if result.is_ok() {
+            self.check_writable(tp)?;
+        }
+
         let pause = self.rng.random_range(10_000..150_000);
         let Work::Produce(producer) = &mut self.clients[at].work else {
             return Ok(pause);

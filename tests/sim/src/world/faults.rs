@@ -8,7 +8,7 @@ use rand::Rng;
 use super::tiering::topic_settings;
 use crate::invariants::Violation;
 use crate::net::Addr;
-use crate::plan::{Fault, Peer, Plan, TIERED_TOPICS, TieringMode, TopicPlan, is_compacted};
+use crate::plan::{Fault, Peer, Plan, TIERED_TOPICS, TieringMode, TopicPlan, is_compacted, is_copy};
 use crate::world::{Event, World};
 
 /// The event that ends a fault.
@@ -154,6 +154,7 @@ impl World {
             }
             Fault::Tiering { topic, mode } => self.switch_tiering(topic, mode)?,
             Fault::DeleteRecords { partition, keep } => self.delete_all_but(partition, keep),
+            Fault::Link(fault) => self.begin_link_fault(fault)?,
             admin => self.administer(admin)?,
         }
         Ok(())
@@ -274,10 +275,10 @@ impl World {
     }
 
     pub fn create_topics(&mut self) -> Result<(), Violation> {
-        for topic in self.plan.topics.clone() {
-            self.submit_admin(create(&topic, &self.plan))?;
+        for topic in self.plan.topics.clone().iter().filter(|topic| !is_copy(&topic.name)) {
+            self.submit_admin(create(topic, &self.plan))?;
         }
-        Ok(())
+        if self.plan.has_link { self.create_link() } else { Ok(()) }
     }
 
     /// Ends all remaining faults.
@@ -330,6 +331,10 @@ fn set(topic: String, settings: Vec<(&str, String)>) -> Command {
 }
 
 fn create(plan: &TopicPlan, cluster: &Plan) -> Command {
+    Command::CreateTopics { topics: vec![new_topic(plan, cluster)], validate_only: false }
+}
+
+pub fn new_topic(plan: &TopicPlan, cluster: &Plan) -> NewTopic {
     let policy = if is_compacted(&plan.name) { "compact" } else { "delete" };
     let mut configs = vec![
         ("cleanup.policy".to_owned(), Some(policy.to_owned())),
@@ -339,11 +344,10 @@ fn create(plan: &TopicPlan, cluster: &Plan) -> Command {
         ("min.insync.replicas".to_owned(), Some(plan.min_isr.to_string())),
         ("unclean.leader.election.enable".to_owned(), Some(plan.unclean.to_string())),
     ];
-    if let Some(tiering) = cluster.tiering.filter(|_| !is_service_state(&plan.name)) {
+    if let Some(tiering) = cluster.tiering.filter(|_| plan.is_tiered && !is_service_state(&plan.name)) {
         let settings = topic_settings(tiering, TieringMode::On);
         configs.extend(settings.into_iter().map(|(key, value)| (key.to_owned(), Some(value))));
     }
 
-    let topic = NewTopic { configs, ..NewTopic::new(plan.name.clone(), plan.partitions, plan.factor) };
-    Command::CreateTopics { topics: vec![topic], validate_only: false }
+    NewTopic { configs, ..NewTopic::new(plan.name.clone(), plan.partitions, plan.factor) }
 }

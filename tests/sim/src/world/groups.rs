@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use futures::FutureExt;
 use millrace_groups::OFFSETS_TOPIC;
 use millrace_groups::types::{CommitPartition, CommitTopic, FetchTopic, OffsetCommit, OffsetFetch};
-use millrace_metadata::{ErrorCode, NodeId, TopicId};
+use millrace_metadata::{ErrorCode, NodeId};
 
 use crate::invariants::Violation;
 use crate::mutation::Mutation;
@@ -14,7 +14,7 @@ use crate::rpc::{CallId, ClientError, OffsetRequest, Response};
 use crate::world::World;
 
 /// The topic that every group commits offsets for.
-const WORK: &str = "work";
+pub const WORK: &str = "work";
 
 /// The bounds that clients know for each group's committed offset.
 #[derive(Debug, Default)]
@@ -59,6 +59,7 @@ impl OffsetBounds {
 
 impl World {
     pub fn serve_groups(&mut self, id: NodeId, call: CallId, request: OffsetRequest) {
+        self.source_offset.on_request(call, &request);
         let (image, skip_check) =
             (self.controller.image().clone(), self.mutation == Some(Mutation::SkipsLeadershipCheck));
         let Some(groups) = self.node(id).process.as_mut().map(|p| &mut p.groups) else {
@@ -68,7 +69,7 @@ impl World {
         let to_error = |_: ErrorCode| ClientError::Unknown;
         let done = match request.commit {
             Some(offset) => {
-                let commit = groups.coordinator.commit(commit_of(request.group, offset));
+                let commit = groups.coordinator.commit(commit_of(request, offset));
                 async move {
                     let topics = commit.await.map_err(to_error)?;
                     let codes = topics.iter().flat_map(|t| t.partitions.iter().map(|p| p.1));
@@ -77,7 +78,7 @@ impl World {
                 .boxed()
             }
             None => {
-                let topic = FetchTopic { name: WORK.to_owned(), id: TopicId::ZERO, partitions: vec![0] };
+                let topic = FetchTopic { name: request.topic, id: request.topic_id, partitions: vec![0] };
                 // A deposed coordinator that is unaware of it must verify its leadership.
                 let is_leader = skip_check || image.partition(OFFSETS_TOPIC, partition).is_some_and(|p| p.leader == id);
                 let fetch = groups.coordinator.fetch(
@@ -136,11 +137,11 @@ impl World {
     }
 }
 
-fn commit_of(group_id: String, offset: i64) -> OffsetCommit {
-    let partition = CommitPartition { index: 0, offset, leader_epoch: -1, metadata: String::new() };
-    let topic = CommitTopic { name: WORK.to_owned(), id: TopicId::ZERO, partitions: vec![partition] };
+fn commit_of(request: OffsetRequest, offset: i64) -> OffsetCommit {
+    let partition = CommitPartition { index: 0, offset, leader_epoch: request.leader_epoch, metadata: String::new() };
+    let topic = CommitTopic { name: request.topic, id: request.topic_id, partitions: vec![partition] };
     OffsetCommit {
-        group_id,
+        group_id: request.group,
         generation: -1,
         member_id: String::new(),
         instance_id: None,

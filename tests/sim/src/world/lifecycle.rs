@@ -58,6 +58,9 @@ impl World {
         if self.uploads.is_some() {
             self.tick(id, 10_000, Tick::Tiering);
         }
+        if self.plan.has_link {
+            self.start_link_tasks(id);
+        }
         self.node(id).cleaner_idleness = *pick(&[0.0, 0.0, 0.5, 0.9], &mut self.rng);
         self.touch(id);
     }
@@ -148,6 +151,7 @@ impl World {
             Tick::Images(index) => return self.images(id, index),
             Tick::Maintenance => return self.maintain(id),
             Tick::Tiering => return self.run_tiering(id),
+            Tick::Link => return self.link_tick(id),
             Tick::Watch => self.watch(id),
             Tick::Replicas => self.replicas_tick(id),
             Tick::Fetchers => self.fetchers_tick(id),
@@ -190,6 +194,7 @@ impl World {
             Purpose::Marker { task, target } => self.on_marker_response(id, task, target, response),
             Purpose::Repair => self.on_repair_response(id, response),
             Purpose::Tiering => self.on_tiering_response(id, response),
+            Purpose::Link { ticket } => return self.on_link_response(id, ticket, response),
             Purpose::Ignore | Purpose::Client => {}
         }
         Ok(())
@@ -378,7 +383,8 @@ impl World {
             let records = mutation.own(self.controller.image(), &mut self.rng);
             self.controller.commit(records);
         }
-        self.publish(before)
+        self.publish(before)?;
+        self.operate_link()
     }
 
     /// Checks the entries committed after `before` and sends them to the brokers.
@@ -395,6 +401,8 @@ impl World {
                     }
                 }
                 self.check.on_commit(&was.image, &is.image)?;
+                self.link.on_commit(&was.image, &is.image, &self.check)?;
+                self.source_offset.on_commit(&was.image, &is.image);
 
                 let has_outcomes = !self.is_state_lost();
                 if let Some(uploads) = &mut self.uploads {

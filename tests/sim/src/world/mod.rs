@@ -10,6 +10,10 @@ mod groups;
 mod integrity;
 mod lease_tables;
 mod lifecycle;
+mod link_checks;
+mod link_group;
+mod link_operator;
+mod links;
 mod maintenance;
 mod markers;
 mod participants;
@@ -36,12 +40,15 @@ use self::backup::Backup;
 use self::clients::Client;
 use self::faults::FaultEnd;
 use self::groups::OffsetBounds;
+use self::link_group::SourceOffset;
+use self::link_operator::Operator;
 use crate::bucket::store::SimBucket;
 use crate::checker::Checker;
 use crate::controller::Controller;
 use crate::invariants::Violation;
 use crate::isolation::Outcomes;
 use crate::lease_counter::Counter;
+use crate::link::ledger::LinkLedger;
 use crate::mutation::Mutation;
 use crate::net::{Addr, Net, Route};
 use crate::node::Node;
@@ -81,6 +88,8 @@ pub enum Tick {
     Maintenance,
     /// Polls the tasks of tiered storage.
     Tiering,
+    /// Polls the tasks of the link.
+    Link,
 }
 
 #[derive(Debug)]
@@ -134,6 +143,9 @@ pub struct World {
     pub ownership: Ownership,
     /// Set if the plan has tiered topics.
     pub uploads: Option<Uploads>,
+    pub link: LinkLedger,
+    operator: Operator,
+    source_offset: SourceOffset,
     backup: Option<Backup>,
     pub mutation: Option<Mutation>,
     /// Whether clients still send requests. Group members go on, so that their groups converge.
@@ -170,6 +182,9 @@ impl World {
             outcomes: Outcomes::default(),
             ownership: Ownership::default(),
             uploads: bucket.map(Uploads::new),
+            link: LinkLedger::default(),
+            operator: Operator::default(),
+            source_offset: SourceOffset::default(),
             backup: None,
             mutation,
             working: true,

@@ -10,7 +10,7 @@ use super::replication::spec;
 use crate::invariants::Violation;
 use crate::isolation::{HANGING, REPLICAS, check_read};
 use crate::mutation::Mutation;
-use crate::plan::{COMPACTED, SHARED};
+use crate::plan::{COMPACTED, COPIES, SHARED, original};
 use crate::table::Received;
 use crate::world::World;
 
@@ -32,7 +32,7 @@ impl World {
         let tp = (partition.topic_id(), partition.index());
         if !self.check.is_loss_allowed(&tp) && !self.is_state_lost() {
             let locate = |v: Violation| Violation::new(v.rule, format!("{}-{}: {}", partition.topic(), tp.1, v.text));
-            let is_compacted = &**partition.topic() == COMPACTED;
+            let is_compacted = original(partition.topic()) == COMPACTED;
             check_read(&self.check.decided_log(tp), spec.offset..next, &received, is_compacted).map_err(locate)?;
         }
         Ok(Ok(next))
@@ -52,11 +52,13 @@ impl World {
             return Ok(());
         }
         let mut logs = Vec::new();
-        for topic in [SHARED, COMPACTED].into_iter().filter_map(|name| image.topic(name)) {
+        let names = [SHARED, COMPACTED].into_iter().chain(COPIES.map(|(copy, _)| copy));
+        for topic in names.filter_map(|name| image.topic(name)).filter(|topic| !topic.is_read_only()) {
             for (index, partition) in (0..).zip(&topic.partitions).filter(|(_, p)| p.has_leader()) {
                 if let Some(history) = self.check.histories.get(&(topic.id, index)).filter(|h| !h.loss_allowed) {
                     self.check_replicas(&topic.name, index, &partition.replicas)?;
-                    logs.push(&history.committed[..]);
+                    let (_, local) = self.link.split((topic.id, index), &history.committed);
+                    logs.push(if topic.copy.is_some() { local } else { &history.committed });
                 }
             }
         }
@@ -74,7 +76,7 @@ impl World {
                 return Err(Violation::new(HANGING, format!("{topic}-{index} on {id} is stable to {stable} of {end}")));
             }
             // A replica that was copied after a deletion or compaction never saw some first offsets.
-            if topic != COMPACTED && replica.local_start_offset() == 0 {
+            if original(topic) != COMPACTED && replica.local_start_offset() == 0 {
                 indexes.push(replica.log().aborted_txns(0, end));
             }
         }

@@ -12,6 +12,7 @@ use millrace_store::MemoryStore;
 use rand::Rng;
 
 use crate::invariants::Violation;
+use crate::link::stats::LinkCount;
 use crate::mutation::Mutation;
 use crate::net::Addr;
 use crate::node::{Phase, Wait};
@@ -40,6 +41,7 @@ impl World {
             Request::Marker { request, marker, epoch_per_txn } => {
                 self.serve_marker(id, call, &request, marker, epoch_per_txn)
             }
+            Request::Link(request) => self.serve_link(id, call, request),
             Request::Repair(fetch) => self.serve_repair(id, call, fetch),
             Request::Fetch { follower, fetch, broker_epoch, fetcher, session } => {
                 self.begin_fetch(id, call, follower, (fetch, broker_epoch), (fetcher, session));
@@ -89,6 +91,8 @@ impl World {
                 self.touch(id);
             }
             Err(error) => {
+                self.link.stats.add(LinkCount::RefusedWrites, matches!(error, AppendError::ReadOnly));
+
                 // A deposed leader validates against a stale log. The client finds the new leader and retries.
                 let committed = self.controller.image().topic_by_id(&tp.0).and_then(|t| t.partition(tp.1));
                 let client_error = match append_error(&error) {
@@ -347,6 +351,9 @@ fn append_error(error: &AppendError) -> ClientError {
         AppendError::Log(LogAppendError::InvalidTxnState { .. } | LogAppendError::InvalidProducerEpoch { .. }) => {
             ClientError::Fenced
         }
-        AppendError::NotLeader | AppendError::NotEnoughReplicas { .. } | AppendError::Log(_) => ClientError::Retry,
+        AppendError::NotLeader
+        | AppendError::NotEnoughReplicas { .. }
+        | AppendError::ReadOnly
+        | AppendError::Log(_) => ClientError::Retry,
     }
 }

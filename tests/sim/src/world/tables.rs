@@ -9,7 +9,7 @@ use millrace_store::ReadSpec;
 
 use crate::invariants::Violation;
 use crate::payload::records;
-use crate::plan::{COMPACTED, is_compacted};
+use crate::plan::{COMPACTED, is_compacted, original};
 use crate::rpc::Tp;
 use crate::table::{EXPIRES, Received, SAME_TABLE};
 use crate::world::World;
@@ -106,7 +106,7 @@ impl World {
     }
 }
 
-fn compare(leader: &Received, replica: &Received, topic: &str) -> Result<(), Violation> {
+pub fn compare(leader: &Received, replica: &Received, topic: &str) -> Result<(), Violation> {
     // A transaction hangs if its marker is lost. Once retention has passed its records, a new replica cannot know that.
     if [leader, replica].iter().any(|received| received.start > 0 && received.end == received.start) {
         return Ok(());
@@ -140,7 +140,7 @@ fn compare(leader: &Received, replica: &Received, topic: &str) -> Result<(), Vio
 
 /// The cleaner may keep the end of the log, and stops at an open transaction.
 fn check_expiry(replica: &Partition, received: &Received) -> Result<(), Violation> {
-    if &**replica.topic() != COMPACTED || received.end < replica.log_end_offset() {
+    if original(replica.topic()) != COMPACTED || received.end < replica.log_end_offset() {
         return Ok(());
     }
 

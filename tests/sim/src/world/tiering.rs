@@ -10,8 +10,8 @@ use crate::bucket::tasks::Submission;
 use crate::invariants::Violation;
 use crate::net::Addr;
 use crate::node::Phase;
-use crate::plan::{SHARED, TieringMode, TieringPlan};
-use crate::rpc::{Purpose, Request, Response};
+use crate::plan::{SHARED, TieringMode, TieringPlan, original};
+use crate::rpc::{Purpose, Rec, Request, Response};
 use crate::tiering::erasure::Garbage;
 use crate::tiering::lookups::{check_epochs, check_times};
 use crate::tiering::manifest::check_producers;
@@ -122,7 +122,8 @@ impl World {
         };
 
         let checked = self.nodes[id as usize - 1].inspect(|| {
-            if &**replica.topic() != SHARED {
+            let mut retained = history.committed.iter().skip(replica.log_start_offset() as usize);
+            if original(replica.topic()) != SHARED || retained.any(Rec::is_absent) {
                 return Ok(());
             }
             check_epochs(replica, &history.committed, was_switched)?;
@@ -137,7 +138,7 @@ impl World {
 
         for (id, leader) in self.leaders() {
             let tp = leader.key();
-            if self.check.has_two_histories(&self.nodes, tp) {
+            if self.check.has_two_histories(&self.nodes, tp) || !self.controller.image().is_uploaded(leader.topic()) {
                 continue;
             }
 
@@ -148,7 +149,7 @@ impl World {
             };
 
             let is_complete = head.end == leader.log_end_offset() && !self.check.is_loss_allowed(&tp);
-            if is_complete && &**leader.topic() == SHARED {
+            if is_complete && original(leader.topic()) == SHARED {
                 for id in leader.state().replicas.iter().copied() {
                     let replica = self.nodes[id as usize - 1].replica(tp).unwrap();
                     let checked = check_producers(&uploads.bucket.objects(), head, &replica);

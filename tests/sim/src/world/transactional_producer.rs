@@ -15,6 +15,7 @@ use crate::invariants::Violation;
 use crate::isolation::value_of;
 use crate::net::Addr;
 use crate::payload;
+use crate::plan::{TopicPlan, original};
 use crate::rpc::{ClientError, NO_PRODUCER, Purpose, Request, Response, Target, Tp, TxnRequest, Writer};
 use crate::txn_producer::{Step, TxnProducer};
 use crate::world::{Event, World};
@@ -54,7 +55,7 @@ impl World {
         let Writer { producer, epoch_per_txn, .. } = self.producer(at).writer;
         let (txn, mut steps) = (self.outcomes.begin(producer), VecDeque::new());
         for write in 0..self.rng.random_range(1..=4) {
-            let topic = &self.plan.topics[self.rng.random_range(0..2)];
+            let topic = self.choose_topic();
             let target = (topic.name.clone(), self.rng.random_range(0..topic.partitions));
             steps.extend((!epoch_per_txn).then(|| Step::Call(TxnRequest::Add(target.clone()))));
             let values = (0..self.rng.random_range(1..=2))
@@ -65,8 +66,20 @@ impl World {
         (self.producer(at).txn, self.producer(at).steps) = (txn, steps);
     }
 
+    /// The plain or the compacted topic, or its promoted copy.
+    fn choose_topic(&mut self) -> TopicPlan {
+        let source = &self.plan.topics[self.rng.random_range(0..2)];
+        let is_promoted = |name: &str| self.controller.image().topic(name).is_some_and(|topic| !topic.is_read_only());
+        let copy = self.plan.topics[2..].iter().find(|of| original(&of.name) == source.name && is_promoted(&of.name));
+
+        copy.filter(|_| self.rng.random_bool(0.7)).unwrap_or(source).clone()
+    }
+
     pub fn transactional_turn(&mut self, at: usize) {
         if self.producer(at).steps.is_empty() {
+            if self.are_writers_stopped() {
+                return self.after(BACKOFF_US, Event::Client(at));
+            }
             self.begin_transaction(at);
         }
         let (now_ms, partitions) = (self.now_ms(), self.plan.topics[2].partitions);
