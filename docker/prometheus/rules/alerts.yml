@@ -128,6 +128,13 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} fails at work with the bucket: {{ $labels.activity }}'
           description: '`millrace doctor` names the partitions and the cause.'
+      - alert: MillraceLinkFailing
+        expr: sum by (link) (millrace_link_failing_partitions + millrace_link_problems) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The link {{ $labels.link }} does not copy everything'
+          description: '`millrace link status` names the cause.'
       - alert: MillraceTransactionOpenTooLong
         expr: millrace_transaction_oldest_open_seconds > 600
         labels: {severity: warning}

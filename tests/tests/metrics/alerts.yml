@@ -146,6 +146,23 @@ tests:
         eval_time: 40m
         exp_samples: []
 
+  - name: one link has failing partitions and another has a problem, and they recover
+    interval: 1m
+    input_series:
+      - {series: 'millrace_active_controllers{instance="a"}', values: 1x60}
+      - {series: 'millrace_link_failing_partitions{instance="a", link="old"}', values: 3x20 0x40}
+      - {series: 'millrace_link_problems{instance="a", link="old"}', values: 0x60}
+      - {series: 'millrace_link_failing_partitions{instance="a", link="standby"}', values: 0x60}
+      - {series: 'millrace_link_problems{instance="a", link="standby"}', values: 1x20 0x40}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="MillraceLinkFailing"}', value: 2}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: []
+
   - name: clients cause trouble or have it
     interval: 1m
     input_series:
