@@ -17,7 +17,8 @@ use super::Cluster;
 use crate::raw::Conn;
 
 const TIMEOUT_MS: i32 = 30_000;
-const METADATA_VERSION: i16 = 12;
+/// The highest that Kafka 2.8 supports.
+const METADATA_VERSION: i16 = 11;
 const CREATE_VERSION: i16 = 7;
 const QUORUM_TOPIC: &str = "__cluster_metadata";
 

@@ -1,4 +1,4 @@
-//! Runs Apache Kafka 4.4.0 and its tools. Maven downloads them into the cache directory.
+//! Runs Apache Kafka 4.4.0, earlier releases and the tools. Maven downloads them into the cache directory.
 
 use std::fs;
 use std::path::PathBuf;
@@ -38,6 +38,8 @@ const JVM_FLAGS: [&str; 6] = [
 ];
 /// Short-lived tools do not benefit from the optimizing JIT compiler.
 const FAST_START: [&str; 2] = ["-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"];
+/// A broker that has `zookeeper.connect` must not have these.
+const KRAFT_ONLY: [&str; 3] = ["process.roles", "controller.listener.names", "controller.quorum.voters"];
 const LOG4J: &str = "rootLogger.level=INFO
 rootLogger.appenderRef.stdout.ref=STDOUT
 appender.console.type=Console
@@ -56,10 +58,16 @@ pub fn benchmark_jars() -> anyhow::Result<PathBuf> {
     release_jars(BENCHMARK_VERSION)
 }
 
-fn release_jars(version: &str) -> anyhow::Result<PathBuf> {
-    let marker = format!("kafka-tools-{version}.jar");
+/// The directory with the jars of a release, for [`Spec::binary`]. Before 4.0, it has ZooKeeper and lacks the tools.
+pub fn release_jars(version: &str) -> anyhow::Result<PathBuf> {
+    let folder = format!("kafka-{version}");
     let release = format!("-Dkafka.version={version}");
-    download_with("tests/conformance/pom.xml", &format!("kafka-{version}"), &marker, &[&release])
+
+    if version.starts_with(['2', '3']) {
+        let marker = format!("kafka_2.13-{version}.jar");
+        return download_with("tests/src/harness/older-kafka.xml", &folder, &marker, &[&release]);
+    }
+    download_with("tests/conformance/pom.xml", &folder, &format!("kafka-tools-{version}.jar"), &[&release])
 }
 
 /// The directory with the jars of a Java client that supports only transaction version 1.
@@ -222,7 +230,15 @@ fn properties(spec: &Spec) -> String {
         .map(|(key, value)| format!("{key}={value}"))
         .collect();
     lines.extend(spec.settings.iter().filter(|(k, _)| !own.contains(&k.as_str())).map(|(k, v)| format!("{k}={v}")));
+    if uses_zookeeper(spec) {
+        lines.retain(|line| !KRAFT_ONLY.iter().any(|key| line.starts_with(key)));
+        lines.push(format!("broker.id={node}"));
+    }
     lines.join("\n") + "\n"
+}
+
+fn uses_zookeeper(spec: &Spec) -> bool {
+    spec.setting("zookeeper.connect").is_some()
 }
 
 /// The format flag for a dynamic quorum (KIP-853). A combined node bootstraps it, and a controller-only node joins it.
@@ -240,7 +256,7 @@ pub fn command(spec: &Spec) -> anyhow::Result<Vec<String>> {
     fs::write(&config, properties(spec))?;
     fs::write(home.join("log4j2.properties"), LOG4J)?;
     let classpath = format!("{}/*", libs.display());
-    if !spec.data_dir().join("meta.properties").exists() {
+    if !uses_zookeeper(spec) && !spec.data_dir().join("meta.properties").exists() {
         let out = Command::new("java")
             .args([
                 "-XX:TieredStopAtLevel=1",

@@ -8,8 +8,8 @@ mod http_proxy;
 mod kafka;
 pub use kafka::{
     avro_jars, benchmark_jars, connect_jars, debezium_jars, flink_jars, jars as kafka_jars, kcl1_jars, kcl2_jars,
-    kinesis_jars, msk_jars, msk_tool, old_flink_jars, old_kpl_jars, older_client_jars, perf_tool, tool as kafka_tool,
-    video_jars, worker_jars,
+    kinesis_jars, msk_jars, msk_tool, old_flink_jars, old_kpl_jars, older_client_jars, perf_tool, release_jars,
+    tool as kafka_tool, video_jars, worker_jars,
 };
 mod logs;
 mod node;
@@ -19,6 +19,7 @@ mod python;
 pub mod require;
 mod seaweedfs;
 mod spec;
+mod zookeeper;
 
 pub use broker::{Broker, Launch, millrace_binary, program};
 pub use conda::conda_package;
@@ -30,6 +31,7 @@ pub use ports::free_port;
 pub use python::virtual_environment;
 pub use seaweedfs::SeaweedFs;
 pub use spec::{Dir, Peer, Spec};
+pub use zookeeper::ZooKeeper;
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
