@@ -16,6 +16,7 @@ pub mod firehose;
 pub mod growth;
 pub mod kinesis;
 pub mod latency;
+pub mod link;
 pub mod load;
 pub mod manager;
 pub mod operations;

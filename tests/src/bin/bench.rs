@@ -11,8 +11,8 @@ use millrace_tests::bench::scenarios::{Bench, MEMORY, Row};
 use millrace_tests::bench::{Options, Variant, disk, plot};
 use millrace_tests::bench::{
     acls_and_quotas, agent, authentication, cluster, compaction, console, consumer_groups, firehose, growth, kinesis,
-    manager, operations, registry, scenarios, share_groups, shared_files, stream_consumers, tiering, transactions,
-    video,
+    link, manager, operations, registry, scenarios, share_groups, shared_files, stream_consumers, tiering,
+    transactions, video,
 };
 
 /// Measures Millrace and Apache Kafka alternately on this machine, and prints a Markdown table.
@@ -68,6 +68,7 @@ fn rows() -> impl Iterator<Item = &'static Row> {
         .chain(&kinesis::ROWS)
         .chain(&video::ROWS)
         .chain(&tiering::ROWS)
+        .chain(&link::ROWS)
         .chain(&cluster::ROWS)
 }
 
