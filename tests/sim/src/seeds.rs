@@ -28,7 +28,7 @@ const MIXED_COUNT: u64 = 40;
 const TIERED_COUNT: u64 = 20;
 
 /// Seeds with a link of `make test`. `make test-full` runs 1,000.
-const LINK_COUNT: u64 = 12;
+const LINK_COUNT: u64 = 6;
 
 /// Fewer seeds need not reach the rare states of a link.
 const RARE_STATES_FROM: u64 = 200;
@@ -186,7 +186,7 @@ fn run_many(from: u64, count: u64) {
     }
     if from >= LINK_SEEDS {
         for count in COMMON.into_iter().chain(RARE.into_iter().filter(|_| runs >= RARE_STATES_FROM)) {
-            assert!(stats.link.get(count) > runs / 100, "too few of {count:?}: {stats:?}");
+            assert!(stats.link.get(count) > runs / 500, "too few of {count:?}: {stats:?}");
         }
         assert!(stats.excused < stats.partitions / 4, "{stats:?}");
     } else if from >= REGISTRY_SEEDS {

@@ -38,7 +38,7 @@ pub async fn run(cx: Rc<Context>, copied: Copied, led: Arc<Partition>) {
     while task.current_copy().is_some() {
         let before = task.copier.need();
         match task.step().await {
-            Ok(()) if task.copier.need() != before && task.is_behind() => {}
+            Ok(()) if task.can_continue(before) => {}
             Ok(()) => task.cx.sleep(PAUSE_MS).await,
             Err(CopyError::Failed(failure)) => {
                 let reason = failure.to_string();
@@ -62,8 +62,12 @@ impl Copying {
         (leads && copy.version == self.copied.copy.version).then_some(copy)
     }
 
-    fn is_behind(&self) -> bool {
-        self.copier.source().is_none_or(|source| source.last_stable > self.led.log_end_offset())
+    /// Whether the step for `before` has made progress, and the next one would not wait at the source.
+    fn can_continue(&self, before: Need) -> bool {
+        let is_behind = self.copier.source().is_some_and(|source| source.last_stable > self.led.log_end_offset());
+        let has_records = self.copier.is_copying() && is_behind;
+
+        self.copier.need() != before && (has_records || !matches!(before, Need::Fetch(_)))
     }
 
     async fn fail(&self, reason: String) {

@@ -47,25 +47,26 @@ pub async fn follow_topics(cx: Rc<Context>) {
 }
 
 fn next_change(image: &Image, planned: &NewTopic, tombstone_retention_ms: i64) -> Option<LinkCommand> {
-    let source = image.topic(original(&planned.name))?;
-    let partitions = source.partitions.len() as i32;
-
     let Some(copied) = Copied::all(image).into_iter().find(|copied| *copied.topic.name == planned.name) else {
+        let source = image.topic(original(&planned.name))?;
+        let partitions = source.partitions.len() as i32;
+
         let topic = NewTopic { configs: planned.configs.clone(), ..NewTopic::new(&planned.name, partitions, FACTOR) };
         let version = image.link_by_id(LINK)?.version;
         return Some(LinkCommand::AddCopy { version, topic, source_id: source.id, tombstone_retention_ms });
     };
+    if copied.copy.state != CopyState::Copying {
+        return None;
+    }
 
     let copy = copied.reference();
-    match copied.copy.state {
-        CopyState::Copying if copied.copy.source_id != source.id => {
-            Some(LinkCommand::Fail { copy, reason: RECREATED.to_owned() })
-        }
-        CopyState::Copying if copied.indexes().end < partitions => {
-            Some(LinkCommand::UpdateCopy { copy, partitions, configs: Vec::new(), tombstone_retention_ms })
-        }
-        _ => None,
-    }
+    let Some(source) = image.topic_by_id(&copied.copy.source_id) else {
+        return Some(LinkCommand::Fail { copy, reason: RECREATED.to_owned() });
+    };
+
+    let partitions = source.partitions.len() as i32;
+    let update = LinkCommand::UpdateCopy { copy, partitions, configs: Vec::new(), tombstone_retention_ms };
+    (copied.indexes().end < partitions).then_some(update)
 }
 
 pub async fn report_progress(cx: Rc<Context>) {

@@ -19,7 +19,7 @@ pub const LINK: u64 = 1;
 /// The group that consumes partition 0 of the plain topic, and then of its copy.
 pub const GROUP: &str = "readers";
 /// The reason of a failure that no copier reports.
-const RECREATED: &str = "the source topic was recreated";
+const RECREATED: &str = "the source topic was deleted or recreated";
 
 #[derive(Debug, Clone)]
 pub struct LinkPlan {

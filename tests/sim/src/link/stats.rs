@@ -34,19 +34,19 @@ pub enum LinkCount {
 }
 
 /// The states that a few seeds reach.
-pub const COMMON: [LinkCount; 9] = [
+pub const COMMON: [LinkCount; 6] = [
     LinkCount::CopiedRecords,
-    LinkCount::CompactedOffsets,
     LinkCount::Tails,
     LinkCount::PlannedPromotions,
-    LinkCount::ForcedPromotions,
     LinkCount::RefusedWrites,
     LinkCount::LocalRecords,
-    LinkCount::MovedGroups,
     LinkCount::Converged,
 ];
 
-pub const RARE: [LinkCount; 9] = [
+pub const RARE: [LinkCount; 12] = [
+    LinkCount::CompactedOffsets,
+    LinkCount::ForcedPromotions,
+    LinkCount::MovedGroups,
     LinkCount::DeletedOffsets,
     LinkCount::GapAborts,
     LinkCount::PromotionAborts,

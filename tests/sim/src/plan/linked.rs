@@ -14,9 +14,8 @@ pub enum LinkFault {
     Pause {
         ms: u64,
     },
-    AddPartition {
-        topic: usize,
-    },
+    /// Adds one to the compacted topic. The classic group would not notice one in the plain topic.
+    AddPartition,
     /// The operator stops the writers and the group, and waits until nothing lags.
     PromoteAsPlanned,
     /// The same command while the writers go on.
@@ -81,7 +80,7 @@ fn fault(plan: &Plan, rng: &mut StdRng) -> Fault {
 
     match rng.random_range(0..100) {
         0..30 => Fault::Link(LinkFault::Pause { ms }),
-        30..40 => Fault::Link(LinkFault::AddPartition { topic: source }),
+        30..40 => Fault::Link(LinkFault::AddPartition),
         40..60 => Fault::DeleteRecords { partition: partition % plan.topics[0].partitions, keep: *pick(&[0, 3], rng) },
         60..70 => Fault::BitFlip { node, topic, partition, batches: *pick(&[1, 5], rng) },
         70..82 => Fault::ReassignOffline { node, topic, partition, down_ms: ms },

@@ -36,7 +36,9 @@ impl World {
         let image = self.controller.image();
         let Some(link) = image.link_by_id(LINK) else { return Ok(0) };
         let copies = Vec::from_iter(image.copies(LINK));
-        if copies.len() < COPIES.len() && copies.iter().all(|(_, copy)| copy.is_read_only()) {
+        // A recreation fails while no broker is live.
+        let sources = COPIES.iter().filter(|(_, source)| image.topic(source).is_some()).count();
+        if copies.len() < sources && copies.iter().all(|(_, copy)| copy.is_read_only()) {
             return Err(Violation::new(SETTLES, format!("a copy is missing: {link:?}")));
         }
 

@@ -43,8 +43,8 @@ impl World {
                 self.operator.paused_until = self.now + ms * 1000;
                 self.submit_link(LinkCommand::Pause)
             }
-            LinkFault::AddPartition { topic } => {
-                let topic = &self.plan.topics[topic];
+            LinkFault::AddPartition => {
+                let topic = &self.plan.topics[1];
                 let more = NewPartitions { name: topic.name.clone(), count: topic.partitions + 1, assignments: None };
                 self.submit_admin(Command::CreatePartitions { topics: vec![more], validate_only: false })
             }
