@@ -193,10 +193,10 @@ def record_files(found: dict[str, Definition]) -> Files:
     }
 
 
-def layout_lines(request: Definition, fields: list[Definition], indent: str) -> Iterator[str]:
+def layout_lines(message: Definition, fields: list[Definition], indent: str) -> Iterator[str]:
     """Describes fields with the constructors in `broker/wire/src/schema/mod.rs`."""
-    oldest, _ = bounds(request["validVersions"])
-    common = {struct["name"]: struct["fields"] for struct in request.get("commonStructs", [])}
+    oldest, _ = bounds(message["validVersions"])
+    common = {struct["name"]: struct["fields"] for struct in message.get("commonStructs", [])}
     for field in fields:
         first, last = bounds(field["versions"])
         if last < oldest:
@@ -211,29 +211,38 @@ def layout_lines(request: Definition, fields: list[Definition], indent: str) -> 
         if members := field.get("fields") or common.get(element):
             single = "optional" if "nullableVersions" in field else "group"
             yield f"{indent}{'array' if is_array else single}({versions}, &[ // {name}\n"
-            yield from layout_lines(request, members, indent + "    ")
+            yield from layout_lines(message, members, indent + "    ")
             yield f"{indent}]){tag},\n"
         elif element in FIXED_BYTES:
             yield f"{indent}{'items' if is_array else 'fixed'}({FIXED_BYTES[element]}, {versions}){tag}, // {name}\n"
         else:
-            kind = {"string": "string", "[]string": "strings", "bytes": "bytes"}[field["type"]]
+            kind = {"string": "string", "[]string": "strings", "bytes": "bytes", "records": "bytes"}[field["type"]]
             yield f"{indent}{kind}({versions}){tag}, // {name}\n"
 
 
-def schema_files(found: dict[str, Definition]) -> Files:
-    """The layouts of the requests in `request_list.in` that `kafka-protocol` decodes."""
-    listed = re.findall(r"(?m)^ +(\w+Request),$", (WIRE / "request_list.in").read_text())
-    requests = [found[name] for name in listed if name in found and not APIS.fullmatch(name)]
-
-    text = f"{NOTICE}\nuse super::*;\n\n#[rustfmt::skip]\npub(crate) static KAFKA: &[Schema] = &[\n"
-    for request in sorted(requests, key=lambda request: request["apiKey"]):
-        flexible = "NEVER" if request["flexibleVersions"] == "none" else bounds(request["flexibleVersions"])[0]
-        text += f"    // {request['name']}\n"
-        text += f"    Schema {{ api_key: {request['apiKey']}, flexible_from: {flexible}, fields: &[\n"
-        text += "".join(layout_lines(request, request["fields"], " " * 8))
+def schema_table(name: str, messages: list[Definition]) -> str:
+    text = f"{NOTICE}\nuse super::*;\n\n#[rustfmt::skip]\npub(crate) static {name}: &[Schema] = &[\n"
+    for message in sorted(messages, key=lambda message: message["apiKey"]):
+        flexible = "NEVER" if message["flexibleVersions"] == "none" else bounds(message["flexibleVersions"])[0]
+        text += f"    // {message['name']}\n"
+        text += f"    Schema {{ api_key: {message['apiKey']}, flexible_from: {flexible}, fields: &[\n"
+        text += "".join(layout_lines(message, message["fields"], " " * 8))
         text += "    ] },\n"
 
-    return {WIRE / "schema/requests.rs": text + "];\n"}
+    return text + "];\n"
+
+
+def schema_files(found: dict[str, Definition]) -> Files:
+    """The layouts of the APIs in `request_list.in` that `kafka-protocol` decodes."""
+    listed = re.findall(r"(?m)^ +(\w+)Request,$", (WIRE / "request_list.in").read_text())
+    apis = [name for name in listed if f"{name}Request" in found and not APIS.fullmatch(f"{name}Request")]
+    requests = [found[f"{name}Request"] for name in apis]
+    responses = [found[f"{name}Response"] for name in [*apis, "Produce"]]
+
+    return {
+        WIRE / "schema/requests.rs": schema_table("KAFKA", requests),
+        WIRE / "schema/responses.rs": schema_table("RESPONSES", responses),
+    }
 
 
 def main() -> None:

@@ -12,7 +12,7 @@ use millrace_wire::client::{common_version, encode_request, within};
 use millrace_wire::header::response_header_version;
 use millrace_wire::kp::messages::{ApiVersionsRequest, MetadataRequest, ResponseHeader};
 use millrace_wire::kp::protocol::{Decodable, Request, StrBytes};
-use millrace_wire::{ClientError, decode_request};
+use millrace_wire::{ClientError, decode_response};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::AbortHandle;
 
@@ -134,7 +134,7 @@ impl Connection {
 
     pub async fn send_version<R: Request>(&self, version: i16, request: &R) -> Result<R::Response, Error> {
         let body = self.send_for_body(version, request).await?;
-        Ok(decode_request(body, version).map_err(ClientError::Codec)?.0)
+        Ok(decode_response::<R>(body, version).map_err(ClientError::Codec)?)
     }
 
     /// Returns the response undecoded and without its header. Nothing else refers to its buffer.

@@ -9,7 +9,7 @@ use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpStream, ToSocketAddrs};
 
-use crate::codec::{CodecError, decode_request, frame_request};
+use crate::codec::{CodecError, decode_response, frame_request};
 use crate::header::{request_header_version, response_header_version};
 use crate::kp::messages::ApiVersionsRequest;
 use crate::kp::protocol::{Message, Request, StrBytes};
@@ -120,7 +120,7 @@ impl Client {
     pub async fn call<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response, ClientError> {
         let correlation_id = self.send(version, request).await?;
         let body = self.receive(R::KEY, version, correlation_id).await?;
-        Ok(decode_request(body, version)?.0)
+        Ok(decode_response::<R>(body, version)?)
     }
 
     /// Sends a request in the highest version that both sides support.

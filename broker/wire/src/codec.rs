@@ -1,4 +1,4 @@
-//! Decodes requests and encodes responses with the `kafka-protocol` crate.
+//! Decodes and encodes messages with the `kafka-protocol` crate.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -9,6 +9,7 @@ use crate::frame::Frame;
 use crate::header::response_header_version;
 use crate::kp::messages::RequestHeader;
 use crate::kp::protocol::{Decodable, Encodable, Request, StrBytes};
+use crate::validate::check_response;
 
 /// A message cannot be decoded or encoded.
 #[derive(Debug, Error)]
@@ -16,6 +17,8 @@ pub enum CodecError {
     /// The bytes are not a message of this API and version. Close the connection.
     #[error("malformed request: {0}")]
     Malformed(String),
+    #[error("malformed response: {0}")]
+    MalformedResponse(String),
     /// A field is set that this version does not have, which is a bug in the caller.
     #[error("the message cannot be encoded: {0}")]
     Unencodable(String),
@@ -38,6 +41,12 @@ pub fn decode_request<R: Decodable>(mut body: Bytes, version: i16) -> Result<(R,
         Ok((Err(error), _)) => Err(CodecError::Malformed(error.to_string())),
         Err(_) => Err(CodecError::Malformed("an array count is too large".to_owned())),
     }
+}
+
+/// Validates and decodes the body of the response to an `R`. Its strings and byte fields share the frame's memory.
+pub fn decode_response<R: Request>(mut body: Bytes, version: i16) -> Result<R::Response, CodecError> {
+    check_response(R::KEY, version, &body).map_err(|error| CodecError::MalformedResponse(error.to_string()))?;
+    R::Response::decode(&mut body, version).map_err(|error| CodecError::MalformedResponse(error.to_string()))
 }
 
 /// Encodes a response, with size field and header, into one segment.

@@ -23,7 +23,7 @@ mod vectored;
 pub mod write;
 
 pub use client::{Client, ClientError};
-pub use codec::{CodecError, decode_request, encode_response};
+pub use codec::{CodecError, decode_request, decode_response, encode_response};
 pub use frame::Frame;
 pub use header::RequestHeader;
 pub use kafka_protocol as kp;

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use crate::codec::{CodecError, decode_request, frame_request};
+use crate::codec::{CodecError, decode_response, frame_request};
 use crate::header::{request_header_version, response_header_version};
 use crate::kp::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
@@ -91,7 +91,7 @@ fn decode<R: Request>(mut frame: Bytes, version: i16) -> Result<(i32, R::Respons
         reader.skip_tagged_fields().map_err(malformed)?;
     }
     let body = frame.split_off(reader.position());
-    Ok((correlation_id, decode_request(body, version)?.0))
+    Ok((correlation_id, decode_response::<R>(body, version)?))
 }
 
 // Former names.

@@ -1,9 +1,9 @@
-//! Validates a request against its schema before it is decoded.
+//! Validates a message against its schema before it is decoded.
 //!
 //! `kafka-protocol` allocates an array from the count on the wire before it reads any element. Five bytes can request
 //! gigabytes, and a failed allocation aborts the process. Validation checks that every count and length is backed by
-//! bytes. It also limits the number of elements, which are far larger in memory than on the wire. It allocates nothing
-//! and takes linear time.
+//! bytes. It also limits the number of a request's elements, which are far larger in memory than on the wire. It
+//! allocates nothing and takes linear time.
 
 use std::sync::LazyLock;
 
@@ -19,12 +19,18 @@ pub const MAX_ELEMENTS: usize = 256 * 1024;
 /// Validates a request body and returns its length. Rejects APIs without a schema.
 pub fn check(api_key: i16, version: i16, body: &[u8]) -> Result<usize, WireError> {
     let schema = schema_of(api_key).ok_or(WireError::NoSchema(api_key))?;
-    let mut validator = Validator {
-        reader: Reader::new(body),
-        version,
-        flexible: version >= schema.flexible_from,
-        budget: MAX_ELEMENTS,
-    };
+    check_fields(schema, version, body, MAX_ELEMENTS)
+}
+
+/// Validates a response body. An API that this crate declares needs no schema, because its decoder checks the counts.
+pub(crate) fn check_response(api_key: i16, version: i16, body: &[u8]) -> Result<(), WireError> {
+    let Some(schema) = response_schema_of(api_key) else { return Ok(()) };
+    check_fields(schema, version, body, usize::MAX).map(drop)
+}
+
+fn check_fields(schema: &Schema, version: i16, body: &[u8], budget: usize) -> Result<usize, WireError> {
+    let flexible = version >= schema.flexible_from;
+    let mut validator = Validator { reader: Reader::new(body), version, flexible, budget };
     validator.fields(schema.fields)?;
     Ok(validator.reader.position())
 }
@@ -47,6 +53,11 @@ static INDEX: LazyLock<[Option<&'static Schema>; extensions::SLOTS]> = LazyLock:
 /// An API's request schema. Produce has none, because its decoder validates lengths itself.
 pub(crate) fn schema_of(api_key: i16) -> Option<&'static Schema> {
     INDEX[extensions::slot(api_key)?]
+}
+
+fn response_schema_of(api_key: i16) -> Option<&'static Schema> {
+    let at = schema::RESPONSES.binary_search_by_key(&api_key, |schema| schema.api_key).ok()?;
+    Some(&schema::RESPONSES[at])
 }
 
 struct Validator<'a> {

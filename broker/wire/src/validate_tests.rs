@@ -1,5 +1,5 @@
 use super::*;
-use crate::codec::decode_request;
+use crate::codec::{decode_request, decode_response};
 use crate::extensions::*;
 use crate::kp::protocol::{Message, Request};
 use crate::messages::*;
@@ -42,11 +42,40 @@ fn agrees<R: Request>() {
     }
 }
 
+fn response_agrees<R: Request>() {
+    let Some(schema) = response_schema_of(R::KEY) else {
+        assert!(!schema::KAFKA.iter().any(|request| request.api_key == R::KEY), "no schema for {}", R::KEY);
+        return;
+    };
+
+    for version in <R as Message>::VERSIONS.min..=<R as Message>::VERSIONS.max {
+        for seed in 0..10 {
+            let message = Writer::message(schema, version, seed);
+            let body = message.out.freeze();
+            let name = format!("API {} version {version} seed {seed}", R::KEY);
+            let decoded = decode_request::<R::Response>(body.clone(), version);
+            assert_eq!(decoded.map(|(_, trailing)| trailing).map_err(|error| error.to_string()), Ok(0), "{name}");
+            assert!(decode_response::<R>(body.clone(), version).is_ok(), "{name}");
+
+            for &at in &message.counts {
+                let hostile = inflated(&body, at, message.flexible);
+                assert!(decode_response::<R>(hostile.into(), version).is_err(), "{name} count at {at}");
+            }
+        }
+    }
+}
+
 macro_rules! requests {
     ($($request:ident),* $(,)?) => {
         #[test]
         fn schemas_match_kafka_protocol() {
             $(agrees::<$request>();)*
+        }
+
+        #[test]
+        fn response_schemas_match_kafka_protocol() {
+            response_agrees::<ProduceRequest>();
+            $(response_agrees::<$request>();)*
         }
 
         /// `kafka-protocol` must decode every validated request without a panic.

@@ -1,4 +1,5 @@
 //! Every request decoder, in every version: validation and decoding consume the same bytes, and neither panics.
+//! The same bytes are decoded as the response.
 //!
 //! ```text
 //! decoder index:u8 │ version:u8 │ body
@@ -12,12 +13,14 @@ use libfuzzer_sys::fuzz_target;
 use millrace_wire::extensions::*;
 use millrace_wire::kp::protocol::{Message, Request};
 use millrace_wire::messages::*;
-use millrace_wire::{RequestHeader, decode_request, sample, validate};
+use millrace_wire::{RequestHeader, decode_request, decode_response, sample, validate};
 
 fn decode<R: Request>(version: u8, body: &[u8]) {
     let versions = <R as Message>::VERSIONS;
     let span = i16::from(version) % (versions.max - versions.min + 1);
     let version = versions.min + span;
+    let _ = decode_response::<R>(Bytes::copy_from_slice(body), version);
+
     let Ok(validated) = validate::check(R::KEY, version, body) else {
         return;
     };

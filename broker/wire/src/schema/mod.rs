@@ -1,18 +1,20 @@
-//! Request schemas: the fields that `kafka-protocol` reads, in order and by version, in enough detail to validate
-//! lengths. `tools/messages.py` generates them for the requests in `request_list.in`.
+//! Message schemas: the fields that `kafka-protocol` reads, in order and by version, in enough detail to validate
+//! lengths. `tools/messages.py` generates them for the APIs in `request_list.in`.
 //!
-//! A test generates random requests from these schemas and decodes them with `kafka-protocol`, so the two cannot
+//! A test generates random messages from these schemas and decodes them with `kafka-protocol`, so the two cannot
 //! diverge.
 
 mod requests;
+mod responses;
 
 pub(crate) use millrace_schema::layout::{Field, Kind, LAST};
 pub(crate) use requests::KAFKA;
+pub(crate) use responses::RESPONSES;
 
 /// First flexible version of an API that has none.
 pub(crate) const NEVER: i16 = i16::MAX;
 
-/// The layout of one API's request.
+/// The layout of one API's request or response.
 #[derive(Debug)]
 pub(crate) struct Schema {
     pub api_key: i16,
