@@ -214,10 +214,13 @@ impl Promote {
 
             if progressed.elapsed() > Duration::from_secs(self.max_wait) {
                 let what = format!("no progress for {} s while waiting for {cause}", self.max_wait);
-                let remedy = format!(
-                    "`millrace link status {}` shows each topic. Remove the cause, and repeat this.",
-                    self.name
-                );
+                let has_begun = topics.iter().any(|topic| topic.state == link_state::PROMOTING);
+                let next = if has_begun {
+                    "The promotion has begun, and may still end by itself."
+                } else {
+                    "Remove the cause, and repeat this."
+                };
+                let remedy = format!("`millrace link status {}` shows each topic. {next}", self.name);
                 return Err(Error::failed(what, remedy));
             }
             if progressed.elapsed() > NOTICE_TIME && cause != noticed {
@@ -230,7 +233,6 @@ impl Promote {
 
     fn wait(&self, link: &Link, topics: &[&LinkedTopic], quiet: &mut QuietTime) -> Wait {
         let is_promoting = |topic: &&LinkedTopic| topic.state == link_state::PROMOTING;
-        let problem = link.findings.iter().find(|finding| finding.severity == Severity::Problem);
 
         if topics.is_empty() {
             return Wait::For("all brokers to apply the promotion".to_owned());
@@ -240,9 +242,10 @@ impl Promote {
             return Wait::Nothing;
         }
         if topics.iter().any(is_promoting) {
-            let finding = problem.or(link.findings.first()).map(|it| format!(" ({})", it.what)).unwrap_or_default();
-            return Wait::For(format!("the brokers to end the promotion{finding}"));
+            let findings: String = link.findings.iter().map(|finding| format!("; {}", finding.what)).collect();
+            return Wait::For(format!("the brokers to end the promotion{findings}"));
         }
+        let problem = link.findings.iter().find(|finding| finding.severity == Severity::Problem);
         if let Some(problem) = problem.filter(|_| self.filter.is_all()) {
             return Wait::For(format!("the end of a problem, unless --topics selects other topics: {}", problem.what));
         }

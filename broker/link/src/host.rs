@@ -37,6 +37,8 @@ pub struct HostSettings {
     pub memory_limit: u64,
     /// `secrets.keys.location`
     pub key_file: Option<PathBuf>,
+    /// Whether ACLs are enforced.
+    pub has_authorizer: bool,
 }
 
 impl dyn Host + '_ {

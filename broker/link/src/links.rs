@@ -134,6 +134,7 @@ impl Links {
         Ok(ReadLinkResponse {
             log_start_offset: ends.log_start,
             last_stable_offset: ends.last_stable,
+            high_watermark: ends.high_watermark,
             records: records.freeze(),
             ..Default::default()
         })

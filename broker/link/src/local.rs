@@ -19,6 +19,7 @@ use tokio::time::timeout;
 use crate::error::LinkError;
 use crate::host::Host;
 use crate::source::fetch::code_of;
+use crate::source::groups;
 
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(3);
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -111,19 +112,30 @@ impl Local {
             self.call(self.host.id(), COMMIT_TIMEOUT, async |it| it.create_offsets_topic().await).await?;
         }
 
-        let image = self.host.image();
-        let offsets = image.topic(CONSUMER_OFFSETS);
-        let partition =
-            offsets.and_then(|topic| topic.partition(group_partition(group, topic.partitions.len() as i32)));
-        let Some(partition) = partition.filter(|partition| partition.has_leader()) else {
-            return Ok(ErrorCode::CoordinatorNotAvailable);
-        };
+        let Some(coordinator) = self.coordinator(group) else { return Ok(ErrorCode::CoordinatorNotAvailable) };
 
         let request = OffsetCommitRequest::default().with_group_id(group_id(group)).with_topics(topics);
         let send = async |connection: &Connection| connection.send_version(COMMIT_VERSION, &request).await;
-        let response = self.call(partition.leader, COMMIT_TIMEOUT, send).await?;
+        let response = self.call(coordinator, COMMIT_TIMEOUT, send).await?;
 
         let mut codes = response.topics.iter().flat_map(|topic| &topic.partitions).map(|result| result.error_code);
         Ok(codes.find(|code| *code != 0).map_or(ErrorCode::None, code_of))
+    }
+
+    /// The offsets that a group has committed on this cluster. Leaves out those that cannot be read.
+    pub async fn committed(&self, group: &str) -> HashMap<(String, i32), i64> {
+        let Some(coordinator) = self.coordinator(group) else { return HashMap::new() };
+        let fetched = self.call(coordinator, COMMIT_TIMEOUT, async |it| groups::offsets(it, &[group]).await).await;
+
+        let offsets = fetched.into_iter().flatten().flat_map(|group| group.offsets);
+        offsets.map(|it| ((it.topic, it.index), it.offset)).collect()
+    }
+
+    fn coordinator(&self, group: &str) -> Option<NodeId> {
+        let image = self.host.image();
+        let offsets = image.topic(CONSUMER_OFFSETS)?;
+        let partition = offsets.partition(group_partition(group, offsets.partitions.len() as i32))?;
+
+        partition.has_leader().then_some(partition.leader)
     }
 }

@@ -174,7 +174,10 @@ impl Reader<'_> {
     /// A list of regular expressions, each of which must match a whole name.
     fn patterns(&self, key: &str, default: &str) -> Result<RegexSet, LinkError> {
         let invalid = |error: regex::Error| {
-            LinkError::Settings(format!("{key} must be regular expressions such as orders.* or a|b: {error}"))
+            // The lines before the last one draw the pattern.
+            let text = error.to_string();
+            let why = text.lines().last().unwrap_or_default().trim_start_matches("error: ");
+            LinkError::Settings(format!("{key} must be regular expressions such as orders.* or a|b: {why}."))
         };
 
         // Alone first, because an unbalanced parenthesis could pair with the anchoring group's.

@@ -14,6 +14,9 @@ use crate::host::HostSettings;
 use crate::settings::LinkSettings;
 use crate::source::configs::{SourceConfig, SourceConfigs};
 
+pub(crate) const NO_TOPIC_REMEDY: &str =
+    "Check the patterns, and that the link's user may Describe the source's topics.";
+
 pub(crate) struct TopicPlanner<'a> {
     pub image: &'a Image,
     pub host: &'a HostSettings,

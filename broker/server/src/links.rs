@@ -53,6 +53,7 @@ impl Host for LinkHost {
             replication_factor: config.topics.default_replication_factor,
             memory_limit: config.memory_limit,
             key_file: config.aws.secret_keys.clone(),
+            has_authorizer: self.broker.authorizer.has_acls(),
         }
     }
 

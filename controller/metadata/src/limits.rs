@@ -75,3 +75,5 @@ pub const LINKS_MAX: usize = 32;
 pub const LINK_NAME_MAX: usize = 64;
 /// ACLs that one link copies, and likewise its quotas. Each change of them rewrites the link's record.
 pub const LINK_ACLS_MAX: usize = 10_000;
+/// The deleted topics that one link remembers.
+pub const LINK_DELETED_TOPICS_MAX: usize = 10_000;

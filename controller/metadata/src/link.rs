@@ -43,6 +43,14 @@ pub struct Link {
     pub acls: Vec<Acl>,
     /// The same for client quotas.
     pub quotas: Vec<ClientQuota>,
+    /// The topics that were deleted here after their promotion, sorted. The link does not copy them again.
+    pub deleted_topics: Vec<String>,
+}
+
+impl Link {
+    pub fn has_deleted(&self, topic: &str) -> bool {
+        self.deleted_topics.binary_search_by(|name| name.as_str().cmp(topic)).is_ok()
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use crate::convert::{Convert, enumeration, message, oneof, required};
 use crate::pb::link_command::Action;
 use crate::{DecodeError, pb};
 
-message!(Link { name, id, version, source_cluster_id, created_ms, state, spec, acls, quotas } <=> Link);
+message!(Link { name, id, version, source_cluster_id, created_ms, state, spec, acls, quotas, deleted_topics } <=> Link);
 enumeration!(LinkState { Active, Paused, Promoted }, "link state");
 message!(LinkSpec { bootstrap_servers, credentials, settings, followed_configs } <=> LinkSpec);
 required!(LinkSpec, LinkSpec, "link settings");

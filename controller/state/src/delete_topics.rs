@@ -4,6 +4,7 @@ use millrace_metadata::command::{DeletedTopic, TopicRef};
 use millrace_metadata::{ApiError, ErrorCode, Record};
 
 use crate::Draft;
+use crate::links::Deletions;
 use crate::validation::{distinct, invalid_request};
 
 /// Deletes each valid topic. A topic that is listed twice, by name or id, gets one result, an error
@@ -17,13 +18,18 @@ pub(crate) fn topics(draft: &mut Draft, requested: &[TopicRef]) -> Vec<Result<De
 
     // An unknown topic is keyed by its reference.
     let key = |topic: &TopicRef| resolve(topic).map_or_else(|| topic.clone(), |found| TopicRef::Id(found.id));
+    let mut promoted = Deletions::default();
     let results = distinct(requested, "topic", key).into_iter().map(|(topic, unique)| {
         let found = unique.and_then(|()| resolve(topic).ok_or_else(|| unknown(topic)));
+        let found = found.and_then(|found| promoted.add(&before, found).map(|()| found));
         let found = found.map_err(|error| (topic.clone(), error))?;
         draft.push(Record::RemoveTopic { id: found.id });
         Ok(DeletedTopic { name: found.name.to_string(), id: found.id })
     });
-    results.collect()
+    let results = results.collect();
+
+    promoted.store(draft);
+    results
 }
 
 fn unknown(topic: &TopicRef) -> ApiError {

@@ -35,6 +35,8 @@ pub struct Cursor<'a> {
     pub start: i64,
     /// Nothing from this offset on is read.
     pub end: i64,
+    /// The source's high watermark as of the last read. It exceeds `end` while a transaction is open.
+    pub source_end: i64,
     /// The offset after the decoded records.
     next: i64,
     batches: VecDeque<Batch>,
@@ -43,8 +45,16 @@ pub struct Cursor<'a> {
 
 impl<'a> Cursor<'a> {
     pub async fn open(target: Target<'a>, side: Side) -> Result<Cursor<'a>, Error> {
-        let mut cursor =
-            Cursor { target, side, start: 0, end: 0, next: 0, batches: VecDeque::new(), entries: VecDeque::new() };
+        let mut cursor = Cursor {
+            target,
+            side,
+            start: 0,
+            end: 0,
+            source_end: 0,
+            next: 0,
+            batches: VecDeque::new(),
+            entries: VecDeque::new(),
+        };
 
         cursor.extend().await?;
         Ok(cursor)
@@ -121,6 +131,7 @@ impl<'a> Cursor<'a> {
         check("the source", response.error_code, response.error_message.as_deref())?;
 
         self.start = response.log_start_offset;
+        self.source_end = response.high_watermark;
         let batches = Batches::new(response.records).collect::<Result<_, _>>();
         self.batches = batches.map_err(|error| Error::failed(format!("the source: {error}"), ""))?;
         Ok(response.last_stable_offset)

@@ -151,9 +151,9 @@ async fn verify(
     let copied_end = if topic.is_promoted() { partition.end_offset } else { copy.end };
     let copy_start = copy.start;
     let source_start = source.start;
-    let source_end = source.end;
+    let source_end = source.source_end;
 
-    let end = copied_end.min(source_end);
+    let end = copied_end.min(source.end);
     let mut outcome = compare(&mut source, &mut copy, end, is_compacted).await?;
     if source_end < copied_end {
         outcome.add(source_end, "the source ends before the copy");

@@ -9,7 +9,8 @@ use crate::finding::{Finding, Severity};
 use crate::text::{some, visible};
 
 const FAILED_REMEDY: &str = "The copy keeps its records. Delete the topic here to copy it again, or keep it with \
-    `millrace link promote --force`. If the source has its records again, `millrace link resume` tries once more.";
+    `millrace link promote LINK --topics TOPIC --force`. If the source has its records again, `millrace link resume` \
+    tries once more.";
 
 /// The coordinator's findings, and those about the topics. Each names the link.
 pub fn findings(link: &Link) -> Vec<Finding> {

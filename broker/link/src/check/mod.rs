@@ -18,7 +18,7 @@ use crate::host::Host;
 use crate::settings::LinkSettings;
 use crate::source::connection::SourceConnection;
 use crate::source::{self, configs};
-use crate::topic_plan::TopicPlanner;
+use crate::topic_plan::{NO_TOPIC_REMEDY, TopicPlanner};
 
 pub(crate) async fn run(host: &Arc<dyn Host>, request: CheckLinkRequest) -> Result<CheckLinkResponse, LinkError> {
     let mut values = BTreeMap::new();
@@ -39,8 +39,7 @@ pub(crate) async fn run(host: &Arc<dyn Host>, request: CheckLinkRequest) -> Resu
         findings.problem("", "the source has this cluster's id", "Name the brokers of another cluster in --source.");
     }
     if metadata.topics.is_empty() {
-        let remedy = "Check the patterns, and that the link's user may Describe the source's topics.";
-        findings.warning("", "the link would copy no topic", remedy);
+        findings.warning("", "the link would copy no topic", NO_TOPIC_REMEDY);
     }
 
     let names: Vec<&str> = metadata.topics.iter().map(name_of).collect();
@@ -51,7 +50,7 @@ pub(crate) async fn run(host: &Arc<dyn Host>, request: CheckLinkRequest) -> Resu
     let planner = TopicPlanner { image: &image, host: &host.settings(), link: &settings };
     let replicas = topics::check(&planner, &metadata, &configs, estimate_ms, &mut findings);
     size::check_space(host, &size, &replicas, &mut findings).await;
-    let groups = cluster::check(&client, &metadata, &settings, &mut findings).await;
+    let groups = cluster::check(&client, &metadata, &planner, &mut findings).await;
 
     let count = |count: usize| i32::try_from(count).unwrap_or(i32::MAX);
     Ok(CheckLinkResponse {

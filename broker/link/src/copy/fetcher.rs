@@ -23,6 +23,10 @@ const MAX_BACKOFF: Duration = Duration::from_secs(2);
 /// How long the source may wait for records, and how long while a partition has other work due.
 const IDLE_WAIT_MS: i32 = 500;
 const BUSY_WAIT_MS: i32 = 50;
+/// While the source has records to return. Before 3.8, Kafka abandons a read from its bucket after this wait.
+const BEHIND_WAIT_MS: i32 = 10_000;
+/// The longest pause that the source's quota can impose at once.
+const MAX_THROTTLE: Duration = Duration::from_secs(60);
 
 #[derive(Clone)]
 pub(super) struct Assigned {
@@ -119,13 +123,11 @@ impl Fetcher {
             return Ok(());
         }
 
-        let is_busy = wanted.iter().any(|(_, position)| position.is_none())
-            || assignment.iter().any(|assigned| assigned.slot.is_behind_start());
         let request = self
             .session
             .request(&wanted, self.throttle.partition_bytes())
             .with_max_bytes(self.throttle.response_bytes)
-            .with_max_wait_ms(if is_busy { BUSY_WAIT_MS } else { IDLE_WAIT_MS });
+            .with_max_wait_ms(max_wait_ms(&assignment, &wanted));
         let version = fetch::version(&connection, assignment.iter().all(|it| !it.source.topic_id.is_zero()))?;
 
         let requested_ms = self.cx.host.now_ms();
@@ -140,7 +142,7 @@ impl Fetcher {
         }
 
         if fetched.throttle_ms > 0 {
-            sleep(Duration::from_millis(fetched.throttle_ms.unsigned_abs().into())).await;
+            sleep(Duration::from_millis(fetched.throttle_ms.unsigned_abs().into()).min(MAX_THROTTLE)).await;
         }
         self.throttle.pay(fetched.bytes).await;
         Ok(())
@@ -187,6 +189,18 @@ impl Fetcher {
     async fn fail(&self, slot: &Slot, failure: &CopyFailure) {
         let reason = format!("partition {}: {failure}", slot.partition.index());
         self.cx.fail(slot.partition.topic(), slot.copy, reason).await;
+    }
+}
+
+fn max_wait_ms(assignment: &[Assigned], wanted: &[(&SourcePartition, Option<SourcePosition>)]) -> i32 {
+    let slots = || assignment.iter().zip(wanted).map(|(assigned, (_, position))| (&assigned.slot, *position));
+
+    if slots().any(|(slot, position)| position.is_some_and(|position| slot.source_has(position.offset))) {
+        BEHIND_WAIT_MS
+    } else if slots().any(|(slot, position)| position.is_none() || slot.is_behind_start()) {
+        BUSY_WAIT_MS
+    } else {
+        IDLE_WAIT_MS
     }
 }
 

@@ -82,6 +82,11 @@ impl Slot {
         self.state.lock().copier.source().is_some_and(|source| source.log_start > self.partition.log_start_offset())
     }
 
+    /// Whether the source's last response showed a stable record at or after `offset`.
+    pub fn source_has(&self, offset: i64) -> bool {
+        self.state.lock().copier.source().is_some_and(|source| source.last_stable > offset)
+    }
+
     /// The wait for the append before the last one, unless that is committed or takes too long.
     pub fn commit_wait(&self) -> Option<impl Future<Output = ()> + '_> {
         let state = self.state.lock();
@@ -194,7 +199,12 @@ impl Slot {
     pub fn report_code(&self, code: ErrorCode) {
         match code {
             ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId => {
-                self.report_error(&"the source does not have the topic; promote the copy with --force, or delete it");
+                self.report_error(
+                    &"the source does not have the topic; delete it here, or keep it with `link promote --topics TOPIC --force`",
+                );
+            }
+            ErrorCode::PreferredLeaderNotAvailable => {
+                self.report_error(&"the source's replica.selector.class sends consumers without a rack to a follower");
             }
             ErrorCode::TopicAuthorizationFailed => {
                 self.report_error(&"the source refuses the topic; allow the link's user Read and Describe on it");

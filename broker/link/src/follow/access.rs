@@ -4,52 +4,91 @@ use std::collections::BTreeSet;
 
 use millrace_client::Client;
 use millrace_client::admin::acls::ALL_ACLS;
-use millrace_metadata::acl::{Acl, Operation, Pattern, ResourceKind, WILDCARD};
+use millrace_metadata::acl::{Acl, Operation, Pattern, Permission, ResourceKind, WILDCARD};
 use millrace_metadata::link::{Link, LinkCommand};
 use millrace_metadata::quota::{ClientQuota, QuotaKey};
-use millrace_metadata::{ErrorCode, Image};
+use millrace_metadata::{ErrorCode, Image, TopicImage};
 
 use crate::context::Context;
 use crate::error::LinkError;
 use crate::settings::LinkSettings;
 
-pub(super) async fn follow(cx: &Context, client: &Client) -> Result<(), LinkError> {
-    let acls = if cx.settings.follows_acls { Some(source_acls(client, &cx.settings).await?) } else { None };
-    let quotas = if cx.settings.follows_quotas { Some(source_quotas(client).await?) } else { None };
+pub(crate) const RIGHTS_REMEDY: &str = "Allow the link's user Describe and DescribeConfigs on the source's cluster.";
 
+pub(super) async fn follow_acls(cx: &Context, client: &Client) -> Result<(), LinkError> {
+    if !cx.settings.follows_acls {
+        return Ok(());
+    }
+
+    let mut acls = source_acls(client).await?;
     let image = cx.host.image();
     let Some(link) = image.link_by_id(cx.link.id) else { return Ok(()) };
-    let acls = acls.filter(|acls| needs_acls(&image, link, acls));
-    let quotas = quotas.filter(|quotas| needs_quotas(&image, link, quotas));
+    let scope = AclScope { image: &image, link: Some(link), settings: &cx.settings };
+    acls.retain(|acl| scope.contains(acl));
 
-    if acls.is_some() || quotas.is_some() {
-        cx.submit(LinkCommand::SetAccess { version: cx.link.version, acls, quotas }).await?;
+    if needs_acls(&image, link, &acls) {
+        cx.submit(LinkCommand::SetAccess { version: cx.link.version, acls: Some(acls), quotas: None }).await?;
     }
     Ok(())
 }
 
-/// The ACLs that a link with these settings copies. Empty if the source has no authorizer.
-pub(crate) async fn source_acls(client: &Client, settings: &LinkSettings) -> Result<Vec<Acl>, LinkError> {
-    let mut acls = match client.describe_acls(&ALL_ACLS).await {
-        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Vec::new(),
-        acls => acls?,
-    };
+pub(super) async fn follow_quotas(cx: &Context, client: &Client) -> Result<(), LinkError> {
+    if !cx.settings.follows_quotas {
+        return Ok(());
+    }
 
-    acls.retain(|acl| is_copied(acl, settings));
-    Ok(acls)
+    let quotas = source_quotas(client).await?;
+    let image = cx.host.image();
+
+    if image.link_by_id(cx.link.id).is_some_and(|link| needs_quotas(&image, link, &quotas)) {
+        cx.submit(LinkCommand::SetAccess { version: cx.link.version, acls: None, quotas: Some(quotas) }).await?;
+    }
+    Ok(())
 }
 
-/// Rights on the cluster stay behind, so that the source's administrators and brokers do not control this one.
-fn is_copied(acl: &Acl, settings: &LinkSettings) -> bool {
-    let is_one_name = acl.pattern == Pattern::Literal && acl.name != WILDCARD;
-
-    match acl.kind {
-        ResourceKind::Topic => !is_one_name || settings.selects_topic(&acl.name),
-        ResourceKind::Group => !is_one_name || settings.selects_group(&acl.name),
-        ResourceKind::TransactionalId => true,
-        ResourceKind::Cluster => acl.operation == Operation::IdempotentWrite,
-        _ => false,
+/// Empty if the source has no authorizer.
+pub(crate) async fn source_acls(client: &Client) -> Result<Vec<Acl>, LinkError> {
+    match client.describe_acls(&ALL_ACLS).await {
+        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Ok(Vec::new()),
+        acls => Ok(acls?),
     }
+}
+
+/// The ACLs of the source that a link copies.
+pub(crate) struct AclScope<'a> {
+    pub image: &'a Image,
+    /// `None` before its creation.
+    pub link: Option<&'a Link>,
+    pub settings: &'a LinkSettings,
+}
+
+impl AclScope<'_> {
+    /// Rights on the cluster stay behind, so that the source's administrators and brokers do not control this one.
+    /// A DENY outside the link's patterns is copied, because it may limit a wildcard or a prefix.
+    pub fn contains(&self, acl: &Acl) -> bool {
+        let is_denial = acl.permission == Permission::Deny;
+
+        match acl.kind {
+            ResourceKind::Topic if names_one(acl) => match self.image.topic(&acl.name) {
+                Some(topic) => self.owns(topic),
+                None => is_denial || self.settings.selects_topic(&acl.name),
+            },
+            ResourceKind::Group if names_one(acl) => is_denial || self.settings.selects_group(&acl.name),
+            ResourceKind::Topic | ResourceKind::Group | ResourceKind::TransactionalId => true,
+            ResourceKind::Cluster => acl.operation == Operation::IdempotentWrite,
+            _ => false,
+        }
+    }
+
+    fn owns(&self, topic: &TopicImage) -> bool {
+        self.link.is_some_and(|link| {
+            topic.copy.as_ref().is_some_and(|copy| copy.link == link.id) || link.has_deleted(&topic.name)
+        })
+    }
+}
+
+pub(crate) fn names_one(acl: &Acl) -> bool {
+    acl.pattern == Pattern::Literal && acl.name != WILDCARD
 }
 
 /// Leaves out the kinds of quotas that this version does not know.

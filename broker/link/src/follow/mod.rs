@@ -11,8 +11,8 @@ mod topics;
 use std::sync::Arc;
 use std::time::Duration;
 
-use millrace_metadata::Image;
 use millrace_metadata::link::{CopyState, LinkCommand, LinkSpec, LinkState};
+use millrace_metadata::{ErrorCode, Image};
 use tokio::time::{sleep, timeout};
 
 use self::offsets::{OffsetSync, Pass};
@@ -25,8 +25,8 @@ use crate::source::credentials;
 
 /// The least time between two rounds.
 const MIN_PAUSE: Duration = Duration::from_millis(200);
-const SOURCE_REMEDY: &str =
-    "The link retries by itself. If the source's address or credentials have changed, run `millrace link alter`.";
+const SOURCE_REMEDY: &str = "The link retries by itself. Every broker here must reach the source's \
+    advertised.listeners. If the source's address or credentials have changed, run `millrace link alter`.";
 
 /// What the rounds of one coordinator remember.
 #[derive(Default)]
@@ -70,6 +70,7 @@ async fn coordinate(cx: &Context, memory: &mut Memory) {
         // The source may have been shut down for good.
         LinkState::Promoted => {
             if let Ok(snapshot) = Snapshot::take(cx).await {
+                topics::find_later_topics(cx, &snapshot, &mut report.findings);
                 let _ = progress::find_later_writes(cx, &snapshot, &mut report.findings).await;
             }
         }
@@ -96,21 +97,24 @@ async fn round(cx: &Context, memory: &mut Memory, report: &mut CoordinatorReport
 
     let image = cx.host.image();
     let ends = cx.local.ends(&image, &cx.link).await;
-    let pass = Pass { cx, image: &image, snapshot: &snapshot, ends: &ends, is_final: false };
+    let pass = Pass { cx, image: &image, snapshot: &snapshot, ends: &ends };
 
     let steps = [
         memory.checkpoints.advance(cx, &image, &snapshot, &ends).await,
         progress::find_later_writes(cx, &snapshot, &mut report.findings).await,
-        access::follow(cx, &snapshot.client).await,
+        access::follow_acls(cx, &snapshot.client).await,
+        access::follow_quotas(cx, &snapshot.client).await,
         if is_promoting(cx, &image) {
-            promotion::advance(&Pass { is_final: true, ..pass }, &mut memory.offsets, report).await
+            promotion::advance(&pass, &mut memory.offsets, report).await
         } else {
             memory.offsets.copy(&pass, report).await.map(drop)
         },
     ];
 
     for error in steps.into_iter().filter_map(Result::err) {
-        report.findings.problem("", error, SOURCE_REMEDY);
+        let lacks_rights =
+            matches!(&error, LinkError::Source(it) if it.code() == Some(ErrorCode::ClusterAuthorizationFailed));
+        report.findings.problem("", error, if lacks_rights { access::RIGHTS_REMEDY } else { SOURCE_REMEDY });
     }
     Ok(())
 }

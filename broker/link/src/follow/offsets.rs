@@ -27,8 +27,6 @@ pub(super) struct Pass<'a> {
     pub image: &'a Image,
     pub snapshot: &'a Snapshot,
     pub ends: &'a LocalEnds,
-    /// The pass of a promotion writes all offsets of its topics, changed or not.
-    pub is_final: bool,
 }
 
 #[derive(Default)]
@@ -52,10 +50,22 @@ struct Commit {
     topics: Vec<OffsetCommitRequestTopic>,
     known: Known,
     has_copies: bool,
+    /// The offsets that a promotion waits for, by topic and partition.
+    awaited: Vec<((String, i32), i64)>,
+}
+
+enum Outcome {
+    Written,
+    /// The group has members here, so the commit was refused.
+    HasMembers {
+        /// It lacks an awaited offset.
+        is_behind: bool,
+    },
+    Failed(String),
 }
 
 impl OffsetSync {
-    /// Returns whether every group has its offsets here, or has members here.
+    /// Returns whether every group has its offsets here, for the topics that are being promoted.
     pub async fn copy(&mut self, pass: &Pass<'_>, report: &mut CoordinatorReport) -> Result<bool, LinkError> {
         if !pass.cx.settings.follows_offsets {
             return Ok(true);
@@ -82,18 +92,19 @@ impl OffsetSync {
         // A listing misses a group whose coordinator is moving, and a deleted one.
         for group in unlisted.into_iter().filter(|_| failure.is_none()) {
             let client = &pass.snapshot.client;
-            let offsets = groups::offsets(client, &client.coordinator(&group).await?, &[&group]).await?;
+            let coordinator = client.broker(&client.coordinator(&group).await?).connection().await?;
+            let offsets = groups::offsets(&coordinator, &[&group]).await?;
             found.extend(offsets.into_iter().map(|offsets| (group.clone(), offsets)));
         }
 
         report.groups = 0;
         report.active_groups.clear();
         for (group, offsets) in found {
-            is_complete &= check_source(&group, offsets.error, pass.is_final, &mut report.findings);
+            is_complete &= check_source(pass, &group, &offsets, &mut report.findings);
 
             let commit = plan(pass, &offsets.offsets, self.groups.get(&group));
             if !commit.has_copies {
-                if offsets.error.is_none() {
+                if offsets.error.is_none() && offsets.topic_errors.is_empty() {
                     self.groups.remove(&group);
                 }
                 continue;
@@ -109,52 +120,45 @@ impl OffsetSync {
         }
 
         let results: Vec<_> = stream::iter(commits).buffer_unordered(CONCURRENT_COMMITS).collect().await;
-        for (group, known, result) in results {
-            is_complete &= self.record(group, known, result, &mut report.findings);
+        for (group, commit, outcome) in results {
+            is_complete &= self.record(group, commit, outcome, &mut report.findings);
         }
 
         failure.map_or(Ok(is_complete), Err)
     }
 
-    /// Returns false if the commit must be repeated.
-    fn record(
-        &mut self,
-        group: String,
-        mut known: Known,
-        result: Result<ErrorCode, LinkError>,
-        findings: &mut Findings,
-    ) -> bool {
-        const REMEDY: &str =
-            "The link retries by itself. If the error stays, run `millrace doctor`, or exclude the group.";
-
-        match result {
-            Ok(ErrorCode::None) => {}
-            Ok(ErrorCode::UnknownMemberId | ErrorCode::GroupIdNotFound | ErrorCode::RebalanceInProgress) => {
+    /// Returns false if a promotion must wait for the group.
+    fn record(&mut self, group: String, mut commit: Commit, outcome: Outcome, findings: &mut Findings) -> bool {
+        match outcome {
+            Outcome::Written => {}
+            Outcome::HasMembers { is_behind: false } => {
                 let what = "the group has members on this cluster, so its offsets are not copied";
-                findings.warning(
-                    &group,
-                    what,
-                    "That is right once its consumers have moved here. Otherwise stop them.",
-                );
-                for offset in known.values_mut() {
+                let remedy = "That is right once its consumers have moved here. Otherwise stop them.";
+                findings.warning(&group, what, remedy);
+
+                for offset in commit.known.values_mut() {
                     offset.written = None;
                 }
             }
-            Ok(code) => {
+            Outcome::HasMembers { is_behind: true } => {
+                let what =
+                    "the promotion waits, because the group has members here and is behind its offsets at the source";
                 findings.warning(
                     &group,
-                    format!("failed to commit the group's offsets here ({})", code.name()),
-                    REMEDY,
+                    what,
+                    "Stop its consumers here until the promotion has ended, or exclude the group.",
                 );
                 return false;
             }
-            Err(error) => {
-                findings.warning(&group, format!("failed to commit the group's offsets: {error}"), REMEDY);
-                return false;
+            Outcome::Failed(why) => {
+                let remedy =
+                    "The link retries by itself. If the error stays, run `millrace doctor`, or exclude the group.";
+                findings.warning(&group, format!("failed to commit the group's offsets here: {why}"), remedy);
+                return commit.awaited.is_empty();
             }
         }
 
-        self.groups.entry(group).or_default().extend(known);
+        self.groups.entry(group).or_default().extend(commit.known);
         true
     }
 }
@@ -171,32 +175,51 @@ async fn read_groups(
     active.extend(listed.iter().filter(|group| group.has_members).map(|group| group.id.clone()));
 
     let ids: Vec<&str> = listed.iter().map(|group| group.id.as_str()).collect();
-    let offsets = groups::offsets(client, broker, &ids).await?;
+    let offsets = groups::offsets(&*client.broker(broker).connection().await?, &ids).await?;
     Ok(listed.into_iter().map(|group| group.id).zip(offsets).collect())
 }
 
-/// Returns whether the source has returned all offsets of the group.
-fn check_source(group: &str, error: Option<ErrorCode>, is_final: bool, findings: &mut Findings) -> bool {
-    match error {
-        None => return true,
-        Some(ErrorCode::UnstableOffsetCommit) if !is_final => {}
-        Some(ErrorCode::UnstableOffsetCommit) => findings.warning(
+/// Returns whether the source has returned all offsets of the group that a promotion may need.
+fn check_source(pass: &Pass<'_>, group: &str, offsets: &GroupOffsets, findings: &mut Findings) -> bool {
+    if let Some(code) = offsets.error {
+        report_missing(group, code, findings);
+        return false;
+    }
+
+    let mut is_complete = true;
+    for (topic, code) in &offsets.topic_errors {
+        let Some(topic) = followed(pass, topic) else { continue };
+
+        is_complete &= !is_promoting(topic);
+        if is_promoting(topic) || *code != ErrorCode::UnstableOffsetCommit {
+            report_missing(group, *code, findings);
+        }
+    }
+    is_complete
+}
+
+fn report_missing(group: &str, code: ErrorCode, findings: &mut Findings) {
+    match code {
+        ErrorCode::UnstableOffsetCommit => findings.warning(
             group,
             "the promotion waits for a transaction that commits the group's offsets",
             "Stop the application at the source, or exclude the group.",
         ),
-        Some(code @ ErrorCode::GroupAuthorizationFailed) => findings.problem(
+        ErrorCode::GroupAuthorizationFailed => findings.problem(
             group,
             format!("the source refuses the group's offsets ({})", code.name()),
             "Allow the link's user Describe on the group, or exclude the group.",
         ),
-        Some(code) => findings.warning(
+        _ => findings.warning(
             group,
             format!("the source did not return the group's offsets ({})", code.name()),
             "The link retries by itself.",
         ),
     }
-    false
+}
+
+fn is_promoting(topic: &TopicImage) -> bool {
+    topic.copy.as_ref().is_some_and(|copy| copy.state == CopyState::Promoting)
 }
 
 /// The copy of `topic`, if its groups follow the source's.
@@ -225,7 +248,9 @@ fn plan(pass: &Pass<'_>, offsets: &[SourceOffset], before: Option<&Known>) -> Co
         let has_moved = known.is_some_and(|known| known.source != source.offset);
         let written = known.and_then(|known| known.written);
         let is_current = written.is_some_and(|(it, at_ms)| it == offset && now_ms - at_ms < REWRITE_INTERVAL_MS);
-        if is_current && !has_moved && !pass.is_final {
+        if is_promoting(topic) {
+            commit.awaited.push(((source.topic.clone(), source.index), offset));
+        } else if is_current && !has_moved {
             continue;
         }
 
@@ -245,7 +270,23 @@ fn plan(pass: &Pass<'_>, offsets: &[SourceOffset], before: Option<&Known>) -> Co
     commit
 }
 
-async fn send(cx: &Context, group: String, commit: Commit) -> (String, Known, Result<ErrorCode, LinkError>) {
-    let result = cx.local.commit(&group, commit.topics).await;
-    (group, commit.known, result)
+async fn send(cx: &Context, group: String, mut commit: Commit) -> (String, Commit, Outcome) {
+    let outcome = match cx.local.commit(&group, std::mem::take(&mut commit.topics)).await {
+        Ok(ErrorCode::None) => Outcome::Written,
+        Ok(ErrorCode::UnknownMemberId | ErrorCode::GroupIdNotFound | ErrorCode::RebalanceInProgress) => {
+            Outcome::HasMembers { is_behind: is_behind(cx, &group, &commit).await }
+        }
+        Ok(code) => Outcome::Failed(code.name().to_owned()),
+        Err(error) => Outcome::Failed(error.to_string()),
+    };
+    (group, commit, outcome)
+}
+
+async fn is_behind(cx: &Context, group: &str, commit: &Commit) -> bool {
+    if commit.awaited.is_empty() {
+        return false;
+    }
+
+    let committed = cx.local.committed(group).await;
+    commit.awaited.iter().any(|(partition, offset)| committed.get(partition).is_none_or(|local| local < offset))
 }

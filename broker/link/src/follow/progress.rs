@@ -82,9 +82,15 @@ pub(super) async fn find_later_writes(
     findings: &mut Findings,
 ) -> Result<(), LinkError> {
     let image = cx.host.image();
-    let promoted = image.copies(cx.link.id).filter(|(_, copy)| !copy.is_read_only());
-    let metadata = snapshot.narrowed(promoted.map(|(topic, _)| &**topic));
+    let promoted = || image.copies(cx.link.id).filter(|(_, copy)| !copy.is_read_only()).map(|(topic, _)| &**topic);
 
+    for topic in promoted().filter(|topic| snapshot.named(&topic.name).is_some() && snapshot.source_of(topic).is_none())
+    {
+        let what = "the source has created the topic again, and its records are not copied";
+        findings.problem(&topic.name, what, "Move its producers to this cluster, and delete it at the source.");
+    }
+
+    let metadata = snapshot.narrowed(promoted());
     for ((topic, index), end) in snapshot.high_watermarks(&metadata).await? {
         let copy = image.topic(&topic).and_then(|topic| topic.copy.as_ref());
         let copied_end = copy.and_then(|copy| copy.promoted_ends.get(index as usize)).copied().unwrap_or(0);

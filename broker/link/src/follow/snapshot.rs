@@ -37,11 +37,15 @@ impl Snapshot {
         Ok(Snapshot { client, metadata, has_all_groups })
     }
 
+    pub fn named(&self, name: &str) -> Option<&MetadataResponseTopic> {
+        let at = self.metadata.topics.binary_search_by(|topic| name_of(topic).cmp(name)).ok()?;
+        Some(&self.metadata.topics[at])
+    }
+
     /// The topic that `local` is a copy of, if the source still has it.
     pub fn source_of(&self, local: &TopicImage) -> Option<&MetadataResponseTopic> {
-        let at = self.metadata.topics.binary_search_by(|topic| name_of(topic).cmp(&local.name)).ok()?;
         let copy = local.copy.as_ref()?;
-        Some(&self.metadata.topics[at]).filter(|topic| !source::is_recreated(topic, copy))
+        self.named(&local.name).filter(|topic| !source::is_recreated(topic, copy))
     }
 
     /// The metadata of the sources of these copies alone.

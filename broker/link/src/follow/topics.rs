@@ -3,7 +3,7 @@
 use futures::{StreamExt, stream};
 use millrace_client::name_of;
 use millrace_metadata::link::{CopyState, LinkCommand};
-use millrace_metadata::{ApiError, ErrorCode};
+use millrace_metadata::{ApiError, ErrorCode, Image};
 use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
 
 use super::snapshot::Snapshot;
@@ -12,7 +12,7 @@ use crate::error::LinkError;
 use crate::findings::Findings;
 use crate::source;
 use crate::source::configs::{self, SourceConfig};
-use crate::topic_plan::{TopicPlanner, config_of};
+use crate::topic_plan::{NO_TOPIC_REMEDY, TopicPlanner, config_of};
 
 /// The controller commits concurrent commands together.
 const CONCURRENT_COMMANDS: usize = 64;
@@ -21,6 +21,10 @@ const CONCURRENT_COMMANDS: usize = 64;
 pub(super) async fn follow(cx: &Context, snapshot: &Snapshot, findings: &mut Findings) -> Result<(), LinkError> {
     let names: Vec<&str> = snapshot.metadata.topics.iter().map(name_of).collect();
     let configs = configs::describe(&snapshot.client, &names).await?;
+
+    if names.is_empty() {
+        findings.warning("", "the source shows no topic that the link selects", NO_TOPIC_REMEDY);
+    }
 
     let image = cx.host.image();
     let planner = TopicPlanner { image: &image, host: &cx.host.settings(), link: &cx.settings };
@@ -48,6 +52,22 @@ pub(super) async fn follow(cx: &Context, snapshot: &Snapshot, findings: &mut Fin
     Ok(())
 }
 
+/// Finds the topics that the source has gained since the whole link was promoted.
+pub(super) fn find_later_topics(cx: &Context, snapshot: &Snapshot, findings: &mut Findings) {
+    let image = cx.host.image();
+
+    for name in snapshot.metadata.topics.iter().map(name_of) {
+        if image.topic(name).is_none() && !was_deleted(cx, &image, name) {
+            let what = "the source has this topic, but it was not copied before the promotion";
+            findings.problem(name, what, "Move its producers to this cluster, and copy it with another link.");
+        }
+    }
+}
+
+fn was_deleted(cx: &Context, image: &Image, topic: &str) -> bool {
+    image.link_by_id(cx.link.id).is_some_and(|link| link.has_deleted(topic))
+}
+
 async fn submit<'a>(cx: &Context, topic: &'a str, command: LinkCommand) -> Result<(), (&'a str, ApiError)> {
     cx.submit(command).await.map_err(|error| (topic, error))
 }
@@ -65,6 +85,10 @@ fn decide(
     let copy = local.and_then(|local| local.copy.as_ref()).filter(|copy| copy.link == cx.link.id);
 
     let Some((local, copy)) = local.zip(copy) else {
+        if was_deleted(cx, planner.image, name) {
+            return None;
+        }
+
         let new = planner.new_topic(topic, config, findings)?;
         let source_id = source::topic_id(topic);
         return Some(LinkCommand::AddCopy { version: cx.link.version, topic: new, source_id, tombstone_retention_ms });

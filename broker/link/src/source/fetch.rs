@@ -14,8 +14,8 @@ use millrace_wire::kp::messages::fetch_request::{FetchPartition, FetchTopic};
 use millrace_wire::kp::messages::fetch_response::PartitionData;
 use millrace_wire::kp::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
-use millrace_wire::kp::messages::{BrokerId, FetchRequest, FetchResponse, ListOffsetsRequest};
-use millrace_wire::{ClientError, decode_request};
+use millrace_wire::kp::messages::{BrokerId, FetchRequest, ListOffsetsRequest};
+use millrace_wire::{ClientError, decode_response};
 use uuid::Uuid;
 
 /// The first version with `last_fetched_epoch` (KIP-595), and the last one that names topics.
@@ -93,7 +93,7 @@ pub(crate) struct FetchedPartition {
 /// The records of each partition are an exclusive part of the response's buffer, so that they can change in place.
 pub(crate) async fn send(connection: &Connection, version: i16, request: &FetchRequest) -> Result<Fetched, Error> {
     let body = connection.send_for_body(version, request).await?;
-    let (response, _): (FetchResponse, _) = decode_request(body.clone(), version).map_err(ClientError::Codec)?;
+    let response = decode_response::<FetchRequest>(body.clone(), version).map_err(ClientError::Codec)?;
     check("fetch", response.error_code, None)?;
 
     let mut fetched = Fetched {
@@ -146,6 +146,7 @@ fn without_records(partition: &PartitionData) -> Result<SourceData, ErrorCode> {
 
     match code_of(partition.error_code) {
         ErrorCode::None if partition.diverging_epoch.end_offset >= 0 => Ok(SourceData::Diverged),
+        ErrorCode::None if partition.preferred_read_replica.0 >= 0 => Err(ErrorCode::PreferredLeaderNotAvailable),
         ErrorCode::None => Ok(SourceData::Records(BytesMut::new(), ends)),
         ErrorCode::OffsetOutOfRange => Ok(SourceData::OutOfRange),
         code => Err(code),

@@ -1,6 +1,8 @@
 //! The source's groups and their committed offsets.
 
-use millrace_client::{Broker, Client, Error, check, group_id};
+use std::collections::BTreeMap;
+
+use millrace_client::{Broker, Client, Connection, Error, check, group_id};
 use millrace_metadata::ErrorCode;
 use millrace_wire::kp::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use millrace_wire::kp::messages::{ListGroupsRequest, OffsetFetchRequest};
@@ -31,20 +33,22 @@ pub(crate) struct SourceOffset {
 #[derive(Debug, Default)]
 pub(crate) struct GroupOffsets {
     pub offsets: Vec<SourceOffset>,
-    /// Why some or all offsets are missing. UNSTABLE_OFFSET_COMMIT while a transaction commits them.
+    /// Why all offsets are missing.
     pub error: Option<ErrorCode>,
+    /// Why offsets of these topics are missing. UNSTABLE_OFFSET_COMMIT while a transaction commits them.
+    pub topic_errors: BTreeMap<String, ErrorCode>,
 }
 
 impl GroupOffsets {
     fn new(error_code: i16) -> GroupOffsets {
         let error =
             Some(code_of(error_code)).filter(|code| !matches!(code, ErrorCode::None | ErrorCode::GroupIdNotFound));
-        GroupOffsets { offsets: Vec::new(), error }
+        GroupOffsets { error, ..GroupOffsets::default() }
     }
 
     fn add(&mut self, offset: SourceOffset, error_code: i16) {
         if error_code != 0 {
-            self.error = Some(code_of(error_code));
+            self.topic_errors.insert(offset.topic, code_of(error_code));
         } else if offset.offset >= 0 {
             self.offsets.push(offset);
         }
@@ -65,11 +69,7 @@ pub(crate) async fn list(client: &Client, broker: &Broker) -> Result<Vec<SourceG
 }
 
 /// The stable offsets (KIP-447) of each group, in their order.
-pub(crate) async fn offsets(
-    client: &Client,
-    coordinator: &Broker,
-    groups: &[&str],
-) -> Result<Vec<GroupOffsets>, Error> {
+pub(crate) async fn offsets(coordinator: &Connection, groups: &[&str]) -> Result<Vec<GroupOffsets>, Error> {
     // The two forms of the response have different types with the same fields.
     macro_rules! convert {
         ($result:expr) => {{
@@ -89,15 +89,14 @@ pub(crate) async fn offsets(
         }};
     }
 
-    let connection = client.broker(coordinator).connection().await?;
-    let version = connection.version::<OffsetFetchRequest>()?.min(LAST_VERSION);
+    let version = coordinator.version::<OffsetFetchRequest>()?.min(LAST_VERSION);
     let stable = OffsetFetchRequest::default().with_require_stable(true);
     let mut all = Vec::with_capacity(groups.len());
 
     if version < BATCHED_VERSION {
         for group in groups {
             let request = stable.clone().with_group_id(group_id(group)).with_topics(None);
-            let response = connection.send_version(version, &request).await?;
+            let response = coordinator.send_version(version, &request).await?;
             all.push(convert!(response));
         }
         return Ok(all);
@@ -106,7 +105,7 @@ pub(crate) async fn offsets(
     for chunk in groups.chunks(GROUPS_PER_REQUEST) {
         let entry = |group: &&str| OffsetFetchRequestGroup::default().with_group_id(group_id(group)).with_topics(None);
         let request = stable.clone().with_groups(chunk.iter().map(entry).collect());
-        let response = connection.send_version(version, &request).await?;
+        let response = coordinator.send_version(version, &request).await?;
 
         for group in chunk {
             let result = response.groups.iter().find(|result| result.group_id.as_str() == *group);

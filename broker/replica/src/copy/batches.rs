@@ -1,5 +1,7 @@
 //! Turns the source's batches into this log's, in the buffer of the response.
 
+use std::ops::Range;
+
 use bytes::{Bytes, BytesMut};
 use millrace_metadata::link::PRODUCER_ID_SHIFT;
 use millrace_records::batch::{NO_LEADER_EPOCH, set_offset_and_epoch, set_producer_id};
@@ -18,17 +20,24 @@ pub(super) struct Adopted {
     pub has_gap: bool,
 }
 
-/// `None` if `records`, which were fetched from offset `from`, have no whole batch. The log ends at `end`.
-pub(super) fn adopt(records: BytesMut, from: i64, end: i64, leader_epoch: i32) -> Result<Option<Adopted>, CopyError> {
+/// `None` if `records` have no whole batch. `fetched` reaches from the fetch offset to the source's high watermark, and
+/// this log ends at `end`.
+pub(super) fn adopt(
+    records: BytesMut,
+    fetched: Range<i64>,
+    end: i64,
+    leader_epoch: i32,
+) -> Result<Option<Adopted>, CopyError> {
+    let from = fetched.start;
     let mut records = legacy::up_convert(records).map_err(|error| CopyError::invalid(from, error))?;
     let Some(first_offset) = BatchView::new(&records).map(|first| first.base_offset()) else { return Ok(None) };
     if first_offset < end {
         return Err(CopyFailure::Diverged { offset: end }.into());
     }
 
-    let mut next_offset = first_offset;
+    let mut next_offset = first_offset.min(from);
     let mut last_source_epoch = NO_LEADER_EPOCH;
-    let mut has_gap = first_offset > from;
+    let mut has_gap = false;
     let mut rest = &mut records[..];
 
     while !rest.is_empty() {
@@ -41,6 +50,11 @@ pub(super) fn adopt(records: BytesMut, from: i64, end: i64, leader_epoch: i32) -
         let after =
             header.base_offset.checked_add(offsets).filter(|_| offsets > 0 && header.base_offset >= next_offset);
         let after = after.ok_or_else(|| CopyError::invalid(next_offset, "its offsets are out of order"))?;
+
+        // The checksum does not cover the base offset. Without a gap, a batch may be newer than the high watermark.
+        if header.base_offset > next_offset.max(fetched.end) {
+            return Err(CopyError::invalid(next_offset, "it begins after the source's end"));
+        }
 
         has_gap |= header.base_offset > next_offset || i64::from(header.count) < offsets;
         last_source_epoch = header.leader_epoch;

@@ -227,7 +227,7 @@ impl Copier {
             self.caught_up_ms = window.now_ms;
         }
 
-        let batches = adopt(records, from, end, self.leader_epoch)?;
+        let batches = adopt(records, from..source.high_watermark, end, self.leader_epoch)?;
         let gap = |next| Gap { partition: &self.partition, leader_epoch: self.leader_epoch, source_start: from, next };
         match batches {
             Some(batches) => {

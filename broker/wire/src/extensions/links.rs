@@ -202,6 +202,7 @@ structure! {
         error_message: Option<String>,
         log_start_offset: i64,
         last_stable_offset: i64,
+        high_watermark: i64,
         /// Whole batches of format 2 below the last stable offset, with markers and aborted batches.
         records: Bytes,
     }

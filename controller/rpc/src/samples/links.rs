@@ -47,6 +47,7 @@ pub fn records() -> Vec<Record> {
         spec: if state == LinkState::Paused { LinkSpec::default() } else { spec() },
         acls: vec![acl()],
         quotas: vec![quota()],
+        deleted_topics: vec!["t".into()],
     };
     let copy = |state| TopicCopy {
         link: u64::MAX,

@@ -2,12 +2,14 @@
 
 mod access;
 mod copies;
+mod deletions;
 
 use millrace_metadata::features::{self, LINKS};
 use millrace_metadata::limits::{LINK_NAME_MAX, LINKS_MAX};
 use millrace_metadata::link::{Link, LinkCommand, LinkSpec, LinkState};
 use millrace_metadata::{ApiError, ErrorCode, Record};
 
+pub(crate) use self::deletions::Deletions;
 use crate::validation::{invalid_request, limit_reached};
 use crate::{Cx, Draft};
 
@@ -29,6 +31,7 @@ pub(crate) fn decide(draft: &mut Draft, id: u64, command: &LinkCommand, cx: &mut
                 spec: spec.clone(),
                 acls: Vec::new(),
                 quotas: Vec::new(),
+                deleted_topics: Vec::new(),
             };
             create(draft, link)
         }
@@ -69,8 +72,14 @@ fn change(draft: &mut Draft, link: &Link, command: &LinkCommand, cx: &mut Cx<'_>
             check_version(link, *version)?;
             alter(draft, link, spec);
         }
-        LinkCommand::Pause if link.state == LinkState::Active => set_state(draft, link, LinkState::Paused),
-        LinkCommand::Pause => {}
+        LinkCommand::Pause => match link.state {
+            LinkState::Active => set_state(draft, link, LinkState::Paused),
+            LinkState::Paused => {}
+            LinkState::Promoted => {
+                let why = format!("The link {} is promoted, and copies nothing; delete it instead.", link.name);
+                return Err(invalid_request(why));
+            }
+        },
         LinkCommand::Resume => {
             if link.state == LinkState::Paused {
                 set_state(draft, link, LinkState::Active);
