@@ -31,6 +31,8 @@ mod growth;
 mod holding_proxy;
 mod hostile;
 mod idempotence;
+mod link;
+mod link_kafka;
 mod manager;
 mod metadata;
 mod metrics;

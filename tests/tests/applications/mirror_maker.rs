@@ -1,4 +1,4 @@
-//! The migration of `docs/migration.md`: MirrorMaker 2 copies records and group offsets from Apache Kafka.
+//! The way back of `docs/migration.md`: MirrorMaker 2 copies records and group offsets to and from Apache Kafka.
 
 use std::fs;
 
@@ -11,10 +11,10 @@ use super::process::Java;
 use super::produce;
 
 /// The guide's properties file with the addresses of these clusters.
-fn properties(kafka: &Cluster, millrace: &Cluster) -> Result<String> {
+fn properties(source: &Cluster, target: &Cluster) -> Result<String> {
     let page = fs::read_to_string(repo_root().join("docs/migration.md"))?;
     let block = page.split("```").find_map(|block| block.strip_prefix("properties")).context("no properties")?;
-    Ok(block.replace("kafka-1:9092", &kafka.bootstrap()).replace("millrace-1:9092", &millrace.bootstrap()))
+    Ok(block.replace("millrace-1:9092", &source.bootstrap()).replace("kafka-1:9092", &target.bootstrap()))
 }
 
 /// Reads `count` records as a member of the group `billing`, commits, and returns them sorted.
@@ -30,22 +30,36 @@ fn consume(cluster: &Cluster, count: usize) -> Result<Vec<usize>> {
     Ok(numbers)
 }
 
-fn consumer_resumes_after_migration(nodes: i32) -> Result<()> {
-    let (jars, _) = (connect_jars()?, kafka_jars()?);
-    let (millrace, dir) = (start_cluster(nodes)?, Dir::temp()?);
-    let mut kafka = Cluster::start(&Plan::combined(Peer::Kafka, 1))?;
-    let input = Input::topic(&mut kafka, OUTPUT, &[("retention.ms", "123456789")])?;
-    fs::write(dir.path().join("mm2.properties"), properties(&kafka, &millrace)?)?;
+enum Direction {
+    FromKafka,
+    ToKafka,
+}
+
+/// Millrace has `nodes` nodes, and Kafka one.
+fn consumer_resumes_after_migration(direction: Direction, nodes: i32) -> Result<()> {
+    let jars = connect_jars()?;
+    kafka_jars()?;
+
+    let millrace = start_cluster(nodes)?;
+    let kafka = Cluster::start(&Plan::combined(Peer::Kafka, 1))?;
+    let (mut source, target) = match direction {
+        Direction::FromKafka => (kafka, millrace),
+        Direction::ToKafka => (millrace, kafka),
+    };
+
+    let dir = Dir::temp()?;
+    let input = Input::topic(&mut source, OUTPUT, &[("retention.ms", "123456789")])?;
+    fs::write(dir.path().join("mm2.properties"), properties(&source, &target)?)?;
     let java = Java::new(&jars, dir.path());
-    let mut pipeline = Pipeline::new(millrace, dir, input, |n| vec![((n % KEYS).to_string(), n.to_string())]);
+    let mut pipeline = Pipeline::new(target, dir, input, |n| vec![((n % KEYS).to_string(), n.to_string())]);
     let start = |_| java.start("org.apache.kafka.connect.mirror.MirrorMaker", &["mm2.properties"]);
     let mut mirror = pipeline.run_with_kills(start)?;
 
-    // The cut-over: the producer has stopped, the consumer finishes on Kafka, and MirrorMaker syncs its offsets.
+    // The cut-over: the producer has stopped, the consumer finishes at the source, and MirrorMaker syncs its offsets.
     let copied = pipeline.fed;
-    ensure!(consume(&kafka, copied)?.into_iter().eq(0..copied));
+    ensure!(consume(&source, copied)?.into_iter().eq(0..copied));
     pipeline.wait_until_consumed("billing", OUTPUT, &mut mirror)?;
-    drop((mirror, kafka));
+    drop((mirror, source));
 
     let added = copied..copied + 100;
     produce(&pipeline.cluster, OUTPUT, added.clone().map(|n| n.to_string()))?;
@@ -54,10 +68,8 @@ fn consumer_resumes_after_migration(nodes: i32) -> Result<()> {
 
     let line = format!("--bootstrap-server {} --describe --topic {OUTPUT}", pipeline.cluster.bootstrap());
     let topic = kafka_tool(&[], "org.apache.kafka.tools.TopicCommand", &Vec::from_iter(line.split(' ')))?;
-    ensure!(
-        topic.contains("retention.ms=123456789") && topic.contains(&format!("ReplicationFactor: {nodes}")),
-        "{topic}"
-    );
+    let factor = format!("ReplicationFactor: {}", pipeline.cluster.brokers().len());
+    ensure!(topic.contains("retention.ms=123456789") && topic.contains(&factor), "{topic}");
     Ok(())
 }
 
@@ -66,11 +78,16 @@ mod full {
 
     #[test]
     fn records_and_offsets_migrate_to_one_node() -> Result<()> {
-        consumer_resumes_after_migration(1)
+        consumer_resumes_after_migration(Direction::FromKafka, 1)
     }
 
     #[test]
     fn records_and_offsets_migrate_to_three_nodes() -> Result<()> {
-        consumer_resumes_after_migration(3)
+        consumer_resumes_after_migration(Direction::FromKafka, 3)
+    }
+
+    #[test]
+    fn records_and_offsets_return_to_kafka() -> Result<()> {
+        consumer_resumes_after_migration(Direction::ToKafka, 1)
     }
 }

@@ -1,6 +1,7 @@
 //! `millrace backup restore` from a bucket, and who owns the bucket afterwards.
 
 mod credentials;
+mod links;
 mod load;
 mod ownership;
 mod pause;

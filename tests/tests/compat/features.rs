@@ -10,9 +10,9 @@ use std::time::UNIX_EPOCH;
 
 use anyhow::{Context, Result, ensure};
 use millrace_tests::bench::compaction::set_topic_config;
-use millrace_tests::cluster::Clock;
 use millrace_tests::cluster::tiering::EARLIEST_LOCAL;
-use millrace_tests::harness::{Broker, free_port, metrics, proc, repo_root, require};
+use millrace_tests::cluster::{Clock, Cluster, Plan};
+use millrace_tests::harness::{Broker, Peer, free_port, metrics, proc, repo_root, require};
 use millrace_tests::raw::FetchPart;
 use millrace_tests::raw::aws::AwsPort;
 use millrace_tests::raw::registry::RegistryPort;
@@ -22,6 +22,7 @@ use super::data::same;
 use super::node::{Node, TIMEOUT};
 use super::steps::{RECORDED_AT_MS, Steps};
 use super::{Lines, archive, check_list, fixtures, recording};
+use crate::link_kafka::link::Link;
 
 /// By the broker's clock, the data is always opened this long after its recording began. Nothing has expired by then.
 const AGE_SECONDS: i64 = 300;
@@ -113,6 +114,30 @@ fn the_registry_waits_for_its_level_after_an_upgrade_and_is_in_backups() -> Resu
     let mut registry = RegistryPort::open(port)?;
     assert_eq!(registry.schema(1)?, r#""int""#);
     assert_eq!(registry.register("clicks-value", &json!("long"))?, 2);
+    broker.stop().map(drop)
+}
+
+#[test]
+fn links_wait_for_their_level_after_an_upgrade_and_copy_old_data() -> Result<()> {
+    require::loopback_only();
+    let steps = prepare(AGE_SECONDS)?;
+    archive::unpack(&repo_root().join("tests/compat/8babb661/features.tar.zst"), steps.node.dir())?;
+    let broker = steps.node.start()?;
+    let mut other = Cluster::start(&Plan::combined(Peer::Millrace, 1))?;
+    other.create_topic("new", 1, 1, &[])?;
+
+    let create = format!("link create other --source {} --topics new", other.bootstrap());
+    let refused = steps.node.cli(&create).unwrap_err().to_string();
+    assert!(refused.contains("need millrace.version at level 17"), "{refused}");
+
+    // A source needs no level.
+    let link = Link::create(&other, &steps.node.spec.addr(), &["--exclude-topics", "new"])?;
+    link.run(&["promote", "--yes", "--topics", "clicks"])?;
+    link.run(&["verify"])?;
+
+    assert_eq!(steps.node.connect()?.update_feature("millrace.version", 17)?.0, 0);
+    steps.node.cli(&create)?;
+    steps.node.cli("link promote other --yes")?;
     broker.stop().map(drop)
 }
 

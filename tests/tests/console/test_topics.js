@@ -11,7 +11,7 @@ const positions = async (ui) => (await ui.rows()).map((row) => `${row[1]}:${row[
 async function emptyPagesCreateNothing(ui) {
   const empty = { topics: "No topics", groups: "No groups", transactions: "No open transactions", users: "No SCRAM users",
     acls: "no authorizer", quotas: "No quotas", streams: "No Kinesis data streams", "delivery-streams": "No delivery streams",
-    "video-streams": "No video streams", operations: "No operations" };
+    "video-streams": "No video streams", operations: "No operations", links: "No copied topics" };
   for (const [page, text] of Object.entries(empty)) {
     assert.equal(await ui.go(page), 200);
     await ui.see(text);

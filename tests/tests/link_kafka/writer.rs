@@ -4,11 +4,12 @@ use std::ops::Range;
 use std::sync::Mutex;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use millrace_tests::cluster::Cluster;
+use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::message::DeliveryResult;
 use rdkafka::producer::{BaseRecord, Producer, ProducerContext, ThreadedProducer};
-use rdkafka::{ClientConfig, ClientContext};
+use rdkafka::{ClientConfig, ClientContext, Offset, TopicPartitionList};
 
 use super::TIMEOUT;
 
@@ -74,6 +75,16 @@ impl Writer {
             self.send(BaseRecord::to(topic).partition(partition).key(text.as_str()).payload(text.as_str()))?;
         }
         self.flush()
+    }
+
+    /// Adds a group's offset of partition 0 to the transaction.
+    pub fn add_offset(&self, cluster: &Cluster, group: &str, topic: &str, offset: i64) -> Result<()> {
+        let consumer: BaseConsumer =
+            ClientConfig::new().set("bootstrap.servers", cluster.bootstrap()).set("group.id", group).create()?;
+        let mut offsets = TopicPartitionList::new();
+        offsets.add_partition_offset(topic, 0, Offset::Offset(offset))?;
+
+        Ok(self.0.send_offsets_to_transaction(&offsets, &consumer.group_metadata().context("no group")?, TIMEOUT)?)
     }
 
     /// Commits the transaction, and begins the next.

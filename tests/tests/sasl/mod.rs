@@ -8,7 +8,7 @@ mod controllers;
 mod delegation;
 mod environment;
 mod jwks;
-mod jwks_server;
+pub mod jwks_server;
 mod msk;
 mod oauthbearer;
 mod requests;

@@ -2,7 +2,7 @@
 
 mod deletion;
 mod faults;
-mod fixture;
+pub mod fixture;
 mod lost_index;
 mod reads;
 mod replicas;

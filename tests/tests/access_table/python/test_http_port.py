@@ -135,6 +135,7 @@ def broker_rows(console):
     assert TOPIC in console.row("GET", "broker", id=1)
     assert TOPIC in console.row("GET", "broker", id=1, export="jsonl")
     console.row("GET", "broker-settings", id=1)
+    console.row("GET", "links")
 
     administer("reassign", "start", TOPIC, "0", "--replicas", "1", "--paused")
     paused = json.loads(console.row("GET", "operations", q="paused", export="jsonl"))
