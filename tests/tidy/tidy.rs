@@ -208,9 +208,11 @@ fn modules_have_no_import_cycles() {
 fn wire_structs_and_rocksdb_stay_in_their_crates() {
     let mut findings = Vec::new();
     for (name, _, code) in sources() {
-        let may_use_wire = ["broker/wire/", "broker/api/", "broker/client/", "broker/admin/", "admin-cli/", "tests/"]
-            .iter()
-            .any(|r| name.starts_with(r));
+        // A link is a client of another cluster.
+        let may_use_wire =
+            ["broker/wire/", "broker/api/", "broker/client/", "broker/admin/", "broker/link/", "admin-cli/", "tests/"]
+                .iter()
+                .any(|r| name.starts_with(r));
         if !may_use_wire
             && (code.contains("kafka_protocol") || code.contains("millrace_wire::kp") || code.contains("kp::messages"))
         {

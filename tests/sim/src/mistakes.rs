@@ -1,7 +1,7 @@
 //! Mutation test of the checker: it must detect every injected bug within a bounded number of seeds.
 
 use crate::lease_counter::LINEARIZABLE;
-use crate::link::{history, ledger};
+use crate::link_ledger::{self as ledger, history};
 use crate::mutation::{ALL, Mutation};
 use crate::plan::{
     CONSUMER_GROUP_SEEDS, LEASE_SEEDS, LINK_SEEDS, MIXED_SEEDS, REGISTRY_SEEDS, TIERED_SEEDS, TRANSACTIONAL_SEEDS,

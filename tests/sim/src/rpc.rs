@@ -6,10 +6,10 @@ use millrace_leases::{Outcome, Refusal};
 use millrace_metadata::command::IsrChange;
 use millrace_metadata::{Command, ErrorCode, NodeId, Reply, TopicId};
 use millrace_records::Marker;
+use millrace_replica::copy::{SourceData, SourcePosition};
 use millrace_replica::{RepairFetch, ReplicaFetch, ReplicaFetched, TxnGuard};
 use millrace_transactions::{MarkerRequest, ProducerEpoch};
 
-use crate::link::{LinkRequest, LinkResponse};
 use crate::net::Addr;
 use crate::participant::Participant;
 use crate::schema_ledger::Replayed;
@@ -265,4 +265,37 @@ pub const IDEMPOTENT: u64 = 1 << 63;
 /// Whether an idempotent producer wrote this value.
 pub fn is_idempotent(value: u64) -> bool {
     value & IDEMPOTENT != 0
+}
+
+/// A request that only a partition's leader in this epoch serves.
+#[derive(Debug, Clone, Copy)]
+pub struct LinkRequest {
+    pub tp: Tp,
+    pub leader_epoch: i32,
+    pub query: Query,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub enum Query {
+    Fetch(SourcePosition),
+    /// ListOffsets for the earliest offset.
+    Start,
+    /// ListOffsets for all others, which a new leader refuses until it has committed its predecessor's records.
+    Ends,
+}
+
+#[derive(Debug)]
+pub enum LinkResponse {
+    Fetched(SourceData),
+    Start(i64),
+    Ends(Ends),
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct Ends {
+    pub start: i64,
+    pub last_stable: i64,
+    pub high_watermark: i64,
+    /// A link knows this only of a copy.
+    pub log_end: i64,
 }

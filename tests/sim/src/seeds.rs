@@ -207,6 +207,7 @@ fn run_many(from: u64, count: u64) {
     }
     assert!(stats.acknowledged > runs * 20 && stats.read > runs * 10 && stats.elections > runs, "{stats:?}");
     assert!(from < TRANSACTIONAL_SEEDS || stats.committed > runs * 5, "{stats:?}");
+    assert!(from != 1 || stats.offset_commits > runs, "{stats:?}");
 }
 
 fn add(sum: &mut (Stats, u64), stats: Stats) {

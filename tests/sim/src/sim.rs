@@ -12,6 +12,7 @@ mod invariants;
 mod isolation;
 mod lease_counter;
 mod link;
+mod link_ledger;
 mod mirror;
 mod mistakes;
 mod mutation;

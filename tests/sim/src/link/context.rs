@@ -12,10 +12,10 @@ use millrace_replica::ReplicaManager;
 use millrace_replica::copy::CopyFailure;
 
 use super::stats::{LinkCount, LinkStats};
-use super::{Ends, LINK, LinkPlan, LinkRequest, LinkResponse, Query};
+use super::{LINK, LinkPlan};
 use crate::mutation::Mutation;
 use crate::net::Addr;
-use crate::rpc::{Request, Response, Tp};
+use crate::rpc::{Ends, LinkRequest, LinkResponse, Query, Request, Response, Tp};
 
 /// A topic that the link has created.
 #[derive(Clone)]

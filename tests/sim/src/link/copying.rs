@@ -11,9 +11,8 @@ use millrace_replica::{FetchSpec, Isolation, Partition, ReadError, Reader};
 
 use super::context::{Context, Copied};
 use super::stats::LinkCount;
-use super::{LinkResponse, Query};
 use crate::mutation::Mutation;
-use crate::rpc::Tp;
+use crate::rpc::{LinkResponse, Query, Tp};
 
 /// The pause after an error, and in place of the source's wait for new records.
 const PAUSE_MS: i64 = 40;

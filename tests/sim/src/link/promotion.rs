@@ -6,13 +6,13 @@ use millrace_groups::{OFFSETS_TOPIC, java_string_hash};
 use millrace_metadata::link::{COPIED_OFFSET_EPOCH, CopyRef, CopyState, LinkCommand, MOVED_OFFSET_EPOCH};
 use millrace_metadata::{Image, NodeId};
 
+use super::GROUP;
 use super::context::{Context, Copied};
 use super::following::{INTERVAL_MS, next_round};
-use super::{Ends, GROUP};
 use crate::mutation::Mutation;
 use crate::net::Addr;
 use crate::plan::{SHARED, original};
-use crate::rpc::{OffsetRequest, Request, Response};
+use crate::rpc::{Ends, OffsetRequest, Request, Response};
 
 struct Promoter {
     cx: Rc<Context>,

@@ -12,7 +12,7 @@ use rand::Rng;
 use crate::checker::Checker;
 use crate::disk::Disk;
 use crate::invariants::{Violation, unclean_allowed};
-use crate::link::ledger::LinkLedger;
+use crate::link_ledger::LinkLedger;
 use crate::mutation::Mutation;
 use crate::restored::{Acknowledged, Original};
 use crate::rpc::Tp;

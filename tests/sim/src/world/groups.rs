@@ -13,8 +13,8 @@ use crate::mutation::Mutation;
 use crate::rpc::{CallId, ClientError, OffsetRequest, Response};
 use crate::world::World;
 
-/// The topic that every group commits offsets for.
-pub const WORK: &str = "work";
+/// The topic that every group commits offsets for. It must exist, and no fault deletes this one.
+pub const WORK: &str = OFFSETS_TOPIC;
 
 /// The bounds that clients know for each group's committed offset.
 #[derive(Debug, Default)]

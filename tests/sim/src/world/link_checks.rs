@@ -9,7 +9,7 @@ use millrace_replica::Partition;
 use super::tables::compare;
 use crate::invariants::Violation;
 use crate::link::LINK;
-use crate::link::ledger::{NONE_OPEN, READ_ONLY, REPORTED};
+use crate::link_ledger::{NONE_OPEN, READ_ONLY, REPORTED};
 use crate::plan::{COPIES, is_compacted};
 use crate::rpc::Tp;
 use crate::table::Received;

@@ -11,10 +11,10 @@ use super::faults::new_topic;
 use super::replication::spec;
 use crate::invariants::Violation;
 use crate::link::tasks::LinkTasks;
-use crate::link::{Ends, LINK, LinkPlan, LinkRequest, LinkResponse, Query};
+use crate::link::{LINK, LinkPlan};
 use crate::net::Addr;
 use crate::plan::is_copy;
-use crate::rpc::{CallId, Purpose, Response, Tp};
+use crate::rpc::{CallId, Ends, LinkRequest, LinkResponse, Purpose, Query, Response, Tp};
 use crate::world::{Tick, World};
 
 const INTERVAL_US: u64 = 40_000;

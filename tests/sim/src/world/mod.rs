@@ -48,7 +48,7 @@ use crate::controller::Controller;
 use crate::invariants::Violation;
 use crate::isolation::Outcomes;
 use crate::lease_counter::Counter;
-use crate::link::ledger::LinkLedger;
+use crate::link_ledger::LinkLedger;
 use crate::mutation::Mutation;
 use crate::net::{Addr, Net, Route};
 use crate::node::Node;

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use millrace_metadata::link::PRODUCER_ID_SHIFT;
 use millrace_transactions::ProducerEpoch;
 
-use super::stats::LinkCount;
 use crate::invariants::Violation;
 use crate::isolation::{ABORTED_READ, SKIPPED, decisions};
+use crate::link::stats::LinkCount;
 use crate::rpc::Rec;
 use crate::table::Received;
 

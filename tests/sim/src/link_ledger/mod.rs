@@ -1,17 +1,19 @@
 //! The invariants of a copy's states: why it fails, and what its promotion keeps.
 
+pub mod history;
+
 use std::collections::BTreeMap;
 
 use millrace_metadata::link::CopyState;
 use millrace_metadata::{Image, TopicId};
 use millrace_replica::copy::CopyFailure;
 
-use super::RECREATED;
-use super::context::Copied;
-use super::history::{Source, first_open_txn};
-use super::stats::{LinkCount, LinkStats};
+use self::history::{Source, first_open_txn};
 use crate::checker::Checker;
 use crate::invariants::Violation;
+use crate::link::RECREATED;
+use crate::link::context::Copied;
+use crate::link::stats::{LinkCount, LinkStats};
 use crate::plan::is_compacted;
 use crate::rpc::{Rec, Tp};
 
