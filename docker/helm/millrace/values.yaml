@@ -8,13 +8,16 @@ imagePullSecrets: []
 
 clusterDomain: cluster.local
 
+# With true, a pod stays pending unless the pods of its role are spread evenly over zones and machines.
+requireSpreading: false
+
 # Settings of every node, with Kafka's names: {"num.partitions": 12}
 config:
   default.replication.factor: 3
   min.insync.replicas: 2
 
 controllers:
-  # One, three or five. It cannot be changed here once the cluster has begun.
+  # One, three or five. An upgrade that changes it is refused.
   replicas: 3
   config: {}
   storage:
@@ -30,8 +33,11 @@ controllers:
 brokers:
   # Before a smaller number: `millrace broker drain` for those with the highest ids; afterwards `millrace broker remove`.
   replicas: 3
+  # A broker's rack is its zone. Before Kubernetes 1.35 that needs a ClusterRole to get nodes; with false, there is no rack.
+  readNodeZone: true
   config: {}
   storage:
+    # An upgrade to a larger size prints the commands that grow the volumes.
     size: 20Gi
     className: ""
   resources:

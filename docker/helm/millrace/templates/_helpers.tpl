@@ -44,12 +44,48 @@ KAFKA_{{ . | replace "_" "__" | replace "-" "___" | replace "." "_" | upper }}
 {{ .Values.admin.secret | default (printf "%s-admin" (include "millrace.name" .)) }}
 {{- end }}
 
+{{/* What all pods share: (list $ .Values.brokers) */}}
+{{- define "millrace.podDefaults" -}}
+{{- $root := index . 0 -}}
+{{- $values := index . 1 -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+{{- with $root.Values.imagePullSecrets }}
+imagePullSecrets: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with $values.nodeSelector }}
+nodeSelector: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- with $values.tolerations }}
+tolerations: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{- define "millrace.containerDefaults" -}}
+image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}
+
 {{/* The service and the pods of a role: (dict "root" $ "role" "brokers" "first" 100 "settings" … "arguments" "…") */}}
 {{- define "millrace.nodes" -}}
 {{- $root := .root -}}
 {{- $role := .role -}}
 {{- $values := index $root.Values $role -}}
 {{- $name := printf "%s-%s" (include "millrace.name" $root) $role -}}
+{{- $readsNode := and (eq $role "brokers") (include "millrace.readsNode" $root) -}}
+{{- $ownRack := or (hasKey $root.Values.config "broker.rack") (hasKey $values.config "broker.rack") -}}
+{{- include "millrace.guardStorage" (list $root $role) -}}
 apiVersion: v1
 kind: Service
 metadata:
@@ -90,43 +126,31 @@ spec:
       # What most installations of Prometheus look for.
       annotations: {prometheus.io/scrape: "true", prometheus.io/port: "11001", prometheus.io/path: /metrics}
     spec:
-      automountServiceAccountToken: false
-      enableServiceLinks: false
+      {{- include "millrace.podDefaults" (list $root $values) | nindent 6 }}
       # Leaders move away before a node stops.
       terminationGracePeriodSeconds: 60
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
-        fsGroup: 1000
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
-      {{- with $root.Values.imagePullSecrets }}
-      imagePullSecrets: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with $values.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with $values.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
+      {{- if $readsNode }}
+      serviceAccountName: {{ $name }}
+      initContainers:
+        - {{- include "millrace.zoneContainer" $root | nindent 10 }}
       {{- end }}
       topologySpreadConstraints:
         {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
         - maxSkew: 1
           topologyKey: {{ . }}
-          whenUnsatisfiable: ScheduleAnyway
+          whenUnsatisfiable: {{ if $root.Values.requireSpreading }}DoNotSchedule{{ else }}ScheduleAnyway{{ end }}
           labelSelector:
             matchLabels: {{- include "millrace.pods" (list $root $role) | nindent 14 }}
         {{- end }}
       containers:
         - name: {{ trimSuffix "s" $role }}
-          image: "{{ $root.Values.image.repository }}:{{ $root.Values.image.tag | default $root.Chart.AppVersion }}"
-          imagePullPolicy: {{ $root.Values.image.pullPolicy }}
+          {{- include "millrace.containerDefaults" $root | nindent 10 }}
           command: [sh, -c]
           # The number of the pod makes the id of the node, and its name the host that others use.
           args:
             - >-
               exec /etc/kafka/docker/run KAFKA_NODE_ID=$(({{ .first }} + ${HOSTNAME##*-})) {{ .arguments }}
+              {{- if and $readsNode (not $ownRack) }} "KAFKA_BROKER_RACK=`cat /tmp/zone`"{{ end }}
           env:
             {{- $common := dict
               "process.roles" (trimSuffix "s" $role)
@@ -149,7 +173,6 @@ spec:
               value: {{ include "millrace.value" $value | quote }}
             {{- end }}
             {{- if eq $role "brokers" }}
-            # Kubernetes labels pods with their zone from version 1.35 on; before that brokers have no rack.
             - name: KAFKA_BROKER_RACK
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - name: MILLRACE_BOOTSTRAP_SERVER
@@ -168,10 +191,6 @@ spec:
             httpGet: {path: /readyz, port: http}
             periodSeconds: 5
           resources: {{- toYaml $values.resources | nindent 12 }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/kafka/data}
             - {name: tls, mountPath: /etc/kafka/secrets/tls, readOnly: true}
@@ -179,6 +198,9 @@ spec:
             - {name: tmp, mountPath: /tmp}
       volumes:
         - {name: tmp, emptyDir: {}}
+        {{- if $readsNode }}
+        - {{- include "millrace.zoneVolume" $root | nindent 10 }}
+        {{- end }}
         - name: tls
           secret: {secretName: {{ include "millrace.tlsSecret" $root }}, defaultMode: 0440}
         - name: admin

@@ -1,6 +1,7 @@
 {{- if not (has (int .Values.controllers.replicas) (list 1 3 5)) }}
 {{- fail (printf "controllers.replicas=%v: a quorum has one, three or five controllers" .Values.controllers.replicas) }}
 {{- end }}
+{{- include "millrace.guardQuorum" . }}
 {{- $settings := dict
   "listeners" "CONTROLLER://:9093"
   "listener.security.protocol.map" "CONTROLLER:SSL"
