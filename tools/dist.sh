@@ -42,12 +42,14 @@ build_deb() {
 }
 
 build_chart() {
-  local helm field chart=docker/helm/millrace
-  for field in version appVersion; do
-    grep -qxF "$field: $version" "$chart/Chart.yaml" || die "set $field in $chart/Chart.yaml to $version"
-  done
+  local helm field chart
   helm=$(lock install && conda_package kubernetes-helm) || die "failed to install Helm"
-  "$helm/bin/helm" package "$chart" --destination "$output"
+  for chart in docker/helm/*; do
+    for field in version appVersion; do
+      grep -qxF "$field: $version" "$chart/Chart.yaml" || die "set $field in $chart/Chart.yaml to $version"
+    done
+    "$helm/bin/helm" package "$chart" --destination "$output"
+  done
 }
 
 has python3 || apt_install python3

@@ -58,6 +58,13 @@ fn main() -> ExitCode {
         return sql::decoder::run_decoder().map_or_else(|error| report_error(&error), |()| Exit::Done).into();
     }
 
+    if let [_, first, urls @ ..] = &typed[..]
+        && first == millrace_manager::connectors::FETCH_ARGUMENT
+    {
+        let fetched = millrace_manager::connectors::fetch_plugins(urls);
+        return fetched.map_or_else(|error| report_error(&error.into()), |()| Exit::Done).into();
+    }
+
     let exit = match scripts::lines(&typed).unwrap_or_else(|error| error.exit()) {
         None => run(typed),
         Some(lines) => {

@@ -1,10 +1,11 @@
-//! Extracts ZIP archives that users supply.
+//! Extracts ZIP archives that users supply, and packs directories.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek};
 use std::path::{Component, Path, PathBuf};
 
 use zip::ZipArchive;
+use zip::write::{SimpleFileOptions, ZipWriter};
 
 use crate::error::{Context, Error, Result};
 use crate::files;
@@ -31,6 +32,26 @@ pub fn extract(archive: &Path, target: &Path) -> Result<()> {
         files::remove_dir(target)?;
     }
     extracted
+}
+
+/// Writes the files below `root` into a new archive. Blocks.
+pub fn pack(root: &Path, archive: &Path) -> io::Result<()> {
+    let mut zip = ZipWriter::new(File::create(archive)?);
+    let mut pending = vec![PathBuf::new()];
+    while let Some(dir) = pending.pop() {
+        for entry in std::fs::read_dir(root.join(&dir))? {
+            let entry = entry?;
+            let name = dir.join(entry.file_name());
+            if entry.file_type()?.is_dir() {
+                pending.push(name);
+            } else {
+                zip.start_file(name.to_string_lossy(), SimpleFileOptions::default())?;
+                io::copy(&mut File::open(entry.path())?, &mut zip)?;
+            }
+        }
+    }
+
+    zip.finish()?.sync_all()
 }
 
 fn unpack(archive: impl Read + Seek, target: &Path, max_bytes: u64) -> Result<()> {

@@ -5,6 +5,7 @@
 //! clients.lock        locked shared by each command; a manager that exits when idle waits for the exclusive lock
 //! endpoint.json       the running manager's address, process and key file
 //! access-keys.json    the default key file
+//! kubernetes.json     the namespace of the workloads, if they run on Kubernetes
 //! broker.properties   the operator's settings for all brokers, if present
 //! master-keys         the keys that encrypt the records, if present
 //! manager.log         the output of a manager that a command started
@@ -121,6 +122,28 @@ impl DataDir {
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// Records where the workloads run: in a namespace of Kubernetes, or else on this machine.
+    ///
+    /// # Errors
+    /// [`Error::Conflict`] if existing workloads run elsewhere. They would be started a second time, without their data.
+    pub fn bind(&self, namespace: Option<&str>) -> Result<()> {
+        let file = self.0.join("kubernetes.json");
+        let stored: Option<String> = files::read_json(&file)?;
+        if stored.as_deref() == namespace {
+            return Ok(());
+        }
+
+        let has_any = |kind: &&str| std::fs::read_dir(self.0.join(kind)).is_ok_and(|mut all| all.next().is_some());
+        if ["clusters", "connectors", "applications"].iter().any(has_any) {
+            let remedy = match stored {
+                Some(stored) => format!("in Kubernetes; start the manager with --kubernetes in the namespace {stored}"),
+                None => "on this machine; use another data directory with --kubernetes".to_owned(),
+            };
+            return Err(Error::Conflict(format!("the workloads of {} run {remedy}", self.0.display())));
+        }
+        files::write_json(&file, &namespace)
     }
 
     /// Succeeds if no command uses the manager. The manager must then exit: new commands wait for the lock, and start
@@ -244,5 +267,20 @@ mod tests {
         assert!(dir.lock_out_clients().unwrap().is_none());
         drop(command);
         assert!(dir.lock_out_clients().unwrap().is_some() && dir.endpoint().is_none());
+    }
+
+    #[test]
+    fn workloads_stay_where_they_run() {
+        let temporary = tempfile::tempdir().unwrap();
+        let dir = DataDir::new(Some(temporary.path())).unwrap();
+        dir.bind(Some("first")).unwrap();
+        dir.bind(None).unwrap();
+        dir.bind(Some("streams")).unwrap();
+
+        files::create_dir(&dir.path().join("clusters/orders")).unwrap();
+        dir.bind(Some("streams")).unwrap();
+        for other in [None, Some("other")] {
+            assert!(dir.bind(other).unwrap_err().to_string().contains("in the namespace streams"));
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! HTTP clients: for the manager and its workloads, which are on the same machine, and for S3.
+//! HTTP clients: for the manager and its workloads, and for S3.
 
 use std::time::Duration;
 

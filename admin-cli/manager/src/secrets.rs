@@ -88,9 +88,8 @@ pub fn unmask(mut settings: Settings, current: &Settings) -> Result<Settings> {
 /// so a changed secret changes the configuration, and Kafka Connect restarts the tasks.
 pub fn externalize(settings: &Settings, dir: &Path, salt: &str) -> Result<Settings> {
     let mut settings = settings.clone();
-    // Kafka does not resolve a placeholder inside a provider's value.
-    for (_, value) in settings.0.iter_mut().filter(|(key, value)| is_secret(key, value) && !value.contains("${")) {
-        let name = hash(format!("{salt}{value}").as_bytes());
+    for (_, value) in settings.0.iter_mut().filter(|(key, value)| is_externalized(key, value)) {
+        let name = file_name(value, salt);
         let file = dir.join(DIRECTORY).join(&name);
         if !file.exists() {
             files::create_dir(&dir.join(DIRECTORY))?;
@@ -101,6 +100,21 @@ pub fn externalize(settings: &Settings, dir: &Path, salt: &str) -> Result<Settin
     }
 
     Ok(settings)
+}
+
+/// The files of [`externalize`], by name.
+pub fn files(settings: &Settings, salt: &str) -> Vec<(String, String)> {
+    let secrets = settings.0.iter().filter(|(key, value)| is_externalized(key, value));
+    secrets.map(|(_, value)| (file_name(value, salt), value.clone())).collect()
+}
+
+/// Kafka does not resolve a placeholder inside a provider's value.
+fn is_externalized(key: &str, value: &str) -> bool {
+    is_secret(key, value) && !value.contains("${")
+}
+
+fn file_name(value: &str, salt: &str) -> String {
+    hash(format!("{salt}{value}").as_bytes())
 }
 
 /// Masks known secrets in text that a plugin wrote.

@@ -20,6 +20,7 @@ use crate::clusters::{self, Clusters, Placement};
 use crate::connectors::{self, Connectors};
 use crate::data_dir::{DataDir, Lock, parse_keys, read_keys};
 use crate::error::{Context, Error, Result};
+use crate::kubernetes::{self, Kubernetes};
 use crate::reconciler;
 use crate::replicators::Replicators;
 
@@ -38,6 +39,8 @@ pub struct Options {
     pub tls_keystore: Option<PathBuf>,
     pub audit_log: Option<PathBuf>,
     pub placement: Placement,
+    /// Runs all workloads on Kubernetes instead.
+    pub kubernetes: Option<kubernetes::Config>,
     /// Exits once no workload exists and no command uses the manager.
     pub exit_when_idle: bool,
 }
@@ -75,10 +78,16 @@ impl Manager {
             millrace_security::audit::open(path).at(path)?;
         }
 
+        let kubernetes = match options.kubernetes.clone() {
+            Some(config) => Some(Arc::new(Kubernetes::connect(config).await?)),
+            None => None,
+        };
+
         let lock = dir.lock_manager(options.exit_when_idle).await?;
+        dir.bind(kubernetes.as_deref().map(Kubernetes::namespace))?;
         let key_file = dir.key_file(options.keys.as_deref())?;
         let keys = Arc::new(parse_keys(&key_file)?);
-        let clusters = Arc::new(Clusters::open(dir.path(), &key_file, options.placement.clone())?);
+        let clusters = Arc::new(Clusters::open(dir.path(), &key_file, options.placement.clone(), kubernetes)?);
         let connectors = Arc::new(Connectors::open(dir.path(), &key_file, clusters.clone())?);
         let applications = Arc::new(Applications::open(dir.path(), &key_file, clusters.clone())?);
         dir.publish(local(address), &key_file, options.exit_when_idle)?;
@@ -135,6 +144,12 @@ impl Manager {
             }
         }
     }
+}
+
+/// Downloads and compiles all that connectors and applications can need, so that a read-only cache suffices.
+pub async fn fill_cache() -> Result<()> {
+    connectors::fill_cache().await?;
+    analytics::fill_cache().await
 }
 
 fn load_tls(keystore: &Path) -> Result<TlsSource> {

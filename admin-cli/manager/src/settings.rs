@@ -65,12 +65,27 @@ impl Settings {
         self.0.get(key).map(String::as_str)
     }
 
-    /// Makes a Kafka client trust the CA in a PEM file, unless the user's settings, `given`, have a truststore.
-    pub fn trust_by_default(&mut self, ca_file: &Path, given: &Settings) {
+    /// Adds the settings of a truststore, unless the user's settings, `given`, have one.
+    pub fn trust_by_default(&mut self, truststore: &Settings, given: &Settings) {
         if !given.0.keys().any(|key| key.starts_with("ssl.truststore.")) {
-            self.set("ssl.truststore.type", "PEM");
-            self.set("ssl.truststore.location", ca_file.display());
+            self.0.extend(truststore.0.clone());
         }
+    }
+
+    /// Replaces the paths of a cluster's own PEM stores with their contents, for a pod, which cannot read those files.
+    pub fn with_inline_stores(mut self) -> Result<Settings> {
+        let read = |path: String| std::fs::read_to_string(&path).at(Path::new(&path));
+
+        if let Some(path) = self.0.remove("ssl.truststore.location") {
+            self.set("ssl.truststore.certificates", read(path)?);
+        }
+        if let Some(path) = self.0.remove("ssl.keystore.location") {
+            let pem = read(path)?;
+            let (key, chain) = pem.split_at(pem.find("-----BEGIN CERTIFICATE-----").unwrap_or_default());
+            self.set("ssl.keystore.key", key);
+            self.set("ssl.keystore.certificate.chain", chain);
+        }
+        Ok(self)
     }
 
     /// A properties file. It is ASCII, because Kafka reads ISO 8859-1.

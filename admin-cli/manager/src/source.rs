@@ -7,12 +7,11 @@ use std::path::{Path, PathBuf};
 use futures::StreamExt;
 use md5::{Digest, Md5};
 use millrace_files::Replacement;
-use object_store::aws::AmazonS3;
 use object_store::{GetOptions, ObjectStore};
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Context, Error, Result};
-use crate::files;
+use crate::{files, s3};
 
 /// The limit of a plugin or a jar.
 pub const MAX_FILE_BYTES: u64 = 1 << 30;
@@ -80,7 +79,7 @@ impl Source {
             Source::File(path) => files::blocking(move || copy.read_file(&path).and_then(|()| copy.finish())).await,
             Source::S3 { bucket, key, version } => {
                 let key = object_store::path::Path::parse(key).map_err(|error| self.unreadable(error))?;
-                let client = s3(&bucket).map_err(|error| self.unreadable(error))?;
+                let client = s3::client(&bucket).map_err(|error| self.unreadable(error))?;
                 let object = client.get_opts(&key, GetOptions { version, ..GetOptions::default() }).await;
                 let object = object.map_err(|error| self.unreadable(error))?;
                 copy.check_size(object.meta.size)?;
@@ -105,26 +104,6 @@ impl fmt::Display for Source {
             Source::File(path) => path.display().fmt(f),
         }
     }
-}
-
-/// A client with the keys and endpoint in the manager's environment. Without keys, the library would ask the instance
-/// metadata service for them.
-fn s3(bucket: &str) -> Result<AmazonS3, String> {
-    let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-    let (Some(id), Some(secret)) = (variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY")) else {
-        return Err("start the manager with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY set".to_owned());
-    };
-
-    let region = variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION"));
-    let mut builder = crate::http::s3(bucket, region.as_deref()).with_access_key_id(id).with_secret_access_key(secret);
-
-    if let Some(token) = variable("AWS_SESSION_TOKEN") {
-        builder = builder.with_token(token);
-    }
-    if let Some(endpoint) = variable("AWS_ENDPOINT_URL_S3").or_else(|| variable("AWS_ENDPOINT_URL")) {
-        builder = builder.with_endpoint(endpoint);
-    }
-    builder.build().map_err(|error| error.to_string())
 }
 
 /// Writes the copy, and counts and hashes it.

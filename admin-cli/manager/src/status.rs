@@ -28,6 +28,17 @@ pub struct ClusterStatus {
     pub brokers: Vec<BrokerStatus>,
     /// The third controller of a cluster that was created with two brokers.
     pub dedicated_controller: Option<BrokerStatus>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kubernetes: Option<KubernetesStatus>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct KubernetesStatus {
+    /// The label `app.kubernetes.io/instance` of its objects, which also begins their names.
+    pub instance: String,
+    pub image: Option<String>,
+    /// Serves Kinesis and the other AWS APIs. Null without IAM.
+    pub aws_endpoint: Option<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -36,6 +47,9 @@ pub struct BrokerStatus {
     pub rack: String,
     /// Null while it is down. With Docker, the pid of `docker run`.
     pub pid: Option<u32>,
+    /// Only on Kubernetes, where there is no pid.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pod: Option<String>,
     /// Serves its health checks and metrics.
     pub http_address: String,
     /// The cause of its last unexpected exit.
@@ -65,6 +79,9 @@ pub struct WorkerStatus {
     pub id: usize,
     /// Null while it is down.
     pub pid: Option<u32>,
+    /// Only on Kubernetes, where there is no pid.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pod: Option<String>,
     /// The cause of its last unexpected exit.
     pub last_exit: Option<String>,
 }

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 
 use clap::Args;
 use millrace_manager::clusters::{Driver, Placement};
-use millrace_manager::server::{Manager, Options};
+use millrace_manager::kubernetes;
+use millrace_manager::server::{Manager, Options, fill_cache};
 
 use super::session::ManagerOptions;
 use crate::command::{Cx, Example, Stage, Subcommand, example};
@@ -15,9 +16,9 @@ use crate::terminal::DryRun;
 
 /// Run the control plane, which serves the APIs of Amazon MSK, MSK Connect and Managed Service for Apache Flink.
 ///
-/// It starts brokers, Kafka Connect workers and Flink jobs on this machine, and restarts them when they fail. They keep
-/// running when the manager stops. Requests must be signed with a key from the key file, and any such key can run code as
-/// this user.
+/// It starts brokers, Kafka Connect workers and Flink jobs on this machine or on Kubernetes, and restarts them when they
+/// fail. They keep running when the manager stops. Requests must be signed with a key from the key file, and any such key
+/// can run code as this user.
 #[derive(Debug, Args)]
 pub struct Serve {
     /// Address of the APIs; port 0 selects a free port
@@ -40,6 +41,12 @@ pub struct Serve {
     /// Run the brokers of new clusters in Docker containers of this image, instead of as local processes
     #[arg(long, value_name = "IMAGE")]
     docker_image: Option<String>,
+    /// Run all workloads on Kubernetes, with the settings in this file. The manager's Helm chart writes it
+    #[arg(long, value_name = "FILE", env = "MILLRACE_MANAGER_KUBERNETES", conflicts_with_all = ["broker_host", "docker_image"])]
+    kubernetes: Option<PathBuf>,
+    /// Only download and compile the jars of Kafka Connect and Flink into the cache
+    #[arg(long, conflicts_with = "dry_run")]
+    fetch_jars: bool,
     /// Exit once nothing is running and no command uses the manager
     #[arg(long)]
     exit_when_idle: bool,
@@ -56,6 +63,11 @@ impl Subcommand for Serve {
     ];
 
     async fn run(self, cx: &mut Cx) -> Result<Silent, Error> {
+        if self.fetch_jars {
+            return Ok(fill_cache().await.map(|()| Silent)?);
+        }
+
+        let kubernetes = self.kubernetes.as_deref().map(kubernetes::Config::read).transpose()?;
         let Serve { listen, keys, tls_keystore, audit_log, exit_when_idle, .. } = self;
         let driver = self.docker_image.map_or(Driver::Process, |image| Driver::Docker { image });
         let placement = Placement { driver, host: self.broker_host };
@@ -69,9 +81,17 @@ impl Subcommand for Serve {
         let logs = tracing_subscriber::fmt().with_writer(std::io::stderr).with_target(false);
         logs.with_ansi(std::io::stderr().is_terminal()).init();
         let scheme = if tls_keystore.is_some() { "https" } else { "http" };
-        let manager =
-            Manager::start(Options { listen, data_dir, keys, tls_keystore, audit_log, placement, exit_when_idle })
-                .await?;
+        let manager = Manager::start(Options {
+            listen,
+            data_dir,
+            keys,
+            tls_keystore,
+            audit_log,
+            placement,
+            kubernetes,
+            exit_when_idle,
+        })
+        .await?;
         print(&format!(
             "ready: {scheme}://{}, with the access keys in {}\n",
             manager.address,

@@ -2,7 +2,6 @@ package millrace.flink;
 
 import java.io.File;
 import java.net.URL;
-import java.nio.file.Path;
 import java.time.Instant;
 import java.util.List;
 import java.util.Optional;
@@ -23,6 +22,9 @@ import org.apache.flink.configuration.PipelineOptionsInternal;
 import org.apache.flink.configuration.StateRecoveryOptions;
 import org.apache.flink.core.execution.JobClient;
 import org.apache.flink.core.execution.SavepointFormatType;
+import org.apache.flink.core.fs.FileSystem;
+import org.apache.flink.core.fs.Path;
+import org.apache.flink.core.plugin.PluginUtils;
 import org.apache.flink.runtime.checkpoint.CheckpointFailureReason;
 import org.apache.flink.runtime.jobgraph.SavepointRestoreSettings;
 import org.apache.flink.table.api.ValidationException;
@@ -36,16 +38,20 @@ final class Application {
 
     private final Job job;
     private final RunDirectory run;
+    private final Checkpoints checkpoints;
     private final Configuration settings;
     private final Cluster cluster;
     private volatile JobClient running;
 
     Application(Job job) {
         this.job = job;
-        run = new RunDirectory(Path.of(job.directory()));
+        run = new RunDirectory(java.nio.file.Path.of(job.directory()));
+        checkpoints = new Checkpoints(job);
         settings = Cluster.settings(job);
-        settings.setString(
-                "execution.checkpointing.dir", run.checkpoints().toUri().toString());
+        if (job.stateUrl() != null) {
+            FileSystem.initialize(settings, PluginUtils.createPluginManagerFromRootFolder(settings));
+        }
+        settings.setString("execution.checkpointing.dir", checkpoints.directory().toString());
         settings.setString("execution.checkpointing.externalized-checkpoint-retention", "RETAIN_ON_CANCELLATION");
         // No log level hides it.
         LateRows lateRows = new LateRows(warning -> System.err.println(Instant.now() + " WARN " + warning));
@@ -105,7 +111,7 @@ final class Application {
                 throw error;
             }
             error.printStackTrace();
-            run.completeWithCopy(stop.get(), restorePoint());
+            completeWithCopy(stop.get(), restorePoint());
         }
         return null;
     }
@@ -130,13 +136,23 @@ final class Application {
         // On an existing cluster, the savepoint of a stop can complete while no runner waits for it.
         Optional<Request> stop = run.request().filter(request -> request.kind() == Kind.STOP);
         if (stop.isPresent()) {
-            run.completeWithCopy(stop.get(), run.newestCheckpoint().orElse(null));
+            completeWithCopy(stop.get(), newestCheckpoint().orElse(null));
         }
+    }
+
+    /** `checkpoint` is null if there is no state. */
+    private void completeWithCopy(Request request, Path checkpoint) throws Exception {
+        run.complete(request, checkpoint == null ? null : checkpoints.copy(checkpoint, request.directory()));
+    }
+
+    private Optional<Path> newestCheckpoint() throws Exception {
+        return checkpoints.newest(
+                run.request().filter(request -> request.kind() == Kind.STOP).map(Request::directory));
     }
 
     /** Returns whether the job has stopped. */
     private boolean serve(Request request, CompletableFuture<?> result) throws Exception {
-        String target = Path.of(request.directory()).toUri().toString();
+        String target = checkpoints.locate(request.directory()).toString();
         boolean stops = request.kind() == Kind.STOP;
         try {
             String location = stops
@@ -144,7 +160,7 @@ final class Application {
                             .get()
                     : running.triggerSavepoint(target, SavepointFormatType.NATIVE)
                             .get();
-            run.complete(request, Path.of(location));
+            run.complete(request, new Path(location).getName());
             return stops;
         } catch (ExecutionException error) {
             boolean tooEarly = ExceptionUtils.stringifyException(error)
@@ -165,17 +181,17 @@ final class Application {
 
     /** Null if the application starts without state. */
     private Path restorePoint() throws Exception {
-        return run.newestCheckpoint().orElse(job.snapshot() == null ? null : Path.of(job.snapshot()));
+        return newestCheckpoint().orElse(job.snapshot() == null ? null : checkpoints.locate(job.snapshot()));
     }
 
     private JobClient submit() throws Exception {
         Path restored = restorePoint();
-        run.deleteOtherJobs(restored);
+        checkpoints.deleteOtherJobs(restored);
         if (restored != null) {
             settings.set(StateRecoveryOptions.SAVEPOINT_PATH, restored.toString());
         }
         if (job.snapshot() != null) {
-            run.adoptTables(Path.of(job.snapshot()));
+            run.adoptTables(java.nio.file.Path.of(job.snapshot()));
         }
         settings.set(PipelineOptionsInternal.PIPELINE_FIXED_JOB_ID, run.newJob().toHexString());
         if (job.sql() == null) {

@@ -16,6 +16,7 @@ import java.util.Map;
  * @param extraJars further connectors, formats and functions for SQL
  * @param references the file of JSON lines for each reference table
  * @param directory where an application keeps its state
+ * @param stateUrl where its checkpoints and savepoints are instead, or null
  * @param snapshot the savepoint that an application without a checkpoint starts from, or null
  * @param transactionalId the prefix of an application's transactional IDs
  */
@@ -33,6 +34,7 @@ record Job(
         List<String> extraJars,
         Map<String, String> references,
         String directory,
+        String stateUrl,
         String snapshot,
         String transactionalId) {
 

@@ -2,16 +2,20 @@
 
 mod api;
 mod application;
+mod cleanup;
+mod flink_pods;
 mod reconcile;
 pub mod reference;
 mod run;
 mod runner;
+mod s3_plugin;
 mod session;
 mod spec;
 pub mod sql_jars;
 
 pub use api::API;
 pub use reconcile::Applications;
+pub(crate) use reconcile::fill_cache;
 pub use runner::{DECODER_ARGUMENT, Failure, Job, Mode, Registry, Release, Runner};
 pub use session::{Columns, Event, Session};
 

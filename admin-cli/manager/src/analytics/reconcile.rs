@@ -1,5 +1,6 @@
 //! Starts, restarts and stops each application's runner to match its record.
 
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -7,17 +8,21 @@ use std::time::{Duration, Instant};
 use tokio::sync::{OnceCell, Semaphore};
 
 use super::application::{Application, Run, Status};
-use super::run::{RUNS, Request, RunFiles, SNAPSHOTS};
+use super::cleanup::Cleanup;
+use super::flink_pods::FlinkPods;
+use super::run::{OwnCluster, Request, RunFiles};
 use super::runner::{Failure, Release, Runner};
-use super::spec::JARS;
+use super::s3_plugin;
 use crate::clusters::Clusters;
-use crate::error::{Context, Error, Result};
+use crate::error::{Error, Result};
+use crate::iam;
 use crate::java::{self, Repository};
+use crate::kubernetes::StateDir;
+use crate::kubernetes::objects::instance_name;
 use crate::process::{Process, now_ms};
 use crate::reconciler::{Next, Workload};
 use crate::settings::Settings;
 use crate::store::Store;
-use crate::{files, iam};
 
 /// A runner that exits this often without starting its job or saying why has failed to start.
 const MAX_START_ATTEMPTS: u32 = 3;
@@ -26,6 +31,8 @@ const CANCEL_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_PARSERS: usize = 4;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+type Variables = Vec<(OsString, OsString)>;
+
 /// The state of the Analytics service.
 pub struct Applications {
     pub(super) store: Store<Application>,
@@ -33,6 +40,8 @@ pub struct Applications {
     pub(super) parsers: Semaphore,
     /// By [`Release`].
     runners: [OnceCell<Runner>; 2],
+    /// Also by release.
+    s3_plugins: [OnceCell<Variables>; 2],
     pub(super) clusters: Arc<Clusters>,
     /// The operator's environment variables for all applications. It may not exist.
     environment_file: PathBuf,
@@ -46,6 +55,7 @@ impl Applications {
             store: Store::open(data_dir, "application")?,
             parsers: Semaphore::new(MAX_PARSERS),
             runners: Default::default(),
+            s3_plugins: Default::default(),
             clusters,
             environment_file: data_dir.join("application-environment.properties"),
             keys: keys.to_owned(),
@@ -92,7 +102,10 @@ impl Applications {
             files.request(if application.is_stopping() { Request::Stop(number) } else { Request::Snapshot(number) })?;
         } else {
             files.withdraw_request()?;
-            self.remove_unused(application).await?;
+            // The pods of the run before must not write beside this one's.
+            if !self.cleanup().remove_unused(application).await? {
+                return Ok(Next::Soon);
+            }
         }
         if has_ended {
             process.stop(Duration::ZERO).await?;
@@ -130,25 +143,54 @@ impl Applications {
 
     async fn ensure_running(&self, application: &Application, files: &RunFiles) -> Result<()> {
         let mut runner = self.runner(files.release()).await?.clone();
-        let uses_iam = application.specs().any(|spec| iam::is_used(&self.clusters.complete(spec.kafka()).0));
+        let mut uses_iam = false;
+        for spec in application.specs() {
+            uses_iam |= iam::is_used(&self.clusters.complete(spec.kafka())?.0);
+        }
         // For the older release, a jar brings its own Kafka client, and the library with it.
         if uses_iam && files.release() == Release::V2_2 {
             runner.add_iam(&Repository::from_env().map_err(unavailable)?, |_, _| {}).await.map_err(unavailable)?;
         }
+
+        let dir = self.store.dir(&application.name);
+        let kubernetes = self.clusters.kubernetes.as_deref().filter(|_| !files.is_on_existing_cluster());
+        let pods = kubernetes.map(|kubernetes| FlinkPods::new(kubernetes, application, &dir, files.number()));
         if !files.is_prepared() {
-            files.prepare(application, &runner, self.clusters.complete(application.spec.kafka())).await?;
+            let own = match kubernetes.zip(pods.as_ref()) {
+                Some((kubernetes, pods)) => {
+                    let folder = format!("applications/{}", instance_name(&application.name, &application.id));
+                    let state = StateDir::load_or_create(&dir, &kubernetes.config, &folder).await?;
+                    Some(OwnCluster { settings: pods.plan(&application.spec)?, state_url: state.url("") })
+                }
+                None => None,
+            };
+            files.prepare(application, &runner, self.clusters.complete(application.spec.kafka())?, own).await?;
         }
 
         let level = application.spec.monitoring.clone().unwrap_or_default().log_level;
+        let mut env = self.variables(uses_iam)?;
+        if let Some(pods) = pods {
+            let plugin = &self.s3_plugins[files.release() as usize];
+            env.extend_from_slice(plugin.get_or_try_init(|| s3_plugin::prepare(files.release(), &runner)).await?);
+            if !pods.ensure_running(&runner, &level, &env).await? {
+                return Ok(());
+            }
+        }
+
         let launch = || {
             let mut launch = files.launch(&runner, &level)?;
-            launch.env.extend(uses_iam.then(|| iam::credentials(&self.keys)).transpose()?.into_iter().flatten());
-
-            let environment = Settings::read_if_exists(&self.environment_file)?;
-            launch.env.extend(environment.0.into_iter().map(|(name, value)| (name.into(), value.into())));
+            launch.env.extend(env);
             Ok(launch)
         };
         self.process(&application.name).ensure_running(launch).map(drop)
+    }
+
+    /// What the manager and the operator add to the environment of a job.
+    fn variables(&self, uses_iam: bool) -> Result<Variables> {
+        let credentials = uses_iam.then(|| iam::credentials(&self.keys)).transpose()?;
+        let operator = Settings::read_if_exists(&self.environment_file)?.0.into_iter();
+
+        Ok(credentials.into_iter().flatten().chain(operator.map(|(name, value)| (name.into(), value.into()))).collect())
     }
 
     async fn fail_start(&self, name: &str, cause: String) -> Result<Next> {
@@ -182,33 +224,19 @@ impl Applications {
         self.store.set(name, |record| record.ended(now_ms()))
     }
 
-    /// Deletes the runs, snapshots and jars that the record no longer names.
-    async fn remove_unused(&self, application: &Application) -> Result<()> {
-        let mut record = application.clone();
-        record.prune_snapshots();
-        let mut used: Vec<u64> = record.specs().filter_map(|spec| spec.jar()).collect();
-        used.extend(record.snapshots.iter().map(|snapshot| snapshot.number).chain(record.run.map(|run| run.number)));
-
-        let dir = self.store.dir(&record.name);
-        let entries = [RUNS, SNAPSHOTS, JARS].into_iter().flat_map(|kind| std::fs::read_dir(dir.join(kind)));
-        for entry in entries.flatten().flatten().collect::<Vec<_>>() {
-            // A request may have used a higher number since the record was read.
-            let number = entry.path().file_stem().and_then(|name| name.to_str()?.parse().ok());
-            if number.is_some_and(|number: u64| number <= record.counter && !used.contains(&number)) {
-                let path = entry.path();
-                let remove = move || {
-                    if path.is_dir() { files::remove_dir(&path) } else { std::fs::remove_file(&path).at(&path) }
-                };
-                files::blocking(remove).await?;
-            }
-        }
-
-        // Only what was pruned above: the request of a later snapshot has not been withdrawn yet.
-        self.store.set(&record.name, |stored| {
-            let is_pruned = |number| number <= record.counter && !used.contains(&number);
-            stored.snapshots.retain(|snapshot| !is_pruned(snapshot.number));
-        })
+    fn cleanup(&self) -> Cleanup<'_> {
+        Cleanup { store: &self.store, kubernetes: self.clusters.kubernetes.as_deref() }
     }
+}
+
+pub async fn fill_cache() -> Result<()> {
+    let repository = Repository::from_env().map_err(unavailable)?;
+
+    for release in [Release::V1_20, Release::V2_2] {
+        let runner = Runner::prepare(release, &repository, |_, _| {}).await.map_err(unavailable)?;
+        s3_plugin::prepare(release, &runner).await?;
+    }
+    Ok(())
 }
 
 fn unavailable(error: java::Error) -> Error {
@@ -232,12 +260,12 @@ impl Workload for Applications {
         &self.store
     }
 
-    async fn reconcile(&self, name: &str, application: Application) -> Result<Next> {
+    async fn reconcile(&self, _: &str, application: Application) -> Result<Next> {
         match (application.status, application.run) {
             (Status::ForceStopping | Status::Deleting, Some(run)) => self.cancel(&application, run).await?,
             (_, Some(run)) => return self.advance(&application, run).await,
-            (Status::Deleting, None) => self.store.remove(name).await?,
-            (_, None) => self.remove_unused(&application).await?,
+            (Status::Deleting, None) => self.cleanup().remove_all(&application).await?,
+            (_, None) => _ = self.cleanup().remove_unused(&application).await?,
         }
         Ok(Next::Later)
     }

@@ -8,9 +8,11 @@
 //!               started           runner: the job was accepted, so the run may have committed output
 //!               ended             runner: the job has finished, stopped or been cancelled
 //!               failure.json      runner: why it last exited
+//!               flink-cluster.json, flink.p12    manager: on Kubernetes, the run's Flink cluster
 //!               checkpoints/, tables/, job-id.json, tmp/
 //! snapshots/<number>/result.json  runner: the name of the savepoint beside it, or an error
 //! ```
+//! On Kubernetes, checkpoints and savepoints have the same paths below the application's prefix in S3.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -60,6 +62,12 @@ enum RequestFile {
     Cancel,
 }
 
+/// A run's own Flink cluster on Kubernetes.
+pub struct OwnCluster {
+    pub settings: BTreeMap<String, String>,
+    pub state_url: String,
+}
+
 pub struct RunFiles {
     application: PathBuf,
     dir: PathBuf,
@@ -71,6 +79,14 @@ impl RunFiles {
         RunFiles { application: application.to_owned(), dir: application.join(RUNS).join(run.number.to_string()), run }
     }
 
+    pub fn number(&self) -> u64 {
+        self.run.number
+    }
+
+    pub fn is_on_existing_cluster(&self) -> bool {
+        self.run.on_existing_cluster
+    }
+
     pub fn release(&self) -> Release {
         self.run.release
     }
@@ -80,7 +96,13 @@ impl RunFiles {
     }
 
     /// Loads the reference tables and writes the runner's input, which then stays the same for the whole run.
-    pub async fn prepare(&self, application: &Application, runner: &Runner, kafka: Settings) -> Result<()> {
+    pub async fn prepare(
+        &self,
+        application: &Application,
+        runner: &Runner,
+        kafka: Settings,
+        own: Option<OwnCluster>,
+    ) -> Result<()> {
         files::create_dir(&self.dir)?;
         let mut snapshot = None;
         if let Some(number) = self.run.snapshot {
@@ -102,6 +124,12 @@ impl RunFiles {
 
         let ignores = application.allow_non_restored_state.to_string();
         job.flink.insert("execution.state-recovery.ignore-unclaimed-state".into(), ignores);
+        if let Some(OwnCluster { settings, state_url }) = own {
+            // Its processes have the runner's class path.
+            job.shipped_jars.clear();
+            job.flink.extend(settings);
+            job.state_url = Some(state_url);
+        }
         files::write_json(&self.dir.join("job.json"), &job)
     }
 

@@ -18,8 +18,8 @@ macro_rules! sources {
 }
 
 const SHARED_SOURCES: &[Source] = sources!["src":
-    "Application.java" "Cluster.java" "EmbeddedCluster.java" "Events.java" "Failure.java" "Job.java" "Json.java"
-    "LateRows.java" "Main.java" "RunDirectory.java" "log4j2.properties"
+    "Application.java" "Checkpoints.java" "Cluster.java" "EmbeddedCluster.java" "Events.java" "Failure.java" "Job.java"
+    "Json.java" "LateRows.java" "Main.java" "RunDirectory.java" "log4j2.properties"
 ];
 const SOURCES_1_20: &[Source] = sources!["1.20/src": "Release.java"];
 const SOURCES_2_2: &[Source] = sources!["2.2/src":
@@ -112,6 +112,8 @@ pub struct Job {
     pub extra_jars: Vec<PathBuf>,
     pub references: BTreeMap<String, PathBuf>,
     pub directory: Option<PathBuf>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub state_url: Option<String>,
     pub snapshot: Option<PathBuf>,
     pub transactional_id: Option<String>,
 }
@@ -209,6 +211,21 @@ impl Runner {
 
     /// The runner never deletes its files in `temporary`. The directories of `resources` lead its class path.
     pub(super) fn launch(&self, temporary: &Path, resources: &[PathBuf], options: &[&str]) -> Launch {
+        self.command("millrace.flink.Main", temporary, resources, options)
+    }
+
+    pub(super) fn jars(&self) -> &[PathBuf] {
+        &self.jars
+    }
+
+    /// As [`Runner::launch`], for any main class.
+    pub(super) fn command(
+        &self,
+        main_class: &str,
+        temporary: &Path,
+        resources: &[PathBuf],
+        options: &[&str],
+    ) -> Launch {
         let mut tmpdir = OsString::from("-Djava.io.tmpdir=");
         tmpdir.push(temporary);
         // Standard output carries events, so the JVM must not write to it.
@@ -218,7 +235,7 @@ impl Runner {
             .args(["-XX:+ExitOnOutOfMemoryError", "-XX:+UseSerialGC", "-Dfile.encoding=UTF-8"])
             .args(OPENED.map(|package| format!("--add-opens=java.base/java.{package}=ALL-UNNAMED")))
             .args(options)
-            .args([tmpdir, "millrace.flink.Main".into()]);
+            .args([tmpdir, main_class.into()]);
 
         // AWS's libraries in a user's jar would otherwise use the role of the machine.
         launch.env = vec![("AWS_EC2_METADATA_DISABLED".into(), "true".into())];

@@ -58,6 +58,7 @@ pub struct Descriptive {
     pub vpcs: BTreeMap<String, Vpc>,
     pub encryption: Option<Encryption>,
     pub auto_scaling: bool,
+    /// On Kubernetes, it is the number of slots of a TaskManager.
     pub parallelism_per_kpu: Option<u32>,
 }
 
@@ -137,6 +138,10 @@ impl Spec {
         Settings(self.group(KAFKA))
     }
 
+    pub fn flink(&self) -> BTreeMap<String, String> {
+        self.group(FLINK)
+    }
+
     /// Each reference table's location.
     pub fn references(&self) -> BTreeMap<String, String> {
         self.group(REFERENCES)
@@ -207,7 +212,7 @@ impl Spec {
             flink.insert("execution.checkpointing.interval".into(), format!("{} ms", checkpoints.interval_ms));
             flink.insert("execution.checkpointing.min-pause".into(), format!("{} ms", checkpoints.min_pause_ms));
         }
-        flink.extend(self.group(FLINK));
+        flink.extend(self.flink());
 
         let groups = self.completed_groups(kafka.clone());
         let properties = groups.iter().flat_map(|(group, settings)| settings.0.iter().map(move |pair| (group, pair)));

@@ -70,11 +70,11 @@ impl Admin {
         Ok(levels.finalized(feature))
     }
 
-    /// Describes a replica that is out of sync, on any broker but `except`.
-    pub async fn lagging_replica(&self, except: i32) -> Result<Option<String>> {
+    /// Describes a replica that is out of sync, on one of `brokers`.
+    pub async fn lagging_replica(&self, brokers: &[i32]) -> Result<Option<String>> {
         Ok(self.0.metadata(None).await?.topics.iter().find_map(|topic| {
             topic.partitions.iter().find_map(|partition| {
-                let mut others = partition.replica_nodes.iter().filter(|replica| replica.0 != except);
+                let mut others = partition.replica_nodes.iter().filter(|replica| brokers.contains(&replica.0));
                 let replica = others.find(|replica| !partition.isr_nodes.contains(replica))?.0;
                 Some(format!("{}-{} is not in sync on broker {replica}", name_of(topic), partition.partition_index))
             })

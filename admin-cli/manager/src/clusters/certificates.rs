@@ -29,22 +29,40 @@ pub fn node_name(cluster_id: &str) -> String {
     format!("node-{cluster_id}")
 }
 
-/// Writes all files into `dir`. Clients reach the brokers at `host`.
-pub fn generate(dir: &Path, cluster_id: &str, host: &str) -> Result<()> {
-    let files = create(cluster_id, host).context("failed to generate certificates")?;
+/// Writes all files into `dir`.
+pub fn generate(dir: &Path, cluster_id: &str, server_hosts: &[String], node_hosts: &[String]) -> Result<()> {
+    let files = create(cluster_id, server_hosts, node_hosts).context("failed to generate certificates")?;
     files.into_iter().try_for_each(|(name, text)| files::write(&dir.join(name), text))
 }
 
-fn create(cluster_id: &str, host: &str) -> Result<[(&'static str, String); 6], rcgen::Error> {
-    let (ca, ca_pem) = authority(&format!("ca-{cluster_id}"))?;
+/// Writes a [`SERVER`] file for other hosts into `node_dir`. `dir` holds the cluster's files.
+pub fn issue_public(dir: &Path, cluster_id: &str, hosts: &[String], node_dir: &Path) -> Result<()> {
+    let file = dir.join(CA_KEY);
+    let key = KeyPair::from_pem(&std::fs::read_to_string(&file).at(&file)?).at(&file)?;
+    let issued = params(&ca_name(cluster_id), &[]).and_then(|ca| issue(&Issuer::new(ca, key), "broker", hosts));
+
+    files::create_dir(node_dir)?;
+    files::write(&node_dir.join(SERVER), issued.context("failed to issue a certificate")?)
+}
+
+fn ca_name(cluster_id: &str) -> String {
+    format!("ca-{cluster_id}")
+}
+
+fn create(
+    cluster_id: &str,
+    server_hosts: &[String],
+    node_hosts: &[String],
+) -> Result<[(&'static str, String); 6], rcgen::Error> {
+    let (ca, ca_pem) = authority(&ca_name(cluster_id))?;
     let (node_ca, node_ca_pem) = authority(&format!("node-ca-{cluster_id}"))?;
     Ok([
         (CA, ca_pem),
         (CA_KEY, ca.key().serialize_pem()),
-        (SERVER, issue(&ca, "broker", &[host, "localhost"])?),
+        (SERVER, issue(&ca, "broker", server_hosts)?),
         (CLIENT, issue(&ca, "client", &[])?),
         (NODE_CA, node_ca_pem),
-        (NODE, issue(&node_ca, &node_name(cluster_id), &["127.0.0.1"])?),
+        (NODE, issue(&node_ca, &node_name(cluster_id), node_hosts)?),
     ])
 }
 
@@ -57,7 +75,7 @@ fn authority(name: &str) -> Result<(Issuer<'static, KeyPair>, String), rcgen::Er
     Ok((Issuer::new(params, key), pem))
 }
 
-fn issue(issuer: &Issuer<'_, KeyPair>, name: &str, hosts: &[&str]) -> Result<String, rcgen::Error> {
+fn issue(issuer: &Issuer<'_, KeyPair>, name: &str, hosts: &[String]) -> Result<String, rcgen::Error> {
     let mut params = params(name, hosts)?;
     let key = KeyPair::generate()?;
     // Python's strict verification requires it.
@@ -65,8 +83,8 @@ fn issue(issuer: &Issuer<'_, KeyPair>, name: &str, hosts: &[&str]) -> Result<Str
     Ok(key.serialize_pem() + &params.signed_by(&key, issuer)?.pem())
 }
 
-fn params(name: &str, hosts: &[&str]) -> Result<CertificateParams, rcgen::Error> {
-    let mut params = CertificateParams::new(hosts.iter().map(|host| (*host).to_owned()).collect::<Vec<_>>())?;
+fn params(name: &str, hosts: &[String]) -> Result<CertificateParams, rcgen::Error> {
+    let mut params = CertificateParams::new(hosts)?;
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, name);
     let now = OffsetDateTime::now_utc();

@@ -5,6 +5,8 @@ use serde_json::Value;
 
 use crate::error::{Error, Result, ensure};
 
+const PUBLIC: &str = "SERVICE_PROVIDED_EIPS";
+
 /// A listener for clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Listener {
@@ -59,17 +61,21 @@ struct Mechanism {
 
 impl Connectivity {
     /// # Errors
-    /// [`Error::Invalid`] if it asks for another address.
+    /// [`Error::Invalid`] if it cannot be honoured.
     pub fn read(info: &Value) -> Result<Connectivity> {
         let read = Connectivity::deserialize(info);
         let read = read.map_err(|error| Error::Invalid(format!("invalid ConnectivityInfo: {error}")))?;
 
-        let is_private = read.public_access.kind.as_deref().is_none_or(|kind| kind == "DISABLED");
         ensure!(
-            is_private && read.network_type.as_deref() != Some("DUAL"),
-            "ConnectivityInfo cannot enable public access or IPv6: the manager's --broker-host sets the address"
+            read.is_public() || read.public_access.kind.as_deref().is_none_or(|kind| kind == "DISABLED"),
+            "the Type of PublicAccess must be DISABLED or {PUBLIC}"
         );
+        ensure!(read.network_type.as_deref() != Some("DUAL"), "ConnectivityInfo cannot enable IPv6; use IPV4");
         Ok(read)
+    }
+
+    pub fn is_public(&self) -> bool {
+        self.public_access.kind.as_deref() == Some(PUBLIC)
     }
 
     /// The listeners that VPC connections may use, each with its name in CreateVpcConnection.

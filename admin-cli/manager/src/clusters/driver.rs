@@ -1,4 +1,4 @@
-//! How a broker runs: as a local process or in a Docker container. Both are supervised as a [`Process`].
+//! Where a cluster runs, and the command of a broker on this machine. A Docker container is a [`Process`] too.
 
 use std::ffi::OsString;
 use std::io::ErrorKind;
@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::site::Site;
 use crate::error::{Context, Result, ensure};
 use crate::files;
 use crate::process::{Launch, Process};
 
-const PROGRAM: &str = "millrace-broker";
+pub const PROGRAM: &str = "millrace-broker";
 /// A variable, because an image of an earlier release would refuse an unknown setting in its file.
-const ARN_VARIABLE: &str = "KAFKA_MANAGED_CLUSTER_ARN";
+pub const ARN_VARIABLE: &str = "KAFKA_MANAGED_CLUSTER_ARN";
 pub const SETTINGS_FILE: &str = "server.properties";
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +25,7 @@ pub enum Driver {
     Docker {
         image: String,
     },
+    Kubernetes(Site),
 }
 
 /// What a driver needs to know about a broker.
@@ -48,6 +50,10 @@ impl Driver {
             ensure!(is_reference, "invalid image {image:?}: use a name such as millrace:0.1.0");
         }
         Ok(())
+    }
+
+    pub fn site(&self) -> Option<&Site> {
+        if let Driver::Kubernetes(site) = self { Some(site) } else { None }
     }
 
     pub fn launch(&self, broker: &Broker<'_>) -> Launch {
@@ -84,7 +90,7 @@ impl Driver {
 
     /// A container outlives a killed `docker run`. Call this before a start, or it answers its successor's health checks.
     pub async fn remove_container(&self, name: &str) -> Result<()> {
-        if *self == Driver::Process {
+        if !matches!(self, Driver::Docker { .. }) {
             return Ok(());
         }
 

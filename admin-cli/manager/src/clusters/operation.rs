@@ -52,7 +52,8 @@ pub enum Action {
     SetMetrics,
     /// Restarts a broker once all other replicas are in sync.
     Restart(i32),
-    /// Restarts a broker without waiting for replicas, which cannot catch up while their volume is full.
+    /// Restarts a broker with a larger volume. It waits only for the replicas of the brokers that have one, because the
+    /// others cannot catch up while their volume is full.
     Resize(i32),
     /// Moves a broker's replicas away, with the cluster's own operation.
     Drain(i32),
@@ -110,14 +111,16 @@ impl StepStatus {
 pub struct Step {
     pub action: Action,
     pub status: StepStatus,
-    /// Recorded before the step acts, so that a later manager can tell whether it did: the start time of the process to
-    /// replace, or the id of the cluster's last operation.
+    /// Recorded before the step acts, so that a later manager can tell whether it did: the incarnation of the node to
+    /// restart, or the id of the cluster's last operation.
     pub baseline: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub started_ms: Option<u64>,
 }
 
 impl Step {
     fn new(action: Action) -> Step {
-        Step { action, status: StepStatus::Pending, baseline: None }
+        Step { action, status: StepStatus::Pending, baseline: None, started_ms: None }
     }
 
     fn is_open(&self) -> bool {
@@ -151,6 +154,12 @@ impl Operation {
 
     pub fn step(&self) -> Option<&Step> {
         self.steps.iter().find(|step| step.is_open())
+    }
+
+    /// The brokers that have restarted with the target's volume.
+    pub fn resized(&self) -> Vec<i32> {
+        let completed = self.steps.iter().filter(|step| self.error.is_none() && step.status == StepStatus::Completed);
+        completed.filter_map(|step| if let Action::Resize(id) = step.action { Some(id) } else { None }).collect()
     }
 
     pub fn step_mut(&mut self) -> Option<&mut Step> {

@@ -5,6 +5,7 @@ use std::path::Path;
 use super::bucket::{self, Bucket};
 use super::certificates::{CA, NODE, NODE_CA, SERVER, node_name};
 use super::record::{Cluster, Node};
+use super::site::AWS_PORT;
 use super::spec::{GIB, Listener, Spec};
 use crate::error::Result;
 use crate::settings::Settings;
@@ -13,9 +14,6 @@ use crate::settings::Settings;
 pub const ADMIN_FILE: &str = "admin.properties";
 /// The file in a broker's directory that holds the cluster's CA and [`client_authorities`].
 pub const CLIENT_AUTHORITIES_FILE: &str = "client-cas.pem";
-const TLS_LISTENER_PREFIX: &str = "listener.name.client_secure.";
-/// The address of the listeners that only the nodes and the manager use.
-pub const INTERNAL_HOST: &str = "127.0.0.1";
 
 /// The settings that do not depend on where a node runs.
 pub fn portable(cluster: &Cluster, spec: &Spec) -> Result<Settings> {
@@ -42,6 +40,8 @@ pub fn portable(cluster: &Cluster, spec: &Spec) -> Result<Settings> {
 pub struct Files<'a> {
     /// The cluster's directory.
     pub dir: &'a Path,
+    /// Holds [`CLIENT_AUTHORITIES_FILE`]. It may be relative to the node's working directory.
+    pub node_dir: &'a Path,
     /// The access key file.
     pub keys: &'a Path,
     /// Set for a broker of a tiered cluster.
@@ -55,11 +55,13 @@ pub fn node(cluster: &Cluster, node: &Node, files: &Files<'_>, operator: Setting
     settings.0.extend(portable(cluster, spec)?.0);
     bucket::configure(&mut settings, files.bucket);
 
-    let voters = cluster.controllers().map(|node| format!("{}@{INTERNAL_HOST}:{}", node.id, node.controller_port));
+    let voters = cluster
+        .controllers()
+        .map(|node| format!("{}@{}:{}", node.id, cluster.internal_host(node), node.controller_port));
     settings.set("node.id", node.id);
     settings.set("controller.quorum.voters", voters.collect::<Vec<_>>().join(","));
     settings.set("log.dirs", "data");
-    settings.set("http.listeners", http_address(node));
+    settings.set("http.listeners", bound(cluster, &cluster.internal_host(node), node.http_port));
     settings.set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
     settings.set("super.users", format!("User:CN={}", node_name(cluster.meta.id())));
 
@@ -72,7 +74,7 @@ pub fn node(cluster: &Cluster, node: &Node, files: &Files<'_>, operator: Setting
     } else {
         settings.set("process.roles", "controller");
         settings.set("listener.security.protocol.map", "CONTROLLER:SSL");
-        settings.set("listeners", format!("CONTROLLER://{INTERNAL_HOST}:{}", node.controller_port));
+        settings.set("listeners", controller_listener(cluster, node));
         settings.0.remove("aws.listeners");
     }
     Ok(settings)
@@ -86,48 +88,88 @@ pub fn client_authorities(cluster: &Cluster) -> Option<String> {
     (!certificates.is_empty()).then(|| certificates.join("\n"))
 }
 
-fn add_broker(settings: &mut Settings, cluster: &Cluster, node: &Node, Files { dir, keys, .. }: &Files<'_>) {
+/// A pod binds all its addresses, because its DNS name may still lead to its predecessor.
+fn bound(cluster: &Cluster, host: &str, port: u16) -> String {
+    format!("{}:{port}", if cluster.driver.site().is_some() { "" } else { host })
+}
+
+fn controller_listener(cluster: &Cluster, node: &Node) -> String {
+    format!("CONTROLLER://{}", bound(cluster, &cluster.internal_host(node), node.controller_port))
+}
+
+/// A listener of a broker.
+struct Endpoint {
+    name: String,
+    protocol: &'static str,
+    host: String,
+    port: u16,
+}
+
+fn add_broker(settings: &mut Settings, cluster: &Cluster, node: &Node, files: &Files<'_>) {
     let spec = cluster.goal();
     let is_controller = cluster.controllers().any(|controller| controller == node);
     settings.set("process.roles", if is_controller { "broker,controller" } else { "broker" });
-    settings.set("broker.rack", &node.subnet);
+    settings.set("broker.rack", cluster.rack(node));
     settings.set("log.dir.max.bytes", spec.volume_gib() * GIB);
     settings.set("inter.broker.listener.name", "INTERNAL");
 
-    let mut protocols = vec!["CONTROLLER:SSL".to_owned(), "INTERNAL:SSL".to_owned()];
-    let mut listeners = vec![format!("INTERNAL://{INTERNAL_HOST}:{}", node.internal_port)];
-    listeners.extend(is_controller.then(|| format!("CONTROLLER://{INTERNAL_HOST}:{}", node.controller_port)));
+    let host = cluster.internal_host(node);
+    let mut endpoints = vec![Endpoint { name: "INTERNAL".into(), protocol: "SSL", host, port: node.internal_port }];
     for listener in spec.listeners() {
-        let (name, protocol) = add_listener(settings, spec, listener, dir, keys);
+        let (name, protocol) = name_and_protocol(listener);
         // By default the nodes' certificates would close the console, although no client needs one.
         if !spec.client_authentication.any() {
             settings.set("console.listener.name", name);
         }
-        protocols.push(format!("{name}:{protocol}"));
-        listeners.push(format!("{name}://{}:{}", cluster.host, node.port(listener)));
-    }
-    settings.set("listener.security.protocol.map", protocols.join(","));
-    settings.set("listeners", listeners.join(","));
 
-    if spec.listeners().contains(&Listener::Tls) && client_authorities(cluster).is_some() {
-        trust_client_authorities(settings, cluster);
+        let private = (name.to_owned(), cluster.client_host(node), node.port(listener));
+        let public =
+            cluster.public_host(node).map(|host| (format!("{name}_PUBLIC"), host.into(), node.public_port(listener)));
+        for (name, host, port) in [private].into_iter().chain(public) {
+            secure(settings, cluster, listener, &name, files);
+            endpoints.push(Endpoint { name, protocol, host, port });
+        }
+    }
+
+    let list = |entry: &dyn Fn(&Endpoint) -> String| endpoints.iter().map(entry).collect::<Vec<_>>().join(",");
+    let protocols = list(&|it| format!("{}:{}", it.name, it.protocol));
+    let listeners = list(&|it| format!("{}://{}", it.name, bound(cluster, &it.host, it.port)));
+    let controller = if is_controller { format!(",{}", controller_listener(cluster, node)) } else { String::new() };
+    settings.set("listener.security.protocol.map", format!("CONTROLLER:SSL,{protocols}"));
+    settings.set("listeners", listeners + &controller);
+
+    if cluster.driver.site().is_some() {
+        settings.set("advertised.listeners", list(&|it| format!("{}://{}:{}", it.name, it.host, it.port)));
+        set_aws_listener(settings, spec, files);
+    }
+}
+
+/// The AWS APIs authenticate with the keys of the IAM listener.
+fn set_aws_listener(settings: &mut Settings, spec: &Spec, Files { dir, .. }: &Files<'_>) {
+    const PREFIX: &str = "listener.name.aws.";
+
+    settings.0.remove("aws.listeners");
+    if spec.listeners().contains(&Listener::Iam) {
+        settings.set("aws.listeners", format!(":{AWS_PORT}"));
+        settings.set(format!("{PREFIX}ssl.client.auth"), "none");
+        set_stores(settings, PREFIX, &dir.join(SERVER), &dir.join(CA));
     }
 }
 
 /// Another CA can sign any name, and so also that of the nodes, which is a super user's.
-fn trust_client_authorities(settings: &mut Settings, cluster: &Cluster) {
+fn trust_client_authorities(settings: &mut Settings, cluster: &Cluster, prefix: &str, files: &Files<'_>) {
     const RULES: &str = "ssl.principal.mapping.rules";
-    let own_rules = format!("{TLS_LISTENER_PREFIX}{RULES}");
+    let own_rules = format!("{prefix}{RULES}");
     let others = settings.get(&own_rules).or(settings.get(RULES)).unwrap_or("DEFAULT");
     let rules = format!("RULE:^.*{}.*$/CN=not-a-node/,{others}", node_name(cluster.meta.id()));
 
     settings.set(own_rules, rules);
-    settings.set(format!("{TLS_LISTENER_PREFIX}ssl.truststore.location"), CLIENT_AUTHORITIES_FILE);
+    settings.set(format!("{prefix}ssl.truststore.location"), files.node_dir.join(CLIENT_AUTHORITIES_FILE).display());
 }
 
 /// Client settings for the internal listener, on which they identify a super user.
 pub fn admin(cluster: &Cluster, dir: &Path) -> Settings {
-    let servers = cluster.nodes.iter().map(|node| format!("{INTERNAL_HOST}:{}", node.internal_port));
+    let servers = cluster.nodes.iter().map(|node| format!("{}:{}", cluster.internal_host(node), node.internal_port));
     let mut settings = Settings::default();
     settings.set("bootstrap.servers", servers.collect::<Vec<_>>().join(","));
     settings.set("security.protocol", "SSL");
@@ -136,41 +178,43 @@ pub fn admin(cluster: &Cluster, dir: &Path) -> Settings {
     settings
 }
 
-pub fn http_address(node: &Node) -> String {
-    format!("{INTERNAL_HOST}:{}", node.http_port)
+/// The names are MSK's.
+fn name_and_protocol(listener: Listener) -> (&'static str, &'static str) {
+    match listener {
+        Listener::Plaintext => ("CLIENT", "PLAINTEXT"),
+        Listener::Tls => ("CLIENT_SECURE", "SSL"),
+        Listener::Scram => ("CLIENT_SASL_SCRAM", "SASL_SSL"),
+        Listener::Iam => ("CLIENT_IAM", "SASL_SSL"),
+    }
 }
 
-/// Returns the listener's name, which is MSK's, and its protocol.
-fn add_listener(
-    settings: &mut Settings,
-    spec: &Spec,
-    listener: Listener,
-    dir: &Path,
-    keys: &Path,
-) -> (&'static str, &'static str) {
-    let (name, mechanisms) = match listener {
-        Listener::Plaintext => return ("CLIENT", "PLAINTEXT"),
-        Listener::Tls => ("CLIENT_SECURE", None),
-        Listener::Scram => ("CLIENT_SASL_SCRAM", Some("SCRAM-SHA-512")),
-        Listener::Iam => ("CLIENT_IAM", Some("AWS_MSK_IAM,OAUTHBEARER")),
-    };
+/// Adds the settings for TLS and authentication of the listener called `name`.
+fn secure(settings: &mut Settings, cluster: &Cluster, listener: Listener, name: &str, files: &Files<'_>) {
+    if listener == Listener::Plaintext {
+        return;
+    }
 
     let prefix = format!("listener.name.{}.", name.to_lowercase());
-    set_stores(settings, &prefix, &dir.join(SERVER), &dir.join(CA));
-    let auth = &spec.client_authentication;
+    set_stores(settings, &prefix, &files.dir.join(SERVER), &files.dir.join(CA));
+    let auth = &cluster.goal().client_authentication;
     let client_auth = match (listener == Listener::Tls && auth.mutual_tls(), auth.anonymous()) {
         (false, _) => "none",
         (true, true) => "requested",
         (true, false) => "required",
     };
     settings.set(format!("{prefix}ssl.client.auth"), client_auth);
-    if listener == Listener::Iam {
-        settings.set("sasl.aws.msk.iam.keys.location", keys.display());
-    }
 
-    let Some(mechanisms) = mechanisms else { return (name, "SSL") };
-    settings.set(format!("{prefix}sasl.enabled.mechanisms"), mechanisms);
-    (name, "SASL_SSL")
+    match listener {
+        Listener::Tls if client_authorities(cluster).is_some() => {
+            trust_client_authorities(settings, cluster, &prefix, files)
+        }
+        Listener::Plaintext | Listener::Tls => {}
+        Listener::Scram => settings.set(format!("{prefix}sasl.enabled.mechanisms"), "SCRAM-SHA-512"),
+        Listener::Iam => {
+            settings.set(format!("{prefix}sasl.enabled.mechanisms"), "AWS_MSK_IAM,OAUTHBEARER");
+            settings.set("sasl.aws.msk.iam.keys.location", files.keys.display());
+        }
+    }
 }
 
 fn set_stores(settings: &mut Settings, prefix: &str, keystore: &Path, truststore: &Path) {

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use millrace_aws_model::msk::ClusterState;
 
 use super::operation::{Action, Operation, StepStatus};
-use super::record::Cluster;
+use super::record::{Cluster, Node};
 use super::service::Clusters;
 use super::steps::{self, Progress};
 use crate::error::{Error, Result};
+use crate::process::now_ms;
 use crate::reconciler::{Next, Workload};
 use crate::store::Store;
 
@@ -25,7 +25,12 @@ impl Workload for Clusters {
 
     async fn reconcile(&self, name: &str, cluster: Cluster) -> Result<Next> {
         if cluster.deleting {
-            self.stop_all(&cluster).await?;
+            if !self.stop_all(&cluster).await? {
+                let waits_for = Some("Kubernetes has not stopped all pods yet".to_owned());
+                return self.store.set(name, |cluster| cluster.waits_for = waits_for).map(|()| Next::Soon);
+            }
+
+            self.supervisor().delete_cluster(&cluster).await?;
             self.delete_bucket(&cluster).await?;
             return self.store.remove(name).await.map(|()| Next::Later);
         }
@@ -35,9 +40,8 @@ impl Workload for Clusters {
 
         let current = cluster.operation().and_then(|operation| Some((operation, operation.step()?)));
         let leaving = current.filter(|(_, step)| step.baseline.is_some()).map(|(_, step)| step.action);
-        for node in cluster.all_nodes().filter(|node| leaving != Some(Action::Remove(node.id))) {
-            self.ensure_running(&cluster, node).await?;
-        }
+        let staying: Vec<&Node> = cluster.all_nodes().filter(|node| leaving != Some(Action::Remove(node.id))).collect();
+        self.supervisor().ensure_running(&cluster, &staying).await?;
 
         let Some((operation, step)) = current else {
             let problem = self.probe_all(&cluster, "startedz").await?;
@@ -49,7 +53,7 @@ impl Workload for Clusters {
             Err(Error::Invalid(cause)) => Progress::Failed(cause),
             progress => progress?,
         };
-        if matches!(progress, Progress::Failed(_)) && cluster.state() == ClusterState::Creating {
+        if matches!(progress, Progress::Failed(_)) && cluster.is_creating() {
             self.stop_all(&cluster).await?;
         }
         self.store.set(name, |cluster| record(cluster, progress))?;
@@ -62,8 +66,11 @@ impl Workload for Clusters {
 }
 
 impl Clusters {
-    async fn stop_all(&self, cluster: &Cluster) -> Result<()> {
-        try_join_all(cluster.all_nodes().map(|node| self.stop(cluster, node.id, DELETE_GRACE))).await.map(drop)
+    /// Returns whether all nodes have exited.
+    async fn stop_all(&self, cluster: &Cluster) -> Result<bool> {
+        let supervisor = self.supervisor();
+        let exited = try_join_all(cluster.all_nodes().map(|node| supervisor.stop(cluster, node, DELETE_GRACE))).await?;
+        Ok(!exited.contains(&false))
     }
 }
 
@@ -72,6 +79,7 @@ fn record(cluster: &mut Cluster, progress: Progress) {
         move |operation: &mut Operation| {
             if let Some(step) = operation.step_mut() {
                 step.status = status;
+                step.started_ms.get_or_insert_with(now_ms);
                 step.baseline = baseline.or(step.baseline);
             }
         }

@@ -7,8 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use super::driver::Driver;
 use super::operation::{Action, Kind, Operation};
+use super::site::{self, NO_SUBNET, Site};
 use super::spec::{Listener, Spec};
 use crate::error::{Error, Result, ensure};
+use crate::kubernetes::objects::pod_host;
 use crate::ports;
 use crate::resource::{Meta, resource, trim_history};
 
@@ -16,12 +18,16 @@ use crate::resource::{Meta, resource, trim_history};
 const QUORUM: usize = 3;
 /// As in MSK, and above the ids of brokers.
 const DEDICATED_CONTROLLER_ID: i32 = 10_001;
+/// On one machine, the address of the listeners that only the nodes and the manager use.
+const LOCAL_HOST: &str = "127.0.0.1";
+/// As in MSK, a public listener's port is this much higher.
+const PUBLIC_PORT_OFFSET: u16 = 100;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Cluster {
     pub meta: Meta,
     pub driver: Driver,
-    /// The address of the client listeners.
+    /// The address of the client listeners. On Kubernetes, the domain of the nodes.
     pub host: String,
     /// The specification after the last operation that ended.
     pub spec: Spec,
@@ -38,7 +44,7 @@ pub struct Cluster {
     pub waits_for: Option<String>,
     /// Why the last reconciliation failed.
     pub error: Option<String>,
-    /// The third controller of a cluster that was created with two brokers. Release 0.2.0 created none.
+    /// The third controller of a cluster that was created with two brokers, or in two zones. Release 0.2.0 created none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dedicated_controller: Option<Node>,
     /// The certificates for `CertificateAuthorityArnList`, as PEM by ARN.
@@ -87,21 +93,31 @@ pub struct Node {
     pub http_port: u16,
     /// Indexed by [`Listener`]. Disabled listeners have a port too, so enabling one changes no other.
     client_ports: [u16; 4],
+    /// The address of its load balancer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub public_host: Option<String>,
 }
 
 impl Node {
-    /// Its ports are not in `taken`, and are added to it.
-    fn new(id: i32, subnet: String, added_ms: u64, taken: &mut BTreeSet<u16>) -> Result<Node> {
-        let mut port = || ports::allocate(taken);
+    /// On one machine, its ports are not in `taken`, and are added to it.
+    fn new(id: i32, subnet: String, added_ms: u64, driver: &Driver, taken: &mut BTreeSet<u16>) -> Result<Node> {
+        let mut port = |fixed: u16| if driver.site().is_some() { Ok(fixed) } else { ports::allocate(taken) };
+        let [plaintext, tls, scram, iam] = site::CLIENT_PORTS;
+
         Ok(Node {
             id,
             subnet,
             added_ms,
-            controller_port: port()?,
-            internal_port: port()?,
-            http_port: port()?,
-            client_ports: [port()?, port()?, port()?, port()?],
+            controller_port: port(site::CONTROLLER_PORT)?,
+            internal_port: port(site::INTERNAL_PORT)?,
+            http_port: port(site::HTTP_PORT)?,
+            client_ports: [port(plaintext)?, port(tls)?, port(scram)?, port(iam)?],
+            public_host: None,
         })
+    }
+
+    pub fn role(&self) -> &'static str {
+        if self.is_broker() { "broker" } else { "controller" }
     }
 
     pub fn is_broker(&self) -> bool {
@@ -110,6 +126,10 @@ impl Node {
 
     pub fn port(&self, listener: Listener) -> u16 {
         self.client_ports[listener as usize]
+    }
+
+    pub fn public_port(&self, listener: Listener) -> u16 {
+        self.port(listener) + PUBLIC_PORT_OFFSET
     }
 
     pub fn ports(&self) -> impl Iterator<Item = u16> + use<> {
@@ -122,8 +142,9 @@ resource!(Cluster);
 impl Cluster {
     /// A cluster whose creation is in progress. Its ports are not in `taken`.
     pub fn new(meta: Meta, driver: Driver, host: String, spec: Spec, mut taken: BTreeSet<u16>) -> Result<Cluster> {
-        let needs_controller = spec.number_of_broker_nodes == QUORUM - 1;
-        let controller = || Node::new(DEDICATED_CONTROLLER_ID, String::new(), meta.created_ms, &mut taken);
+        let has_two_zones = driver.site().is_some() && spec.subnets().len() == QUORUM - 1;
+        let needs_controller = spec.number_of_broker_nodes == QUORUM - 1 || has_two_zones;
+        let controller = || Node::new(DEDICATED_CONTROLLER_ID, NO_SUBNET.into(), meta.created_ms, &driver, &mut taken);
         let dedicated_controller = needs_controller.then(controller).transpose()?;
 
         let mut cluster = Cluster {
@@ -172,6 +193,56 @@ impl Cluster {
         self.all_nodes().find(|node| node.id == id).ok_or_else(missing)
     }
 
+    pub fn site(&self) -> Result<&Site> {
+        self.driver.site().ok_or_else(|| Error::Failed(format!("cluster {} is not on Kubernetes", self.meta.name)))
+    }
+
+    /// Where clients reach a node.
+    pub fn client_host(&self, node: &Node) -> String {
+        self.driver.site().map_or_else(|| self.host.clone(), |site| pod_host(&site.program(node.id), &self.host))
+    }
+
+    /// Where the other nodes and the manager reach a node.
+    pub fn internal_host(&self, node: &Node) -> String {
+        if self.driver.site().is_some() { self.client_host(node) } else { LOCAL_HOST.to_owned() }
+    }
+
+    pub fn http_address(&self, node: &Node) -> String {
+        format!("{}:{}", self.internal_host(node), node.http_port)
+    }
+
+    /// The address of a broker's public listeners, if it is to have them.
+    pub fn public_host<'a>(&self, node: &'a Node) -> Option<&'a str> {
+        node.public_host.as_deref().filter(|_| self.goal().is_public())
+    }
+
+    /// The name of the Service for the AWS APIs, on Kubernetes.
+    pub fn aws_host(&self) -> Option<String> {
+        self.driver.site().map(|site| self.host.replacen(&site.name, &site.aws_service(), 1))
+    }
+
+    /// The names in the certificate of the internal listeners.
+    pub fn node_hosts(&self) -> Vec<String> {
+        vec![if self.driver.site().is_some() { format!("*.{}", self.host) } else { LOCAL_HOST.to_owned() }]
+    }
+
+    /// The names in the certificate of the client listeners.
+    pub fn server_hosts(&self) -> Vec<String> {
+        let mut hosts = vec![self.host.clone(), "localhost".to_owned()];
+        if let Some(aws_host) = self.aws_host() {
+            hosts.extend(self.node_hosts().into_iter().chain([aws_host]));
+        }
+        hosts
+    }
+
+    pub fn rack<'a>(&'a self, node: &'a Node) -> &'a str {
+        self.driver.site().and_then(|site| site.zones.get(&node.subnet)).unwrap_or(&node.subnet)
+    }
+
+    pub fn is_creating(&self) -> bool {
+        self.state() == ClusterState::Creating
+    }
+
     /// The operation in progress.
     pub fn operation(&self) -> Option<&Operation> {
         self.operations.last().filter(|operation| operation.ended_ms.is_none())
@@ -207,7 +278,15 @@ impl Cluster {
     /// The value for `bootstrap.servers`. It leaves out brokers that are still being added.
     pub fn bootstrap(&self, listener: Listener) -> String {
         let nodes = self.nodes.iter().take(self.spec.number_of_broker_nodes);
-        nodes.map(|node| format!("{}:{}", self.host, node.port(listener))).collect::<Vec<_>>().join(",")
+        nodes.map(|node| format!("{}:{}", self.client_host(node), node.port(listener))).collect::<Vec<_>>().join(",")
+    }
+
+    /// The same for the public listeners. `None` unless the cluster is public.
+    pub fn public_bootstrap(&self, listener: Listener) -> Option<String> {
+        let nodes = self.nodes.iter().take(self.spec.number_of_broker_nodes);
+        let server = |node: &Node| Some(format!("{}:{}", node.public_host.as_ref()?, node.public_port(listener)));
+
+        self.spec.is_public().then(|| nodes.filter_map(server).collect::<Vec<_>>().join(","))
     }
 
     /// Checks that the brokers are meant to serve clients.
@@ -231,6 +310,10 @@ impl Cluster {
     /// Starts an operation towards `target` and returns its ARN. `reboot` lists the brokers of a [`Kind::RebootNode`].
     pub fn begin(&mut self, kind: Kind, target: Spec, reboot: &[i32], taken: BTreeSet<u16>) -> Result<String> {
         self.check_changeable()?;
+        ensure!(
+            !target.is_public() || self.driver.site().is_some(),
+            "ConnectivityInfo cannot enable public access on one machine: the manager's --broker-host sets the address"
+        );
         target.check()?;
         let now_ms = crate::process::now_ms();
         self.add_nodes(&target, taken, now_ms)?;
@@ -258,10 +341,11 @@ impl Cluster {
             }
             Kind::UpdateBrokerStorage | Kind::UpdateStorage => ids().map(Action::Resize).collect(),
             Kind::UpdateClusterConfiguration => vec![Action::Configure],
-            Kind::UpdateClusterKafkaVersion if target.configuration_info != self.spec.configuration_info => {
-                vec![Action::Configure]
+            Kind::UpdateClusterKafkaVersion => self.upgrade(&target),
+            Kind::UpdateConnectivity if target.is_public() != self.spec.is_public() => {
+                ids().map(Action::Restart).collect()
             }
-            Kind::UpdateClusterKafkaVersion | Kind::UpdateConnectivity | Kind::UpdateRebalancing => vec![Action::Start],
+            Kind::UpdateConnectivity | Kind::UpdateRebalancing => vec![Action::Start],
             Kind::UpdateMonitoring => vec![Action::SetMetrics],
             Kind::RebootNode => {
                 reboot.iter().map(|id| Ok(Action::Restart(self.node(*id)?.id))).collect::<Result<_>>()?
@@ -288,10 +372,18 @@ impl Cluster {
         }
     }
 
+    fn upgrade(&self, target: &Spec) -> Vec<Action> {
+        let restarted = self.all_nodes().filter(|_| target.image != self.spec.image);
+        let is_configured = target.configuration_info != self.spec.configuration_info;
+        let last = if is_configured { Action::Configure } else { Action::Start };
+
+        restarted.map(|node| Action::Restart(node.id)).chain([last]).collect()
+    }
+
     fn add_nodes(&mut self, target: &Spec, mut taken: BTreeSet<u16>, added_ms: u64) -> Result<()> {
         for subnet in target.subnets().iter().cycle().take(target.number_of_broker_nodes).skip(self.nodes.len()) {
             self.last_id += 1;
-            self.nodes.push(Node::new(self.last_id, subnet.clone(), added_ms, &mut taken)?);
+            self.nodes.push(Node::new(self.last_id, subnet.clone(), added_ms, &self.driver, &mut taken)?);
         }
 
         Ok(())

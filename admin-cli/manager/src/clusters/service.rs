@@ -1,7 +1,8 @@
-//! The stores of clusters and configurations, and the brokers' processes.
+//! The stores of clusters and configurations, and the files of each cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use millrace_aws::Volumes;
@@ -13,18 +14,19 @@ use super::admin::Admin;
 use super::aws_secrets::AwsSecrets;
 use super::bucket::{self, Bucket};
 use super::configuration::Configuration;
-use super::driver::{Broker, Driver, SETTINGS_FILE};
+use super::driver::Driver;
 use super::record::{Cluster, Node};
 use super::replicator::Replicator;
-use super::spec::{ConfigurationInfo, Listener, Spec};
+use super::site::Site;
+use super::spec::{ConfigurationInfo, Spec};
 use super::vpc_connection::VpcConnection;
 use super::{certificates, properties};
 use crate::error::{Context, Error, Result, ensure};
-use crate::process::{Process, Status};
+use crate::kubernetes::Kubernetes;
 use crate::resource::Meta;
 use crate::settings::Settings;
 use crate::store::Store;
-use crate::{files, http, iam};
+use crate::{files, http};
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -58,17 +60,24 @@ pub struct Clusters {
     /// When each cluster's SCRAM secrets were last read, by its id. Whoever changes SCRAM users holds the lock.
     pub(super) scram_refreshes: Mutex<BTreeMap<String, Instant>>,
     pub(super) placement: Placement,
+    /// If it is set, all workloads of the manager run there.
+    pub(crate) kubernetes: Option<Arc<Kubernetes>>,
     /// The access key file of the IAM listeners.
-    keys: PathBuf,
+    pub(super) keys: PathBuf,
     /// The operator's settings for all brokers. It may not exist.
     broker_file: PathBuf,
     /// Holds the clusters' tiered storage, unless the operator's settings name another location.
     default_bucket_dir: PathBuf,
-    http: reqwest::Client,
+    pub(super) http: reqwest::Client,
 }
 
 impl Clusters {
-    pub fn open(data_dir: &Path, keys: &Path, placement: Placement) -> Result<Clusters> {
+    pub fn open(
+        data_dir: &Path,
+        keys: &Path,
+        placement: Placement,
+        kubernetes: Option<Arc<Kubernetes>>,
+    ) -> Result<Clusters> {
         let store = Store::open(data_dir, "cluster")?;
         let configurations = Store::open(data_dir, "configuration")?;
         Ok(Clusters {
@@ -79,6 +88,7 @@ impl Clusters {
             aws_secrets: AwsSecrets::new(data_dir),
             scram_refreshes: Mutex::default(),
             placement,
+            kubernetes,
             keys: keys.to_owned(),
             broker_file: data_dir.join("broker.properties"),
             default_bucket_dir: data_dir.join("tiered-storage"),
@@ -89,53 +99,6 @@ impl Clusters {
     /// Whether no cluster or replicator exists.
     pub fn is_idle(&self) -> bool {
         self.store.names().is_empty() && self.replicators.names().is_empty()
-    }
-
-    /// The CA file of the managed cluster that `bootstrap_servers` names, if it names one.
-    pub fn ca_file(&self, bootstrap_servers: &str) -> Option<PathBuf> {
-        self.listener(bootstrap_servers).map(|(_, cluster)| self.dir(&cluster).join(certificates::CA))
-    }
-
-    /// The client settings for the internal listener of the managed cluster that `bootstrap_servers` names.
-    pub fn internal_client(&self, bootstrap_servers: &str) -> Option<Settings> {
-        self.listener(bootstrap_servers).map(|(_, cluster)| properties::admin(&cluster, &self.dir(&cluster)))
-    }
-
-    /// Completes a Java client's settings with what its listener needs, if they name a managed cluster.
-    pub fn complete(&self, given: Settings) -> Settings {
-        let Some((listener, cluster)) = given.get("bootstrap.servers").and_then(|servers| self.listener(servers))
-        else {
-            return given;
-        };
-
-        let (protocol, sasl): (_, &[_]) = match listener {
-            Listener::Plaintext => return given,
-            Listener::Tls => ("SSL", &[]),
-            Listener::Scram => ("SASL_SSL", &[("sasl.mechanism", "SCRAM-SHA-512")]),
-            Listener::Iam => ("SASL_SSL", &iam::SETTINGS),
-        };
-
-        let mut settings = Settings::default();
-        settings.set("security.protocol", protocol);
-        for (key, value) in sasl.iter() {
-            settings.set(*key, value);
-        }
-        settings.trust_by_default(&self.dir(&cluster).join(certificates::CA), &given);
-        settings.0.extend(given.0);
-        settings
-    }
-
-    /// The listener of a managed cluster that `bootstrap_servers` names, and that cluster.
-    fn listener(&self, bootstrap_servers: &str) -> Option<(Listener, Cluster)> {
-        let (host, port) = bootstrap_servers.split(',').next()?.trim().rsplit_once(':')?;
-        let port: u16 = port.parse().ok()?;
-        let is_loopback = Host::parse(host) == Host::Loopback;
-
-        let clusters = self.store.list();
-        clusters.iter().filter(|cluster| is_loopback || cluster.host.eq_ignore_ascii_case(host)).find_map(|cluster| {
-            let has_port = |listener: &Listener| cluster.nodes.iter().any(|node| node.port(*listener) == port);
-            Some((Listener::ALL.into_iter().find(has_port)?, cluster.clone()))
-        })
     }
 
     /// The ports of all clusters.
@@ -154,14 +117,33 @@ impl Clusters {
         }
 
         let authorities = self.aws_secrets.authorities(spec.client_authentication.authority_arns()).await?;
-        let cluster = Cluster::new(meta, driver, self.placement.host.clone(), spec.with_defaults(), self.ports())?;
+        let (driver, host) = match &self.kubernetes {
+            None => (driver, self.placement.host.clone()),
+            Some(kubernetes) => {
+                ensure!(
+                    driver == Driver::Process,
+                    "this manager runs clusters on Kubernetes; leave out the Docker image"
+                );
+                let site = Site::new(kubernetes, &meta, spec.subnets())?;
+                let host = kubernetes.host(&site.name);
+                (Driver::Kubernetes(site), host)
+            }
+        };
+
+        let spec = Spec { image: self.broker_image(), ..spec.with_defaults() };
+        let cluster = Cluster::new(meta, driver, host, spec, self.ports())?;
         Ok(Cluster { authorities, ..cluster })
     }
 
+    /// The image of new and upgraded clusters, on Kubernetes.
+    pub(super) fn broker_image(&self) -> Option<String> {
+        self.kubernetes.as_ref().map(|kubernetes| kubernetes.config.broker_image.clone())
+    }
+
     pub(super) fn create(&self, cluster: &Cluster, bucket: Option<&Bucket>) -> Result<()> {
-        let Cluster { meta, host, .. } = cluster;
+        let meta = &cluster.meta;
         self.store.create_with(&meta.name, cluster.clone(), |dir| {
-            certificates::generate(dir, meta.id(), host)?;
+            certificates::generate(dir, meta.id(), &cluster.server_hosts(), &cluster.node_hosts())?;
             bucket.map_or(Ok(()), |bucket| bucket.store(dir))
         })
     }
@@ -170,6 +152,10 @@ impl Clusters {
     pub(super) async fn plan_bucket(&self, meta: &Meta) -> Result<Bucket> {
         let operator = self.operator_settings()?;
         let bucket = Bucket::new(meta, &operator, &self.default_bucket_dir)?;
+        ensure!(
+            self.kubernetes.is_none() || bucket.directory().is_none(),
+            "on Kubernetes, tiered storage needs S3; set rsm.config.url in the manager's broker.properties"
+        );
         bucket.check(&operator).await.map(|()| bucket)
     }
 
@@ -180,7 +166,7 @@ impl Clusters {
     }
 
     /// `None` unless the node is a broker that starts with tiered storage.
-    fn bucket_of(&self, cluster: &Cluster, node: &Node) -> Result<Option<Bucket>> {
+    pub(super) fn bucket_of(&self, cluster: &Cluster, node: &Node) -> Result<Option<Bucket>> {
         if !node.is_broker() || !cluster.goal().is_tiered() {
             return Ok(None);
         }
@@ -198,17 +184,6 @@ impl Clusters {
         Ok(Volumes { is_encrypted })
     }
 
-    /// The client settings for the IAM listener of a cluster.
-    pub(crate) fn iam_client(&self, arn: &str) -> Result<Settings> {
-        let cluster = self.store.find(arn)?;
-        cluster.check_serving()?;
-        ensure!(cluster.spec.listeners().contains(&Listener::Iam), "enable IAM on cluster {}", cluster.meta.name);
-
-        let mut settings = Settings::default();
-        settings.set("bootstrap.servers", cluster.bootstrap(Listener::Iam));
-        Ok(self.complete(settings))
-    }
-
     /// Checks that the specification's revision exists, and that all its brokers can start with it.
     pub(super) fn check_configuration(&self, spec: &Spec) -> Result<()> {
         let Some(info) = &spec.configuration_info else { return Ok(()) };
@@ -222,6 +197,10 @@ impl Clusters {
         );
 
         let listeners = at_start.remove("aws.listeners").unwrap_or_default();
+        ensure!(
+            self.kubernetes.is_none() || listeners.is_empty(),
+            "configuration {name} sets aws.listeners, which every broker with IAM has on Kubernetes; use a revision without it"
+        );
         ensure!(
             brokers <= 1 || listeners.is_empty(),
             "configuration {name} sets aws.listeners, and {brokers} brokers on one machine cannot share a port; \
@@ -253,86 +232,31 @@ impl Clusters {
         self.dir(cluster).join(format!("broker-{id}"))
     }
 
-    pub(super) fn process(&self, cluster: &Cluster, id: i32) -> Process {
-        Process::at(self.node_dir(cluster, id))
-    }
-
-    /// Starts a broker with the current settings, unless it is running or backing off.
-    pub(super) async fn ensure_running(&self, cluster: &Cluster, node: &Node) -> Result<Status> {
-        let process = self.process(cluster, node.id);
-        let name = container_name(cluster, node.id);
-        let status = process.observe()?;
-        if !status.is_due() {
-            return Ok(status);
-        }
-
-        cluster.driver.remove_container(&name).await?;
-        process.ensure_running(|| {
-            let cluster_dir = self.dir(cluster);
-            let dir = self.node_dir(cluster, node.id);
-            let bucket = self.bucket_of(cluster, node)?;
-            let bucket_dir = bucket.as_ref().and_then(Bucket::directory);
-            bucket_dir.as_deref().map(files::create_dir).transpose()?;
-
-            let named = properties::Files { dir: &cluster_dir, keys: &self.keys, bucket: bucket.as_ref() };
-            let settings = properties::node(cluster, node, &named, self.operator_settings()?)?;
-            if let Some(others) = properties::client_authorities(cluster) {
-                let own = cluster_dir.join(certificates::CA);
-                let own = std::fs::read_to_string(&own).at(&own)?;
-                files::write(&dir.join(properties::CLIENT_AUTHORITIES_FILE), own + &others)?;
-            }
-            files::write(&dir.join(SETTINGS_FILE), settings.to_file())?;
-            files::write(
-                &cluster_dir.join(properties::ADMIN_FILE),
-                properties::admin(cluster, &cluster_dir).to_file(),
-            )?;
-
-            Ok(cluster.driver.launch(&Broker {
-                name: &name,
-                dir: &dir,
-                cluster_arn: &cluster.meta.arn,
-                keys: &self.keys,
-                bucket_dir: bucket_dir.as_deref(),
-                http_address: &properties::http_address(node),
-                instance_bytes: cluster.goal().instance_bytes()?,
-            }))
-        })
-    }
-
-    fn operator_settings(&self) -> Result<Settings> {
+    pub(super) fn operator_settings(&self) -> Result<Settings> {
         Settings::read_if_exists(&self.broker_file)
     }
 
-    pub(super) async fn stop(&self, cluster: &Cluster, id: i32, grace: Duration) -> Result<()> {
-        cluster.driver.stop(&container_name(cluster, id), &self.process(cluster, id), grace).await
+    /// The content of [`properties::CLIENT_AUTHORITIES_FILE`], if the brokers need that file.
+    pub(super) fn client_authorities(&self, cluster: &Cluster) -> Result<Option<String>> {
+        let Some(others) = properties::client_authorities(cluster) else { return Ok(None) };
+
+        let own = self.dir(cluster).join(certificates::CA);
+        Ok(Some(std::fs::read_to_string(&own).at(&own)? + &others))
     }
 
-    /// Asks a broker's health endpoint, such as `readyz`. Returns the problem if there is one.
-    pub(super) async fn probe(&self, cluster: &Cluster, node: &Node, endpoint: &str) -> Result<Option<String>> {
-        let name = format!("{} {}", if node.is_broker() { "broker" } else { "controller" }, node.id);
-        let status = self.process(cluster, node.id).status()?;
-        let response = self.http.get(format!("http://{}/{endpoint}", properties::http_address(node))).send().await;
-        Ok(match (response, status.last_exit.as_ref().filter(|_| status.failures > 0)) {
-            (Ok(response), _) if response.status().is_success() && status.pid().is_some() => None,
-            (_, Some(exit)) => Some(format!("{name} {}, and is restarting", exit.cause)),
-            (Ok(response), None) => {
-                Some(format!("{name} is not ready: {}", response.text().await.unwrap_or_default().trim()))
-            }
-            (Err(_), None) => Some(format!("{name} does not respond yet")),
-        })
-    }
+    pub(super) fn write_admin_file(&self, cluster: &Cluster) -> Result<()> {
+        let dir = self.dir(cluster);
+        let file = dir.join(properties::ADMIN_FILE);
+        let text = properties::admin(cluster, &dir).to_file();
 
-    /// The first problem among the nodes; see [`Clusters::probe`].
-    pub(super) async fn probe_all(&self, cluster: &Cluster, endpoint: &str) -> Result<Option<String>> {
-        let probes = cluster.all_nodes().map(|node| self.probe(cluster, node, endpoint));
-        Ok(futures::future::try_join_all(probes).await?.into_iter().flatten().next())
+        if std::fs::read_to_string(&file).is_ok_and(|stored| stored == text) {
+            Ok(())
+        } else {
+            files::write(&file, text)
+        }
     }
 
     pub(super) async fn admin(&self, cluster: &Cluster) -> Result<Admin> {
         Admin::connect(&properties::admin(cluster, &self.dir(cluster))).await
     }
-}
-
-fn container_name(cluster: &Cluster, id: i32) -> String {
-    format!("millrace-{}-{id}-{}", cluster.meta.name, cluster.meta.id())
 }

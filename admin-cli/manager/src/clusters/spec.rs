@@ -39,6 +39,9 @@ pub struct Spec {
     pub logging_info: Option<Value>,
     pub rebalancing: Option<Value>,
     pub storage_mode: Option<String>,
+    /// The brokers' image, on Kubernetes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -195,6 +198,10 @@ impl Spec {
         self.broker_node_group_info.connectivity_info.as_ref().map_or(Ok(Connectivity::default()), Connectivity::read)
     }
 
+    pub fn is_public(&self) -> bool {
+        self.connectivity().is_ok_and(|connectivity| connectivity.is_public())
+    }
+
     /// The value of `metrics.names`.
     pub fn metrics_names(&self) -> &'static str {
         let enabled = self.open_monitoring.as_ref().map(|open| &open["prometheus"]["jmxExporter"]["enabledInBroker"]);
@@ -295,6 +302,10 @@ impl Spec {
             "client authentication needs encryption: set ClientBroker to TLS or TLS_PLAINTEXT"
         );
         ensure!(auth.any() || auth.anonymous(), "no client could connect: enable Unauthenticated, Tls, Scram or Iam");
+        ensure!(
+            !self.is_public() || !auth.anonymous(),
+            "public access needs authentication: enable Tls, Scram or Iam, and disable Unauthenticated"
+        );
         auth.check_authorities()
     }
 

@@ -9,13 +9,10 @@ use super::operation::{Action, Kind, Operation, Step};
 use super::record::{Cluster, Node};
 use super::service::Clusters;
 use crate::error::{Result, ensure};
-use crate::files;
 use crate::settings::Settings;
 
 /// A broker gets this long to transfer its leaderships.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(60);
-/// A broker that exits this often in a row fails the step that starts it.
-const MAX_START_FAILURES: u32 = 3;
 /// The default of `millrace broker drain`.
 const DRAIN_BYTES_PER_SECOND: i64 = 25_000_000;
 /// A cluster refuses an empty revision, so it gets one with a setting that it ignores.
@@ -35,7 +32,9 @@ pub async fn run(clusters: &Clusters, cluster: &Cluster, operation: &Operation, 
     let spec = operation.goal();
     match step.action {
         Action::Start => start(clusters, cluster, operation.kind).await,
-        Action::Restart(id) | Action::Resize(id) => restart(clusters, cluster, cluster.node(id)?, step).await,
+        Action::Restart(id) | Action::Resize(id) => {
+            restart(clusters, cluster, cluster.node(id)?, operation, step).await
+        }
         Action::Configure => {
             let Some(info) = &spec.configuration_info else { return Ok(Progress::Done) };
             let (name, properties) = clusters.revision(info)?;
@@ -96,13 +95,25 @@ async fn start(clusters: &Clusters, cluster: &Cluster, kind: Kind) -> Result<Pro
     Ok(missing.map_or(Progress::Done, |id| Progress::Waiting(format!("broker {id} has not joined the cluster"))))
 }
 
-async fn restart(clusters: &Clusters, cluster: &Cluster, node: &Node, step: &Step) -> Result<Progress> {
-    let status = clusters.process(cluster, node.id).status()?;
+async fn restart(
+    clusters: &Clusters,
+    cluster: &Cluster,
+    node: &Node,
+    operation: &Operation,
+    step: &Step,
+) -> Result<Progress> {
+    let supervisor = clusters.supervisor();
+    let status = supervisor.status(cluster, node)?;
     let is_resize = matches!(step.action, Action::Resize(_));
     let endpoint = if is_resize { "startedz" } else { "readyz" };
-    let Some(baseline) = step.baseline else { return Ok(Progress::Baseline(status.started_ms)) };
+    let Some(baseline) = step.baseline else {
+        let waits_for = supervisor.prepare(cluster, node, step).await?;
+        return Ok(waits_for.map_or(Progress::Baseline(status.incarnation), Progress::Waiting));
+    };
 
-    if status.started_ms != baseline {
+    // A rollback need not restart a pod that the operation has not replaced.
+    let is_unchanged = operation.error.is_some() && status.pod.is_some() && status.is_ready;
+    if status.is_current && (status.incarnation != baseline || is_unchanged) {
         if let Some(cause) = start_failure(clusters, cluster, node)? {
             return Ok(Progress::Failed(cause));
         }
@@ -110,26 +121,26 @@ async fn restart(clusters: &Clusters, cluster: &Cluster, node: &Node, step: &Ste
     }
 
     // Stopping a broker that does not serve costs no availability.
-    if cluster.nodes.len() > 1 && clusters.probe(cluster, node, "startedz").await?.is_none() {
+    let problem = clusters.probe(cluster, node, "startedz").await?;
+    if cluster.nodes.len() > 1 && (status.is_ready || problem.is_none()) {
         if let Some(problem) = clusters.probe_all(cluster, "startedz").await? {
             return Ok(Progress::Waiting(problem));
         }
-        let lagging = clusters.admin(cluster).await?.lagging_replica(node.id).await?;
-        if let Some(replica) = lagging.filter(|_| !is_resize) {
+
+        let others = cluster.nodes.iter().map(|other| other.id).filter(|id| *id != node.id);
+        let awaited = if is_resize { operation.resized() } else { others.collect() };
+        if let Some(replica) = clusters.admin(cluster).await?.lagging_replica(&awaited).await? {
             return Ok(Progress::Waiting(replica));
         }
     }
 
-    clusters.stop(cluster, node.id, SHUTDOWN_GRACE).await?;
-    clusters.ensure_running(cluster, node).await?;
-    Ok(Progress::Waiting(format!("broker {} is restarting", node.id)))
+    supervisor.restart(cluster, node, SHUTDOWN_GRACE).await?;
+    Ok(Progress::Waiting(problem.unwrap_or_else(|| format!("{} {} is restarting", node.role(), node.id))))
 }
 
 /// From its baseline on, this step keeps the broker from being started.
 async fn remove(clusters: &Clusters, cluster: &Cluster, id: i32, step: &Step) -> Result<Progress> {
-    if cluster.node(id).is_err() {
-        return Ok(Progress::Done);
-    }
+    let Ok(node) = cluster.node(id) else { return Ok(Progress::Done) };
 
     if step.baseline.is_none() {
         return Ok(if clusters.admin(cluster).await?.has_replicas(id).await? {
@@ -139,10 +150,13 @@ async fn remove(clusters: &Clusters, cluster: &Cluster, id: i32, step: &Step) ->
         });
     }
 
-    clusters.stop(cluster, id, SHUTDOWN_GRACE).await?;
+    let supervisor = clusters.supervisor();
+    if !supervisor.stop(cluster, node, SHUTDOWN_GRACE).await? {
+        return Ok(Progress::Waiting(format!("broker {id} is stopping")));
+    }
+
     clusters.admin(cluster).await?.unregister(id).await?;
-    let dir = clusters.node_dir(cluster, id);
-    files::blocking(move || files::remove_dir(&dir)).await?;
+    supervisor.delete_node(cluster, node).await?;
     clusters.store.set(&cluster.meta.name, |cluster| cluster.nodes.retain(|node| node.id != id))?;
     Ok(Progress::Done)
 }
@@ -176,7 +190,6 @@ fn request(action: i8, number: i32) -> AlterOperationsRequest {
 }
 
 fn start_failure(clusters: &Clusters, cluster: &Cluster, node: &Node) -> Result<Option<String>> {
-    let status = clusters.process(cluster, node.id).status()?;
-    let exit = status.last_exit.filter(|_| status.failures >= MAX_START_FAILURES);
-    Ok(exit.map(|exit| format!("broker {} {}", node.id, exit.cause)))
+    let cause = clusters.supervisor().status(cluster, node)?.start_failure;
+    Ok(cause.map(|cause| format!("{} {} {cause}", node.role(), node.id)))
 }

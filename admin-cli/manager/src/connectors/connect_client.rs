@@ -1,5 +1,6 @@
 //! Calls the REST API of a connector's Kafka Connect workers.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use reqwest::Method;
@@ -7,7 +8,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::record::Connector;
-use super::worker::{REST_HOST, REST_USER};
+use super::worker::REST_USER;
 use crate::error::{Context, Error, Result};
 use crate::settings::Settings;
 use crate::status::TaskStatus;
@@ -22,7 +23,7 @@ pub struct ConnectClient<'a> {
     pub http: &'a reqwest::Client,
     pub connector: &'a Connector,
     /// Of the worker to ask. It forwards changes to the leader.
-    pub port: u16,
+    pub address: Option<SocketAddr>,
 }
 
 #[derive(Deserialize)]
@@ -47,7 +48,8 @@ struct Refusal {
 impl ConnectClient<'_> {
     /// Whether the worker has joined its group and serves requests.
     pub async fn is_healthy(&self) -> bool {
-        let response = self.request(Method::GET, "health").timeout(HEALTH_TIMEOUT).send().await;
+        let Ok(request) = self.request(Method::GET, "health") else { return false };
+        let response = request.timeout(HEALTH_TIMEOUT).send().await;
         response.is_ok_and(|response| response.status().is_success())
     }
 
@@ -87,7 +89,9 @@ impl ConnectClient<'_> {
                 id: reported.id,
                 state: reported.state,
                 worker: workers
-                    .position(|worker| reported.worker_id == format!("{REST_HOST}:{}", worker.port))
+                    .position(|worker| {
+                        worker.address().is_some_and(|address| address.to_string() == reported.worker_id)
+                    })
                     .map(|at| at + 1),
                 cause: reported.trace.map(|trace| summarize(&redactor.redact(&trace))),
             }
@@ -97,7 +101,7 @@ impl ConnectClient<'_> {
     }
 
     async fn call(&self, method: Method, path: &str, body: Option<&Settings>) -> Result<Value> {
-        let request = self.request(method, &format!("connectors/{}/{path}", self.connector.meta.name));
+        let request = self.request(method, &format!("connectors/{}/{path}", self.connector.meta.name))?;
         let request = request.header("content-type", "application/json");
         let body = body.map(serde_json::to_vec).transpose().context("failed to encode the configuration")?;
         let response = request.body(body.unwrap_or_default()).send().await;
@@ -124,9 +128,10 @@ impl ConnectClient<'_> {
         }
     }
 
-    fn request(&self, method: Method, path: &str) -> reqwest::RequestBuilder {
-        let request = self.http.request(method, format!("http://{REST_HOST}:{}/{path}", self.port));
-        request.basic_auth(REST_USER, Some(self.connector.rest_password.expose()))
+    fn request(&self, method: Method, path: &str) -> Result<reqwest::RequestBuilder> {
+        let address = self.address.ok_or_else(|| Error::Failed("the worker is not running".into()))?;
+        let request = self.http.request(method, format!("http://{address}/{path}"));
+        Ok(request.basic_auth(REST_USER, Some(self.connector.rest_password.expose())))
     }
 }
 

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use super::connect_client::ConnectClient;
+use super::deployment;
+use super::progress::Progress;
 use super::record::{Connector, Kind, Phase, Worker};
 use super::service::Connectors;
 use crate::error::Result;
@@ -12,7 +14,7 @@ use crate::{files, ports};
 
 /// Time for a worker's tasks to flush and commit their offsets.
 pub const SHUTDOWN_GRACE: Duration = Duration::from_secs(30);
-/// A worker that exits this often in a row, or once with an error before the connector exists, cannot start.
+/// A worker that exits this often in a row cannot start.
 const MAX_START_FAILURES: u32 = 3;
 /// Workers report asynchronously, so a status counts only after it has been unchanged for a while: this long if all
 /// tasks run,
@@ -20,19 +22,14 @@ const SETTLE_MS: u64 = 2000;
 /// and this long if it shows a failure, which may predate the change, or no tasks, which may be yet to start.
 const SETTLE_DOUBTFUL_MS: u64 = 8000;
 
-pub enum Progress {
-    Done,
-    Waiting(String),
-    /// The connector or a task has failed on a running worker.
-    TaskFailed(String),
-    /// The setup cannot run.
-    Rejected(String),
-}
-
 /// # Errors
 /// [`crate::Error::Invalid`] rejects the setup. Other errors are retried.
 pub async fn step(connectors: &Connectors, connector: &Connector) -> Result<Progress> {
-    if let Some(progress) = workers(connectors, connector).await? {
+    let pending = match connectors.kubernetes() {
+        Some(kubernetes) => deployment::workers(connectors, kubernetes, connector).await?,
+        None => workers(connectors, connector).await?,
+    };
+    if let Some(progress) = pending {
         return Ok(progress);
     }
     let Some(worker) = connector.workers.first() else { return Ok(Progress::Done) };
@@ -54,14 +51,14 @@ pub async fn step(connectors: &Connectors, connector: &Connector) -> Result<Prog
     Ok(judge(&connector))
 }
 
-/// `None` once the right workers are running and healthy.
+/// `None` once the right processes are running and healthy.
 async fn workers(connectors: &Connectors, connector: &Connector) -> Result<Option<Progress>> {
     let name = &connector.meta.name;
     let setup = &connector.setup;
     let count = connector.workers.len();
     let waiting = |what: String| Ok(Some(Progress::Waiting(what)));
     if count < setup.worker_count {
-        let worker = Worker { port: ports::allocate(&mut connectors.ports())?, setup: setup.worker.clone() };
+        let worker = Worker { port: ports::allocate(&mut connectors.ports())?, setup: setup.worker.clone(), pod: None };
         connectors.store.set(name, |connector| connector.workers.push(worker))?;
         return waiting(format!("worker {} is starting", count + 1));
     }
@@ -89,18 +86,8 @@ async fn workers(connectors: &Connectors, connector: &Connector) -> Result<Optio
             continue;
         }
 
-        problem = Some(match status.last_exit.filter(|_| status.failures > 0) {
-            None => Progress::Waiting(format!("worker {number} is starting, or cannot reach the brokers")),
-            Some(exit) => {
-                let cause = format!("worker {number} {}", connector.redactor().redact(&exit.cause));
-                let failed_at_once = connector.phase == Phase::Creating && exit.code.is_some();
-                if failed_at_once || status.failures >= MAX_START_FAILURES {
-                    Progress::Rejected(cause)
-                } else {
-                    Progress::Waiting(format!("{cause}, and is restarting"))
-                }
-            }
-        });
+        let exit = status.last_exit.as_ref().filter(|_| status.failures > 0);
+        problem = Some(Progress::of_unhealthy(connector, number, exit, status.failures >= MAX_START_FAILURES));
     }
 
     Ok(problem)

@@ -3,17 +3,23 @@
 pub mod api;
 mod connect_client;
 mod converge;
+mod deployment;
+mod jars;
 mod owned;
 mod plugin;
+mod progress;
 mod reconcile;
 mod record;
 mod service;
 mod spec;
+mod staging;
 mod worker;
 mod worker_configuration;
 
+pub use jars::JARS;
+pub(crate) use jars::fill_cache;
 pub use service::Connectors;
-pub use worker::JARS;
+pub use staging::{FETCH_ARGUMENT, fetch_plugins};
 
 #[cfg(test)]
 mod tests {

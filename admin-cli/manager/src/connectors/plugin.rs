@@ -12,6 +12,9 @@ use crate::source::{Copied, MAX_FILE_BYTES, Source};
 use crate::store::Store;
 use crate::{archive, files};
 
+/// Kafka Connect treats each directory below an entry of `plugin.path` as one plugin.
+pub const FOLDER: &str = "plugin";
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum ContentType {
@@ -83,8 +86,7 @@ pub async fn install(source: &Source, content_type: ContentType, dir: &Path) -> 
 
     let copied = source.copy_to(&download, MAX_FILE_BYTES).await?;
     let unpacked = files::blocking(move || {
-        // Kafka Connect treats each directory below an entry of plugin.path as one plugin.
-        let plugin = staged.join("plugin");
+        let plugin = staged.join(FOLDER);
         let unpacked = match content_type {
             ContentType::Zip => archive::extract(&download, &plugin),
             ContentType::Jar => archive::check(&download)

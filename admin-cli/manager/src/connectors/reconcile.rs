@@ -4,11 +4,14 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 
-use super::converge::{self, Progress, SHUTDOWN_GRACE};
+use super::converge::{self, SHUTDOWN_GRACE};
+use super::deployment;
+use super::progress::Progress;
 use super::record::{Connector, Kind, Phase};
 use super::service::Connectors;
 use crate::error::{Error, Result};
 use crate::files;
+use crate::kubernetes::StateDir;
 use crate::process::now_ms;
 use crate::reconciler::{Next, Workload};
 use crate::store::Store;
@@ -24,7 +27,13 @@ impl Workload for Connectors {
         if connector.deleting {
             // Before the creation is complete, a worker may be stuck in its startup.
             let grace = if connector.tasks.is_empty() { Duration::ZERO } else { SHUTDOWN_GRACE };
-            self.stop_all(&connector, grace).await?;
+            if !self.stop_all(&connector, grace).await? {
+                return Ok(Next::Later);
+            }
+
+            if let Some(state) = StateDir::load(&self.dir(&connector))? {
+                state.delete("").await?;
+            }
             return self.store.remove(name).await.map(|()| Next::Later);
         }
 
@@ -39,7 +48,7 @@ impl Workload for Connectors {
 
         match progress {
             Progress::Rejected(_) if connector.phase == Phase::Creating => {
-                self.stop_all(&connector, Duration::ZERO).await?
+                self.stop_all(&connector, Duration::ZERO).await?;
             }
             Progress::Done if connector.operation().is_some() => self.remove_replaced_plugins(&connector)?,
             _ => {}
@@ -61,9 +70,14 @@ impl Workload for Connectors {
 }
 
 impl Connectors {
-    async fn stop_all(&self, connector: &Connector, grace: Duration) -> Result<()> {
+    /// Returns whether all workers have exited.
+    async fn stop_all(&self, connector: &Connector, grace: Duration) -> Result<bool> {
+        if let Some(kubernetes) = self.kubernetes() {
+            return deployment::stop(kubernetes, connector).await;
+        }
+
         let processes: Vec<_> = (1..=connector.workers.len()).map(|number| self.process(connector, number)).collect();
-        try_join_all(processes.iter().map(|process| process.stop(grace))).await.map(drop)
+        try_join_all(processes.iter().map(|process| process.stop(grace))).await.map(|_| true)
     }
 
     fn remove_replaced_plugins(&self, connector: &Connector) -> Result<()> {

@@ -1,5 +1,7 @@
 //! A connector's durable record, and its operations.
 
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+
 use millrace_aws_model::connect::ConnectorState;
 use millrace_security::Secret;
 use serde::{Deserialize, Serialize};
@@ -56,6 +58,23 @@ pub struct Worker {
     pub port: u16,
     /// What it was, or will be, started with.
     pub setup: WorkerSetup,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pod: Option<WorkerPod>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct WorkerPod {
+    pub name: String,
+    /// `None` unless it is running.
+    pub ip: Option<IpAddr>,
+}
+
+impl Worker {
+    /// Of its REST API. It is also the worker's id in Kafka Connect.
+    pub fn address(&self) -> Option<SocketAddr> {
+        let ip = self.pod.as_ref().map_or(Some(Ipv4Addr::LOCALHOST.into()), |pod| pod.ip)?;
+        Some(SocketAddr::new(ip, self.port))
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,19 +4,22 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use tokio::sync::OnceCell;
+
 use super::connect_client::{ConnectClient, REQUEST_TIMEOUT};
+use super::jars::Jars;
 use super::plugin::{self, ContentType, Plugins};
 use super::record::{Connector, Worker};
 use super::spec::WorkerSetup;
-use super::worker::{self, Environment, JARS};
+use super::worker::{self, Environment, Place};
 use super::worker_configuration::{CONTROL_PREFIX, WorkerConfiguration};
 use crate::clusters::Clusters;
 use crate::error::{Context, Error, Result};
-use crate::java::{self, Java, Repository};
+use crate::kubernetes::Kubernetes;
 use crate::process::{Process, Status};
 use crate::settings::Settings;
 use crate::store::Store;
-use crate::{http, iam};
+use crate::{files, http, iam};
 
 pub struct Connectors {
     pub plugins: Arc<Plugins>,
@@ -26,6 +29,8 @@ pub struct Connectors {
     /// The access key file, whose first key is the workers' for IAM authentication.
     keys: PathBuf,
     http: reqwest::Client,
+    /// On Kubernetes, by whether they have IAM and the managed worker. The image does not change.
+    pod_jars: [[OnceCell<Jars>; 2]; 2],
 }
 
 impl Connectors {
@@ -37,7 +42,12 @@ impl Connectors {
             clusters,
             keys: keys.to_owned(),
             http: http::client(REQUEST_TIMEOUT)?,
+            pod_jars: Default::default(),
         })
+    }
+
+    pub(super) fn kubernetes(&self) -> Option<&Kubernetes> {
+        self.clusters.kubernetes.as_deref()
     }
 
     /// Whether nothing needs to be reconciled.
@@ -82,7 +92,7 @@ impl Connectors {
     }
 
     pub(super) fn client<'a>(&'a self, connector: &'a Connector, worker: &Worker) -> ConnectClient<'a> {
-        ConnectClient { http: &self.http, connector, port: worker.port }
+        ConnectClient { http: &self.http, connector, address: worker.address() }
     }
 
     /// Starts a worker unless it is running or backing off.
@@ -96,13 +106,21 @@ impl Connectors {
             return Ok(status);
         }
         let environment = self.environment(connector, &worker.setup).await?;
-        process.ensure_running(|| worker::launch(connector, worker, environment, &self.worker_dir(connector, number)))
+        let place = Place::Local { port: worker.port };
+
+        process.ensure_running(|| {
+            for (name, text) in worker::files(connector, &worker.setup, &environment, place)? {
+                files::write(&self.worker_dir(connector, number).join(name), text)?;
+            }
+            Ok(worker::command(connector, &worker.setup, &environment, place))
+        })
     }
 
     /// Whether an earlier release started the worker, which then uses a client listener for its control topics.
     pub(super) fn is_outdated(&self, connector: &Connector, number: usize) -> Result<bool> {
         let servers = connector.target.bootstrap_servers();
-        if self.clusters.internal_client(servers).is_none() || self.process(connector, number).status()?.pid().is_none()
+        if self.clusters.internal_client(servers)?.is_none()
+            || self.process(connector, number).status()?.pid().is_none()
         {
             return Ok(false);
         }
@@ -112,12 +130,12 @@ impl Connectors {
         Ok(!settings.0.keys().any(|key| key.starts_with(CONTROL_PREFIX)))
     }
 
-    /// Installs the plugins that belong to the connector alone, and returns all entries of `plugin.path`.
-    async fn plugin_path(&self, connector: &Connector, setup: &WorkerSetup) -> Result<Vec<PathBuf>> {
+    /// Installs the plugins that belong to the connector alone, and returns [`Environment::plugins`].
+    async fn install_plugins(&self, connector: &Connector, setup: &WorkerSetup) -> Result<Vec<(String, PathBuf)>> {
         let mut paths = Vec::new();
         for reference in &setup.plugins {
             let plugin = self.plugins.0.find(&reference.custom_plugin.custom_plugin_arn)?;
-            paths.push(plugin::path(&self.plugins.0.dir(&plugin.meta.name)));
+            paths.push((plugin.meta.id().to_owned(), plugin::path(&self.plugins.0.dir(&plugin.meta.name))));
         }
 
         for (name, source) in &setup.own_plugins {
@@ -126,34 +144,31 @@ impl Connectors {
                 let is_jar = source.to_string().to_lowercase().ends_with(".jar");
                 plugin::install(source, if is_jar { ContentType::Jar } else { ContentType::Zip }, &dir).await?;
             }
-            paths.push(plugin::path(&dir));
+            paths.push((name.clone(), plugin::path(&dir)));
         }
 
         Ok(paths)
     }
 
     pub(super) async fn environment(&self, connector: &Connector, setup: &WorkerSetup) -> Result<Environment> {
-        let unavailable = |error: java::Error| Error::Invalid(error.to_string());
-        let java = Java::find().await.map_err(unavailable)?;
         let uses_iam = connector.target.uses_iam();
-        let plugin_path = self.plugin_path(connector, setup).await?;
-        let repository = Repository::from_env().map_err(unavailable)?;
-        let mut jars = Vec::new();
-        for lock in [JARS].into_iter().chain(uses_iam.then_some(iam::JARS)) {
-            jars.extend(repository.fetch(lock, |_, _| {}).await.map_err(unavailable)?);
-        }
+        let servers = connector.target.bootstrap_servers();
+        let internal = self.clusters.internal_client(servers)?;
+        let plugins = self.install_plugins(connector, setup).await?;
 
-        let internal = self.clusters.internal_client(connector.target.bootstrap_servers());
-        if internal.is_some() {
-            let compiled = java.compile("millrace-connect.jar", worker::SOURCES, &jars, repository.cache()).await;
-            jars.push(compiled.map_err(unavailable)?);
-        }
+        let is_managed = internal.is_some();
+        let prepare = || Jars::prepare(uses_iam, is_managed);
+        let cached = &self.pod_jars[usize::from(uses_iam)][usize::from(is_managed)];
+        let jars = if self.kubernetes().is_some() {
+            cached.get_or_try_init(prepare).await?.clone()
+        } else {
+            prepare().await?
+        };
 
         Ok(Environment {
-            java: java.program().to_owned(),
             jars,
-            plugin_path,
-            ca_file: self.clusters.ca_file(connector.target.bootstrap_servers()),
+            plugins,
+            truststore: self.clusters.truststore(servers)?,
             internal,
             credentials: uses_iam.then(|| iam::credentials(&self.keys)).transpose()?,
         })

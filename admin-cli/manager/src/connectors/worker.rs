@@ -5,88 +5,128 @@ use std::path::{Path, PathBuf};
 
 use millrace_metadata::names::CONNECT_PREFIX;
 
-use super::record::{Connector, Worker};
+use super::jars::Jars;
+use super::record::Connector;
+use super::spec::WorkerSetup;
 use super::worker_configuration::CONTROL_PREFIX;
 use crate::error::Result;
-use crate::java::{Source, class_path};
+use crate::iam;
+use crate::java::class_path;
+use crate::kubernetes::POD_IP;
 use crate::process::Launch;
 use crate::secrets::PROVIDER;
 use crate::settings::Settings;
-use crate::{files, iam};
 
-/// The lock file of Kafka Connect's jars.
-pub const JARS: &str = include_str!("../../connect/jars.lock");
-/// The main class for a managed cluster.
-pub const SOURCES: &[Source] = &[("ManagedWorker.java", include_str!("../../connect/src/ManagedWorker.java"))];
 const DEFAULTS: &[u8] = include_bytes!("../../connect/worker.properties");
 const LOGGING: &str = include_str!("../../connect/log4j2.properties");
-const JAAS: &str = r#"KafkaConnect {
-  org.apache.kafka.connect.rest.basic.auth.extension.PropertyFileLoginModule required file="rest-users.properties";
-};
-"#;
+const LOGGING_FILE: &str = "log4j2.properties";
+const JAAS_FILE: &str = "jaas.conf";
+const USERS_FILE: &str = "rest-users.properties";
+const LOGIN_MODULE: &str = "org.apache.kafka.connect.rest.basic.auth.extension.PropertyFileLoginModule";
+/// The config provider through which a pod learns its address.
+const POD_PROVIDER: &str = "millracepod";
 pub const SETTINGS_FILE: &str = "worker.properties";
 /// The prefixes of the settings for the Kafka clients of tasks.
 const TASK_CLIENTS: [&str; 3] = ["admin.", "consumer.", "producer."];
-pub const REST_HOST: &str = "127.0.0.1";
 pub const REST_USER: &str = "manager";
 /// An MCU is one CPU and 4 GiB, of which this much is heap.
 const HEAP_GIB_PER_MCU: u32 = 3;
 
 /// What a worker needs from the manager's machine.
 pub struct Environment {
-    pub java: PathBuf,
-    pub jars: Vec<PathBuf>,
-    pub plugin_path: Vec<PathBuf>,
-    /// The CA of a managed cluster.
-    pub ca_file: Option<PathBuf>,
+    pub jars: Jars,
+    /// The id of each plugin, and its entry of `plugin.path`.
+    pub plugins: Vec<(String, PathBuf)>,
+    /// Trusts a managed cluster.
+    pub truststore: Option<Settings>,
     /// The client settings for the internal listener of a managed cluster.
     pub internal: Option<Settings>,
     /// The variables for IAM authentication.
     pub credentials: Option<[(OsString, OsString); 2]>,
 }
 
-/// Writes a worker's files into `dir`, which is its working directory.
-pub fn launch(connector: &Connector, worker: &Worker, environment: Environment, dir: &Path) -> Result<Launch> {
-    files::write(&dir.join(SETTINGS_FILE), settings(connector, worker, &environment)?.to_file())?;
-    files::write(&dir.join("log4j2.properties"), LOGGING)?;
-    files::write(&dir.join("jaas.conf"), JAAS)?;
-    files::write(&dir.join("rest-users.properties"), format!("{REST_USER}={}\n", connector.rest_password.expose()))?;
+/// Where a worker runs, with the port of its REST API.
+#[derive(Clone, Copy)]
+pub enum Place<'a> {
+    /// Its files are in its working directory.
+    Local {
+        port: u16,
+    },
+    Pod {
+        port: u16,
+        files: &'a Path,
+    },
+}
 
+impl Place<'_> {
+    fn file(self, name: &str) -> String {
+        match self {
+            Place::Local { .. } => name.to_owned(),
+            Place::Pod { files, .. } => files.join(name).display().to_string(),
+        }
+    }
+}
+
+/// The files that [`command`] names.
+pub fn files(
+    connector: &Connector,
+    setup: &WorkerSetup,
+    environment: &Environment,
+    place: Place<'_>,
+) -> Result<[(&'static str, String); 4]> {
+    let jaas = format!("KafkaConnect {{\n  {LOGIN_MODULE} required file=\"{}\";\n}};\n", place.file(USERS_FILE));
+    Ok([
+        (SETTINGS_FILE, settings(connector, setup, environment, place)?.to_file()),
+        (LOGGING_FILE, LOGGING.to_owned()),
+        (JAAS_FILE, jaas),
+        (USERS_FILE, format!("{REST_USER}={}\n", connector.rest_password.expose())),
+    ])
+}
+
+pub fn command(connector: &Connector, setup: &WorkerSetup, environment: &Environment, place: Place<'_>) -> Launch {
     let main_class = match environment.internal {
         Some(_) => "millrace.connect.ManagedWorker",
         None => "org.apache.kafka.connect.cli.ConnectDistributed",
     };
-    let mcu = worker.setup.mcu_count;
-    let mut launch = Launch::new(environment.java)
+    let mcu = setup.mcu_count;
+    let mut launch = Launch::new(&environment.jars.java)
         .args([
             "-Xms64m".to_owned(),
             format!("-Xmx{}g", mcu * HEAP_GIB_PER_MCU),
             format!("-XX:ActiveProcessorCount={mcu}"),
         ])
         .args(["-XX:+ExitOnOutOfMemoryError", "-Djava.awt.headless=true", "-Dfile.encoding=UTF-8"])
-        .args(["-Dlog4j2.configurationFile=log4j2.properties", "-Djava.security.auth.login.config=jaas.conf"])
-        .args([main_class, SETTINGS_FILE]);
+        .args([format!("-Dlog4j2.configurationFile={}", place.file(LOGGING_FILE))])
+        .args([format!("-Djava.security.auth.login.config={}", place.file(JAAS_FILE))])
+        .args([main_class, &place.file(SETTINGS_FILE)]);
+
     // AWS's libraries would otherwise let a plugin use the role of the machine.
-    launch.env =
-        vec![("CLASSPATH".into(), class_path(&environment.jars)), ("AWS_EC2_METADATA_DISABLED".into(), "true".into())];
-    if let Some(credentials) = environment.credentials {
+    launch.env = vec![
+        ("CLASSPATH".into(), class_path(&environment.jars.class_path)),
+        ("AWS_EC2_METADATA_DISABLED".into(), "true".into()),
+    ];
+    if let Some(credentials) = environment.credentials.clone() {
         let region = connector.meta.arn.split(':').nth(3).unwrap_or_default();
         launch.env.extend(credentials.into_iter().chain([("AWS_REGION".into(), region.into())]));
     }
-    Ok(launch)
+    launch
 }
 
-fn settings(connector: &Connector, worker: &Worker, environment: &Environment) -> Result<Settings> {
+fn settings(
+    connector: &Connector,
+    setup: &WorkerSetup,
+    environment: &Environment,
+    place: Place<'_>,
+) -> Result<Settings> {
     let mut settings = Settings::parse(DEFAULTS)?;
-    let given = &worker.setup.settings;
+    let given = &setup.settings;
     for (key, name) in [("config", "configs"), ("offset", "offsets"), ("status", "status")] {
         settings.set(format!("{key}.storage.topic"), control_name(connector, name));
     }
     settings.set("group.id", control_name(connector, "cluster"));
     settings.set("bootstrap.servers", connector.target.bootstrap_servers());
-    settings.set("listeners", format!("http://{REST_HOST}:{}", worker.port));
-    if !environment.plugin_path.is_empty() {
-        let paths = environment.plugin_path.iter().map(|path| path.display().to_string());
+    if !environment.plugins.is_empty() {
+        let paths = environment.plugins.iter().map(|(_, path)| path.display().to_string());
         settings.set("plugin.path", paths.collect::<Vec<_>>().join(","));
         // Older plugins have no service manifests.
         settings.set("plugin.discovery", "hybrid_warn");
@@ -101,9 +141,22 @@ fn settings(connector: &Connector, worker: &Worker, environment: &Environment) -
         settings.set(format!("{CONTROL_PREFIX}{key}"), value);
     }
 
-    let providers =
-        given.get("config.providers").into_iter().filter(|names| !names.trim().is_empty()).chain([PROVIDER]);
-    settings.set("config.providers", providers.collect::<Vec<_>>().join(","));
+    let mut providers: Vec<&str> =
+        given.get("config.providers").into_iter().filter(|it| !it.trim().is_empty()).collect();
+    match place {
+        Place::Local { port } => settings.set("listeners", format!("http://127.0.0.1:{port}")),
+        Place::Pod { port, .. } => {
+            settings.set("listeners", format!("http://:{port}"));
+            settings.set("rest.advertised.host.name", format!("${{{POD_PROVIDER}:{POD_IP}}}"));
+            let provider = "org.apache.kafka.common.config.provider.EnvVarConfigProvider";
+            settings.set(format!("config.providers.{POD_PROVIDER}.class"), provider);
+            settings.set(format!("config.providers.{POD_PROVIDER}.param.allowlist.pattern"), POD_IP);
+            providers.push(POD_PROVIDER);
+        }
+    }
+
+    providers.push(PROVIDER);
+    settings.set("config.providers", providers.join(","));
     let provider = "org.apache.kafka.common.config.provider.DirectoryConfigProvider";
     settings.set(format!("config.providers.{PROVIDER}.class"), provider);
     Ok(settings)
@@ -127,8 +180,8 @@ fn security(connector: &Connector, given: &Settings, environment: &Environment) 
         }
     }
 
-    if let Some(file) = &environment.ca_file {
-        settings.trust_by_default(file, given);
+    if let Some(truststore) = &environment.truststore {
+        settings.trust_by_default(truststore, given);
     }
     settings.0.extend(given.0.clone().into_iter().filter(|(key, _)| is_security_setting(key)));
     settings

@@ -1,15 +1,15 @@
 //! Compiles embedded Java sources into a jar in the cache, so that building Millrace needs no Java.
 
 use std::fs;
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use ring::digest::{Context, SHA256};
-use zip::write::{SimpleFileOptions, ZipWriter};
 
 use super::lock::{SHORT_DIGEST_DIGITS, hex};
 use super::runtime::{INSTALL, MIN_VERSION, output};
 use super::{Error, Java, class_path};
+use crate::archive::pack;
 
 /// A file's path in the jar and its text. Files that do not end in `.java` are resources.
 pub type Source = (&'static str, &'static str);
@@ -70,23 +70,4 @@ fn write_sources(root: &Path, sources: &[Source]) -> io::Result<()> {
         fs::write(path, text)?;
     }
     Ok(())
-}
-
-fn pack(root: &Path, jar: &Path) -> io::Result<()> {
-    let mut zip = ZipWriter::new(fs::File::create(jar)?);
-    let mut pending = vec![PathBuf::new()];
-    while let Some(dir) = pending.pop() {
-        for entry in fs::read_dir(root.join(&dir))? {
-            let entry = entry?;
-            let name = dir.join(entry.file_name());
-            if entry.file_type()?.is_dir() {
-                pending.push(name);
-            } else {
-                zip.start_file(name.to_string_lossy(), SimpleFileOptions::default())?;
-                zip.write_all(&fs::read(entry.path())?)?;
-            }
-        }
-    }
-
-    zip.finish()?.sync_all()
 }

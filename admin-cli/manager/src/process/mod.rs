@@ -30,7 +30,7 @@ const INHERITED: [&str; 7] = ["PATH", "HOME", "LANG", "LC_ALL", "TZ", "TMPDIR", 
 const MIN_BACKOFF_MS: u64 = 250;
 const MAX_BACKOFF_MS: u64 = 30_000;
 /// A process that ran this long starts again with the minimum backoff.
-const STABLE_MS: u64 = 60_000;
+pub(crate) const STABLE_MS: u64 = 60_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long a killed process may take to exit.
 const KILL_TIMEOUT: Duration = Duration::from_secs(30);

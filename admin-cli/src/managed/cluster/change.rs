@@ -12,7 +12,7 @@ use crate::managed::session::{Change, Changed, ManagerOptions};
 use crate::output::Summary;
 use crate::terminal::{Destructive, DryRun};
 
-/// Create a cluster on this machine, and wait until it is active.
+/// Create a managed cluster, and wait until it is active.
 ///
 /// This starts the manager if it is not running. The manager restarts brokers that fail.
 #[derive(Debug, Args)]

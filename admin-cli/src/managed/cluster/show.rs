@@ -13,7 +13,7 @@ use crate::output::{Columns, Page, Render, Row};
 /// The set-up of the examples.
 pub const GIVEN: &[&str] = &["millrace cluster create demo --broker-count 1"];
 
-/// List the clusters that the manager runs on this machine.
+/// List the clusters that the manager runs.
 #[derive(Debug, Args)]
 pub struct List {
     #[command(flatten)]

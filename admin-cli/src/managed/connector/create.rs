@@ -133,6 +133,9 @@ fn managed(cluster: &ClusterStatus, worker: &Settings) -> Result<Target, Error> 
         target.settings.set("ssl.keystore.type", "PEM");
         target.settings.set("ssl.keystore.location", cluster.directory.join("client.pem").display());
     }
+    if cluster.kubernetes.is_some() {
+        target.settings = target.settings.with_inline_stores()?;
+    }
     Ok(target)
 }
 

@@ -108,6 +108,14 @@ pub fn bootstrap_brokers(clusters: &Clusters, call: &mut Call) -> Result<msk::Ge
             Listener::Scram => output.bootstrap_broker_string_sasl_scram = servers,
             Listener::Iam => output.bootstrap_broker_string_sasl_iam = servers,
         }
+
+        let public = cluster.public_bootstrap(listener);
+        match listener {
+            Listener::Plaintext => {}
+            Listener::Tls => output.bootstrap_broker_string_public_tls = public,
+            Listener::Scram => output.bootstrap_broker_string_public_sasl_scram = public,
+            Listener::Iam => output.bootstrap_broker_string_public_sasl_iam = public,
+        }
     }
 
     for (_, listener) in cluster.spec.connectivity().unwrap_or_default().vpc_listeners() {
@@ -130,9 +138,9 @@ pub fn list_nodes(clusters: &Clusters, call: &mut Call) -> Result<msk::ListNodes
             broker_node_info: Some(msk::BrokerNodeInfo {
                 broker_id: Some(node.id),
                 client_subnet: Some(node.subnet.clone()),
-                client_vpc_ip_address: Some(cluster.host.clone()),
+                client_vpc_ip_address: Some(cluster.client_host(node)),
                 current_broker_software_info: Some(software(&cluster.spec)),
-                endpoints: Some(vec![cluster.host.clone()]),
+                endpoints: Some([cluster.client_host(node)].into_iter().chain(node.public_host.clone()).collect()),
             }),
             instance_type: Some(cluster.spec.broker_node_group_info.instance_type.clone()),
             node_arn: Some(format!("{}/{}", cluster.meta.arn.replacen(":cluster/", ":broker/", 1), node.id)),

@@ -21,6 +21,7 @@ impl From<msk::CreateClusterRequest> for Spec {
             logging_info: input.logging_info,
             rebalancing: input.rebalancing,
             storage_mode: input.storage_mode,
+            image: None,
         }
     }
 }
@@ -39,6 +40,7 @@ impl From<msk::ProvisionedRequest> for Spec {
             logging_info: input.logging_info,
             rebalancing: input.rebalancing,
             storage_mode: input.storage_mode,
+            image: None,
         }
     }
 }

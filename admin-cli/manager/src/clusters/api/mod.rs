@@ -24,6 +24,7 @@ const TOPICS: &str = "Use `millrace topic` or any Kafka client.";
 const POLICY: &str = "The policy is stored, and grants nothing. A Deny is refused.";
 const REPLACES: &str = "`Configs` replaces all settings that the topic overrides.";
 const DESCRIPTIVE: &str = "Changes only the description.";
+const CONNECTIVITY: &str = "Public access needs Kubernetes. The rest is descriptive.";
 const VPC: &str = "Only descriptive: clients use the cluster's own listeners.";
 const EXTENSION: &str = "Millrace's own, for the `millrace` command.";
 
@@ -66,7 +67,7 @@ pub static API: Api<Clusters> = Api { signing_name: "kafka", target_prefix: "", 
     row!("BatchDisassociateScramSecret", "PATCH /v1/clusters/{arn}/scram-secrets", scram_secrets::disassociate, await),
     row!("ListScramSecrets", "GET /v1/clusters/{arn}/scram-secrets", scram_secrets::list),
     row!("UpdateClusterKafkaVersion", "PUT /v1/clusters/{arn}/version", updates::kafka_version),
-    row!("UpdateConnectivity", "PUT /v1/clusters/{arn}/connectivity", updates::connectivity).note(DESCRIPTIVE),
+    row!("UpdateConnectivity", "PUT /v1/clusters/{arn}/connectivity", updates::connectivity).note(CONNECTIVITY),
     row!("UpdateRebalancing", "PUT /v1/clusters/{arn}/rebalancing", updates::rebalancing).note(DESCRIPTIVE),
     row!("PutClusterPolicy", "PUT /v1/clusters/{arn}/policy", policies::put).note(POLICY),
     row!("GetClusterPolicy", "GET /v1/clusters/{arn}/policy", policies::get),
@@ -89,7 +90,7 @@ pub static API: Api<Clusters> = Api { signing_name: "kafka", target_prefix: "", 
     row!("TagResource", "POST /v1/tags/{arn}", tags),
     row!("UntagResource", "DELETE /v1/tags/{arn}", tags),
     row!("ListClusterStatus", "GET /millrace/clusters", status::list).note(EXTENSION),
-    row!("GetBrokerLog", "GET /millrace/clusters/{arn}/log", status::log).note(EXTENSION),
+    row!("GetBrokerLog", "GET /millrace/clusters/{arn}/log", status::log, await).note(EXTENSION),
     row!("GetHelmValues", "GET /millrace/clusters/{arn}/helm-values", status::helm_values).note(EXTENSION),
     missing("CreateAssessment", "POST /v1/clusters/{id}/assessments"),
     missing("CreateChannel", "POST /v1/clusters/{id}/channels"),

@@ -3,13 +3,14 @@
 use millrace_aws::Call;
 
 use crate::clusters::driver::Driver;
+use crate::clusters::helm;
 use crate::clusters::record::{Cluster, Node};
 use crate::clusters::service::Clusters;
+use crate::clusters::site::AWS_PORT;
 use crate::clusters::spec::Listener;
-use crate::clusters::{helm, properties};
 use crate::error::Result;
 use crate::rest;
-use crate::status::{BrokerStatus, ClusterStatus};
+use crate::status::{BrokerStatus, ClusterStatus, KubernetesStatus};
 
 /// All clusters, or the one that the parameter `name` names.
 pub fn list(clusters: &Clusters, call: &mut Call) -> Result<Vec<ClusterStatus>> {
@@ -20,10 +21,11 @@ pub fn list(clusters: &Clusters, call: &mut Call) -> Result<Vec<ClusterStatus>> 
     all.iter().map(|cluster| status(clusters, cluster)).collect()
 }
 
-pub fn log(clusters: &Clusters, call: &mut Call) -> Result<Vec<String>> {
+pub async fn log(clusters: &Clusters, call: &mut Call) -> Result<Vec<String>> {
     let cluster = clusters.store.find(call.label("arn"))?;
     let id = rest::number(call, "process")?.map_or(1, |id| i32::try_from(id).unwrap_or(i32::MAX));
-    clusters.process(&cluster, cluster.node(id)?.id).tail(rest::log_lines(call)?)
+    let lines = rest::log_lines(call)?;
+    clusters.supervisor().log(&cluster, cluster.node(id)?, lines).await
 }
 
 pub fn helm_values(clusters: &Clusters, call: &mut Call) -> Result<helm::Values> {
@@ -35,15 +37,21 @@ pub fn helm_values(clusters: &Clusters, call: &mut Call) -> Result<helm::Values>
 fn status(clusters: &Clusters, cluster: &Cluster) -> Result<ClusterStatus> {
     let bootstrap = |listener| cluster.spec.listeners().contains(&listener).then(|| cluster.bootstrap(listener));
     let node_status = |node: &Node| {
-        let process = clusters.process(cluster, node.id).status()?;
+        let status = clusters.supervisor().status(cluster, node)?;
         Ok(BrokerStatus {
             id: node.id,
-            rack: node.subnet.clone(),
-            pid: process.pid(),
-            http_address: properties::http_address(node),
-            last_exit: process.last_exit.map(|exit| exit.cause),
+            rack: cluster.rack(node).to_owned(),
+            pid: status.pid,
+            pod: status.pod,
+            http_address: cluster.http_address(node),
+            last_exit: status.last_exit,
         })
     };
+    let kubernetes = cluster.driver.site().map(|site| KubernetesStatus {
+        instance: site.name.clone(),
+        image: cluster.spec.image.clone(),
+        aws_endpoint: bootstrap(Listener::Iam).and(cluster.aws_host()).map(|host| format!("https://{host}:{AWS_PORT}")),
+    });
 
     let operation = cluster.operations.last();
     Ok(ClusterStatus {
@@ -63,5 +71,6 @@ fn status(clusters: &Clusters, cluster: &Cluster) -> Result<ClusterStatus> {
         bootstrap_iam: bootstrap(Listener::Iam),
         brokers: cluster.nodes.iter().map(node_status).collect::<Result<_>>()?,
         dedicated_controller: cluster.dedicated_controller.as_ref().map(node_status).transpose()?,
+        kubernetes,
     })
 }

@@ -144,11 +144,13 @@ pub async fn security(clusters: &Clusters, call: &mut Call) -> Result<Started> {
     update_with(clusters, call, &input.current_version, edit, authorities)
 }
 
-/// The brokers stay as they are, unless the configuration changes too.
+/// On Kubernetes, the nodes move to the manager's current image. Otherwise they stay as they are, unless the
+/// configuration changes too.
 pub fn kafka_version(clusters: &Clusters, call: &mut Call) -> Result<Started> {
     let input: msk::UpdateClusterKafkaVersionRequest = rest::input(call)?;
     update(clusters, call, &input.current_version, |spec| {
         spec.kafka_version = input.target_kafka_version;
+        spec.image = clusters.broker_image();
         replace(&mut spec.configuration_info, input.configuration_info.map(Into::into));
         Ok(Kind::UpdateClusterKafkaVersion)
     })

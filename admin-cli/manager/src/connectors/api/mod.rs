@@ -41,7 +41,7 @@ pub static API: Api<Connectors> = Api { signing_name: "kafkaconnect", target_pre
     row!("TagResource", "POST /v1/tags/{arn}", tags),
     row!("UntagResource", "DELETE /v1/tags/{arn}", tags),
     row!("ListConnectorStatus", "GET /millrace/connectors", status::list).note(EXTENSION),
-    row!("GetWorkerLog", "GET /millrace/connectors/{arn}/log", status::log).note(EXTENSION),
+    row!("GetWorkerLog", "GET /millrace/connectors/{arn}/log", status::log, await).note(EXTENSION),
 ]};
 
 fn tags(connectors: &Connectors, call: &mut Call) -> Result<ListTagsForResourceResponse> {

@@ -2,6 +2,7 @@
 
 use millrace_aws::Call;
 
+use crate::connectors::deployment;
 use crate::connectors::record::Connector;
 use crate::connectors::service::Connectors;
 use crate::error::{Result, ensure};
@@ -18,7 +19,7 @@ pub fn list(connectors: &Connectors, call: &mut Call) -> Result<Vec<ConnectorSta
     all.iter().map(|connector| status(connectors, connector)).collect()
 }
 
-pub fn log(connectors: &Connectors, call: &mut Call) -> Result<Vec<String>> {
+pub async fn log(connectors: &Connectors, call: &mut Call) -> Result<Vec<String>> {
     let connector = connectors.store.find(call.label("arn"))?;
     let number = rest::number(call, "process")?.unwrap_or(1);
     let redactor = connector.redactor();
@@ -27,19 +28,25 @@ pub fn log(connectors: &Connectors, call: &mut Call) -> Result<Vec<String>> {
         "connector {} has no worker {number}",
         connector.meta.name
     );
-    Ok(connectors
-        .process(&connector, number)
-        .tail(rest::log_lines(call)?)?
-        .iter()
-        .map(|line| redactor.redact(line))
-        .collect())
+
+    let count = rest::log_lines(call)?;
+    let lines = match connectors.kubernetes().zip(connector.workers[number - 1].pod.as_ref()) {
+        Some((kubernetes, pod)) => kubernetes.log(&pod.name, count).await?,
+        None => connectors.process(&connector, number).tail(count)?,
+    };
+    Ok(lines.iter().map(|line| redactor.redact(line)).collect())
 }
 
 fn status(connectors: &Connectors, connector: &Connector) -> Result<ConnectorStatus> {
-    let workers = (1..=connector.workers.len()).map(|id| {
+    let pods = connectors.kubernetes().map(|it| it.pods(&deployment::name(connector))).unwrap_or_default();
+    let workers = (1..).zip(&connector.workers).map(|(id, worker)| {
         let process = connectors.process(connector, id).status()?;
         let pid = process.pid();
-        Ok(WorkerStatus { id, pid, last_exit: process.last_exit.map(|exit| connector.redactor().redact(&exit.cause)) })
+        let pod = worker.pod.as_ref().map(|pod| pod.name.clone());
+
+        let observed = pods.iter().find(|it| Some(&it.name) == pod.as_ref());
+        let exit = observed.map_or(process.last_exit, |pod| pod.last_exit.clone());
+        Ok(WorkerStatus { id, pid, pod, last_exit: exit.map(|exit| connector.redactor().redact(&exit.cause)) })
     });
 
     Ok(ConnectorStatus {

@@ -1,0 +1,140 @@
+//! Runs nodes on Kubernetes. Each is a StatefulSet of one pod, so it has its own zone and settings, and never runs
+//! twice. Kubernetes restarts a node that fails. Only the manager restarts one for a change.
+
+mod claim;
+mod network;
+mod program;
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Service};
+
+use super::operation::Step;
+use super::record::{Cluster, Node};
+use super::service::Clusters;
+use super::supervisor::{NodeStatus, Supervisor};
+use crate::error::{Error, Result, ensure};
+use crate::files;
+use crate::kubernetes::{Kubernetes, PodState};
+use crate::process::now_ms;
+
+pub struct Pods<'a> {
+    pub clusters: &'a Clusters,
+    pub kubernetes: &'a Kubernetes,
+}
+
+impl Pods<'_> {
+    fn pod(&self, cluster: &Cluster, node: &Node) -> Result<Option<PodState>> {
+        let site = cluster.site()?;
+        let program = site.program(node.id);
+        Ok(self.kubernetes.pods(&site.name).into_iter().find(|pod| pod.program == program))
+    }
+}
+
+fn lacks_address(cluster: &Cluster, node: &Node) -> bool {
+    cluster.goal().is_public() && node.is_broker() && node.public_host.is_none()
+}
+
+/// Fails if `what` has taken too long.
+fn wait(what: String, since_ms: u64, timeout_ms: u64) -> Result<Option<String>> {
+    ensure!(now_ms().saturating_sub(since_ms) <= timeout_ms, "{what} after {} s", timeout_ms / 1000);
+    Ok(Some(what))
+}
+
+#[async_trait]
+impl Supervisor for Pods<'_> {
+    async fn ensure_running(&self, cluster: &Cluster, nodes: &[&Node]) -> Result<()> {
+        let site = cluster.site()?;
+        self.clusters.write_admin_file(cluster)?;
+        network::apply_shared(self.clusters, self.kubernetes, cluster).await?;
+
+        for node in nodes {
+            network::follow_public_access(self.clusters, self.kubernetes, cluster, node).await?;
+            if lacks_address(cluster, node) {
+                continue;
+            }
+
+            self.kubernetes.create_if_absent(&claim::new(site, node, cluster.goal())).await?;
+            let program = program::of(self.clusters, &self.kubernetes.config, cluster, node)?;
+            self.kubernetes.run_single(&program, false).await?;
+        }
+        self.kubernetes.observe(&site.name).await.map(drop)
+    }
+
+    fn status(&self, cluster: &Cluster, node: &Node) -> Result<NodeStatus> {
+        let timeout_ms = self.kubernetes.config.start_timeout_ms();
+        let Some(pod) = self.pod(cluster, node)? else {
+            let program = cluster.site()?.program(node.id);
+            let problem = if lacks_address(cluster, node) {
+                format!("waits for the address of Service {}", network::public_name(&program))
+            } else {
+                format!("has no pod yet; `kubectl describe statefulset {program}` says why")
+            };
+
+            let start_failure =
+                wait(problem.clone(), node.added_ms, timeout_ms).err().filter(|_| cluster.is_creating());
+            let start_failure = start_failure.as_ref().map(Error::to_string);
+            return Ok(NodeStatus { problem: Some(problem), start_failure, ..NodeStatus::default() });
+        };
+
+        let digits: String = pod.uid.chars().filter(char::is_ascii_hexdigit).take(u64::BITS as usize / 4).collect();
+        Ok(NodeStatus {
+            incarnation: u64::from_str_radix(&digits, 16).unwrap_or_default(),
+            is_current: pod.is_current,
+            pid: None,
+            http_address: pod.ip.map(|ip| SocketAddr::new(ip, node.http_port).to_string()),
+            is_ready: pod.is_ready,
+            problem: pod.problem(),
+            start_failure: pod.start_failure(timeout_ms),
+            last_exit: pod.last_exit.map(|exit| exit.cause),
+            pod: Some(pod.name),
+        })
+    }
+
+    async fn prepare(&self, cluster: &Cluster, node: &Node, step: &Step) -> Result<Option<String>> {
+        let site = cluster.site()?;
+        let waits_for = if lacks_address(cluster, node) {
+            Some(format!("Service {} has no address", network::public_name(&site.program(node.id))))
+        } else {
+            claim::grow(self.kubernetes, site, node, cluster.goal()).await?
+        };
+
+        let since_ms = step.started_ms.unwrap_or_else(now_ms);
+        waits_for.map_or(Ok(None), |what| wait(what, since_ms, self.kubernetes.config.start_timeout_ms()))
+    }
+
+    async fn restart(&self, cluster: &Cluster, node: &Node, grace: Duration) -> Result<()> {
+        let Some(pod) = self.pod(cluster, node)? else { return Ok(()) };
+        self.kubernetes.delete_pod(&pod, grace).await
+    }
+
+    async fn stop(&self, cluster: &Cluster, node: &Node, grace: Duration) -> Result<bool> {
+        let site = cluster.site()?;
+        self.kubernetes.stop(&site.program(node.id)).await?;
+        self.kubernetes.observe(&site.name).await?;
+
+        let Some(pod) = self.pod(cluster, node)? else { return Ok(true) };
+        self.kubernetes.delete_pod(&pod, grace).await.map(|()| false)
+    }
+
+    async fn delete_node(&self, cluster: &Cluster, node: &Node) -> Result<()> {
+        let program = cluster.site()?.program(node.id);
+        self.kubernetes.delete::<Service>(&network::public_name(&program)).await?;
+        self.kubernetes.delete::<PersistentVolumeClaim>(&program).await?;
+        files::remove_dir(&self.clusters.node_dir(cluster, node.id))
+    }
+
+    async fn delete_cluster(&self, cluster: &Cluster) -> Result<()> {
+        for node in cluster.all_nodes() {
+            self.delete_node(cluster, node).await?;
+        }
+        network::delete_shared(self.kubernetes, cluster.site()?).await
+    }
+
+    async fn log(&self, cluster: &Cluster, node: &Node, lines: usize) -> Result<Vec<String>> {
+        let Some(pod) = self.pod(cluster, node)? else { return Ok(Vec::new()) };
+        self.kubernetes.log(&pod.name, lines).await
+    }
+}
