@@ -18,4 +18,12 @@ accepted() {
   "$python" tests/docker/chart.py docker/helm/millrace "$work/objects.json"
 }
 
-chart_tests() { check docker.chart.accepted accepted; }
+manager_accepted() {
+  helm_tools
+  "$python" tests/docker/test_manager_chart.py docker/helm/millrace-manager
+}
+
+chart_tests() {
+  check docker.chart.accepted accepted
+  check docker.chart.manager manager_accepted
+}

@@ -20,6 +20,7 @@ FLINK_RUNNER = Path("admin-cli/manager/flink")
 KCL_PROCESSOR = Path("tests/tests/aws/sdks/processor")
 FAST_START = "-XX:TieredStopAtLevel=1"
 UPGRADE = "test(/^upgrade::/)"
+KUBERNETES = "test(/^kubernetes::/)"
 # The full tier's end-to-end tests by module. The part `rust-other` runs the rest.
 RUST_PARTS = {
     "applications": "test(/^applications::/)",
@@ -115,6 +116,7 @@ def lint() -> list[Result]:
         *javac(CONNECT_WORKER / "src", f"{CONNECT_WORKER}/pom.xml"),
         *javac(FLINK_RUNNER / "1.20/src", f"{FLINK_RUNNER}/1.20/pom.xml", shared=FLINK_RUNNER / "src"),
         *javac(FLINK_RUNNER / "2.2/src", f"{FLINK_RUNNER}/2.2/pom.xml", shared=FLINK_RUNNER / "src"),
+        *javac(FLINK_RUNNER / "s3/2.2", f"{FLINK_RUNNER}/s3/pom.xml", shared=FLINK_RUNNER / "s3/src"),
         *javac(Path("tests/tests/analytics"), f"{FLINK_RUNNER}/2.2/pom.xml"),
         *javac(Path("tests/tests/aws/sdks/java"), "tests/tests/aws/sdks/java/pom.xml", shared=KCL_PROCESSOR),
         *javac(Path("tests/tests/aws/sdks/kcl1"), "tests/tests/aws/sdks/kcl1/pom.xml"),
@@ -191,7 +193,8 @@ FULL: dict[str, Stage] = {
     # Before `rust-manager`, which would otherwise have to build a previous release.
     **{f"upgrade-{release}": partial(upgrade_from, release) for release in os.environ.get("PREVIOUS", "").split()},
     **{f"rust-{name}": end_to_end(tests) for name, tests in RUST_PARTS.items()},
-    "rust-other": end_to_end(f"not ({' | '.join([UPGRADE, *RUST_PARTS.values()])})"),
+    "rust-other": end_to_end(f"not ({' | '.join([UPGRADE, KUBERNETES, *RUST_PARTS.values()])})"),
+    "kubernetes": end_to_end(KUBERNETES),
     "simulation": simulation,
     "suites": lambda: suites.run_suites(suites.FULL),
     "docker": docker("image", "others", "testcontainers", "cluster", "walk"),

@@ -31,6 +31,7 @@ mod growth;
 mod holding_proxy;
 mod hostile;
 mod idempotence;
+mod kubernetes;
 mod link;
 mod link_kafka;
 mod manager;

@@ -1,0 +1,88 @@
+//! The manager and both Helm charts on a real control plane of Kubernetes. The cases are in `python/`.
+
+mod full {
+    use std::env;
+    use std::path::PathBuf;
+    use std::process::Command;
+
+    use anyhow::{Result, ensure};
+    use millrace_tests::harness::{SeaweedFs, cache_dir, conda_package, old_flink_jars, program, repo_root, require};
+
+    use crate::manager::fixture::Machine;
+
+    const PACKAGES: [&str; 4] = ["etcd", "kubernetes-server", "kubernetes-client", "kubernetes-helm"];
+
+    /// Call it after all other downloads.
+    fn machine() -> Result<Machine> {
+        require::root();
+        for name in ["bwrap", "nsenter", "openssl", "setpriv"] {
+            require::program(name);
+        }
+
+        let programs = PACKAGES.iter().map(|name| Ok(conda_package(name)?.join("bin"))).collect::<Result<Vec<_>>>()?;
+        let cases =
+            ["kubernetes", "analytics", "terraform"].map(|it| repo_root().join(format!("tests/tests/{it}/python")));
+        Ok(Machine::isolated()?
+            .with("KUBERNETES_PATH", env::join_paths(programs)?)
+            .with("PYTHONPATH", env::join_paths(cases)?)
+            .with("MILLRACE_CACHE", cache_dir()))
+    }
+
+    /// With the jars of the manager's image, and S3.
+    fn with_java(case: &str, variables: &[(&'static str, PathBuf)]) -> Result<()> {
+        require::program("java");
+        let mut fetch = Command::new(program("millrace"));
+        let fetched = fetch.args(["manager", "--fetch-jars"]).env("MILLRACE_CACHE", cache_dir()).output()?;
+        ensure!(fetched.status.success(), "{}", String::from_utf8_lossy(&fetched.stderr));
+
+        let seaweedfs = conda_package("seaweedfs")?;
+        let machine = variables.iter().fold(machine()?, |machine, (name, value)| machine.with(name, value));
+        let s3 = SeaweedFs::start(&seaweedfs)?;
+        s3.upload_probe("state")?;
+        machine.with("S3_URL", &s3.url).python("java_workloads", case)
+    }
+
+    #[test]
+    fn three_zones_lose_nothing_that_was_acknowledged() -> Result<()> {
+        with_java("zones", &[])
+    }
+
+    #[test]
+    fn applications_run_on_their_own_flink_cluster() -> Result<()> {
+        with_java("applications", &[])
+    }
+
+    #[test]
+    fn a_jar_for_the_older_flink_continues_from_s3() -> Result<()> {
+        require::program("javac");
+        let (flink, connector) = old_flink_jars()?;
+        with_java("old_jar", &[("FLINK_JARS", flink), ("CONNECTOR_JARS", connector)])
+    }
+
+    #[test]
+    fn connectors_are_updated_and_replicators_copy() -> Result<()> {
+        with_java("connectors", &[])
+    }
+
+    #[test]
+    fn clients_connect_from_inside_and_outside() -> Result<()> {
+        machine()?.python("managed_clusters", "access")
+    }
+
+    #[test]
+    fn updates_go_one_node_at_a_time_or_are_rolled_back() -> Result<()> {
+        machine()?.python("managed_clusters", "updates")
+    }
+
+    #[test]
+    fn terraform_manages_a_cluster() -> Result<()> {
+        let tofu = conda_package("opentofu")?.join("bin/tofu");
+        let plugins = conda_package("terraform-provider-aws")?.join("plugins");
+        machine()?.with("TOFU", tofu).with("TOFU_PLUGINS", plugins).python("managed_clusters", "terraform")
+    }
+
+    #[test]
+    fn the_cluster_chart_has_racks_and_guards_its_upgrades() -> Result<()> {
+        machine()?.python("cluster_chart", "upgrades")
+    }
+}

@@ -1,0 +1,221 @@
+"""Clusters that the manager runs on Kubernetes. `test_java_workloads` has the loss of a zone."""
+
+import json
+import os
+import re
+import subprocess
+
+from test_control_plane import attempt
+from test_kubernetes_support import (
+    ZONES,
+    InstalledManager,
+    Ledger,
+    Outages,
+    change_secret,
+    create_secret,
+    kubernetes,
+    leftovers,
+    objects,
+    secret,
+)
+from test_support import HOME, ON, fails, millrace, provisioned, wait_for
+from test_terraform_support import Tofu
+
+PUBLIC = {"PublicAccess": {"Type": "SERVICE_PROVIDED_EIPS"}}
+SCRAM_SECRET = "arn:aws:secretsmanager:eu-west-1:000000000000:secret:AmazonMSK_ann"
+DEFINITION = """
+terraform {
+  required_providers {
+    aws = { source = "registry.terraform.io/hashicorp/aws" }
+  }
+}
+
+provider "aws" {
+  skip_credentials_validation = true
+  skip_requesting_account_id  = true
+}
+
+variable "updated" {
+  default = false
+  type    = bool
+}
+
+resource "aws_msk_cluster" "orders" {
+  cluster_name           = "orders"
+  kafka_version          = "3.9.x"
+  number_of_broker_nodes = 2
+
+  broker_node_group_info {
+    instance_type   = "kafka.t3.small"
+    client_subnets  = ["subnet-1", "subnet-2"]
+    security_groups = ["sg-1"]
+
+    storage_info {
+      ebs_storage_info {
+        volume_size = var.updated ? 20 : 10
+      }
+    }
+  }
+}
+"""
+
+
+def placement(nodes, instance):
+    """The zone of each node, by the id in its pod's name."""
+    pods = objects("pods", instance)
+    return {int(name.split("-")[-2]): nodes.zones[pod["spec"]["nodeName"]] for name, pod in pods.items()}
+
+
+def outside(*command, stdin=""):
+    """Runs a client that cannot resolve the cluster's names."""
+    script = 'umount /etc/hosts && exec "$@"'
+    words = ["unshare", "--mount", "sh", "-c", script, "sh", *command]
+    return subprocess.run(words, input=stdin, capture_output=True, text=True, check=False)
+
+
+def access():
+    with kubernetes() as nodes:
+        create_secret("settings", {"AmazonMSK_ann.json": json.dumps({"username": "ann", "password": "hush"})})
+        manager = InstalledManager(nodes, manager={"settingsSecret": "settings"})
+        kafka = manager.kafka
+
+        for verb, kind in [("get", "secrets"), ("list", "nodes"), ("create", "pods"), ("create", "rolebindings")]:
+            account = "--as=system:serviceaccount:streams:manager"
+            assert attempt("kubectl", "auth", "can-i", verb, kind, account).stdout.strip() == "no"
+        with fails("BadRequestException", "needs a zone of its own"):
+            kafka.create_cluster(ClusterName="wide", **provisioned(brokers=4, subnets="abcd"))
+        with fails("BadRequestException", "tiered storage needs S3"):
+            kafka.create_cluster(ClusterName="tiered", **provisioned(StorageMode="TIERED"))
+        open_to_all = provisioned()
+        open_to_all["BrokerNodeGroupInfo"]["ConnectivityInfo"] = PUBLIC
+        with fails("BadRequestException", "public access needs authentication"):
+            kafka.create_cluster(ClusterName="open", **open_to_all)
+
+        assert "created" in manager.millrace(
+            "cluster", "create", "shop", "--racks", "x,y,z", "--listeners", "scram,iam"
+        )
+        status = manager.status("cluster", "shop")
+        arn, instance = status["arn"], status["kubernetes"]["instance"]
+        assert [it["rack"] for it in status["brokers"]] == ZONES
+        assert "ready" in manager.millrace("cluster", "logs", "shop", 2)
+        ca = HOME / "ca.pem"
+        ca.write_text(secret(f"{instance}-ca")["ca.pem"])
+
+        manager.aws_client("kinesis", status["kubernetes"]["aws_endpoint"], ca).create_stream(
+            StreamName="clicks", ShardCount=3
+        )
+        hosts = [it["BrokerNodeInfo"]["Endpoints"][0] for it in kafka.list_nodes(ClusterArn=arn)["NodeInfoList"]]
+        for host in hosts:
+            kinesis = manager.aws_client("kinesis", f"https://{host}:4566", ca)
+            wait_for("the stream", lambda kinesis=kinesis: kinesis.list_streams()["StreamNames"] == ["clicks"])
+            kinesis.put_record(StreamName="clicks", PartitionKey=host, Data=b"inside")
+
+        assert not kafka.batch_associate_scram_secret(ClusterArn=arn, SecretArnList=[SCRAM_SECRET])[
+            "UnprocessedScramSecrets"
+        ]
+        settings = ["security.protocol=SASL_SSL", "sasl.mechanism=SCRAM-SHA-512", f"ssl.ca.location={ca}"]
+        kcat = ["kcat", *(f"-X{it}" for it in [*settings, "sasl.username=ann", "sasl.password=hush"]), "-t", "clicks"]
+        assert outside(*kcat, "-b", manager.bootstrap(arn, "SaslScram"), "-L", "-m", "2").returncode != 0
+
+        outages = Outages(nodes, instance)
+        manager.update("update_connectivity", arn, ConnectivityInfo=PUBLIC)
+        assert outages.end() == (1, {1})
+        public = manager.bootstrap(arn, "PublicSaslScram")
+        assert re.fullmatch(r"(10\.77\.200\.\d:9196,?){3}", public), public
+
+        manager.aws_client("kinesis", f"https://{public.split(':')[0]}:4566", ca).put_record(
+            StreamName="clicks", PartitionKey="k", Data=b"outside"
+        )
+        read = outside(*kcat, "-b", public, "-C", "-e")
+        assert sorted(read.stdout.split()) == ["inside"] * 3 + ["outside"], read
+
+        manager.millrace("cluster", "scale", "shop", 6)
+        assert len(manager.bootstrap(arn, "PublicSaslIam").split(",")) == 6
+        assert "6 brokers" in outside(*kcat, "-b", public, "-L").stdout
+
+        manager.millrace("cluster", "delete", "shop", "--yes")
+        wait_for("the deletion of all objects", lambda: not leftovers(instance))
+
+        change_secret(manager, "settings", {"broker.properties": "num.partitions=many"})
+        failed = manager.pod().container.execute("millrace", "cluster", "create", "wrong", "--broker-count", 1)
+        assert "broker 1 exited with status" in failed.stderr and "num.partitions" in failed.stderr, failed
+
+
+def updates():
+    with kubernetes() as nodes:
+        manager = InstalledManager(nodes, storageClass="fixed", startTimeoutSeconds=20)
+        arn = manager.create("busy", subnets=ZONES)
+        instance = manager.instance("busy")
+        millrace("-b", manager.bootstrap(arn), "topic", "create", "load", "--partitions", 6)
+        ledger = Ledger(manager.bootstrap(arn), "load")
+
+        def containers():
+            return [pod["spec"]["containers"][0] for pod in objects("pods", instance).values()]
+
+        def failure(method, **fields):
+            operation = manager.finish(manager.begin(method, arn, **fields), "UPDATE_FAILED")
+            return operation["ErrorInfo"]["ErrorString"]
+
+        # A new manager changes no cluster by itself.
+        outages = Outages(nodes, instance)
+        manager.upgrade(brokerImage={"tag": "next"})
+        assert "support resize" in failure("update_storage", VolumeSizeGB=20)
+        assert outages.end() == (0, {0})
+
+        outages = Outages(nodes, instance)
+        manager.update("update_cluster_kafka_version", arn, TargetKafkaVersion="4.3.x")
+        manager.update("update_broker_type", arn, TargetInstanceType="kafka.m5.large")
+        assert outages.end() == (1, {2})
+        resources = {"requests": {"cpu": "2", "memory": "8589934592"}, "limits": {"memory": "8589934592"}}
+        assert [(it["image"], it["resources"]) for it in containers()] == [("millrace:next", resources)] * 3
+
+        outages = Outages(nodes, instance)
+        assert "Insufficient memory" in failure("update_broker_type", TargetInstanceType="kafka.m5.4xlarge")
+        manager.upgrade(brokerImage={"tag": "missing"})
+        assert "failed to pull millrace:missing" in failure("update_cluster_kafka_version", TargetKafkaVersion="4.4.x")
+        assert outages.end()[0] == 1
+        assert [(it["image"], it["resources"]) for it in containers()] == [("millrace:next", resources)] * 3
+
+        outages = Outages(nodes, instance)
+        manager.finish(manager.kafka.reboot_broker(ClusterArn=arn, BrokerIds=["2"])["ClusterOperationArn"])
+        assert outages.end() == (1, {0, 1})
+        ledger.wait_for_progress()
+        ledger.check()
+
+        nodes.has_load_balancers = False
+        secured = {"EncryptionInTransit": {"ClientBroker": "TLS"}}
+        authentication = {"Sasl": {"Iam": ON}, "Unauthenticated": {"Enabled": False}}
+        manager.update("update_security", arn, EncryptionInfo=secured, ClientAuthentication=authentication)
+        assert "has no address after 20 s" in failure("update_connectivity", ConnectivityInfo=PUBLIC)
+        wait_for(
+            "the deletion of the load balancers", lambda: "-public" not in str(list(objects("services", instance)))
+        )
+
+        # A failed creation keeps its claims until it is deleted.
+        failed = manager.kafka.create_cluster(ClusterName="lost", **provisioned(brokers=1))["ClusterArn"]
+        wait_for("the failure", lambda: manager.cluster(failed)["State"] == "FAILED")
+        assert "failed to pull" in manager.cluster(failed)["StateInfo"]["Message"]
+        lost = manager.instance("lost")
+        assert len(objects("pvc", lost)) == 1
+        manager.delete(failed)
+        wait_for("the deletion of all objects", lambda: not leftovers(lost))
+
+
+def terraform():
+    with kubernetes() as nodes:
+        manager = InstalledManager(nodes, subnets={"subnet-1": "zone-c", "subnet-2": "zone-a"})
+        os.environ["AWS_CA_BUNDLE"] = str(manager.ca)
+        tofu = Tofu(manager, DEFINITION)
+
+        tofu.apply()
+        instance = manager.instance("orders")
+        listed = manager.kafka.list_nodes(ClusterArn=tofu.attribute("aws_msk_cluster.orders", "arn"))["NodeInfoList"]
+        ids = {it["BrokerNodeInfo"]["ClientSubnet"]: it["BrokerNodeInfo"]["BrokerId"] for it in listed}
+        assert placement(nodes, instance) == {ids["subnet-1"]: "zone-c", ids["subnet-2"]: "zone-a", 10001: "zone-b"}
+
+        tofu.update()
+        sizes = [claim["status"]["capacity"]["storage"] for claim in objects("pvc", instance).values()]
+        assert sorted(sizes) == ["10Gi", "20Gi", "20Gi"]
+
+        tofu.destroy()
+        wait_for("the deletion of all objects", lambda: not leftovers(instance))
