@@ -75,6 +75,11 @@ mod full {
     }
 
     #[test]
+    fn operations_that_kubernetes_refuses_are_rolled_back() -> Result<()> {
+        machine()?.python("managed_clusters", "refusals")
+    }
+
+    #[test]
     fn terraform_manages_a_cluster() -> Result<()> {
         let tofu = conda_package("opentofu")?.join("bin/tofu");
         let plugins = conda_package("terraform-provider-aws")?.join("plugins");

@@ -81,6 +81,13 @@ impl<'a> FlinkPods<'a> {
 
     /// Decides the cluster's size and settings. Returns the settings with which the runner reaches it.
     pub fn plan(&self, spec: &Spec) -> Result<FlinkSettings> {
+        let is_memory = |key: &String| key.starts_with("taskmanager.memory.") || key.starts_with("jobmanager.memory.");
+        if let Some(key) = spec.flink().into_keys().find(is_memory) {
+            return Err(Error::Invalid(format!(
+                "on Kubernetes, the manager sets {key}; raise the Parallelism instead"
+            )));
+        }
+
         let slots = spec.descriptive.parallelism_per_kpu.unwrap_or(1).max(1);
         let task_managers = spec.parallelism.unwrap_or(1).div_ceil(slots) as usize;
 
@@ -187,6 +194,11 @@ impl<'a> FlinkPods<'a> {
 
     async fn is_ready(&self, count: usize) -> Result<bool> {
         let mut pods = self.kubernetes.observe(&self.instance).await?;
+        for program in [JOB_MANAGER, TASK_MANAGER].map(|component| self.program_name(component)) {
+            if !pods.iter().any(|pod| pod.program == program) && self.kubernetes.is_overdue(&program) {
+                return Err(Error::Failed(format!("{program} has no pod; `kubectl events` says why")));
+            }
+        }
         pods.retain(|pod| pod.is_current && !pod.is_terminating);
 
         for pod in pods.iter().filter(|pod| !pod.is_ready) {

@@ -156,6 +156,12 @@ impl Operation {
         self.steps.iter().find(|step| step.is_open())
     }
 
+    /// Whether a step after the current one restarts the node.
+    pub fn restarts_later(&self, id: i32) -> bool {
+        let mut later = self.steps.iter().filter(|step| step.is_open()).skip(1);
+        later.any(|step| [Action::Restart(id), Action::Resize(id)].contains(&step.action))
+    }
+
     /// The brokers that have restarted with the target's volume.
     pub fn resized(&self) -> Vec<i32> {
         let completed = self.steps.iter().filter(|step| self.error.is_none() && step.status == StepStatus::Completed);
@@ -166,8 +172,9 @@ impl Operation {
         self.steps.iter_mut().find(|step| step.is_open())
     }
 
-    /// Fails the current step. The first failure also replaces the later steps with a rollback.
-    pub fn fail(&mut self, cause: String) {
+    /// Fails the current step. The first failure also replaces the later steps with a rollback, which removes the
+    /// `added` brokers.
+    pub fn fail(&mut self, cause: String, added: &[i32]) {
         if let Some(step) = self.step_mut() {
             step.status = StepStatus::Failed;
         }
@@ -183,6 +190,9 @@ impl Operation {
         let begun = self.steps.iter().rev().filter(|step| step.status != StepStatus::Cancelled);
         let rollback: Vec<Step> = begun.filter_map(|step| step.action.undo()).map(Step::new).collect();
         self.steps.extend(rollback);
+
+        let leaving = || added.iter().copied();
+        self.steps.extend(leaving().map(Action::Drain).chain(leaving().map(Action::Remove)).map(Step::new));
     }
 
     /// MSK's `OperationState`.
@@ -210,12 +220,12 @@ mod tests {
         let mut operation =
             Operation::new(String::new(), Kind::DecreaseBrokerCount, Spec::default(), target, actions, 0);
         operation.steps[0].status = StepStatus::Completed;
-        operation.fail("first".into());
+        operation.fail("first".into(), &[]);
         let open = |operation: &Operation| -> Vec<Action> {
             operation.steps.iter().filter(|step| step.is_open()).map(|step| step.action).collect()
         };
         assert_eq!(open(&operation), [Undrain(4), Undrain(5)]);
-        operation.fail("second".into());
+        operation.fail("second".into(), &[]);
         assert_eq!((open(&operation), operation.error.as_deref()), (vec![Undrain(5)], Some("first")));
         assert_eq!(operation.goal(), &Spec::default());
     }

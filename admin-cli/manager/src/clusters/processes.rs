@@ -89,7 +89,7 @@ impl Supervisor for Processes<'_> {
         let cause = status.last_exit.map(|exit| exit.cause);
 
         Ok(NodeStatus {
-            incarnation: status.started_ms,
+            incarnation: Some(status.started_ms),
             is_current: true,
             pid,
             http_address: pid.map(|_| cluster.http_address(node)),
@@ -104,9 +104,9 @@ impl Supervisor for Processes<'_> {
         Ok(None)
     }
 
-    async fn restart(&self, cluster: &Cluster, node: &Node, grace: Duration) -> Result<()> {
+    async fn restart(&self, cluster: &Cluster, node: &Node, grace: Duration) -> Result<bool> {
         self.stop(cluster, node, grace).await?;
-        self.start(cluster, node).await
+        self.start(cluster, node).await.map(|()| true)
     }
 
     async fn stop(&self, cluster: &Cluster, node: &Node, grace: Duration) -> Result<bool> {

@@ -41,7 +41,12 @@ impl Workload for Clusters {
         let current = cluster.operation().and_then(|operation| Some((operation, operation.step()?)));
         let leaving = current.filter(|(_, step)| step.baseline.is_some()).map(|(_, step)| step.action);
         let staying: Vec<&Node> = cluster.all_nodes().filter(|node| leaving != Some(Action::Remove(node.id))).collect();
-        self.supervisor().ensure_running(&cluster, &staying).await?;
+        let can_fail = current.is_some_and(|(operation, _)| operation.error.is_none())
+            && leaving.is_none_or(|it| !matches!(it, Action::Remove(_)));
+        let refusal = match self.supervisor().ensure_running(&cluster, &staying).await {
+            Err(Error::Invalid(cause)) if can_fail => Some(cause),
+            result => result.map(|()| None)?,
+        };
 
         let Some((operation, step)) = current else {
             let problem = self.probe_all(&cluster, "startedz").await?;
@@ -49,7 +54,11 @@ impl Workload for Clusters {
             return self.store.set(name, |cluster| cluster.waits_for = problem).map(|()| next);
         };
 
-        let progress = match steps::run(self, &cluster, operation, step).await {
+        let outcome = match refusal {
+            Some(cause) => Ok(Progress::Failed(cause)),
+            None => steps::run(self, &cluster, operation, step).await,
+        };
+        let progress = match outcome {
             Err(Error::Invalid(cause)) => Progress::Failed(cause),
             progress => progress?,
         };
@@ -92,6 +101,9 @@ fn record(cluster: &mut Cluster, progress: Progress) {
             cluster.advance(mark(StepStatus::InProgress, None));
             cluster.waits_for = Some(what);
         }
-        Progress::Failed(cause) => cluster.advance(|operation| operation.fail(cause)),
+        Progress::Failed(cause) => {
+            let added: Vec<i32> = cluster.added_nodes().iter().rev().map(|node| node.id).collect();
+            cluster.advance(|operation| operation.fail(cause, &added));
+        }
     }
 }

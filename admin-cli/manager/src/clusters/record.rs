@@ -1,5 +1,6 @@
 //! A cluster's durable record, and the steps that each change needs.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_aws_model::msk::ClusterState;
@@ -253,6 +254,22 @@ impl Cluster {
         self.operation().map_or(&self.spec, Operation::goal)
     }
 
+    /// The cluster without its operation, until it is the node's turn. If Kubernetes restarts the node earlier, it then
+    /// keeps the settings that are known to work.
+    pub fn as_seen_by(&self, node: &Node) -> Cow<'_, Cluster> {
+        if self.operation().is_some_and(|operation| operation.restarts_later(node.id)) {
+            Cow::Owned(Cluster { operations: Vec::new(), ..self.clone() })
+        } else {
+            Cow::Borrowed(self)
+        }
+    }
+
+    /// The brokers that the operation in progress is adding.
+    pub fn added_nodes(&self) -> &[Node] {
+        let is_growing = self.operation().is_some_and(|operation| operation.kind == Kind::IncreaseBrokerCount);
+        self.nodes.get(self.spec.number_of_broker_nodes..).filter(|_| is_growing).unwrap_or_default()
+    }
+
     /// Why the creation failed.
     pub fn failure(&self) -> Option<&str> {
         self.operations.last().filter(|operation| operation.kind == Kind::Create)?.error.as_deref()
@@ -331,6 +348,9 @@ impl Cluster {
                 );
                 let leaving = || ids().skip(count).rev();
                 leaving().map(Action::Drain).chain(leaving().map(Action::Remove)).collect()
+            }
+            Kind::UpdateBrokerType if self.driver.site().is_some() => {
+                self.all_nodes().map(|node| Action::Restart(node.id)).collect()
             }
             Kind::UpdateBrokerType | Kind::UpdateSecurity => ids().map(Action::Restart).collect(),
             // A new storage mode can wait for the replicas, unless they need the larger volume to catch up.

@@ -111,6 +111,8 @@ impl Clusters {
         self.store.check_new(&meta.name)?;
         driver.check()?;
         spec.check()?;
+        // Its brokers start before its configuration applies.
+        ensure!(!spec.has_public_users(), "with Scram or Tls, turn public access on after the creation");
         self.check_configuration(&spec)?;
         if spec.encryption_info.encryption_at_rest.is_some() {
             self.volumes()?.accept("EncryptionAtRest").map_err(|error| Error::Invalid(error.message))?;
@@ -186,6 +188,8 @@ impl Clusters {
 
     /// Checks that the specification's revision exists, and that all its brokers can start with it.
     pub(super) fn check_configuration(&self, spec: &Spec) -> Result<()> {
+        self.check_public_users(spec)?;
+
         let Some(info) = &spec.configuration_info else { return Ok(()) };
         let (name, properties) = self.revision(info)?;
         let brokers = spec.number_of_broker_nodes;
@@ -214,6 +218,21 @@ impl Clusters {
                  use 127.0.0.1, or set it in the manager's broker.properties"
             );
         }
+        Ok(())
+    }
+
+    fn check_public_users(&self, spec: &Spec) -> Result<()> {
+        const ALLOW_EVERYONE: &str = "allow.everyone.if.no.acl.found";
+        if self.kubernetes.is_none() || !spec.has_public_users() {
+            return Ok(());
+        }
+
+        let revision = spec.configuration_info.as_ref().map(|info| self.revision(info)).transpose()?;
+        let settings = Settings::parse(revision.unwrap_or_default().1.as_bytes())?;
+        ensure!(
+            settings.get(ALLOW_EVERYONE).and_then(parse_bool) == Some(false),
+            "public access with Scram or Tls needs ACLs; add them, and apply a configuration with {ALLOW_EVERYONE}=false"
+        );
         Ok(())
     }
 

@@ -202,6 +202,11 @@ impl Spec {
         self.connectivity().is_ok_and(|connectivity| connectivity.is_public())
     }
 
+    /// As in MSK, such a cluster must deny what no ACL allows.
+    pub fn has_public_users(&self) -> bool {
+        self.is_public() && (self.client_authentication.scram() || self.client_authentication.mutual_tls())
+    }
+
     /// The value of `metrics.names`.
     pub fn metrics_names(&self) -> &'static str {
         let enabled = self.open_monitoring.as_ref().map(|open| &open["prometheus"]["jmxExporter"]["enabledInBroker"]);

@@ -57,6 +57,11 @@ pub async fn run(clusters: &Clusters, cluster: &Cluster, operation: &Operation, 
             let brokers = spec.number_of_broker_nodes;
             // A partition that is moving has extra replicas, so this holds only before the drain.
             if step.baseline.is_none() {
+                let has_never_joined = operation.error.is_some() && admin.missing_broker(&[id]).await?.is_some();
+                if has_never_joined && !admin.has_replicas(id).await? {
+                    return Ok(Progress::Done);
+                }
+
                 let topic = admin.topic_with_more_replicas(brokers).await?.unwrap_or_default();
                 ensure!(
                     topic.is_empty(),
@@ -79,8 +84,12 @@ pub async fn run(clusters: &Clusters, cluster: &Cluster, operation: &Operation, 
 }
 
 async fn start(clusters: &Clusters, cluster: &Cluster, kind: Kind) -> Result<Progress> {
-    // A broker that is being added may already hold replicas, so it is never given up.
-    for node in cluster.all_nodes().filter(|_| kind == Kind::Create) {
+    // On one machine, a broker that is being added is retried, because nothing but its own start can fail.
+    let starting: Vec<&Node> = match kind {
+        Kind::Create => cluster.all_nodes().collect(),
+        _ => cluster.added_nodes().iter().filter(|_| cluster.driver.site().is_some()).collect(),
+    };
+    for node in starting {
         if let Some(cause) = start_failure(clusters, cluster, node)? {
             return Ok(Progress::Failed(cause));
         }
@@ -108,12 +117,12 @@ async fn restart(
     let endpoint = if is_resize { "startedz" } else { "readyz" };
     let Some(baseline) = step.baseline else {
         let waits_for = supervisor.prepare(cluster, node, step).await?;
-        return Ok(waits_for.map_or(Progress::Baseline(status.incarnation), Progress::Waiting));
+        return Ok(waits_for.map_or(Progress::Baseline(status.incarnation.unwrap_or(0)), Progress::Waiting));
     };
 
     // A rollback need not restart a pod that the operation has not replaced.
     let is_unchanged = operation.error.is_some() && status.pod.is_some() && status.is_ready;
-    if status.is_current && (status.incarnation != baseline || is_unchanged) {
+    if status.is_current && (status.incarnation != Some(baseline) || is_unchanged) {
         if let Some(cause) = start_failure(clusters, cluster, node)? {
             return Ok(Progress::Failed(cause));
         }
@@ -134,7 +143,9 @@ async fn restart(
         }
     }
 
-    supervisor.restart(cluster, node, SHUTDOWN_GRACE).await?;
+    if !supervisor.restart(cluster, node, SHUTDOWN_GRACE).await? {
+        return Ok(Progress::Waiting("the disruption budget allows no restart until all pods are ready".to_owned()));
+    }
     Ok(Progress::Waiting(problem.unwrap_or_else(|| format!("{} {} is restarting", node.role(), node.id))))
 }
 
@@ -155,7 +166,12 @@ async fn remove(clusters: &Clusters, cluster: &Cluster, id: i32, step: &Step) ->
         return Ok(Progress::Waiting(format!("broker {id} is stopping")));
     }
 
-    clusters.admin(cluster).await?.unregister(id).await?;
+    let admin = clusters.admin(cluster).await?;
+    if admin.has_replicas(id).await? {
+        return Ok(Progress::Waiting(format!("broker {id} got replicas while it stopped; reassign them")));
+    }
+
+    admin.unregister(id).await?;
     supervisor.delete_node(cluster, node).await?;
     clusters.store.set(&cluster.meta.name, |cluster| cluster.nodes.retain(|node| node.id != id))?;
     Ok(Progress::Done)

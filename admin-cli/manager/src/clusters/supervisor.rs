@@ -11,7 +11,8 @@ use crate::error::Result;
 #[derive(Debug, Default)]
 pub struct NodeStatus {
     /// Changes when [`Supervisor::restart`] has taken effect: a process's start time, or a part of a pod's UID.
-    pub incarnation: u64,
+    /// `None` without a pod.
+    pub incarnation: Option<u64>,
     /// False if it may have started with older settings.
     pub is_current: bool,
     pub pid: Option<u32>,
@@ -31,6 +32,9 @@ pub struct NodeStatus {
 #[async_trait]
 pub trait Supervisor: Send + Sync {
     /// Starts those of `nodes` that are not running, with the current settings, and updates their status.
+    ///
+    /// # Errors
+    /// [`crate::Error::Invalid`] if the settings will not be accepted.
     async fn ensure_running(&self, cluster: &Cluster, nodes: &[&Node]) -> Result<()>;
 
     fn status(&self, cluster: &Cluster, node: &Node) -> Result<NodeStatus>;
@@ -38,8 +42,8 @@ pub trait Supervisor: Send + Sync {
     /// Provides what a node needs before `step` restarts it. Returns what it still waits for.
     async fn prepare(&self, cluster: &Cluster, node: &Node, step: &Step) -> Result<Option<String>>;
 
-    /// Stops a node, and kills it after `grace`. It starts again.
-    async fn restart(&self, cluster: &Cluster, node: &Node, grace: Duration) -> Result<()>;
+    /// Stops a node, and kills it after `grace`. It starts again. Returns false if the disruption budget forbids it.
+    async fn restart(&self, cluster: &Cluster, node: &Node, grace: Duration) -> Result<bool>;
 
     /// Stops a node for good, and keeps its data. Returns whether it has exited.
     async fn stop(&self, cluster: &Cluster, node: &Node, grace: Duration) -> Result<bool>;

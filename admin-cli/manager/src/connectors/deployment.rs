@@ -46,6 +46,11 @@ pub async fn workers(
         }
     }
 
+    if pods.is_empty() && kubernetes.is_overdue(&name(connector)) {
+        let cause = format!("Deployment {} has no pod; `kubectl events` says why", name(connector));
+        return Ok(Some(Progress::Rejected(cause)));
+    }
+
     let current = pods.iter().filter(|pod| pod.is_current).count();
     let waiting =
         Progress::Waiting(format!("{current} of {count} workers of Deployment {} are up to date", name(connector)));

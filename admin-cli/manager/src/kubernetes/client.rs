@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{Pod, Secret};
-use kube::api::{DeleteParams, ListParams, LogParams, Patch, PatchParams, PostParams, Preconditions};
+use kube::api::{DeleteParams, EvictParams, ListParams, LogParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::{Api, Resource, ResourceExt};
 use millrace_aws_client::http::root_cause;
 use millrace_security::sigv4::hash;
@@ -19,6 +19,7 @@ use super::config::Config;
 use super::objects::{INSTANCE_LABEL, MANAGER};
 use super::pod_state::PodState;
 use super::program::Program;
+use super::waits::Waits;
 use crate::error::{Context, Error, Result};
 use crate::process::now_ms;
 
@@ -27,6 +28,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const REPEAT_INTERVAL: Duration = Duration::from_secs(30);
 /// The pods of an instance are listed at most this often.
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(500);
+const TOO_MANY_REQUESTS: u16 = 429;
 const MAX_LOG_BYTES: i64 = 1 << 20;
 /// The digest of an object that must not exist.
 const ABSENT: &str = "";
@@ -50,6 +52,7 @@ pub struct Kubernetes {
     revisions: Mutex<BTreeMap<String, String>>,
     /// The last listing of each instance that has pods.
     pods: Mutex<BTreeMap<String, (Vec<PodState>, Instant)>>,
+    waits: Waits,
 }
 
 fn key<K: Object>(name: &str) -> String {
@@ -64,6 +67,21 @@ fn failed(action: &str, what: &str, error: &kube::Error) -> Error {
     Error::Failed(format!("failed to {action} {what} in Kubernetes: {why}"))
 }
 
+/// Of this pod, and never of its successor. The grace period is at least a second, because a forced deletion could let
+/// two processes use one volume.
+fn deletion(pod: &PodState, grace: Duration) -> DeleteParams {
+    DeleteParams {
+        grace_period_seconds: Some(u32::try_from(grace.as_secs()).unwrap_or(u32::MAX).max(1)),
+        preconditions: Some(Preconditions { uid: Some(pod.uid.clone()), resource_version: None }),
+        ..DeleteParams::default()
+    }
+}
+
+/// By validation, a quota, an admission policy or RBAC.
+fn is_refusal(error: &kube::Error) -> bool {
+    matches!(error, kube::Error::Api(status) if status.is_forbidden() || status.is_invalid())
+}
+
 impl Kubernetes {
     /// Uses the pod's service account, or else the current context of `KUBECONFIG`. Sends no request.
     pub async fn connect(config: Config) -> Result<Kubernetes> {
@@ -71,6 +89,8 @@ impl Kubernetes {
         let mut access = kube::Config::infer().await.context("found no credentials for Kubernetes")?;
         access.connect_timeout = Some(REQUEST_TIMEOUT);
         access.read_timeout = Some(REQUEST_TIMEOUT);
+        // The reconciler repeats a request, after checking again that it is safe.
+        access.default_retry = false;
 
         let client = kube::Client::try_from(access).context("invalid credentials for Kubernetes")?;
         Ok(Kubernetes {
@@ -79,6 +99,7 @@ impl Kubernetes {
             written: Mutex::default(),
             revisions: Mutex::default(),
             pods: Mutex::default(),
+            waits: Waits::default(),
         })
     }
 
@@ -100,9 +121,26 @@ impl Kubernetes {
     }
 
     fn set_written(&self, key: String, digest: String) {
+        self.waits.end(&key);
+
         let mut written = self.written.lock();
         written.retain(|_, (_, at)| at.elapsed() < REPEAT_INTERVAL);
         written.insert(key, (digest, Instant::now()));
+    }
+
+    /// A refusal that lasts for the start timeout is [`Error::Invalid`].
+    fn failed_write(&self, action: &str, key: &str, digest: &str, error: &kube::Error) -> Error {
+        let is_final =
+            is_refusal(error) && self.waits.elapsed(key, digest).as_secs() >= self.config.start_timeout_seconds;
+
+        let error = failed(action, key, error);
+        if is_final { Error::Invalid(error.to_string()) } else { error }
+    }
+
+    /// Call it while a program lacks a pod. Returns whether it has for the start timeout.
+    pub(crate) fn is_overdue(&self, program: &str) -> bool {
+        let revision = self.revisions.lock().get(program).cloned().unwrap_or_default();
+        self.waits.elapsed(program, &revision).as_secs() >= self.config.start_timeout_seconds
     }
 
     pub(crate) async fn get<K: Object>(&self, name: &str) -> Result<Option<K>> {
@@ -121,7 +159,7 @@ impl Kubernetes {
         // A request that fails may still have had its effect.
         self.written.lock().remove(&key);
         let applied = self.api().patch(&name, &PatchParams::apply(MANAGER).force(), &Patch::Apply(object)).await;
-        let applied = applied.map_err(|error| failed("apply", &key, &error))?;
+        let applied = applied.map_err(|error| self.failed_write("apply", &key, &digest, &error))?;
 
         self.set_written(key, digest);
         Ok(Some(applied))
@@ -137,7 +175,7 @@ impl Kubernetes {
 
         if self.get::<K>(&name).await?.is_none() {
             let created = self.api().create(&PostParams::default(), object).await;
-            created.map_err(|error| failed("create", &key, &error))?;
+            created.map_err(|error| self.failed_write("create", &key, &name, &error))?;
         }
         self.set_written(key, name);
         Ok(())
@@ -153,7 +191,7 @@ impl Kubernetes {
             return Ok(());
         };
 
-        let is_refused = matches!(&error, kube::Error::Api(status) if status.is_forbidden() || status.is_invalid());
+        let is_refused = is_refusal(&error);
         let error = failed("change", &key::<K>(&name), &error);
         Err(if is_refused { Error::Invalid(error.to_string()) } else { error })
     }
@@ -214,6 +252,10 @@ impl Kubernetes {
             let listed = listed.map_err(|error| failed("list", "pods", &error))?;
             let pods: Vec<PodState> = listed.iter().map(|pod| PodState::new(pod, now_ms())).collect();
 
+            for pod in &pods {
+                self.waits.end(&pod.program);
+            }
+
             let mut all = self.pods.lock();
             all.remove(instance);
             all.extend((!pods.is_empty()).then(|| (instance.to_owned(), (pods, Instant::now()))));
@@ -232,21 +274,25 @@ impl Kubernetes {
         pods
     }
 
-    /// Deletes this pod, and never its successor. The grace period is at least a second, because a forced deletion
-    /// could let two processes use one volume.
     pub(crate) async fn delete_pod(&self, pod: &PodState, grace: Duration) -> Result<()> {
         if pod.is_terminating {
             return Ok(());
         }
 
-        let params = DeleteParams {
-            grace_period_seconds: Some(u32::try_from(grace.as_secs()).unwrap_or(u32::MAX).max(1)),
-            preconditions: Some(Preconditions { uid: Some(pod.uid.clone()), resource_version: None }),
-            ..DeleteParams::default()
-        };
-        match self.api::<Pod>().delete_opt(&pod.name, &params).await {
+        match self.api::<Pod>().delete_opt(&pod.name, &deletion(pod, grace)).await {
             Err(kube::Error::Api(status)) if status.is_conflict() => Ok(()),
             deleted => deleted.map(drop).map_err(|error| failed("delete", &key::<Pod>(&pod.name), &error)),
+        }
+    }
+
+    /// Deletes a pod unless that would exceed its disruption budget. Returns false if it would.
+    pub(crate) async fn evict(&self, pod: &PodState, grace: Duration) -> Result<bool> {
+        let params = EvictParams { delete_options: Some(deletion(pod, grace)), ..EvictParams::default() };
+
+        match self.api::<Pod>().evict(&pod.name, &params).await {
+            Err(kube::Error::Api(status)) if status.code == TOO_MANY_REQUESTS => Ok(false),
+            Err(kube::Error::Api(status)) if status.is_conflict() || status.is_not_found() => Ok(true),
+            evicted => evicted.map(|_| true).map_err(|error| failed("evict", &key::<Pod>(&pod.name), &error)),
         }
     }
 

@@ -29,6 +29,9 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 
 {{/* The file of `millrace manager --kubernetes`. */}}
 {{- define "manager.config" -}}
+{{- range $subnet, $zone := .Values.subnets }}
+{{- if not (has $zone $.Values.zones) }}{{ fail (printf "subnets puts %s into %s; add that to zones" $subnet $zone) }}{{ end }}
+{{- end }}
 {{- $config := pick .Values "imagePullPolicy" "imagePullSecrets" "clusterDomain" "zones" "subnets" "requireSpreading"
   "nodeSelector" "tolerations" "loadBalancer" }}
 {{- $_ := set $config "brokerImage" (include "manager.image" (list . .Values.brokerImage)) }}

@@ -16,6 +16,7 @@ rules:
   - {apiGroups: [""], resources: [secrets], verbs: [create, patch, delete]}
   - {apiGroups: [""], resources: [services, persistentvolumeclaims], verbs: [get, create, patch, delete]}
   - {apiGroups: [""], resources: [pods], verbs: [list, delete]}
+  - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
   - {apiGroups: [""], resources: [pods/log], verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

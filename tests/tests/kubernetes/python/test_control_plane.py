@@ -80,11 +80,12 @@ class Watch:
 
     def follow(self, kind):
         connection = connect(timeout=None)
-        target = f"/api/v1/{kind}?watch=1&timeoutSeconds=7200"
+        target = f"/api/v1/{kind}?watch=1&resourceVersion=0&timeoutSeconds=7200"
         connection.request("GET", target, headers={"Authorization": f"Bearer {TOKEN}"})
 
         for line in connection.getresponse():
             event = json.loads(line)
+            assert event["type"] != "ERROR", event
             meta = event["object"]["metadata"]
             key = meta.get("namespace"), meta["name"]
             if event["type"] == "DELETED":

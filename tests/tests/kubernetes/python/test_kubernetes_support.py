@@ -19,6 +19,7 @@ from test_nodes import Nodes
 from test_pod import PODS
 from test_support import HOME, Manager, millrace, wait_for
 
+CHART = ROOT / "docker/helm/millrace-manager"
 NAMESPACE = "streams"
 ZONES = ["zone-a", "zone-b", "zone-c"]
 INSTANCE = "app.kubernetes.io/instance"
@@ -92,8 +93,7 @@ class InstalledManager(Manager):
 
     def helm(self, action, **values):
         self.values |= values
-        chart = ROOT / "docker/helm/millrace-manager"
-        run("helm", action, "manager", chart, "--values", "-", stdin=json.dumps(self.values))
+        run("helm", action, "manager", CHART, "--values", "-", stdin=json.dumps(self.values))
 
     def upgrade(self, **values):
         before = self.pod()

@@ -5,8 +5,9 @@ import os
 import re
 import subprocess
 
-from test_control_plane import attempt
+from test_control_plane import attempt, request, run
 from test_kubernetes_support import (
+    CHART,
     ZONES,
     InstalledManager,
     Ledger,
@@ -117,6 +118,13 @@ def access():
         kcat = ["kcat", *(f"-X{it}" for it in [*settings, "sasl.username=ann", "sasl.password=hush"]), "-t", "clicks"]
         assert outside(*kcat, "-b", manager.bootstrap(arn, "SaslScram"), "-L", "-m", "2").returncode != 0
 
+        with fails("BadRequestException", "allow.everyone.if.no.acl.found=false"):
+            manager.begin("update_connectivity", arn, ConnectivityInfo=PUBLIC)
+        manager.admin("shop", "acl", "add", "ann", "read", "topic", "clicks")
+        manager.admin("shop", "acl", "add", "IAM:admin", "write", "topic", "clicks")
+        closed = kafka.create_configuration(Name="closed", ServerProperties=b"allow.everyone.if.no.acl.found=false")
+        manager.update("update_cluster_configuration", arn, ConfigurationInfo={"Arn": closed["Arn"], "Revision": 1})
+
         outages = Outages(nodes, instance)
         manager.update("update_connectivity", arn, ConnectivityInfo=PUBLIC)
         assert outages.end() == (1, {1})
@@ -132,6 +140,10 @@ def access():
         manager.millrace("cluster", "scale", "shop", 6)
         assert len(manager.bootstrap(arn, "PublicSaslIam").split(",")) == 6
         assert "6 brokers" in outside(*kcat, "-b", public, "-L").stdout
+
+        manager.update("update_connectivity", arn, ConnectivityInfo={"PublicAccess": {"Type": "DISABLED"}})
+        wait_for("the deletion of the load balancers", lambda: "-public" not in str(list(objects("services"))))
+        assert "Public" not in str(kafka.get_bootstrap_brokers(ClusterArn=arn))
 
         manager.millrace("cluster", "delete", "shop", "--yes")
         wait_for("the deletion of all objects", lambda: not leftovers(instance))
@@ -199,6 +211,55 @@ def updates():
         assert len(objects("pvc", lost)) == 1
         manager.delete(failed)
         wait_for("the deletion of all objects", lambda: not leftovers(lost))
+
+
+def refusals():
+    """An operation that Kubernetes does not let through ends, and leaves the cluster as it was."""
+    with kubernetes() as nodes:
+        manager = InstalledManager(nodes, startTimeoutSeconds=12)
+        for value in ("zone=a", "stateUrl=bucket/x", "subnets.a=nowhere"):
+            assert attempt("helm", "upgrade", "manager", CHART, "--reuse-values", f"--set={value}").returncode != 0
+        arn = manager.create("1st_Shop.eu", subnets=ZONES)
+        instance = manager.instance("1st_Shop.eu")
+        servers = manager.bootstrap(arn)
+        millrace("-b", servers, "topic", "create", "load", "--partitions", 6)
+        ledger = Ledger(servers, "load")
+
+        def add(kind, spec):
+            request("POST", f"/api/v1/namespaces/streams/{kind}", {"metadata": {"name": "limit"}, "spec": spec})
+
+        def failure(operation):
+            return manager.finish(operation, "UPDATE_FAILED")["ErrorInfo"]["ErrorString"]
+
+        def expect_three_brokers():
+            wait_for("three claims", lambda: len(objects("pvc", instance)) == 3)
+            assert millrace("-b", servers, "broker", "list", "-o", "name").split() == ["1", "2", "3"]
+            assert manager.cluster(arn)["State"] == "ACTIVE"
+
+        add("limitranges", {"limits": [{"type": "Container", "max": {"memory": "4Gi"}}]})
+        operation = manager.begin("update_broker_type", arn, TargetInstanceType="kafka.m5.large")
+        wait_for("the outage", lambda: not nodes.pod(f"{instance}-1-0"))
+        templates = [it["spec"]["template"]["spec"] for it in objects("statefulsets", instance).values()]
+        assert [it["containers"][0]["resources"]["requests"]["cpu"] for it in templates] == ["2", "500m", "500m"]
+        assert "broker 1 has no pod" in failure(operation)
+
+        # Two of the new brokers start and get replicas.
+        run("kubectl", "cordon", "zone-c-0", "zone-c-1")
+        operation = manager.begin("update_broker_count", arn, TargetNumberOfBrokerNodes=6)
+        wait_for("new brokers", lambda: len(millrace("-b", servers, "broker", "list", "-o", "name").split()) == 5)
+        millrace("-b", servers, "topic", "create", "single", "--partitions", 10, "--replication-factor", 1)
+        millrace("-b", servers, "produce", "single", stdin="one\n")
+        assert "broker 6 did not start within 12 s" in failure(operation)
+        expect_three_brokers()
+        assert millrace("-b", servers, "consume", "single") == "one\n"
+        run("kubectl", "uncordon", "zone-c-0", "zone-c-1")
+
+        add("resourcequotas", {"hard": {"persistentvolumeclaims": "4"}})
+        wait_for("the quota", lambda: objects("resourcequotas")["limit"]["status"].get("used"))
+        assert "exceeded quota" in failure(manager.begin("update_broker_count", arn, TargetNumberOfBrokerNodes=6))
+        expect_three_brokers()
+        ledger.wait_for_progress()
+        ledger.check()
 
 
 def terraform():

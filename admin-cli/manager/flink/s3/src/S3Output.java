@@ -27,14 +27,14 @@ final class S3Output extends FSDataOutputStream {
 
     @Override
     public void write(int value) throws IOException {
-        output.write(value);
         position++;
+        output.write(value);
     }
 
     @Override
     public void write(byte[] bytes, int offset, int count) throws IOException {
-        output.write(bytes, offset, count);
         position += count;
+        output.write(bytes, offset, count);
     }
 
     @Override
@@ -53,6 +53,10 @@ final class S3Output extends FSDataOutputStream {
 
         try {
             output.close();
+            // Flink also closes a file that it has failed to write.
+            if (Files.size(file) != position) {
+                throw new IOException("failed to write " + file);
+            }
             upload.accept(file);
         } finally {
             Files.deleteIfExists(file);

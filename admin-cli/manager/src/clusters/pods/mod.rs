@@ -15,7 +15,7 @@ use super::operation::Step;
 use super::record::{Cluster, Node};
 use super::service::Clusters;
 use super::supervisor::{NodeStatus, Supervisor};
-use crate::error::{Error, Result, ensure};
+use crate::error::{Result, ensure};
 use crate::files;
 use crate::kubernetes::{Kubernetes, PodState};
 use crate::process::now_ms;
@@ -26,6 +26,16 @@ pub struct Pods<'a> {
 }
 
 impl Pods<'_> {
+    async fn apply(&self, cluster: &Cluster, node: &Node) -> Result<()> {
+        if lacks_address(cluster, node) {
+            return Ok(());
+        }
+
+        self.kubernetes.create_if_absent(&claim::new(cluster.site()?, node, cluster.goal())).await?;
+        let program = program::of(self.clusters, &self.kubernetes.config, cluster, node)?;
+        self.kubernetes.run_single(&program, false).await
+    }
+
     fn pod(&self, cluster: &Cluster, node: &Node) -> Result<Option<PodState>> {
         let site = cluster.site()?;
         let program = site.program(node.id);
@@ -37,30 +47,23 @@ fn lacks_address(cluster: &Cluster, node: &Node) -> bool {
     cluster.goal().is_public() && node.is_broker() && node.public_host.is_none()
 }
 
-/// Fails if `what` has taken too long.
-fn wait(what: String, since_ms: u64, timeout_ms: u64) -> Result<Option<String>> {
-    ensure!(now_ms().saturating_sub(since_ms) <= timeout_ms, "{what} after {} s", timeout_ms / 1000);
-    Ok(Some(what))
-}
-
 #[async_trait]
 impl Supervisor for Pods<'_> {
     async fn ensure_running(&self, cluster: &Cluster, nodes: &[&Node]) -> Result<()> {
         let site = cluster.site()?;
         self.clusters.write_admin_file(cluster)?;
-        network::apply_shared(self.clusters, self.kubernetes, cluster).await?;
 
-        for node in nodes {
-            network::follow_public_access(self.clusters, self.kubernetes, cluster, node).await?;
-            if lacks_address(cluster, node) {
-                continue;
-            }
-
-            self.kubernetes.create_if_absent(&claim::new(site, node, cluster.goal())).await?;
-            let program = program::of(self.clusters, &self.kubernetes.config, cluster, node)?;
-            self.kubernetes.run_single(&program, false).await?;
+        // One refused object must not keep the other nodes from being repaired.
+        let mut results = vec![network::apply_shared(self.clusters, self.kubernetes, cluster).await];
+        // A rollback is about to remove the added brokers, so only those that exist keep running.
+        let is_rolling_back = cluster.operation().is_some_and(|operation| operation.error.is_some());
+        for node in nodes.iter().filter(|node| !is_rolling_back || !cluster.added_nodes().contains(node)) {
+            results.push(network::follow_public_access(self.clusters, self.kubernetes, cluster, node).await);
+            results.push(self.apply(&cluster.as_seen_by(node), node).await);
         }
-        self.kubernetes.observe(&site.name).await.map(drop)
+
+        self.kubernetes.observe(&site.name).await?;
+        results.into_iter().collect()
     }
 
     fn status(&self, cluster: &Cluster, node: &Node) -> Result<NodeStatus> {
@@ -70,18 +73,16 @@ impl Supervisor for Pods<'_> {
             let problem = if lacks_address(cluster, node) {
                 format!("waits for the address of Service {}", network::public_name(&program))
             } else {
-                format!("has no pod yet; `kubectl describe statefulset {program}` says why")
+                format!("has no pod; `kubectl events --for statefulset/{program}` says why")
             };
 
-            let start_failure =
-                wait(problem.clone(), node.added_ms, timeout_ms).err().filter(|_| cluster.is_creating());
-            let start_failure = start_failure.as_ref().map(Error::to_string);
-            return Ok(NodeStatus { problem: Some(problem), start_failure, ..NodeStatus::default() });
+            let start_failure = self.kubernetes.is_overdue(&program).then(|| problem.clone());
+            return Ok(NodeStatus { is_current: true, problem: Some(problem), start_failure, ..NodeStatus::default() });
         };
 
         let digits: String = pod.uid.chars().filter(char::is_ascii_hexdigit).take(u64::BITS as usize / 4).collect();
         Ok(NodeStatus {
-            incarnation: u64::from_str_radix(&digits, 16).unwrap_or_default(),
+            incarnation: u64::from_str_radix(&digits, 16).ok(),
             is_current: pod.is_current,
             pid: None,
             http_address: pod.ip.map(|ip| SocketAddr::new(ip, node.http_port).to_string()),
@@ -101,13 +102,21 @@ impl Supervisor for Pods<'_> {
             claim::grow(self.kubernetes, site, node, cluster.goal()).await?
         };
 
-        let since_ms = step.started_ms.unwrap_or_else(now_ms);
-        waits_for.map_or(Ok(None), |what| wait(what, since_ms, self.kubernetes.config.start_timeout_ms()))
+        let Some(what) = waits_for else { return Ok(None) };
+
+        let config = &self.kubernetes.config;
+        let waited_ms = step.started_ms.map_or(0, |started_ms| now_ms().saturating_sub(started_ms));
+        ensure!(waited_ms <= config.start_timeout_ms(), "{what} after {} s", config.start_timeout_seconds);
+        Ok(Some(what))
     }
 
-    async fn restart(&self, cluster: &Cluster, node: &Node, grace: Duration) -> Result<()> {
-        let Some(pod) = self.pod(cluster, node)? else { return Ok(()) };
-        self.kubernetes.delete_pod(&pod, grace).await
+    async fn restart(&self, cluster: &Cluster, node: &Node, grace: Duration) -> Result<bool> {
+        match self.pod(cluster, node)? {
+            // The drain of a machine may be evicting another node.
+            Some(pod) if pod.is_ready => self.kubernetes.evict(&pod, grace).await,
+            Some(pod) => self.kubernetes.delete_pod(&pod, grace).await.map(|()| true),
+            None => Ok(true),
+        }
     }
 
     async fn stop(&self, cluster: &Cluster, node: &Node, grace: Duration) -> Result<bool> {
