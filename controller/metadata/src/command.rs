@@ -15,29 +15,7 @@ use crate::record::{BrokerRegistration, ConfigResource, ControllerRegistration, 
 use crate::replica_logs::LogReport;
 use crate::scram::ScramCredential;
 use crate::tiering::TieringCommand;
-
-/// A topic to create.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NewTopic {
-    pub name: String,
-    /// −1 selects the controller's default, or the number that `assignments` implies.
-    pub partitions: i32,
-    /// −1 selects the controller's default, or the number that `assignments` implies.
-    pub replication_factor: i16,
-    /// Manual assignment: partition index and replicas. If empty, the controller places the replicas.
-    pub assignments: Vec<(i32, Vec<NodeId>)>,
-    /// A key without a value stands for the default.
-    pub configs: Vec<(String, Option<String>)>,
-}
-
-impl NewTopic {
-    /// A topic with automatic placement and default configs.
-    pub fn new(name: impl Into<String>, partitions: i32, replication_factor: i16) -> NewTopic {
-        let assignments = Vec::new();
-        let configs = Vec::new();
-        NewTopic { name: name.into(), partitions, replication_factor, assignments, configs }
-    }
-}
+pub use crate::topic_request::{ConfigOp, ConfigOpKind, NewTopic};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreatedTopic {
@@ -70,22 +48,6 @@ pub struct NewPartitions {
     pub count: i32,
     /// The replicas of each new partition. If `None`, the controller places them.
     pub assignments: Option<Vec<Vec<NodeId>>>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ConfigOpKind {
-    Set,
-    Delete,
-    /// Adds items to a list value; `Subtract` removes them.
-    Append,
-    Subtract,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ConfigOp {
-    pub key: String,
-    pub op: ConfigOpKind,
-    pub value: Option<String>,
 }
 
 /// Config changes of one resource, applied atomically.

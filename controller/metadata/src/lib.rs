@@ -30,6 +30,7 @@ pub mod replica_logs;
 pub mod scram;
 pub mod text;
 pub mod tiering;
+mod topic_request;
 mod tracked_map;
 mod voter_address;
 

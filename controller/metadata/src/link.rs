@@ -11,9 +11,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use crate::acl::Acl;
-use crate::command::{ConfigOp, NewTopic};
 use crate::ids::TopicId;
 use crate::quota::ClientQuota;
+use crate::topic_request::{ConfigOp, NewTopic};
 
 /// A link adds this to the producer id of each copied batch. The controller allocates only lower ids.
 pub const PRODUCER_ID_SHIFT: i64 = 1 << 48;
