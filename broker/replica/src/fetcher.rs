@@ -136,7 +136,6 @@ impl Inner {
     /// Prepares a full request.
     fn reset_session(&mut self) {
         self.full = false;
-        self.forgotten.clear();
         for (key, following) in &mut self.following {
             following.in_session = false;
             if following.paused_until.is_none() {
@@ -281,6 +280,10 @@ impl Fetcher {
             return None;
         }
 
+        // Only a new session starts without the removed partitions.
+        if full {
+            inner.forgotten.clear();
+        }
         if full || inner.full {
             inner.reset_session();
         }

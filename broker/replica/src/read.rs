@@ -319,9 +319,10 @@ impl Partition {
             }
         }
 
-        if let Reader::Replica { log_start, .. } = spec.reader
+        if let Reader::Replica { id, log_start, .. } = spec.reader
             && spec.last_fetched_epoch < 0
             && log_start > data.log_start_offset
+            && !self.may_keep_start(id, log_start)
         {
             // The follower is empty and starts at an earlier leader's log start offset. It must not skip this leader's
             // earlier records.
@@ -401,6 +402,15 @@ impl Partition {
             shared.isr.push(self.key());
         }
         Ok(())
+    }
+
+    /// Whether an earlier leader has deleted this log's records below the `log_start` of an empty follower. An ISR or
+    /// ELR member must then keep its log end offset, or it would reuse offsets as the next leader.
+    fn may_keep_start(&self, follower: NodeId, log_start: i64) -> bool {
+        let state = self.locked_state();
+        let is_eligible = state.isr.contains(&follower) || state.elr.contains(&follower);
+
+        is_eligible && log_start <= self.epoch_start()
     }
 
     /// Checks whether the reader's log is a prefix of this one. `None` if the epochs are not loaded yet.

@@ -12,6 +12,7 @@ pub struct PartitionState {
     pub partition_epoch: i32,
     /// The ISR that the controller has committed.
     pub isr: Nodes,
+    pub elr: Nodes,
     pub replicas: Nodes,
     /// See [`PartitionImage::unclean_epoch`].
     pub unclean_epoch: i32,
@@ -49,6 +50,7 @@ impl PartitionState {
             leader_epoch: image.leader_epoch,
             partition_epoch: image.partition_epoch,
             isr: image.isr.clone(),
+            elr: image.elr.clone(),
             replicas: image.replicas.clone(),
             unclean_epoch: image.unclean_epoch(),
             writer,
@@ -63,6 +65,7 @@ impl PartitionState {
             leader_epoch: -1,
             partition_epoch: -1,
             isr,
+            elr: Nodes::new(),
             replicas,
             unclean_epoch: -1,
             writer: Writer::Clients,

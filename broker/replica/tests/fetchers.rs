@@ -62,3 +62,24 @@ async fn a_stalled_disk_does_not_block_other_partitions() {
     let again = fetcher.request(now_ms + 10_000, false).unwrap().partitions;
     assert_eq!(again.iter().map(|p| (p.index, p.offset)).collect::<Vec<_>>(), [(0, 1), (1, 1)]);
 }
+
+/// A leader responds at once to every request while its session has a partition with an error.
+#[tokio::test]
+async fn a_session_forgets_deleted_partitions_after_its_fetcher_was_idle() {
+    let mut broker = following();
+    let fetcher = broker.manager.fetchers().all()[0].clone();
+    assert_eq!(fetcher.request(1_000, true).unwrap().partitions.len(), PARTITIONS);
+
+    broker.image.apply(&Record::RemoveTopic { id: TOPIC });
+    broker.apply();
+    assert!(fetcher.request(2_000, false).is_none());
+
+    let other = TopicId([2; 16]);
+    let partition = Box::new(PartitionImage::new(&[LEADER, NODE], &[DirId::ZERO; 2]));
+    broker.image.apply(&Record::Topic { name: "u".into(), id: other });
+    broker.image.apply(&Record::Partition { topic: other, index: 0, partition });
+    broker.apply();
+
+    let request = fetcher.request(3_000, false).unwrap();
+    assert_eq!((request.partitions.len(), request.forgotten.len()), (1, PARTITIONS));
+}

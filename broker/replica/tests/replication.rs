@@ -468,6 +468,41 @@ async fn an_empty_follower_adopts_the_leaders_lower_log_start() {
 }
 
 #[tokio::test]
+async fn an_empty_isr_or_elr_member_keeps_its_end_offset_under_a_leader_with_a_lower_log_start() {
+    for (isr, elr) in [(vec![1, 2], vec![]), (vec![2], vec![1])] {
+        let mut c = Cluster::new(2, 2);
+        for value in 0..5 {
+            c.append(1, 1000 + value, -1).unwrap();
+        }
+        c.settle();
+
+        // In a new leader epoch without batches, deleting all records leaves no epoch that broker 2 knows.
+        c.change(PartitionDelta { leader: Some(1), ..PartitionDelta::default() });
+        c.run();
+
+        // Broker 2 leads before it learns of the deletion.
+        assert_eq!(c.p(1).trim(5).await.unwrap(), 5);
+        c.change(PartitionDelta {
+            leader: Some(2),
+            isr: Some(isr.into()),
+            elr: Some(elr.into()),
+            ..PartitionDelta::default()
+        });
+        c.apply_all();
+        for _ in 0..5 {
+            c.commit(1);
+            c.fetch(1, true);
+            assert_eq!((c.p(2).log_start_offset(), c.p(1).log_end_offset()), (0, 5));
+        }
+
+        c.run();
+        assert_eq!(c.append(2, 2000, -1), Some(5));
+        c.run();
+        assert_eq!((c.p(1).log_end_offset(), c.state().isr.len()), (6, 2));
+    }
+}
+
+#[tokio::test]
 async fn the_high_watermark_checkpoint_survives_a_restart() {
     let mut c = Cluster::new(2, 2);
     c.append(1, 1000, -1).unwrap();
