@@ -40,6 +40,21 @@ struct Inner {
     state: Option<Box<LogState>>,
     /// Lowest truncation offset since the last [`PartitionLog::take_truncation`], `i64::MAX` if none.
     truncated_to: i64,
+    last_pass: LastPass,
+}
+
+/// The cleaner's last pass since the log was opened.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct LastPass {
+    pub expiry_offset: i64,
+    pub at_ms: i64,
+}
+
+impl LastPass {
+    /// Whether it may have kept a tombstone below `expiry_offset` that has expired at `horizon_ms`.
+    pub(crate) fn precedes(self, expiry_offset: i64, horizon_ms: i64) -> bool {
+        self.expiry_offset < expiry_offset || self.at_ms < horizon_ms
+    }
 }
 
 impl PartitionLog {
@@ -49,7 +64,7 @@ impl PartitionLog {
             location: ArcSwap::from_pointee(LogLocation::new(dir, plog)),
             config: ArcSwap::new(config),
             remote: RemotePart::default(),
-            inner: Mutex::new(Inner { end, state: None, truncated_to: i64::MAX }),
+            inner: Mutex::new(Inner { end, state: None, truncated_to: i64::MAX, last_pass: LastPass::default() }),
         }
     }
 
@@ -61,6 +76,14 @@ impl PartitionLog {
     pub fn stable_location(&self) -> Arc<LogLocation> {
         let _inner = self.inner.lock();
         self.location.load_full()
+    }
+
+    pub(crate) fn last_pass(&self) -> LastPass {
+        self.inner.lock().last_pass
+    }
+
+    pub(crate) fn set_last_pass(&self, pass: LastPass) {
+        self.inner.lock().last_pass = pass;
     }
 
     pub fn config(&self) -> Arc<TopicConfig> {

@@ -448,11 +448,33 @@ fn a_log_is_cleaned_as_far_as_another_replica_waits_for() {
     }
     assert_eq!(replica.offsets_after_cleaning(0), [0, 1, 2, 3]);
 
-    let bounds = CleaningBounds { high_watermark: 4, expiry_offset: 0, awaited_clean_end: 3 };
+    let bounds = CleaningBounds { high_watermark: 4, expiry_offset: 0, is_expiry_final: false, awaited_clean_end: 3 };
     let plan = replica.log.plan_cleaning(bounds, u64::MAX, 0).unwrap().unwrap();
     replica.log.clean_pass(plan, 1 << 20, 0, &mut |_| true).unwrap();
     assert_eq!(replica.offsets_after_cleaning(0), [2, 3]);
     assert!(replica.log.plan_cleaning(bounds, u64::MAX, 0).unwrap().is_none());
+}
+
+#[test]
+fn tombstones_below_a_final_expiry_offset_expire_and_the_later_ones_cause_no_more_passes() {
+    let dir = tempfile::tempdir().unwrap();
+    let replica = Replica::open(&dir, config());
+    replica.put(0, "a", None);
+    replica.put(0, "b", None);
+    replica.put(0, "c", Some("1"));
+    replica.store.sync().unwrap();
+
+    let bounds = CleaningBounds { high_watermark: 3, expiry_offset: 1, is_expiry_final: true, awaited_clean_end: 0 };
+    let mut passes = 0;
+    for now_ms in (0..20).map(|second| second * 1_000) {
+        if let Some(plan) = replica.log.plan_cleaning(bounds, u64::MAX, now_ms).unwrap() {
+            replica.log.clean_pass(plan, 1 << 20, now_ms, &mut |_| true).unwrap();
+            passes += 1;
+        }
+    }
+
+    let offsets: Vec<i64> = replica.committed().iter().map(|record| record.offset).collect();
+    assert_eq!((offsets, passes), (vec![1, 2], 2));
 }
 
 #[test]

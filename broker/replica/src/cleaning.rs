@@ -24,6 +24,7 @@ impl ReplicaManager {
         // The bucket may still have the values that a tombstone deletes.
         if is_uploading || head.as_ref().is_some_and(|head| head.root.is_some()) {
             let uploaded = head.map_or(0, |head| head.cleaning.expiry_offset.max(head.start));
+            bounds.is_expiry_final = !is_uploading && uploaded <= bounds.expiry_offset;
             bounds.expiry_offset = bounds.expiry_offset.min(uploaded);
         }
         bounds
@@ -44,7 +45,8 @@ impl ReplicaManager {
         };
 
         let high_watermark = partition.high_watermark();
-        CleaningBounds { high_watermark, expiry_offset, awaited_clean_end: logs.awaited_clean_end() }
+        let awaited_clean_end = logs.awaited_clean_end();
+        CleaningBounds { high_watermark, expiry_offset, is_expiry_final: false, awaited_clean_end }
     }
 
     /// The cleaner progress that the metadata lacks. `now_ms` is wall-clock time. Blocks on disk.

@@ -49,6 +49,8 @@ pub struct CleaningBounds {
     pub high_watermark: i64,
     /// Tombstones and markers from this offset on stay, because another replica may still need them.
     pub expiry_offset: i64,
+    /// `expiry_offset` will not advance, so the tombstones below it must not wait for that.
+    pub is_expiry_final: bool,
     /// Another replica waits until this one has cleaned up to this offset, whatever the dirty ratio.
     pub awaited_clean_end: i64,
 }
@@ -56,7 +58,7 @@ pub struct CleaningBounds {
 impl CleaningBounds {
     /// For a log that no other replica depends on.
     pub fn unreplicated(high_watermark: i64) -> CleaningBounds {
-        CleaningBounds { high_watermark, expiry_offset: i64::MAX, awaited_clean_end: 0 }
+        CleaningBounds { high_watermark, expiry_offset: i64::MAX, is_expiry_final: false, awaited_clean_end: 0 }
     }
 }
 
@@ -113,8 +115,10 @@ impl PartitionLog {
             checkpoint.store(&location)?;
         }
 
-        let CleaningBounds { high_watermark, expiry_offset, awaited_clean_end } = replication;
-        let has_expired_tombstones = checkpoint.next_horizon_ms <= now_ms && expiry_offset >= checkpoint.clean_end;
+        let CleaningBounds { high_watermark, expiry_offset, is_expiry_final, awaited_clean_end } = replication;
+        let may_expire = expiry_offset >= checkpoint.clean_end
+            || is_expiry_final && self.last_pass().precedes(expiry_offset, checkpoint.next_horizon_ms);
+        let has_expired_tombstones = checkpoint.next_horizon_ms <= now_ms && may_expire;
         let mut required_end = checkpoint.clean_end;
         if awaited_clean_end > required_end {
             // The other replica's offset may lie in a gap or inside a batch of this log.
