@@ -52,7 +52,7 @@ fn compressed(magic: u8, attributes: u8, codec: Compression, base: i64, records:
     let inner = Vec::from_iter(records.iter().map(|of| OwnedRecord { offset: of.offset - base, ..of.clone() }));
 
     let inner = entries(magic, &inner);
-    wrapper(magic, attributes | codec.id() as u8, records.last().unwrap().offset, &compress(codec, &inner).unwrap())
+    wrapper(magic, attributes | codec.id(), records.last().unwrap().offset, &compress(codec, &inner).unwrap())
 }
 
 /// The records of each batch.

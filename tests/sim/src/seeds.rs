@@ -28,7 +28,7 @@ const MIXED_COUNT: u64 = 40;
 const TIERED_COUNT: u64 = 20;
 
 /// Seeds with a link of `make test`. `make test-full` runs 1,000.
-const LINK_COUNT: u64 = 6;
+const LINK_COUNT: u64 = 15;
 
 /// Fewer seeds need not reach the rare states of a link.
 const RARE_STATES_FROM: u64 = 200;
@@ -65,6 +65,7 @@ const REGRESSION_SEEDS: &[u64] = &[
     3_000_009_411,
     3_000_009_793,
     5_000_000_030,
+    7_000_000_026,
 ];
 
 fn number(name: &str) -> Option<u64> {

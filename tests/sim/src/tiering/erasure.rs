@@ -84,12 +84,16 @@ impl Garbage {
         garbage
     }
 
-    pub fn check_gone(&self, uploads: &Uploads, image: &Image) -> Result<(), Violation> {
+    /// Forgets the objects of an upload or a compaction that has been committed since.
+    pub fn forget_reachable(&mut self, uploads: &Uploads, image: &Image) {
+        let reachable = uploads.reachable(image);
+        self.objects.retain(|name| !reachable.contains(name));
+    }
+
+    pub fn check_gone(&self, uploads: &Uploads) -> Result<(), Violation> {
         let bucket = &uploads.bucket;
         let stored = bucket.stored.objects.lock().clone();
-        // An upload or a compaction may have been committed since.
-        let reachable = uploads.reachable(image);
-        if let Some(name) = self.objects.iter().find(|name| stored.contains_key(*name) && !reachable.contains(name)) {
+        if let Some(name) = self.objects.iter().find(|name| stored.contains_key(*name)) {
             return Err(Violation::new(SWEPT, format!("{name} remains")));
         }
 

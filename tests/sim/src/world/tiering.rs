@@ -38,6 +38,9 @@ pub fn topic_settings(plan: TieringPlan, mode: TieringMode) -> Vec<(&'static str
     ]
 }
 
+/// Shorter than the time for which a committed object stays reachable.
+const REACHABLE_INTERVAL_US: usize = 50_000;
+
 impl World {
     pub fn run_tiering(&mut self, id: NodeId) -> Result<(), Violation> {
         let pause_us = self.rng.random_range(INTERVAL_US / 2..INTERVAL_US * 3 / 2);
@@ -163,8 +166,13 @@ impl World {
     /// Lets the erasure deadline pass in a recovered cluster.
     pub fn check_erasure(&mut self) -> Result<(), Violation> {
         let (Some(uploads), Some(plan)) = (&self.uploads, self.plan.tiering) else { return Ok(()) };
-        let garbage = Garbage::now(uploads, self.controller.image(), &self.check);
-        self.run_until(self.now + plan.settings.erasure_deadline_ms.unsigned_abs() * 1000)?;
-        garbage.check_gone(self.uploads.as_ref().unwrap(), self.controller.image())
+        let mut garbage = Garbage::now(uploads, self.controller.image(), &self.check);
+
+        let deadline = self.now + plan.settings.erasure_deadline_ms.unsigned_abs() * 1000;
+        for until in (self.now..deadline).step_by(REACHABLE_INTERVAL_US).chain([deadline]) {
+            self.run_until(until)?;
+            garbage.forget_reachable(self.uploads.as_ref().unwrap(), self.controller.image());
+        }
+        garbage.check_gone(self.uploads.as_ref().unwrap())
     }
 }
