@@ -65,7 +65,8 @@ impl FetchMode {
                 partition.truncate_fully_and_start_at(log_start, leader_epoch)?;
             }
             (FetchMode::Append, ErrorCode::OffsetOutOfRange, _)
-                if partition.lacks_history(partition.log_start_offset(), log_start) =>
+                if log_start == partition.log_end_offset()
+                    || partition.lacks_history(partition.log_start_offset(), log_start) =>
             {
                 *self = FetchMode::Probe;
             }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use millrace_log::{CompletedTxn, EpochEnd, PartitionLog};
 use millrace_metadata::NodeId;
+use millrace_metadata::features::{LINKS, MILLRACE_VERSION};
 use millrace_metadata::tiering::RemoteHead;
 use millrace_records::BatchView;
 use millrace_store::{ReadChunk, ReadSpec, TailRead};
@@ -407,10 +408,7 @@ impl Partition {
     /// Whether an earlier leader has deleted this log's records below the `log_start` of an empty follower. An ISR or
     /// ELR member must then keep its log end offset, or it would reuse offsets as the next leader.
     fn may_keep_start(&self, follower: NodeId, log_start: i64) -> bool {
-        let state = self.locked_state();
-        let is_eligible = state.isr.contains(&follower) || state.elr.contains(&follower);
-
-        is_eligible && log_start <= self.epoch_start()
+        self.is_in_isr_or_elr(follower) && log_start <= self.epoch_start()
     }
 
     /// Checks whether the reader's log is a prefix of this one. `None` if the epochs are not loaded yet.
@@ -423,8 +421,40 @@ impl Partition {
             let end = self.log_end_offset();
             return Err(ReadError::OutOfRange { offset: spec.offset, log_start, end });
         }
-        let diverges = found.epoch < spec.last_fetched_epoch || found.end < spec.offset;
-        Ok(Some(if diverges { Divergence::At(found) } else { Divergence::None }))
+        if found.epoch < spec.last_fetched_epoch || found.end < spec.offset {
+            return Ok(Some(Divergence::At(found)));
+        }
+
+        // The error makes it discard its log, and with it the producer state of batches that were never committed.
+        if self.may_diverge_below_start(spec, found) {
+            return Err(ReadError::OutOfRange {
+                offset: spec.offset,
+                log_start: found.end,
+                end: self.log_end_offset(),
+            });
+        }
+        Ok(Some(Divergence::None))
+    }
+
+    /// Whether a follower's log ends at the log start offset, in an epoch whose real end this log has deleted. `found`
+    /// is the end that this log reports for that epoch.
+    fn may_diverge_below_start(&self, spec: &FetchSpec<'_>, found: EpochEnd) -> bool {
+        let Reader::Replica { id, log_start, .. } = spec.reader else { return false };
+        if found.end != spec.offset || found.end != self.log_start_offset() || found.epoch == self.led_epoch() {
+            return false;
+        }
+
+        // A follower adopts a log start offset only after this check, unless the bucket sets it.
+        let is_unchecked = log_start < spec.offset || self.log().remote_head().is_some();
+        // The followers of earlier releases would retry for ever.
+        let can_discard = self.shared().image().level(MILLRACE_VERSION) >= LINKS;
+
+        is_unchecked && can_discard && !self.is_in_isr_or_elr(id)
+    }
+
+    fn is_in_isr_or_elr(&self, follower: NodeId) -> bool {
+        let state = self.locked_state();
+        state.isr.contains(&follower) || state.elr.contains(&follower)
     }
 
     /// The current epoch on a leader, −1 on a follower. Until it has a batch, it starts at the log end offset.

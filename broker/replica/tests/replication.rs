@@ -5,8 +5,13 @@ use std::time::Duration;
 
 use crate::cluster::*;
 use futures::FutureExt;
+use millrace_log::Origin;
+use millrace_metadata::Record;
+use millrace_metadata::features::{LINKS, MILLRACE_VERSION};
 use millrace_metadata::record::PartitionDelta;
-use millrace_replica::{ChangeFeed, CommitError, FetchData, FetchSpec, Partition, ReadError, Reader, Subscriber};
+use millrace_replica::{
+    AppendCx, ChangeFeed, CommitError, FetchData, FetchSpec, Partition, ReadError, Reader, Subscriber,
+};
 use millrace_store::LogStore;
 
 fn consumer(reader: Reader<'_>, offset: i64) -> FetchSpec<'_> {
@@ -500,6 +505,34 @@ async fn an_empty_isr_or_elr_member_keeps_its_end_offset_under_a_leader_with_a_l
         c.run();
         assert_eq!((c.p(1).log_end_offset(), c.state().isr.len()), (6, 2));
     }
+}
+
+#[tokio::test]
+async fn a_follower_that_ends_at_the_leaders_log_start_forgets_the_producers_of_its_uncommitted_batches() {
+    let mut c = Cluster::new(2, 1);
+    c.apply_record(&Record::FeatureLevel { name: MILLRACE_VERSION.into(), level: LINKS });
+    c.append(1, 1000, -1).unwrap();
+    c.settle();
+
+    let cx =
+        AppendCx { acks: -1, origin: Origin::Client, api_version: 9, now_ms: 0, after_gap: false, leader_epoch: None };
+    c.p(1).append_as_leader(produced(1, 1001, (7, 0, 0)), cx).unwrap();
+    c.commit(1);
+    c.kill(1);
+
+    // Broker 2 commits another record at that offset, and deletes it in a later leader epoch.
+    c.apply(2);
+    assert_eq!(c.append(2, 2000, -1), Some(1));
+    c.run();
+    c.change(PartitionDelta { leader: Some(2), ..PartitionDelta::default() });
+    c.run();
+    assert_eq!(c.p(2).trim(2).await.unwrap(), 2);
+
+    c.settle();
+    c.elect(&[2]);
+    c.run();
+    c.p(1).append_as_leader(produced(1, 1001, (7, 0, 0)), cx).unwrap();
+    assert_eq!(c.p(1).log_end_offset(), 3, "the retry was acknowledged as a duplicate");
 }
 
 #[tokio::test]
