@@ -40,21 +40,6 @@ struct Inner {
     state: Option<Box<LogState>>,
     /// Lowest truncation offset since the last [`PartitionLog::take_truncation`], `i64::MAX` if none.
     truncated_to: i64,
-    last_pass: LastPass,
-}
-
-/// The cleaner's last pass since the log was opened.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct LastPass {
-    pub expiry_offset: i64,
-    pub at_ms: i64,
-}
-
-impl LastPass {
-    /// Whether it may have kept a tombstone below `expiry_offset` that has expired at `horizon_ms`.
-    pub(crate) fn precedes(self, expiry_offset: i64, horizon_ms: i64) -> bool {
-        self.expiry_offset < expiry_offset || self.at_ms < horizon_ms
-    }
 }
 
 impl PartitionLog {
@@ -64,7 +49,7 @@ impl PartitionLog {
             location: ArcSwap::from_pointee(LogLocation::new(dir, plog)),
             config: ArcSwap::new(config),
             remote: RemotePart::default(),
-            inner: Mutex::new(Inner { end, state: None, truncated_to: i64::MAX, last_pass: LastPass::default() }),
+            inner: Mutex::new(Inner { end, state: None, truncated_to: i64::MAX }),
         }
     }
 
@@ -76,14 +61,6 @@ impl PartitionLog {
     pub fn stable_location(&self) -> Arc<LogLocation> {
         let _inner = self.inner.lock();
         self.location.load_full()
-    }
-
-    pub(crate) fn last_pass(&self) -> LastPass {
-        self.inner.lock().last_pass
-    }
-
-    pub(crate) fn set_last_pass(&self, pass: LastPass) {
-        self.inner.lock().last_pass = pass;
     }
 
     pub fn config(&self) -> Arc<TopicConfig> {
@@ -532,7 +509,7 @@ impl PartitionLog {
         inner.truncated_to = inner.truncated_to.min(plog.bounds().log_start);
         inner.state = Some(Box::new(state));
         let truncations = AtomicU64::new(location.truncations() + 1);
-        self.location.store(Arc::new(LogLocation { dir: location.dir.clone(), plog, truncations }));
+        self.location.store(Arc::new(LogLocation { truncations, ..LogLocation::new(location.dir.clone(), plog) }));
         Ok(())
     }
 

@@ -453,8 +453,10 @@ impl Partition {
     }
 
     fn is_in_isr_or_elr(&self, follower: NodeId) -> bool {
-        let state = self.locked_state();
-        state.isr.contains(&follower) || state.elr.contains(&follower)
+        let image = self.shared().image();
+        let known = image.partition_by_id(self.key());
+
+        known.is_some_and(|known| known.isr.contains(&follower) || known.elr.contains(&follower))
     }
 
     /// The current epoch on a leader, −1 on a follower. Until it has a batch, it starts at the log end offset.

@@ -12,7 +12,6 @@ pub struct PartitionState {
     pub partition_epoch: i32,
     /// The ISR that the controller has committed.
     pub isr: Nodes,
-    pub elr: Nodes,
     pub replicas: Nodes,
     /// See [`PartitionImage::unclean_epoch`].
     pub unclean_epoch: i32,
@@ -50,7 +49,6 @@ impl PartitionState {
             leader_epoch: image.leader_epoch,
             partition_epoch: image.partition_epoch,
             isr: image.isr.clone(),
-            elr: image.elr.clone(),
             replicas: image.replicas.clone(),
             unclean_epoch: image.unclean_epoch(),
             writer,
@@ -65,7 +63,6 @@ impl PartitionState {
             leader_epoch: -1,
             partition_epoch: -1,
             isr,
-            elr: Nodes::new(),
             replicas,
             unclean_epoch: -1,
             writer: Writer::Clients,

@@ -19,7 +19,8 @@ use millrace_store::{Batch, BatchMeta, KvBatch, ReadSpec, StoreError};
 pub use plan::{CleaningBounds, CleaningPlan};
 pub use remote::RemotePass;
 
-use crate::partition_log::{LastPass, LogLocation, PartitionLog, stored_batch};
+use crate::location::LastPass;
+use crate::partition_log::{LogLocation, PartitionLog, stored_batch};
 use crate::rows;
 use aborted::Aborted;
 use filter::{BatchFilter, LastWrite, Progress, unpack};
@@ -143,7 +144,7 @@ impl PartitionLog {
         let clean_end = filter.until;
         let next_horizon_ms = filter.progress.next_horizon_ms;
         Checkpoint { clean_end, next_horizon_ms, ..plan.checkpoint }.store(&pass.location)?;
-        self.set_last_pass(LastPass { expiry_offset: plan.expiry_offset, at_ms: now_ms });
+        *pass.location.last_pass.lock() = LastPass { expiry_offset: plan.expiry_offset, at_ms: now_ms };
         Ok(Cleaned { is_partial: clean_end < plan.until, ..cleaned })
     }
 }

@@ -117,7 +117,7 @@ impl PartitionLog {
 
         let CleaningBounds { high_watermark, expiry_offset, is_expiry_final, awaited_clean_end } = replication;
         let may_expire = expiry_offset >= checkpoint.clean_end
-            || is_expiry_final && self.last_pass().precedes(expiry_offset, checkpoint.next_horizon_ms);
+            || is_expiry_final && location.last_pass.lock().precedes(expiry_offset, checkpoint.next_horizon_ms);
         let has_expired_tombstones = checkpoint.next_horizon_ms <= now_ms && may_expire;
         let mut required_end = checkpoint.clean_end;
         if awaited_clean_end > required_end {
