@@ -265,9 +265,12 @@ mod tests {
     use super::*;
     use crate::table::{ROWS, Rule};
 
+    /// They change nothing, and need the permission because they connect to another cluster.
+    const READ_ONLY: [&str; 2] = ["CheckLink", "ReadLink"];
+
     #[test]
     fn every_api_that_needs_an_administrative_permission_is_listed() {
-        for row in ROWS {
+        for row in ROWS.iter().filter(|row| !READ_ONLY.contains(&row.name)) {
             let (Rule::Cluster(operation) | Rule::Each(&[(operation, _), ..])) = row.acls else { continue };
             if matches!(operation, Operation::Create | Operation::Delete | Operation::Alter | Operation::AlterConfigs) {
                 assert!(REQUESTS.contains(&&*format!("{}Request", row.name)), "{}", row.name);
