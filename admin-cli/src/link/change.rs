@@ -1,24 +1,47 @@
 //! `millrace link create`, `alter`, `pause`, `resume` and `delete`.
 
 use clap::Args;
-use millrace_wire::extensions::{AlterLinksRequest, LinkProperty, link_action};
+use millrace_client::Client;
+use millrace_wire::extensions::{AlterLinksRequest, CheckLinkRequest, LinkProperty, link_action};
 use serde::Serialize;
 
 use super::options::{LINKED, SettingOptions, SourceOptions};
-use super::requests::{alter, describe, describe_refreshed};
+use super::requests::{alter, check_source, describe, describe_refreshed, report};
 use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::Error;
 use crate::output::Summary;
-use crate::terminal::Confirmation;
+use crate::terminal::{Destructive, DryRun};
 use crate::text::some;
 
 #[derive(Debug, Serialize)]
 pub struct Changed {
     name: String,
+    dry_run: bool,
 }
 
 fn changed(name: String, what: &str) -> Summary<Changed> {
-    Summary { line: format!("link {name} {what}"), value: Changed { name: name.clone() }, name }
+    Summary { line: format!("link {name} {what}"), value: Changed { name: name.clone(), dry_run: false }, name }
+}
+
+fn would_be(name: String, what: &str) -> Summary<Changed> {
+    let value = Changed { name: name.clone(), dry_run: true };
+    Summary { line: format!("link {name} would be {what}"), value, name }
+}
+
+/// Sends `request`. A dry run only checks that the link exists. `done` is the past participle of the change.
+async fn apply(
+    client: &Client,
+    request: AlterLinksRequest,
+    only: DryRun,
+    done: &str,
+) -> Result<Summary<Changed>, Error> {
+    if only.dry_run {
+        describe(client, &request.name).await?;
+        return Ok(would_be(request.name, done));
+    }
+
+    alter(client, &request).await?;
+    Ok(changed(request.name, done))
 }
 
 fn request(action: i8, name: &str) -> AlterLinksRequest {
@@ -34,6 +57,8 @@ pub struct Create {
     source: SourceOptions,
     #[command(flatten)]
     settings: SettingOptions,
+    #[command(flatten)]
+    only: DryRun,
 }
 
 impl Subcommand for Create {
@@ -47,6 +72,16 @@ impl Subcommand for Create {
         let connection = self.source.to_wire()?;
         let settings = self.settings.to_wire();
         let client = cx.cluster().await?.clone();
+        if self.only.dry_run {
+            if !report(&client, Some(&self.name)).await?.links.is_empty() {
+                let remedy = "Choose another name, or run `millrace link alter`.";
+                return Err(Error::failed(format!("link {} already exists", self.name), remedy));
+            }
+
+            let source = check_source(&client, &CheckLinkRequest { connection, settings }).await?;
+            return Ok(would_be(self.name, &format!("created, and copy {} topic(s)", source.topics)));
+        }
+
         alter(&client, &AlterLinksRequest { connection, settings, ..request(link_action::CREATE, &self.name) }).await?;
 
         let next = format!("`millrace link status {}` shows the progress", self.name);
@@ -75,6 +110,8 @@ pub struct Alter {
     /// A setting to return to its default; repeatable
     #[arg(long, value_name = "KEY")]
     unset: Vec<String>,
+    #[command(flatten)]
+    only: DryRun,
 }
 
 impl Subcommand for Alter {
@@ -91,8 +128,7 @@ impl Subcommand for Alter {
         }
 
         let request = AlterLinksRequest { connection, settings, ..request(link_action::ALTER, &self.name) };
-        alter(cx.cluster().await?, &request).await?;
-        Ok(changed(self.name, "changed"))
+        apply(cx.cluster().await?, request, self.only, "changed").await
     }
 }
 
@@ -101,6 +137,8 @@ impl Subcommand for Alter {
 pub struct Pause {
     /// Name of the link
     name: String,
+    #[command(flatten)]
+    only: DryRun,
 }
 
 impl Subcommand for Pause {
@@ -108,8 +146,7 @@ impl Subcommand for Pause {
     const EXAMPLES: &'static [Example] = &[example("millrace link pause old").given(LINKED).on(Stage::Link)];
 
     async fn run(self, cx: &mut Cx) -> Result<Summary<Changed>, Error> {
-        alter(cx.cluster().await?, &request(link_action::PAUSE, &self.name)).await?;
-        Ok(changed(self.name, "is paused"))
+        apply(cx.cluster().await?, request(link_action::PAUSE, &self.name), self.only, "paused").await
     }
 }
 
@@ -118,6 +155,8 @@ impl Subcommand for Pause {
 pub struct Resume {
     /// Name of the link
     name: String,
+    #[command(flatten)]
+    only: DryRun,
 }
 
 impl Subcommand for Resume {
@@ -125,8 +164,7 @@ impl Subcommand for Resume {
     const EXAMPLES: &'static [Example] = &[example("millrace link resume old").given(LINKED).on(Stage::Link)];
 
     async fn run(self, cx: &mut Cx) -> Result<Summary<Changed>, Error> {
-        alter(cx.cluster().await?, &request(link_action::RESUME, &self.name)).await?;
-        Ok(changed(self.name, "is resumed"))
+        apply(cx.cluster().await?, request(link_action::RESUME, &self.name), self.only, "resumed").await
     }
 }
 
@@ -139,7 +177,7 @@ pub struct Delete {
     #[arg(long)]
     delete_copies: bool,
     #[command(flatten)]
-    confirmation: Confirmation,
+    safety: Destructive,
 }
 
 impl Subcommand for Delete {
@@ -149,19 +187,25 @@ impl Subcommand for Delete {
 
     async fn run(self, cx: &mut Cx) -> Result<Summary<Changed>, Error> {
         let client = cx.cluster().await?;
-        if self.delete_copies {
+        let mut done = "deleted".to_owned();
+
+        if self.delete_copies || self.safety.dry_run() {
             let link = describe(client, &self.name).await?;
             let copies: Vec<String> =
                 link.topics.into_iter().filter(|it| !it.is_promoted()).map(|it| it.name).collect();
             if !copies.is_empty() {
-                let count = copies.len();
-                self.confirmation
-                    .ask(&format!("This deletes {count} copied topic(s) on this cluster: {}.", some(copies)))?;
+                let copies = format!("{} copied topic(s) on this cluster: {}", copies.len(), some(copies));
+                if !self.delete_copies {
+                    let remedy = "Promote them first, or add --delete-copies.";
+                    return Err(Error::failed(format!("link {} has {copies}", self.name), remedy));
+                }
+
+                self.safety.confirm(&format!("This deletes {copies}."))?;
+                done = format!("deleted with {copies}");
             }
         }
 
-        alter(client, &AlterLinksRequest { is_forced: self.delete_copies, ..request(link_action::DELETE, &self.name) })
-            .await?;
-        Ok(changed(self.name, "deleted"))
+        let request = AlterLinksRequest { is_forced: self.delete_copies, ..request(link_action::DELETE, &self.name) };
+        apply(client, request, self.safety.only, &done).await
     }
 }

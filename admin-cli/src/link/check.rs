@@ -6,10 +6,10 @@ use millrace_wire::extensions::CheckLinkRequest;
 use serde::Serialize;
 
 use super::options::{SettingOptions, SourceOptions};
-use super::requests::{explain, patient_broker};
+use super::requests::check_source;
 use crate::admin::findings::show;
 use crate::command::{Cx, Example, Stage, Subcommand, example};
-use crate::error::{Error, check};
+use crate::error::Error;
 use crate::output::{Cell, Page, Render};
 use crate::text::duration;
 
@@ -70,8 +70,7 @@ impl Subcommand for Check {
 
     async fn run(self, cx: &mut Cx) -> Result<Checked, Error> {
         let request = CheckLinkRequest { connection: self.source.to_wire()?, settings: self.settings.to_wire() };
-        let response = patient_broker(cx.cluster().await?).await?.send(&request).await.map_err(explain)?;
-        check("link check", response.error_code, response.error_message.as_deref())?;
+        let response = check_source(cx.cluster().await?, &request).await?;
 
         let findings: Vec<Finding> = response.findings.iter().map(Finding::from).collect();
         let ready = findings.iter().all(|finding| finding.severity != Severity::Problem);

@@ -16,7 +16,7 @@ use super::requests::{POLL_INTERVAL, alter, describe, describe_refreshed};
 use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Columns, Page, Progress, Render, Row, listed};
-use crate::terminal::Confirmation;
+use crate::terminal::Destructive;
 use crate::text::{some, visible};
 
 /// The source's end offsets must stay the same for this long.
@@ -41,13 +41,14 @@ pub struct Promote {
     #[arg(long, value_name = "SECONDS", default_value_t = 180)]
     max_wait: u64,
     #[command(flatten)]
-    confirmation: Confirmation,
+    safety: Destructive,
 }
 
 #[derive(Debug, Serialize)]
 pub struct Promoted {
     link: String,
     forced: bool,
+    dry_run: bool,
     topics: Vec<PromotedTopic>,
     aborted_transactions: Vec<Aborted>,
 }
@@ -85,6 +86,12 @@ impl Row for Aborted {
 impl Render for Promoted {
     fn page(&self, page: &mut Page) {
         let count = self.topics.len();
+        if self.dry_run {
+            page.line(format!("{count} topic(s) of link {} would be promoted", self.link));
+            page.section(&self.topics);
+            return;
+        }
+
         page.line(format!("{count} topic(s) of link {} promoted; restart the applications on this cluster", self.link));
 
         if self.forced {
@@ -117,7 +124,10 @@ impl Subcommand for Promote {
         let remaining = self.remaining(&link);
         if !remaining.is_empty() {
             self.check_possible(&link, &remaining)?;
-            self.confirmation.ask(&self.question(&link, &remaining))?;
+            self.safety.confirm(&self.question(&link, &remaining))?;
+        }
+        if self.safety.dry_run() {
+            return Ok(self.result(&link));
         }
 
         let name = &self.name;
@@ -268,14 +278,14 @@ impl Promote {
         let mut promoted = Promoted {
             link: link.name.clone(),
             forced: self.force,
+            dry_run: self.safety.dry_run(),
             topics: Vec::new(),
             aborted_transactions: Vec::new(),
         };
 
         for topic in self.filter.select(link) {
-            promoted
-                .topics
-                .push(PromotedTopic { name: topic.name.clone(), lag: if self.force { topic.lag } else { Some(0) } });
+            let lag = if self.force || promoted.dry_run { topic.lag } else { Some(0) };
+            promoted.topics.push(PromotedTopic { name: topic.name.clone(), lag });
             for partition in &topic.partitions {
                 promoted.aborted_transactions.extend(partition.aborted_transactions.iter().map(|txn| Aborted {
                     topic: topic.name.clone(),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use millrace_admin::deadline::Deadline;
 use millrace_admin::links::{Link, LinkReport};
 use millrace_client::{BrokerClient, Client};
-use millrace_wire::extensions::{AlterLinksRequest, link_state};
+use millrace_wire::extensions::{AlterLinksRequest, CheckLinkRequest, CheckLinkResponse, link_state};
 
 use crate::error::{Error, check};
 
@@ -44,6 +44,12 @@ pub async fn alter(client: &Client, request: &AlterLinksRequest) -> Result<(), E
         response => response?,
     };
     check(&format!("link {}", request.name), response.error_code, response.error_message.as_deref())
+}
+
+pub async fn check_source(client: &Client, request: &CheckLinkRequest) -> Result<CheckLinkResponse, Error> {
+    let response = patient_broker(client).await?.send(request).await.map_err(explain)?;
+    check("link check", response.error_code, response.error_message.as_deref())?;
+    Ok(response)
 }
 
 /// One link, or all.

@@ -65,9 +65,24 @@ fn a_link_pauses_throttles_and_reports_its_lag() -> Result<()> {
     assert_eq!(checked["bytes"], 100 * batch.len());
     assert_eq!(checked["estimate_ms"].as_u64().map(|ms| ms / 1000), Some(batch.len() as u64 / 10));
 
+    let create = format!("link create old --source {} --dry-run", pair.source.bootstrap());
+    assert!(run(&pair.target, &create)?.contains("would be created, and copy 1 topic(s)"));
+    assert!(fails(&pair.target, "link pause old --dry-run", 1)?.contains("does not exist"));
+
     // One batch uses up 100 s of this rate.
     let link = pair.link(&["--throttle", "1KB"])?;
     until("the first batch", || Ok(link.status()?["lag"] == 9900))?;
+    assert!(fails(&pair.target, &create, 1)?.contains("already exists"));
+    assert!(fails(&pair.target, "link delete old --dry-run", 1)?.contains("--delete-copies"));
+    let before = link.status()?;
+    for change in
+        ["alter old --throttle 0", "pause old", "resume old", "promote old --force", "delete old --delete-copies"]
+    {
+        assert_eq!(json(&pair.target, &format!("link {change} --dry-run"))?["dry_run"], true);
+        let after = link.status()?;
+        assert_eq!((&after["state"], &after["lag"]), (&before["state"], &before["lag"]), "{change}");
+    }
+
     assert!(metrics(http)?.contains("millrace_link_lag_offsets{link=\"old\",topic=\"orders\"} 9900"));
     let (status, page) = console_get(http, "links")?;
     assert!(status == 200 && page.contains("9,900") && page.contains("orders"), "{page}");
