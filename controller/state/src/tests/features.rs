@@ -125,7 +125,9 @@ fn registration_stands_in_for_an_unreachable_controller() {
     cluster.quorum = vec![member(2, None)];
     assert!(error_message(raise(&mut cluster, LINKS + 1)).contains("Controller 2 did not report"));
     register(&mut cluster, controller(2, TABLE));
-    assert!(error_message(raise(&mut cluster, LINKS + 1)).contains("Controller 2 supports levels 0 to 16."));
+    assert!(
+        error_message(raise(&mut cluster, LINKS + 1)).contains(&format!("Controller 2 supports levels 0 to {LINKS}."))
+    );
     register(&mut cluster, controller(2, NEXT));
     // With a different directory id it is a different node.
     cluster.quorum[0].dir = DirId([9; 16]);
@@ -133,7 +135,9 @@ fn registration_stands_in_for_an_unreachable_controller() {
     cluster.quorum[0].dir = DirId([2; 16]);
     // A current report overrides the registration.
     cluster.quorum[0].reported = Some(ranges(TABLE));
-    assert!(error_message(raise(&mut cluster, LINKS + 1)).contains("Controller 2 supports levels 0 to 16."));
+    assert!(
+        error_message(raise(&mut cluster, LINKS + 1)).contains(&format!("Controller 2 supports levels 0 to {LINKS}."))
+    );
     cluster.quorum[0].reported = None;
     assert_eq!(raise(&mut cluster, LINKS + 1), Ok(()));
 }
