@@ -2,9 +2,10 @@
 //! `MILLRACE_UPDATE_README` set, levels and meanings are written instead of compared.
 
 use std::collections::BTreeMap;
+use std::process::Command;
 
 use millrace_tests::certs::Authority;
-use millrace_tests::harness::{Broker, Peer, Spec, free_port, http_get, metrics, proc, repo_root};
+use millrace_tests::harness::{Broker, Peer, Spec, free_port, http_get, metrics, proc, program, repo_root};
 use millrace_tests::raw::aws::AwsPort;
 use millrace_tests::raw::kinesis::Kinesis;
 use millrace_tests::raw::{Conn, FetchPart};
@@ -57,6 +58,23 @@ fn busy() -> (Broker, u16) {
     (broker, http)
 }
 
+/// Starts a second broker, whose topic `target` copies.
+fn linked_source(target: &Broker, http: u16) -> Broker {
+    let source = Broker::start(&Spec::new(Peer::Millrace).unwrap()).unwrap();
+    let mut conn = Conn::open(source.port()).unwrap();
+    conn.create_and_wait("copied", 1, &[]).unwrap();
+    produce(&mut conn, "copied", 0, 10, 0);
+
+    let address = |broker: &Broker| format!("127.0.0.1:{}", broker.port());
+    let arguments = ["-b", &address(target), "link", "create", "old", "--source", &address(&source)];
+    let output = Command::new(program("millrace")).args(arguments).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+
+    let has_all = |page: String| ["link_lag_offsets", "link_fetch_age"].iter().all(|part| page.contains(part));
+    proc::wait_for("the link's series", TIMEOUT, || Ok(has_all(metrics(http)?).then_some(()))).unwrap();
+    source
+}
+
 /// The name and help text of each series in a scrape.
 fn scraped(page: &str) -> BTreeMap<String, String> {
     let heads = page.lines().filter_map(|line| line.strip_prefix("# HELP ")?.split_once(' '));
@@ -65,6 +83,7 @@ fn scraped(page: &str) -> BTreeMap<String, String> {
 
 fn found() -> Listed {
     let (broker, http) = busy();
+    let source = linked_source(&broker, http);
     let mut found = Listed::new();
     for level in LEVELS {
         let before = found.len();
@@ -76,6 +95,7 @@ fn found() -> Listed {
         }
     }
     broker.stop().unwrap();
+    source.stop().unwrap();
     found.extend(aws_services());
     found
 }
