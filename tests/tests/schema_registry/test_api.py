@@ -59,6 +59,14 @@ def test_deletion_is_soft_first():
     assert register("gone", record("Other")) == second + 1
 
 
+def test_a_lookup_by_id_shows_the_deletion_before_it():
+    for number in range(100):
+        schema_id = register("brief", record(f"Brief{number}"))
+        ok("DELETE", "/subjects/brief")
+        ok("DELETE", "/subjects/brief?permanent=true")
+        assert code("GET", f"/schemas/ids/{schema_id}") == 40403
+
+
 def test_references_in_each_format():
     formats = {
         "AVRO": ("n.Part", record("n.Part", field("a")), record("Whole", field("part", "n.Part"))),

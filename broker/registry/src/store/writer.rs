@@ -18,6 +18,8 @@ use crate::state::Record;
 
 /// Clients time out after 30 s or more.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(25);
+/// How long a committed change waits for this broker's copy, which stands still only while the topic has no leader.
+const APPLY_WAIT: Duration = Duration::from_secs(2);
 /// The longest pause before another attempt. A new record ends it.
 const RETRY_WAIT: Duration = Duration::from_millis(100);
 /// The broker nearest to the leader would win every race, so it pauses after this many writes in a row.
@@ -62,7 +64,10 @@ impl Writer {
         let written = timeout_at(deadline, self.write_in_turn(first, decide, &mut attempts)).await;
 
         let error = match written {
-            Ok(Ok(response)) => return Ok(response),
+            Ok(Ok(decision)) => {
+                self.wait_until_applied(&decision).await;
+                return Ok(decision.response.clone());
+            }
             Ok(Err(error)) => error,
             Err(_) => {
                 ClusterError::Retriable(attempts.last_failure.unwrap_or("other changes came first".to_owned())).into()
@@ -74,12 +79,21 @@ impl Writer {
         Err(RegistryError::new(Code::TIMEOUT, format!("The change may have been applied. {error}")))
     }
 
+    /// Lookups by id use this broker's copy as it is, and must show what this broker has acknowledged.
+    async fn wait_until_applied(&self, decision: &Decision) {
+        let before = &decision.snapshot;
+        if !decision.records.is_empty() {
+            let is_applied = |now: &Snapshot| now.end > before.end || now.leadership != before.leadership;
+            self.follower.wait_for(APPLY_WAIT, is_applied).await;
+        }
+    }
+
     async fn write_in_turn<'a>(
         &self,
         first: Decision,
         decide: impl Fn(Arc<Snapshot>) -> BoxFuture<'a, Result<Decision>>,
         attempts: &mut Attempts,
-    ) -> Result<Vec<u8>> {
+    ) -> Result<Arc<Decision>> {
         let mut streak = self.turn.lock().await;
         streak.pause_if_long().await;
         let mut decision = Arc::new(first);
@@ -87,20 +101,20 @@ impl Writer {
         loop {
             let snapshot = self.follower.current().await?;
             if let Some(committed) = self.find_committed(&snapshot, attempts).await? {
-                return Ok(committed.response.clone());
+                return Ok(committed);
             }
             if !Arc::ptr_eq(&snapshot, &decision.snapshot) {
                 decision = Arc::new(decide(snapshot.clone()).await?);
             }
             if decision.records.is_empty() {
-                return Ok(decision.response.clone());
+                return Ok(decision);
             }
 
             let started = Instant::now();
             match self.append(&decision, attempts).await {
                 Ok(true) => {
                     streak.last = Some((started.elapsed(), Instant::now()));
-                    return Ok(decision.response.clone());
+                    return Ok(decision);
                 }
                 Ok(false) | Err(ClusterError::Conflict) => {}
                 Err(ClusterError::Retriable(why) | ClusterError::Indeterminate(why)) => {
