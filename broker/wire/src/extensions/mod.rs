@@ -57,6 +57,10 @@ mod tests {
             DescribeLagRequest::KEY,
             DescribeTieringRequest::KEY,
             TieringCutRequest::KEY,
+            DescribeLinksRequest::KEY,
+            AlterLinksRequest::KEY,
+            CheckLinkRequest::KEY,
+            ReadLinkRequest::KEY,
         ];
         assert!(APIS.iter().map(|api| api.schema.api_key).eq(keys));
     }
