@@ -213,13 +213,19 @@ impl Checker {
                     format!("{} were durable, {end} are left", shadow.durable),
                 );
             }
+            // A crash can undo a deletion. After a loss, the history does not know the records that then return.
+            let known_from = if history.loss_allowed { shadow.log_start } else { 0 };
             let kept = std::mem::take(&mut shadow.recs);
             *shadow = Shadow { boot: node.boot, location, leader_epoch: -1, ..Shadow::default() };
             read_new_records(partition, shadow, end, history).or_else(|text| at("logs can be read", text))?;
-            let start = bounds.log_start as usize;
+            let start = known_from.max(bounds.log_start as usize);
             let has_unknown_gaps = history.loss_allowed && is_compacted(partition.topic());
-            if !has_unknown_gaps && shadow.recs.iter().zip(&kept).skip(start).any(|(now, then)| now != then) {
-                return at("durable records survive a restart", "records differ after the start".to_owned());
+            let changed = shadow.recs.iter().zip(&kept).enumerate().skip(start).find(|(_, (now, then))| now != then);
+            if let Some((offset, (now, then))) = changed.filter(|_| !has_unknown_gaps) {
+                return at(
+                    "durable records survive a restart",
+                    format!("offset {offset} was {then:?}, and is {now:?}"),
+                );
             }
         }
         if end < shadow.recs.len() {
