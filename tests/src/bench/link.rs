@@ -74,7 +74,10 @@ impl Bench {
         self.produce(&source, BATCH_BYTES, BACKLOG_GB)?;
         let backlog = stored_records(&mut Conn::open(source.port())?)?;
 
+        // The source shares the target's disk here, so each copy starts with the backlog in the page cache.
+        self.read_all(&source)?;
         let link = copy_with_link(&source, &self.start_target(variant)?, backlog)?;
+        self.read_all(&source)?;
         let mirror = copy_with_mirror_maker(&source, &self.start_target(variant)?, backlog)?;
 
         self.add("copy from Kafka with a link, MB/s", variant, link.mb_per_second());
