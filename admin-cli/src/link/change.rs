@@ -6,7 +6,7 @@ use millrace_wire::extensions::{AlterLinksRequest, CheckLinkRequest, LinkPropert
 use serde::Serialize;
 
 use super::options::{LINKED, SettingOptions, SourceOptions};
-use super::requests::{alter, check_source, describe, describe_refreshed, report};
+use super::requests::{alter, check_source, describe, describe_refreshed};
 use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::Error;
 use crate::output::Summary;
@@ -28,20 +28,17 @@ fn would_be(name: String, what: &str) -> Summary<Changed> {
     Summary { line: format!("link {name} would be {what}"), value, name }
 }
 
-/// Sends `request`. A dry run only checks that the link exists. `done` is the past participle of the change.
+/// Sends `request`. `done` is the past participle of the change.
 async fn apply(
     client: &Client,
     request: AlterLinksRequest,
     only: DryRun,
     done: &str,
 ) -> Result<Summary<Changed>, Error> {
-    if only.dry_run {
-        describe(client, &request.name).await?;
-        return Ok(would_be(request.name, done));
-    }
-
+    let request = AlterLinksRequest { validate_only: only.dry_run, ..request };
     alter(client, &request).await?;
-    Ok(changed(request.name, done))
+
+    Ok(if only.dry_run { would_be(request.name, done) } else { changed(request.name, done) })
 }
 
 fn request(action: i8, name: &str) -> AlterLinksRequest {
@@ -72,17 +69,16 @@ impl Subcommand for Create {
         let connection = self.source.to_wire()?;
         let settings = self.settings.to_wire();
         let client = cx.cluster().await?.clone();
-        if self.only.dry_run {
-            if !report(&client, Some(&self.name)).await?.links.is_empty() {
-                let remedy = "Choose another name, or run `millrace link alter`.";
-                return Err(Error::failed(format!("link {} already exists", self.name), remedy));
-            }
+        let validate_only = self.only.dry_run;
+        let create =
+            AlterLinksRequest { connection, settings, validate_only, ..request(link_action::CREATE, &self.name) };
+        alter(&client, &create).await?;
 
-            let source = check_source(&client, &CheckLinkRequest { connection, settings }).await?;
+        if validate_only {
+            let check = CheckLinkRequest { connection: create.connection, settings: create.settings };
+            let source = check_source(&client, &check).await?;
             return Ok(would_be(self.name, &format!("created, and copy {} topic(s)", source.topics)));
         }
-
-        alter(&client, &AlterLinksRequest { connection, settings, ..request(link_action::CREATE, &self.name) }).await?;
 
         let next = format!("`millrace link status {}` shows the progress", self.name);
         let Ok(link) = describe_refreshed(&client, &self.name).await else {
@@ -189,17 +185,12 @@ impl Subcommand for Delete {
         let client = cx.cluster().await?;
         let mut done = "deleted".to_owned();
 
-        if self.delete_copies || self.safety.dry_run() {
+        if self.delete_copies {
             let link = describe(client, &self.name).await?;
             let copies: Vec<String> =
                 link.topics.into_iter().filter(|it| !it.is_promoted()).map(|it| it.name).collect();
             if !copies.is_empty() {
                 let copies = format!("{} copied topic(s) on this cluster: {}", copies.len(), some(copies));
-                if !self.delete_copies {
-                    let remedy = "Promote them first, or add --delete-copies.";
-                    return Err(Error::failed(format!("link {} has {copies}", self.name), remedy));
-                }
-
                 self.safety.confirm(&format!("This deletes {copies}."))?;
                 done = format!("deleted with {copies}");
             }

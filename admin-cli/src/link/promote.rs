@@ -50,6 +50,7 @@ pub struct Promoted {
     forced: bool,
     dry_run: bool,
     topics: Vec<PromotedTopic>,
+    /// In a dry run, those that would be aborted.
     aborted_transactions: Vec<Aborted>,
 }
 
@@ -89,6 +90,7 @@ impl Render for Promoted {
         if self.dry_run {
             page.line(format!("{count} topic(s) of link {} would be promoted", self.link));
             page.section(&self.topics);
+            page.section(&self.aborted_transactions);
             return;
         }
 
@@ -287,7 +289,9 @@ impl Promote {
             let lag = if self.force || promoted.dry_run { topic.lag } else { Some(0) };
             promoted.topics.push(PromotedTopic { name: topic.name.clone(), lag });
             for partition in &topic.partitions {
-                promoted.aborted_transactions.extend(partition.aborted_transactions.iter().map(|txn| Aborted {
+                let is_foreseen = self.force && promoted.dry_run && !topic.is_promoted();
+                let aborted = if is_foreseen { &partition.open_transactions } else { &partition.aborted_transactions };
+                promoted.aborted_transactions.extend(aborted.iter().map(|txn| Aborted {
                     topic: topic.name.clone(),
                     partition: partition.partition,
                     producer_id: txn.producer_id,

@@ -67,6 +67,13 @@ impl Client {
         Ok(connection.clone())
     }
 
+    /// Makes `broker` the one that [`Client::any_broker`] returns, until that connection fails.
+    pub async fn move_bootstrap(&self, broker: &Broker) -> Result<(), Error> {
+        let connection = self.dedicated(broker).connection().await?;
+        *self.0.bootstrap.lock().await = connection;
+        Ok(())
+    }
+
     /// The known addresses. Those of brokers that hang come last.
     fn candidates(&self) -> Vec<String> {
         let brokers = self.0.brokers.lock();

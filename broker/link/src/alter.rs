@@ -26,6 +26,7 @@ pub(crate) async fn apply(host: &dyn Host, request: AlterLinksRequest) -> Result
 
     let unknown = || ApiError::new(ErrorCode::ResourceNotFound, format!("There is no link {}.", request.name));
     let link = image.links().get(&request.name).ok_or_else(unknown)?;
+    let validate_only = request.validate_only;
     let command = match request.action {
         link_action::ALTER => LinkCommand::Alter { version: link.version, spec: altered(host, link, request).await? },
         link_action::PAUSE => LinkCommand::Pause,
@@ -38,7 +39,7 @@ pub(crate) async fn apply(host: &dyn Host, request: AlterLinksRequest) -> Result
         other => return Err(ApiError::new(ErrorCode::InvalidRequest, format!("Unknown action {other}.")).into()),
     };
 
-    Ok(host.change_link(link.id, command).await?)
+    Ok(host.change_link(link.id, command, validate_only).await?)
 }
 
 fn copy_id(image: &Image, link: &Link, name: &str) -> Result<TopicId, ApiError> {
@@ -54,7 +55,8 @@ async fn create(host: &dyn Host, request: AlterLinksRequest) -> Result<(), LinkE
     let metadata = set_connection(host, id, &mut spec, request.connection).await?;
 
     let source_cluster_id = source::cluster_id(&metadata).to_owned();
-    Ok(host.change_link(id, LinkCommand::Create { name: request.name, source_cluster_id, spec }).await?)
+    let command = LinkCommand::Create { name: request.name, source_cluster_id, spec };
+    Ok(host.change_link(id, command, request.validate_only).await?)
 }
 
 async fn altered(host: &dyn Host, link: &Link, request: AlterLinksRequest) -> Result<LinkSpec, LinkError> {

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicU64;
 
 use millrace_metadata::link::{CopyRef, Link, LinkCommand, TopicCopy};
 use millrace_metadata::{ApiError, Image, NodeId, TopicId, TopicImage};
-use millrace_replica::copy::{AbortedTxn, SourceEnds};
+use millrace_replica::copy::{CopiedTxn, SourceEnds};
 use parking_lot::Mutex;
 
 use crate::error::LinkError;
@@ -39,7 +39,7 @@ pub(crate) struct PartitionReport {
     /// With the wall-clock time of the response.
     pub source: Option<(SourceEnds, i64)>,
     pub error: Option<String>,
-    pub aborted: Vec<AbortedTxn>,
+    pub aborted: Vec<CopiedTxn>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -69,7 +69,7 @@ impl Context {
     }
 
     pub async fn submit(&self, command: LinkCommand) -> Result<(), ApiError> {
-        self.host.change_link(self.link.id, command).await
+        self.host.change_link(self.link.id, command, false).await
     }
 
     pub fn is_coordinator(&self, image: &Image) -> bool {

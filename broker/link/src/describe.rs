@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use millrace_metadata::link::{CopyState, Link, LinkState, TopicCopy};
 use millrace_metadata::{Image, TopicImage};
 use millrace_replica::Partition;
-use millrace_replica::copy::AbortedTxn;
+use millrace_replica::copy::CopiedTxn;
 use millrace_wire::extensions::{
     CopiedPartition, CopiedTransaction, CopyDescription, LinkDescription, LinkProperty, link_state,
 };
@@ -81,7 +81,7 @@ fn topic(host: &dyn Host, topic: &TopicImage, copy: &TopicCopy, reports: &Report
 
 fn partition(partition: &Partition, leader_epoch: i32, report: PartitionReport) -> CopiedPartition {
     let source = report.source.map(|(ends, _)| ends);
-    let txn = |txn: AbortedTxn| CopiedTransaction { producer_id: txn.producer_id, first_offset: txn.first_offset };
+    let txn = |txn: CopiedTxn| CopiedTransaction { producer_id: txn.producer_id, first_offset: txn.first_offset };
 
     CopiedPartition {
         index: partition.index(),
@@ -97,5 +97,6 @@ fn partition(partition: &Partition, leader_epoch: i32, report: PartitionReport) 
         source_seen_ms: report.source.map_or(-1, |(_, seen_ms)| seen_ms),
         error: report.error,
         aborted: report.aborted.into_iter().map(txn).collect(),
+        open: partition.open_copied_transactions().into_iter().map(txn).collect(),
     }
 }

@@ -50,8 +50,13 @@ impl dyn Host + '_ {
         self.images().borrow().clone()
     }
 
-    pub(crate) async fn change_link(&self, link: u64, command: LinkCommand) -> Result<(), ApiError> {
-        match self.submit(Command::Link { link, command }).await? {
+    pub(crate) async fn change_link(
+        &self,
+        link: u64,
+        command: LinkCommand,
+        validate_only: bool,
+    ) -> Result<(), ApiError> {
+        match self.submit(Command::Link { link, command, validate_only }).await? {
             Reply::Link(result) => result,
             _ => Err(ErrorCode::UnknownServerError.into()),
         }

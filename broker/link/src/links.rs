@@ -124,7 +124,8 @@ impl Links {
             return Err(LinkError::Unsuitable(RECREATED.to_owned()));
         }
 
-        let (records, ends) = match fetch::read(&client, topic, request.partition, request.offset, READ_BYTES).await {
+        let read = || fetch::read(&client, topic, request.partition, request.offset, READ_BYTES);
+        let (records, ends) = match source::reconnecting(read).await {
             Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => {
                 return Err(ApiError::from(ErrorCode::OffsetOutOfRange).into());
             }

@@ -247,6 +247,7 @@ pub enum Command {
         /// The [`crate::link::Link::id`].
         link: u64,
         command: LinkCommand,
+        validate_only: bool,
     },
 }
 

@@ -54,7 +54,7 @@ oneof! {
         <=> Configuration(pb::ConfigurationCommand { action: command, validate_only }),
     AlterDocuments { changes } <=> AlterDocuments(pb::AlterDocuments { changes }),
     Tiering { broker, broker_epoch, command } <=> Tiering(pb::TieringCommand { broker, broker_epoch, action: command }),
-    Link { link, command } <=> Link(pb::LinkCommand { link, action: command }),
+    Link { link, command, validate_only } <=> Link(pb::LinkCommand { link, action: command, validate_only }),
     ;
     to_pb {
         Command::Operation { command, validate_only } => Kind::Operation(pb::OperationCommand {

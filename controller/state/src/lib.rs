@@ -182,8 +182,8 @@ pub fn decide_into(draft: &mut Draft, command: &Command, cx: &mut Cx<'_>) -> Rep
         Command::Tiering { broker, broker_epoch, command } => {
             Reply::Tiering(tiering::decide(draft, *broker, *broker_epoch, command, cx))
         }
-        Command::Link { link, command } => {
-            let result = links::decide(draft, *link, command, cx);
+        Command::Link { link, command, validate_only } => {
+            let result = draft.decide_or_validate(*validate_only, |draft| links::decide(draft, *link, command, cx));
             operations::forget_deleted_topics(draft, cx.wall_ms);
             Reply::Link(result)
         }

@@ -282,6 +282,8 @@ pub enum Query {
     Start,
     /// ListOffsets for all others, which a new leader refuses until it has committed its predecessor's records.
     Ends,
+    /// Metadata, for the leader epoch that the broker knows.
+    LeaderEpoch,
 }
 
 #[derive(Debug)]
@@ -289,6 +291,7 @@ pub enum LinkResponse {
     Fetched(SourceData),
     Start(i64),
     Ends(Ends),
+    LeaderEpoch(i32),
 }
 
 #[derive(Debug, Clone, Copy)]

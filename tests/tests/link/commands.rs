@@ -67,20 +67,25 @@ fn a_link_pauses_throttles_and_reports_its_lag() -> Result<()> {
 
     let create = format!("link create old --source {} --dry-run", pair.source.bootstrap());
     assert!(run(&pair.target, &create)?.contains("would be created, and copy 1 topic(s)"));
-    assert!(fails(&pair.target, "link pause old --dry-run", 1)?.contains("does not exist"));
+    assert!(fails(&pair.target, "link pause old --dry-run", 1)?.contains("There is no link old"));
+    assert!(fails(&pair.target, &create.replace("old", "o/d"), 1)?.contains("A link's name has"));
 
     // One batch uses up 100 s of this rate.
     let link = pair.link(&["--throttle", "1KB"])?;
     until("the first batch", || Ok(link.status()?["lag"] == 9900))?;
     assert!(fails(&pair.target, &create, 1)?.contains("already exists"));
     assert!(fails(&pair.target, "link delete old --dry-run", 1)?.contains("--delete-copies"));
+    let invalid = "link alter old -c replication.factor=many";
+    assert_eq!(fails(&pair.target, &format!("{invalid} --dry-run"), 1)?, fails(&pair.target, invalid, 1)?);
     let before = link.status()?;
     for change in
         ["alter old --throttle 0", "pause old", "resume old", "promote old --force", "delete old --delete-copies"]
     {
         assert_eq!(json(&pair.target, &format!("link {change} --dry-run"))?["dry_run"], true);
         let after = link.status()?;
-        assert_eq!((&after["state"], &after["lag"]), (&before["state"], &before["lag"]), "{change}");
+        for field in ["state", "lag", "settings"] {
+            assert_eq!(after[field], before[field], "{change}");
+        }
     }
 
     assert!(metrics(http)?.contains("millrace_link_lag_offsets{link=\"old\",topic=\"orders\"} 9900"));
@@ -90,7 +95,8 @@ fn a_link_pauses_throttles_and_reports_its_lag() -> Result<()> {
 
     link.run(&["pause"])?;
     link.run(&["alter", "--throttle", "0"])?;
-    assert!(run(&pair.target, "doctor")?.contains("link old: it is paused"));
+    // The exit code also depends on the free space of the machine's disk.
+    assert!(printed(&command(&pair.target, "doctor")?).contains("link old: it is paused"));
     assert!(fails(&pair.target, "link promote old --yes", 1)?.contains("is paused"));
     assert_eq!(link.status()?["lag"], 9900);
 

@@ -86,6 +86,22 @@ fn a_new_leader_finds_a_truncated_source() -> Result<()> {
 }
 
 #[test]
+fn verify_reads_a_source_that_has_restarted() -> Result<()> {
+    let mut pair = Pair::single_nodes()?;
+    pair.source.create_topic("orders", 1, 1, &[])?;
+    Writer::idempotent(&pair.source)?.write("orders", 0, 0..10)?;
+    let link = pair.link(&[])?;
+    pair.wait_for_bounds("orders")?;
+
+    // A paused link sends no request that would find its connections closed.
+    link.run(&["pause"])?;
+    link.run(&["verify"])?;
+    pair.source.restart(1)?;
+    until("the source", || Ok(bounds(&pair.source, "orders").is_ok_and(|bounds| bounds == (0, 10))))?;
+    link.run(&["verify"])
+}
+
+#[test]
 fn a_recreated_source_topic_stops_the_copy_until_that_is_deleted() -> Result<()> {
     let mut pair = Pair::single_nodes()?;
     pair.source.create_topic("orders", 1, 1, &[])?;

@@ -3,6 +3,7 @@
 mod commands;
 mod failures;
 mod features;
+mod former_leader;
 mod partial;
 mod promotion;
 mod security;

@@ -65,7 +65,9 @@ fn a_forced_promotion_aborts_what_is_open_in_the_copy() -> Result<()> {
     assert!(!json(&pair.target, "doctor")?.to_string().contains("hanging"));
 
     pair.source.pause(1)?;
+    let foreseen = json(&pair.target, "link promote old --force --dry-run")?;
     let promoted = json(&pair.target, "link promote old --force --yes")?;
+    assert_eq!(foreseen["aborted_transactions"], promoted["aborted_transactions"]);
     assert_eq!(promoted["topics"][0]["lag"], 6, "{promoted:#}");
     assert_eq!(promoted["aborted_transactions"][0]["first_offset"], 5, "{promoted:#}");
     assert_eq!(link.status()?["state"], "promoted");

@@ -128,7 +128,7 @@ impl<'a> Cursor<'a> {
     async fn read_source(&mut self) -> Result<i64, Error> {
         let Target { broker, topic, partition, .. } = self.target;
         let response = broker.send(&ReadLinkRequest { topic: topic.to_owned(), partition, offset: self.next }).await?;
-        check("the source", response.error_code, response.error_message.as_deref())?;
+        check("the link", response.error_code, response.error_message.as_deref())?;
 
         self.start = response.log_start_offset;
         self.source_end = response.high_watermark;

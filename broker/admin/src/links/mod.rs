@@ -6,4 +6,4 @@ mod status;
 
 pub use findings::findings;
 pub use report::LinkReport;
-pub use status::{AbortedTransaction, Link, LinkedPartition, LinkedTopic};
+pub use status::{Link, LinkedPartition, LinkedTopic, SourceTransaction};

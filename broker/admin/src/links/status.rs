@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use millrace_wire::extensions::{CopiedPartition, link_state};
+use millrace_wire::extensions::{CopiedPartition, CopiedTransaction, link_state};
 use serde::Serialize;
 
 use crate::finding::Finding;
@@ -66,12 +66,15 @@ pub struct LinkedPartition {
     pub source_seen_ms: Option<i64>,
     pub lag: Option<i64>,
     pub error: Option<String>,
-    pub aborted_transactions: Vec<AbortedTransaction>,
+    /// Those whose marker is not copied yet.
+    pub open_transactions: Vec<SourceTransaction>,
+    /// Those that a forced promotion has aborted. They may have committed at the source.
+    pub aborted_transactions: Vec<SourceTransaction>,
 }
 
-/// A transaction that a forced promotion has aborted. It may have committed at the source.
+/// A transaction of the source in a copied partition.
 #[derive(Debug, Clone, Serialize)]
-pub struct AbortedTransaction {
+pub struct SourceTransaction {
     /// The source's id.
     pub producer_id: i64,
     pub first_offset: i64,
@@ -86,7 +89,10 @@ impl LinkedPartition {
         let end_offset = known(reported.promoted_end_offset).unwrap_or(reported.high_watermark);
         // The offsets below the source's start need no copying, but the copy's end must still reach it.
         let copied = end_offset.max(reported.source_start_offset.min(reported.source_end_offset - 1));
-        let aborted = reported.aborted.iter();
+        let transaction = |txn: &CopiedTransaction| SourceTransaction {
+            producer_id: txn.producer_id,
+            first_offset: txn.first_offset,
+        };
 
         LinkedPartition {
             partition: reported.index,
@@ -98,9 +104,8 @@ impl LinkedPartition {
             source_end_offset: known(reported.source_end_offset),
             source_seen_ms: known(reported.source_seen_ms),
             lag: known(reported.source_end_offset).map(|end| (end - copied).max(0)),
-            aborted_transactions: aborted
-                .map(|txn| AbortedTransaction { producer_id: txn.producer_id, first_offset: txn.first_offset })
-                .collect(),
+            open_transactions: reported.open.iter().map(transaction).collect(),
+            aborted_transactions: reported.aborted.iter().map(transaction).collect(),
             error: reported.error,
         }
     }

@@ -133,7 +133,7 @@ changes! {
     AlterOperationsRequest(q) if !q.validate_only => [CLUSTER.to_owned()],
     AlterOperationsResponse(r) => [r.error_code];
 
-    AlterLinksRequest(q) => [format!("Link:{}", q.name)],
+    AlterLinksRequest(q) if !q.validate_only => [format!("Link:{}", q.name)],
     AlterLinksResponse(r) => [r.error_code];
 
     WriteTxnMarkersRequest(q) => marked_topics(q),

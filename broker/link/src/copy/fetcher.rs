@@ -17,6 +17,7 @@ use super::slot::Slot;
 use super::throttle::Throttle;
 use crate::context::Context;
 use crate::source::fetch::{self, FetchedPartition, SourcePartition, TopicKey};
+use crate::source::leaders::{self, Unconfirmed};
 
 const MIN_BACKOFF: Duration = Duration::from_millis(50);
 const MAX_BACKOFF: Duration = Duration::from_secs(2);
@@ -163,7 +164,7 @@ impl Fetcher {
 
         for (assigned, start) in waiting.into_iter().zip(starts) {
             if let Err(failure) = assigned.slot.on_start(start) {
-                self.fail(&assigned.slot, &failure).await;
+                self.fail(assigned, &failure).await;
             }
         }
         Ok(())
@@ -181,14 +182,28 @@ impl Fetcher {
 
         let cx = self.cx.clone();
         let assignment = self.assignment.clone();
-        for (slot, failure) in blocking(move || append(&cx, &assignment, outcomes, requested_ms)).await {
-            self.fail(&slot, &failure).await;
+        for (assigned, failure) in blocking(move || append(&cx, &assignment, outcomes, requested_ms)).await {
+            self.fail(&assigned, &failure).await;
         }
     }
 
-    async fn fail(&self, slot: &Slot, failure: &CopyFailure) {
+    /// Stops the copy, unless the records that are missing may be at another leader. The slot then tries again.
+    async fn fail(&self, Assigned { slot, source }: &Assigned, failure: &CopyFailure) {
+        if matches!(failure, CopyFailure::Truncated { .. })
+            && let Err(cause) = self.confirm_leader(source).await
+        {
+            self.stale.notify_one();
+            return slot.report_error(&cause);
+        }
+
+        slot.report_error(failure);
         let reason = format!("partition {}: {failure}", slot.partition.index());
         self.cx.fail(slot.partition.topic(), slot.copy, reason).await;
+    }
+
+    async fn confirm_leader(&self, source: &SourcePartition) -> Result<(), Unconfirmed> {
+        let (client, metadata) = self.cx.source.metadata(Some(&[source.topic.to_string()])).await?;
+        leaders::confirm_partition(&client, metadata, source.index, source.leader_epoch).await
     }
 }
 
@@ -210,14 +225,15 @@ fn append(
     assignment: &[Assigned],
     outcomes: Vec<Outcome>,
     requested_ms: i64,
-) -> Vec<(Arc<Slot>, CopyFailure)> {
+) -> Vec<(Assigned, CopyFailure)> {
     let image = cx.host.image();
     let now_ms = cx.host.now_ms();
     // A new log start offset would make a backup repeat its snapshots.
     let follows_start = !cx.host.replicas().is_paused_for_backup();
 
     let mut failures = Vec::new();
-    for (Assigned { slot, .. }, outcome) in assignment.iter().zip(outcomes) {
+    for (assigned, outcome) in assignment.iter().zip(outcomes) {
+        let slot = &assigned.slot;
         let copy = image.topic_by_id(&slot.copy.topic).and_then(|topic| topic.copy.as_ref());
         let Some(copy) = copy.filter(|copy| copy.version == slot.copy.version) else { continue };
         let retention_ms = copy.tombstone_retention_ms;
@@ -228,7 +244,7 @@ fn append(
             Some((_, Err(code))) => slot.on_source_error(code),
             Some((position, Ok(data))) => {
                 let failure = slot.on_fetch(position, data, window, follows_start).err();
-                failures.extend(failure.map(|failure| (slot.clone(), failure)));
+                failures.extend(failure.map(|failure| (assigned.clone(), failure)));
             }
         }
     }

@@ -25,6 +25,7 @@ use self::slot::Slot;
 use self::throttle::Throttle;
 use crate::context::{Context, copy_ref};
 use crate::source::fetch::{SourcePartition, code_of};
+use crate::source::leaders::{self, Unconfirmed};
 use crate::source::{self, RECREATED};
 
 /// A replica can begin to lead without a new image.
@@ -34,6 +35,8 @@ const MIN_PAUSE: Duration = Duration::from_millis(50);
 const MAX_BACKOFF: Duration = Duration::from_secs(2);
 /// Without an error, only a fetcher that hangs needs new metadata.
 const METADATA_INTERVAL: Duration = Duration::from_secs(5);
+/// How often the followers at the source are asked whether that metadata is stale.
+const CONFIRMATION_INTERVAL: Duration = Duration::from_secs(15);
 
 struct Router {
     cx: Arc<Context>,
@@ -44,15 +47,22 @@ struct Router {
     /// A fetcher's error suggests that the source's leaders have changed.
     stale: Arc<Notify>,
     throttle: Arc<Throttle>,
+    next_confirmation: Instant,
 }
 
 /// Runs until it is dropped.
 pub(crate) async fn run(cx: Arc<Context>) {
     let mut images = cx.host.images();
     let throttle = Arc::new(Throttle::new(cx.settings.bytes_per_second, cx.host.settings().memory_limit));
-    let stale = Arc::new(Notify::new());
-    let mut router =
-        Router { cx, slots: BTreeMap::new(), fetchers: BTreeMap::new(), tasks: JoinSet::new(), stale, throttle };
+    let mut router = Router {
+        cx,
+        slots: BTreeMap::new(),
+        fetchers: BTreeMap::new(),
+        tasks: JoinSet::new(),
+        stale: Arc::new(Notify::new()),
+        throttle,
+        next_confirmation: Instant::now() + CONFIRMATION_INTERVAL,
+    };
 
     let mut backoff = Backoff::new(MIN_PAUSE, MAX_BACKOFF);
     let mut due = Instant::now();
@@ -134,8 +144,24 @@ impl Router {
         let assignments = self.assign(&metadata).await;
         let assigned: usize = assignments.values().map(Vec::len).sum();
         self.start_fetchers(&client, &metadata, assignments);
+        self.confirm_if_due(client, metadata);
 
         assigned == self.slots.len()
+    }
+
+    /// A former leader of the source causes no error: it only returns no further records.
+    fn confirm_if_due(&mut self, client: Client, metadata: MetadataResponse) {
+        if Instant::now() < self.next_confirmation {
+            return;
+        }
+        self.next_confirmation = Instant::now() + CONFIRMATION_INTERVAL;
+
+        let stale = self.stale.clone();
+        self.tasks.spawn(async move {
+            if matches!(leaders::confirm(&client, &metadata).await, Err(Unconfirmed::Replaced)) {
+                stale.notify_one();
+            }
+        });
     }
 
     fn retain_current(&self) {

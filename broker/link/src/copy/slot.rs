@@ -57,7 +57,7 @@ impl Slot {
     }
 
     /// False for the metadata of a broker that lags, once this slot has copied from a later leader. The former one may
-    /// lack records, which would look like a truncation. A failing slot accepts it, as a restored source goes back.
+    /// lack records. A failing slot accepts it, as a restored source goes back.
     pub fn accepts_source_epoch(&self, epoch: i32) -> bool {
         let mut state = self.state.lock();
         if epoch < state.source_epoch && state.backoff.next_delay() < MAX_BACKOFF {
@@ -109,7 +109,7 @@ impl Slot {
         match start {
             Ok(start) => {
                 let result = self.state.lock().copier.on_start(start);
-                result.inspect_err(|failure| self.back_off(failure))
+                result.inspect_err(|_| self.delay())
             }
             Err(code) => {
                 self.on_source_error(code);
@@ -171,9 +171,17 @@ impl Slot {
             report.error.take_if(|_| applied.is_ok());
         });
 
-        let Err(error) = applied else { return Ok(()) };
-        self.back_off(&error);
-        if let CopyError::Failed(failure) = error { Err(failure) } else { Ok(()) }
+        match applied {
+            Ok(()) => Ok(()),
+            Err(CopyError::Failed(failure)) => {
+                self.delay();
+                Err(failure)
+            }
+            Err(error) => {
+                self.back_off(&error);
+                Ok(())
+            }
+        }
     }
 
     pub fn on_source_error(&self, code: ErrorCode) {

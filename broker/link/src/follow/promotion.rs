@@ -8,6 +8,7 @@ use super::offsets::{OffsetSync, Pass};
 use super::progress::offsets_of;
 use crate::context::{CoordinatorReport, copy_ref};
 use crate::error::LinkError;
+use crate::source::leaders::{self, Unconfirmed};
 
 enum Comparison {
     /// With the end offsets of each topic.
@@ -83,5 +84,10 @@ async fn compare(pass: &Pass<'_>, topics: &[&TopicImage]) -> Result<Comparison, 
         all_ends.push(ends);
     }
 
-    Ok(Comparison::Equal(all_ends))
+    // A former leader lacks the records that its successor has received.
+    match leaders::confirm(&snapshot.client, &metadata).await {
+        Ok(()) => Ok(Comparison::Equal(all_ends)),
+        Err(Unconfirmed::Replaced) => Ok(Comparison::Pending),
+        Err(Unconfirmed::NoResponse(error)) => Err(error),
+    }
 }

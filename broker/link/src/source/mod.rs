@@ -5,6 +5,7 @@ pub(crate) mod connection;
 pub(crate) mod credentials;
 pub(crate) mod fetch;
 pub(crate) mod groups;
+pub(crate) mod leaders;
 mod oauth;
 
 use std::sync::Arc;
@@ -12,6 +13,7 @@ use std::sync::Arc;
 use millrace_client::Client;
 use millrace_metadata::TopicId;
 use millrace_metadata::link::{Link, TopicCopy};
+use millrace_wire::ClientError;
 use millrace_wire::kp::messages::MetadataResponse;
 use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
 use tokio::sync::Mutex;
@@ -55,6 +57,17 @@ impl Source {
             *self.client.lock().await = None;
         }
         checked.map(|()| (client, metadata))
+    }
+}
+
+/// Repeats a read once after a connection failure, because the source may have closed an idle connection.
+pub(crate) async fn reconnecting<T, F>(read: impl Fn() -> F) -> Result<T, millrace_client::Error>
+where
+    F: Future<Output = Result<T, millrace_client::Error>>,
+{
+    match read().await {
+        Err(millrace_client::Error::Request(cause)) if matches!(*cause, ClientError::Io(_)) => read().await,
+        result => result,
     }
 }
 

@@ -3,15 +3,15 @@
 use bytes::Bytes;
 use millrace_log::Origin;
 use millrace_metadata::link::PRODUCER_ID_SHIFT;
-use millrace_records::BatchView;
+use millrace_records::{BatchView, Marker};
 
 use crate::error::AppendError;
 use crate::partition::Partition;
 use crate::state::{PartitionState, Writer};
 
-/// A copied transaction that a promotion has aborted. It may have committed at the source.
+/// A transaction of the source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct AbortedTxn {
+pub struct CopiedTxn {
     /// The source's id.
     pub producer_id: i64,
     pub first_offset: i64,
@@ -57,11 +57,25 @@ impl Partition {
         appended.stopped.map_or(Ok(()), |error| Err(error.into()))
     }
 
+    /// The copied transactions whose marker this log lacks. Empty until the log is loaded.
+    pub fn open_copied_transactions(&self) -> Vec<CopiedTxn> {
+        self.open_copied().map(|(txn, _)| txn).collect()
+    }
+
+    /// Each comes with the marker that would abort it.
+    fn open_copied(&self) -> impl Iterator<Item = (CopiedTxn, Marker)> {
+        let open = self.log().open_txns().unwrap_or_default().into_iter();
+
+        open.filter(|(_, marker)| marker.producer_id >= PRODUCER_ID_SHIFT).map(|(first_offset, marker)| {
+            (CopiedTxn { producer_id: marker.producer_id - PRODUCER_ID_SHIFT, first_offset }, marker)
+        })
+    }
+
     /// Aborts the copied transactions that are open, as the leader of a topic whose copying has ended. Returns before
     /// the markers are committed; may block on disk.
     ///
     /// A promoted topic needs this too: a later leader may have copied batches that the promotion's leader lacked.
-    pub fn abort_copied_transactions(&self, now_ms: i64) -> Result<Vec<AbortedTxn>, AppendError> {
+    pub fn abort_copied_transactions(&self, now_ms: i64) -> Result<Vec<CopiedTxn>, AppendError> {
         self.log().load().map_err(millrace_log::AppendError::Storage)?;
 
         let state = self.locked_state();
@@ -71,11 +85,7 @@ impl Partition {
         }
 
         let mut aborted = Vec::new();
-        for (first_offset, marker) in self.log().open_txns().unwrap_or_default() {
-            if marker.producer_id < PRODUCER_ID_SHIFT {
-                continue;
-            }
-
+        for (txn, marker) in self.open_copied() {
             let cx = millrace_log::LeaderAppend {
                 origin: Origin::Coordinator,
                 api_version: i16::MAX,
@@ -87,7 +97,7 @@ impl Partition {
             self.request_confirmation();
             self.progress().appended(appended.last_offset + 1, appended.bytes as u64);
 
-            aborted.push(AbortedTxn { producer_id: marker.producer_id - PRODUCER_ID_SHIFT, first_offset });
+            aborted.push(txn);
         }
         Ok(aborted)
     }

@@ -8,6 +8,6 @@ mod failure;
 mod gap;
 mod tail;
 
-pub use append::AbortedTxn;
+pub use append::CopiedTxn;
 pub use copier::{Copier, Need, SourceData, SourceEnds, SourcePosition, TombstoneWindow};
 pub use failure::{CopyError, CopyFailure};

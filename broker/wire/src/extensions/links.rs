@@ -47,6 +47,8 @@ structure! {
         topics: Vec<String>,
         /// `PROMOTE` does not compare with the source, and `DELETE` also deletes the topics that are not promoted.
         is_forced: bool,
+        /// Checks the change, and applies nothing.
+        validate_only: bool,
     }
 }
 
@@ -133,6 +135,8 @@ structure! {
         error: Option<String>,
         /// The transactions that a promotion of this broker has aborted.
         aborted: Vec<CopiedTransaction>,
+        /// The transactions whose marker is not copied yet. A forced promotion aborts them.
+        open: Vec<CopiedTransaction>,
     }
 }
 

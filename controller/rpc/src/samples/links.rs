@@ -95,5 +95,5 @@ pub fn commands() -> impl Iterator<Item = Command> {
         LinkCommand::SetAccess { version: 1, acls: Some(Vec::new()), quotas: None },
         LinkCommand::SetAccess { version: 1, acls: None, quotas: Some(Vec::new()) },
     ];
-    commands.into_iter().map(|command| Command::Link { link: u64::MAX, command })
+    commands.into_iter().map(|command| Command::Link { link: u64::MAX, command, validate_only: true })
 }

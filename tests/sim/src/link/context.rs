@@ -84,7 +84,8 @@ impl Context {
 
     /// The outcome shows in the metadata.
     pub async fn submit(&self, command: LinkCommand) {
-        self.call(Addr::Controller, Request::Command(Box::new(Command::Link { link: LINK, command }))).await;
+        let command = Command::Link { link: LINK, command, validate_only: false };
+        self.call(Addr::Controller, Request::Command(Box::new(command))).await;
     }
 
     /// Asks the leader that `image` names.
@@ -96,6 +97,20 @@ impl Context {
             Response::Link(response) => response,
             _ => None,
         }
+    }
+
+    /// Whether no follower in the ISR knows a later leader epoch than `image`. False if one does not respond.
+    pub async fn confirms_leader(&self, image: &Image, tp: Tp) -> bool {
+        let Some(known) = image.partition_by_id(tp) else { return false };
+        let request = LinkRequest { tp, leader_epoch: known.leader_epoch, query: Query::LeaderEpoch };
+
+        for follower in known.isr.iter().filter(|member| **member != known.leader) {
+            match self.call(Addr::Node(*follower), Request::Link(request)).await {
+                Some(Response::Link(Some(LinkResponse::LeaderEpoch(epoch)))) if epoch <= known.leader_epoch => {}
+                _ => return false,
+            }
+        }
+        true
     }
 
     pub async fn ends(&self, image: &Image, tp: Tp) -> Option<Ends> {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use millrace_metadata::Image;
 use millrace_metadata::link::{LinkCommand, TopicCopy};
-use millrace_replica::copy::{Copier, CopyError, Need, SourceData, SourcePosition, TombstoneWindow};
+use millrace_replica::copy::{Copier, CopyError, CopyFailure, Need, SourceData, SourcePosition, TombstoneWindow};
 use millrace_replica::{FetchSpec, Isolation, Partition, ReadError, Reader};
 
 use super::context::{Context, Copied};
@@ -39,6 +39,11 @@ pub async fn run(cx: Rc<Context>, copied: Copied, led: Arc<Partition>) {
         match task.step().await {
             Ok(()) if task.can_continue(before) => {}
             Ok(()) => task.cx.sleep(PAUSE_MS).await,
+            Err(CopyError::Failed(CopyFailure::Truncated { .. }))
+                if !task.cx.confirms_leader(&task.source_image, source).await =>
+            {
+                task.cx.sleep(PAUSE_MS).await;
+            }
             Err(CopyError::Failed(failure)) => {
                 let reason = failure.to_string();
                 task.cx.failures.borrow_mut().push((source, failure));

@@ -101,6 +101,9 @@ impl Promoter {
             if source.last_stable != own.log_end || source.high_watermark != own.log_end || own.start < source.start {
                 return Some(false);
             }
+            if !self.cx.confirms_leader(image, (source_id, index)).await {
+                return None;
+            }
         }
         Some(true)
     }

@@ -29,7 +29,7 @@ impl World {
     }
 
     fn submit_link(&mut self, command: LinkCommand) -> Result<(), Violation> {
-        self.submit_admin(Command::Link { link: LINK, command })
+        self.submit_admin(Command::Link { link: LINK, command, validate_only: false })
     }
 
     /// Whether producers and the group start nothing new at the source.

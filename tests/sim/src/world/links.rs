@@ -83,8 +83,13 @@ impl World {
     }
 
     pub fn serve_link(&mut self, id: NodeId, call: CallId, request: LinkRequest) {
-        let replica = self.node(id).replica(request.tp).filter(|replica| replica.log().load().is_ok());
-        let response = replica.and_then(|replica| self.respond_to_link(&replica, request));
+        let response = if matches!(request.query, Query::LeaderEpoch) {
+            let known = self.node(id).process.as_ref().and_then(|process| process.image.partition_by_id(request.tp));
+            Some(LinkResponse::LeaderEpoch(known.map_or(-1, |known| known.leader_epoch)))
+        } else {
+            let replica = self.node(id).replica(request.tp).filter(|replica| replica.log().load().is_ok());
+            replica.and_then(|replica| self.respond_to_link(&replica, request))
+        };
 
         if !matches!(request.query, Query::Ends) {
             let summary = match &response {
@@ -107,6 +112,7 @@ impl World {
         self.allow_copies_to_start_at(request.tp, start);
 
         Some(match request.query {
+            Query::LeaderEpoch => return None,
             Query::Start => LinkResponse::Start(start),
             Query::Fetch(position) => LinkResponse::Fetched(self.read_for_link(replica, position)?),
             Query::Ends => LinkResponse::Ends(Ends {

@@ -43,7 +43,9 @@ impl Cluster {
     }
 
     fn on_link_id(&mut self, link: u64, command: LinkCommand) -> Option<ErrorCode> {
-        let Reply::Link(result) = self.run(&Command::Link { link, command }) else { panic!("wrong reply") };
+        let Reply::Link(result) = self.run(&Command::Link { link, command, validate_only: false }) else {
+            panic!("wrong reply")
+        };
         code(result)
     }
 
