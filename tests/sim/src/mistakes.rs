@@ -4,15 +4,17 @@ use crate::lease_counter::LINEARIZABLE;
 use crate::link_ledger::{self as ledger, history};
 use crate::mutation::{ALL, Mutation};
 use crate::plan::{
-    CONSUMER_GROUP_SEEDS, LEASE_SEEDS, LINK_SEEDS, MIXED_SEEDS, REGISTRY_SEEDS, TIERED_SEEDS, TRANSACTIONAL_SEEDS,
+    CONSUMER_GROUP_SEEDS, Fault, LEASE_SEEDS, LINK_SEEDS, LinkFault, MIXED_SEEDS, Plan, Planned, REGISTRY_SEEDS,
+    TIERED_SEEDS, TRANSACTIONAL_SEEDS,
 };
-use crate::run::run;
+use crate::run::{run, run_plan};
 use crate::schema_ledger::UNIQUE;
 use crate::tiering::{erasure, manifest, uploads};
 use crate::{isolation, ownership, restored, table};
 
 /// A mutation that survives this many seeds counts as undetected.
 const SEEDS: u64 = 2_000;
+const LINK_RUNS: u64 = 100;
 
 /// Each mutation of consumer groups, and a rule that it must break.
 const CONSUMER_GROUPS: [(Mutation, &str); 4] = [
@@ -51,14 +53,6 @@ const TIERED: [(Mutation, &str); 6] = [
     (Mutation::ExpiresBeforeBucket, table::REVIVED),
 ];
 
-/// Each mutation of links, and a rule that it must break.
-const LINKED: [(Mutation, &str); 4] = [
-    (Mutation::CopiesWithoutComparison, ledger::REPORTED),
-    (Mutation::IgnoresTombstoneWindow, history::TABLE),
-    (Mutation::PromotesWithoutComparison, ledger::COMPLETE),
-    (Mutation::PromotesOpenTransactions, ledger::NONE_OPEN),
-];
-
 #[test]
 fn every_mutation_is_detected() {
     let mut missed = Vec::new();
@@ -93,8 +87,29 @@ fn every_mutation_of_tiered_storage_breaks_its_rule() {
 }
 
 #[test]
-fn every_mutation_of_links_breaks_its_rule() {
-    assert_rules_break(LINK_SEEDS, &LINKED);
+fn a_copy_without_a_comparison_is_detected() {
+    // The source loses copied records, and grows past them while the link is paused.
+    let loss = Planned { at_ms: 1_500, fault: Fault::ElectUnclean { node: 1, topic: 0, down_ms: 500 } };
+    let pause = Planned { at_ms: 1_950, fault: Fault::Link(LinkFault::Pause { ms: 3_500 }) };
+    assert_link_rule_breaks(Mutation::CopiesWithoutComparison, ledger::REPORTED, &[loss, pause]);
+}
+
+#[test]
+fn a_copy_that_misses_tombstones_is_detected() {
+    let pause = Planned { at_ms: 1_500, fault: Fault::Link(LinkFault::Pause { ms: 4_000 }) };
+    assert_link_rule_breaks(Mutation::IgnoresTombstoneWindow, history::TABLE, &[pause]);
+}
+
+#[test]
+fn a_promotion_without_a_comparison_is_detected() {
+    let promotion = Planned { at_ms: 2_000, fault: Fault::Link(LinkFault::PromoteAtOnce) };
+    assert_link_rule_breaks(Mutation::PromotesWithoutComparison, ledger::COMPLETE, &[promotion]);
+}
+
+#[test]
+fn a_promotion_with_open_transactions_is_detected() {
+    let promotion = Planned { at_ms: 2_000, fault: Fault::Link(LinkFault::PromoteByForce) };
+    assert_link_rule_breaks(Mutation::PromotesOpenTransactions, isolation::HANGING, &[promotion]);
 }
 
 #[test]
@@ -115,5 +130,20 @@ fn assert_rules_break(first_seed: u64, mutations: &[(Mutation, &str)]) {
             "{mutation:?}: seed {}: {rule}",
             failure.unwrap_or_else(|| panic!("{mutation:?} is not detected")).seed
         );
+    }
+}
+
+/// Replaces the plans' faults, because runs with a link take seconds and few of them have the faults that it needs.
+fn assert_link_rule_breaks(mutation: Mutation, rule: &str, faults: &[Planned]) {
+    let plan = |seed| Plan { faults: faults.to_vec(), retention_ms: -1, delete_retention_ms: 400, ..Plan::of(seed) };
+    let breaks_rule = |seed: &u64| {
+        let outcome = run_plan(*seed, plan(*seed), Some(mutation), false);
+        outcome.is_err_and(|failure| failure.rule == rule)
+    };
+
+    let seed = (LINK_SEEDS..LINK_SEEDS + LINK_RUNS).find(breaks_rule);
+    let seed = seed.unwrap_or_else(|| panic!("{mutation:?} is not detected"));
+    if let Err(failure) = run_plan(seed, plan(seed), None, false) {
+        panic!("it also fails without {mutation:?}: {failure}");
     }
 }

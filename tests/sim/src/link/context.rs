@@ -6,7 +6,7 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
 
-use millrace_metadata::link::{CopyRef, LinkCommand, TopicCopy};
+use millrace_metadata::link::{CopyRef, LinkCommand, LinkState, TopicCopy};
 use millrace_metadata::{Command, Image, TopicImage};
 use millrace_replica::ReplicaManager;
 use millrace_replica::copy::CopyFailure;
@@ -97,6 +97,11 @@ impl Context {
             Response::Link(response) => response,
             _ => None,
         }
+    }
+
+    /// False while the link is paused.
+    pub fn is_active(&self) -> bool {
+        self.image().link_by_id(LINK).is_some_and(|link| link.state == LinkState::Active)
     }
 
     /// Whether no follower in the ISR knows a later leader epoch than `image`. False if one does not respond.

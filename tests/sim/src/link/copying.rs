@@ -56,14 +56,14 @@ pub async fn run(cx: Rc<Context>, copied: Copied, led: Arc<Partition>) {
 }
 
 impl Copying {
-    /// `None` once the leadership or the state has changed.
+    /// `None` once the leadership or the state has changed, or the link is paused.
     fn current_copy(&self) -> Option<Arc<TopicCopy>> {
         let replica = self.cx.replicas.partition_by_id(&self.copied.topic.id, self.led.index()).ok()?;
         let leads =
             Arc::ptr_eq(&replica, &self.led) && replica.is_leader() && replica.leader_epoch() == self.leader_epoch;
 
         let copy = self.cx.image().topic_by_id(&self.copied.topic.id)?.copy.clone()?;
-        (leads && copy.version == self.copied.copy.version).then_some(copy)
+        (leads && self.cx.is_active() && copy.version == self.copied.copy.version).then_some(copy)
     }
 
     /// Whether the step for `before` has made progress, and the next one would not wait at the source.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use millrace_metadata::command::NewTopic;
-use millrace_metadata::link::{CopyState, LinkCommand, LinkState};
+use millrace_metadata::link::{CopyState, LinkCommand};
 use millrace_metadata::{Image, TopicId};
 
 use super::context::{Context, Copied};
@@ -27,7 +27,7 @@ pub async fn next_round(cx: &Context, interval_ms: i64) {
         cx.sleep(interval_ms).await;
 
         let image = cx.image();
-        let is_active = image.link_by_id(LINK).is_some_and(|link| link.state == LinkState::Active);
+        let is_active = cx.is_active();
         if is_active && image.live_brokers().next().is_some_and(|broker| broker.id == cx.replicas.node_id()) {
             return;
         }

@@ -73,12 +73,12 @@ impl LinkTasks {
 
     fn lead(&mut self, copied: &Copied, led: Arc<Partition>) {
         match copied.copy.state {
-            CopyState::Copying => {
+            CopyState::Copying if self.cx.is_active() => {
                 let task = self.copying.entry((led.key(), led.leader_epoch(), copied.copy.version));
                 task.or_insert_with(|| Box::pin(copying::run(self.cx.clone(), copied.clone(), led)));
             }
             CopyState::Forcing | CopyState::Promoted => self.abort_transactions(&led),
-            CopyState::Failed | CopyState::Promoting => {}
+            CopyState::Copying | CopyState::Failed | CopyState::Promoting => {}
         }
     }
 
