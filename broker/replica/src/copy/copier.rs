@@ -90,6 +90,8 @@ pub struct Copier {
     last_source_epoch: i32,
     /// When this log last had everything that was stable at the source, or nothing that the source still has.
     caught_up_ms: i64,
+    /// The offsets of an earlier response, until this log has reached its high watermark.
+    unverified: Option<SourceEnds>,
 }
 
 impl Copier {
@@ -103,6 +105,7 @@ impl Copier {
             source: None,
             last_source_epoch: NO_LEADER_EPOCH,
             caught_up_ms: i64::MIN,
+            unverified: None,
         }
     }
 
@@ -132,6 +135,8 @@ impl Copier {
 
     /// Call it when the source's partition has a new leader epoch, or after a connection to its leader has failed.
     pub fn on_source_change(&mut self) {
+        self.unverified = None;
+
         // The source checks a known epoch itself. Two leaders can have different log start offsets.
         if !self.is_copying() || self.last_source_epoch == NO_LEADER_EPOCH {
             self.step = Step::Locate { rejected: None };
@@ -251,6 +256,22 @@ impl Copier {
         if log.end() >= source.last_stable {
             self.caught_up_ms = self.caught_up_ms.max(window.requested_ms);
         }
-        Ok(())
+        Ok(self.check_markers(source)?)
+    }
+
+    /// Each transaction that begins below a last stable offset has its marker below the high watermark of that time.
+    /// A tiered source can lose the marker in an unclean election, and still know the outcome from its bucket.
+    fn check_markers(&mut self, source: SourceEnds) -> Result<(), CopyFailure> {
+        let log = self.partition.log();
+        let earlier = *self.unverified.get_or_insert(source);
+        if log.end() < earlier.high_watermark {
+            return Ok(());
+        }
+
+        self.unverified = None;
+        match log.first_open_txn().filter(|first| (source.log_start..earlier.last_stable).contains(first)) {
+            Some(offset) => Err(CopyFailure::LostMarker { offset }),
+            None => Ok(()),
+        }
     }
 }
