@@ -99,8 +99,13 @@ impl Manifest {
 
     /// The batches must not be compacted. After a deletion the state knows more than they show.
     pub fn check_state(&self, head: &RemoteHead) -> Result<(), Violation> {
+        // After a failed rewrite, deleted blocks can precede merged ones that have lost their deleted batches.
+        let is_deleted_gap =
+            |pair: &[Bytes]| (end_of(&pair[0]) + 1..=head.start).contains(&view(&pair[1]).base_offset());
+        let first = self.batches.windows(2).rposition(is_deleted_gap).map_or(0, |before| before + 1);
+
         let mut replayed = RemoteState::default();
-        for bytes in &self.batches {
+        for bytes in &self.batches[first..] {
             replayed.apply(view(bytes));
         }
 
