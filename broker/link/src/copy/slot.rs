@@ -164,11 +164,14 @@ impl Slot {
             state.backoff.reset();
         }
         let source = state.copier.source();
+        let missing_marker = state.copier.missing_marker();
         drop(state);
 
         self.cx.reports.update(self.partition.key(), |report| {
             report.source = source.map(|ends| (ends, window.now_ms)).or(report.source);
-            report.error.take_if(|_| applied.is_ok());
+            if applied.is_ok() {
+                report.error = missing_marker.map(describe_missing_marker);
+            }
         });
 
         match applied {
@@ -231,4 +234,11 @@ impl Slot {
             tracing::debug!(link = self.cx.link.name, %topic, partition, error, "failed to copy a partition");
         }
     }
+}
+
+fn describe_missing_marker(first_offset: i64) -> String {
+    format!(
+        "the source has no marker for the transaction at offset {first_offset}, so read_committed consumers of the copy \
+         stop there; `link promote --topics TOPIC --force` aborts it"
+    )
 }

@@ -92,6 +92,7 @@ pub struct Copier {
     caught_up_ms: i64,
     /// The offsets of an earlier response, until this log has reached its high watermark.
     unverified: Option<SourceEnds>,
+    missing_marker: Option<i64>,
 }
 
 impl Copier {
@@ -106,12 +107,21 @@ impl Copier {
             last_source_epoch: NO_LEADER_EPOCH,
             caught_up_ms: i64::MIN,
             unverified: None,
+            missing_marker: None,
         }
     }
 
     /// As of the last response.
     pub fn source(&self) -> Option<SourceEnds> {
         self.source
+    }
+
+    /// The first offset of a transaction that has ended at the source, which has sent no marker for it.
+    ///
+    /// A tiered source knows outcomes from its bucket. Its marker is then lost in an unclean election, or is above the
+    /// high watermark of a new leader and still to come.
+    pub fn missing_marker(&self) -> Option<i64> {
+        self.missing_marker
     }
 
     /// Whether the source is known to continue this log.
@@ -256,22 +266,19 @@ impl Copier {
         if log.end() >= source.last_stable {
             self.caught_up_ms = self.caught_up_ms.max(window.requested_ms);
         }
-        Ok(self.check_markers(source)?)
+        self.check_markers(source);
+        Ok(())
     }
 
-    /// Each transaction that begins below a last stable offset has its marker below the high watermark of that time.
-    /// A tiered source can lose the marker in an unclean election, and still know the outcome from its bucket.
-    fn check_markers(&mut self, source: SourceEnds) -> Result<(), CopyFailure> {
+    /// Each transaction that begins below a last stable offset should have its marker below the high watermark.
+    fn check_markers(&mut self, source: SourceEnds) {
         let log = self.partition.log();
         let earlier = *self.unverified.get_or_insert(source);
-        if log.end() < earlier.high_watermark {
-            return Ok(());
-        }
 
-        self.unverified = None;
-        match log.first_open_txn().filter(|first| (source.log_start..earlier.last_stable).contains(first)) {
-            Some(offset) => Err(CopyFailure::LostMarker { offset }),
-            None => Ok(()),
+        if log.end() >= earlier.high_watermark {
+            let ended = source.log_start..earlier.last_stable;
+            self.missing_marker = log.first_open_txn().filter(|first| ended.contains(first));
+            self.unverified = None;
         }
     }
 }

@@ -18,8 +18,6 @@ pub enum CopyFailure {
     MissedTombstones { offset: i64, retention_ms: i64 },
     #[error("the source deleted the records from offset {offset} before the ends of their transactions were copied")]
     MissedMarkers { offset: i64 },
-    #[error("the source has lost the marker of the transaction that begins at offset {offset}")]
-    LostMarker { offset: i64 },
 }
 
 #[derive(Debug, Clone, thiserror::Error)]

@@ -48,6 +48,8 @@ pub struct Context {
     pub image: RefCell<Arc<Image>>,
     /// The image of a random broker, which stands for a Metadata response of the source.
     pub source_image: RefCell<Arc<Image>>,
+    /// What each copier last reported.
+    pub missing_markers: RefCell<BTreeMap<Tp, Option<i64>>>,
     /// Requests and responses, by ticket.
     pub unsent: RefCell<Vec<(u64, Addr, Request)>>,
     pub responses: RefCell<BTreeMap<u64, Option<Response>>>,

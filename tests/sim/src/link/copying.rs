@@ -174,6 +174,8 @@ impl Copying {
             result = self.copier.follow_start().map_err(CopyError::from);
         }
 
+        self.cx.missing_markers.borrow_mut().insert(self.led.key(), self.copier.missing_marker());
+
         let after = self.led.log().bounds();
         if after != before || result.is_err() {
             let source = self.copier.source();

@@ -36,6 +36,7 @@ impl LinkTasks {
             slowdown: Cell::new(1),
             image: RefCell::default(),
             source_image: RefCell::default(),
+            missing_markers: RefCell::default(),
             unsent: RefCell::default(),
             responses: RefCell::default(),
             tickets: Cell::default(),

@@ -138,7 +138,6 @@ impl LinkLedger {
                 self.stats.add(LinkCount::MissedTombstones, true);
                 has_lost_records || image.topic_by_id(&source.0).is_none_or(|topic| is_compacted(&topic.name))
             }
-            CopyFailure::LostMarker { .. } => has_lost_records,
             CopyFailure::MissedMarkers { offset } => *offset < self.source_start(source),
         };
         if is_true { Ok(()) } else { Err(Violation::new(REASON, format!("{source:?}: {failure}"))) }

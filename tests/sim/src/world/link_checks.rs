@@ -68,6 +68,11 @@ impl World {
         Ok(())
     }
 
+    fn reports_missing_marker(&self, id: NodeId, leader: &Partition) -> bool {
+        let tasks = self.nodes[id as usize - 1].process.as_ref().and_then(|process| process.link.as_ref());
+        tasks.and_then(|tasks| *tasks.cx.missing_markers.borrow().get(&leader.key())?).is_some()
+    }
+
     fn check_copying(&self, topic: &TopicImage, copy: &TopicCopy) -> Result<u64, Violation> {
         let count = self.controller.image().topic_by_id(&copy.source_id).map(|source| source.partitions.len());
         if count != Some(topic.partitions.len()) {
@@ -88,6 +93,8 @@ impl World {
                 return Err(fail(format!("it has {offsets:?}, and its source {wanted:?}")));
             }
 
+            let hangs =
+                hangs || (self.check.is_loss_allowed(&source.key()) && self.reports_missing_marker(id, &leader));
             let has_hidden_loss = [&leader, &source].iter().any(|of| self.check.histories[&of.key()].has_hidden_loss);
             if is_compacted(&topic.name) && (hangs || has_hidden_loss) {
                 continue;
