@@ -46,7 +46,7 @@ binaries: build-deps
 # The same files, in which only Kafka's data path is fully optimized.
 quick-binaries: build-deps
 	@bash tools/zstd.sh
-	$(call build-release,8,--config .cargo/quick.toml)
+	$(call build-release,14,--config .cargo/quick.toml)
 
 test-binaries: deps
 	$(CARGO) build --workspace --bins --tests
