@@ -109,7 +109,7 @@ fn a_promotion_without_a_comparison_is_detected() {
 #[test]
 fn a_promotion_with_open_transactions_is_detected() {
     let promotion = Planned { at_ms: 2_000, fault: Fault::Link(LinkFault::PromoteByForce) };
-    assert_link_rule_breaks(Mutation::PromotesOpenTransactions, isolation::HANGING, &[promotion]);
+    assert_link_rule_breaks(Mutation::PromotesOpenTransactions, ledger::NONE_OPEN, &[promotion]);
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use crate::invariants::Violation;
 use crate::link::stats::LinkCount;
+use crate::link_ledger::NONE_OPEN;
 use crate::mutation::Mutation;
 use crate::plan::{Plan, RECOVERY_MS, is_copy};
 use crate::rpc::Tp;
@@ -78,13 +79,15 @@ fn play(world: &mut World) -> Result<(), Violation> {
     let faults_ms = world.plan.faults_ms;
     world.run_until(faults_ms * 1000)?;
     world.end_faults()?;
-    recover(world, |world| {
+    let recovered = recover(world, |world| {
         world.transactions_ended()?;
         world.groups_converged()?;
         world.participants_converged()?;
         world.link_converged()?;
         world.all_uploaded()
-    })?;
+    });
+    // A copied transaction that a promotion has left open also hangs. Report the more specific rule.
+    recovered.map_err(|first| world.link_converged().err().filter(|found| found.rule == NONE_OPEN).unwrap_or(first))?;
     world.link.stats.add(LinkCount::Converged, world.link_converged()?);
     world.check_erasure()?;
     count(world);
