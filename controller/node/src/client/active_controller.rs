@@ -279,7 +279,9 @@ fn is_idempotent(command: &Command) -> bool {
         | Command::Tiering { .. }
         | Command::AssignReplicasToDirs { .. } => true,
         // A retry of these would report a conflict with the first attempt.
-        Command::Link { command, validate_only, .. } => *validate_only || !matches!(command, LinkCommand::Alter { .. } | LinkCommand::Delete { .. }),
+        Command::Link { command, validate_only, .. } => {
+            *validate_only || !matches!(command, LinkCommand::Alter { .. } | LinkCommand::Delete { .. })
+        }
         Command::DeleteTopics { .. }
         | Command::ElectLeaders { .. }
         | Command::AlterPartitionReassignments { .. }
