@@ -251,6 +251,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
+    use crate::record_file::tests::{KUBERNETES, unpack};
 
     #[tokio::test]
     async fn a_manager_is_found_and_cannot_exit_while_a_command_uses_it() {
@@ -267,6 +268,15 @@ mod tests {
         assert!(dir.lock_out_clients().unwrap().is_none());
         drop(command);
         assert!(dir.lock_out_clients().unwrap().is_some() && dir.endpoint().is_none());
+    }
+
+    #[test]
+    fn a_released_directory_keeps_its_namespace() {
+        let temporary = tempfile::tempdir().unwrap();
+        let dir = DataDir::new(Some(&unpack(KUBERNETES, temporary.path()))).unwrap();
+
+        dir.bind(Some("streams")).unwrap();
+        assert!(dir.bind(None).is_err());
     }
 
     #[test]

@@ -93,19 +93,39 @@ fn check_version(path: &Path, json: &[u8]) -> Result<()> {
 #[cfg(test)]
 pub mod tests {
     use std::fs;
+    use std::path::PathBuf;
     use std::process::Command;
 
     use super::*;
 
-    const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/compat/8babb661/manager.tar.zst");
+    /// The archives in `tests/compat`, each with the manager's data directory inside it.
+    const RECORDINGS: [(&str, &str); 3] = [
+        ("8babb661/manager.tar.zst", ".local/share/millrace/manager"),
+        ("2e4504e9/manager.tar.zst", ".local/share/millrace/manager"),
+        KUBERNETES,
+    ];
+    pub const KUBERNETES: (&str, &str) = ("2e4504e9/kubernetes.tar.zst", "records");
 
-    fn released_record(resource: &str, dir: &Path) -> Value {
-        let archive = zstd::decode_all(fs::File::open(ARCHIVE).unwrap()).unwrap();
-        fs::write(dir.join("manager.tar"), archive).unwrap();
+    /// Unpacks a recording into `dir`, and returns its data directory.
+    pub fn unpack(recording: (&str, &str), dir: &Path) -> PathBuf {
+        let (archive, data_dir) = recording;
+        let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/compat").join(archive);
+        fs::write(dir.join("manager.tar"), zstd::decode_all(fs::File::open(archive).unwrap()).unwrap()).unwrap();
 
-        let entry = format!(".local/share/millrace/manager/{resource}/record.json");
-        let output = Command::new("tar").args(["-xOf", "manager.tar", &entry]).current_dir(dir).output().unwrap();
-        serde_json::from_slice(&output.stdout).unwrap()
+        assert!(Command::new("tar").args(["-xf", "manager.tar"]).current_dir(dir).status().unwrap().success());
+        dir.join(data_dir)
+    }
+
+    /// Every recorded record in the folder `kind`.
+    fn released_records(kind: &str) -> Vec<Value> {
+        let mut records = Vec::new();
+        for recording in RECORDINGS {
+            let dir = tempfile::tempdir().unwrap();
+            for resource in fs::read_dir(unpack(recording, dir.path()).join(kind)).into_iter().flatten() {
+                records.push(files::read_json(&resource.unwrap().path().join("record.json")).unwrap().unwrap());
+            }
+        }
+        records
     }
 
     /// Skips enums, whose keys are capitalized, and empty maps.
@@ -119,14 +139,21 @@ pub mod tests {
         }
     }
 
-    /// Checks an upgrade from release 0.2.0, a rollback to it, and a rollback from a release with more fields.
-    pub fn assert_compatible<T: Serialize + DeserializeOwned>(resource: &str) {
+    /// Checks an upgrade from each release, a rollback to it, and a rollback from a release with more fields.
+    pub fn assert_compatible<T: Serialize + DeserializeOwned>(kind: &str) {
+        let records = released_records(kind);
+        assert!(records.len() >= 2, "too few recorded {kind}");
+        for record in &records {
+            assert_round_trip::<T>(record);
+        }
+    }
+
+    fn assert_round_trip<T: Serialize + DeserializeOwned>(released: &Value) {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("record.json");
         let records = RecordFiles::open(dir.path()).unwrap();
-        let released = released_record(resource, dir.path());
 
-        files::write_json(&path, &released).unwrap();
+        files::write_json(&path, released).unwrap();
         let record: T = records.read(&path).unwrap().unwrap();
         records.write(&path, &record).unwrap();
 

@@ -3,43 +3,24 @@
 //! `scripts/fill.txt` writes the data. The release then opens each archive itself and runs the other scripts, and
 //! later versions must give the same responses.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
+use std::fs;
 use std::path::Path;
-use std::time::UNIX_EPOCH;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::Result;
 use millrace_tests::bench::compaction::set_topic_config;
 use millrace_tests::cluster::tiering::EARLIEST_LOCAL;
-use millrace_tests::cluster::{Clock, Cluster, Plan};
+use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Broker, Peer, free_port, metrics, proc, repo_root, require};
 use millrace_tests::raw::FetchPart;
 use millrace_tests::raw::aws::AwsPort;
 use millrace_tests::raw::registry::RegistryPort;
 use serde_json::json;
 
-use super::data::same;
-use super::node::{Node, TIMEOUT};
-use super::steps::{RECORDED_AT_MS, Steps};
+use super::node::TIMEOUT;
+use super::scripts::{AGE_SECONDS, prepare, replay, run_script};
+use super::steps::Steps;
 use super::{Lines, archive, check_list, fixtures, recording};
 use crate::link_kafka::link::Link;
-
-/// By the broker's clock, the data is always opened this long after its recording began. Nothing has expired by then.
-const AGE_SECONDS: i64 = 300;
-const VIDEO_KEYS: &str = "key-1=AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=\n";
-const SETTINGS: &[(&str, &str)] = &[
-    ("group.consumer.max.session.timeout.ms", "3600000"),
-    ("group.consumer.session.timeout.ms", "3600000"),
-    ("group.initial.rebalance.delay.ms", "0"),
-    ("group.streams.initial.rebalance.delay.ms", "0"),
-    ("group.streams.max.session.timeout.ms", "3600000"),
-    ("group.streams.session.timeout.ms", "3600000"),
-    ("log.cleaner.backoff.ms", "100"),
-    ("memory.limit", "67108864"),
-    ("offsets.topic.num.partitions", "2"),
-    ("share.coordinator.state.topic.num.partitions", "2"),
-    ("transaction.state.log.num.partitions", "2"),
-];
 
 #[test]
 fn the_directory_and_the_backup_open_whole() -> Result<()> {
@@ -51,14 +32,7 @@ fn the_directory_and_the_backup_open_whole() -> Result<()> {
     for file in [fixtures("features.tsv")?, fixtures("backup.tsv")?].concat() {
         eprintln!("opening {}", file.display());
         let (mut steps, broker) = open(&file)?;
-        for row in fs::read_to_string(&file)?.lines() {
-            let (line, recorded) = row.split_once('\t').context("a row has no tab")?;
-            let current = steps.run(line)?;
-            ensure!(
-                same(&serde_json::from_str(recorded)?, &current),
-                "{line}\nrecorded: {recorded}\ncurrent:  {current}"
-            );
-        }
+        replay(&mut steps, &file)?;
         let page = metrics(steps.node.http_port)?;
         metric_names.extend(page.lines().filter_map(|line| line.strip_prefix("# TYPE ")).map(String::from));
         broker.stop()?;
@@ -184,13 +158,6 @@ fn record(directory: &Path, backup: &Path) -> Result<()> {
     Ok(fs::write(directory, run_script(&mut steps, "resume")? + &run_script(&mut steps, "read")?)?)
 }
 
-/// Returns a row with each step and its response.
-fn run_script(steps: &mut Steps, name: &str) -> Result<String> {
-    let script = fs::read_to_string(repo_root().join(format!("tests/tests/compat/scripts/{name}.txt")))?;
-    let lines = script.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
-    lines.map(|line| Ok(format!("{line}\t{}\n", steps.run(line)?))).collect()
-}
-
 fn open(recording: &Path) -> Result<(Steps, Broker)> {
     let steps = prepare(AGE_SECONDS)?;
     archive::unpack(&recording.with_extension("tar.zst"), steps.node.dir())?;
@@ -199,24 +166,4 @@ fn open(recording: &Path) -> Result<(Steps, Broker)> {
     }
     let broker = steps.node.start()?;
     Ok((steps, broker))
-}
-
-fn prepare(age_seconds: i64) -> Result<Steps> {
-    let mut node = Node::new(SETTINGS)?;
-    let clock = Clock::new(node.dir())?;
-    clock.set(RECORDED_AT_MS / 1000 + age_seconds - UNIX_EPOCH.elapsed()?.as_secs() as i64)?;
-    node.spec.env.extend(clock.env());
-
-    let keys = node.dir().join("video.keys");
-    fs::write(&keys, VIDEO_KEYS)?;
-    fs::set_permissions(&keys, Permissions::from_mode(0o600))?;
-    let aws_port = free_port()?;
-    // Without SASL and an authorizer, the AWS listener needs no access keys.
-    let secured = ["listeners", "sasl.enabled.mechanisms", "authorizer.class.name", "super.users"];
-    node.spec.settings.retain(|(key, _)| !secured.contains(&key.as_str()));
-    node.spec = node
-        .spec
-        .set("aws.listeners", &format!("127.0.0.1:{aws_port}"))
-        .set("aws.video.keys.location", &keys.to_string_lossy());
-    Ok(Steps { node, aws_port, last: Default::default() })
 }

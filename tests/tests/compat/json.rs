@@ -13,7 +13,7 @@ const TRUNCATED: [(&str, &str); 3] =
     [("api-versions", ""), ("bench", "--seconds 1 --rate 100 --clients 1"), ("broker log-dirs", "")];
 
 /// Adds a line for each field. A null has no type, so any later type satisfies its line.
-fn add_fields(path: &str, value: &Value, lines: &mut Lines) {
+pub fn add_fields(path: &str, value: &Value, lines: &mut Lines) {
     let kind = match value {
         Value::Null => "",
         Value::Bool(_) => " boolean",
@@ -70,4 +70,12 @@ fn helm_values_remain() -> Result<()> {
     let mut lines = Lines::new();
     add_fields(".Values", &values, &mut lines);
     check_list("helm.txt", &lines)
+}
+
+#[test]
+fn helm_values_of_the_manager_remain() -> Result<()> {
+    let text = fs::read_to_string(source("docker/helm/millrace-manager/values.yaml"))?;
+    let mut lines = Lines::new();
+    add_fields(".Values", &serde_saphyr::from_str(&text).unwrap(), &mut lines);
+    check_list("manager-helm.txt", &lines)
 }

@@ -1,7 +1,7 @@
 //! Checks the current binaries against the data and interfaces recorded from each release; see `tests/compat/README.md`.
 
 mod agent;
-mod archive;
+pub mod archive;
 mod commands;
 mod data;
 mod features;
@@ -9,6 +9,8 @@ mod interface;
 mod json;
 mod manager;
 mod node;
+mod scripts;
+mod services;
 mod steps;
 mod workload;
 
@@ -31,7 +33,7 @@ fn fixtures(name: &str) -> Result<Vec<PathBuf>> {
 }
 
 /// Where to write the fixture `name`, if a release is being recorded. Existing fixtures are never overwritten.
-fn recording(name: &str) -> Result<Option<PathBuf>> {
+pub fn recording(name: &str) -> Result<Option<PathBuf>> {
     let Some(release) = std::env::var_os("MILLRACE_RECORD") else { return Ok(None) };
     let dir = repo_root().join("tests/compat").join(release);
     fs::create_dir_all(&dir)?;

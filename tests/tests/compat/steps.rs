@@ -73,7 +73,7 @@ impl Steps {
     }
 
     /// The commands have the broker's clock.
-    fn shell(&self, line: &str) -> Result<Output> {
+    pub fn shell(&self, line: &str) -> Result<Output> {
         let programs = program("millrace").parent().context("no directory")?.canonicalize()?;
         let mut command = Command::new("bash");
         command.args(["-eo", "pipefail", "-c", line]).current_dir(self.node.dir()).env_clear();

@@ -8,6 +8,7 @@ mod full {
     use anyhow::{Result, ensure};
     use millrace_tests::harness::{SeaweedFs, cache_dir, conda_package, old_flink_jars, program, repo_root, require};
 
+    use crate::compat::{archive, recording};
     use crate::manager::fixture::Machine;
 
     const PACKAGES: [&str; 4] = ["etcd", "kubernetes-server", "kubernetes-client", "kubernetes-helm"];
@@ -29,7 +30,7 @@ mod full {
     }
 
     /// With the jars of the manager's image, and S3.
-    fn with_java(case: &str, variables: &[(&'static str, PathBuf)]) -> Result<()> {
+    fn with_java(case: &str, variables: &[(&'static str, PathBuf)]) -> Result<Machine> {
         require::program("java");
         let mut fetch = Command::new(program("millrace"));
         let fetched = fetch.args(["manager", "--fetch-jars"]).env("MILLRACE_CACHE", cache_dir()).output()?;
@@ -39,29 +40,41 @@ mod full {
         let machine = variables.iter().fold(machine()?, |machine, (name, value)| machine.with(name, value));
         let s3 = SeaweedFs::start(&seaweedfs)?;
         s3.upload_probe("state")?;
-        machine.with("S3_URL", &s3.url).python("java_workloads", case)
+        let machine = machine.with("S3_URL", &s3.url);
+        machine.python("java_workloads", case)?;
+        Ok(machine)
     }
 
     #[test]
     fn three_zones_lose_nothing_that_was_acknowledged() -> Result<()> {
-        with_java("zones", &[])
+        with_java("zones", &[]).map(drop)
     }
 
     #[test]
     fn applications_run_on_their_own_flink_cluster() -> Result<()> {
-        with_java("applications", &[])
+        with_java("applications", &[]).map(drop)
     }
 
     #[test]
     fn a_jar_for_the_older_flink_continues_from_s3() -> Result<()> {
         require::program("javac");
         let (flink, connector) = old_flink_jars()?;
-        with_java("old_jar", &[("FLINK_JARS", flink), ("CONNECTOR_JARS", connector)])
+        with_java("old_jar", &[("FLINK_JARS", flink), ("CONNECTOR_JARS", connector)]).map(drop)
     }
 
     #[test]
     fn connectors_are_updated_and_replicators_copy() -> Result<()> {
-        with_java("connectors", &[])
+        with_java("connectors", &[]).map(drop)
+    }
+
+    /// The manager's unit tests open the files that this records from a release.
+    #[test]
+    fn every_kind_of_resource_is_stored_on_the_managers_claim() -> Result<()> {
+        let machine = with_java("records", &[])?;
+        match recording("kubernetes.tar.zst")? {
+            Some(file) => archive::pack(machine.home(), "records", &file),
+            None => Ok(()),
+        }
     }
 
     #[test]

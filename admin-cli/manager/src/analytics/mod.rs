@@ -25,6 +25,6 @@ mod tests {
 
     #[test]
     fn records_open_across_releases() {
-        assert_compatible::<super::application::Application>("applications/totals");
+        assert_compatible::<super::application::Application>("applications");
     }
 }

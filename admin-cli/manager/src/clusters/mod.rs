@@ -33,11 +33,25 @@ pub use service::{Clusters, Placement};
 
 #[cfg(test)]
 mod tests {
-    use crate::record_file::tests::assert_compatible;
+    use super::bucket::Bucket;
+    use super::record::Cluster;
+    use crate::files;
+    use crate::record_file::tests::{KUBERNETES, assert_compatible, unpack};
+
+    #[test]
+    fn a_released_cluster_keeps_its_bucket() {
+        let temporary = tempfile::tempdir().unwrap();
+        let dir = unpack(KUBERNETES, temporary.path()).join("clusters/orders");
+        let cluster: Cluster = files::read_json(&dir.join("record.json")).unwrap().unwrap();
+        let released: serde_json::Value = files::read_json(&dir.join("tiered-storage.json")).unwrap().unwrap();
+
+        let bucket = Bucket::load(&dir, &cluster.meta).unwrap().unwrap();
+        assert_eq!(serde_json::to_value(bucket).unwrap(), released);
+    }
 
     #[test]
     fn records_open_across_releases() {
-        assert_compatible::<super::record::Cluster>("clusters/shop");
-        assert_compatible::<super::configuration::Configuration>("configurations/base");
+        assert_compatible::<Cluster>("clusters");
+        assert_compatible::<super::configuration::Configuration>("configurations");
     }
 }

@@ -27,8 +27,8 @@ mod tests {
 
     #[test]
     fn records_open_across_releases() {
-        assert_compatible::<super::record::Connector>("connectors/sink");
-        assert_compatible::<super::plugin::Plugin>("custom-plugins/plugin");
-        assert_compatible::<super::worker_configuration::WorkerConfiguration>("worker-configurations/worker");
+        assert_compatible::<super::record::Connector>("connectors");
+        assert_compatible::<super::plugin::Plugin>("custom-plugins");
+        assert_compatible::<super::worker_configuration::WorkerConfiguration>("worker-configurations");
     }
 }

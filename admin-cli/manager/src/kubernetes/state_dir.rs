@@ -85,3 +85,20 @@ impl StateDir {
         Ok((s3::client(bucket).context(format_args!("cannot use {url}"))?, prefix))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record_file::tests::{KUBERNETES, unpack};
+
+    #[test]
+    fn released_resources_keep_their_prefix() {
+        let temporary = tempfile::tempdir().unwrap();
+        let data_dir = unpack(KUBERNETES, temporary.path());
+
+        for resource in ["connectors/copy", "applications/ids"] {
+            let state = StateDir::load(&data_dir.join(resource)).unwrap().unwrap();
+            assert!(state.url("").starts_with(&format!("s3://state/manager/{resource}")), "{}", state.url(""));
+        }
+    }
+}

@@ -29,7 +29,8 @@ from test_kubernetes_support import (
     objects,
 )
 from test_managed_clusters import placement
-from test_support import attempt, millrace, wait_for
+from test_pod import VOLUMES
+from test_support import HOME, attempt, millrace, wait_for
 from test_topics import IAM, delete_replicator, replicate
 
 KEYS = {"AWS_ACCESS_KEY_ID": "dummy", "AWS_SECRET_ACCESS_KEY": "dummy"}
@@ -226,6 +227,35 @@ def zones():
         assert not stored_keys() and not objects("deployments")
         manager.delete(arn)
         wait_for("the deletion of all objects", lambda: not leftovers(instance))
+
+
+def records():
+    """Copies the manager's JSON files to `records`, while a resource of each kind is running."""
+    with kubernetes(nodes_per_zone=1) as nodes:
+        manager = install_with_s3(nodes)
+        bucket = {
+            "rsm.config.url": "s3://state/tiers",
+            "rsm.config.s3.endpoint.url": f"http://{GATEWAY}:{urlparse(os.environ['S3_URL']).port}",
+            "rsm.config.aws.access.key.id": "dummy",
+            "rsm.config.aws.secret.access.key": "dummy",
+        }
+        change_secret(manager, "settings", {"broker.properties": "\n".join(map("=".join, bucket.items()))})
+        arn = manager.create("orders", brokers=3, subnets=ZONES, StorageMode="TIERED")
+        manager.update("update_storage", arn, VolumeSizeGB=20)
+
+        servers = manager.bootstrap(arn)
+        millrace("-b", servers, "topic", "create", "load")
+        millrace("-b", servers, "produce", "load", stdin='{"id": 1}\n')
+        create_connector(manager, servers).settle("RUNNING")
+        sql = {"TextContent": "CREATE TABLE ids AS SELECT id FROM `load`"}
+        assert Application(manager, "ids", sql, kafka={"bootstrap.servers": servers}).start() is None
+
+        (namespace,) = VOLUMES.glob("*/**/kubernetes.json")
+        files = [it.relative_to(namespace.parent) for it in namespace.parent.rglob("*.json")]
+        for file in files:
+            (HOME / "records" / file).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(namespace.parent / file, HOME / "records" / file)
+        assert {"record.json", "state-url.json", "tiered-storage.json"} <= {it.name for it in files}, files
 
 
 def connectors():
