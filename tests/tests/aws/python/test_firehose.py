@@ -105,6 +105,7 @@ def test_lifecycle():
 
 def test_invalid_requests_are_refused():
     query = {"MetadataExtractionQuery": "{key: env.AWS_SECRET_ACCESS_KEY}"}
+    nested = {"MetadataExtractionQuery": "-" * 390 + "1"}
     for code, part, members in [
         ("ValidationException", "SizeInMBs must be an integer from 1 to 128", {"BufferingHints": {"SizeInMBs": 129}}),
         ("ValidationException", "BucketARN", {"BucketARN": "arn:aws:s3:::.."}),
@@ -117,6 +118,7 @@ def test_invalid_requests_are_refused():
             "cannot use env",
             partitioned("!{partitionKeyFromQuery:key}/") | processors(MetadataExtraction=query),
         ),
+        (INVALID, "nested", partitioned("!{partitionKeyFromQuery:key}/") | processors(MetadataExtraction=nested)),
         (INVALID, "requires S3BackupConfiguration", {"S3BackupMode": "Enabled"}),
         (INVALID, "CustomTimeZone", {"CustomTimeZone": "Mars/Olympus"}),
         (INVALID, "does not exist", {"source": kafka_source("absent")}),

@@ -76,7 +76,7 @@ impl Processors {
             ProcessorType::MetadataExtraction => {
                 parameters.choice(Name::JsonParsingEngine, &["JQ-1.6"])?;
                 let code = parameters.required(Name::MetadataExtractionQuery)?;
-                Query::compile(code)?;
+                Query::check(code)?;
                 self.query = Some(code.to_owned());
             }
             ProcessorType::AppendDelimiterToRecord => {

@@ -15,7 +15,8 @@ mod time;
 mod value;
 
 use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::thread;
 
 use jaq_core::compile::Undefined;
 use jaq_core::load::parse::Def;
@@ -28,6 +29,8 @@ use crate::json;
 /// These two bound the recursion of jaq's parser.
 const MAX_BRACKETS: usize = 64;
 const MAX_SYMBOLS: usize = 400;
+/// That of a worker's main thread. Without optimization, as in `make run`, the parser overflows the 2 MiB of other threads.
+const STACK_BYTES: usize = 8 << 20;
 const PRELUDE: &str = include_str!("prelude.jq");
 /// The name under which the query is defined.
 const MAIN: &str = "_main";
@@ -38,6 +41,12 @@ pub type Keys = BTreeMap<String, String>;
 pub struct Query(Filter<Data>);
 
 impl Query {
+    /// Whether a worker can compile the query. Safe on any thread.
+    pub fn check(code: &str) -> Result<(), String> {
+        with_stack(|| Query::compile(code).map(drop))
+    }
+
+    /// Needs a stack of [`STACK_BYTES`].
     pub fn compile(code: &str) -> Result<Query, String> {
         let words = code.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|word| !word.is_empty()).count();
         let symbols = words + code.matches(|c: char| c.is_ascii_punctuation() && c != '_').count();
@@ -85,6 +94,15 @@ impl Query {
     }
 }
 
+fn with_stack(work: impl FnOnce() -> Result<(), String> + Send) -> Result<(), String> {
+    thread::scope(|scope| {
+        let builder = thread::Builder::new().name("jq-check".to_owned()).stack_size(STACK_BYTES);
+        let started = builder.spawn_scoped(scope, work);
+        let running = started.map_err(|error| format!("failed to start a thread that checks the query: {error}"))?;
+        running.join().unwrap_or_else(|panic| resume_unwind(panic))
+    })
+}
+
 fn scalar(value: &Value) -> Option<String> {
     match value {
         // jq prints it as null.
@@ -129,7 +147,7 @@ mod tests {
             (&nested, "brackets"),
             (&("-".repeat(300) + "1"), "nested"),
         ] {
-            let error = Query::compile(query).err().unwrap_or_default();
+            let error = Query::check(query).err().unwrap_or_default();
             assert!(error.contains(expected), "{query}: {error}");
         }
     }
@@ -139,8 +157,8 @@ mod tests {
         let repeated = [("-", ""), ("try ", ""), ("", "|."), ("", "+1"), ("", "[0]?"), ("[", "]"), ("", "//1")];
         for (before, after) in repeated.into_iter().chain([("\"\\(1)\\(", ")\"")]) {
             let query = |count| format!("{{k: ({}.at{})}}", before.repeat(count), after.repeat(count));
-            let longest = (1..MAX_SYMBOLS).rev().find_map(|count| Query::compile(&query(count)).ok());
-            drop(longest.unwrap().keys(RECORD));
+            let longest = (1..MAX_SYMBOLS).rev().map(query).find(|query| Query::check(query).is_ok()).unwrap();
+            with_stack(|| Query::compile(&longest).map(|query| drop(query.keys(RECORD)))).unwrap();
         }
         let record = format!("{{\"n\": \"{}\"}}", "[".repeat(500_000));
         assert!(Query::compile("{k: .n | tonumber}").unwrap().keys(record.as_bytes()).unwrap_err().contains("number"));
