@@ -13,6 +13,8 @@ use crate::payload::{is_stored_as, records};
 use crate::plan::{is_compacted, is_copy};
 use crate::rpc::{Rec, Tp, is_idempotent};
 
+pub const SURVIVES: &str = "durable records survive a restart";
+
 type Checked = Result<(), Violation>;
 
 /// A replica's log as last observed.
@@ -208,10 +210,7 @@ impl Checker {
             // A log that restarted at its leader's log start offset has nothing below it.
             let held = shadow.durable > shadow.log_start;
             if end < shadow.durable && held && !history.loss_allowed {
-                return at(
-                    "durable records survive a restart",
-                    format!("{} were durable, {end} are left", shadow.durable),
-                );
+                return at(SURVIVES, format!("{} were durable, {end} are left", shadow.durable));
             }
             // A crash can undo a deletion. After a loss, the history does not know the records that then return.
             let known_from = if history.loss_allowed { shadow.log_start } else { 0 };
@@ -222,10 +221,7 @@ impl Checker {
             let has_unknown_gaps = history.loss_allowed && is_compacted(partition.topic());
             let changed = shadow.recs.iter().zip(&kept).enumerate().skip(start).find(|(_, (now, then))| now != then);
             if let Some((offset, (now, then))) = changed.filter(|_| !has_unknown_gaps) {
-                return at(
-                    "durable records survive a restart",
-                    format!("offset {offset} was {then:?}, and is {now:?}"),
-                );
+                return at(SURVIVES, format!("offset {offset} was {then:?}, and is {now:?}"));
             }
         }
         if end < shadow.recs.len() {

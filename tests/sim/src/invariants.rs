@@ -120,3 +120,39 @@ pub fn election(
     }
     Err(Violation::new("no unclean election unless it is allowed", format!("{name}: {was:?} → {is:?}")))
 }
+
+#[cfg(test)]
+mod tests {
+    use millrace_metadata::record::Nodes;
+
+    use super::*;
+
+    #[test]
+    fn an_unclean_election_needs_the_loss_of_every_disk_of_the_elr() {
+        let dirs = [1, 2, 3].map(|number| DirId([number; 16]));
+        let was = PartitionImage {
+            isr: Nodes::new(),
+            elr: Nodes::from_slice(&[1, 2]),
+            last_known_elr: Nodes::from_slice(&[3]),
+            leader: NO_NODE,
+            ..PartitionImage::new(&[1, 2, 3], &dirs)
+        };
+
+        for (lost_disks, elr, is_accepted) in
+            [(2, &[][..], true), (2, &[1], false), (1, &[], false), (1, &[2], false), (0, &[], false)]
+        {
+            let mut is = PartitionImage {
+                isr: Nodes::from_slice(&[3]),
+                elr: Nodes::from_slice(elr),
+                leader: 3,
+                leader_epoch: 1,
+                ..was.clone()
+            };
+            is.dirs[..lost_disks].fill(DirId([9; 16]));
+
+            let image = Image::default();
+            let outcome = election((&image, &image), "t", (&was, &is), false);
+            assert_eq!(outcome.ok(), is_accepted.then_some(Election::Unclean), "{lost_disks} lost disks, ELR {elr:?}");
+        }
+    }
+}

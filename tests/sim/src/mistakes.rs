@@ -1,11 +1,12 @@
 //! Mutation test of the checker: it must detect every injected bug within a bounded number of seeds.
 
+use crate::checker::SURVIVES;
 use crate::lease_counter::LINEARIZABLE;
 use crate::link_ledger::{self as ledger, history};
 use crate::mutation::{ALL, Mutation};
 use crate::plan::{
     CONSUMER_GROUP_SEEDS, Fault, LEASE_SEEDS, LINK_SEEDS, LinkFault, MIXED_SEEDS, Plan, Planned, REGISTRY_SEEDS,
-    TIERED_SEEDS, TRANSACTIONAL_SEEDS,
+    TIERED_SEEDS, TRANSACTIONAL_SEEDS, TieringMode,
 };
 use crate::run::{run, run_plan};
 use crate::schema_ledger::UNIQUE;
@@ -14,7 +15,7 @@ use crate::{isolation, ownership, restored, table};
 
 /// A mutation that survives this many seeds counts as undetected.
 const SEEDS: u64 = 2_000;
-const LINK_RUNS: u64 = 100;
+const CHOSEN_RUNS: u64 = 100;
 
 /// Each mutation of consumer groups, and a rule that it must break.
 const CONSUMER_GROUPS: [(Mutation, &str); 4] = [
@@ -44,12 +45,13 @@ const MIXED: [(Mutation, &str); 2] =
     [(Mutation::BacksUpWithoutPause, restored::WHOLE), (Mutation::ExpiresAlone, table::REVIVED)];
 
 /// Each mutation of tiered storage, and a rule that it must break.
-const TIERED: [(Mutation, &str); 6] = [
+const TIERED: [(Mutation, &str); 7] = [
     (Mutation::EvictsBeforeUpload, uploads::RETAINED),
     (Mutation::IgnoresFailedPut, manifest::READABLE),
     (Mutation::SweepsFromNewestSnapshot, uploads::SNAPSHOTS),
     (Mutation::RebuildsWithoutProducers, manifest::PRODUCERS),
     (Mutation::NeverRefreshes, erasure::ERASED),
+    (Mutation::SweepsNothing, erasure::SWEPT),
     (Mutation::ExpiresBeforeBucket, table::REVIVED),
 ];
 
@@ -86,30 +88,45 @@ fn every_mutation_of_tiered_storage_breaks_its_rule() {
     assert_rules_break(TIERED_SEEDS, &TIERED);
 }
 
+/// The checker excuses only the tombstones after the uploaded records.
+#[test]
+fn a_tombstone_that_stays_while_uploads_are_off_is_detected() {
+    let stop = Planned { at_ms: 4_000, fault: Fault::Tiering { topic: 1, mode: TieringMode::ReadOnly } };
+    assert_rule_breaks(TIERED_SEEDS, Mutation::KeepsTombstones, table::EXPIRES, &[stop]);
+}
+
+/// The checker excuses only the records that were deleted before the crash.
+#[test]
+fn a_record_that_changes_after_an_unclean_election_is_detected() {
+    let loss = Planned { at_ms: 1_000, fault: Fault::ElectUnclean { node: 1, topic: 0, down_ms: 500 } };
+    let crash = Planned { at_ms: 4_000, fault: Fault::Crash { node: 1, keep: 0, down_ms: 300 } };
+    assert_rule_breaks(MIXED_SEEDS, Mutation::ChangesRecordAfterLoss, SURVIVES, &[loss, crash]);
+}
+
 #[test]
 fn a_copy_without_a_comparison_is_detected() {
     // The source loses copied records, and grows past them while the link is paused.
     let loss = Planned { at_ms: 1_500, fault: Fault::ElectUnclean { node: 1, topic: 0, down_ms: 500 } };
     let pause = Planned { at_ms: 1_950, fault: Fault::Link(LinkFault::Pause { ms: 3_500 }) };
-    assert_link_rule_breaks(Mutation::CopiesWithoutComparison, ledger::REPORTED, &[loss, pause]);
+    assert_rule_breaks(LINK_SEEDS, Mutation::CopiesWithoutComparison, ledger::REPORTED, &[loss, pause]);
 }
 
 #[test]
 fn a_copy_that_misses_tombstones_is_detected() {
     let pause = Planned { at_ms: 1_500, fault: Fault::Link(LinkFault::Pause { ms: 4_000 }) };
-    assert_link_rule_breaks(Mutation::IgnoresTombstoneWindow, history::TABLE, &[pause]);
+    assert_rule_breaks(LINK_SEEDS, Mutation::IgnoresTombstoneWindow, history::TABLE, &[pause]);
 }
 
 #[test]
 fn a_promotion_without_a_comparison_is_detected() {
     let promotion = Planned { at_ms: 2_000, fault: Fault::Link(LinkFault::PromoteAtOnce) };
-    assert_link_rule_breaks(Mutation::PromotesWithoutComparison, ledger::COMPLETE, &[promotion]);
+    assert_rule_breaks(LINK_SEEDS, Mutation::PromotesWithoutComparison, ledger::COMPLETE, &[promotion]);
 }
 
 #[test]
 fn a_promotion_with_open_transactions_is_detected() {
     let promotion = Planned { at_ms: 2_000, fault: Fault::Link(LinkFault::PromoteByForce) };
-    assert_link_rule_breaks(Mutation::PromotesOpenTransactions, ledger::NONE_OPEN, &[promotion]);
+    assert_rule_breaks(LINK_SEEDS, Mutation::PromotesOpenTransactions, ledger::NONE_OPEN, &[promotion]);
 }
 
 #[test]
@@ -133,15 +150,15 @@ fn assert_rules_break(first_seed: u64, mutations: &[(Mutation, &str)]) {
     }
 }
 
-/// Replaces the plans' faults, because runs with a link take seconds and few of them have the faults that it needs.
-fn assert_link_rule_breaks(mutation: Mutation, rule: &str, faults: &[Planned]) {
+/// Replaces the plans' faults, because few plans have those that the mutation needs.
+fn assert_rule_breaks(first_seed: u64, mutation: Mutation, rule: &str, faults: &[Planned]) {
     let plan = |seed| Plan { faults: faults.to_vec(), retention_ms: -1, delete_retention_ms: 400, ..Plan::of(seed) };
     let breaks_rule = |seed: &u64| {
         let outcome = run_plan(*seed, plan(*seed), Some(mutation), false);
         outcome.is_err_and(|failure| failure.rule == rule)
     };
 
-    let seed = (LINK_SEEDS..LINK_SEEDS + LINK_RUNS).find(breaks_rule);
+    let seed = (first_seed..first_seed + CHOSEN_RUNS).find(breaks_rule);
     let seed = seed.unwrap_or_else(|| panic!("{mutation:?} is not detected"));
     if let Err(failure) = run_plan(seed, plan(seed), None, false) {
         panic!("it also fails without {mutation:?}: {failure}");

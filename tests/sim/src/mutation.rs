@@ -77,6 +77,12 @@ pub enum Mutation {
     NeverRefreshes,
     /// A cleaner removes tombstones although the bucket may have the values that they delete.
     ExpiresBeforeBucket,
+    /// A cleaner never removes a tombstone.
+    KeepsTombstones,
+    /// A sweep deletes no object.
+    SweepsNothing,
+    /// A crash changes a durable record of a partition that may have lost records.
+    ChangesRecordAfterLoss,
     /// A link sends no last fetched epoch, and a new leader of a copy does not compare its last batch.
     CopiesWithoutComparison,
     /// A link goes on although it has lagged for longer than the source keeps tombstones.

@@ -245,7 +245,10 @@ impl Bucket for Connection {
         listed.map_ok(|names| stream::iter(names.into_iter().map(Ok))).try_flatten().boxed()
     }
 
-    fn delete(&self, names: Vec<String>) -> BoxFuture<'_, Result<(), BucketError>> {
+    fn delete(&self, mut names: Vec<String>) -> BoxFuture<'_, Result<(), BucketError>> {
+        if self.bucket.mutation == Some(Mutation::SweepsNothing) {
+            names.retain(|name| !name.starts_with(DATA_FOLDER));
+        }
         Box::pin(self.write(Write::Delete(names)))
     }
 }

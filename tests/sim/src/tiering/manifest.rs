@@ -174,3 +174,42 @@ pub fn check_received(received: &Received, log: &[Rec], compacted_end: usize) ->
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use millrace_records::BatchHeader;
+
+    use super::*;
+    use crate::payload::encode;
+
+    fn batch(base_offset: i64, producer_id: i64) -> Bytes {
+        let header =
+            BatchHeader { base_offset, producer_id, producer_epoch: 0, base_sequence: 0, ..BatchHeader::new(1, 0) };
+        header.encode(&encode(&[1])).into()
+    }
+
+    #[test]
+    fn only_the_producers_before_a_deleted_gap_are_excused() {
+        // The offsets 1 to 4 are missing.
+        let batches = vec![batch(0, 1), batch(5, 2), batch(6, 3)];
+
+        for (start, forgotten, is_accepted) in
+            [(5, 1, true), (5, 2, false), (6, 2, false), (5, 3, false), (4, 1, false)]
+        {
+            let mut state = RemoteState::default();
+            for bytes in batches.iter().filter(|bytes| view(bytes).producer_id() != forgotten) {
+                state.apply(view(bytes));
+            }
+            let manifest = Manifest {
+                objects: BTreeSet::new(),
+                entries: Vec::new(),
+                has_older_states: false,
+                state,
+                batches: batches.clone(),
+            };
+
+            let outcome = manifest.check_state(&RemoteHead::empty(0, start, 0));
+            assert_eq!(outcome.is_ok(), is_accepted, "start {start}, without producer {forgotten}");
+        }
+    }
+}

@@ -1,6 +1,8 @@
 //! Faults that change what a broker has stored: damaged batches, replaced disks and older copies.
 
+use bytes::Bytes;
 use millrace_metadata::NodeId;
+use millrace_store::{Batch, BatchMeta, ReadSpec};
 use rand::Rng;
 use rand::seq::IndexedRandom;
 
@@ -110,4 +112,34 @@ impl World {
         self.schedule_sync(id);
         self.settle(id)
     }
+
+    /// Implements [`Mutation::ChangesRecordAfterLoss`](crate::mutation::Mutation::ChangesRecordAfterLoss).
+    pub fn change_first_batch_after_loss(&mut self, id: NodeId) {
+        let replicas = self.node(id).manager().unwrap().partitions();
+        for replica in replicas.iter().filter(|replica| self.check.is_loss_allowed(&replica.key())) {
+            let plog = replica.log().location().plog.clone();
+            let bounds = plog.bounds();
+            plog.flush(bounds.durable_end).unwrap();
+            let Some(extent) = plog.extents(bounds.log_start, 1).unwrap().pop() else { continue };
+
+            let until = extent.last_offset + 1;
+            let spec =
+                ReadSpec { from: extent.first_offset, until, max_bytes: usize::MAX, at_least_one: true, copy: false };
+            let stored = plog.read(spec).unwrap().batches;
+            let old = plog.index(extent.first_offset, stored.len()).unwrap();
+            let mut new: Vec<Batch> = old.iter().zip(stored).map(|(meta, bytes)| stored_batch(meta, bytes)).collect();
+
+            // A record ends with its value and the number of its headers.
+            let mut changed = new[0].bytes.to_vec();
+            let last_of_value = changed.len() - 2;
+            changed[last_of_value] ^= 1;
+            new[0].bytes = changed.into();
+            plog.replace(&old, &new).unwrap();
+        }
+    }
+}
+
+fn stored_batch(meta: &BatchMeta, bytes: Bytes) -> Batch {
+    let BatchMeta { base_offset, last_offset, leader_epoch, max_timestamp, .. } = *meta;
+    Batch { base_offset, last_offset, leader_epoch, max_timestamp, bytes }
 }

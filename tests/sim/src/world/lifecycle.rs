@@ -76,6 +76,9 @@ impl World {
         if self.mutation == Some(Mutation::ForgetsAborted) {
             self.forget_aborted(id);
         }
+        if self.mutation == Some(Mutation::ChangesRecordAfterLoss) {
+            self.change_first_batch_after_loss(id);
+        }
         if let Some(process) = self.node(id).process.take() {
             process.stores.iter().for_each(|store| store.crash_keeping(keep));
             process.shut_down_coordinators();

@@ -53,6 +53,7 @@ impl World {
         let mut limits = manager.cleaning_bounds(replica);
         match self.mutation {
             Some(Mutation::ExpiresAlone) => limits.expiry_offset = i64::MAX,
+            Some(Mutation::KeepsTombstones) => limits.expiry_offset = 0,
             Some(Mutation::ExpiresBeforeBucket) => {
                 limits.expiry_offset = manager.replica_cleaning_bounds(replica).expiry_offset
             }
