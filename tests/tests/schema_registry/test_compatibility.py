@@ -1,6 +1,6 @@
-"""Compatibility levels, and the rules of each format as Confluent documents them."""
+"""Compatibility levels. The rules of each format are tables in `broker/formats`."""
 
-from itertools import count, product
+from itertools import count
 
 from test_registry_support import call, code, field, ok, record, register, request
 
@@ -47,51 +47,10 @@ def test_a_refusal_names_the_field():
     assert "READER_FIELD_MISSING_DEFAULT_VALUE" in body["message"] and "amount" in body["message"], body
 
 
-def test_protobuf():
-    def message(fields):
-        return f'syntax = "proto3"; message M {{ {fields} }}'
-
-    both = ["BACKWARD", "FORWARD"]
-    for old, new, expected in [
-        ("int32 a = 1;", "int32 a = 1; string b = 2;", both),
-        ("int32 a = 1;", "int64 renamed = 1;", both),
-        ("string a = 1;", "bytes a = 1;", both),
-        ("int32 a = 1;", "string a = 1;", []),
-        ("int32 a = 1;", "sint32 a = 1;", []),
-        ("oneof o { int32 a = 1; }", "oneof o { int32 a = 1; int32 b = 2; }", ["BACKWARD"]),
-    ]:
-        assert directions(message(old), message(new), "PROTOBUF") == expected, (old, new)
-    assert directions(message(""), message("") + " message N {}", "PROTOBUF") == ["BACKWARD"]
-
-
-def test_json_schema():
-    def closed(**properties):
-        return {"type": "object", "properties": properties, "additionalProperties": False}
-
-    text = {"type": "string"}
-    for old, new, expected in [
-        ({"type": "integer"}, {"type": "number"}, ["BACKWARD"]),
-        (text, {"type": "integer"}, []),
-        (text, {**text, "maxLength": 3}, ["FORWARD"]),
-        (text, {"oneOf": [text, {"type": "integer"}]}, ["BACKWARD"]),
-        ({**text, "enum": ["a"]}, {**text, "enum": ["a", "b"]}, ["BACKWARD"]),
-        (closed(), closed(a=text), ["BACKWARD"]),
-        ({"type": "number", "connect.type": "bytes"}, {**text, "connect.type": "bytes"}, ["BACKWARD", "FORWARD"]),
-        ({"type": "object"}, {"type": "object", "properties": {"a": text}}, ["FORWARD"]),
-        (closed(a=text), {**closed(a=text), "required": ["a"]}, ["FORWARD"]),
-    ]:
-        assert directions(old, new, "JSON") == expected, (old, new)
-
-
-def test_nested_alternatives_are_compatible_with_themselves():
-    def nested(keywords):
-        if not keywords:
-            return {"type": ["string", "null"]}
-        return {keywords[0]: [nested(keywords[1:]), {"type": "integer", "minimum": len(keywords)}]}
-
-    for depth in (1, 2, 3):
-        for keywords in product(("oneOf", "anyOf", "allOf"), repeat=depth):
-            assert accepts("FULL", [nested(keywords)], {**nested(keywords), "title": "Same"}, "JSON"), keywords
+def test_each_format_is_compared():
+    message = 'syntax = "proto3"; message M {}'
+    assert directions(message, f"{message} message N {{}}", "PROTOBUF") == ["BACKWARD"]
+    assert directions({"type": "number"}, {"type": "integer"}, "JSON") == ["FORWARD"]
 
 
 def test_avro_that_javas_parser_accepts():

@@ -121,3 +121,6 @@ impl Schema {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

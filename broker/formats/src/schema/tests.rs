@@ -1,0 +1,130 @@
+//! The compatibility rules: Avro's from its specification, the others as Confluent documents them.
+
+use serde_json::{Value, json};
+
+use super::*;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Compatible {
+    Both,
+    /// The new schema reads the old data.
+    Backward,
+    /// The old schema reads the new data.
+    Forward,
+    Neither,
+}
+
+use Compatible::{Backward, Both, Forward, Neither};
+
+fn differences(kind: SchemaKind, reader: &str, writer: &str) -> Vec<Difference> {
+    let parse = |text| Schema::parse(&Source::new(kind, text), Checks::Strict).unwrap();
+    let sides = Sides { reader: "the reader", writer: "the writer" };
+    parse(reader).differences(&parse(writer), sides, Policy::Strict, &mut Effort::default()).unwrap()
+}
+
+#[track_caller]
+fn assert_change(kind: SchemaKind, old: &str, new: &str, expected: Compatible) {
+    let backward = differences(kind, new, old);
+    let forward = differences(kind, old, new);
+    let found = match (backward.is_empty(), forward.is_empty()) {
+        (true, true) => Both,
+        (true, false) => Backward,
+        (false, true) => Forward,
+        (false, false) => Neither,
+    };
+    assert_eq!(found, expected, "{old} to {new}: {backward:?}, {forward:?}");
+}
+
+#[test]
+fn avro_follows_its_schema_resolution() {
+    let record = |fields: Value| json!({"type": "record", "name": "R", "fields": fields});
+    let symbols = |symbols: Value| json!({"type": "enum", "name": "E", "symbols": symbols});
+    let fixed = |name: &str, size: u32| json!({"type": "fixed", "name": name, "size": size});
+    let number = record(json!([{"name": "a", "type": "int"}]));
+    let list = |value: &str| record(json!([{"name": "v", "type": value}, {"name": "next", "type": ["null", "R"]}]));
+
+    for (old, new, expected) in [
+        (json!("int"), json!("long"), Backward),
+        (json!("long"), json!("float"), Backward),
+        (json!("float"), json!("double"), Backward),
+        (json!("string"), json!("bytes"), Both),
+        (json!("int"), json!("string"), Neither),
+        (json!("int"), json!(["null", "int"]), Backward),
+        (json!(["null", "int"]), json!(["long", "null"]), Backward),
+        (json!({"type": "array", "items": "int"}), json!({"type": "array", "items": "long"}), Backward),
+        (json!({"type": "map", "values": "int"}), json!({"type": "array", "items": "int"}), Neither),
+        (fixed("F", 4), fixed("F", 8), Neither),
+        (fixed("F", 4), fixed("G", 4), Neither),
+        (symbols(json!(["A"])), symbols(json!(["B", "A"])), Backward),
+        (json!({"type": "enum", "name": "E", "symbols": ["A"], "default": "A"}), symbols(json!(["A", "B"])), Both),
+        (record(json!([])), number.clone(), Forward),
+        (record(json!([])), record(json!([{"name": "a", "type": "int", "default": 0}])), Both),
+        (number.clone(), record(json!([{"name": "b", "type": "int"}])), Neither),
+        (number, record(json!([{"name": "b", "type": "int", "aliases": ["a"]}])), Backward),
+        (record(json!([])), json!({"type": "record", "name": "S", "aliases": ["R"], "fields": []}), Backward),
+        (list("int"), list("long"), Backward),
+    ] {
+        assert_change(SchemaKind::Avro, &old.to_string(), &new.to_string(), expected);
+    }
+}
+
+#[test]
+fn protobuf_compares_numbers_and_wire_types() {
+    let message = |fields: &str| format!(r#"syntax = "proto3"; message M {{ {fields} }}"#);
+
+    for (old, new, expected) in [
+        ("int32 a = 1;", "int32 a = 1; string b = 2;", Both),
+        ("int32 a = 1;", "int64 renamed = 1;", Both),
+        ("string a = 1;", "bytes a = 1;", Both),
+        ("fixed32 a = 1;", "sfixed32 a = 1;", Both),
+        ("fixed32 a = 1;", "fixed64 a = 1;", Neither),
+        ("int32 a = 1;", "string a = 1;", Neither),
+        ("int32 a = 1;", "sint32 a = 1;", Neither),
+        ("oneof o { int32 a = 1; }", "oneof o { int32 a = 1; int32 b = 2; }", Backward),
+    ] {
+        assert_change(SchemaKind::Protobuf, &message(old), &message(new), expected);
+    }
+    assert_change(SchemaKind::Protobuf, &message(""), &(message("") + " message N {}"), Backward);
+    assert_change(SchemaKind::Protobuf, &message(""), &(message("") + " package p;"), Neither);
+}
+
+#[test]
+fn json_schema_accepts_a_reader_that_allows_more() {
+    let closed = |properties: Value| json!({"type": "object", "properties": properties, "additionalProperties": false});
+    let text = json!({"type": "string"});
+    let mut required = closed(json!({"a": text}));
+    required["required"] = json!(["a"]);
+
+    for (old, new, expected) in [
+        (json!({"type": "integer"}), json!({"type": "number"}), Backward),
+        (text.clone(), json!({"type": "integer"}), Neither),
+        (text.clone(), json!({"type": "string", "maxLength": 3}), Forward),
+        (text.clone(), json!({"type": "string", "pattern": "a"}), Forward),
+        (text.clone(), json!({"oneOf": [text, {"type": "integer"}]}), Backward),
+        (json!({"type": "string", "enum": ["a"]}), json!({"type": "string", "enum": ["a", "b"]}), Backward),
+        (json!({"type": "array"}), json!({"type": "array", "uniqueItems": true}), Forward),
+        (closed(json!({})), closed(json!({"a": text})), Backward),
+        (json!({"type": "number", "connect.type": "bytes"}), json!({"type": "string", "connect.type": "bytes"}), Both),
+        (json!({"type": "object"}), json!({"type": "object", "properties": {"a": text}}), Forward),
+        (closed(json!({"a": text})), required, Forward),
+    ] {
+        assert_change(SchemaKind::Json, &old.to_string(), &new.to_string(), expected);
+    }
+}
+
+#[test]
+fn nested_alternatives_are_compatible_with_themselves() {
+    let mut schemas = vec![json!({"type": ["string", "null"]})];
+    for depth in 1..=3 {
+        let wrap = |inner: Value| {
+            ["oneOf", "anyOf", "allOf"].map(|keyword| json!({keyword: [inner, {"type": "integer", "minimum": depth}]}))
+        };
+        schemas = schemas.into_iter().flat_map(wrap).collect();
+
+        for schema in &schemas {
+            let mut titled = schema.clone();
+            titled["title"] = json!("Same");
+            assert_change(SchemaKind::Json, &schema.to_string(), &titled.to_string(), Both);
+        }
+    }
+}
