@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use millrace_broker::run::start::{Running, start};
@@ -19,6 +20,8 @@ use millrace_records::BatchHeader;
 use millrace_records::record::{Record, put_record};
 use millrace_replica::{AppendCx, DirSetup, LogDerive, Origin, Partition, ReplicaManager, ReplicaOptions};
 use millrace_store::{MemoryDisk, MemoryStore};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -28,6 +31,7 @@ const LONG: Duration = Duration::from_secs(30);
 /// A `replica.lag.time.max.ms` that shrinks the ISR quickly. With `LONG`, it does not shrink even on a slow machine.
 const SHORT_LAG: Duration = Duration::from_millis(600);
 const TOPIC: &str = "t";
+const BATCH_BYTES: usize = 500_000;
 
 struct Pair {
     running: Running,
@@ -38,13 +42,18 @@ struct Pair {
 }
 
 async fn pair(partitions: i32, lag: Duration) -> Pair {
+    pair_with(partitions, lag, &[]).await
+}
+
+async fn pair_with(partitions: i32, lag: Duration, settings: &[&str]) -> Pair {
     let dir = tempfile::tempdir().unwrap();
-    let overrides = [
+    let mut overrides = vec![
         format!("log.dirs={}", dir.path().display()),
         "listeners=PLAINTEXT://127.0.0.1:0".to_owned(),
         "broker.session.timeout.ms=600000".to_owned(),
         format!("replica.lag.time.max.ms={}", lag.as_millis()),
     ];
+    overrides.extend(settings.iter().map(ToString::to_string));
     let settings = Settings::load(None, std::iter::empty(), &overrides).unwrap();
     let live = Arc::new(LiveConfig::new(settings).unwrap());
     let running = start(live, None, Arc::new(Loggers::default())).await.unwrap();
@@ -236,18 +245,84 @@ async fn a_fetcher_starts_for_each_leader_in_any_order() {
     pair.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_large_backlog_is_fetched_in_bounded_responses() {
-    let pair = pair(4, LONG).await;
+/// Fetches a backlog of 60 MB in four partitions, and returns the size of the leader's largest response.
+async fn largest_response(settings: &[&str]) -> usize {
+    let pair = pair_with(4, LONG, settings).await;
     for _ in 0..30 {
         for index in 0..4 {
-            pair.produce(index, 500_000);
+            pair.produce(index, BATCH_BYTES);
         }
     }
-    let fetching = tokio::spawn(pair.follower.clone().run());
+
+    let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut image = (*pair.broker.image()).clone();
+    let leader_port = redirect(&mut image, pair.broker.node_id, proxy.local_addr().unwrap().port());
+    let largest = Arc::new(AtomicUsize::new(0));
+    let relaying = tokio::spawn(relay(proxy, leader_port, largest.clone()));
+
+    let images = watch::channel(Arc::new(image));
+    let fetching = tokio::spawn(Replication { images: images.1, ..pair.follower.clone() }.run());
     for index in 0..4 {
         pair.committed(index, 30).await;
     }
+
     fetching.abort();
+    relaying.abort();
     pair.stop().await;
+    largest.load(Ordering::Relaxed)
+}
+
+/// Gives a broker another port, and returns its own.
+fn redirect(image: &mut Image, id: NodeId, port: u16) -> u16 {
+    let known = image.broker(id).unwrap().clone();
+    let registration = BrokerRegistration {
+        id,
+        incarnation: known.incarnation,
+        endpoints: vec![Endpoint { port, ..known.endpoints[0].clone() }],
+        rack: None,
+        dirs: known.dirs.clone(),
+        features: known.features.clone(),
+    };
+    image.apply(&MetadataRecord::RegisterBroker {
+        registration: Box::new(registration),
+        epoch: known.epoch,
+        fenced: false,
+        in_controlled_shutdown: false,
+        index: known.registered_at,
+        shutdown_at: 0,
+    });
+    known.endpoints[0].port
+}
+
+async fn relay(proxy: TcpListener, leader_port: u16, largest_response: Arc<AtomicUsize>) {
+    loop {
+        let (mut requests, mut to_follower) = proxy.accept().await.unwrap().0.into_split();
+        let (mut responses, mut to_leader) = TcpStream::connect(("127.0.0.1", leader_port)).await.unwrap().into_split();
+        tokio::spawn(async move { tokio::io::copy(&mut requests, &mut to_leader).await });
+
+        let largest_response = largest_response.clone();
+        tokio::spawn(async move {
+            while let Ok(size) = responses.read_u32().await {
+                largest_response.fetch_max(size as usize, Ordering::Relaxed);
+                to_follower.write_u32(size).await?;
+                tokio::io::copy(&mut (&mut responses).take(size.into()), &mut to_follower).await?;
+            }
+            std::io::Result::Ok(())
+        });
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_large_backlog_is_fetched_in_bounded_responses() {
+    let cases: [(&[&str], usize); 3] = [
+        // Two batches of each partition fit into the default of `replica.fetch.max.bytes`.
+        (&[], 8),
+        (&["replica.fetch.response.max.bytes=1600000"], 3),
+        // A first batch is returned even if it exceeds the limit (KIP-74).
+        (&["replica.fetch.response.max.bytes=1000"], 1),
+    ];
+    for (settings, batches) in cases {
+        let largest = largest_response(settings).await;
+        assert!((1..=batches).contains(&(largest / BATCH_BYTES)), "{settings:?}: a response of {largest} bytes");
+    }
 }
