@@ -20,7 +20,7 @@ if docker info > /dev/null 2>&1; then
   docker image ls --format '{{.Repository}}' | remove docker image rm -f
 fi > /dev/null
 
-for dir in "${MILLRACE_TEST_DIR:-${TMPDIR:-/tmp}}"/millrace-test-*; do
+for dir in "${MILLRACE_TEST_DIR:-${TMPDIR:-/tmp}}"/millrace-test-* /dev/shm/millrace-test-*; do
   pid=${dir##*/millrace-test-}
   gone "${pid%%-*}" || continue
   # Managers come first, because they restart the others. Connect workers and Flink name no path, but work in the folder.

@@ -3,6 +3,7 @@
  * time before it is initialized. */
 #define _GNU_SOURCE
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdlib.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
@@ -41,4 +42,16 @@ time_t time(time_t *out) {
     if (clock_gettime(CLOCK_REALTIME, &precise)) return (time_t)-1;
     if (out) *out = precise.tv_sec;
     return precise.tv_sec;
+}
+
+/* The kernel's clock is not shifted, so a deadline on the wall clock must be shifted back. Otherwise, with a negative
+ * offset, jemalloc's and RocksDB's threads would spin. A deadline on the monotonic clock is far smaller. */
+int pthread_cond_timedwait(pthread_cond_t *restrict condition, pthread_mutex_t *restrict mutex,
+                           const struct timespec *restrict deadline) {
+    const long long year_1990 = 631152000, never = 1LL << 40;
+    if (deadline->tv_sec < year_1990) return pthread_cond_clockwait(condition, mutex, CLOCK_MONOTONIC, deadline);
+
+    struct timespec real = *deadline;
+    if (offset && real.tv_sec < never) real.tv_sec -= *offset;
+    return pthread_cond_clockwait(condition, mutex, CLOCK_REALTIME, &real);
 }

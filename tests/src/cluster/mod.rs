@@ -28,6 +28,7 @@ use rustix::process::Signal;
 
 use crate::harness::{Broker, Dir, Peer, Spec, proc, require};
 use crate::raw::Conn;
+use crate::wait::pause;
 
 /// How long a whole cluster may take to form; three JVMs on two cores need most of it.
 const FORM_TIMEOUT: Duration = Duration::from_secs(120);
@@ -361,12 +362,13 @@ impl Cluster {
     ) -> anyhow::Result<T> {
         let begin = Instant::now();
         loop {
+            let polled = Instant::now();
             if let Some(found) = ready(self)? {
                 return Ok(found);
             }
             self.fail_if_dead()?;
             anyhow::ensure!(begin.elapsed() < timeout, "{what}: not within {timeout:?}\n{}", self.logs());
-            std::thread::sleep(POLL);
+            std::thread::sleep(pause(begin, polled).max(POLL));
         }
     }
 

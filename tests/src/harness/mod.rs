@@ -3,6 +3,7 @@
 
 mod broker;
 mod conda;
+mod dir;
 mod go;
 mod http_proxy;
 mod kafka;
@@ -23,6 +24,7 @@ mod zookeeper;
 
 pub use broker::{Broker, Launch, millrace_binary, program};
 pub use conda::conda_package;
+pub use dir::Dir;
 pub use go::lambda_emulator;
 pub use http_proxy::{HttpFault, HttpProxy, HttpRequest};
 pub use logs::{LogScan, Problem};
@@ -30,7 +32,7 @@ pub use node::{node_modules, playwright};
 pub use ports::free_port;
 pub use python::virtual_environment;
 pub use seaweedfs::SeaweedFs;
-pub use spec::{Dir, Peer, Spec};
+pub use spec::{Peer, Spec};
 pub use zookeeper::ZooKeeper;
 
 use std::io::{Read, Write};

@@ -10,7 +10,7 @@ use std::{env, fs};
 use rustix::process::Signal;
 
 use super::proc;
-use super::spec::{Dir, Peer};
+use super::spec::Peer;
 
 /// `tests/runner/results.py` looks for this prefix in a test's output.
 const SKIP_MARKER: &str = "MILLRACE-SKIP: ";
@@ -62,35 +62,17 @@ pub fn loopback_only() {
         return;
     }
     program("ip");
-    restart_in_namespace("net", "ip link set lo up", &[(ISOLATED, "1"), ("AWS_EC2_METADATA_DISABLED", "true")]);
-}
-
-/// Restarts the test with its directories on a private tmpfs if less than a quarter of the disk is free. `millrace doctor`
-/// and the drain of a directory depend on that ratio. Call it first.
-pub fn free_disk_space() -> anyhow::Result<()> {
-    let dir = Dir::temp()?;
-    let volume = rustix::fs::statvfs(dir.path())?;
-    if volume.f_bavail >= volume.f_blocks / 4 {
-        return Ok(());
-    }
-    program("mount");
-    // `tests/sweep.sh` removes the mount point.
-    let mount = r#"mount -t tmpfs -o size=16g tmpfs "$MILLRACE_TEST_DIR""#;
-    restart_in_namespace("mount", mount, &[("MILLRACE_TEST_DIR", &dir.path().to_string_lossy())])
-}
-
-/// `kind` is an option of unshare(1). The shell command `setup` runs in the new namespace before the test.
-fn restart_in_namespace(kind: &str, setup: &str, variables: &[(&str, &str)]) -> ! {
     assert_own_process();
+
     let unshare = || {
         let mut unshare = command("unshare");
-        unshare.envs(variables.iter().copied());
+        unshare.envs([(ISOLATED, "1"), ("AWS_EC2_METADATA_DISABLED", "true")]);
         unshare.args((!rustix::process::geteuid().is_root()).then_some("--map-root-user"));
-        unshare.args([&format!("--{kind}"), "sh", "-c", &format!(r#"{setup} && exec "$@""#), "sh"]);
+        unshare.args(["--net", "sh", "-c", r#"ip link set lo up && exec "$@""#, "sh"]);
         unshare
     };
     let is_allowed = unshare().arg("true").status().is_ok_and(|status| status.success());
-    that(is_allowed, &format!("permission to run `unshare --{kind}`"));
+    that(is_allowed, "permission to run `unshare --net`");
     let error = unshare().args(env::args_os()).exec();
     panic!("failed to run unshare: {error}");
 }

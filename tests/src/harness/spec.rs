@@ -1,12 +1,9 @@
 //! The configuration of one broker process.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::PathBuf;
 
-use tempfile::TempDir;
-
-use super::free_port;
+use super::{Dir, free_port};
 
 /// Which broker to start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,35 +25,6 @@ impl Peer {
         match self {
             Peer::Millrace => "millrace",
             Peer::Kafka => "kafka",
-        }
-    }
-}
-
-/// A directory that is either deleted with its last reference, or kept.
-#[derive(Clone)]
-pub enum Dir {
-    Temp(Arc<TempDir>),
-    Kept(PathBuf),
-}
-
-impl Dir {
-    pub fn temp() -> anyhow::Result<Dir> {
-        // `MILLRACE_TEST_DIR` places the data on a chosen disk.
-        let base = std::env::var_os("MILLRACE_TEST_DIR").map_or_else(std::env::temp_dir, PathBuf::from);
-        Dir::temp_in(&base)
-    }
-
-    pub fn temp_in(base: &Path) -> anyhow::Result<Dir> {
-        // `tests/sweep.sh` finds the owner by the process id in the name.
-        let prefix = format!("millrace-test-{}-", std::process::id());
-        let dir = tempfile::Builder::new().prefix(&prefix).tempdir_in(base)?;
-        Ok(Dir::Temp(Arc::new(dir)))
-    }
-
-    pub fn path(&self) -> &Path {
-        match self {
-            Dir::Temp(dir) => dir.path(),
-            Dir::Kept(path) => path,
         }
     }
 }

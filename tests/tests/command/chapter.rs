@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::{Peer, kafka_tool, repo_root, require};
+use millrace_tests::harness::{Peer, kafka_tool, repo_root};
 use regex::Regex;
 
 use crate::command::records::shell;
@@ -109,7 +109,6 @@ fn documented_upgrade_and_rollout_commands_work() -> anyhow::Result<()> {
 
 #[test]
 fn documented_broker_commands_work() -> anyhow::Result<()> {
-    require::free_disk_space()?;
     let scripted = scripted_commands()?;
     let mut documented = BTreeSet::new();
     for name in PAGES {

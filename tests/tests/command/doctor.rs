@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use millrace_tests::cluster::{BreakableDisk, Cluster, Plan};
-use millrace_tests::harness::{Broker, Peer, Spec, free_port, proc, require};
+use millrace_tests::harness::{Broker, Peer, Spec, free_port, proc};
 use millrace_tests::raw::Conn;
 use serde_json::Value;
 
@@ -43,7 +43,6 @@ fn assert_finding(found: &(i32, Vec<String>), severity: &str, what: &str) {
 
 #[test]
 fn each_cluster_fault_is_reported() -> anyhow::Result<()> {
-    require::free_disk_space()?;
     let mut cluster = Cluster::start(&Plan::combined(Peer::from_env(), 3))?;
     let home = tempfile::tempdir()?;
     cluster.create_topic("sound", 3, 3, &[("min.insync.replicas", "2")])?;
@@ -147,7 +146,6 @@ fn loss_of_the_controller_quorum_is_reported() -> anyhow::Result<()> {
 
 #[test]
 fn a_lost_quorum_is_reported_before_its_effects() -> anyhow::Result<()> {
-    require::free_disk_space()?;
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3))?;
     cluster.create_topic("alone", 3, 1, &[])?;
     let (home, address) = (tempfile::tempdir()?, cluster.spec(3).addr());
@@ -227,7 +225,6 @@ fn wrong_advertised_addresses_are_reported() -> anyhow::Result<()> {
 /// Skew is also reported for a node that is not the active controller.
 #[test]
 fn clock_skew_of_a_broker_is_reported() -> anyhow::Result<()> {
-    require::free_disk_space()?;
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3).clocks())?;
     let home = tempfile::tempdir()?;
     let address = cluster.bootstrap();
@@ -243,7 +240,6 @@ fn clock_skew_of_a_broker_is_reported() -> anyhow::Result<()> {
 /// The caller may lack access to ACLs. Only a caller that can read them knows whether everyone does.
 #[test]
 fn a_check_that_the_user_may_not_run_is_skipped() -> anyhow::Result<()> {
-    require::free_disk_space()?;
     for (open, expected) in [("true", None), ("false", Some("this user lacks Describe on the cluster"))] {
         let spec = Spec::new(Peer::Millrace)?
             .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
@@ -259,7 +255,6 @@ fn a_check_that_the_user_may_not_run_is_skipped() -> anyhow::Result<()> {
 
 #[test]
 fn an_expiring_certificate_is_reported() -> anyhow::Result<()> {
-    require::free_disk_space()?;
     let at = Secured::start()?;
     let lines = crate::command::user("SASL_SSL", "PLAIN", ("paul", "p=a,ul")) + &at.trust();
     let (healthy, text) = millrace(at.dir(), &at.both, &lines, &["doctor"]);

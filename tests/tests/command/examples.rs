@@ -137,7 +137,6 @@ fn link_source() -> anyhow::Result<Broker> {
 
 #[test]
 fn every_example_works() -> anyhow::Result<()> {
-    require::free_disk_space()?;
     let examples = examples()?;
     assert!(examples.len() > 20, "only {} examples are listed", examples.len());
     let mut failed = Vec::new();
@@ -192,7 +191,6 @@ mod full {
     /// All single-node examples share one node.
     #[test]
     fn the_examples_for_one_node_work_on_apache_kafka() -> anyhow::Result<()> {
-        require::free_disk_space()?;
         let mut cluster = stage(Peer::Kafka, "node")?;
         let mut failed = Vec::new();
         for example in examples()?.iter().filter(|example| example.on == "node") {

@@ -46,7 +46,6 @@ pub fn covers(verb: &str) -> bool {
 
 #[test]
 fn cluster_output_matches_the_golden_files() -> anyhow::Result<()> {
-    require::free_disk_space()?;
     let mut cluster = Cluster::start(&Plan::combined(Peer::Millrace, 3).controller(4).stable_controller())?;
     let home = tempfile::tempdir()?;
     let cli = Cli { home: home.path(), env: vec![("MILLRACE_BOOTSTRAP_SERVER", cluster.bootstrap())] };

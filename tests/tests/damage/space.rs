@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::{Peer, proc, require};
+use millrace_tests::harness::{Peer, proc};
 use millrace_tests::raw::{Conn, ProducePart, sample_batch};
 use rdkafka::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
@@ -134,7 +134,6 @@ fn deletion_and_expiry_free_their_bytes_and_a_backup_stays_as_small() -> Result<
 
 #[test]
 fn every_replica_erases_a_compacted_value_and_a_deleted_topic() -> Result<()> {
-    require::free_disk_space()?;
     let mut cluster = Cluster::start(&plan(3)?.set("log.cleaner.backoff.ms", "50"))?;
     let delay = ("file.delete.delay.ms", "100");
     cluster.create_topic("table", 1, 3, &[("cleanup.policy", "compact"), ("max.compaction.lag.ms", "500"), delay])?;

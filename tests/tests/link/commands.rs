@@ -95,11 +95,8 @@ fn a_link_pauses_throttles_and_reports_its_lag() -> Result<()> {
 
     link.run(&["pause"])?;
     link.run(&["alter", "--throttle", "0"])?;
-    // A pause is no fault, but the machine's disk may be nearly full.
-    let doctor = command(&pair.target, "doctor")?;
-    let report = printed(&doctor);
-    let expected_code = if report.contains("of the disk is free") { 6 } else { 0 };
-    assert_eq!(doctor.status.code(), Some(expected_code), "{report}");
+    // A pause is no fault.
+    let report = run(&pair.target, "doctor")?;
     assert!(report.contains("NOTE    link old: it is paused"), "{report}");
     assert!(fails(&pair.target, "link promote old --yes", 1)?.contains("is paused"));
     assert_eq!(link.status()?["lag"], 9900);

@@ -1,7 +1,7 @@
 //! With `auto.rebalance.enable`, the cluster fills a new broker and relieves a filling disk.
 
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::{Peer, require};
+use millrace_tests::harness::Peer;
 use millrace_tests::raw::{ProducePart, sample_batch};
 use serde_json::Value;
 
@@ -40,7 +40,6 @@ fn fill(cluster: &Cluster, batches: usize) -> anyhow::Result<()> {
 
 #[test]
 fn a_new_broker_is_filled_by_a_throttled_operation_that_can_be_cancelled() -> anyhow::Result<()> {
-    require::free_disk_space()?;
     let plan = Plan::combined(Peer::Millrace, 3)
         .set("auto.rebalance.delay.ms", "1000")
         .set("auto.rebalance.disk.percent", "100")
@@ -77,7 +76,6 @@ fn a_new_broker_is_filled_by_a_throttled_operation_that_can_be_cancelled() -> an
 
 #[test]
 fn replicas_leave_a_filling_disk() -> anyhow::Result<()> {
-    require::free_disk_space()?;
     let plan = Plan::combined(Peer::Millrace, 2)
         .set("auto.rebalance.delay.ms", "1000")
         .set("log.dir.max.bytes", &(2048 * MIB).to_string())

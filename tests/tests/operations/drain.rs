@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use millrace_tests::cluster::{BreakableDisk, Cluster, Plan, Plane};
-use millrace_tests::harness::{Peer, program, require};
+use millrace_tests::harness::{Peer, program};
 use millrace_tests::raw::{Batch, ProducePart, sample_batch};
 use serde_json::Value;
 
@@ -102,7 +102,6 @@ fn a_directory_is_drained_through_a_lagging_broker() -> anyhow::Result<()> {
 
 #[test]
 fn a_directory_and_then_its_broker_are_drained() -> anyhow::Result<()> {
-    require::free_disk_space()?;
     let mut cluster = Plan::combined(Peer::Millrace, 3).prepare()?;
     let home = cluster.spec(LEAVING).dir.path().to_owned();
     let (first, second) = (home.join("a").display().to_string(), home.join("b").display().to_string());

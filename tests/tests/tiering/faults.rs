@@ -24,7 +24,6 @@ const KAFKA_STORAGE_ERROR: i16 = 56;
 
 fn start_with_s3(plan: Plan) -> Result<(S3Bucket, Cluster)> {
     conda_package("seaweedfs")?;
-    require::free_disk_space()?;
     require::loopback_only();
     let bucket = S3Bucket::start(Dir::temp()?)?;
     let cluster = Cluster::start(&bucket.configure(fast(plan)))?;

@@ -11,7 +11,7 @@ use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, D
 use kafka_protocol::messages::{DeleteRecordsRequest, TopicName};
 use millrace_tests::cluster::tiering::LATEST;
 use millrace_tests::cluster::{Cluster, Plan};
-use millrace_tests::harness::{Dir, Peer, program, require};
+use millrace_tests::harness::{Dir, Peer, program};
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::error::KafkaError;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
@@ -45,7 +45,6 @@ pub fn single_node() -> Plan {
 /// Keep the directory until the cluster is gone.
 pub fn start(plan: Plan) -> Result<(Dir, Cluster)> {
     // A nearly full disk evicts early.
-    require::free_disk_space()?;
     let bucket = Dir::temp()?;
     let url = format!("file://{}", bucket.path().display());
     let plan = fast(plan).set("remote.log.storage.system.enable", "true").set("rsm.config.url", &url);

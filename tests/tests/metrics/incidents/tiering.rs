@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use millrace_tests::harness::{metrics, proc, require};
+use millrace_tests::harness::{metrics, proc};
 use millrace_tests::raw::Conn;
 use serde_json::Value;
 
@@ -98,7 +98,6 @@ fn compare_doctor(broker: &TieredBroker, expected: Expected) -> Result<()> {
 
 #[test]
 fn tiered_storage_looks_the_same_everywhere() -> Result<()> {
-    require::free_disk_space()?;
     let broker = TieredBroker::start(&[
         ("metrics.level", "PER_TOPIC_PER_PARTITION"),
         ("metrics.names", "millrace,jmx"),
