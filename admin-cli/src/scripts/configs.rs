@@ -49,8 +49,7 @@ pub struct Configs {
     ip: Option<String>,
     #[arg(long)]
     ip_defaults: bool,
-    /// key=value,key=[value,value],…
-    #[arg(long, requires = "alter")]
+    #[arg(long, requires = "alter", help = "key=value,key=[value,value],…")]
     add_config: Option<String>,
     /// key,key,…
     #[arg(long, requires = "alter", value_delimiter = ',')]

@@ -20,7 +20,7 @@ use crate::{bitnami, container, initial_topics, initial_users, jaas_file, legacy
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Settings {
     values: BTreeMap<String, Setting>,
-    /// See [`Settings::with_first_users`].
+    /// See [`Settings::with_initial_users`].
     first_users: Vec<ScramUser>,
     /// From a JAAS file or from Bitnami's variables.
     jaas: Option<Result<JaasFile, String>>,

@@ -18,7 +18,7 @@ pub struct GroupSettings {
     pub initial_rebalance_delay_ms: i32,
     /// `group.max.size`, in members
     pub max_size: usize,
-    /// `offset.metadata.max.bytes`, capped at [`MAX_STRING`]
+    /// `offset.metadata.max.bytes`, capped at `MAX_STRING`
     pub offset_metadata_max_bytes: usize,
     /// `offsets.retention.minutes`
     pub offsets_retention_ms: i64,

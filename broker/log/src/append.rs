@@ -29,7 +29,7 @@ impl LeaderAppend {
 pub enum Incoming {
     /// Not validated yet.
     Raw(BytesMut),
-    /// Validated by [`PartitionLog::check`].
+    /// Validated by [`crate::PartitionLog::check`].
     Checked(BytesMut, Validated),
     /// Validated, and confirmed by the transaction coordinator.
     Guarded(BytesMut, Validated, TxnGuard),

@@ -1,5 +1,5 @@
 //! The part of a log that is in the bucket. The store's start offset is then only the local start: the partition
-//! starts at [`PartitionLog::logical_start`], and the leader epochs reach back to there.
+//! starts at [`crate::PartitionLog::logical_start`], and the leader epochs reach back to there.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};

@@ -8,7 +8,7 @@ pub enum CloseReason {
     Eof,
     /// The broker is shutting down.
     Shutdown,
-    /// See [`crate::Conn::part`].
+    /// The client should connect to another node.
     Redirected,
     /// The idle timeout expired.
     Idle,

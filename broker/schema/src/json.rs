@@ -12,7 +12,7 @@ pub trait ToJson {
     fn write_json(&self, out: &mut String);
 }
 
-/// As [`structure!`](crate::structure), and implements [`ToJson`].
+/// As [`structure!`](macro@crate::structure), and implements [`ToJson`].
 #[macro_export]
 macro_rules! record_structure {
     ($($name:ident $(via $read:ident)? {

@@ -1,6 +1,6 @@
 //! The macro that declares a struct of a message or record.
 
-/// Declares structs and implements [`Value`](crate::Value) for them. A field is
+/// Declares structs and implements [`crate::Value`] for them. A field is
 /// `name: Type [first version, last version] as tag = default`, where all parts after the type are optional. Tagged
 /// fields must be in ascending order. `Name via read_untagged { … }` stops decoding before the tagged fields.
 #[macro_export]

@@ -249,7 +249,7 @@ const fn api_name(request: &'static str) -> &'static str {
     request.split_at(request.len() - "Request".len()).0
 }
 
-/// The rows, indexed by [`own::slot`].
+/// The rows, indexed by [`extensions::slot`].
 static INDEX: [Option<&'static Row>; extensions::SLOTS] = index();
 
 const fn index() -> [Option<&'static Row>; extensions::SLOTS] {

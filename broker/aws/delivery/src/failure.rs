@@ -41,7 +41,7 @@ impl fmt::Display for Code {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     pub code: Code,
-    /// One line of at most [`MAX_MESSAGE_CHARS`].
+    /// One line of at most `MAX_MESSAGE_CHARS`.
     pub message: String,
     /// False if the same input will always fail.
     pub retriable: bool,

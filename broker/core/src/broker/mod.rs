@@ -105,7 +105,7 @@ impl Broker {
         self.submit_within(command, 0).await
     }
 
-    /// Like [`Broker::submit_and_serve`], with the client's timeout. Zero or less selects `request.timeout.ms`.
+    /// Like [`Broker::submit_and_apply`], with the client's timeout. Zero or less selects `request.timeout.ms`.
     ///
     /// # Errors
     /// See [`ControllerLink::submit`]. After `REQUEST_TIMED_OUT` the command may still take effect.

@@ -304,7 +304,7 @@ pub enum AppendDecision {
 }
 
 /// The producers of one partition that are in memory. The others are cold: their rows are current, and they have no open
-/// transaction. The caller must [`Producers::restore`] a cold producer before it checks or applies a batch of it.
+/// transaction. The caller must `restore` a cold producer before it checks or applies a batch of it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Producers {
     /// Boxed, because a tree node has room for 11 values and is often half empty.

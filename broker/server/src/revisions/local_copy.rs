@@ -97,7 +97,7 @@ impl LocalRevision {
     /// Overlays `settings` with the revision for the next start.
     ///
     /// # Errors
-    /// See [`Settings::under`].
+    /// See [`Settings::with_revision`].
     pub fn overlay(&self, settings: Settings) -> Result<Settings, ConfigError> {
         let stored = match &self.state.next {
             Some(next) => next.revision.as_ref(),

@@ -99,7 +99,7 @@ fn reexec(path: &Path) -> StartError {
 /// Loads a program's settings.
 ///
 /// # Errors
-/// Those of [`Settings::gather`], or a role that the program does not support.
+/// Those of [`Settings::load`], or a role that the program does not support.
 pub fn settings(
     program: Program,
     file: Option<&Path>,

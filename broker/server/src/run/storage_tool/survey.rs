@@ -61,7 +61,7 @@ impl Survey {
         Ok(Survey { store, assignments, listed })
     }
 
-    /// See [`Partition`].
+    /// The topic and index, as in [`PartitionReport`].
     pub fn partition(&self, log: PlogId) -> (String, i32) {
         let Some(assignment) = self.assignments.get(&log) else { return (format!("log-{log}"), -1) };
         let name = self.listed.get(&log).and_then(|entry| entry.topic.clone());
