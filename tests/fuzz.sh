@@ -8,7 +8,7 @@ log=$(mktemp); trap 'rm -f "$log"' EXIT
 for target in "$@"; do
   time=$seconds
   [ "$target" != request ] || time=$((3 * seconds))
-  if RUSTC_BOOTSTRAP=1 ${CARGO:-cargo} fuzz run --fuzz-dir tests/fuzz -s none "$target" -- \
+  if RUSTC_BOOTSTRAP=1 ${CARGO:-cargo} fuzz run --fuzz-dir tests/fuzz --features libfuzzer -s none "$target" -- \
       -max_total_time="$time" -rss_limit_mb=2048 > "$log" 2>&1; then
     echo "fuzz $target: ok, $(grep -o '^Done [0-9]* runs' "$log" | tail -n 1)"
   else

@@ -2,6 +2,7 @@
 
 use clap::{ArgMatches, Args, CommandFactory, Parser};
 use futures::future::LocalBoxFuture;
+use millrace_admin::program_version;
 
 use crate::command::{CommandGroup, Cx, Definition, command_group};
 use crate::connection::ConnectionOptions;
@@ -17,7 +18,7 @@ const HEADING: &str = "Output";
 
 /// Administer a Millrace or Apache Kafka cluster.
 #[derive(Debug, Parser)]
-#[command(name = "millrace", version = env!("MILLRACE_VERSION"), about, after_help = after_help(), max_term_width = 120)]
+#[command(name = "millrace", version = program_version::get(), about, after_help = after_help(), max_term_width = 120)]
 pub struct Cli {
     #[command(flatten)]
     access: ConnectionOptions,

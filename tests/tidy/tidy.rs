@@ -73,13 +73,14 @@ const CRATES: &[(&str, &str)] = &[
         "broker/server",
         "tasks metadata state kv controller records wire store log replica coordinator groups transactions share security \
          files client http admin console config net core api aws kinesis firehose video leases delivery lambda dynamodb \
-         cloudwatch balance tiering formats registry link",
+         cloudwatch balance tiering formats registry link version",
     ),
     ("admin-cli/agent", "tasks metadata records wire security client admin files aws-model aws-client"),
     ("admin-cli/manager", "tasks metadata records wire security client http admin files aws-model aws-client aws"),
     (
         "admin-cli",
-        "metadata records wire security client admin files aws-model aws-client agent manager video balance formats registry",
+        "metadata records wire security client admin files aws-model aws-client agent manager video balance formats registry \
+         version",
     ),
 ];
 

@@ -22,6 +22,7 @@ pub mod maintenance;
 pub mod operation_requests;
 pub mod operations;
 pub mod placement;
+pub mod program_version;
 pub mod quorum;
 pub mod reassign;
 pub mod records;

@@ -2,6 +2,7 @@
 //!
 //! An input is lines with the operation, the content type, the `Authorization` header and the URI, followed by the body.
 #![no_main]
+#![allow(clippy::unwrap_used)]
 
 mod seeds;
 

@@ -23,7 +23,8 @@ fn seed_corpus() {
     let object = ObjectId { generation, writer: 3, counter: 4 };
     let location = Location { object, offset: 5, len: 6, checksum: 7 };
     let entries = vec![Entry { location, start: 0, end: 1, bytes: 80, ..Entry::default() }];
-    let snapshot = Snapshot { generation, is_partial: false, roots: vec![location], body: Bytes::from("metadata") }.encode();
+    let snapshot =
+        Snapshot { generation, is_partial: false, roots: vec![location], body: Bytes::from("metadata") }.encode();
 
     seeds::write([
         Block::encode(&[batch], [aborted].into_iter()).to_vec(),

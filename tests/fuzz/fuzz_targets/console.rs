@@ -1,6 +1,7 @@
 //! The web console's record formats, search and cursors.
 #![no_main]
 
+#[allow(dead_code)]
 #[path = "../../../broker/console/src/records/cursor.rs"]
 mod cursor;
 #[path = "../../../broker/console/src/records/format.rs"]

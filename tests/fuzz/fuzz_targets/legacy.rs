@@ -28,7 +28,7 @@ fn entry(offset: i64, message: &[u8]) -> Vec<u8> {
 fn message(magic: u8, codec: Compression, value: &[u8]) -> Vec<u8> {
     let value = compress(codec, value).expect("in-memory compression succeeds");
 
-    let mut message = vec![magic, codec.id() as u8];
+    let mut message = vec![magic, codec.id()];
     if magic == 1 {
         message.put_i64(1_750_000_000_000);
     }

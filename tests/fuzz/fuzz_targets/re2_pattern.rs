@@ -10,11 +10,8 @@ mod seeds;
 use libfuzzer_sys::fuzz_target;
 
 fn seed_corpus() {
-    let patterns = [
-        r"orders\.[\w.-]{1,30}",
-        r"(?i)\Qa.b\E|[^[:upper:]\p{Greek}]+?",
-        r"(?P<n>\x{6b}|\153)*(?ms-i:^.$)\b\PL{2,}\z",
-    ];
+    let patterns =
+        [r"orders\.[\w.-]{1,30}", r"(?i)\Qa.b\E|[^[:upper:]\p{Greek}]+?", r"(?P<n>\x{6b}|\153)*(?ms-i:^.$)\b\PL{2,}\z"];
     seeds::write(patterns.map(|pattern| pattern.as_bytes().to_vec()));
 }
 

@@ -21,7 +21,7 @@ fn seed_corpus() {
     let label = [field(1, b"topic"), field(2, &field(1, b"t"))].concat();
     let point = [&[4 << 3 | 1][..], &1f64.to_le_bytes(), &field(7, &label)].concat();
     let metric = [field(1, b"a.b"), field(5, &field(1, &point))].concat();
-    seeds::write([field(1, &[field(1, &field(1, &label)), field(2, &field(2, &metric))].concat())].into_iter());
+    seeds::write([field(1, &[field(1, &field(1, &label)), field(2, &field(2, &metric))].concat())]);
 }
 
 fuzz_target!(init: seed_corpus(), |input: &[u8]| {

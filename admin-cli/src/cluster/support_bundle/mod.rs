@@ -9,6 +9,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use indicatif::BinaryBytes;
+use millrace_admin::program_version;
 use serde::Serialize;
 
 use crate::command::{Cx, Example, Subcommand, example};
@@ -87,7 +88,7 @@ impl Subcommand for SupportBundle {
             archive.add(name, content)?;
         }
         let manifest =
-            Manifest { millrace: env!("MILLRACE_VERSION"), created_ms, files: files.into_keys().collect(), problems };
+            Manifest { millrace: program_version::get(), created_ms, files: files.into_keys().collect(), problems };
         let text = serde_json::to_string_pretty(&manifest).map_err(|error| Error::failed(error.to_string(), ""))?;
         archive.add(MANIFEST, &text)?;
 

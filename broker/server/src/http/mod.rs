@@ -25,6 +25,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::get;
+use millrace_admin::program_version;
 use millrace_config::BrokerConfig;
 use millrace_console::Console;
 use millrace_core::logging::Loggers;
@@ -146,7 +147,7 @@ fn url(address: SocketAddr, has_tls: bool, path: &str) -> String {
 }
 
 fn router(program: &str, state: HttpState) -> Router {
-    let version = format!("{program} {}\n", env!("MILLRACE_VERSION"));
+    let version = format!("{program} {}\n", program_version::get());
     Router::new()
         .route("/livez", get(|| async { "alive\n" }))
         .route("/version", get(|| async { version }))

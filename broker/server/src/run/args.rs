@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::Parser;
+use millrace_admin::program_version;
 
 /// A Kafka-protocol broker.
 ///
@@ -10,7 +11,7 @@ use clap::Parser;
 /// prints its address when it is ready. Settings use Kafka's names. In rising order of precedence, they come from the
 /// properties file, KAFKA_... environment variables (KAFKA_LOG_DIRS sets log.dirs) and --override.
 #[derive(Debug, Clone, Parser)]
-#[command(name = "millrace-broker", version = env!("MILLRACE_VERSION"), about, max_term_width = 100)]
+#[command(name = "millrace-broker", version = program_version::get(), about, max_term_width = 100)]
 #[command(after_help = "Examples:\n  \
     millrace-broker\n  \
     millrace-broker server.properties --override log.dirs=/data/a,/data/b\n  \
