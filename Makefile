@@ -7,6 +7,7 @@ export MILLRACE_CACHE ?= $(HOME)/.cache/millrace
 # Debian keeps nft and mkfs outside an ordinary user's PATH.
 export PATH := $(MILLRACE_CACHE)/tools/bin:$(PATH):$(HOME)/.cargo/bin:/usr/sbin:/sbin
 
+PROGRAMS := -p millrace-broker -p millrace-cli
 BROKER := target/release/millrace-broker
 # Always the whole workspace: `-p` selects other features, which recompiles dependencies.
 NEXTEST := $(CARGO) nextest run --workspace
@@ -32,24 +33,24 @@ deps: build-deps
 	@bash tools/test-deps.sh
 	@bash tools/target-cache.sh restore debug
 
-# build-release MINUTES CARGO_OPTIONS
+# build-release quick|full CARGO_OPTIONS. Without Python, the build does not announce its time.
 define build-release
-@echo "A first build takes about $(1) minutes on 2 cores, and less on more; this machine has $$(nproc)."
 @bash tools/target-cache.sh restore release
-$(CARGO) build --release $(2) -p millrace-broker -p millrace-cli
+@$(if $(shell command -v python3),python3 tools/build_time.py $(1)) $(CARGO) build --release $(2) $(PROGRAMS)
 @bash tools/target-cache.sh save release
 endef
 
 binaries: build-deps
-	$(call build-release,17)
+	$(call build-release,full)
 
 # The same files, in which only Kafka's data path is fully optimized.
 quick-binaries: build-deps
 	@bash tools/zstd.sh
-	$(call build-release,14,--config .cargo/quick.toml)
+	$(call build-release,quick,--config .cargo/quick.toml)
 
 test-binaries: deps
 	$(CARGO) build --workspace --bins --tests
+	@bash tools/target-cache.sh save debug
 
 # Also the benchmark, the suite runner, manual pages and shell completions.
 build: binaries
@@ -76,7 +77,7 @@ deb: binaries
 
 # The files of a release, fully optimized, in target/artifacts.
 dist: build-deps
-	$(CARGO) build --locked --profile dist -p millrace-broker -p millrace-cli
+	@python3 tools/build_time.py full $(CARGO) build --locked --profile dist $(PROGRAMS)
 	@rm -rf target/artifacts
 	@bash tools/dist.sh target/dist target/artifacts
 
@@ -129,16 +130,14 @@ soak: binaries models
 chaos: deps binaries
 	$(E2E) -E 'test(/^chaos::/)'
 
-# The releases to upgrade from: 0.1.0 and 0.2.0.
-export PREVIOUS ?= 4b90ad7 8babb661
+# The releases to upgrade from: 0.1.0, 0.2.0 and 0.3.0.
+export PREVIOUS ?= 4b90ad7 8babb661 2e4504e9
 
 upgrade: deps
 	@python3 tests/runner full upgrade
 
 FUZZ_SECONDS ?= 15
-FUZZ_TARGETS ?= request produce batch filter txn_state txn_rows group_records share_state telemetry login keys jaas journal \
-  operator_text aws_request firehose_prefix firehose_kpl firehose_records agent_config agent_records video_media console \
-  reference_table lease_expression lambda_filter cloudwatch_form re2_pattern bucket_formats schemas legacy
+FUZZ_TARGETS ?= $(shell sed -n 's/^ *{ name = "\([a-z0-9_]*\)".*/\1/p' tests/fuzz/Cargo.toml)
 
 fuzz: build-deps
 	@command -v cargo-fuzz > /dev/null || $(CARGO) install --locked --debug --root "$(MILLRACE_CACHE)/tools" cargo-fuzz

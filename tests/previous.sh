@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the binaries of commit PREVIOUS into the cache, once, and prints the broker's path.
+# Builds the binaries of commit PREVIOUS into the cache, once and without optimization, and prints the broker's path.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 root=${MILLRACE_CACHE:-$HOME/.cache/millrace}
@@ -25,6 +25,7 @@ if [ ! -x "$built" ]; then
     config=(--config "$PWD/.cargo/rocksdb.toml")
   fi
   export CARGO_TARGET_DIR=$cache/target CARGO_PROFILE_RELEASE_DEBUG=0 EXTRA_CFLAGS=-g0
+  export CARGO_PROFILE_RELEASE_OPT_LEVEL=0 CARGO_PROFILE_RELEASE_LTO=false
   (cd "$cache/src" && ${CARGO:-cargo} build "${config[@]}" --release -p millrace-broker -p millrace-cli >&2)
   cp "$cache"/target/release/millrace{,-controller} "$cache/$commit"
   cp "$cache/target/release/millrace-broker" "$built.part"

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Packages compiled programs for a release: dist.sh BINARIES OUTPUT [archive] [deb] [chart].
 # Always writes the SBOM and SHA256SUMS. Relative paths start at the repository root.
+# With MILLRACE_FAST_PACKAGING set, as in tests, the files are hardly compressed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . tools/lib.sh
@@ -32,7 +33,7 @@ build_archive() {
   install_documentation "$prefix" site-functions
   install -m 644 -t "$prefix/share/doc/millrace" LICENSE CHANGELOG.md SECURITY.md "$work"/notices/*
   tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX --mtime="@$(source_date)" \
-    -czf "$output/$name.tar.gz" "$name"
+    -I "gzip${MILLRACE_FAST_PACKAGING:+ -1}" -cf "$output/$name.tar.gz" "$name"
 }
 
 build_deb() {

@@ -20,12 +20,14 @@ case $1 in
     mv "$target.part" "$target"
     ;;
   save)
-    key=$({ rustc -V; cat Cargo.lock Cargo.toml .cargo/*.toml; grep -h features {*,*/*}/Cargo.toml; } | cksum)
-    [ "$key" != "$(cat "$saved/key" 2> /dev/null)" ] || exit 0
+    # Each folder is named after a hash of the crate's version, features, profile and compiler.
+    key=$(cd "$target" && find .fingerprint/* -maxdepth 0 ! -name '*millrace*')
+    [ ! -e "$saved/key" ] || grep -qvxFf "$saved/key" <<< "$key" || exit 0
     rm -rf "$saved.part"
     mkdir "$saved.part"
     part=$(realpath "$saved.part")
-    (cd "$target" && find .fingerprint/* build/* deps/lib* -maxdepth 0 ! -name '*millrace*' -exec cp -a --parents -t "$part" {} +)
+    (cd "$target" && find .fingerprint build deps -mindepth 1 -maxdepth 1 ! -name '*millrace*' \
+      \( -type d -o -name 'lib*' \) -exec cp -a --parents -t "$part" {} +)
     echo "$key" > "$part/key"
     rm -rf "$saved"
     mv "$part" "$saved"

@@ -9,7 +9,7 @@ missing=()
 for pair in curl:curl fio:fio git:git ip:iproute2 javac:default-jdk-headless kcat:kcat mkfs.ext4:e2fsprogs mvn:maven \
   chromium:chromium ffmpeg:ffmpeg logrotate:logrotate pg_createcluster:postgresql strace:strace \
   nft:nftables node:nodejs npm:npm openssl:openssl pgrep:procps pkg-config:pkg-config promtool:prometheus \
-  shellcheck:shellcheck bwrap:bubblewrap cmake:cmake jq:jq xz:xz-utils; do
+  shellcheck:shellcheck bwrap:bubblewrap cmake:cmake jq:jq xz:xz-utils dh_installsystemd:debhelper rsync:rsync; do
   has "${pair%:*}" || missing+=("${pair#*:}")
 done
 [ -e /usr/include/zlib.h ] || missing+=(zlib1g-dev)

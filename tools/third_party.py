@@ -35,6 +35,8 @@ class Vendored:
 
 # Every crate with a `links` key needs an entry.
 VENDORED = {
+    # It has no native code. Its key only keeps a second version out of the program.
+    "k8s-openapi": [],
     "librocksdb-sys": [
         Vendored(
             "rocksdb",
@@ -126,7 +128,7 @@ def crates() -> Iterator[Component]:
         if not package["source"] or (name, package["version"]) not in linked:
             continue
         if package["links"] and name not in VENDORED:
-            sys.exit(f"error: {name} links native code; add it to VENDORED in {__file__}")
+            sys.exit(f"error: {name} has a `links` key; add it to VENDORED in {__file__}")
         if not package["license"]:
             sys.exit(f"error: {name} declares no SPDX licence")
 

@@ -41,4 +41,6 @@ dh_installdeb
 dh_gencontrol
 dh_md5sums
 # xz's default level takes minutes.
-dpkg-deb --root-owner-group -Zxz -z1 --build "$root" "$output"
+compression=(-Zxz -z1)
+[ -z "${MILLRACE_FAST_PACKAGING:-}" ] || compression=(-Znone)
+dpkg-deb --root-owner-group "${compression[@]}" --build "$root" "$output"

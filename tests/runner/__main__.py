@@ -1,4 +1,4 @@
-"""Runs a test tier for the Makefile: runner quick|full [STAGE…]. Prints each stage's duration and the counts."""
+"""Runs a test tier for the Makefile: runner quick|full [STAGE…]. Prints the time of each stage, and the counts."""
 
 import os
 import signal
@@ -11,6 +11,7 @@ import stages
 from commands import stop_all
 from history import History
 from results import Result, failed, summary
+from timing import Usage, slowest, stage_table
 
 TIERS = {"quick": (stages.QUICK, "target/debug"), "full": (stages.FULL, "target/release")}
 
@@ -32,21 +33,19 @@ def select(tier: dict[str, stages.Stage], names: list[str]) -> list[str]:
 def run_stages(tier: dict[str, stages.Stage], names: list[str], history: History | None) -> list[Result]:
     results: list[Result] = []
     started = os.environ.get("TEST_STARTED")
-    seconds = {"prerequisites": time.time() - float(started)} if started else {}
+    used = {"prerequisites": Usage(time.time() - float(started))} if started else {}
     for name in names:
         print(f"== {name}", flush=True)
-        start = time.monotonic()
+        start = Usage.now()
         found = tier[name]()
-        seconds[name] = time.monotonic() - start
+        used[name] = Usage.now().since(start)
         results += found
         if history:
             history.record(name, found)
         if name in stages.GATES and failed(found):
             print(f"{name} failed, so no later stage ran")
             break
-    print()
-    for name, duration in [*seconds.items(), ("total", sum(seconds.values()))]:
-        print(f"{name:<18}{int(duration // 60):>3} min {int(duration % 60):>2} s")
+    print(f"\n{slowest(results)}\n\n{stage_table(used)}")
     return results
 
 

@@ -58,8 +58,9 @@ def check(name: str, command: list[str]) -> list[Result]:
     """One result, decided by the exit status."""
     if not shutil.which(command[0]):
         return missing("check", name, command[0])
+    start = time.monotonic()
     status = run(command)
-    return [failure(name, status) if status else Result("check", name, "pass")]
+    return [failure(name, status) if status else Result("check", name, "pass", seconds=time.monotonic() - start)]
 
 
 def verified(name: str, status: int, results: list[Result]) -> list[Result]:

@@ -20,6 +20,8 @@ class Result:
     name: str
     outcome: str
     detail: str = ""
+    # 0 if the tool reports no time.
+    seconds: float = 0
 
 
 def from_junit(report: str) -> list[Result]:
@@ -31,7 +33,8 @@ def from_junit(report: str) -> list[Result]:
             outcome = "fail"
         else:
             outcome = "skip" if skipped or case.find("skipped") is not None else "pass"
-        results.append(Result("own", f"{case.get('classname')} {case.get('name')}", outcome, reason.strip()))
+        name = f"{case.get('classname')} {case.get('name')}"
+        results.append(Result("own", name, outcome, reason.strip(), float(case.get("time", 0))))
     return results
 
 

@@ -12,9 +12,11 @@ from unittest import mock
 
 import stages
 import suites
+import test_caches
 from commands import missing, rows
 from history import History
 from results import SKIP_MARKER, Result, from_junit, from_row, summary
+from timing import Usage, slowest, stage_table
 
 
 def outcomes(results):
@@ -27,6 +29,14 @@ def test_a_skipped_rust_test_is_not_a_pass():
     results = from_junit(f"<s><testcase/>{skip}<testcase><failure/></testcase><testcase><error/></testcase></s>")
     assert outcomes(results) == ["pass", "skip", "fail", "fail"]
     assert results[1].detail == "needs root"
+
+
+def test_the_times_of_stages_and_tests_are_reported():
+    table = stage_table({"lint": Usage(61, 120, 0), "rust": Usage(39, 5, 25)})
+    assert re.search(r"total +1 min 40 s +2 min  5 s +25%$", table), table
+
+    results = from_junit('<s><testcase name="a" time="2.4"/><testcase name="b" time="30"/><testcase name="c"/></s>')
+    assert [line.split()[::3] for line in slowest(results).splitlines()[1:]] == [["30", "b"], ["2", "a"]]
 
 
 def test_categories_are_counted_separately():
@@ -137,8 +147,8 @@ def test_missing_packages_are_installed_or_named():
 
 
 if __name__ == "__main__":
-    for name, test in list(globals().items()):
-        if name.startswith("test_"):
+    for name, test in [*globals().items(), *vars(test_caches).items()]:
+        if name.startswith("test_") and callable(test):
             try:
                 test()
                 print(f"tooling.{name}\tpass\t")
