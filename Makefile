@@ -2,6 +2,8 @@
 # docs/building.md and docs/testing.md describe every target.
 SHELL := /bin/bash
 export CARGO ?= cargo
+# The recipes run the programs in `target`, so Cargo must write them there.
+unexport CARGO_TARGET_DIR CARGO_BUILD_TARGET_DIR
 export CARGO_NET_RETRY ?= 10
 export MILLRACE_CACHE ?= $(HOME)/.cache/millrace
 # Debian keeps nft and mkfs outside an ordinary user's PATH.

@@ -16,9 +16,11 @@ WORKDIR /src
 COPY . .
 # The commit that --version reports. The build context has no .git.
 ARG MILLRACE_COMMIT
+# COPY keeps the times of the files, by which Cargo would take another checkout's build for fresh.
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target \
-    cargo build --release --locked -p millrace-broker -p millrace-cli \
+    find . -path ./target -prune -o -type f -exec touch {} + \
+ && cargo build --release --locked -p millrace-broker -p millrace-cli \
  && mkdir -p /programs \
  && cp target/release/millrace-broker target/release/millrace /programs/ \
  && strip -g -w -N 'GCC_except_table*' -N 'anon.*' /programs/millrace-broker \

@@ -25,7 +25,7 @@ if [ ! -x "$built" ]; then
     config=(--config "$PWD/.cargo/rocksdb.toml")
   fi
   export CARGO_TARGET_DIR=$cache/target CARGO_PROFILE_RELEASE_DEBUG=0 EXTRA_CFLAGS=-g0
-  export CARGO_PROFILE_RELEASE_OPT_LEVEL=0 CARGO_PROFILE_RELEASE_LTO=false
+  export CARGO_PROFILE_RELEASE_OPT_LEVEL=0 MILLRACE_COMMIT=$commit
   (cd "$cache/src" && ${CARGO:-cargo} build "${config[@]}" --release -p millrace-broker -p millrace-cli >&2)
   cp "$cache"/target/release/millrace{,-controller} "$cache/$commit"
   cp "$cache/target/release/millrace-broker" "$built.part"

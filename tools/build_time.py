@@ -10,6 +10,7 @@ import json
 import math
 import os
 import re
+import signal
 import subprocess
 import sys
 import tempfile
@@ -50,7 +51,8 @@ class Package:
 
 
 def packages() -> set[Package]:
-    tree = subprocess.check_output([*CARGO, "tree", *PROGRAMS, "--edges=normal,build", "--prefix=none"], text=True)
+    options = ["--edges=normal,build", "--prefix=none", "--color=never"]
+    tree = subprocess.check_output([*CARGO, "tree", *PROGRAMS, *options], text=True)
     found = set()
     for name, version, rest in set(re.findall(r"^(\S+) v(\S+)(.*)", tree, re.MULTILINE)):
         folder = re.search(r"\((/.*?)\)( \(\*\))?$", rest)
@@ -117,9 +119,16 @@ def main() -> int:
 
     options = ["--message-format=json-render-diagnostics"]
     with subprocess.Popen([*command, *options], stdout=subprocess.PIPE, text=True) as build:
-        timer.start()
-        for line in build.stdout or ():
+        signal.signal(signal.SIGTERM, lambda *_: build.terminate())
+        for number, line in enumerate(build.stdout or ()):
+            # Before its first message, Cargo may be downloading or waiting for another build.
+            if number == 0:
+                timer.start()
             built.update(finished_library(line))
+
+    if build.returncode < 0:
+        print(f"error: Cargo was ended by {signal.Signals(-build.returncode).name}", file=sys.stderr)
+        return 128 - build.returncode
     return build.returncode
 
 

@@ -14,7 +14,7 @@ has() { command -v "$1" > /dev/null; }
 lock() {
   mkdir -p "$cache" || die "cannot create $cache; set MILLRACE_CACHE to a writable directory"
   exec 9> "$cache/$1.lock"
-  flock 9
+  flock -n 9 || { echo "Waiting for another process that holds $cache/$1.lock" >&2 && flock 9; }
 }
 
 # apt_install PACKAGE…: as root or with sudo. Otherwise prints the install command and fails.

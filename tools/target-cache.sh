@@ -6,6 +6,9 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 . tools/lib.sh
 
+# Cargo does not notice when the caller replaces an archive of its own, so `cargo clean` must really discard it.
+[ -z "${ROCKSDB_LIB_DIR:-}" ] || exit 0
+
 target=target/$2
 saved=$cache/dependencies-$2
 lock dependencies

@@ -78,7 +78,7 @@ class Project:
 
     def run(self, directory, line, prefix=(), **variables):
         env = {**os.environ, "MILLRACE_CACHE": f"{self.root}/cache", "CARGO_HOME": f"{self.root}/cargo"}
-        for name in ("CARGO_TARGET_DIR", "MILLRACE_COMMIT", "RUSTFLAGS"):
+        for name in ("CARGO_TARGET_DIR", "MILLRACE_COMMIT", "ROCKSDB_LIB_DIR", "RUSTFLAGS"):
             env.pop(name, None)
         command = [*prefix, "bash", "-ec", line]
         done = subprocess.run(command, cwd=directory, env=env | variables, capture_output=True, text=True)
@@ -138,6 +138,27 @@ def test_the_cached_checkout_keeps_no_removed_file_or_program():
         it.commit({})
         it.build_as_ci()
         assert not (copy / "src/bin").exists() and not (copy / "target/debug/extra").exists()
+
+
+def test_the_cached_checkout_follows_worktrees_and_links():
+    with project() as it:
+        cached = ["bash", "tools/cached-checkout.sh"]
+        it.run(it.origin, "git worktree add -q ../earlier")
+        assert it.build(it.root / "earlier", cached)[0] == it.printed("first")
+
+        it.commit({f"src/{word}.rs": library(word)["src/lib.rs"] for word in ("one", "two")})
+        for word in ("one", "two"):
+            it.run(it.origin, f"ln -sf {word}.rs src/lib.rs")
+            assert it.build(it.origin, cached)[0] == it.printed(word)
+
+        # Integration tests need the folder, also in a run that compiles none.
+        it.run(it.origin, "timeout 60 bash tools/cached-checkout.sh test -d target/tmp", cached)
+        it.run(it.origin, "! MILLRACE_CACHE=inside bash tools/cached-checkout.sh true")
+
+
+def test_make_builds_where_it_runs_the_programs():
+    command = ["make", "--no-print-directory", "--eval", "show: ; @echo $$CARGO_TARGET_DIR", "show"]
+    assert subprocess.check_output(command, env={**os.environ, "CARGO_TARGET_DIR": "/elsewhere"}) == b"\n"
 
 
 def test_a_new_clone_reuses_only_the_unchanged_dependencies():
