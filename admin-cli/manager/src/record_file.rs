@@ -128,10 +128,10 @@ pub mod tests {
         records
     }
 
-    /// Skips enums, whose keys are capitalized, and empty maps.
+    /// Skips enums, whose keys are capitalized, empty maps, and an application's groups, which the user names.
     fn add_unknown_fields(value: &mut Value) {
         let Value::Object(fields) = value else { return };
-        for field in fields.values_mut() {
+        for (_, field) in fields.iter_mut().filter(|(name, _)| *name != "groups") {
             add_unknown_fields(field);
         }
         if fields.keys().any(|key| key.starts_with(char::is_lowercase)) {
