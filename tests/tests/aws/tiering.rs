@@ -12,7 +12,6 @@ use super::fixture::Aws;
 
 /// The bucket is `tiers` in the programs' directory. New streams keep nothing on disk. The key file is `master.keys`.
 fn start() -> Result<Aws> {
-    // A nearly full disk evicts records whatever their local retention.
     Aws::start(1, |plan, dir| {
         let keys = dir.join("master.keys");
         fs::write(&keys, format!("first={}\n", STANDARD.encode([7; 32])))?;

@@ -31,7 +31,9 @@ fn disk_usage(dir: &Path) -> u64 {
 
 fn has_secret(cluster: &Cluster, id: i32) -> bool {
     let contents = files(&cluster.spec(id).data_dir()).into_iter().flat_map(fs::read);
-    contents.into_iter().any(|bytes| bytes.windows(SECRET.len()).any(|window| window == SECRET.as_bytes()))
+    // Unlike a loop of this crate, the search is optimized.
+    let secret = regex::bytes::Regex::new(&regex::escape(SECRET)).unwrap();
+    contents.into_iter().any(|bytes| secret.is_match(&bytes))
 }
 
 fn metric(cluster: &Cluster, name: &str) -> Result<Option<f64>> {

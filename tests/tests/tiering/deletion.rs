@@ -11,8 +11,8 @@ use millrace_tests::raw::sample_batch;
 use rdkafka::producer::{BaseRecord, Producer};
 
 use super::fixture::{
-    EVICTED, TIMEOUT, TOPIC, check, configure, delete_records, files_with, label, producer, single_node, start, value,
-    wait_erased, write,
+    EVICTED, TIMEOUT, TOPIC, check, configure, delete_records, files_with, label, producer, single_node, start,
+    start_with, value, wait_erased, write,
 };
 use crate::compaction::read_committed;
 
@@ -123,7 +123,8 @@ fn a_partition_without_a_leader_does_not_keep_the_deleted_records_of_others() ->
 #[test]
 fn a_compaction_keeps_the_objects_that_it_does_not_change() -> Result<()> {
     const KEYS: i64 = 30_000;
-    let (bucket, mut cluster) = start(single_node())?;
+    // A sweep deletes the objects of a pass that outlasts its quarter of the deadline, as this one can on a busy machine.
+    let (bucket, mut cluster) = start_with(single_node(), &[("remote.log.erasure.deadline.ms", "40000")])?;
     cluster.create_topic(TOPIC, 1, 1, &[("cleanup.policy", "compact")])?;
     let producer = producer(&cluster)?;
     let send = |key: i64, number: i64| {

@@ -44,10 +44,15 @@ pub fn single_node() -> Plan {
 
 /// Keep the directory until the cluster is gone.
 pub fn start(plan: Plan) -> Result<(Dir, Cluster)> {
-    // A nearly full disk evicts early.
+    start_with(plan, &[])
+}
+
+/// `settings` replace those of [`fast`].
+pub fn start_with(plan: Plan, settings: &[(&str, &str)]) -> Result<(Dir, Cluster)> {
     let bucket = Dir::temp()?;
     let url = format!("file://{}", bucket.path().display());
     let plan = fast(plan).set("remote.log.storage.system.enable", "true").set("rsm.config.url", &url);
+    let plan = settings.iter().fold(plan, |plan, (key, value)| plan.set(key, value));
     Ok((bucket, Cluster::start(&plan)?))
 }
 
