@@ -77,7 +77,7 @@ pub enum Mutation {
     NeverRefreshes,
     /// A cleaner removes tombstones although the bucket may have the values that they delete.
     ExpiresBeforeBucket,
-    /// A cleaner never removes a tombstone.
+    /// Neither a cleaner nor the compaction of the bucket removes a tombstone. Uploads that are off stay off.
     KeepsTombstones,
     /// A sweep deletes no object.
     SweepsNothing,

@@ -288,6 +288,9 @@ impl Context {
     }
 
     async fn compact(&self) -> Result<(), TieringError> {
+        if self.bucket.mutation == Some(Mutation::KeepsTombstones) {
+            return Ok(());
+        }
         if let Some(claim) = self.open_claim() {
             let replaced = self.uploader.replace_damaged(claim.generation, &self.settings, self.now_ms()).await;
             self.bucket.count(Count::Replacements, replaced as u64);

@@ -7,6 +7,7 @@ use rand::Rng;
 
 use super::tiering::topic_settings;
 use crate::invariants::Violation;
+use crate::mutation::Mutation;
 use crate::net::Addr;
 use crate::plan::{Fault, Peer, Plan, TIERED_TOPICS, TieringMode, TopicPlan, is_compacted, is_copy};
 use crate::world::{Event, World};
@@ -313,6 +314,9 @@ impl World {
 
         if let Some(uploads) = &self.uploads {
             uploads.bucket.state().is_healthy = true;
+        }
+        if self.mutation == Some(Mutation::KeepsTombstones) {
+            return Ok(());
         }
         TIERED_TOPICS.into_iter().try_for_each(|topic| self.switch_tiering(topic, TieringMode::On))
     }

@@ -8,6 +8,7 @@ use rand::Rng;
 use super::run_alone;
 use crate::bucket::tasks::Submission;
 use crate::invariants::Violation;
+use crate::mutation::Mutation;
 use crate::net::Addr;
 use crate::node::Phase;
 use crate::plan::{SHARED, TieringMode, TieringPlan, original};
@@ -138,6 +139,9 @@ impl World {
     /// The final check of the heads, and of the producers on every replica.
     pub fn all_uploaded(&self) -> Result<(), Violation> {
         let Some(uploads) = &self.uploads else { return Ok(()) };
+        if self.mutation == Some(Mutation::KeepsTombstones) {
+            return Ok(());
+        }
 
         for (id, leader) in self.leaders() {
             let tp = leader.key();
