@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks in seconds what otherwise only `make dist`, `make run` and the long tier would show to be broken.
+# Checks what otherwise only `make dist`, `make run` and the long tier would show to be broken.
 # Packages the programs in MILLRACE_BIN.
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit
