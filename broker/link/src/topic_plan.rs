@@ -125,3 +125,41 @@ impl TopicPlanner<'_> {
         overrides
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::source::configs::SourceValue;
+
+    #[test]
+    fn a_setting_of_the_data_is_copied_unless_it_is_the_default_of_both_clusters() {
+        // The key, its value, whether it is an override at the source, whether it is copied, and the findings.
+        let cases = [
+            ("retention.ms", "604800000", false, false, 0),
+            ("retention.ms", "604800000", true, true, 0),
+            ("retention.ms", "-1", false, true, 0),
+            ("cleanup.policy", "compact", false, true, 0),
+            ("min.insync.replicas", "3", true, false, 0),
+            ("compression.type", "brotli", true, false, 1),
+        ];
+        let host = HostSettings {
+            topic_defaults: Default::default(),
+            replication_factor: 1,
+            memory_limit: 0,
+            key_file: None,
+            has_authorizer: false,
+        };
+        let link = LinkSettings::parse(&BTreeMap::new()).unwrap();
+        let planner = TopicPlanner { image: &Image::default(), host: &host, link: &link };
+
+        for (key, value, is_override, is_copied, finding_count) in cases {
+            let config = SourceConfig([(key.to_owned(), SourceValue { value: value.to_owned(), is_override })].into());
+            let mut findings = Findings::default();
+            let changes = planner.changes("t", &config, &mut findings);
+
+            let set = ConfigOp { key: key.to_owned(), op: ConfigOpKind::Set, value: Some(value.to_owned()) };
+            assert_eq!(changes, if is_copied { vec![set] } else { vec![] }, "{key}={value}");
+            assert_eq!(findings.to_wire().len(), finding_count, "{key}={value}");
+        }
+    }
+}

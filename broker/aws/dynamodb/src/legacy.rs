@@ -78,3 +78,54 @@ pub fn action(updates: BTreeMap<String, AttributeValueUpdate>) -> Result<Action,
     let only_deletes = !all.is_empty() && all.values().all(|update| *update == Update::Remove);
     Ok(if only_deletes { Action::Amend(all) } else { Action::Update(all) })
 }
+
+#[cfg(test)]
+mod tests {
+    use millrace_leases::Value;
+
+    use super::*;
+
+    fn text() -> Value {
+        Value::Text("x".to_owned())
+    }
+
+    #[test]
+    fn an_expectation_tests_for_existence_or_compares_with_one_value() {
+        let compare = |comparator| Some(Condition::Compare("a".to_owned(), comparator, text()));
+        let cases = [
+            (r#"{"Value": {"S": "x"}}"#, compare(Comparator::Equal)),
+            (r#"{"Exists": true, "Value": {"S": "x"}}"#, compare(Comparator::Equal)),
+            (r#"{"ComparisonOperator": "LE", "AttributeValueList": [{"S": "x"}]}"#, compare(Comparator::LessOrEqual)),
+            (r#"{"Exists": false}"#, Some(Condition::absent("a".to_owned()))),
+            (r#"{"ComparisonOperator": "NOT_NULL"}"#, Some(Condition::Exists("a".to_owned()))),
+            (r#"{"Exists": true}"#, None),
+            (r#"{"Exists": false, "Value": {"S": "x"}}"#, None),
+            (r#"{"Exists": false, "ComparisonOperator": "NULL"}"#, None),
+            (r#"{"ComparisonOperator": "EQ", "AttributeValueList": [{"S": "x"}, {"S": "y"}]}"#, None),
+            (r#"{"ComparisonOperator": "BEGINS_WITH", "AttributeValueList": [{"S": "x"}]}"#, None),
+        ];
+
+        for (given, expected) in cases {
+            let found = expectation("a".to_owned(), serde_json::from_str(given).unwrap());
+            assert_eq!(found.map_err(|error| error.code), expected.ok_or("ValidationException"), "{given}");
+        }
+    }
+
+    #[test]
+    fn an_update_that_only_deletes_creates_no_item() {
+        let only = |update| BTreeMap::from([("a".to_owned(), update)]);
+        let cases = [
+            ("{}", Some(Action::Update(BTreeMap::new()))),
+            (r#"{"a": {"Value": {"S": "x"}}}"#, Some(Action::Update(only(Update::Set(text()))))),
+            (r#"{"a": {"Action": "DELETE"}}"#, Some(Action::Amend(only(Update::Remove)))),
+            (r#"{"a": {"Action": "DELETE", "Value": {"SS": ["x"]}}}"#, None),
+            (r#"{"a": {"Action": "ADD"}}"#, None),
+            (r#"{"": {"Value": {"S": "x"}}}"#, None),
+        ];
+
+        for (given, expected) in cases {
+            let found = action(serde_json::from_str(given).unwrap());
+            assert_eq!(found.map_err(|error| error.code), expected.ok_or("ValidationException"), "{given}");
+        }
+    }
+}

@@ -87,3 +87,50 @@ fn attribute(value: Value) -> AttributeValue {
     }
     attribute
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn round_trip(json: &str) -> Result<String, &'static str> {
+        let stored = value(serde_json::from_str(json).unwrap()).map_err(|error| error.code)?;
+        Ok(serde_json::to_string(&attribute(stored)).unwrap())
+    }
+
+    fn with_depth(depth: usize) -> String {
+        format!(r#"{}{{"S":"x"}}{}"#, r#"{"L":["#.repeat(depth - 1), "]}".repeat(depth - 1))
+    }
+
+    #[test]
+    fn a_valid_value_returns_unchanged() {
+        let values = [
+            r#"{"S":""}"#,
+            r#"{"N":"-9223372036854775808"}"#,
+            r#"{"BOOL":false}"#,
+            r#"{"SS":["a","b"]}"#,
+            r#"{"M":{"a":{"L":[]},"b":{"NULL":true}}}"#,
+            &with_depth(32),
+        ];
+
+        for json in values {
+            assert_eq!(round_trip(json).as_deref(), Ok(json));
+        }
+    }
+
+    #[test]
+    fn an_invalid_value_is_refused() {
+        let values = [
+            "{}",
+            r#"{"S":"1","N":"1"}"#,
+            r#"{"N":"one"}"#,
+            r#"{"NULL":false}"#,
+            r#"{"SS":[]}"#,
+            r#"{"M":{"a":{"SS":["a","a"]}}}"#,
+            &with_depth(33),
+        ];
+
+        for json in values {
+            assert_eq!(round_trip(json), Err("ValidationException"), "{json}");
+        }
+    }
+}

@@ -81,3 +81,51 @@ impl<'a> Response<'a> {
         Ok(accepted)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// Of a batch with the offsets 10, 11 and 14 of `t-0`. `None` if the response is invalid.
+    fn accepted(body: &str) -> Option<usize> {
+        let kind = Kind::Kafka { bootstrap_servers: String::new(), has_append_times: false };
+        let origin = Origin { source_arn: String::new(), topic: "t".into(), partition: 0, kind };
+        let records = [10, 11, 14].map(|offset| Record { offset, ..Record::default() });
+
+        Response::parse(body.as_bytes()).ok()?.accepted(&origin, &records.each_ref()).ok()
+    }
+
+    fn failure(partition: &str, offset: i64) -> Value {
+        json!({ "itemIdentifier": { "partition": partition, "offset": offset } })
+    }
+
+    #[test]
+    fn an_empty_response_is_a_success_and_invalid_json_is_not() {
+        for (body, expected) in [("", Some(3)), ("null", Some(3)), (" {}\n", Some(3)), ("{", None), ("ok", None)] {
+            assert_eq!(accepted(body), expected, "{body}");
+        }
+    }
+
+    #[test]
+    fn the_lowest_failure_counts_and_each_must_name_a_record_of_the_batch() {
+        let cases = [
+            (json!(null), Some(3)),
+            (json!([]), Some(3)),
+            (json!([failure("t-0", 10)]), Some(0)),
+            (json!([failure("t-0", 14), failure("t-0", 11)]), Some(1)),
+            (json!([failure("t-0", 11), failure("t-0", 14)]), Some(1)),
+            (json!([failure("t-0", 11), failure("t-0", 12)]), None),
+            (json!([failure("t-1", 11)]), None),
+            (json!([{ "itemIdentifier": "" }]), None),
+            (json!([{ "itemIdentifier": null }]), None),
+            (json!([{ "wrong": "11" }]), None),
+            (failure("t-0", 11), None),
+        ];
+
+        for (failures, expected) in cases {
+            assert_eq!(accepted(&json!({ "batchItemFailures": failures }).to_string()), expected, "{failures}");
+        }
+    }
+}

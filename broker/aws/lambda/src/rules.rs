@@ -121,3 +121,77 @@ impl Rules {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn rules(settings: &Value) -> Result<Rules, RulesError> {
+        let mut configuration: EventSourceMappingConfiguration = serde_json::from_str(&settings.to_string()).unwrap();
+        configuration.function_arn = Some("arn:aws:lambda:r:1:function:f".to_owned());
+
+        let tags = Default::default();
+        Rules::new(Mapping { configuration, is_enabled: true, is_function_local: true, topic: String::new(), tags })
+    }
+
+    fn on_failure(destination: &str) -> Value {
+        json!({ "OnFailure": { "Destination": destination } })
+    }
+
+    #[test]
+    fn settings_are_checked_together() {
+        let cases = [
+            (json!({ "MaximumRecordAgeInSeconds": -1 }), None),
+            (json!({ "MaximumRecordAgeInSeconds": 59 }), Some(RulesError::RecordAge)),
+            (json!({ "MaximumRecordAgeInSeconds": 60 }), None),
+            (json!({ "TumblingWindowInSeconds": 1 }), None),
+            (json!({ "TumblingWindowInSeconds": 0, "ParallelizationFactor": 2 }), None),
+            (json!({ "TumblingWindowInSeconds": 1, "ParallelizationFactor": 2 }), Some(RulesError::Window)),
+            (json!({ "TumblingWindowInSeconds": 1, "Topics": ["t"] }), Some(RulesError::Window)),
+            (
+                json!({ "FilterCriteria": { "Filters": [{ "Pattern": r#"{"data": ["a"]}"# }] } }),
+                Some(RulesError::TextPattern),
+            ),
+        ];
+
+        for (settings, expected) in cases {
+            assert_eq!(rules(&settings).err(), expected, "{settings}");
+        }
+    }
+
+    #[test]
+    fn a_destination_is_a_whole_bucket_or_a_topic() {
+        let cases = [
+            ("arn:aws:s3:::failed", Some(Destination::Bucket("failed".to_owned()))),
+            ("kafka://failed", Some(Destination::Topic("failed".to_owned()))),
+            ("arn:aws:s3:::failed/prefix", None),
+            ("arn:aws:s3:::..", None),
+            ("kafka://a b", None),
+            ("arn:aws:sqs:r:1:failed", None),
+        ];
+
+        for (given, expected) in cases {
+            let found = rules(&json!({ "DestinationConfig": on_failure(given) })).map(|it| it.destination.unwrap());
+            assert_eq!(found, expected.ok_or(RulesError::Destination), "{given}");
+        }
+    }
+
+    #[test]
+    fn a_topic_has_its_own_default_window_and_retries() {
+        let failed = on_failure("kafka://failed");
+        let cases = [
+            (json!({ "DestinationConfig": failed }), 0, None),
+            (json!({ "Topics": ["t"] }), 500, None),
+            (json!({ "Topics": ["t"], "MaximumBatchingWindowInSeconds": 0 }), 0, None),
+            (json!({ "Topics": ["t"], "DestinationConfig": failed, "MaximumRetryAttempts": -1 }), 500, Some(10)),
+            (json!({ "Topics": ["t"], "DestinationConfig": failed, "MaximumRetryAttempts": 0 }), 500, Some(0)),
+        ];
+
+        for (settings, window_ms, retries) in cases {
+            let found = rules(&settings).unwrap();
+            assert_eq!((found.batching_window.as_millis(), found.max_retries), (window_ms, retries), "{settings}");
+        }
+    }
+}

@@ -67,3 +67,51 @@ impl Session {
         self.epoch = if session_id == 0 { 0 } else { self.epoch.checked_add(1).unwrap_or(1) };
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use millrace_metadata::TopicId;
+
+    use super::*;
+
+    /// The next request's epoch, and the partitions that it lists and forgets.
+    fn next(session: &mut Session, offsets: [Option<i64>; 2]) -> (i32, Vec<i32>, Vec<i32>) {
+        let topic_id = TopicId([1; 16]);
+        let partitions = [0, 1].map(|index| SourcePartition { topic: "t".into(), topic_id, index, leader_epoch: 0 });
+        let positions = offsets.map(|offset| Some(SourcePosition { offset: offset?, last_epoch: 0 }));
+        let request = session.request(&Vec::from_iter(partitions.iter().zip(positions)), 1);
+
+        let listed = request.topics.iter().flat_map(|topic| &topic.partitions).map(|it| it.partition);
+        let forgotten = request.forgotten_topics_data.iter().flat_map(|topic| &topic.partitions).copied();
+        (request.session_epoch, listed.collect(), forgotten.collect())
+    }
+
+    #[test]
+    fn a_session_sends_only_changes_until_it_is_reset() {
+        let steps = [
+            ([Some(0), Some(0)], (0, vec![1, 0], vec![])),
+            ([Some(0), Some(0)], (1, vec![], vec![])),
+            ([Some(5), None], (2, vec![0], vec![1])),
+            ([Some(5), None], (3, vec![], vec![])),
+            ([Some(5), Some(0)], (4, vec![1], vec![])),
+        ];
+
+        let mut session = Session::default();
+        for (offsets, expected) in steps {
+            assert_eq!(next(&mut session, offsets), expected);
+            session.on_response(7);
+        }
+
+        session.reset();
+        assert_eq!(next(&mut session, [Some(5), Some(0)]), (0, vec![0, 1], vec![]));
+    }
+
+    #[test]
+    fn without_a_session_each_request_is_full_and_begins_with_another_partition() {
+        let mut session = Session::default();
+        for listed in [[1, 0], [0, 1], [1, 0]] {
+            assert_eq!(next(&mut session, [Some(0), Some(0)]), (0, listed.to_vec(), vec![]));
+            session.on_response(0);
+        }
+    }
+}

@@ -120,3 +120,39 @@ fn needs_quotas(image: &Image, link: &Link, source: &[ClientQuota]) -> bool {
     let wanted: BTreeSet<_> = source.iter().map(identity).collect();
     source.iter().any(is_unset) || link.quotas.iter().any(|quota| !wanted.contains(&identity(quota)))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn grants_follow_the_patterns_and_denials_do_not() {
+        use Operation::{All, IdempotentWrite, Read};
+        use Pattern::{Literal, Prefixed};
+        use Permission::{Allow, Deny};
+        use ResourceKind::{Cluster, Group, Topic, TransactionalId};
+
+        let cases = [
+            (Topic, Literal, "orders", Read, Allow, true),
+            (Topic, Literal, "other", Read, Allow, false),
+            (Topic, Literal, "other", Read, Deny, true),
+            (Topic, Literal, WILDCARD, Read, Allow, true),
+            (Topic, Prefixed, "o", Read, Allow, true),
+            (Group, Literal, "billing", Read, Allow, true),
+            (Group, Literal, "orders", Read, Allow, false),
+            (Group, Literal, "orders", Read, Deny, true),
+            (TransactionalId, Literal, "other", All, Allow, true),
+            (Cluster, Literal, "kafka-cluster", IdempotentWrite, Allow, true),
+            (Cluster, Literal, "kafka-cluster", All, Allow, false),
+        ];
+        let values = [("topics", "orders"), ("groups", "billing")].map(|(key, value)| (key.into(), value.into()));
+        let settings = LinkSettings::parse(&values.into()).unwrap();
+        let scope = AclScope { image: &Image::default(), link: None, settings: &settings };
+
+        for (kind, pattern, name, operation, permission, is_copied) in cases {
+            let principal = "User:alice".to_owned();
+            let acl = Acl { kind, pattern, name: name.into(), principal, host: WILDCARD.into(), operation, permission };
+            assert_eq!(scope.contains(&acl), is_copied, "{acl:?}");
+        }
+    }
+}

@@ -7,6 +7,8 @@ mod erase;
 mod register;
 mod settings;
 mod sources;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use candidate::Candidate;
 pub(crate) use compatibility::reasons;

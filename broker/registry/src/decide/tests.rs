@@ -1,0 +1,186 @@
+//! The decisions as tables. The numbers of the errors are those of Confluent's API.
+
+use millrace_records::OwnedRecord;
+use serde_json::{Value, json};
+
+use super::Deletion::{Permanent, Soft};
+use super::*;
+use crate::messages::ConfigUpdate;
+use crate::model::Mode;
+use crate::state::{Entry, State};
+
+/// Applies each decision through the records that would store it.
+#[derive(Default)]
+struct Subjects {
+    state: State,
+    offset: i64,
+}
+
+impl Subjects {
+    fn apply(&mut self, entries: &[Entry]) {
+        for (key, value) in self.state.encode(entries) {
+            let key = Some(key.into());
+            let value = value.map(Into::into);
+            self.state.apply(&OwnedRecord { offset: self.offset, key, value, ..OwnedRecord::default() });
+            self.offset += 1;
+        }
+    }
+
+    /// Returns the id and the version number.
+    fn register(&mut self, subject: &str, request: Value) -> Result<(i32, i32), u32> {
+        let request = serde_json::from_value(request).unwrap();
+        let (version, entries) = register(&self.state, subject, &request, false).map_err(|error| error.code.0)?;
+        self.apply(&entries);
+        Ok((version.id, version.number))
+    }
+
+    /// Without a number, deletes the subject.
+    fn delete(&mut self, subject: &str, number: Option<i32>, deletion: Deletion) -> Result<(), u32> {
+        let entries = match number {
+            Some(number) => delete_version(&self.state, self.state.version(subject, number).unwrap(), deletion),
+            None => delete_subject(&self.state, subject, deletion).map(|(_, entries)| entries),
+        };
+        self.apply(&entries.map_err(|error| error.code.0)?);
+        Ok(())
+    }
+
+    fn set_level(&mut self, scope: &str, level: &str) -> Result<(), u32> {
+        let update = ConfigUpdate { compatibility: Some(level.to_owned()), ..ConfigUpdate::default() };
+        let (_, entries) = set_config(&self.state, scope, &update).map_err(|error| error.code.0)?;
+        self.apply(&entries);
+        Ok(())
+    }
+
+    fn set_mode(&mut self, scope: &str, mode: Mode) -> Result<(), u32> {
+        let entries = set_mode(&self.state, scope, mode, false).map_err(|error| error.code.0)?;
+        self.apply(&entries);
+        Ok(())
+    }
+}
+
+fn avro(type_name: &str) -> Value {
+    json!({ "schema": json!(type_name).to_string() })
+}
+
+#[test]
+fn ids_belong_to_a_context_and_version_numbers_to_a_subject() {
+    let steps = [
+        ("a", "int", Ok((1, 1))),
+        ("a", "long", Ok((2, 2))),
+        ("a", "int", Ok((1, 1))),
+        ("b", "long", Ok((2, 1))),
+        (":.other:a", "long", Ok((1, 1))),
+        ("c", "no such type", Err(42201)),
+        ("line\nbreak", "int", Err(42208)),
+        (":.other:", "int", Err(42208)),
+        ("c", "string", Ok((3, 1))),
+    ];
+
+    let mut subjects = Subjects::default();
+    for (subject, schema, expected) in steps {
+        assert_eq!(subjects.register(subject, avro(schema)), expected, "{schema} under {subject}");
+    }
+}
+
+/// Avro promotes `int` to `long` and to `double`, and `string` and `bytes` to each other.
+#[test]
+fn a_level_selects_the_direction_and_the_versions() {
+    let cases = [
+        ("NONE", "int", "string", true),
+        ("BACKWARD", "int", "long", true),
+        ("BACKWARD", "long", "int", false),
+        ("FORWARD", "int", "long", false),
+        ("FORWARD", "long", "int", true),
+        ("FULL", "int", "long", false),
+        ("FULL", "long", "int", false),
+        ("FULL", "int string", "bytes", true),
+        ("FULL_TRANSITIVE", "int string", "bytes", false),
+        ("BACKWARD", "string int", "long", true),
+        ("BACKWARD_TRANSITIVE", "string int", "long", false),
+        ("BACKWARD_TRANSITIVE", "int long", "double", true),
+        ("FORWARD_TRANSITIVE", "string long", "int", false),
+        ("FORWARD_TRANSITIVE", "double long", "int", true),
+    ];
+
+    for (level, earlier, schema, is_compatible) in cases {
+        let mut subjects = Subjects::default();
+        subjects.set_level("", "NONE").unwrap();
+        for version in earlier.split(' ') {
+            subjects.register("a", avro(version)).unwrap();
+        }
+
+        subjects.set_level("a", level).unwrap();
+        let expected = if is_compatible { None } else { Some(40901) };
+        assert_eq!(subjects.register("a", avro(schema)).err(), expected, "{schema} after {earlier} at {level}");
+    }
+}
+
+#[test]
+fn a_permanent_deletion_follows_a_soft_one_and_frees_no_id() {
+    for (number, not_yet_deleted, already_deleted) in [(None, 40405, 40404), (Some(1), 40407, 40406)] {
+        let mut subjects = Subjects::default();
+        subjects.register("a", avro("int")).unwrap();
+
+        let results = [Permanent, Soft, Soft, Permanent].map(|deletion| subjects.delete("a", number, deletion));
+        assert_eq!(results, [Err(not_yet_deleted), Ok(()), Err(already_deleted), Ok(())]);
+        assert_eq!(subjects.delete("a", None, Soft), Err(40401));
+        assert_eq!(subjects.register("a", avro("string")), Ok((2, 1)));
+    }
+}
+
+#[test]
+fn a_referenced_version_is_deleted_after_its_referrer() {
+    let referrer = json!({
+        "schema": r#"{"type": "array", "items": "Id"}"#,
+        "references": [{ "name": "Id", "subject": "id", "version": 1 }],
+    });
+
+    for number in [None, Some(1)] {
+        let mut subjects = Subjects::default();
+        subjects.register("id", json!({ "schema": r#"{"type": "fixed", "name": "Id", "size": 4}"# })).unwrap();
+        subjects.register("list", referrer.clone()).unwrap();
+
+        for deletion in [Soft, Permanent] {
+            let results = ["id", "list", "id"].map(|subject| subjects.delete(subject, number, deletion));
+            assert_eq!(results, [Err(42206), Ok(()), Ok(())], "{deletion:?} of {number:?}");
+        }
+    }
+}
+
+#[test]
+fn a_read_only_scope_refuses_changes_and_returns_existing_versions() {
+    for scope in ["a", ""] {
+        let mut subjects = Subjects::default();
+        subjects.register("a", avro("int")).unwrap();
+        subjects.set_mode(scope, Mode::Readonly).unwrap();
+
+        assert_eq!(subjects.register("a", avro("int")), Ok((1, 1)));
+        assert_eq!(subjects.register("a", avro("long")), Err(42205));
+        assert_eq!(subjects.delete("a", None, Soft), Err(42205));
+        assert_eq!(subjects.set_level("a", "NONE"), Err(42205));
+        assert_eq!(subjects.register("b", avro("int")).is_ok(), scope == "a");
+    }
+}
+
+#[test]
+fn an_import_overwrites_no_id_and_no_version() {
+    let steps = [
+        ("a", "int", Some(7), 3, Ok((7, 3))),
+        ("a", "int", Some(7), 3, Ok((7, 3))),
+        ("a", "string", Some(7), 4, Err(42205)),
+        ("a", "string", Some(8), 3, Err(42205)),
+        ("a", "string", None, 4, Err(42205)),
+        ("a", "string", Some(8), 4, Ok((8, 4))),
+        ("b", "long", Some(20), 1, Err(42205)),
+        ("b", "long", None, 0, Ok((9, 1))),
+    ];
+
+    let mut subjects = Subjects::default();
+    subjects.set_mode("a", Mode::Import).unwrap();
+    for (subject, schema, id, version, expected) in steps {
+        let request = json!({ "schema": avro(schema)["schema"], "id": id, "version": version });
+        assert_eq!(subjects.register(subject, request), expected, "{schema} as {id:?}, version {version} of {subject}");
+    }
+
+    assert_eq!(subjects.set_mode("b", Mode::Import), Err(42205));
+}
