@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::StreamExt;
-use futures::future::join_all;
+use futures::future::{LocalBoxFuture, join_all};
 use millrace_client::ClientConfig;
 use millrace_tasks::{critical, critical_failure};
 use prometheus::Registry;
@@ -78,6 +78,19 @@ pub fn dry_run(config: &Config, options: &Options) -> Result<Vec<Summary>, Error
 /// # Errors
 /// The agent cannot start or store its last checkpoint, or with `once` a destination keeps failing.
 pub async fn run(config: &Config, options: &Options, stop: impl Future<Output = ()>) -> Result<Vec<Summary>, Error> {
+    boxed_run(config, options, Box::pin(stop)).await
+}
+
+/// Not generic, so the agent is compiled at this crate's optimization level.
+fn boxed_run<'a>(
+    config: &'a Config,
+    options: &'a Options,
+    stop: LocalBoxFuture<'a, ()>,
+) -> LocalBoxFuture<'a, Result<Vec<Summary>, Error>> {
+    Box::pin(run_flows(config, options, stop))
+}
+
+async fn run_flows(config: &Config, options: &Options, stop: LocalBoxFuture<'_, ()>) -> Result<Vec<Summary>, Error> {
     let path = checkpoint_path(options)?;
     let registry = Registry::new();
     let stopping = Arc::default();

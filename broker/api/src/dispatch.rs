@@ -16,6 +16,7 @@ use millrace_security::audit::{self, Entry, Event};
 use millrace_security::sasl::Admission;
 use millrace_wire::kp::messages::ApiKey;
 use millrace_wire::{RequestHeader, WireResponse};
+use tokio::io::DuplexStream;
 
 use crate::handlers::describe_cluster;
 use crate::table::{self, Access, Load, Quota, Row, Rule, api_versions};
@@ -29,6 +30,12 @@ impl Dispatcher {
     /// Starts accepting on all listeners. The generic server is thus compiled in this crate, which is always optimized.
     pub fn serve(self, listeners: Vec<BoundListener>, options: NetOptions) -> Server<Dispatcher> {
         Server::start(listeners, options, Arc::new(self))
+    }
+
+    /// [`Server::connect_in_process`], compiled in this crate like [`Dispatcher::serve`].
+    #[inline(never)]
+    pub fn connect_in_process(server: &Server<Dispatcher>) -> DuplexStream {
+        server.connect_in_process()
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::future::BoxFuture;
 use millrace_wire::client::within;
 use millrace_wire::kp::messages::MetadataRequest;
 use millrace_wire::kp::protocol::Request;
@@ -70,20 +71,22 @@ impl BrokerClient {
         responded?.map(drop)
     }
 
-    async fn connect(&self) -> Result<Arc<Connection>, Error> {
-        let Inner { broker, config, connection, .. } = &*self.0;
-        let mut slot = connection.lock().await;
-        let connection = match slot.take().filter(|connection| connection.is_usable()) {
-            Some(connection) => connection,
-            None => match Connection::open(&broker.address(), config).await {
-                Err(Error::Unreachable { servers, cause, .. }) => {
-                    return Err(Error::Unreachable { servers, broker_id: Some(broker.id), cause });
-                }
-                opened => Arc::new(opened?),
-            },
-        };
+    fn connect(&self) -> BoxFuture<'_, Result<Arc<Connection>, Error>> {
+        Box::pin(async move {
+            let Inner { broker, config, connection, .. } = &*self.0;
+            let mut slot = connection.lock().await;
+            let connection = match slot.take().filter(|connection| connection.is_usable()) {
+                Some(connection) => connection,
+                None => match Connection::open(&broker.address(), config).await {
+                    Err(Error::Unreachable { servers, cause, .. }) => {
+                        return Err(Error::Unreachable { servers, broker_id: Some(broker.id), cause });
+                    }
+                    opened => Arc::new(opened?),
+                },
+            };
 
-        Ok(slot.insert(connection).clone())
+            Ok(slot.insert(connection).clone())
+        })
     }
 
     /// Sends a request once, in the highest common version.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use millrace_wire::ClientError;
 use millrace_wire::client::within;
 use millrace_wire::kp::messages::metadata_request::MetadataRequestTopic;
@@ -40,18 +41,20 @@ struct Inner {
 
 impl Client {
     /// Connects to the first bootstrap server that responds.
-    pub async fn connect(config: ClientConfig) -> Result<Client, Error> {
-        let servers = parse_servers(&config.bootstrap_servers);
-        let config = Arc::new(config);
-        let bootstrap = connect_any(&servers, &config).await?;
-        Ok(Client(Arc::new(Inner {
-            config,
-            bootstrap: Arc::new(bootstrap).into(),
-            addresses: Mutex::new(servers.into_iter().collect()),
-            brokers: Mutex::default(),
-            metadata: Mutex::default(),
-            unresolved_mutations: AtomicUsize::new(0),
-        })))
+    pub fn connect(config: ClientConfig) -> BoxFuture<'static, Result<Client, Error>> {
+        Box::pin(async move {
+            let servers = parse_servers(&config.bootstrap_servers);
+            let config = Arc::new(config);
+            let bootstrap = connect_any(&servers, &config).await?;
+            Ok(Client(Arc::new(Inner {
+                config,
+                bootstrap: Arc::new(bootstrap).into(),
+                addresses: Mutex::new(servers.into_iter().collect()),
+                brokers: Mutex::default(),
+                metadata: Mutex::default(),
+                unresolved_mutations: AtomicUsize::new(0),
+            })))
+        })
     }
 
     pub fn config(&self) -> &ClientConfig {
@@ -59,12 +62,14 @@ impl Client {
     }
 
     /// The bootstrap connection. After a failure it moves to any known broker.
-    pub async fn any_broker(&self) -> Result<Arc<Connection>, Error> {
-        let mut connection = self.0.bootstrap.lock().await;
-        if !connection.is_usable() {
-            *connection = Arc::new(connect_any(&self.candidates(), &self.0.config).await?);
-        }
-        Ok(connection.clone())
+    pub fn any_broker(&self) -> BoxFuture<'_, Result<Arc<Connection>, Error>> {
+        Box::pin(async move {
+            let mut connection = self.0.bootstrap.lock().await;
+            if !connection.is_usable() {
+                *connection = Arc::new(connect_any(&self.candidates(), &self.0.config).await?);
+            }
+            Ok(connection.clone())
+        })
     }
 
     /// Makes `broker` the one that [`Client::any_broker`] returns, until that connection fails.
@@ -142,16 +147,18 @@ impl Client {
     }
 
     /// Fetches the metadata of these topics, or of all for `None`, and updates the cache. Never creates a topic.
-    pub async fn metadata(&self, topics: Option<&[String]>) -> Result<MetadataResponse, Error> {
-        let topics = topics.map(|names| {
-            names.iter().map(|name| MetadataRequestTopic::default().with_name(Some(topic_name(name)))).collect()
-        });
-        let request = MetadataRequest::default().with_topics(topics).with_allow_auto_topic_creation(false);
-        let response = self.send(&request).await?;
-        check("topics", response.error_code, None)?;
-        self.0.addresses.lock().extend(response.brokers.iter().map(|broker| Broker::from(broker).address()));
-        self.0.metadata.lock().update(&response, request.topics.is_none());
-        Ok(response)
+    pub fn metadata<'a>(&'a self, topics: Option<&'a [String]>) -> BoxFuture<'a, Result<MetadataResponse, Error>> {
+        Box::pin(async move {
+            let topics = topics.map(|names| {
+                names.iter().map(|name| MetadataRequestTopic::default().with_name(Some(topic_name(name)))).collect()
+            });
+            let request = MetadataRequest::default().with_topics(topics).with_allow_auto_topic_creation(false);
+            let response = self.send(&request).await?;
+            check("topics", response.error_code, None)?;
+            self.0.addresses.lock().extend(response.brokers.iter().map(|broker| Broker::from(broker).address()));
+            self.0.metadata.lock().update(&response, request.topics.is_none());
+            Ok(response)
+        })
     }
 
     /// As [`Client::metadata`], sorted by name. No names means all topics except the internal ones.

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use millrace_metadata::ErrorCode;
 use millrace_wire::client::{common_version, encode_request, within};
 use millrace_wire::header::response_header_version;
@@ -50,16 +51,18 @@ impl Drop for Connection {
 
 impl Connection {
     /// Connects to `host:port`.
-    pub async fn open(address: &str, config: &Arc<ClientConfig>) -> Result<Connection, Error> {
-        match Connection::try_open(address, config).await {
-            // A broker that shuts down closes connections just like one with other security settings. A second
-            // attempt distinguishes them.
-            Err(Error::Handshake { cause, .. }) if !is_wrong_credentials(&cause) => {
-                tokio::time::sleep(HANDSHAKE_RETRY_BACKOFF).await;
-                Connection::try_open(address, config).await
+    pub fn open<'a>(address: &'a str, config: &'a Arc<ClientConfig>) -> BoxFuture<'a, Result<Connection, Error>> {
+        Box::pin(async move {
+            match Connection::try_open(address, config).await {
+                // A broker that shuts down closes connections just like one with other security settings. A second
+                // attempt distinguishes them.
+                Err(Error::Handshake { cause, .. }) if !is_wrong_credentials(&cause) => {
+                    tokio::time::sleep(HANDSHAKE_RETRY_BACKOFF).await;
+                    Connection::try_open(address, config).await
+                }
+                result => result,
             }
-            result => result,
-        }
+        })
     }
 
     async fn try_open(address: &str, config: &Arc<ClientConfig>) -> Result<Connection, Error> {
@@ -153,21 +156,41 @@ impl Connection {
     async fn round_trip<R: Request>(&self, version: i16, request: &R, expects_response: bool) -> Result<Bytes, Error> {
         let _waiting = self.callers.clone();
         // Reserving first bounds the memory of encoded requests.
-        if let Ok(slot) = self.queue.reserve().await {
-            let correlation_id = self.next_correlation_id.fetch_add(1, Ordering::Relaxed);
-            let frame = encode_request(request, version, correlation_id, self.client_id.clone())?;
-            let (reply, response) = oneshot::channel();
-            let pending = Pending { correlation_id, token: self.requests.clone(), reply };
-            slot.send(Outgoing { frame, expects_response, pending });
+        let slot = self.reserve().await?;
+
+        let correlation_id = self.next_correlation_id.fetch_add(1, Ordering::Relaxed);
+        let frame = encode_request(request, version, correlation_id, self.client_id.clone())?;
+        let (reply, response) = oneshot::channel();
+        let pending = Pending { correlation_id, token: self.requests.clone(), reply };
+        self.exchange(slot, Outgoing { frame, expects_response, pending }, response).await
+    }
+
+    fn reserve(&self) -> BoxFuture<'_, Result<mpsc::Permit<'_, Outgoing>, Error>> {
+        Box::pin(async move { self.queue.reserve().await.map_err(|_| self.close_reason()) })
+    }
+
+    fn exchange(
+        &self,
+        slot: mpsc::Permit<'_, Outgoing>,
+        request: Outgoing,
+        response: oneshot::Receiver<Bytes>,
+    ) -> BoxFuture<'_, Result<Bytes, Error>> {
+        slot.send(request);
+
+        Box::pin(async move {
             tokio::select! {
                 biased;
-                Ok(frame) = response => return Ok(frame),
-                () = self.queue.closed() => {}
+                Ok(frame) = response => Ok(frame),
+                () = self.queue.closed() => Err(self.close_reason()),
             }
-        }
+        })
+    }
 
-        let aborted = || Error::from(ClientError::Io(io::ErrorKind::ConnectionAborted.into()));
-        Err(self.failure.get().cloned().unwrap_or_else(aborted))
+    fn close_reason(&self) -> Error {
+        match self.failure.get() {
+            Some(error) => error.clone(),
+            None => ClientError::Io(io::ErrorKind::ConnectionAborted.into()).into(),
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use futures::future::BoxFuture;
 use millrace_metadata::ErrorCode;
 use millrace_wire::kp::messages::FindCoordinatorRequest;
 
@@ -89,20 +90,22 @@ impl Client {
         result
     }
 
-    async fn find_coordinator(&self, key_type: KeyType, key: &str) -> Result<Broker, Error> {
-        let connection = self.any_broker().await?;
-        let request = if connection.version::<FindCoordinatorRequest>()? >= FIRST_BATCHED_VERSION {
-            FindCoordinatorRequest::default().with_coordinator_keys(vec![str_bytes(key)])
-        } else {
-            FindCoordinatorRequest::default().with_key(str_bytes(key))
-        };
-        let response = connection.send(&request.with_key_type(key_type.code)).await?;
-        let (code, message, id, host, port) = match response.coordinators.into_iter().next() {
-            Some(one) => (one.error_code, one.error_message, one.node_id, one.host, one.port),
-            None => (response.error_code, response.error_message, response.node_id, response.host, response.port),
-        };
-        check(&format!("coordinator of {} {key}", key_type.name), code, message.as_deref())?;
-        Ok(Broker { id: id.0, host: host.to_string(), port })
+    fn find_coordinator<'a>(&'a self, key_type: KeyType, key: &'a str) -> BoxFuture<'a, Result<Broker, Error>> {
+        Box::pin(async move {
+            let connection = self.any_broker().await?;
+            let request = if connection.version::<FindCoordinatorRequest>()? >= FIRST_BATCHED_VERSION {
+                FindCoordinatorRequest::default().with_coordinator_keys(vec![str_bytes(key)])
+            } else {
+                FindCoordinatorRequest::default().with_key(str_bytes(key))
+            };
+            let response = connection.send(&request.with_key_type(key_type.code)).await?;
+            let (code, message, id, host, port) = match response.coordinators.into_iter().next() {
+                Some(one) => (one.error_code, one.error_message, one.node_id, one.host, one.port),
+                None => (response.error_code, response.error_message, response.node_id, response.host, response.port),
+            };
+            check(&format!("coordinator of {} {key}", key_type.name), code, message.as_deref())?;
+            Ok(Broker { id: id.0, host: host.to_string(), port })
+        })
     }
 }
 

@@ -89,7 +89,16 @@ pub async fn bind(address: &str) -> io::Result<TcpListener> {
 }
 
 /// Serves until `stop` is cancelled, and then completes the requests in flight.
-pub async fn serve(listener: TcpListener, handler: Handler, options: Options, stop: CancellationToken) {
+pub fn serve(
+    listener: TcpListener,
+    handler: Handler,
+    options: Options,
+    stop: CancellationToken,
+) -> BoxFuture<'static, ()> {
+    Box::pin(accept_connections(listener, handler, options, stop))
+}
+
+async fn accept_connections(listener: TcpListener, handler: Handler, options: Options, stop: CancellationToken) {
     let mut open = Connections::new(options.max_connections);
     // Includes the connections that are closing.
     let max_connections = options.max_connections + options.max_connections.div_ceil(4);

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use millrace_metadata::link::{Link, LinkState};
 use millrace_metadata::{ApiError, ErrorCode, Image};
 use millrace_tasks::restarting;
@@ -33,7 +34,11 @@ impl Links {
     }
 
     /// Runs until it is dropped.
-    pub async fn run(self: Arc<Self>) {
+    pub fn run(self: Arc<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(self.supervise())
+    }
+
+    async fn supervise(self: Arc<Self>) {
         let mut images = self.host.images();
         // By link id and version. Dropping a set aborts its tasks.
         let mut tasks: BTreeMap<(u64, i32), JoinSet<()>> = BTreeMap::new();

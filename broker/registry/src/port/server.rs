@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use http::header::{CONTENT_TYPE, ORIGIN, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use http::request::Parts;
 use http::{HeaderValue, Request, Response, StatusCode};
@@ -66,20 +67,20 @@ impl Port {
     }
 
     /// Serves until `stop` is cancelled, and then completes the requests in flight.
-    pub async fn serve(
+    pub fn serve(
         self: Arc<Self>,
         listener: TcpListener,
         tls: Option<TlsSource>,
         limit: AddressLimit,
         stop: CancellationToken,
-    ) {
+    ) -> BoxFuture<'static, ()> {
         let handler: Handler = Arc::new(move |request, peer| {
             let port = self.clone();
             Box::pin(async move { port.handle(request, peer).await.map(response_body) })
         });
 
         let options = Options { tls, http2: false, max_connections: MAX_CONNECTIONS, max_per_address: limit };
-        millrace_http::serve(listener, handler, options, stop).await;
+        millrace_http::serve(listener, handler, options, stop)
     }
 
     async fn handle(&self, request: Request<impl Body<Data = Bytes> + Unpin>, peer: Peer) -> Response<Full<Bytes>> {

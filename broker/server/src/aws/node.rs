@@ -29,7 +29,7 @@ struct InProcess(Arc<Server<Dispatcher>>);
 
 impl Connector for InProcess {
     fn connect<'a>(&'a self, _: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
-        Box::pin(async { Ok(Box::new(self.0.connect_in_process()) as Box<dyn Stream>) })
+        Box::pin(async { Ok(Box::new(Dispatcher::connect_in_process(&self.0)) as Box<dyn Stream>) })
     }
 }
 

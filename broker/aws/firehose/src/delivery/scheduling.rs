@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use futures::FutureExt;
 use millrace_aws::cluster::{Cluster, delete};
 use millrace_delivery::scheduler::{Deliveries, Service, is_defined};
 use millrace_delivery::tenure::{Owner, Tenure};
@@ -32,8 +33,8 @@ impl Service for Firehose {
         true
     }
 
-    async fn deliver(self: Arc<Self>, name: String, progress: Progress, tenure: Tenure) {
-        Worker::new(self, name, progress, tenure).run().await;
+    fn deliver(self: Arc<Self>, name: String, progress: Progress, tenure: Tenure) -> impl Future<Output = ()> + Send {
+        async move { Worker::new(self, name, progress, tenure).run().await }.boxed()
     }
 
     fn maintain(&self, image: &Image, deliveries: &Deliveries) -> Vec<DocumentChange> {

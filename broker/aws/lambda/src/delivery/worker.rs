@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use futures::FutureExt;
 use millrace_aws::cluster::Cluster;
 use millrace_delivery::failure::LastError;
 use millrace_delivery::scheduler::{Deliveries, Service};
@@ -44,13 +45,16 @@ impl Service for Lambda {
         self.outputs.outbound.settings.lambda_endpoint.is_some()
     }
 
-    async fn deliver(self: Arc<Self>, uuid: String, progress: Progress, tenure: Tenure) {
-        let cx = Arc::new(Context::new(self, uuid, progress.clone(), tenure));
-        tokio::select! {
-            () = run_readers(&cx) => {}
-            Deposed = store_progress(&cx, progress) => {}
-            () = commit_to_group(&cx) => {}
+    fn deliver(self: Arc<Self>, uuid: String, progress: Progress, tenure: Tenure) -> impl Future<Output = ()> + Send {
+        async move {
+            let cx = Arc::new(Context::new(self, uuid, progress.clone(), tenure));
+            tokio::select! {
+                () = run_readers(&cx) => {}
+                Deposed = store_progress(&cx, progress) => {}
+                () = commit_to_group(&cx) => {}
+            }
         }
+        .boxed()
     }
 
     fn maintain(&self, _: &Image, deliveries: &Deliveries) -> Vec<DocumentChange> {

@@ -12,6 +12,7 @@ mod streams;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use millrace_metadata::command::{DocumentChange, NewTopic};
 use millrace_metadata::config::BrokerDefaults;
 use millrace_metadata::operation::ReplicaLocation;
@@ -72,9 +73,11 @@ impl Cluster {
     }
 
     /// An image that includes what other brokers have acknowledged, unless no controller responds.
-    pub async fn current_image(&self) -> Arc<Image> {
-        let _ = timeout(SYNC_TIMEOUT, self.node.submit(Command::BARRIER)).await;
-        self.image()
+    pub fn current_image(&self) -> BoxFuture<'_, Arc<Image>> {
+        Box::pin(async move {
+            let _ = timeout(SYNC_TIMEOUT, self.node.submit(Command::BARRIER)).await;
+            self.image()
+        })
     }
 
     /// See [`Node::topic_defaults`].
@@ -93,12 +96,14 @@ impl Cluster {
     }
 
     /// Applies all changes, from [`put`] and [`delete`], or none.
-    pub async fn alter(&self, changes: Vec<DocumentChange>) -> Result<(), ClusterError> {
-        millrace_metadata::features::require_documents(&self.image())?;
-        match self.submit(Command::AlterDocuments { changes }).await? {
-            Reply::AlterDocuments(result) => Ok(result?),
-            _ => Err(ClusterError::Indeterminate("the controller's reply is for another command".to_owned())),
-        }
+    pub fn alter(&self, changes: Vec<DocumentChange>) -> BoxFuture<'_, Result<(), ClusterError>> {
+        Box::pin(async move {
+            millrace_metadata::features::require_documents(&self.image())?;
+            match self.submit(Command::AlterDocuments { changes }).await? {
+                Reply::AlterDocuments(result) => Ok(result?),
+                _ => Err(ClusterError::Indeterminate("the controller's reply is for another command".to_owned())),
+            }
+        })
     }
 
     /// A topic with `aws.replication.factor` replicas, or one on each broker if there are fewer.

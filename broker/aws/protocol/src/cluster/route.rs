@@ -35,28 +35,34 @@ pub struct Route {
 
 impl Route {
     /// Appends one batch. Returns its base offset once all in-sync replicas have stored it.
-    pub async fn append(&self, batch: BytesMut) -> Result<i64, ClusterError> {
-        base_offset(self.send(ClusterError::Indeterminate, |leader| Box::pin(leader.produce(batch))).await?)
+    pub fn append(&self, batch: BytesMut) -> BoxFuture<'_, Result<i64, ClusterError>> {
+        Box::pin(async move {
+            base_offset(self.send(ClusterError::Indeterminate, |leader| Box::pin(leader.produce(batch))).await?)
+        })
     }
 
     /// As [`Route::append`], but [`ClusterError::Conflict`] unless the log ends at `end`.
-    pub async fn append_at(&self, end: i64, batch: BytesMut) -> Result<i64, ClusterError> {
-        base_offset(self.send(ClusterError::Indeterminate, |leader| Box::pin(leader.produce_at(end, batch))).await?)
+    pub fn append_at(&self, end: i64, batch: BytesMut) -> BoxFuture<'_, Result<i64, ClusterError>> {
+        Box::pin(async move {
+            base_offset(self.send(ClusterError::Indeterminate, |leader| Box::pin(leader.produce_at(end, batch))).await?)
+        })
     }
 
     /// `read.wait` must be well below the request timeout of 30 s.
     ///
     /// Records that the bucket does not return in time are [`ClusterError::Retriable`], and never an empty result.
-    pub async fn read(&self, read: Read) -> Result<Fetched, ClusterError> {
-        let mut wait = read.wait;
-        for _ in 0..=MAX_LOAD_WAITS {
-            let fetched = self.read_once(Read { wait, ..read }).await?;
-            if !fetched.is_pending(read.from) || !self.is_tiered() {
-                return Ok(fetched);
+    pub fn read(&self, read: Read) -> BoxFuture<'_, Result<Fetched, ClusterError>> {
+        Box::pin(async move {
+            let mut wait = read.wait;
+            for _ in 0..=MAX_LOAD_WAITS {
+                let fetched = self.read_once(Read { wait, ..read }).await?;
+                if !fetched.is_pending(read.from) || !self.is_tiered() {
+                    return Ok(fetched);
+                }
+                wait = LOAD_WAIT;
             }
-            wait = LOAD_WAIT;
-        }
-        Err(self.slow_bucket())
+            Err(self.slow_bucket())
+        })
     }
 
     /// As [`Route::read`], but from the log start offset if retention has deleted `read.from`. `None` if the offset is
@@ -107,14 +113,16 @@ impl Route {
     }
 
     /// See [`Leader::offset_at`].
-    pub async fn offset_at(&self, timestamp: i64) -> Result<Option<i64>, ClusterError> {
-        let sent = self.send(ClusterError::Retriable, |leader| Box::pin(leader.offset_at(timestamp)));
-        let response = if timestamp >= 0 && self.is_tiered() {
-            timeout(LOOKUP_TIMEOUT, sent).await.map_err(|_| self.slow_bucket())?
-        } else {
-            sent.await
-        };
-        self.check_storage(response?).await
+    pub fn offset_at(&self, timestamp: i64) -> BoxFuture<'_, Result<Option<i64>, ClusterError>> {
+        Box::pin(async move {
+            let sent = self.send(ClusterError::Retriable, |leader| Box::pin(leader.offset_at(timestamp)));
+            let response = if timestamp >= 0 && self.is_tiered() {
+                timeout(LOOKUP_TIMEOUT, sent).await.map_err(|_| self.slow_bucket())?
+            } else {
+                sent.await
+            };
+            self.check_storage(response?).await
+        })
     }
 
     fn is_tiered(&self) -> bool {
@@ -154,12 +162,14 @@ impl Route {
     }
 
     /// See [`Leader::log_end`].
-    pub async fn log_end(&self) -> Result<i64, ClusterError> {
-        Ok(self.send(ClusterError::Retriable, |leader| Box::pin(leader.log_end())).await??)
+    pub fn log_end(&self) -> BoxFuture<'_, Result<i64, ClusterError>> {
+        Box::pin(async move { Ok(self.send(ClusterError::Retriable, |leader| Box::pin(leader.log_end())).await??) })
     }
 
-    pub async fn delete_before(&self, offset: i64) -> Result<(), ClusterError> {
-        Ok(self.send(ClusterError::Retriable, |leader| Box::pin(leader.delete_before(offset))).await??)
+    pub fn delete_before(&self, offset: i64) -> BoxFuture<'_, Result<(), ClusterError>> {
+        Box::pin(async move {
+            Ok(self.send(ClusterError::Retriable, |leader| Box::pin(leader.delete_before(offset))).await??)
+        })
     }
 
     /// For the partition of the lease tables. A lost response is [`ClusterError::Indeterminate`].
