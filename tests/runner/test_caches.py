@@ -188,6 +188,11 @@ def test_the_program_follows_the_commit():
         it.commit({})
         assert it.build(it.origin) == (it.printed("first"), {"src/main.rs"})
 
+        it.run(it.origin, "git config core.logAllRefUpdates false && rm -r .git/logs && git pack-refs --all")
+        it.build(it.origin)
+        it.commit({"page.md": "text"})
+        assert it.build(it.origin) == (it.printed("first"), {"src/main.rs"})
+
         assert it.build(it.origin, MILLRACE_COMMIT='a"b\\c')[0].endswith('(commit a"b\\c)')
         assert it.build(it.origin)[0] == it.printed("first")
         shutil.rmtree(it.origin / ".git")

@@ -52,13 +52,22 @@ fn checked_out_commit() -> Option<Commit> {
     git(&package, &["ls-files", "--error-unmatch", "Cargo.toml"])?;
 
     let branch = git(&package, &["rev-parse", "--symbolic-full-name", "HEAD"])?;
-    let mut files = Vec::new();
-    for name in ["HEAD", "logs/HEAD", "packed-refs", &branch] {
-        files.push(package.join(git(&package, &["rev-parse", "--git-path", name])?));
+    let reflog = git_file(&package, "logs/HEAD")?;
+    let loose_ref = git_file(&package, &branch)?;
+    let mut files = vec![git_file(&package, "HEAD")?, git_file(&package, "packed-refs")?];
+
+    // The next commit creates the ref's file, and Cargo can watch only a file that exists.
+    if !reflog.is_file() && !loose_ref.is_file() {
+        files.push(git_file(&package, "index")?);
     }
+    files.extend([reflog, loose_ref]);
     files.retain(|file| file.is_file());
 
     Some(Commit { id: git(&package, &["rev-parse", "HEAD"])?, files })
+}
+
+fn git_file(dir: &Path, name: &str) -> Option<PathBuf> {
+    Some(dir.join(git(dir, &["rev-parse", "--git-path", name])?))
 }
 
 fn git(dir: &Path, args: &[&str]) -> Option<String> {
