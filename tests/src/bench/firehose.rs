@@ -40,7 +40,7 @@ const MANY: Case = Case { row: "100 delivery streams", local: true, streams: 100
 impl Bench {
     /// Delivers a backlog of 1 KiB records from a topic, uncompressed. The time includes creating the delivery streams.
     fn firehose(&mut self, variant: Variant, case: Case) -> Result<()> {
-        if variant != Variant::Millrace {
+        if !matches!(variant, Variant::Millrace | Variant::Previous) {
             return Ok(());
         }
         let (aws, http) = (free_port()?, free_port()?);

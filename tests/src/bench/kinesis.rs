@@ -70,8 +70,8 @@ fn create(client: &Kinesis, shards: usize) -> Result<Value> {
 
 impl Bench {
     /// A broker that checks signatures, and has a master key for video.
-    pub(super) fn with_aws_listener(&self, port: u16) -> Result<Broker> {
-        let mut spec = self.options.spec(Variant::Millrace)?;
+    pub(super) fn with_aws_listener(&self, variant: Variant, port: u16) -> Result<Broker> {
+        let mut spec = self.options.spec(variant)?;
         let key = json!({"UserName": "bench", "AccessKeyId": "dummy", "SecretAccessKey": "dummy"});
         let files = [
             ("sasl.aws.msk.iam.keys.location", json!({"AccessKeys": [key]}).to_string()),
@@ -87,20 +87,24 @@ impl Bench {
     }
 
     fn kinesis(&mut self, variant: Variant) -> Result<()> {
-        if variant != Variant::Millrace {
+        if !matches!(variant, Variant::Millrace | Variant::Previous) {
             return Ok(());
         }
         let port = free_port()?;
-        let broker = self.with_aws_listener(port)?;
-        self.put_and_get("Millrace", broker.pid(), port, 1.0)?;
+        let broker = self.with_aws_listener(variant, port)?;
+        self.put_and_get(variant, "Millrace", broker.pid(), port, 1.0)?;
         broker.stop()?;
+        if variant == Variant::Previous {
+            return Ok(());
+        }
+
         let port = free_port()?;
         let peer = Kinesalite::start(port)?;
-        self.put_and_get("kinesalite", peer.0.id(), port, 0.2)
+        self.put_and_get(variant, "kinesalite", peer.0.id(), port, 0.2)
     }
 
     /// One client, JSON over HTTP/1.1.
-    fn put_and_get(&mut self, server: &str, pid: u32, port: u16, gigabytes: f64) -> Result<()> {
+    fn put_and_get(&mut self, variant: Variant, server: &str, pid: u32, port: u16, gigabytes: f64) -> Result<()> {
         let client = Kinesis::new(port)?;
         create(&client, SHARDS)?;
         let calls = (self.options.bytes(gigabytes) as usize).div_ceil(RECORDS_PER_CALL * RECORD_BYTES);
@@ -128,9 +132,9 @@ impl Bench {
         ensure!(read == calls * RECORDS_PER_CALL, "read {read} records");
         for (operation, used) in [("PutRecords", put), ("GetRecords", meter.stop()?)] {
             let row = format!("{operation} on {server}");
-            self.flag_noise(&row, Variant::Millrace, &used);
-            self.add(&format!("{row}, server CPU s per GB"), Variant::Millrace, used.cpu / gigabytes);
-            self.add(&format!("{row}, MB/s"), Variant::Millrace, gigabytes * 1000.0 / used.wall);
+            self.flag_noise(&row, variant, &used);
+            self.add(&format!("{row}, server CPU s per GB"), variant, used.cpu / gigabytes);
+            self.add(&format!("{row}, MB/s"), variant, gigabytes * 1000.0 / used.wall);
         }
         Ok(())
     }
@@ -141,7 +145,7 @@ impl Bench {
             return Ok(());
         }
         let port = free_port()?;
-        let (_broker, client) = (self.with_aws_listener(port)?, Kinesis::new(port)?);
+        let (_broker, client) = (self.with_aws_listener(variant, port)?, Kinesis::new(port)?);
         let arn = create(&client, 1)?;
         let (count, subscribed, epoch) = ((3000.0 * self.options.scale) as usize, AtomicUsize::new(0), Instant::now());
         // The partition key is the time of the put in microseconds.

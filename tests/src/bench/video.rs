@@ -68,7 +68,7 @@ impl Bench {
             return Ok(());
         }
         let (port, seconds) = (free_port()?, (SECONDS * self.options.scale).ceil() as u64);
-        let broker = self.with_aws_listener(port)?;
+        let broker = self.with_aws_listener(variant, port)?;
         proc::wait_for("the listener", Duration::from_secs(60), || {
             Ok(Request::call(port, "/listStreams", &json!({})).ok())
         })?;
