@@ -39,7 +39,8 @@ class Cost:
     workspace: float
 
 
-COSTS = {"quick": Cost(dependencies=1400, workspace=1400), "full": Cost(dependencies=2000, workspace=3200)}
+# The sums of `cargo build --timings`, divided by `sample_seconds()` of the same machine.
+COSTS = {"quick": Cost(dependencies=1100, workspace=1150), "full": Cost(dependencies=1600, workspace=2250)}
 
 
 @dataclass(frozen=True)

@@ -219,3 +219,25 @@ def test_a_build_announces_only_the_work_that_is_left():
         messages = it.run(it.origin, "cargo build --message-format=json").stdout.splitlines()
         reported = [keys for keys in map(finished_library, messages) if keys]
         assert len(reported) == 3 and any(str(it.origin) in keys for keys in reported), reported
+
+
+def test_a_long_build_prints_its_estimate_and_a_fresh_one_does_not():
+    """Cargo's stand-in runs until its input ends."""
+    launch = """
+import sys, build_time
+build_time.DELAY_SECONDS = float(sys.argv.pop(1))
+build_time.COSTS["full"] = build_time.Cost(dependencies=1e9, workspace=1e9)
+sys.exit(build_time.main())
+"""
+
+    def start(delay, script):
+        command = ["env", "PYTHONPATH=tools", "timeout", "300", sys.executable, "-c", launch, delay, "full", "sh", "-c"]
+        return subprocess.Popen([*command, script], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+
+    with start("0", "echo '{}'; cat; exit 3") as long:
+        assert re.match(r"This build takes about \d+ more minutes", long.stdout.readline())
+    assert long.returncode == 3
+
+    with start("3600", "echo '{}'") as fresh:
+        assert fresh.stdout.read() == ""
+    assert fresh.returncode == 0
