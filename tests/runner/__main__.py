@@ -5,6 +5,7 @@ import signal
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import stages
@@ -30,18 +31,43 @@ def select(tier: dict[str, stages.Stage], names: list[str]) -> list[str]:
     return [name for name in tier if name in wanted]
 
 
+def steps(names: list[str]) -> list[list[str]]:
+    """Groups the stages that run at the same time."""
+    groups: list[list[str]] = []
+    for name in names:
+        if groups and {name, *groups[-1]} <= stages.CONCURRENT:
+            groups[-1].append(name)
+        else:
+            groups.append([name])
+    return groups
+
+
+def run_step(tier: dict[str, stages.Stage], names: list[str], history: History | None) -> list[Result]:
+    # Not a `with` block: on an interrupt it would wait for the running stages.
+    pool = ThreadPoolExecutor(len(names))
+    others = [pool.submit(tier[name]) for name in names[1:]]
+    # An interrupt reaches only this thread, and must keep a stage from starting its next command.
+    outcomes = [tier[names[0]](), *(other.result() for other in others)]
+
+    results: list[Result] = []
+    for name, found in zip(names, outcomes, strict=True):
+        results += found
+        if history:
+            history.record(name, found)
+    return results
+
+
 def run_stages(tier: dict[str, stages.Stage], names: list[str], history: History | None) -> list[Result]:
     results: list[Result] = []
     started = os.environ.get("TEST_STARTED")
     used = {"prerequisites": Usage(time.time() - float(started))} if started else {}
-    for name in names:
+    for step in steps(names):
+        name = "+".join(step)
         print(f"== {name}", flush=True)
         start = Usage.now()
-        found = tier[name]()
+        found = run_step(tier, step, history)
         used[name] = Usage.now().since(start)
         results += found
-        if history:
-            history.record(name, found)
         if name in stages.GATES and failed(found):
             print(f"{name} failed, so no later stage ran")
             break

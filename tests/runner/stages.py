@@ -68,10 +68,10 @@ def cargo_install() -> list[Result]:
 
 QUICK: dict[str, Stage] = {
     "lint": lint,
-    "tooling": lambda: rows("tooling", ["python3", "tests/runner/test_tooling.py"]),
     "build": lambda: check("build", [*MAKE, "test-binaries"]),
     "rust": lambda: nextest("--workspace", "-E", "not package(millrace-tidy)"),
     "suites": lambda: suites.run_suites(suites.QUICK),
+    "tooling": lambda: rows("tooling", ["python3", "tests/runner/test_tooling.py"]),
     "docker": docker("smoke", "chart"),
     "release": lambda: rows("release", ["bash", "tests/release.sh"]),
 }
@@ -98,3 +98,5 @@ FULL: dict[str, Stage] = {
 STANDALONE = {"lint", "tooling", "simulation", "install-cargo", "newcomer", "fuzz"}
 # A failure in one of these ends the run.
 GATES = {"lint", "build"}
+# Each of these uses at most one core, so neighbours among them run at the same time.
+CONCURRENT = {"tooling", "docker", "release"}

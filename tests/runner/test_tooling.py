@@ -6,6 +6,7 @@ import runpy
 import shutil
 import subprocess
 import tempfile
+import threading
 import traceback
 from pathlib import Path
 from unittest import mock
@@ -69,6 +70,21 @@ def test_a_prefix_selects_its_parts() -> None:
     assert select(stages.FULL, ["install"]) == ["build", "install-archive", "install-deb", "install-cargo"]
     assert select(stages.FULL, ["install-cargo"]) == ["install-cargo"]
     assert select(stages.FULL, []) == list(stages.FULL)
+
+
+def test_concurrent_stages_overlap_and_each_reports_its_results():
+    runner = runpy.run_path("tests/runner/__main__.py")
+    assert runner["steps"](list(stages.QUICK))[-2:] == [["suites"], ["tooling", "docker", "release"]]
+    assert runner["steps"](list(stages.FULL)) == [[name] for name in stages.FULL]
+
+    both_run = threading.Barrier(2, timeout=120)
+
+    def stage(outcome):
+        both_run.wait()
+        return [Result("own", "a", outcome)]
+
+    tier = {"docker": lambda: stage("pass"), "release": lambda: stage("fail")}
+    assert outcomes(runner["run_step"](tier, list(tier), None)) == ["pass", "fail"]
 
 
 def test_an_empty_selection_of_suites_fails():

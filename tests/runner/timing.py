@@ -39,10 +39,10 @@ def stage_table(stages: dict[str, Usage]) -> str:
         sum(usage.cpu for usage in stages.values()),
         sum(usage.idle for usage in stages.values()),
     )
-    lines = [f"{'':<18}{'elapsed':>13}{'CPU':>13}{'idle':>7}"]
+    lines = [f"{'':<24}{'elapsed':>13}{'CPU':>13}{'idle':>7}"]
     for name, usage in [*stages.items(), ("total", total)]:
         idle = usage.idle / usage.elapsed if usage.elapsed else 0
-        lines.append(f"{name:<18}{minutes(usage.elapsed)}{minutes(usage.cpu)}{idle:>7.0%}")
+        lines.append(f"{name:<24}{minutes(usage.elapsed)}{minutes(usage.cpu)}{idle:>7.0%}")
     return "\n".join(lines)
 
 
