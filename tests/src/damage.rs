@@ -67,7 +67,7 @@ impl Damage {
         let mut candidates = Vec::new();
         for name in names(&dir)?.into_iter().filter(|name| name.contains(part)) {
             let (bytes, old) = (fs::read(dir.join(&name))?, fs::read(earlier.join(&name)).ok());
-            let used = bytes.iter().rposition(|byte| *byte != 0);
+            let used = last_nonzero(&bytes);
             let fits = self.way != Way::Stale || old.as_ref().is_some_and(|old| *old != bytes);
             candidates.extend(used.filter(|_| fits).map(|used| (name, bytes, used, old)));
         }
@@ -123,4 +123,13 @@ pub fn checksums(dir: &Path) -> Result<BTreeMap<PathBuf, (usize, u32)>> {
 pub fn remove_set_aside(data: &Path) -> Result<()> {
     let kept = names(data)?.into_iter().filter(|name| name.contains(".damaged-"));
     Ok(kept.map(|name| data.join(name)).try_for_each(fs::remove_dir_all)?)
+}
+
+/// Compares whole blocks first: without optimization, a loop over a zeroed segment takes a large part of a second.
+pub fn last_nonzero(bytes: &[u8]) -> Option<usize> {
+    static ZEROS: [u8; BLOCK_BYTES] = [0; BLOCK_BYTES];
+
+    let block = bytes.chunks(BLOCK_BYTES).rposition(|block| !ZEROS.starts_with(block))?;
+    let end = bytes.len().min((block + 1) * BLOCK_BYTES);
+    bytes[..end].iter().rposition(|byte| *byte != 0)
 }

@@ -12,7 +12,7 @@ exec 2>> "${RAW_LOG:-/dev/null}"
 export AWS_REGION=eu-west-1 AWS_DEFAULT_REGION=eu-west-1 AWS_EC2_METADATA_DISABLED=true
 
 # Kafka's tools make the users that all others need.
-timeout 120 java -Xmx256m -Dlog4j2.configurationFile="$HERE/java/log4j2.properties" -cp "$CLASSES:$LIBS/*:$MSK_LIBS/*" Secured | grep -a '^\(java\|tools\)\.'
+timeout 120 java -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Dlog4j2.configurationFile="$HERE/java/log4j2.properties" -cp "$CLASSES:$LIBS/*:$MSK_LIBS/*" Secured | grep -a '^\(java\|tools\)\.'
 
 # try_kcat CASE OUTCOME ADDRESS PROTOCOL MECHANISM USER SECRET CERTIFICATE: prints what went wrong.
 try_kcat() {

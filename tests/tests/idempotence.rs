@@ -10,6 +10,7 @@ use millrace_tests::bench::compaction::set_topic_config;
 use millrace_tests::cluster::{Cluster, NewTopic, Plan};
 use millrace_tests::harness::{Broker, Peer, Spec, proc};
 use millrace_tests::raw::{Conn, FetchPart, ProducePart, producer_fields, sample_batch};
+use millrace_tests::wait::poll_producer;
 use rdkafka::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 
@@ -65,7 +66,7 @@ fn the_epoch_stays_while_a_partition_alternates_between_refusing_and_accepting()
         scope.spawn(|| {
             while !is_done.load(Ordering::Relaxed) {
                 let is_full = producer.send(BaseRecord::<(), _>::to("t").payload("x")).is_err();
-                producer.poll(Duration::from_millis(is_full.into()));
+                poll_producer(&producer, Duration::from_millis(is_full.into()));
             }
         });
 

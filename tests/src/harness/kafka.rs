@@ -170,6 +170,7 @@ fn download_with(pom: &str, folder: &str, marker: &str, flags: &[&str]) -> anyho
         .args(["mvn", "-q", "-f"])
         .arg(repo_root().join(pom))
         .args(flags)
+        .env("JDK_JAVA_OPTIONS", FAST_START.join(" "))
         .args(["dependency:copy-dependencies", "-DincludeScope=runtime"])
         .arg(format!("-DoutputDirectory={}", part.display()))
         .stdin(Stdio::null())

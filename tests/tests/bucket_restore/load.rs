@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use millrace_tests::cluster::Cluster;
+use millrace_tests::wait::poll_producer;
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::error::{KafkaError, KafkaResult};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
@@ -77,7 +78,7 @@ fn write(producer: &BaseProducer, name: &str, count: &AtomicI64, is_stopped: &At
         begin(producer, name, &format!("{name}-{number}"))?;
         while producer.in_flight_count() > 0 {
             ensure!(runs(), "the brokers were killed");
-            producer.poll(POLL);
+            poll_producer(producer, POLL);
         }
 
         let mut offsets = TopicPartitionList::new();

@@ -9,6 +9,7 @@ use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDi
 use kafka_protocol::messages::{AlterReplicaLogDirsRequest, TopicName};
 use millrace_tests::cluster::Cluster;
 use millrace_tests::raw::{Conn, ProducePart, sample_batch};
+use millrace_tests::wait::poll_producer;
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
@@ -158,7 +159,7 @@ fn write(producer: &BaseProducer, key: &str) -> Result<()> {
     }
     // `flush` polls in steps of 100 ms.
     while producer.in_flight_count() > 0 {
-        producer.poll(POLL);
+        poll_producer(producer, POLL);
     }
     Ok(())
 }

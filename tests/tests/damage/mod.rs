@@ -22,6 +22,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use memchr::memmem;
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{self, Peer, free_port, http_get};
 
@@ -76,7 +77,7 @@ fn flip(dir: &Path, extension: &str, text: &[u8]) -> Result<(PathBuf, Vec<u8>)> 
     let paths = fs::read_dir(dir)?.flatten().map(|entry| entry.path());
     for path in paths.filter(|path| path.extension().is_some_and(|found| found == extension)) {
         let intact = fs::read(&path)?;
-        if let Some(at) = intact.windows(text.len()).position(|window| window == text) {
+        if let Some(at) = memmem::find(&intact, text) {
             let mut damaged = intact.clone();
             damaged[at] ^= 1;
             fs::write(&path, damaged)?;

@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use anyhow::{Result, ensure};
 use millrace_tests::cluster::Cluster;
+use millrace_tests::damage::last_nonzero;
 use rdkafka::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 
@@ -57,7 +58,8 @@ fn damage_marker(cluster: &Cluster, dir: &str, offset: i64, damaged: Range<usize
     for entry in fs::read_dir(cluster.spec(1).data_dir().join("store").join(dir))? {
         let path = entry?.path();
         let mut bytes = fs::read(&path)?;
-        if let Some(at) = bytes.windows(23).position(is_marker) {
+        let used = last_nonzero(&bytes).map_or(0, |last| last + 1);
+        if let Some(at) = bytes[..used].windows(23).position(is_marker) {
             bytes[at..][damaged.clone()].iter_mut().for_each(|byte| *byte ^= 1);
             fs::write(path, bytes)?;
             is_found = true;

@@ -2,6 +2,7 @@
 
 use std::io::Write;
 
+use millrace_tests::damage::last_nonzero;
 use millrace_tests::raw::calls::{PRODUCE_VERSION, produce_body, produce_response};
 use millrace_tests::raw::{Batch, Codec, Conn, FetchPart, ProducePart, fill, key, push_record};
 use rand::rngs::StdRng;
@@ -63,7 +64,7 @@ fn snappy_zeros(mib: usize) -> Batch {
     const COPY_64_OF_THE_BYTE_BEFORE: [u8; 3] = [63 << 2 | 2, 1, 0];
     let mut record = Vec::new();
     push_record(&mut record, 0, &vec![0; mib * MIB]);
-    let begin = record.iter().rposition(|byte| *byte != 0).unwrap() + 2;
+    let begin = last_nonzero(&record).unwrap() + 2;
     let mut payload = Vec::new();
     let mut size = record.len();
     while size >= 0x80 {

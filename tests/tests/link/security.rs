@@ -5,6 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use anyhow::Result;
+use memchr::memmem;
 use millrace_tests::certs::Authority;
 use millrace_tests::harness::{Dir, free_port};
 
@@ -41,7 +42,7 @@ fn secured_source(protocol: &str, plan: Plan) -> Result<(Cluster, String)> {
 }
 
 fn has_text(dir: &Path, text: &str) -> bool {
-    let contains = |bytes: Vec<u8>| bytes.windows(text.len()).any(|window| window == text.as_bytes());
+    let contains = |bytes: Vec<u8>| memmem::find(&bytes, text.as_bytes()).is_some();
     files(dir).iter().any(|file| fs::read(file).is_ok_and(contains))
 }
 

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use millrace_tests::cluster::Cluster;
+use millrace_tests::wait::poll_producer;
 use rdkafka::consumer::{BaseConsumer, Consumer, ConsumerContext};
 use rdkafka::error::RDKafkaErrorCode;
 use rdkafka::message::{BorrowedMessage, DeliveryResult, Message};
@@ -75,7 +76,7 @@ impl BackgroundProducer {
                 let record = BaseRecord::with_opaque_to(&topic, Box::new(number)).key(&key).payload(&value);
                 // If the queue is full, retry the same number after the poll.
                 number += u64::from(producer.send(record).is_ok());
-                producer.poll(PAUSE);
+                poll_producer(&producer, PAUSE);
             }
             producer.flush(FLUSH_TIMEOUT).context("failed to flush the producer")
         });

@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use kafka_protocol::messages::{DeleteRecordsRequest, TopicName};
+use memchr::memmem;
 use millrace_tests::cluster::tiering::LATEST;
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Dir, Peer, program};
@@ -63,7 +64,7 @@ pub fn files(dir: &Path) -> Vec<PathBuf> {
 }
 
 pub fn files_with(dir: &Path, text: &str) -> Vec<PathBuf> {
-    let has_text = |path: &PathBuf| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).contains(text);
+    let has_text = |path: &PathBuf| memmem::find(&fs::read(path).unwrap_or_default(), text.as_bytes()).is_some();
     files(dir).into_iter().filter(has_text).collect()
 }
 

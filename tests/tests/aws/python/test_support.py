@@ -30,10 +30,13 @@ def control(action, node):
 
 
 def wait_for(what, condition, seconds=60):
-    deadline = time.monotonic() + seconds
+    """Pauses as `tests/src/wait.rs` does, so that an expensive condition leaves the CPU to other tests."""
+    started = polled = time.monotonic()
     while not (result := condition()):
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
-        time.sleep(0.02)
+        now = time.monotonic()
+        assert now < started + seconds, f"timed out waiting for {what}"
+        time.sleep(max(0.02, min(8 * (now - polled), (now - started) / 4, 0.25)))
+        polled = time.monotonic()
     return result
 
 

@@ -150,10 +150,13 @@ def provisioned(brokers=3, subnets=("a",), instance="kafka.t3.small", volume=10,
 
 
 def wait_for(what, condition, seconds=120):
-    deadline = time.monotonic() + seconds
+    """Pauses as `tests/src/wait.rs` does, so that an expensive condition leaves the CPU to other tests."""
+    started = polled = time.monotonic()
     while not (result := condition()):
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
-        time.sleep(0.05)
+        now = time.monotonic()
+        assert now < started + seconds, f"timed out waiting for {what}"
+        time.sleep(max(0.05, min(8 * (now - polled), (now - started) / 4, 0.25)))
+        polled = time.monotonic()
     return result
 
 
