@@ -77,7 +77,7 @@ docker: binaries
 deb: binaries
 	@bash docker/debian/build.sh
 
-# The files of a release, fully optimized, in target/artifacts.
+# The files of a release, in target/artifacts.
 dist: build-deps
 	@python3 tools/build_time.py full $(CARGO) build --locked --profile dist $(PROGRAMS)
 	@rm -rf target/artifacts
