@@ -19,6 +19,8 @@ const CHUNK_BYTES: usize = 256 * 1024;
 const MAX_WRITE_BYTES: usize = 4 * 1024 * 1024;
 /// The capacity of the chunk queue.
 const QUEUED_CHUNKS: usize = 32;
+/// As much as the main thread has, because the reading thread also encodes nested records.
+const STACK_BYTES: usize = 8 << 20;
 const BUFFER: usize = 256 * 1024;
 
 /// The input format.
@@ -73,7 +75,7 @@ impl Input {
     pub fn open(file: Option<PathBuf>, shape: LineOptions) -> Input {
         let length = file.as_ref().and_then(|path| path.metadata().ok()).map(|about| about.len());
         let (sender, chunks) = mpsc::channel(QUEUED_CHUNKS);
-        std::thread::spawn(move || {
+        let started = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(move || {
             let input: Result<Box<dyn Read>, io::Error> = match &file {
                 Some(path) => File::open(path).map(|file| Box::new(file) as Box<dyn Read>),
                 None => Ok(Box::new(io::stdin())),
@@ -90,7 +92,8 @@ impl Input {
             }
         });
 
-        Input { chunks, failure: None, length: length.filter(|length| *length > 0) }
+        let failure = started.err().map(|error| Error::failed(format!("failed to start a thread: {error}"), ""));
+        Input { chunks, failure, length: length.filter(|length| *length > 0) }
     }
 
     /// Returns the queued records, or `None` at the end.

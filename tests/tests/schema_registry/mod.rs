@@ -69,7 +69,8 @@ fn secured(spec: Spec) -> Spec {
 
 #[test]
 fn the_api_has_confluents_responses_and_limits() -> Result<()> {
-    python(1, "test_api", identity)
+    // glibc would give some threads the larger stack of one that has ended, which hides an overflow.
+    python(1, "test_api", |spec| spec.wrap(["env", "GLIBC_TUNABLES=glibc.pthread.stack_cache_size=0"]))
 }
 
 #[test]

@@ -155,6 +155,13 @@ def test_bad_input_is_refused():
     assert code("GET", path) == 40401
 
 
+def test_each_keyword_nests_to_the_limit():
+    for keyword in ("additionalProperties", "unevaluatedProperties", "propertyNames", "items", "not"):
+        subject = f"deep-{keyword}"
+        register(subject, f'{{"{keyword}":' * 199 + '{"title":"a"}' + "}" * 199, "JSON")
+        assert "is_compatible" in ok("POST", f"/compatibility/subjects/{subject}/versions", request({}, "JSON"))
+
+
 def test_schemas_at_the_nesting_limit_are_compared():
     nested = {
         "AVRO": lambda leaf: '{"type":"array","items":' * 190 + f'"{leaf}"' + "}" * 190,

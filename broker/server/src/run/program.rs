@@ -21,6 +21,9 @@ use crate::revisions::LocalRevision;
 /// Threads for blocking disk I/O. Each uses memory only while it is in use.
 const BLOCKING_THREADS: usize = 64;
 
+/// Without optimization, a schema at the nesting limit needs more than the default of 2 MiB. Unused pages cost no memory.
+const STACK_BYTES: usize = 8 << 20;
+
 /// How long a node may take to join the cluster with a revision that it has not run before.
 const TRIAL_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -206,6 +209,7 @@ fn run_node(node: impl Future<Output = Result<Exit, StartError>>) -> Result<Exit
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("broker")
+        .thread_stack_size(STACK_BYTES)
         .max_blocking_threads(BLOCKING_THREADS)
         .build()
         .map_err(|error| StartError::part("threads", error))?;
