@@ -6,13 +6,15 @@ use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use parking_lot::Mutex;
+use rustix::time::{ClockId, clock_gettime};
 
 use super::io::{DiskIo, JournalFile, JournalIo, SegmentIo};
 
 /// No store writes faster. A measurement is reused until the remaining space could have been filled at this rate.
 const MAX_BYTES_PER_SECOND: f64 = 4e9;
 const MAX_AGE: Duration = Duration::from_secs(10);
-/// A measurement is also reused for this multiple of its own duration, which bounds the time spent measuring.
+/// A measurement is also reused for this multiple of its CPU time, which bounds the cost of measuring. On a busy host,
+/// its elapsed time would keep it for seconds, and appends would fill the reserve meanwhile.
 const MIN_AGE_FACTOR: u32 = 20;
 /// The unit of `st_blocks`, in bytes.
 const STAT_BLOCK: u64 = 512;
@@ -30,13 +32,17 @@ impl CappedIo {
         CappedIo { root, max_bytes, left: Mutex::new((0, Instant::now())) }
     }
 
-    fn left(&self) -> u64 {
+    /// Calls `used_bytes` if the last measurement has expired.
+    fn left(&self, used_bytes: impl FnOnce(&Path) -> u64) -> u64 {
         let mut left = self.left.lock();
         let start = Instant::now();
         if start >= left.1 {
+            let cpu_before = thread_cpu_time();
             let bytes = self.max_bytes.saturating_sub(used_bytes(&self.root));
+            let cost = thread_cpu_time().saturating_sub(cpu_before);
+
             let age = Duration::from_secs_f64(bytes as f64 / MAX_BYTES_PER_SECOND).min(MAX_AGE);
-            *left = (bytes, start + age.max(start.elapsed() * MIN_AGE_FACTOR));
+            *left = (bytes, start + age.max(cost * MIN_AGE_FACTOR));
         }
         left.0
     }
@@ -53,8 +59,12 @@ impl JournalIo for CappedIo {
 
     fn space(&self, path: &Path) -> io::Result<(u64, u64)> {
         let (total, free) = DiskIo.space(path)?;
-        Ok((total.min(self.max_bytes), free.min(self.left())))
+        Ok((total.min(self.max_bytes), free.min(self.left(used_bytes))))
     }
+}
+
+fn thread_cpu_time() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
 }
 
 /// Skips holes, and files that disappear meanwhile. The hard links of a backup's snapshot share their file's size.
@@ -65,4 +75,20 @@ fn used_bytes(dir: &Path) -> u64 {
         Err(_) => 0,
     };
     fs::read_dir(dir).into_iter().flatten().flatten().map(size).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_measurement_that_had_to_wait_is_not_reused_for_longer() {
+        let io = CappedIo::new(PathBuf::new(), 100);
+        let delayed = io.left(|_| {
+            std::thread::sleep(Duration::from_secs(1));
+            10
+        });
+
+        assert_eq!([delayed, io.left(|_| 70)], [90, 30]);
+    }
 }
