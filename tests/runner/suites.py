@@ -2,7 +2,6 @@
 
 import os
 import shutil
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 from commands import check, missing, rows, run
@@ -64,10 +63,7 @@ def run_suites(runs: list[str]) -> list[Result]:
             ready.append([name, *flags])
 
     def run_suite(arguments: list[str]) -> list[Result]:
-        start = time.monotonic()
-        found = rows(" ".join(arguments), [*namespace, PROGRAM, "--rows", *arguments], category(arguments[0]))
-        print(f"suite {' '.join(arguments)}: {time.monotonic() - start:.0f} s", flush=True)
-        return found
+        return rows(" ".join(arguments), [*namespace, PROGRAM, "--rows", *arguments], category(arguments[0]))
 
     # The conformance run takes 8 s without a response for silence, so no other suite may starve its brokers.
     if ["conformance"] in ready:
