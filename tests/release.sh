@@ -28,6 +28,15 @@ sys.exit(" ".join(sorted({name for profile in profiles for name in profile.get("
 EOF
 }
 
+# Their C and C++ take the crate's level. With the prebuilt RocksDB, no benchmark would show a lower one.
+native_libraries_are_optimized() {
+  local name
+  for name in librocksdb-sys lz4-sys ring tikv-jemalloc-sys zstd-sys; do
+    sed -n '/^\[profile.release.package]/,/^\[/p' Cargo.toml | grep -xF "$name = { opt-level = 3 }" ||
+      die "the release profile does not optimize $name for speed"
+  done
+}
+
 # Otherwise every first build would compile RocksDB from source.
 prebuilt_rocksdb_matches() {
   grep "^rocksdb $(sed -n '/^name = "librocksdb-sys"/{n;s/.*+\(.*\)"/\1/p}' Cargo.lock) " tools/conda.lock
@@ -45,6 +54,7 @@ every_fuzz_target_is_run() {
 
 check release.recipes recipes_expand
 check release.profiles profiles_name_packages
+check release.native_libraries native_libraries_are_optimized
 check release.prebuilt_rocksdb prebuilt_rocksdb_matches
 check release.upgrades every_release_is_upgraded_from
 check release.fuzz_targets every_fuzz_target_is_run
