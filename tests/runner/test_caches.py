@@ -221,7 +221,7 @@ def test_a_build_announces_only_the_work_that_is_left():
         assert len(reported) == 3 and any(str(it.origin) in keys for keys in reported), reported
 
 
-def test_a_long_build_prints_its_estimate_and_a_fresh_one_does_not():
+def test_a_long_build_prints_its_estimate_and_a_short_one_does_not():
     """Cargo's stand-in runs until its input ends."""
     launch = """
 import sys, build_time
@@ -238,6 +238,6 @@ sys.exit(build_time.main())
         assert re.match(r"This build takes about \d+ more minutes", long.stdout.readline())
     assert long.returncode == 3
 
-    with start("3600", "echo '{}'") as fresh:
-        assert fresh.stdout.read() == ""
-    assert fresh.returncode == 0
+    with start("3600", "echo '{}'") as short:
+        assert short.stdout.read() == ""
+    assert short.returncode == 0

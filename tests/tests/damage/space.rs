@@ -6,6 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
+use memchr::memmem;
 use millrace_tests::cluster::{Cluster, Plan};
 use millrace_tests::harness::{Peer, proc};
 use millrace_tests::raw::{Conn, ProducePart, sample_batch};
@@ -31,9 +32,7 @@ fn disk_usage(dir: &Path) -> u64 {
 
 fn has_secret(cluster: &Cluster, id: i32) -> bool {
     let contents = files(&cluster.spec(id).data_dir()).into_iter().flat_map(fs::read);
-    // Unlike a loop of this crate, the search is optimized.
-    let secret = regex::bytes::Regex::new(&regex::escape(SECRET)).unwrap();
-    contents.into_iter().any(|bytes| secret.is_match(&bytes))
+    contents.into_iter().any(|bytes| memmem::find(&bytes, SECRET.as_bytes()).is_some())
 }
 
 fn metric(cluster: &Cluster, name: &str) -> Result<Option<f64>> {
