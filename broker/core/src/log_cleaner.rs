@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use millrace_log::PartitionKey;
 use millrace_log::cleaner::{CleanError, Cleaned, CleaningPlan};
 use millrace_metadata::names::is_internal;
-use millrace_replica::Partition;
+use millrace_replica::{CleanerQueue, Partition};
 use millrace_store::StoreError;
 use millrace_tasks::critical_thread;
 
@@ -36,12 +36,12 @@ pub struct Cleaner {
 /// Plans the passes, and starts a thread for each.
 struct Scheduler {
     passes: Arc<Passes>,
-    /// The dirtiest last.
-    waiting: Vec<(Arc<Partition>, CleaningPlan)>,
     running: BTreeMap<PartitionKey, Running>,
     finished: (Sender<Finished>, Receiver<Finished>),
     /// A log needs another pass at once.
     has_more: bool,
+    /// The dirty bytes of the passes of this round that have failed.
+    unfinished_bytes: u64,
     failing: BTreeSet<PartitionKey>,
 }
 
@@ -64,10 +64,11 @@ impl Cleaner {
         let stop = Arc::new(AtomicBool::new(false));
         let scheduler = Scheduler {
             passes: Arc::new(Passes { broker, stop: stop.clone(), count: AtomicUsize::new(0) }),
-            waiting: Vec::new(),
+
             running: BTreeMap::new(),
             finished: mpsc::channel(),
             has_more: false,
+            unfinished_bytes: 0,
             failing: BTreeSet::new(),
         };
 
@@ -91,22 +92,25 @@ impl Drop for Cleaner {
 impl Scheduler {
     fn run(mut self) {
         let mut planned_at = Instant::now();
+        let mut waiting = CleanerQueue::default();
         while !self.passes.stop.load(Ordering::Acquire) {
             self.collect_finished();
 
             let options = self.passes.broker.config.current().cleaner;
             let backoff = Duration::from_millis(options.backoff_ms).clamp(MIN_BACKOFF, MAX_BACKOFF);
             let may_start = |scheduler: &Scheduler| options.enabled && scheduler.running.len() < options.threads;
-            if may_start(&self) && self.waiting.is_empty() && (self.has_more || planned_at.elapsed() >= backoff) {
-                self.plan();
+            if may_start(&self) && waiting.is_empty() && (self.has_more || planned_at.elapsed() >= backoff) {
+                waiting = self.due_logs();
                 planned_at = Instant::now();
             }
 
             while may_start(&self)
-                && let Some((partition, plan)) = self.waiting.pop()
+                && let Some((partition, plan)) = waiting.pop(|partition| self.plan(partition))
             {
                 self.start(partition, plan);
             }
+
+            self.publish_metrics(&waiting);
 
             // A pass that ends unparks this thread.
             let next_plan = if may_start(&self) { backoff.saturating_sub(planned_at.elapsed()) } else { Duration::MAX };
@@ -121,35 +125,38 @@ impl Scheduler {
     }
 
     /// Gives one pass to each due log that has no running one.
-    fn plan(&mut self) {
-        let broker = self.passes.broker.clone();
-        let mut compacted = broker.replicas.partitions();
+    fn due_logs(&mut self) -> CleanerQueue {
+        let mut compacted = self.passes.broker.replicas.partitions();
         compacted.retain(|partition| partition.log().config().cleanup_policy.compact && partition.failure().is_none());
 
         let keys: BTreeSet<PartitionKey> = compacted.iter().map(|partition| partition.key()).collect();
         self.failing.retain(|key| keys.contains(key));
         compacted.retain(|partition| !self.running.contains_key(&partition.key()));
 
-        for partition in compacted {
-            let (min, max) = INTERNAL_SEGMENT_BYTES;
-            let cap =
-                if is_internal(partition.topic()) { (partition.size_bytes() / 2).clamp(min, max) } else { u64::MAX };
-            let bounds = broker.replicas.cleaning_bounds(&partition);
-
-            match partition.log().plan_cleaning(bounds, cap, broker.clock.now_ms()) {
-                Ok(Some(plan)) => self.waiting.push((partition, plan)),
-                Ok(None) => drop(self.failing.remove(&partition.key())),
-                Err(error) => self.failed(&partition, &error.into()),
-            }
-        }
-
-        self.waiting.sort_by(|(_, a), (_, b)| a.dirty_ratio.total_cmp(&b.dirty_ratio));
         self.has_more = false;
+        self.unfinished_bytes = 0;
+        CleanerQueue::new(compacted, |partition| self.plan(partition))
+    }
 
-        let waiting = self.waiting.iter().map(|(_, plan)| plan.dirty_bytes);
-        let backlog = waiting.chain(self.running.values().map(|running| running.dirty_bytes)).sum();
-        broker.metrics.cleaner.backlog_bytes.store(backlog, Ordering::Relaxed);
-        broker.metrics.cleaner.failing_partitions.store(self.failing.len() as u64, Ordering::Relaxed);
+    fn plan(&mut self, partition: &Partition) -> Option<CleaningPlan> {
+        let broker = &self.passes.broker;
+        let (min, max) = INTERNAL_SEGMENT_BYTES;
+        let cap = if is_internal(partition.topic()) { (partition.size_bytes() / 2).clamp(min, max) } else { u64::MAX };
+        let bounds = broker.replicas.cleaning_bounds(partition);
+
+        match partition.log().plan_cleaning(bounds, cap, broker.clock.now_ms()) {
+            Ok(Some(plan)) => return Some(plan),
+            Ok(None) => drop(self.failing.remove(&partition.key())),
+            Err(error) => self.failed(partition, &error.into()),
+        }
+        None
+    }
+
+    fn publish_metrics(&self, waiting: &CleanerQueue) {
+        let stats = &self.passes.broker.metrics.cleaner;
+        let running: u64 = self.running.values().map(|running| running.dirty_bytes).sum();
+        stats.backlog_bytes.store(waiting.dirty_bytes() + running + self.unfinished_bytes, Ordering::Relaxed);
+        stats.failing_partitions.store(self.failing.len() as u64, Ordering::Relaxed);
     }
 
     fn start(&mut self, partition: Arc<Partition>, plan: CleaningPlan) {
@@ -185,16 +192,17 @@ impl Scheduler {
                     stats.passes.fetch_add(1, Ordering::Relaxed);
                     stats.read_bytes.fetch_add(read, Ordering::Relaxed);
                     stats.removed_bytes.fetch_add(read.saturating_sub(retained), Ordering::Relaxed);
-                    stats.backlog_bytes.fetch_sub(dirty_bytes, Ordering::Relaxed);
                     self.failing.remove(&partition.key());
                     self.has_more |= is_partial;
                 }
-                Err(error) => self.failed(&partition, &error),
+                Err(error) => {
+                    self.unfinished_bytes += dirty_bytes;
+                    self.failed(&partition, &error);
+                }
             }
         }
 
         self.passes.count.store(self.running.len(), Ordering::Relaxed);
-        stats.failing_partitions.store(self.failing.len() as u64, Ordering::Relaxed);
     }
 
     /// The next round tries again. Only the first failure in a row is logged.
@@ -210,10 +218,7 @@ impl Scheduler {
 }
 
 impl Passes {
-    fn run(&self, partition: &Partition, mut plan: CleaningPlan) -> Result<Cleaned, CleanError> {
-        let expiry_offset = || self.broker.replicas.cleaning_bounds(partition).expiry_offset;
-        plan.expiry_offset = plan.expiry_offset.min(expiry_offset());
-
+    fn run(&self, partition: &Partition, plan: CleaningPlan) -> Result<Cleaned, CleanError> {
         let mut due = Instant::now();
         let mut throttle = |bytes: u64| {
             // The running passes share the rate equally.
@@ -221,11 +226,11 @@ impl Passes {
             due += Duration::from_secs_f64(
                 shared_bytes / self.broker.config.current().cleaner.bytes_per_second.max(1) as f64,
             );
-            self.sleep_until(due) && plan.expiry_offset <= expiry_offset()
+            self.sleep_until(due)
         };
 
         let map_bytes = self.broker.config.current().cleaner.key_map_bytes as usize;
-        partition.log().clean_pass(plan, map_bytes, self.broker.clock.now_ms(), &mut throttle)
+        self.broker.replicas.clean(partition, plan, map_bytes, self.broker.clock.now_ms(), &mut throttle)
     }
 
     /// Returns false once the cleaner must stop.

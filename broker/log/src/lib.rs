@@ -37,7 +37,7 @@ pub use dir::{DirSetup, LogDir};
 pub use epochs::{EpochEnd, EpochStart};
 pub use error::{AppendError, LogError, RecordError};
 pub use manager::{LogManager, LogRequest, PartitionKey, Slot};
-pub use mover::LogCopy;
+pub use mover::{LogCopy, MOVE_STEP_BYTES};
 pub use partition_log::{Appended, FollowerAppended, Incoming, LeaderAppend, PartitionLog};
 pub use producer::{Producer, TxnGuard};
 pub use remote_state::RemoteState;

@@ -16,7 +16,7 @@ use crate::producer_cache::for_each_cold;
 use crate::rows::{self, Assignment, Role};
 
 /// Bytes that are copied in one step.
-const STEP_BYTES: usize = 1 << 20;
+pub const MOVE_STEP_BYTES: usize = 1 << 20;
 /// Unsynced bytes after which the copy waits for a sync.
 const MAX_UNSYNCED_BYTES: usize = 16 << 20;
 
@@ -68,10 +68,15 @@ impl LogCopy {
 
     /// Copies one step; true once the copy has caught up. Blocks on disk.
     pub fn step(&mut self) -> Result<bool, StoreError> {
+        self.step_by(MOVE_STEP_BYTES)
+    }
+
+    /// As [`LogCopy::step`], for about `max_bytes`.
+    pub fn step_by(&mut self, max_bytes: usize) -> Result<bool, StoreError> {
         self.truncate(self.source.take_truncation())?;
         let end = self.source.end();
         let location = self.source.location();
-        let done = self.copy_step(&*location.plog, end)?;
+        let done = self.copy_step(&*location.plog, end, max_bytes)?;
         if self.unsynced >= MAX_UNSYNCED_BYTES {
             self.dir.store()?.sync()?;
             self.unsynced = 0;
@@ -84,13 +89,12 @@ impl LogCopy {
         if to < self.plog.bounds().end { self.plog.truncate(to) } else { Ok(()) }
     }
 
-    /// Copies up to [`STEP_BYTES`] below offset `end`; true if the copy has reached `end`.
-    fn copy_step(&mut self, source: &dyn Plog, end: i64) -> Result<bool, StoreError> {
+    /// Copies up to `max_bytes` below offset `end`; true if the copy has reached `end`.
+    fn copy_step(&mut self, source: &dyn Plog, end: i64, max_bytes: usize) -> Result<bool, StoreError> {
         let log_start = source.bounds().log_start;
         let mut at = self.plog.bounds().end;
         if at < end {
-            let spec =
-                ReadSpec { from: at.max(log_start), until: end, max_bytes: STEP_BYTES, at_least_one: true, copy: true };
+            let spec = ReadSpec { from: at.max(log_start), until: end, max_bytes, at_least_one: true, copy: true };
             for bytes in source.read(spec)?.batches {
                 let Some(view) = BatchView::new(&bytes) else {
                     continue;
@@ -140,7 +144,7 @@ impl LogCopy {
             // A log from a failed directory must not appear healthy in another one.
             location.dir.store()?;
             self.truncate(truncated_to)?;
-            while !self.copy_step(&*location.plog, end)? {}
+            while !self.copy_step(&*location.plog, end, MOVE_STEP_BYTES)? {}
             self.plog.raise_high_watermark(location.plog.high_watermark());
             self.dir.store()?.sync()?;
             if state.producers.has_cold() {

@@ -1,6 +1,6 @@
 //! Coordinates the cleaners of a partition's replicas through the metadata.
 
-use millrace_log::cleaner::CleaningBounds;
+use millrace_log::cleaner::{CleanError, Cleaned, CleaningBounds, CleaningPlan, Throttle};
 use millrace_metadata::Image;
 use millrace_metadata::features::{LOG_REPORTS, MILLRACE_VERSION};
 use millrace_metadata::replica_logs::{CleanerProgress, LogReport, LogStatus};
@@ -28,6 +28,20 @@ impl ReplicaManager {
             bounds.expiry_offset = bounds.expiry_offset.min(uploaded);
         }
         bounds
+    }
+
+    /// Runs a pass, and interrupts it as soon as a copy may need what it expires. Blocks on disk.
+    pub fn clean(
+        &self,
+        partition: &Partition,
+        plan: CleaningPlan,
+        map_bytes: usize,
+        now_ms: i64,
+        throttle: Throttle<'_>,
+    ) -> Result<Cleaned, CleanError> {
+        let mut may_continue =
+            |bytes| throttle(bytes) && plan.expiry_offset <= self.cleaning_bounds(partition).expiry_offset;
+        partition.log().clean_pass(plan, map_bytes, now_ms, &mut may_continue)
     }
 
     /// The bounds that the other replicas set, without those of the bucket.

@@ -4,6 +4,7 @@
 mod alter_partition;
 mod backup_cut;
 mod change_feed;
+mod cleaner_queue;
 mod cleaning;
 mod commit_pause;
 mod conditional_append;
@@ -26,6 +27,7 @@ mod log_validity;
 mod maintenance;
 mod manager;
 mod missing_dirs;
+mod move_task;
 mod partition;
 mod pending_work;
 mod purgatory;
@@ -43,6 +45,7 @@ mod unread;
 
 pub use backup_cut::BackupCut;
 pub use change_feed::{ChangeFeed, Subscriber};
+pub use cleaner_queue::CleanerQueue;
 pub use conflicts::{Conflict, Side};
 pub use election_reports::{ELECTION_WAIT_MS, ElectionReports};
 pub use error::{AppendError, CommitError, CutError, DeleteRecordsError, MoveError, PartitionError, ReadError};
@@ -58,6 +61,7 @@ pub use manager::{ReplicaManager, ReplicaOptions};
 pub use millrace_log::{
     Appended, CompletedTxn, DirSetup, EpochEnd, LogDerive, LogDir, Origin, Producer, RecordError, TxnGuard,
 };
+pub use move_task::{MoveStep, MoveTask};
 pub use partition::{AppendCx, Partition, ProducerInfo};
 pub use purgatory::{Accepted, Acknowledgement, DelayedFetch};
 pub use read::{FetchData, FetchSpec, Isolation, Reader};

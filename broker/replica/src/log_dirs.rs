@@ -3,20 +3,16 @@
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::time::Duration;
 
-use millrace_log::{LogCopy, LogDir};
-use millrace_store::StoreError;
+use millrace_log::LogDir;
 use millrace_tasks::critical_thread;
 
-use crate::dir_moves::{MAX_COPIES, Move};
+use crate::dir_moves::Move;
 use crate::error::{MoveError, PartitionError};
-use crate::high_watermark::LogObserver;
 use crate::manager::ReplicaManager;
+use crate::move_task::MoveTask;
 use crate::partition::Partition;
 
-/// Longest sleep of a throttled copy before it rechecks the rate and its cancellation.
-const MAX_THROTTLE_SLEEP: Duration = Duration::from_millis(100);
 /// Draining starts new moves only up to this many running or queued ones.
 const MAX_DRAIN_MOVES: usize = 20;
 /// A drain starts a move only if the replica's size leaves this percentage of the target disk free.
@@ -91,6 +87,23 @@ impl ReplicaManager {
     /// Starts a background move of a partition to the directory at `path`. Cancels a running move of the same partition
     /// to another directory.
     pub async fn move_to_dir(self: &Arc<Self>, topic: &str, index: i32, path: &str) -> Result<(), MoveError> {
+        let Some(task) = self.begin_move(topic, index, path)? else { return Ok(()) };
+
+        let permits = self.moves().permits.clone();
+        tokio::spawn(async move {
+            let permit = permits.acquire_owned().await;
+            let worker = tokio::task::spawn_blocking(move || {
+                critical_thread("log-dir-move", || task.run());
+                drop(permit);
+            });
+            // The thread has already logged any panic.
+            let _ = worker.await;
+        });
+        Ok(())
+    }
+
+    /// As [`ReplicaManager::move_to_dir`], but the caller runs the move. `None` if no new one is needed.
+    pub fn begin_move(self: &Arc<Self>, topic: &str, index: i32, path: &str) -> Result<Option<MoveTask>, MoveError> {
         let dir = self.dir_at(path).ok_or(MoveError::NoSuchDir)?.clone();
         dir.store()?;
         let partition = self.partition(topic, index).map_err(|error| match error {
@@ -109,30 +122,19 @@ impl ReplicaManager {
             let mut running = self.moves().running.lock();
             if let Some(earlier) = running.get(&partition.key()) {
                 if Arc::ptr_eq(&earlier.dir, &dir) {
-                    return Ok(());
+                    return Ok(None);
                 }
                 earlier.cancelled.store(true, Ordering::Release);
                 running.remove(&partition.key());
             }
 
             if Arc::ptr_eq(&partition.log_dir(), &dir) {
-                return Ok(());
+                return Ok(None);
             }
             running.insert(partition.key(), next.clone());
         }
 
-        let manager = self.clone();
-        tokio::spawn(async move {
-            let permit = manager.moves().permits.clone().acquire_owned().await;
-            let worker = tokio::task::spawn_blocking(move || {
-                critical_thread("log-dir-move", || manager.run_move(&next));
-                drop(permit);
-            });
-            // The thread has already logged any panic.
-            let _ = worker.await;
-        });
-
-        Ok(())
+        Ok(Some(MoveTask::new(self.clone(), next)))
     }
 
     /// Starts moving a limited number of replicas out of drained directories, each to the directory with the most free
@@ -182,85 +184,6 @@ impl ReplicaManager {
         }
 
         (moves, true)
-    }
-
-    fn run_move(&self, job: &Arc<Move>) {
-        let topic = job.partition.topic();
-        let partition = job.partition.index();
-        let dir = job.dir.path().display();
-        let copied = loop {
-            let from = job.partition.log().stable_location();
-            match self.copy(job) {
-                // An earlier move of this partition has just completed; retry from its target.
-                Err(StoreError::Closed) if !Arc::ptr_eq(&from, &job.partition.log().stable_location()) => {}
-                copied => break copied,
-            }
-        };
-
-        match copied {
-            Ok(true) => tracing::info!(%topic, partition, %dir, "moved to another log directory"),
-            Ok(false) => {
-                tracing::info!(%topic, partition, %dir, "the move to another log directory was cancelled")
-            }
-            Err(StoreError::Closed) => {
-                tracing::info!(%topic, partition, %dir, "the partition was closed while it was being moved")
-            }
-            Err(error) => {
-                tracing::error!(%topic, partition, %dir, %error, "the move to another log directory failed")
-            }
-        }
-
-        let mut running = self.moves().running.lock();
-        if running.get(&job.partition.key()).is_some_and(|current| Arc::ptr_eq(current, job)) {
-            running.remove(&job.partition.key());
-        }
-    }
-
-    /// False if the move was cancelled.
-    fn copy(&self, job: &Move) -> Result<bool, StoreError> {
-        let partition = &job.partition;
-        let observer = LogObserver::new(partition.progress().clone(), job.dir.clone(), false);
-        let mut copy: LogCopy =
-            self.logs().begin_copy(job.partition.key(), partition.log(), &job.dir, observer.clone())?;
-        loop {
-            if job.cancelled.load(Ordering::Acquire) {
-                copy.abort(self.logs());
-                return Ok(false);
-            }
-            match copy.step() {
-                Ok(caught_up) => {
-                    job.end.store(copy.end(), Ordering::Release);
-                    if caught_up {
-                        break;
-                    }
-                    self.throttle(job, copy.take_copied());
-                }
-                Err(error) => {
-                    copy.abort(self.logs());
-                    return Err(error);
-                }
-            }
-        }
-
-        // A switch of directories would make a backup repeat its snapshots.
-        while self.are_commits_paused() {
-            std::thread::sleep(MAX_THROTTLE_SLEEP);
-        }
-        copy.finish(self.logs(), || partition.set_observer(observer)).map(|()| true)
-    }
-
-    /// Sleeps for as long as `bytes` take at this copy's share of the rate limit, which may change meanwhile.
-    fn throttle(&self, job: &Move, bytes: u64) {
-        let mut left = bytes as f64;
-        while left > 0.0 && !job.cancelled.load(Ordering::Acquire) {
-            let Some(rate) = self.replication().move_rate else { return };
-            let copies = self.moves().running.lock().len().clamp(1, MAX_COPIES);
-            let share = rate.max(1) as f64 / copies as f64;
-            let part = left.min(share * MAX_THROTTLE_SLEEP.as_secs_f64());
-            // This blocking thread must not depend on the runtime, which may be shutting down.
-            std::thread::sleep(Duration::from_secs_f64(part / share));
-            left -= part;
-        }
     }
 }
 

@@ -11,6 +11,7 @@ use crate::invariants::{self, Election, Violation};
 use crate::node::Node;
 use crate::payload::{is_stored_as, records};
 use crate::plan::{is_compacted, is_copy};
+use crate::promises::{KEEPS_WRITTEN, Promises};
 use crate::rpc::{Rec, Tp, is_idempotent};
 
 pub const SURVIVES: &str = "durable records survive a restart";
@@ -42,11 +43,12 @@ pub struct History {
     /// Every record that any replica has held, by leader epoch and offset.
     pub written: BTreeMap<(i32, usize), Rec>,
     leaders: BTreeMap<i32, NodeId>,
-    /// Records may be lost, for example after an unclean election.
+    /// Records may be lost, for example after an unclean election. `promises` covers the later ones.
     pub loss_allowed: bool,
     pub had_unclean_election: bool,
     /// Older copies replaced the last complete logs. The cluster cannot know that it has lost records.
     pub has_hidden_loss: bool,
+    pub promises: Promises,
 }
 
 impl History {
@@ -63,6 +65,8 @@ pub struct Checker {
     /// Brokers whose disk was replaced by this directory, until they report it.
     wiped: BTreeMap<NodeId, DirId>,
     disks_lost: bool,
+    /// A broker may stay down for longer than an election waits.
+    has_long_outages: bool,
     /// Replicas that were replaced by an older copy, until they have all committed records again.
     stale: BTreeSet<(NodeId, Tp)>,
     /// The stale replicas in the restored backup, with the number of records that were committed when it began.
@@ -79,6 +83,10 @@ pub struct Checker {
 }
 
 impl Checker {
+    pub fn new(has_long_outages: bool) -> Checker {
+        Checker { has_long_outages, ..Checker::default() }
+    }
+
     /// The checker of a cluster that was restored from a backup, and so has lost all later records.
     pub fn restored(image: &Arc<Image>, original: &Checker, stale_in_backup: BTreeMap<(NodeId, Tp), usize>) -> Checker {
         let lossy = |tp: &Tp| {
@@ -119,11 +127,12 @@ impl Checker {
                     self.elections += u64::from(then.leader != now.leader);
                     let was_provisional = was.replica_logs((topic.id, index as i32)).commit_limit().is_some();
                     match invariants::election((was, is), &topic.name, (then, now), was_provisional) {
-                        Ok(Election::Clean) => {}
+                        Ok(Election::Clean) => self.clean_election(was, tp, then, now)?,
                         Ok(Election::Unclean) => {
                             let history = self.histories.entry(tp).or_default();
                             history.loss_allowed = true;
                             history.had_unclean_election = true;
+                            history.promises.waive_before(now.leader_epoch);
                         }
                         // Only an older copy can make such an election necessary. It must lose nothing.
                         Err(_) if self.rolled_back.contains(&tp) => {}
@@ -132,11 +141,52 @@ impl Checker {
                 }
                 if now.leader != NO_NODE && self.stale.contains(&(now.leader, tp)) {
                     self.allow_loss_without_complete_log(tp);
+                    self.allow_second_history(tp, now);
                 }
                 self.eligible(tp, now)?;
             }
         }
         Ok(())
+    }
+
+    /// Checks that a comparison of logs gives up neither acknowledged records nor complete replicas.
+    fn clean_election(&mut self, was: &Image, tp: Tp, then: &PartitionImage, now: &PartitionImage) -> Checked {
+        if now.leader == then.leader || !now.has_leader() {
+            return Ok(());
+        }
+
+        let history = self.histories.entry(tp).or_default();
+        let log = self.replicas.get(&(now.leader, tp)).map_or(&[][..], |shadow| &shadow.recs);
+        let loser = history.promises.elected(now.leader, log);
+        let is_failover = then.isr.contains(&now.leader) || then.replicas != now.replicas;
+        if is_failover || history.loss_allowed || self.rolled_back.contains(&tp) {
+            return Ok(());
+        }
+
+        let took_part = |node: &NodeId| invariants::takes_part((was, &self.image), tp, *node);
+        if let Some(former) = loser.filter(took_part) {
+            return Err(Violation::new(KEEPS_WRITTEN, format!("{tp:?}: {} replaces {former}", now.leader)));
+        }
+        match then.isr.iter().find(|node| took_part(node) && !now.elr.contains(node)) {
+            Some(node) => Err(Violation::new("a takeover leaves the ISR eligible", format!("{tp:?}: {node}: {now:?}"))),
+            None => Ok(()),
+        }
+    }
+
+    /// An older copy leads. It may take writes once it has waited for the complete replicas in vain.
+    fn allow_second_history(&mut self, tp: Tp, partition: &PartitionImage) {
+        let is_confirmed = self.image.replica_logs(tp).commit_limit().is_none();
+        let is_complete = |node: &NodeId| self.is_complete(*node, tp);
+        if self.has_long_outages && is_confirmed && !partition.isr.iter().any(is_complete) {
+            let history = self.histories.entry(tp).or_default();
+            history.loss_allowed = true;
+            history.has_hidden_loss = true;
+        }
+    }
+
+    fn is_complete(&self, node: NodeId, tp: Tp) -> bool {
+        let committed = &self.histories[&tp].committed;
+        self.replicas.get(&(node, tp)).is_some_and(|log| log.recs[..log.durable].starts_with(committed))
     }
 
     /// Checks that every ISR and ELR member has all committed records on disk.
@@ -207,12 +257,14 @@ impl Checker {
             *shadow = Shadow { location, ..Shadow::default() };
         }
         if shadow.boot != node.boot {
+            history.promises.check_start(partition).map_err(|violation| violation.on(node.id, partition))?;
+
             // A log that restarted at its leader's log start offset has nothing below it.
             let held = shadow.durable > shadow.log_start;
             if end < shadow.durable && held && !history.loss_allowed {
                 return at(SURVIVES, format!("{} were durable, {end} are left", shadow.durable));
             }
-            // A crash can undo a deletion. After a loss, the history does not know the records that then return.
+            // A crash can undo retention. After a loss, the history does not know the records that then return.
             let known_from = if history.loss_allowed { shadow.log_start } else { 0 };
             let kept = std::mem::take(&mut shadow.recs);
             *shadow = Shadow { boot: node.boot, location, leader_epoch: -1, ..Shadow::default() };
@@ -345,18 +397,20 @@ impl Checker {
     /// Allows the loss of records that no broker but `id` had.
     pub fn allow_lost_records(&mut self, id: NodeId) {
         for topic in self.image.clone().topics_by_id() {
-            for (index, _) in (0..).zip(&topic.partitions).filter(|(_, partition)| partition.replicas.contains(&id)) {
+            for (index, partition) in (0..).zip(&topic.partitions).filter(|(_, known)| known.replicas.contains(&id)) {
+                self.histories.entry((topic.id, index)).or_default().promises.waive_before(partition.leader_epoch + 1);
                 self.allow_loss_without_complete_log((topic.id, index));
             }
         }
     }
 
     fn allow_loss_without_complete_log(&mut self, tp: Tp) {
-        let Some(history) = self.histories.get(&tp) else { return };
-        let assigned = self.image.partition_by_id(tp).into_iter().flat_map(|partition| partition.replicas.iter());
-        let mut logs =
-            assigned.filter(|id| self.image.broker(**id).is_some()).filter_map(|id| self.replicas.get(&(*id, tp)));
-        if !logs.any(|log| log.recs[..log.durable].starts_with(&history.committed)) {
+        if !self.histories.contains_key(&tp) {
+            return;
+        }
+
+        let mut assigned = self.image.partition_by_id(tp).into_iter().flat_map(|partition| partition.replicas.iter());
+        if !assigned.any(|id| self.image.broker(*id).is_some() && self.is_complete(*id, tp)) {
             let history = self.histories.entry(tp).or_default();
             history.loss_allowed = true;
             history.has_hidden_loss |= self.rolled_back.contains(&tp);
@@ -455,6 +509,12 @@ impl Checker {
         if !self.is_loss_allowed(&tp) && self.stale.contains(&(partition.leader, tp)) {
             return fail(format!("the leader {} lacks committed records", partition.leader));
         }
+        let history = &self.histories[&tp];
+        // An older copy may start a second history at any later time.
+        if let Some(log) = self.replicas.get(&(partition.leader, tp)).filter(|_| !self.rolled_back.contains(&tp)) {
+            history.promises.check_later(&log.recs, |offset| history.removed(offset))?;
+        }
+
         for id in &partition.replicas {
             let Some(process) = &nodes[*id as usize - 1].process else {
                 return fail(format!("broker {id} is down"));

@@ -6,6 +6,8 @@ use millrace_metadata::config::parse_bool;
 use millrace_metadata::{DirId, Image, NO_NODE, NodeId, PartitionImage, TopicImage};
 use millrace_replica::Partition;
 
+use crate::rpc::Tp;
+
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
@@ -119,6 +121,17 @@ pub fn election(
         return Ok(Election::Unclean);
     }
     Err(Violation::new("no unclean election unless it is allowed", format!("{name}: {was:?} → {is:?}")))
+}
+
+/// Whether the election between these images could have chosen the eligible replica on `node`.
+pub fn takes_part((was, is): (&Image, &Image), tp: Tp, node: NodeId) -> bool {
+    let Some((then, now)) = was.partition_by_id(tp).zip(is.partition_by_id(tp)) else { return false };
+    let Some(broker) = is.broker(node).filter(|broker| broker.is_active()) else { return false };
+    let candidate = was.replica_logs(tp).comparison.as_ref().and_then(|comparison| comparison.candidate(node));
+
+    let has_reported = then.elr.contains(&node) && candidate.is_some_and(|report| report.broker_epoch == broker.epoch);
+    let is_online = now.dir_of(node).is_some_and(|dir| broker.dirs.contains(&dir));
+    is_online && (then.isr.contains(&node) || has_reported)
 }
 
 #[cfg(test)]

@@ -11,8 +11,8 @@ use millrace_metadata::names::{LEASE_TABLES, TRANSACTION_STATE};
 use millrace_metadata::record::BrokerRegistration;
 use millrace_metadata::{DirId, Image, NodeId, features};
 use millrace_replica::{
-    CommitError, ElectionReports, Partition, RepairAttempt, Repairs, ReplicaManager, ReplicaOptions,
-    ReplicationSettings, StaleLeaders,
+    CleanerQueue, CommitError, ElectionReports, MoveTask, Partition, RepairAttempt, Repairs, ReplicaManager,
+    ReplicaOptions, ReplicationSettings, StaleLeaders,
 };
 use millrace_state::Defaults;
 use millrace_store::MemoryStore;
@@ -26,6 +26,7 @@ use crate::fetch_session::Session;
 use crate::link::tasks::LinkTasks;
 use crate::mirror::{Mirror, SharedCoverage};
 use crate::plan::Plan;
+use crate::promises::Write;
 use crate::rpc::{CallId, SessionId, Tp};
 
 /// The state that outlives a broker process.
@@ -68,6 +69,15 @@ pub struct Wait {
     pub tp: Tp,
     pub base: i64,
     pub last: i64,
+    /// Set for a plain producer.
+    pub write: Option<Write>,
+    pub done: BoxFuture<'static, Result<(), CommitError>>,
+}
+
+/// A DeleteRecords request that waits for the followers.
+pub struct Deletion {
+    pub tp: Tp,
+    pub start: i64,
     pub done: BoxFuture<'static, Result<(), CommitError>>,
 }
 
@@ -89,6 +99,9 @@ pub struct Process {
     pub attempts: Vec<RepairAttempt>,
     pub stale_leaders: StaleLeaders,
     pub elections: ElectionReports,
+    pub cleaner: CleanerQueue,
+    pub moves: Vec<MoveTask>,
+    pub deletions: Vec<Deletion>,
     pub manager: Arc<ReplicaManager>,
     pub groups: Groups,
     pub leases: Leases,
@@ -189,6 +202,9 @@ impl Node {
             attempts: Vec::new(),
             stale_leaders: StaleLeaders::default(),
             elections: ElectionReports::default(),
+            cleaner: CleanerQueue::default(),
+            moves: Vec::new(),
+            deletions: Vec::new(),
             groups: Groups::start(manager.clone(), now_ms),
             leases: Leases::start(manager.clone(), now_ms),
             transactions: Transactions::start(manager.clone(), now_ms),

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use millrace_metadata::Image;
 use millrace_metadata::names::is_internal;
 use millrace_replica::Partition;
 
@@ -35,9 +36,23 @@ pub struct Original {
     pub acknowledged: Acknowledged,
     /// At the end of its run.
     pub histories: BTreeMap<Tp, History>,
+    pub image: Arc<Image>,
 }
 
 impl Original {
+    /// Checks that a consumer of the abandoned history can tell it from the restored one.
+    pub fn check_epochs(&self, restored: &Image) -> Result<(), Violation> {
+        for tp in self.histories.keys() {
+            if let Some((old, new)) = self.image.partition_by_id(*tp).zip(restored.partition_by_id(*tp))
+                && new.leader_epoch <= old.leader_epoch
+            {
+                let text = format!("{tp:?} is at epoch {}, and had reached {}", new.leader_epoch, old.leader_epoch);
+                return Err(Violation::new("a restore repeats no leader epoch", text));
+            }
+        }
+        Ok(())
+    }
+
     /// Checks what a consumer receives from each restored partition.
     pub fn check(&self, contents: &[(Arc<Partition>, Received)], outcomes: &Outcomes) -> Result<(), Violation> {
         let is_intact = |replica: &Partition| self.histories.get(&replica.key()).is_some_and(|of| !of.loss_allowed);

@@ -92,13 +92,15 @@ fn play(world: &mut World) -> Result<(), Violation> {
     world.check_erasure()?;
     count(world);
 
-    match world.restore_backup()? {
-        Some(original) => recover(world, |world| {
-            world.check_restored(&original)?;
-            world.link_converged().map(drop)
-        }),
-        None => Ok(()),
-    }
+    let Some(original) = world.restore_backup()? else { return Ok(()) };
+    recover(world, |world| {
+        world.check_restored(&original)?;
+        world.link_converged().map(drop)
+    })?;
+    original.check_epochs(world.controller.image())?;
+
+    world.write_after_restore()?;
+    recover(world, |_| Ok(()))
 }
 
 /// Runs until all replicas are in sync and equal, and `check` passes.

@@ -2,11 +2,13 @@
 
 mod linked;
 mod mixed;
+mod overlaps;
 mod tiered;
 
 use millrace_groups::OFFSETS_TOPIC;
 use millrace_metadata::NodeId;
 use millrace_metadata::names::{LEASE_TABLES, SCHEMAS, TRANSACTION_STATE};
+use millrace_replica::ELECTION_WAIT_MS;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
@@ -191,6 +193,12 @@ pub enum Fault {
         topic: usize,
         on: bool,
     },
+    /// Changes a topic's setting.
+    Setting {
+        topic: usize,
+        key: &'static str,
+        value: &'static str,
+    },
     /// Deletes the topic and recreates it with the same name.
     Recreate {
         topic: usize,
@@ -257,6 +265,8 @@ pub struct Plan {
     pub lag_ms: u64,
     /// `replica.lag.time.max.ms`.
     pub replica_lag_ms: i64,
+    /// How long an election waits for stopped replicas.
+    pub election_wait_ms: i64,
     /// How long faults occur and clients run, in ms.
     pub faults_ms: u64,
     pub faults: Vec<Planned>,
@@ -292,6 +302,7 @@ impl Plan {
             sync_us: *pick(&[200, 2_000, 10_000], rng),
             lag_ms: *pick(&[2, 20, 200], rng),
             replica_lag_ms: *pick(&[400, 1_000], rng),
+            election_wait_ms: ELECTION_WAIT_MS,
             faults_ms: *pick(&[6_000, 6_000, 6_000, 15_000], rng),
             faults: Vec::new(),
         };
@@ -302,7 +313,7 @@ impl Plan {
             return tiered::plan(mixed::plan(plan, rng), rng);
         }
         if seed >= MIXED_SEEDS {
-            return mixed::plan(plan, rng);
+            return overlaps::plan(mixed::plan(plan, rng), rng);
         }
         if seed >= CONSUMER_GROUP_SEEDS {
             (plan.members, plan.groups, plan.producers, plan.consumers) = (rng.random_range(2..=7), 1, 1, 1);
@@ -321,6 +332,10 @@ impl Plan {
         }
         plan.faults.sort_by_key(|f| f.at_ms);
         plan
+    }
+
+    pub fn has_long_outages(&self) -> bool {
+        self.election_wait_ms < ELECTION_WAIT_MS
     }
 
     /// A copy without the faults at these indexes.

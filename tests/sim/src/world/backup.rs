@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use millrace_metadata::tiering::BucketClaim;
 use millrace_metadata::{Image, NodeId, Record};
-use millrace_replica::BackupCut;
+use millrace_replica::{BackupCut, ELECTION_WAIT_MS};
 use rand::Rng;
 
 use crate::checker::Checker;
@@ -20,6 +20,9 @@ use crate::world::{Event, World};
 
 /// After this time a backup fails, and commits resume.
 const TIMEOUT_US: u64 = 2_000_000;
+/// The number of a producer that gets its id after the backup, and first writes after the restore.
+const ABANDONED_PRODUCER: u64 = 100;
+const WRITES_AFTER_RESTORE_US: u64 = 500_000;
 
 #[derive(Debug, Clone, Copy)]
 enum Step {
@@ -119,7 +122,7 @@ impl World {
         self.node(id).manager()?.resume_commits(backup.began as i64).ok()
     }
 
-    /// Restarts the whole cluster from the backup, without clients. `None` if no backup was completed.
+    /// Restarts the whole cluster from the backup. The clients wait. `None` if no backup was completed.
     pub fn restore_backup(&mut self) -> Result<Option<Original>, Violation> {
         let Some(Backup { acknowledged, stale, mut disks, cut: Some(mut cut), .. }) = self.backup.take() else {
             return Ok(None);
@@ -128,6 +131,8 @@ impl World {
             return Ok(None);
         }
 
+        self.start_producer(ABANDONED_PRODUCER)?;
+        let image = self.controller.image().clone();
         self.trace.record(self.now, format_args!("the cluster is restored from its backup"));
         for id in 1..=self.plan.brokers {
             self.crash_node(id, 0)?;
@@ -136,7 +141,8 @@ impl World {
         }
         self.queue.clear();
         self.calls.clear();
-        self.clients.clear();
+        // The manual says to start all nodes together.
+        self.plan.election_wait_ms = ELECTION_WAIT_MS;
 
         if let (Some(uploads), Some(claim)) = (&self.uploads, cut.image.tiering().claim()) {
             // A sweep keeps the objects of a backup only as long as those of a snapshot of the same age.
@@ -150,7 +156,18 @@ impl World {
 
         self.start_cluster();
         self.stats.restores += 1;
-        Ok(Some(Original { acknowledged, histories }))
+        Ok(Some(Original { acknowledged, histories, image }))
+    }
+
+    /// Runs the producers that have outlived the restore beside a new one.
+    pub fn write_after_restore(&mut self) -> Result<(), Violation> {
+        self.start_producer(ABANDONED_PRODUCER + 1)?;
+        self.resume_producers();
+
+        self.working = true;
+        self.run_until(self.now + WRITES_AFTER_RESTORE_US)?;
+        self.working = false;
+        Ok(())
     }
 
     /// The final check of a restored cluster's leaders.

@@ -4,7 +4,7 @@
 use bytes::BytesMut;
 use millrace_groups::{OFFSETS_TOPIC, java_string_hash};
 use millrace_metadata::names::is_service_state;
-use millrace_metadata::{NodeId, TopicId};
+use millrace_metadata::{Command, NodeId, Reply, TopicId};
 use millrace_records::BatchHeader;
 use rand::Rng;
 
@@ -70,7 +70,7 @@ impl Committer {
 #[derive(Default)]
 pub struct Producer {
     idempotent: bool,
-    /// −1 or 1. Acknowledgements with `acks=1` are not checked.
+    /// −1 or 1.
     acks: i16,
     /// The producer's number, and how many records it has generated.
     number: u64,
@@ -86,9 +86,8 @@ pub struct Producer {
 
 impl Client {
     pub fn producer(number: u64, (topic, partition): (String, i32), idempotent: bool) -> Client {
-        let id = number as i64 * 1_000;
-        let acks = if !idempotent && number.is_multiple_of(3) { 1 } else { -1 };
-        let producer = Producer { idempotent, acks, number, id, ..Producer::default() };
+        let acks = if !idempotent && !number.is_multiple_of(2) { 1 } else { -1 };
+        let producer = Producer { idempotent, acks, number, id: number as i64 * 1_000, ..Producer::default() };
         Client { topic, partition, leader: None, busy: false, work: Work::Produce(producer) }
     }
 
@@ -184,6 +183,29 @@ impl World {
         for number in 0..self.plan.members {
             let instance = self.rng.random_bool(0.3).then(|| format!("instance-{number}"));
             self.start_member(format!("consumers-{}", number / MEMBERS_PER_GROUP), instance);
+        }
+    }
+
+    /// Starts an idempotent producer with an id from the controller, on the first partition of the plan.
+    pub fn start_producer(&mut self, number: u64) -> Result<(), Violation> {
+        let image = self.controller.image().clone();
+        let Some(broker) = image.live_brokers().next() else { return Ok(()) };
+        let allocate = Command::AllocateProducerIds { broker: broker.id, broker_epoch: broker.epoch };
+        let Reply::AllocateProducerIds(Ok(block)) = self.controller.submit(&allocate, self.now_ms()) else {
+            unreachable!("a registered broker gets ids");
+        };
+
+        let producer = Producer { idempotent: true, acks: -1, number, id: block.first, ..Producer::default() };
+        self.clients.push(Client::new((self.plan.topics[0].name.clone(), 0), Work::Produce(producer)));
+        self.publish(image.index)
+    }
+
+    /// Lets the plain producers of the abandoned history continue, and removes the other clients.
+    pub fn resume_producers(&mut self) {
+        self.clients.retain(|client| matches!(client.work, Work::Produce(_)) && !is_copy(&client.topic));
+        for client in 0..self.clients.len() {
+            self.clients[client].busy = false;
+            self.after(0, Event::Client(client));
         }
     }
 

@@ -8,7 +8,6 @@ use rand::seq::IndexedRandom;
 
 use super::faults::FaultEnd;
 use crate::disk::Disk;
-use crate::invariants::Violation;
 use crate::rpc::Target;
 use crate::world::{Event, World};
 
@@ -90,27 +89,15 @@ impl World {
         self.stats.rollbacks += 1;
     }
 
-    /// Moves a replica to one of its broker's directories, in one step.
-    pub fn move_replica(&mut self, id: NodeId, target: &Target) -> Result<(), Violation> {
-        let Some(replica) = self.local_partition(id, target) else { return Ok(()) };
+    /// Begins to move a replica to one of its broker's directories.
+    pub fn move_replica(&mut self, id: NodeId, target: &Target) {
         let index = self.random_dir();
         let path = self.node(id).disks[index].path();
-        let manager = self.node(id).manager().unwrap();
-        if manager.are_commits_paused() {
-            // The move would wait for the end of a backup's pause, and no simulated time passes within a step.
-            return Ok(());
+        if let Some(process) = &mut self.node(id).process
+            && let Ok(task) = process.manager.begin_move(&target.0, target.1, &path)
+        {
+            process.moves.extend(task);
         }
-
-        super::run_alone(async {
-            // Fails if the directory is offline.
-            drop(manager.move_to_dir(&target.0, target.1, &path).await);
-            while manager.is_moving(&replica) {
-                tokio::task::yield_now().await;
-                std::thread::yield_now();
-            }
-        });
-        self.schedule_sync(id);
-        self.settle(id)
     }
 
     /// Implements [`Mutation::ChangesRecordAfterLoss`](crate::mutation::Mutation::ChangesRecordAfterLoss).

@@ -131,7 +131,7 @@ impl World {
             Fault::BitFlip { node, topic, partition, batches } => {
                 self.flip_bit(node, &target(topic, partition), batches)
             }
-            Fault::MoveDir { node, topic, partition } => self.move_replica(node, &target(topic, partition))?,
+            Fault::MoveDir { node, topic, partition } => self.move_replica(node, &target(topic, partition)),
             Fault::Snapshot { node, age_ms, down_ms } => self.take_snapshot(node, age_ms, down_ms),
             Fault::Backup { step_ms } => self.begin_backup(step_ms),
             Fault::PowerCut { spread_ms, down_ms } => self.cut_power(spread_ms, down_ms),
@@ -244,6 +244,7 @@ impl World {
             Fault::CancelReassign { topic, partition } => vec![reassign(name(topic), partition, None)],
             Fault::ElectPreferred => vec![Command::ElectLeaders { unclean: false, partitions: None }],
             Fault::MinIsr { topic, value } => vec![set(name(topic), vec![("min.insync.replicas", value.to_string())])],
+            Fault::Setting { topic, key, value } => vec![set(name(topic), vec![(key, value.to_owned())])],
             Fault::Unclean { topic, on } => {
                 vec![set(name(topic), vec![("unclean.leader.election.enable", on.to_string())])]
             }

@@ -3,7 +3,7 @@
 
 use millrace_metadata::replica_logs::LogReport;
 use millrace_metadata::{Command, NodeId};
-use millrace_replica::{FetchSpec, Isolation, ReadError, Reader, RepairFetch};
+use millrace_replica::{ELECTION_WAIT_MS, FetchSpec, Isolation, ReadError, Reader, RepairFetch};
 
 use super::replication::spec;
 use crate::net::Addr;
@@ -78,7 +78,8 @@ impl World {
     }
 
     pub fn report_log_ends(&mut self, id: NodeId) {
-        let now_ms = self.now_ms();
+        // A faster clock shortens the wait.
+        let now_ms = self.now_ms() * (ELECTION_WAIT_MS / self.plan.election_wait_ms);
         let Some(process) = &mut self.node(id).process else { return };
         let reports = process.elections.due(&process.manager, now_ms);
         self.report_logs(id, reports);

@@ -3,6 +3,7 @@
 mod backup;
 mod clients;
 mod consumer_groups;
+mod deletions;
 mod disk_faults;
 mod faults;
 mod fetches;
@@ -147,6 +148,8 @@ pub struct World {
     operator: Operator,
     source_offset: SourceOffset,
     backup: Option<Backup>,
+    /// The broker whose cleaner pass is waiting for other events.
+    slow_cleaner: Option<NodeId>,
     pub mutation: Option<Mutation>,
     /// Whether clients still send requests. Group members go on, so that their groups converge.
     pub working: bool,
@@ -175,7 +178,7 @@ impl World {
             controller,
             nodes,
             clients: Vec::new(),
-            check: Checker::default(),
+            check: Checker::new(plan.has_long_outages()),
             offsets: OffsetBounds::default(),
             counter: Counter::default(),
             schemas: Ledger::default(),
@@ -186,6 +189,7 @@ impl World {
             operator: Operator::default(),
             source_offset: SourceOffset::default(),
             backup: None,
+            slow_cleaner: None,
             mutation,
             working: true,
             calls: BTreeMap::new(),
@@ -344,7 +348,8 @@ impl World {
                 self.settle(node)?;
             }
         }
-        self.now = until;
+        // A slow cleaner pass may have taken longer.
+        self.now = self.now.max(until);
         Ok(())
     }
 

@@ -56,7 +56,7 @@ impl World {
         } else {
             partition.append_conditionally(batch, cx)
         };
-        self.on_append(id, call, tp, appended);
+        self.on_append(id, call, tp, appended, None);
     }
 
     pub fn on_registry_response(

@@ -17,6 +17,7 @@ use crate::mutation::Mutation;
 use crate::net::Addr;
 use crate::node::{Phase, Wait};
 use crate::payload::records;
+use crate::promises::Write;
 use crate::rpc::{CallId, ClientError, Purpose, Request, Response, Tp};
 use crate::world::{Tick, World};
 
@@ -25,7 +26,7 @@ const ISR_TIMEOUT_US: u64 = 800_000;
 const ISR_PAUSE_US: u64 = 30_000;
 const FETCHERS_US: u64 = 40_000;
 /// Disables real timeouts; the simulation applies its own.
-const FOREVER: Duration = Duration::from_secs(86_400);
+pub const FOREVER: Duration = Duration::from_secs(86_400);
 /// Maximum rounds for processing the consequences of an event on one broker.
 const ROUNDS_MAX: usize = 50;
 
@@ -72,11 +73,20 @@ impl World {
         };
         let cx =
             AppendCx { acks, origin: Origin::Client, api_version: 9, now_ms, after_gap: false, leader_epoch: None };
-        self.on_append(id, call, tp, partition.append_as_leader(batch, cx));
+        let records = records(&batch).unwrap().into_iter().map(|(_, rec)| rec).collect();
+        let write = Write { acks, leader_epoch: partition.leader_epoch(), records };
+        self.on_append(id, call, tp, partition.append_as_leader(batch, cx), Some(write));
     }
 
     /// Responds once the batch is committed or has failed.
-    pub fn on_append(&mut self, id: NodeId, call: CallId, tp: Tp, result: Result<Accepted, AppendError>) {
+    pub fn on_append(
+        &mut self,
+        id: NodeId,
+        call: CallId,
+        tp: Tp,
+        result: Result<Accepted, AppendError>,
+        write: Option<Write>,
+    ) {
         let now = self.now;
         let appended = result.as_ref().map(|accepted| &accepted.appended);
         self.trace.record(now, format_args!("broker {id}: produce to {tp:?}: {appended:?}"));
@@ -85,7 +95,7 @@ impl World {
                 let (base, last) = (appended.base_offset, appended.last_offset);
                 let done = Box::pin(async move { ack.within(FOREVER).await });
                 if let Some(process) = &mut self.node(id).process {
-                    process.waits.push(Wait { call, tp, base, last, done });
+                    process.waits.push(Wait { call, tp, base, last, write, done });
                 }
                 self.schedule_sync(id);
                 self.touch(id);
@@ -135,26 +145,6 @@ impl World {
         Ok(())
     }
 
-    /// Handles DeleteRecords.
-    fn serve_delete_records(&mut self, id: NodeId, call: CallId, (tp, offset): (Tp, i64)) {
-        self.delete_records(id, tp, offset);
-        self.respond(call, Response::RecordsDeleted);
-        self.schedule_sync(id);
-    }
-
-    pub fn delete_records(&mut self, id: NodeId, tp: Tp, offset: i64) {
-        if let Some(process) = &self.node(id).process
-            && let Ok(partition) = process.manager.partition_by_id(&tp.0, tp.1)
-        {
-            // Fails unless this replica leads and the offset is committed.
-            let deleted = super::run_alone(partition.delete_records(offset));
-            if let (Ok(_), Some(uploads)) = (deleted, &mut self.uploads) {
-                uploads.allow_deletion(tp, offset);
-            }
-        }
-        self.touch(id);
-    }
-
     /// Completes pending requests and starts follow-up work after a possible state change on this broker.
     pub fn settle(&mut self, id: NodeId) -> Result<(), Violation> {
         for _ in 0..ROUNDS_MAX {
@@ -166,6 +156,7 @@ impl World {
                 break;
             }
         }
+        self.settle_deletions(id);
         self.settle_parked(id);
         self.propose_isr(id);
         if self.node(id).manager().is_some_and(|manager| manager.report_due().now_or_never().is_some()) {
@@ -185,12 +176,23 @@ impl World {
         process.waits.retain_mut(|wait| match wait.done.as_mut().poll(cx) {
             Poll::Pending => true,
             Poll::Ready(result) => {
-                done.push((wait.call, wait.tp, wait.base, wait.last, result));
+                done.push((wait.call, wait.tp, wait.base, wait.last, wait.write.take(), result));
                 false
             }
         });
         let some = !done.is_empty();
-        for (call, tp, base, last, result) in done {
+        for (call, tp, base, last, write, result) in done {
+            if let (Some(write), Ok(())) = (write, result) {
+                let known = self.controller.image().partition_by_id(tp);
+                let is_current = known.is_some_and(|known| known.leader_epoch == write.leader_epoch);
+                self.check.histories.entry(tp).or_default().promises.acknowledged(
+                    id,
+                    base as usize,
+                    &write,
+                    is_current,
+                );
+            }
+
             let now = self.now;
             self.trace.record(now, format_args!("broker {id}: {tp:?} {base}..={last}: {result:?}"));
             let result = result.map(|()| base).map_err(|error| match error {

@@ -53,6 +53,10 @@ impl World {
                 self.check_table(id, &replica)?;
 
                 let found = self.read_replica(id, &replica)?;
+                if found.start != expected.start {
+                    let text = format!("it starts at {}, the leader at {}", found.start, expected.start);
+                    return Err(Violation::new("replicas agree on the log start", text).on(id, &replica));
+                }
                 compare(&expected, &found, led.topic()).map_err(|violation| violation.on(id, &replica))?;
                 check_expiry(&replica, &found).map_err(|violation| violation.on(id, &replica))?;
             }

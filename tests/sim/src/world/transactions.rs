@@ -166,7 +166,7 @@ impl World {
             leader_epoch: None,
         };
         let result = partition.append_as_leader(partition.check(batch, cx).unwrap().guarded(guard), cx);
-        self.on_append(id, call, (partition.topic_id(), partition.index()), result);
+        self.on_append(id, call, (partition.topic_id(), partition.index()), result, None);
     }
 }
 

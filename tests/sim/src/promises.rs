@@ -1,0 +1,102 @@
+//! What responses have promised beyond the committed log: `acks=1`, writes after a loss, and deletions.
+
+use std::collections::BTreeMap;
+
+use millrace_metadata::{DirId, NodeId};
+use millrace_replica::Partition;
+use millrace_store::PlogId;
+
+use crate::invariants::Violation;
+use crate::rpc::Rec;
+
+pub const KEEPS_WRITTEN: &str = "an election keeps the acks=1 records of a running leader";
+pub const KEEPS_LATER: &str = "a loss does not affect later records";
+pub const STAYS_DELETED: &str = "an acknowledged deletion survives a restart";
+
+/// A batch that a leader has accepted.
+pub struct Write {
+    pub acks: i16,
+    pub leader_epoch: i32,
+    pub records: Vec<Rec>,
+}
+
+/// The promises about one partition.
+#[derive(Debug, Default)]
+pub struct Promises {
+    /// The last record that the most recent leader has acknowledged with `acks=1`.
+    written: Option<(NodeId, usize, Rec)>,
+    /// No fault so far can explain the loss of a record from this leader epoch on.
+    safe_epoch: i32,
+    /// The values that were acknowledged with `acks=all` since then, by offset.
+    later: BTreeMap<usize, u64>,
+    /// The start that each log had confirmed when a deletion was acknowledged.
+    starts: BTreeMap<(DirId, PlogId), i64>,
+}
+
+impl Promises {
+    /// Records a fault that may lose what was written before `epoch`.
+    pub fn waive_before(&mut self, epoch: i32) {
+        *self = Promises { safe_epoch: epoch.max(self.safe_epoch), ..Promises::default() };
+    }
+
+    pub fn acknowledged(&mut self, leader: NodeId, base: usize, write: &Write, is_current: bool) {
+        for (offset, rec) in (base..).zip(&write.records).filter(|_| write.leader_epoch >= self.safe_epoch) {
+            if write.acks == -1 {
+                self.later.insert(offset, rec.value);
+            } else if is_current {
+                self.written = Some((leader, offset, Rec { epoch: write.leader_epoch, ..*rec }));
+            }
+        }
+    }
+
+    /// The former leader with `acks=1` records that `log` of the new leader lacks. Ends that leader's promise.
+    pub fn elected(&mut self, leader: NodeId, log: &[Rec]) -> Option<NodeId> {
+        let (former, offset, rec) = self.written.take_if(|(former, ..)| *former != leader)?;
+        (log.get(offset) != Some(&rec)).then_some(former)
+    }
+
+    /// Checks the final log. `removed` gives what stands in for a deleted or compacted record.
+    pub fn check_later(&self, log: &[Rec], removed: impl Fn(usize) -> Rec) -> Result<(), Violation> {
+        for (offset, value) in &self.later {
+            let found = log.get(*offset);
+            if found.is_none_or(|rec| rec.value != *value && *rec != removed(*offset)) {
+                return Err(Violation::new(KEEPS_LATER, format!("{value:x} at {offset} became {found:x?}")));
+            }
+        }
+        Ok(())
+    }
+
+    pub fn deleted(&mut self, replica: &Partition, start: i64) {
+        self.starts.insert(log_id(replica), start.min(replica.local_start_offset()));
+    }
+
+    pub fn check_start(&self, replica: &Partition) -> Result<(), Violation> {
+        let found = replica.local_start_offset();
+        match self.starts.get(&log_id(replica)).filter(|start| found < **start) {
+            Some(start) => Err(Violation::new(STAYS_DELETED, format!("it started at {start}, and now at {found}"))),
+            None => Ok(()),
+        }
+    }
+}
+
+fn log_id(replica: &Partition) -> (DirId, PlogId) {
+    (replica.dir().0, replica.log().location().plog.id())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_waiver_covers_only_earlier_epochs() {
+        let rec = |value| Rec { value, ..Rec::ABSENT };
+        let mut promises = Promises::default();
+        promises.waive_before(5);
+        promises.acknowledged(1, 0, &Write { acks: -1, leader_epoch: 4, records: vec![rec(40)] }, false);
+        promises.acknowledged(2, 1, &Write { acks: -1, leader_epoch: 5, records: vec![rec(50)] }, true);
+
+        for (log, is_accepted) in [(&[rec(9), rec(50)][..], true), (&[rec(40), rec(9)], false), (&[rec(40)], false)] {
+            assert_eq!(promises.check_later(log, |_| Rec::ABSENT).is_ok(), is_accepted, "{log:?}");
+        }
+    }
+}
