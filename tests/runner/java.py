@@ -35,6 +35,7 @@ class Program:
 PROGRAMS = [
     # `Mutations.java` predates the linters and calls a deprecated method.
     Program("tests/conformance/src/conformance", KAFKA, lints="all,-deprecation"),
+    Program("tests/matrix/drivers/java", KAFKA),
     Program("tests/tests/share_groups", KAFKA),
     Program("tests/tests/applications/streams", KAFKA),
     Program("tests/src/chaos", KAFKA),

@@ -70,6 +70,7 @@ QUICK: dict[str, Stage] = {
     "lint": lint,
     "build": lambda: check("build", [*MAKE, "test-binaries"]),
     "rust": lambda: nextest("--workspace", "-E", "not package(millrace-tidy)"),
+    "matrix": suites.run_matrix,
     "suites": lambda: suites.run_suites(suites.QUICK),
     "tooling": lambda: rows("tooling", ["python3", "tests/runner/test_tooling.py"]),
     "docker": docker("smoke", "chart"),

@@ -41,6 +41,16 @@ def category(name: str) -> str:
     return "generated" if name == "conformance" else "own"
 
 
+def run_matrix() -> list[Result]:
+    """The client matrix installs its clients and enters a network namespace by itself."""
+    absent = [program for program in (*JAVA, "go", "node", "npm") if not shutil.which(program)]
+    if not network_namespace():
+        absent.append("a network namespace")
+    if absent:
+        return missing("own", "matrix", ", ".join(absent))
+    return rows("matrix", ["bash", "tests/matrix/run.sh"])
+
+
 def run_suites(runs: list[str]) -> list[Result]:
     """Builds each suite with network access, then runs it without. SUITES in the environment selects suites."""
     selected = os.environ.get("SUITES", "").split() or list(PREREQUISITES)
