@@ -8,6 +8,9 @@ from local_cluster import wait
 from outcomes import Grade, Outcome
 from producers import Producer
 
+# Far above the 45 s for which a consumer may have to wait until its old session expires.
+PROGRESS_TIMEOUT_SECONDS = 150
+
 
 class Consumer:
     """It polls and commits continuously, so timing decides which errors it sees. Only its progress counts."""
@@ -49,7 +52,7 @@ class Consumer:
             return
 
         try:
-            wait(what, condition)
+            wait(what, condition, PROGRESS_TIMEOUT_SECONDS)
         except TimeoutError as error:
             self.driver.trace(f"{self.name} has committed {committed_offsets(self.name)}")
             self.outcome.lower(Grade.STOPS, f"{error}; last error: {self.inbox.last_error or 'none'}")

@@ -28,6 +28,8 @@ async function consume(name, metadataAgeMs, ...topics) {
     metadataMaxAge: Number(metadataAgeMs),
     maxBytesPerPartition: 4096,
     maxWaitTimeInMs: 500,
+    // After an outage, the consumer joins as a new member and waits for its old session to expire.
+    sessionTimeout: 10000,
   });
   clients.set(name, consumer);
   consumer.on(consumer.events.CRASH, ({ payload }) => report(name, "error", payload.error));

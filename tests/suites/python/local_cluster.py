@@ -15,8 +15,8 @@ TIMEOUT_SECONDS = 60
 HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
-def wait(what: str, condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + TIMEOUT_SECONDS
+def wait(what: str, condition: Callable[[], bool], timeout_seconds: int = TIMEOUT_SECONDS) -> None:
+    deadline = time.monotonic() + timeout_seconds
     while not condition():
         if time.monotonic() > deadline:
             raise TimeoutError(f"waiting for {what}")
