@@ -299,6 +299,7 @@ impl LogManager {
         to: Slot,
         write: impl FnOnce() -> Result<(), StoreError>,
     ) -> Result<bool, StoreError> {
+        debug_assert!(to.generation > from.generation, "a log is replaced only by a higher generation");
         let mut slots = self.slots.lock();
         match slots.get_mut(&key) {
             Some(slot) if Arc::ptr_eq(&slot.dir, &from.dir) && slot.plog == from.plog => {

@@ -271,6 +271,7 @@ impl PartitionLog {
         }
 
         let epoch = state.epochs.latest().unwrap_or(batch::NO_LEADER_EPOCH);
+        debug_assert!(bytes == 0 || epoch <= leader_epoch, "a follower appends no epoch above its leader's");
         Ok(FollowerAppended { end: *end, bytes, epoch, stopped })
     }
 

@@ -55,6 +55,7 @@ impl PartitionLog {
         let extents = |from| Ok(self.extents(from, CHUNK)?.into_iter().take_while(whole).collect());
         let from = scan.walk(deletable.start, extents)?;
         scan.walk(from, |from| Ok(self.index(from, CHUNK)?.into_iter().map(as_extent).collect()))?;
+        debug_assert!(scan.new_start <= deletable.end, "retention and eviction stop at the end of the deletable range");
         Ok(scan.new_start)
     }
 

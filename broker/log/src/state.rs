@@ -107,6 +107,7 @@ impl LogState {
 
     /// Rolls the state back to log end offset `to`. No producer may be cold.
     pub fn truncate(&mut self, plog: &dyn Plog, to: i64) -> Result<(), StoreError> {
+        debug_assert!(!self.producers.has_cold(), "a truncation has all producers in memory");
         self.epochs.truncate_end(to);
         let before = self.producers.clone();
         let reopen_from = self.transactions.truncate_end(to);
@@ -135,6 +136,10 @@ impl LogState {
         }
 
         self.producers.remove_empty();
+        debug_assert!(
+            self.producers.open_txns().all(|(_, producer)| producer.txn_first_offset < to),
+            "open transactions begin below the truncation"
+        );
         Ok(())
     }
 

@@ -126,6 +126,7 @@ impl Partition {
 
     /// Replaces the log with an empty one that starts at `at`.
     fn recreate(&self, at: i64) -> Result<(), StoreError> {
+        debug_assert!(!self.is_leader(), "only a follower discards its log");
         let observer = LogObserver::new(self.progress().clone(), self.log_dir(), false);
         self.shared().logs.recreate(self.key(), self.log(), at, observer.clone())?;
         self.after_replacement(observer, at)

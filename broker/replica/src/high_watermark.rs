@@ -285,6 +285,7 @@ impl Progress {
     /// Records a leader append and registers the wait for its acknowledgement. `bytes` is 0 for a duplicate.
     pub(crate) fn accepted(&self, end: i64, bytes: u64, level: AckLevel) -> PendingWait {
         let mut state = self.state.lock();
+        debug_assert_eq!(state.role, Role::Leading, "leadership is fixed until an append has registered its wait");
         if bytes > 0 {
             self.track_append(&mut state, end, bytes);
         }
@@ -453,6 +454,7 @@ impl Progress {
 
     /// Sets the high watermark and completes the operations that waited for it.
     fn commit(&self, state: &mut State, to: i64, completions: &mut Completions) {
+        self.debug_check_commit(state, to);
         self.high_watermark.store(to, Ordering::Release);
         state.notify(Change::Watermark);
         let Some(queues) = &mut state.queues else {
@@ -464,6 +466,27 @@ impl Progress {
         }
         Queues::complete_up_to(&mut queues.committed, to, completions);
         self.credit(state, bytes);
+    }
+
+    /// Asserts that the high watermark may advance to `to`.
+    fn debug_check_commit(&self, state: &State, to: i64) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+
+        let has_waits = state.queues.as_ref().is_some_and(|queues| !queues.committed.is_empty());
+        debug_assert!(state.failure.is_none() || !has_waits, "a store failure fails every wait");
+        if state.role != Role::Leading {
+            debug_assert!(!has_waits, "a leader change fails every acks=all wait");
+            return;
+        }
+
+        debug_assert!(to <= self.durable_end(), "committed records are durable on the leader");
+        debug_assert!(state.isr_size() >= state.min_isr, "nothing commits below min ISR");
+        debug_assert!(!state.is_paused, "nothing commits while a backup pauses commits");
+        if let Some(tracker) = &state.tracker {
+            tracker.debug_check_commit(to);
+        }
     }
 
     /// Credits `bytes` to the delayed fetches, and removes those that have woken or been dropped.

@@ -200,6 +200,7 @@ impl LogState {
 
     /// The log's head row, given a truncation that is not durable yet.
     pub(crate) fn head(&self, class: RetentionClass, truncation: Option<Truncation>) -> Head {
+        debug_assert!(self.durable_start <= self.log_start, "the rows never start after the log");
         Head {
             class,
             log_start: self.durable_start,

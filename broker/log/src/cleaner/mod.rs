@@ -153,6 +153,13 @@ fn view(bytes: &Bytes) -> Result<BatchView<'_>, CleanError> {
     BatchView::new(bytes).ok_or(CleanError::Batch { offset: -1, cause: DecodeError::Truncated })
 }
 
+/// Whether two batches have the same offsets, leader epoch and producer.
+fn is_same_batch(old: BatchView<'_>, new: BatchView<'_>) -> bool {
+    let position = |batch: BatchView<'_>| (batch.base_offset(), batch.last_offset(), batch.leader_epoch());
+    let producer = |batch: BatchView<'_>| (batch.producer_id(), batch.producer_epoch(), batch.base_sequence());
+    position(old) == position(new) && producer(old) == producer(new)
+}
+
 impl Pass<'_> {
     fn read(&mut self, from: i64, until: i64, max_bytes: usize) -> Result<Vec<Bytes>, CleanError> {
         let chunk = self.location.plog.read(ReadSpec { from, until, max_bytes, at_least_one: true, copy: false })?;
@@ -300,6 +307,11 @@ impl Pass<'_> {
                     step.is_changed |= retained.as_ref().is_none_or(|new| new.as_ptr() != bytes.as_ptr());
 
                     let Some(new) = retained else { continue };
+                    debug_assert!(
+                        BatchView::new(&new).is_some_and(|new| is_same_batch(batch, new)),
+                        "compaction keeps a batch's offsets, leader epoch and producer"
+                    );
+
                     // A slice would keep the whole read buffer alive.
                     let new = if new.as_ptr() == bytes.as_ptr() { Bytes::copy_from_slice(&new) } else { new };
                     step.new_bytes += new.len();

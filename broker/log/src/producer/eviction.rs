@@ -19,6 +19,7 @@ impl Producers {
 
     /// Takes a cold producer's row into memory.
     pub(crate) fn restore(&mut self, id: i64, mut row: Producer) {
+        debug_assert!(!self.map.contains_key(&id), "a producer is either in memory or cold");
         // The producer's marker may have ended a transaction that is being verified.
         if row.coordinator_epoch != NO_COORDINATOR_EPOCH {
             row.marker_offset = self.evicted_marker.unwrap_or(-1);
@@ -53,10 +54,13 @@ impl Producers {
         for (id, producer) in self.map.extract_if(.., |_, producer| producer.txn_first_offset < 0 && selects(producer))
         {
             self.highest_cold_id = self.highest_cold_id.max(Some(id));
+            debug_assert!(producer.newest_offset() < stored_end, "a cold producer has no batch in the tail");
             self.evicted_marker = self.evicted_marker.max(Some(producer.marker_offset));
         }
         for (id, _) in self.expired.extract_if(.., |_, newest_offset| *newest_offset < stored_end) {
             self.highest_cold_id = self.highest_cold_id.max(Some(id));
         }
+
+        debug_assert!(self.open.iter().all(|(_, id)| !self.is_cold(*id)), "a cold producer has no open transaction");
     }
 }

@@ -349,6 +349,11 @@ impl Producers {
                 return Err(AppendError::SequenceReused { producer_id, sequence: batch.base_sequence() });
             }
             if let Some(retained) = known.and_then(|p| p.duplicate_of(batch)) {
+                debug_assert!(
+                    !batch.is_transactional()
+                        || known.is_some_and(|p| (0..=retained.last_offset).contains(&p.txn_first_offset)),
+                    "a transactional batch duplicates only a batch of the open transaction"
+                );
                 return Ok(AppendDecision::Duplicate(retained));
             }
 

@@ -239,6 +239,18 @@ impl IsrTracker {
             .fold(leader_end, i64::min)
     }
 
+    /// Asserts that the high watermark may advance to `to`.
+    pub(crate) fn debug_check_commit(&self, to: i64) {
+        let is_durable_on =
+            |isr: &Nodes| self.followers.iter().all(|follower| follower.end >= to || !isr.contains(&follower.id));
+        debug_assert!(is_durable_on(&self.isr), "committed records are durable on the whole ISR");
+        debug_assert!(
+            self.pending.as_ref().is_none_or(|pending| is_durable_on(&pending.isr)),
+            "committed records are durable on the proposed ISR"
+        );
+        debug_assert!(self.commit_limit.is_none_or(|limit| to <= limit), "a provisional leader stops at its limit");
+    }
+
     /// Size of the committed ISR.
     pub(crate) fn isr_size(&self) -> usize {
         self.isr.len()

@@ -37,6 +37,10 @@ impl IsrTracker {
     pub(crate) fn propose(&mut self, brokers: &Brokers) -> Option<(Vec<(NodeId, i64)>, i32)> {
         let pending = self.pending.as_mut().filter(|pending| !pending.in_flight)?;
         pending.in_flight = true;
+        debug_assert!(
+            pending.expands || pending.isr.iter().all(|id| self.isr.contains(id)),
+            "the high watermark waits for every proposed member"
+        );
         let epoch = |id: &NodeId| match self.followers.iter().find(|follower| follower.id == *id) {
             // Existing members may not have fetched from this leader yet.
             Some(follower) if follower.broker_epoch != -1 => follower.broker_epoch,

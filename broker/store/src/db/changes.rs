@@ -99,6 +99,7 @@ impl Changes {
         self.bucket(catalogue, row.bucket).release(row.file, row.bytes());
 
         let Some(places) = &row.places else { return self.erase(row.file_id(), row.bytes(), None, delay) };
+        debug_assert_eq!(places.of_batches.len(), row.batches.len(), "each released batch has a range to erase");
         let batches = || places.of_batches.iter().zip(&row.batches);
         let ranges = batches().map(|(place, batch)| place.slot.range(batch.size));
         self.erase(row.file_id(), row.bytes(), Some(ranges.collect()), delay);
@@ -162,6 +163,9 @@ impl Changes {
     /// Commits the write batch, then updates the catalogue. A change that releases batches must be synced, because
     /// their erasure cannot be undone.
     pub(crate) fn commit(mut self, engine: &Engine, catalogue: &mut Catalogue, sync: bool) -> Result<(), StoreError> {
+        debug_assert!(sync || self.dead.is_empty(), "bytes are erased only after their rows are durably gone");
+        debug_assert!(sync || self.checkpoint.is_none(), "the checkpoint and the incarnation are synced");
+
         let deadlines = self.put_erasure_rows(engine, catalogue)?;
         let buckets = std::mem::take(&mut self.buckets);
         for (id, row) in &buckets {

@@ -147,6 +147,7 @@ impl OpenFiles {
         }
         self.uses += 1;
         self.files.insert(id, (file, self.uses));
+        debug_assert!(self.files.len() <= MAX_OPEN, "open data files are bounded");
     }
 }
 

@@ -95,6 +95,7 @@ impl Segment {
             touched.last_seq = None;
             touched.slots.clear();
         }
+        debug_assert!(seq.is_none() || touched.last_seq < seq, "a log's appends reach the journal in order");
         touched.last_seq = seq.or(touched.last_seq);
         touched.end = end.unwrap_or(touched.end);
         touched

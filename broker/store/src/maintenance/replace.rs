@@ -74,6 +74,12 @@ fn commit(
 
     let _not_counting = core.counting.write();
     let Some(sources) = source_extents(core, engine, log, old)? else { return Ok(false) };
+    debug_assert_eq!(
+        sources.last().map(|(last, _)| *last),
+        old.last().map(|batch| batch.last_offset),
+        "only whole extents are replaced"
+    );
+
     let mut changes = Changes::default();
     changes.erase_journal(log.delete_delay());
     for (last, row) in &sources {

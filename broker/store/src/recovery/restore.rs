@@ -213,6 +213,7 @@ fn finish_replay(core: &Arc<Core>, engine: &Engine, incarnation: u64) -> Result<
     }
 
     let mut changes = Changes::default();
+    debug_assert!(incarnation > catalogue.checkpoint.incarnation, "each open raises the incarnation");
     changes.set_checkpoint(crate::schema::Checkpoint { incarnation, ..catalogue.checkpoint });
     changes.commit(engine, catalogue, true)
 }

@@ -17,7 +17,7 @@ use crate::journal::scan;
 use crate::journal::segment::{FileUsage, Segment};
 use crate::journal::writer::{GroupWriter, len, padded_len};
 use crate::log_state::Log;
-use crate::options::GROUP_BYTES;
+use crate::options::{GROUP_BYTES, GROUP_FRAMES};
 use crate::schema::Slot;
 
 /// The store can stop during any step that waits for a segment.
@@ -54,6 +54,7 @@ impl Committer {
                 group.sort_by_key(Op::log);
             }
 
+            debug_assert!(group.len() <= GROUP_FRAMES, "a group is bounded");
             let written = self.write(&mut writer, &group, &mut delay);
             let target = delay.target(&self.core.queue, group.iter().map(|op| op.body().len() as u64).sum());
             let finished = match written {
@@ -125,6 +126,9 @@ impl Committer {
         }
 
         if frames > 0 {
+            debug_assert!(active.source.usage != FileUsage::ReadOnly, "a segment that RocksDB may have is immutable");
+            debug_assert_eq!(active.next_group, self.group, "groups are consecutive");
+
             let header = Header {
                 segment: active.number,
                 group: self.group,
@@ -204,6 +208,7 @@ impl Committer {
                     shrunk = true;
                     {
                         let state = &mut *log.state.lock();
+                        debug_assert!(state.durable_start < offset, "start offsets reach the journal in order");
                         state.durable_start = offset;
                         tail_shrunk |= state.position(offset) > 0;
                         self.core.mark_dirty(&log, &mut state.dirty);
@@ -222,6 +227,7 @@ impl Committer {
                     let held = {
                         let state = &mut *log.state.lock();
                         self.core.mark_dirty(&log, &mut state.dirty);
+                        debug_assert!(state.deleted, "a deletion is queued and applied under one lock");
                         state.commit_deletion()
                     };
                     self.core.stats.tail.fetch_sub(held, Ordering::Relaxed);
@@ -268,6 +274,7 @@ fn notify_durable(log: &Log, end: i64) {
         }
         // Never decreases: a start offset beyond the end has already advanced it.
         state.durable_end = state.durable_end.max(end.min(state.end));
+        debug_assert!(state.durable_end <= state.end, "only offsets within the log are acknowledged");
         (state.observer.clone(), state.durable_end)
     };
 

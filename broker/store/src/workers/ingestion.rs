@@ -15,7 +15,7 @@ use crate::data_file::writer::remove_leftover;
 use crate::db::catalogue::Catalogue;
 use crate::db::changes::Changes;
 use crate::db::engine::Engine;
-use crate::journal::segment::Segment;
+use crate::journal::segment::{FileUsage, Segment};
 use crate::maintenance::pending;
 use crate::schema::{BucketId, Checkpoint, ExtentRow, FileBytes, Head};
 use crate::user_rows::Rows;
@@ -25,6 +25,7 @@ pub(super) fn ingest(core: &Arc<Core>, segment: &Segment, is_retry: bool) -> Res
     let started = Instant::now();
     let engine = core.engine()?;
     if is_retry {
+        debug_assert!(segment.source.usage != FileUsage::WriteOnce, "a retry copies the batches from memory");
         remove_failed_attempt(core, &engine, segment)?;
     }
 
@@ -151,6 +152,8 @@ impl Ingestion<'_> {
         }
 
         engine.add_ops(&mut changes.batch, rows)?;
+        debug_assert!(segment.number >= catalogue.checkpoint.next_segment, "segments are ingested once, in order");
+        debug_assert!(segment.next_group >= catalogue.checkpoint.next_group, "the checkpoint never moves back");
         changes.set_checkpoint(Checkpoint {
             next_group: segment.next_group,
             next_segment: segment.number + 1,
