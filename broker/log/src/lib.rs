@@ -5,6 +5,7 @@ mod append;
 mod append_times;
 pub mod cleaner;
 pub mod config;
+mod copy_origin;
 pub mod dir;
 mod epoch_lookup;
 pub mod epochs;
@@ -33,6 +34,7 @@ mod unread;
 pub mod validate;
 
 pub use config::TimestampType;
+pub use copy_origin::CopyOrigin;
 pub use dir::{DirSetup, LogDir};
 pub use epochs::{EpochEnd, EpochStart};
 pub use error::{AppendError, LogError, RecordError};

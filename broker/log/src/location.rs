@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use millrace_store::Plog;
+use millrace_metadata::DirId;
+use millrace_store::{Plog, PlogId};
 use parking_lot::Mutex;
 
 use crate::dir::LogDir;
@@ -16,6 +17,25 @@ pub struct LogLocation {
     /// `PartitionLog` has no room in its allocator size class.
     pub(crate) truncations: AtomicU64,
     pub(crate) last_pass: Mutex<LastPass>,
+    /// Allocated only for a log with `max.compaction.lag.ms`.
+    pub(crate) dirty_scan: Mutex<Option<Box<DirtyScan>>>,
+}
+
+/// Names the batches of a log. A move, a replacement and a truncation each change it; an append does not.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct LogVersion {
+    dir: DirId,
+    plog: PlogId,
+    truncations: u64,
+}
+
+/// The oldest timestamp of the batches between two offsets.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct DirtyScan {
+    pub version: LogVersion,
+    pub from: i64,
+    pub end: i64,
+    pub oldest_ms: i64,
 }
 
 /// The cleaner's last pass since the log was opened.
@@ -34,7 +54,17 @@ impl LastPass {
 
 impl LogLocation {
     pub(crate) fn new(dir: Arc<LogDir>, plog: Arc<dyn Plog>) -> LogLocation {
-        LogLocation { dir, plog, truncations: AtomicU64::new(0), last_pass: Mutex::default() }
+        LogLocation {
+            dir,
+            plog,
+            truncations: AtomicU64::new(0),
+            last_pass: Mutex::default(),
+            dirty_scan: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn version(&self) -> LogVersion {
+        LogVersion { dir: self.dir.id(), plog: self.plog.id(), truncations: self.truncations() }
     }
 
     /// Increases with every truncation.

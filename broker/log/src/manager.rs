@@ -232,6 +232,7 @@ impl LogManager {
             rows::delete_assignment(&mut batch, slot.plog);
             rows::delete_state(&mut batch, slot.plog);
             rows::delete_append_times(&mut batch, slot.plog);
+            rows::set_copy_origin(&mut batch, slot.plog, None);
             rows::delete_high_watermark(&mut batch, slot.plog);
             rows::delete_first_gap(&mut batch, slot.plog);
             slot.dir.rows()?.write(batch, false)
@@ -302,7 +303,10 @@ impl LogManager {
         debug_assert!(to.generation > from.generation, "a log is replaced only by a higher generation");
         let mut slots = self.slots.lock();
         match slots.get_mut(&key) {
-            Some(slot) if Arc::ptr_eq(&slot.dir, &from.dir) && slot.plog == from.plog => {
+            // A failed move may have raised the generation, and a restart opens the highest.
+            Some(slot)
+                if Arc::ptr_eq(&slot.dir, &from.dir) && slot.plog == from.plog && slot.generation < to.generation =>
+            {
                 write()?;
                 *slot = to;
                 Ok(true)

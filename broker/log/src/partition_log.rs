@@ -17,6 +17,7 @@ use crate::dir::LogDir;
 use crate::epochs::{EpochEnd, Epochs};
 use crate::error::{AppendError, LogError};
 pub use crate::location::LogLocation;
+use crate::location::LogVersion;
 use crate::producer::{AppendDecision, TxnGuard};
 use crate::remote::RemotePart;
 use crate::replicated::next_replicated_batch;
@@ -61,6 +62,12 @@ impl PartitionLog {
     pub fn stable_location(&self) -> Arc<LogLocation> {
         let _inner = self.inner.lock();
         self.location.load_full()
+    }
+
+    /// Waits for a running truncation or switch of directories.
+    pub(crate) fn version(&self) -> LogVersion {
+        let _inner = self.inner.lock();
+        self.location.load().version()
     }
 
     pub fn config(&self) -> Arc<TopicConfig> {

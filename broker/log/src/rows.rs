@@ -11,6 +11,8 @@
 //! 0x17 plog:u64 marker:i64      → producer:i64 first offset:i64   an aborted transaction
 //! 0x18 plog:u64                 → (marker:i64 first offset:i64)*   see `MarkerSpans`
 //! 0x19 plog:u64                 → (end:i64 epoch:i64 time:i64)*   see `append_times.rs`
+//! 0x1a plog:u64                 → offset:i64   up to where the cleaner's checkpoint is known to be of this log
+//! 0x1b plog:u64                 → expiry offset:i64 unclean epoch:i64   see `copy_origin.rs`
 //! ```
 //!
 //! All numbers are big-endian, so the rows of one log are adjacent.
@@ -32,6 +34,8 @@ const CLEANER: u8 = 0x16;
 const ABORTED: u8 = 0x17;
 const MARKER_SPANS: u8 = 0x18;
 const APPEND_TIMES: u8 = 0x19;
+const VERIFIED_CLEAN_END: u8 = 0x1a;
+const COPY_ORIGIN: u8 = 0x1b;
 
 const VERSION: u8 = 1;
 
@@ -195,11 +199,36 @@ pub fn get_transactions(rows: &dyn Kv, plog: PlogId) -> Result<Transactions, Sto
 
 /// `None` if the checkpoint is missing or malformed; the cleaner then starts over.
 pub fn get_cleaner(rows: &dyn Kv, plog: PlogId) -> Result<Option<[i64; 4]>, StoreError> {
-    Ok(rows.get(&key(CLEANER, plog))?.and_then(|bytes| decode_numbers(&bytes).try_into().ok()))
+    get_numbers(rows, CLEANER, plog)
+}
+
+fn get_numbers<const N: usize>(rows: &dyn Kv, tag: u8, plog: PlogId) -> Result<Option<[i64; N]>, StoreError> {
+    Ok(rows.get(&key(tag, plog))?.and_then(|bytes| decode_numbers(&bytes).try_into().ok()))
 }
 
 pub fn put_cleaner(out: &mut KvBatch, plog: PlogId, checkpoint: [i64; 4]) {
     out.put(key(CLEANER, plog), encode_numbers(checkpoint));
+}
+
+/// Releases up to 0.3.0 could store the checkpoint of another log. They neither write nor read this row.
+pub fn get_verified_clean_end(rows: &dyn Kv, plog: PlogId) -> Result<i64, StoreError> {
+    Ok(get_numbers(rows, VERIFIED_CLEAN_END, plog)?.map_or(0, |[offset]| offset))
+}
+
+pub fn put_verified_clean_end(out: &mut KvBatch, plog: PlogId, offset: i64) {
+    out.put(key(VERIFIED_CLEAN_END, plog), encode_numbers([offset]));
+}
+
+pub fn get_copy_origin(rows: &dyn Kv, plog: PlogId) -> Result<Option<[i64; 2]>, StoreError> {
+    get_numbers(rows, COPY_ORIGIN, plog)
+}
+
+/// `None` deletes the row.
+pub fn set_copy_origin(out: &mut KvBatch, plog: PlogId, origin: Option<[i64; 2]>) {
+    match origin {
+        Some(numbers) => out.put(key(COPY_ORIGIN, plog), encode_numbers(numbers)),
+        None => out.delete(key(COPY_ORIGIN, plog)),
+    };
 }
 
 pub fn get_append_times(rows: &dyn Kv, plog: PlogId) -> Result<Vec<[i64; 3]>, StoreError> {
@@ -218,6 +247,7 @@ pub fn delete_append_times(out: &mut KvBatch, plog: PlogId) {
 /// Removes everything that was derived from a log's batches.
 pub fn delete_state(out: &mut KvBatch, plog: PlogId) {
     out.delete(key(CLEANER, plog));
+    out.delete(key(VERIFIED_CLEAN_END, plog));
     out.delete(key(MARKER_SPANS, plog));
     out.delete_range(key(ABORTED, plog), key(ABORTED, plog + 1));
     out.delete(key(STATE, plog));

@@ -12,7 +12,7 @@ use millrace_metadata::config::{CleanupPolicy, TopicConfig};
 use millrace_metadata::{DirId, TopicId};
 use millrace_records::{BatchBuilder, BatchView, Batches, Compression, Marker, OwnedRecord};
 use millrace_store::{
-    DiskIo, JournalFile, JournalIo, LogStore, ReadSpec, RocksLogStore, SegmentIo, StoreOptions, open_log_store,
+    DiskIo, JournalFile, JournalIo, KvBatch, LogStore, ReadSpec, RocksLogStore, SegmentIo, StoreOptions, open_log_store,
 };
 use proptest::prelude::*;
 
@@ -30,7 +30,7 @@ fn config() -> TopicConfig {
 
 /// One open log. Dropping it is a crash.
 struct Replica {
-    log: PartitionLog,
+    log: Arc<PartitionLog>,
     store: Arc<RocksLogStore>,
 }
 
@@ -44,11 +44,15 @@ impl Replica {
         store.allow_places().unwrap();
         let manager =
             LogManager::open(vec![DirSetup { path: "/a".into(), id: DirId([3; 16]), store: Ok(store.clone()) }]);
+        Replica::create(&manager, store, config)
+    }
+
+    fn create(manager: &LogManager, store: Arc<RocksLogStore>, config: TopicConfig) -> Replica {
         let request = LogRequest { key: (TopicId([1; 16]), 0), dir: DirId::ZERO, preexisting: false };
         let slot = manager.get_or_create(&[request], 1).remove(0).unwrap();
         let log = manager.open_log(&slot, Arc::new(config), Arc::new(NoopObserver)).unwrap();
         log.load().unwrap();
-        Replica { log, store }
+        Replica { log: Arc::new(log), store }
     }
 
     fn append(&self, batch: BytesMut, origin: Origin) -> Bytes {
@@ -509,5 +513,83 @@ fn the_last_record_stays_before_any_number_of_aborted_transactions() {
         for now_ms in [1_000, 9_000, 20_000] {
             assert_eq!(replica.offsets_after_cleaning(now_ms), [0, 1], "{transactions} transactions");
         }
+    }
+}
+
+#[test]
+fn the_oldest_dirty_batch_decides_whether_the_maximum_lag_has_passed() {
+    // The timestamp of the first dirty batch, and of the one that overwrites the key.
+    for (first, second) in [(-1, 1_000), (900_000, 1_000), (-1, -1), (900_000, 900_000)] {
+        let dir = tempfile::tempdir().unwrap();
+        let replica =
+            Replica::open(&dir, TopicConfig { max_compaction_lag_ms: 300, min_cleanable_dirty_ratio: 1.0, ..config() });
+        replica.put(0, "address", Some("old"));
+        assert_eq!(replica.offsets_after_cleaning(0), [0]);
+
+        replica.put(first, "n", Some("1"));
+        replica.put(second, "address", Some("new"));
+        assert_eq!(replica.offsets_after_cleaning(1_000), [0, 1, 2], "{first} {second}");
+        assert_eq!(replica.offsets_after_cleaning(1_301), [1, 2], "{first} {second}");
+    }
+}
+
+#[test]
+fn a_checkpoint_of_an_earlier_release_is_not_trusted() {
+    let dir = tempfile::tempdir().unwrap();
+    let replica = Replica::open(&dir, config());
+    for (key, value) in [("k", Some("v")), ("k", None), ("last", Some("1"))] {
+        replica.put(0, key, value);
+    }
+
+    // Release 0.3.0 has declared the log clean.
+    let location = replica.log.location();
+    let mut rows = KvBatch::default();
+    let key = [&[0x16][..], &location.plog.id().to_be_bytes()].concat();
+    rows.put(key, [3, 0, 3, i64::MAX].map(i64::to_be_bytes).concat());
+    location.dir.rows().unwrap().write(rows, true).unwrap();
+    assert_eq!((replica.log.clean_end().unwrap(), replica.log.removed_end().unwrap()), (0, 3));
+
+    assert_eq!(replica.offsets_after_cleaning(0), [1, 2]);
+    assert_eq!(replica.offsets_after_cleaning(DELETE_RETENTION_MS), [2]);
+    assert_eq!(replica.log.clean_end().unwrap(), 3);
+}
+
+#[test]
+fn a_plan_is_void_after_a_move_a_replacement_or_a_truncation() {
+    const KEY: (TopicId, i32) = (TopicId([1; 16]), 0);
+    let changes: [fn(&LogManager, &Arc<PartitionLog>); 3] = [
+        |manager, log| {
+            let other = manager.dirs().iter().find(|dir| dir.id() != log.location().dir.id()).unwrap();
+            manager.begin_copy(KEY, log, other, Arc::new(NoopObserver)).unwrap().finish(manager, || ()).unwrap();
+        },
+        |manager, log| {
+            manager.begin_replacement(KEY, log, Arc::new(NoopObserver)).unwrap().install(manager, log).unwrap()
+        },
+        |_, log| log.truncate(1).unwrap(),
+    ];
+
+    for change in changes {
+        let dir = tempfile::tempdir().unwrap();
+        let stores = ["a", "b"]
+            .map(|name| open_log_store(dir.path().join(name), StoreOptions::small(), Arc::new(LogDerive)).unwrap());
+        let setup = |index: u8| DirSetup {
+            path: format!("/{index}").into(),
+            id: DirId([index + 3; 16]),
+            store: Ok(stores[usize::from(index)].clone()),
+        };
+        let manager = LogManager::open(vec![setup(0), setup(1)]);
+        let replica = Replica::create(&manager, stores[0].clone(), config());
+        for value in ["1", "2", "3"] {
+            replica.put(0, "k", Some(value));
+        }
+        for store in &stores {
+            store.sync().unwrap();
+        }
+        let plan = replica.log.plan_cleaning(CleaningBounds::unreplicated(3), u64::MAX, 0).unwrap().unwrap();
+
+        change(&manager, &replica.log);
+        let result = replica.log.clean_pass(plan, 1 << 20, 0, &mut |_| true);
+        assert!(matches!(result, Err(CleanError::Interrupted)), "{result:?}");
+        assert_eq!(replica.log.clean_end().unwrap(), 0);
     }
 }

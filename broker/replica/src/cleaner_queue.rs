@@ -39,8 +39,13 @@ impl CleanerQueue {
     /// The next pass. It is planned again, because the log and its settings may have changed while it waited.
     pub fn pop(
         &mut self,
-        _plan: impl FnMut(&Partition) -> Option<CleaningPlan>,
+        mut plan: impl FnMut(&Partition) -> Option<CleaningPlan>,
     ) -> Option<(Arc<Partition>, CleaningPlan)> {
-        self.waiting.pop()
+        loop {
+            let (partition, _) = self.waiting.pop()?;
+            if let Some(plan) = plan(&partition) {
+                return Some((partition, plan));
+            }
+        }
     }
 }

@@ -19,7 +19,7 @@ use millrace_store::{Batch, BatchMeta, KvBatch, ReadSpec, StoreError};
 pub use plan::{CleaningBounds, CleaningPlan};
 pub use remote::RemotePass;
 
-use crate::location::LastPass;
+use crate::location::{LastPass, LogVersion};
 use crate::partition_log::{LogLocation, PartitionLog, stored_batch};
 use crate::rows;
 use aborted::Aborted;
@@ -67,8 +67,7 @@ pub type Throttle<'a> = &'a mut dyn FnMut(u64) -> bool;
 struct Pass<'a> {
     log: &'a PartitionLog,
     location: Arc<LogLocation>,
-    /// The last batch to clean. A truncation into the cleaned range removes it or changes its leader epoch.
-    last_batch: Option<BatchMeta>,
+    version: LogVersion,
     throttle: Throttle<'a>,
 }
 
@@ -114,11 +113,10 @@ impl PartitionLog {
         throttle: Throttle<'_>,
     ) -> Result<Cleaned, CleanError> {
         let config = self.config();
-        let location = self.location();
-        location.plog.flush(plan.until)?;
+        let mut pass = Pass { log: self, location: self.location(), version: plan.log, throttle };
+        pass.check()?;
+        pass.location.plog.flush(plan.until)?;
 
-        let last_batch = self.index(plan.until - 1, 1)?.pop();
-        let mut pass = Pass { log: self, location, last_batch, throttle };
         let from = plan.checkpoint.clean_end;
         let mut producers = HashMap::new();
         self.for_each_producer(&mut |id, producer| _ = producers.insert(id, LastWrite::of(producer)))?;
@@ -142,6 +140,7 @@ impl PartitionLog {
         pass.check()?;
 
         let clean_end = filter.until;
+        debug_assert!(clean_end <= self.end() || pass.check().is_err(), "the checkpoint is within the log");
         let next_horizon_ms = filter.progress.next_horizon_ms;
         Checkpoint { clean_end, next_horizon_ms, ..plan.checkpoint }.store(&pass.location)?;
         *pass.location.last_pass.lock() = LastPass { expiry_offset: plan.expiry_offset, at_ms: now_ms };
@@ -186,13 +185,10 @@ impl Pass<'_> {
         if is_exact { Ok(batches) } else { Err(CleanError::Interrupted) }
     }
 
-    /// Fails if the key map no longer describes the log.
+    /// Fails if the plan and the key map no longer describe the log.
     fn check(&self) -> Result<(), CleanError> {
-        let identity = |batch: BatchMeta| (batch.last_offset, batch.leader_epoch);
-        let now = self.last_batch.map(|last| self.log.index(last.last_offset, 1)).transpose()?;
-        let is_same = now.and_then(|mut batches| batches.pop()).map(identity) == self.last_batch.map(identity);
-        let is_current = Arc::ptr_eq(&self.location, &self.log.location()) && self.log.config().cleanup_policy.compact;
-        if is_same && is_current { Ok(()) } else { Err(CleanError::Interrupted) }
+        let is_valid = self.log.version() == self.version && self.log.config().cleanup_policy.compact;
+        if is_valid { Ok(()) } else { Err(CleanError::Interrupted) }
     }
 
     /// Lets `filter` tell the latest record of each key that occurs from `from` on. Returns the first offset that it

@@ -2,10 +2,11 @@
 
 use std::ops::Range;
 
-use millrace_records::BatchView;
+use millrace_records::{BatchView, HEADER_LEN};
 use millrace_store::{BatchMeta, KvBatch, ReadSpec, StoreError};
 
 use super::aborted::Aborted;
+use crate::location::{DirtyScan, LogVersion};
 use crate::partition_log::{LogLocation, PartitionLog};
 use crate::rows;
 
@@ -18,6 +19,8 @@ pub(super) const NEVER: i64 = i64::MAX;
 pub(super) struct Checkpoint {
     /// Below this offset each key occurs once.
     pub clean_end: i64,
+    /// Records below this offset may be gone. It exceeds `clean_end` until the work of an earlier release is repeated.
+    pub removed_end: i64,
     /// The earliest delete horizon below `clean_end`, in ms since 1970.
     pub next_horizon_ms: i64,
     /// The start of the active segment. The log has no segment files, but like Kafka's it leaves its newest records
@@ -30,15 +33,18 @@ pub(super) struct Checkpoint {
 impl Checkpoint {
     fn load(location: &LogLocation) -> Result<Checkpoint, StoreError> {
         let stored = rows::get_cleaner(&*location.dir.rows()?, location.plog.id())?;
-        let [clean_end, next_horizon_ms, active_start, active_since_ms] = stored.unwrap_or([0, NEVER, 0, NEVER]);
-        Ok(Checkpoint { clean_end, next_horizon_ms, active_start, active_since_ms })
+        let [removed_end, next_horizon_ms, active_start, active_since_ms] = stored.unwrap_or([0, NEVER, 0, NEVER]);
+        let clean_end = rows::get_verified_clean_end(&*location.dir.rows()?, location.plog.id())?.min(removed_end);
+        Ok(Checkpoint { clean_end, removed_end, next_horizon_ms, active_start, active_since_ms })
     }
 
     /// Not synced: an older checkpoint only repeats work.
     pub fn store(self, location: &LogLocation) -> Result<(), StoreError> {
         let mut out = KvBatch::default();
-        let numbers = [self.clean_end, self.next_horizon_ms, self.active_start, self.active_since_ms];
+        let numbers =
+            [self.removed_end.max(self.clean_end), self.next_horizon_ms, self.active_start, self.active_since_ms];
         rows::put_cleaner(&mut out, location.plog.id(), numbers);
+        rows::put_verified_clean_end(&mut out, location.plog.id(), self.clean_end);
         location.dir.rows()?.write(out, false)
     }
 }
@@ -65,6 +71,8 @@ impl CleaningBounds {
 /// A pass that is due.
 #[derive(Debug, Clone, Copy)]
 pub struct CleaningPlan {
+    /// The plan is void for any other.
+    pub(super) log: LogVersion,
     pub(super) checkpoint: Checkpoint,
     /// Records from this offset on stay untouched.
     pub(super) until: i64,
@@ -86,6 +94,7 @@ impl PartitionLog {
         max_segment_bytes: u64,
         now_ms: i64,
     ) -> Result<Option<CleaningPlan>, StoreError> {
+        let log = self.version();
         let config = self.config();
         let location = self.location();
         let bounds = self.bounds();
@@ -94,18 +103,22 @@ impl PartitionLog {
         }
         let stored = Checkpoint::load(&location)?;
         let within = |offset: i64| offset.clamp(bounds.log_start, bounds.end);
-        let mut checkpoint =
-            Checkpoint { clean_end: within(stored.clean_end), active_start: within(stored.active_start), ..stored };
-        let is_overdue = |offset: i64| -> Result<bool, StoreError> {
-            let first = self.index(offset, 1)?.pop().filter(|batch| batch.max_timestamp >= 0);
-            Ok(first.is_some_and(|batch| now_ms.saturating_sub(batch.max_timestamp) > config.max_compaction_lag_ms))
+        let mut checkpoint = Checkpoint {
+            clean_end: within(stored.clean_end),
+            removed_end: within(stored.removed_end),
+            active_start: within(stored.active_start),
+            ..stored
         };
+        let is_overdue = config.max_compaction_lag_ms < NEVER
+            && now_ms.saturating_sub(self.oldest_timestamp(log, checkpoint.clean_end, now_ms)?)
+                > config.max_compaction_lag_ms;
+
         if checkpoint.active_start < bounds.end {
             checkpoint.active_since_ms = checkpoint.active_since_ms.min(now_ms);
             let max_bytes = max_segment_bytes.min(config.segment_bytes.unsigned_abs().into());
             if now_ms - checkpoint.active_since_ms >= config.segment_ms.min(config.max_compaction_lag_ms)
                 || self.bytes_between(checkpoint.active_start, bounds.end)? >= max_bytes
-                || is_overdue(checkpoint.active_start)?
+                || is_overdue
             {
                 checkpoint.active_start = bounds.end;
                 checkpoint.active_since_ms = NEVER;
@@ -141,8 +154,7 @@ impl PartitionLog {
         }
         let mut dirty_bytes = self.bytes_between(checkpoint.clean_end, until)?;
         let dirty_ratio = dirty_bytes as f64 / self.bytes_between(bounds.log_start, until)?.max(1) as f64;
-        let is_dirty =
-            dirty_bytes > 0 && (dirty_ratio >= config.min_cleanable_dirty_ratio || is_overdue(checkpoint.clean_end)?);
+        let is_dirty = dirty_bytes > 0 && (dirty_ratio >= config.min_cleanable_dirty_ratio || is_overdue);
 
         if !is_dirty {
             // Leave the rest of the dirty range alone: new horizons would cause the next pass.
@@ -157,7 +169,27 @@ impl PartitionLog {
         }
 
         let last_offset = self.last_data_offset(stable)?;
-        Ok(Some(CleaningPlan { checkpoint, until, last_offset, expiry_offset, dirty_bytes, dirty_ratio }))
+        Ok(Some(CleaningPlan { log, checkpoint, until, last_offset, expiry_offset, dirty_bytes, dirty_ratio }))
+    }
+
+    /// The timestamp of the oldest batch from `from` on. A batch with no timestamp, or with one in the future, ages
+    /// from the first call that sees it. Each call reads only the index of the new batches.
+    fn oldest_timestamp(&self, version: LogVersion, from: i64, now_ms: i64) -> Result<i64, StoreError> {
+        let location = self.location();
+        let mut stored = location.dirty_scan.lock();
+        stored.take_if(|scan| scan.version != version || scan.from != from);
+        let scan = stored.get_or_insert_with(|| Box::new(DirtyScan { version, from, end: from, oldest_ms: NEVER }));
+
+        let end = location.plog.bounds().end;
+        while scan.end < end {
+            let batches = location.plog.index(scan.end, CHUNK)?;
+            for batch in batches.iter().filter(|batch| batch.size as usize > HEADER_LEN) {
+                let written_ms = if batch.max_timestamp < 0 { now_ms } else { batch.max_timestamp.min(now_ms) };
+                scan.oldest_ms = scan.oldest_ms.min(written_ms);
+            }
+            scan.end = batches.last().map_or(end, |last| last.last_offset + 1);
+        }
+        Ok(scan.oldest_ms)
     }
 
     /// The offset below `until` that only transaction markers and aborted records follow.
@@ -184,6 +216,11 @@ impl PartitionLog {
     /// The offset below which each key occurs once; 0 if the log was never cleaned. Blocks on disk.
     pub fn clean_end(&self) -> Result<i64, StoreError> {
         Ok(Checkpoint::load(&self.location())?.clean_end)
+    }
+
+    /// The offset below which a cleaner may have removed records. Blocks on disk.
+    pub fn removed_end(&self) -> Result<i64, StoreError> {
+        Ok(Checkpoint::load(&self.location())?.removed_end)
     }
 
     /// Whether a tombstone or marker has passed `delete.retention.ms`. Blocks on disk.

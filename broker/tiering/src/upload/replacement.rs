@@ -67,7 +67,7 @@ impl Replacement {
         // The remote end never decreases, and no record may be missing because of one that is not uploaded.
         let is_possible = partition.last_stable_offset() >= head.end
             && log.bytes_between(head.end - 1, until)? > 0
-            && log.clean_end()? <= until;
+            && log.removed_end()? <= until;
         Ok(is_possible.then(|| Replacement { partition: partition.clone(), leader_epoch, offsets: head.start..until }))
     }
 
