@@ -23,7 +23,7 @@ const CRATES: &[(&str, &str)] = &[
     ("controller/kv", ""),
     ("controller/tasks", ""),
     ("controller/rpc", "metadata"),
-    ("controller/node", "tasks metadata state kv rpc"),
+    ("controller/node", "files tasks metadata state kv rpc"),
     ("broker/records", ""),
     ("broker/schema", ""),
     ("broker/formats", "metadata records schema"),

@@ -31,6 +31,9 @@ pub trait StateMachine: Send + Sized + 'static {
     /// Applies a record while loading. After an error the runtime reports the record and continues with the next.
     fn replay(&mut self, record: ReplayRecord, now: Now) -> Result<(), Self::ReplayError>;
 
+    /// Announces the leader epoch of the records that are replayed next.
+    fn replay_epoch(&mut self, _leader_epoch: i32) {}
+
     /// Applies a transaction marker while loading. It ends the transaction of the earlier records with its producer id.
     fn replay_marker(&mut self, _marker: Marker) {}
 

@@ -69,7 +69,9 @@ impl ReplicaManager {
         if image.level(MILLRACE_VERSION) < LOG_REPORTS {
             return Vec::new();
         }
-        self.partitions().iter().filter_map(|partition| cleaner_report(partition, &image, now_ms)).collect()
+        // The copy of a running move may have records that the cleaner has since removed from its source.
+        let settled = self.partitions().into_iter().filter(|partition| !self.is_moving(partition));
+        settled.filter_map(|partition| cleaner_report(&partition, &image, now_ms)).collect()
     }
 }
 

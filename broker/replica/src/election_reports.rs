@@ -58,7 +58,8 @@ impl ElectionReports {
         self.has_deletions = !reports.is_empty();
         for ((topic, index), since_ms) in &self.open {
             let Ok(partition) = replicas.partition_by_id(topic, *index) else { continue };
-            let has_waited = partition.was_in_sync() || now_ms - since_ms >= ELECTION_WAIT_MS;
+            let is_complete = partition.was_in_sync() && !partition.is_leader();
+            let has_waited = is_complete || now_ms - since_ms >= ELECTION_WAIT_MS;
             reports.extend(report(&partition, &image, has_waited));
         }
         reports
@@ -113,9 +114,10 @@ fn deletion_reports(replicas: &ReplicaManager) -> Vec<LogReport> {
                 reports.push(LogReport { topic, partition: index, leader_epoch, status: LogStatus::Trimmed { start } });
             }
             Some(_) => {}
-            // The topic is no longer tiered.
+            // The start is a follower's, or the topic is no longer tiered.
             None => {
-                if partition.advance_start(start).is_ok() {
+                if partition.advance_start(start).and_then(|()| partition.log_dir().store()?.sync_unless_full()).is_ok()
+                {
                     replicas.shared().image_changed.notify_waiters();
                 }
             }
@@ -155,7 +157,10 @@ fn report(partition: &Partition, image: &Image, has_waited: bool) -> Option<LogR
 /// `None` if the controller does not need it.
 fn log_end(partition: &Partition, image: &Image, has_waited: bool) -> Option<LogStatus> {
     let known = image.partition_by_id(partition.key())?;
-    if known.has_leader() && !partition.supersedes_leader(image).ok()? {
+    // A leader that has taken over stops waiting for a follower.
+    let has_min_isr = partition.log().config().min_insync_replicas <= 1;
+    let commits_alone = partition.is_leader() && has_waited && has_min_isr && !known.elr.is_empty();
+    if known.has_leader() && !commits_alone && !partition.supersedes_leader(image).ok()? {
         return None;
     }
 

@@ -362,20 +362,32 @@ impl Fetcher {
         fetched.partitions.iter().any(|response| {
             let following = inner.following.get(&(response.topic_id, response.index));
             let is_copying = following.is_some_and(|following| !matches!(following.mode, FetchMode::Append));
-            is_copying || response.error != ErrorCode::None || response.diverging.is_some()
+            let deletes =
+                following.is_some_and(|following| response.log_start > following.partition.local_start_offset());
+            is_copying || deletes || response.error != ErrorCode::None || response.diverging.is_some()
         })
     }
 
     /// Applies a response.
     pub fn response(&self, now_ms: i64, fetched: ReplicaFetched) {
         self.shared.advance_clock(now_ms);
+        let mut trimmed_dirs = BTreeMap::new();
         for response in fetched.partitions {
             let key = (response.topic_id, response.index);
             let Some((partition, leader_epoch, mut mode)) = self.partition_in_session(&key) else {
                 continue;
             };
+            if response.log_start > partition.local_start_offset() {
+                let dir = partition.log_dir();
+                trimmed_dirs.insert(dir.id(), dir);
+            }
             let outcome = mode.apply(&partition, leader_epoch, response);
             self.record_outcome(now_ms, key, leader_epoch, mode, outcome);
+        }
+
+        // The next request confirms the new log start offsets. The replicas of a failed or full disk leave the ISR.
+        for dir in trimmed_dirs.into_values() {
+            drop(dir.store().and_then(|store| store.sync_unless_full()));
         }
     }
 

@@ -169,7 +169,6 @@ fn starting_point(partition: &Partition) -> Result<Option<(FollowerEnd, FetchMod
         return Ok(None);
     }
 
-    let end = partition.follower_end()?;
-    let mode = if partition.can_resume_at(end.offset)? { FetchMode::Append } else { FetchMode::Probe };
-    Ok(Some((end, mode)))
+    let mode = if partition.prepare_to_follow()? { FetchMode::Append } else { FetchMode::Probe };
+    Ok(Some((partition.follower_end()?, mode)))
 }

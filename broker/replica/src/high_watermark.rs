@@ -87,6 +87,11 @@ impl State {
         (self.is_paused || self.is_resigning) && self.role == Role::Leading
     }
 
+    /// Whether acks=1 waits too. A takeover would discard what a provisional leader has written.
+    fn delays_written(&self) -> bool {
+        self.is_paused_leader() || self.tracker.as_ref().is_some_and(|tracker| tracker.commit_limit.is_some())
+    }
+
     /// Size of the committed ISR.
     fn isr_size(&self) -> usize {
         self.tracker.as_ref().map_or(1, |tracker| tracker.isr_size())
@@ -200,6 +205,7 @@ impl Progress {
             tracker.commit_limit = commit_limit;
         }
 
+        self.complete_written(&mut locked, &mut completions);
         self.advance(&mut locked, &mut completions);
         drop(locked);
         completions.run();
@@ -326,7 +332,7 @@ impl Progress {
     }
 
     fn complete_written(&self, state: &mut State, completions: &mut Completions) {
-        if !state.is_paused_leader()
+        if !state.delays_written()
             && let Some(queues) = &mut state.queues
         {
             Queues::complete_up_to(&mut queues.written, self.durable_end(), completions);
@@ -455,7 +461,8 @@ impl Progress {
     /// Sets the high watermark and completes the operations that waited for it.
     fn commit(&self, state: &mut State, to: i64, completions: &mut Completions) {
         self.debug_check_commit(state, to);
-        self.high_watermark.store(to, Ordering::Release);
+        // `restore_high_watermark` raises it without the lock.
+        self.high_watermark.fetch_max(to, Ordering::AcqRel);
         state.notify(Change::Watermark);
         let Some(queues) = &mut state.queues else {
             return;
@@ -542,7 +549,7 @@ impl Progress {
             AckLevel::Written | AckLevel::Committed if state.role != Role::Leading => {
                 return Err(CommitError::NotLeader);
             }
-            AckLevel::Written if state.is_paused_leader() => self.high_watermark(),
+            AckLevel::Written if state.delays_written() => self.high_watermark(),
             AckLevel::Written | AckLevel::Stored => self.durable_end(),
             AckLevel::Committed => self.high_watermark(),
         };

@@ -17,6 +17,7 @@ mod fetch_messages;
 mod fetch_mode;
 mod fetcher;
 mod fetcher_manager;
+mod first_copy;
 mod follower;
 mod high_watermark;
 mod isr;

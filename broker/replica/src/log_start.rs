@@ -14,7 +14,7 @@ use crate::partition::Partition;
 use crate::read::run_blocking;
 
 impl Partition {
-    /// Advances the log start offset to `offset`, or to the high watermark for −1. Returns the new log start offset,
+    /// Durably advances the log start offset to `offset`, or to the high watermark for −1. Returns the new start,
     /// for [`Partition::wait_for_low_watermark`].
     pub async fn delete_records(&self, offset: i64) -> Result<i64, DeleteRecordsError> {
         let policy = self.log().config().cleanup_policy;
@@ -42,7 +42,11 @@ impl Partition {
         let mut trimmed = Ok(());
         if self.log().remote_head().is_none() {
             let log = self.log().clone();
-            trimmed = run_blocking(move || Ok(log.set_log_start(to)?)).await;
+            trimmed = run_blocking(move || {
+                log.set_log_start(to)?;
+                Ok(log.stable_location().dir.store()?.sync_unless_full()?)
+            })
+            .await;
         }
         let start = self.log_start_offset().max(to);
         self.request_start(start);
@@ -68,6 +72,22 @@ impl Partition {
             return self.progress().log_start_moved();
         }
 
+        self.queue_start(offset);
+    }
+
+    /// Deletes the records that a follower of the same history has deleted under an earlier leader. Does not block.
+    pub(crate) fn adopt_follower_start(&self, start: i64) {
+        // Eviction also advances the start of a log, and shows as a deletion once tiered storage is turned off.
+        let may_be_evicted = self.log().remote_head().is_some() || self.log().config().remote.deletes_on_disable;
+        if !may_be_evicted && start <= self.epoch_start().min(self.durable_end_offset()) {
+            // Only committed records can be deleted.
+            self.progress().restore_high_watermark(start);
+            self.queue_start(start);
+        }
+    }
+
+    /// Leaves the deletion to [`crate::ElectionReports`].
+    fn queue_start(&self, offset: i64) {
         let mut starts = self.shared().pending.starts.lock();
         let requested = starts.entry(self.key()).or_default();
         *requested = offset.max(*requested);

@@ -16,12 +16,12 @@ impl Partition {
     /// Whether the local records below `offset` may be followed by the leader's from there on. Blocks on disk.
     pub(crate) fn can_resume_at(&self, offset: i64) -> Result<bool, StoreError> {
         let bounds = self.log().bounds();
-        let clean_end = self.log().clean_end()?;
+        let removed_end = self.log().removed_end()?;
         // The removed suffix may have the only value of a key, and the cleaner would skip what replaces it.
-        if offset < clean_end {
+        if offset < removed_end {
             return Ok(false);
         }
-        if bounds.log_start == bounds.end || !(clean_end > bounds.log_start || self.is_compacted()) {
+        if bounds.log_start == bounds.end || !(removed_end > bounds.log_start || self.is_compacted()) {
             return Ok(true);
         }
 
@@ -49,7 +49,7 @@ impl Partition {
     }
 
     /// Also true if some replica has cleaned its log before `cleanup.policy` changed.
-    fn is_compacted(&self) -> bool {
+    pub(crate) fn is_compacted(&self) -> bool {
         self.log().config().cleanup_policy.compact
             || !self.shared().image().replica_logs(self.key()).cleaners.is_empty()
     }
@@ -65,7 +65,8 @@ impl Partition {
         if known.isr.contains(&node) || known.dir_of(node) == Some(DirId::LOST) {
             return Ok(false);
         }
-        Ok(self.log_summary(comparison.since_epoch)?.supersedes(elected, node, known))
+        let order = image.replica_logs(self.key()).order(image.level(MILLRACE_VERSION));
+        Ok(order.supersedes(&self.log_summary(comparison.since_epoch)?, elected, node, known))
     }
 
     /// False if this replica must be rebuilt from the bucket before it leads. It is then idle. Blocks on disk.

@@ -236,8 +236,9 @@ impl ReplicaManager {
         let first = applied.is_none();
         let before = applied.clone().unwrap_or(empty);
         let changes = diff::topics(&before, image);
+        let forgotten = reconcile::forgotten_topics(image, &changes.removed);
         for id in &changes.removed {
-            self.remove_topic(id);
+            self.remove_topic(id, !forgotten.contains(id));
         }
 
         let created = changes.created.iter();
@@ -248,7 +249,7 @@ impl ReplicaManager {
             reconcile::truncate_at_gaps(self.logs(), image, self.node_id);
         }
         for topic in &topics {
-            self.remove_reassigned(topic);
+            self.remove_reassigned(&before, topic);
         }
 
         let opened = self.open_missing(&topics, first, image.index, configs);
@@ -291,7 +292,7 @@ impl ReplicaManager {
         partition.replicas.contains(&self.node_id)
     }
 
-    fn remove_topic(&self, id: &TopicId) {
+    fn remove_topic(&self, id: &TopicId, is_deleted: bool) {
         let removed = {
             let mut table = self.table.write();
             let removed = table.ids.remove(id);
@@ -304,22 +305,31 @@ impl ReplicaManager {
             removed
         };
 
+        let kept = Vec::from_iter(self.unknown.lock().extract_if(.., |key| is_deleted && key.0 == *id));
         for (index, replica) in removed.into_iter().flat_map(|r| r.partitions) {
-            self.drop_replica(id, index, &replica);
+            self.drop_replica(id, index, &replica, is_deleted);
+        }
+        for key in kept {
+            self.logs().remove(key);
         }
     }
 
-    fn drop_replica(&self, id: &TopicId, index: i32, replica: &Replica) {
+    /// Unless the metadata says that the replica is deleted, its log stays: it may be the only copy.
+    fn drop_replica(&self, id: &TopicId, index: i32, replica: &Replica, is_deleted: bool) {
         self.fetchers.stop(&(*id, index));
         if let Replica::Online(partition) = replica {
             partition.close();
         }
         self.shared.pending.forget(&(*id, index));
-        self.logs().remove((*id, index));
+        if is_deleted || self.logs().slot((*id, index)).is_none_or(|slot| self.logs().is_empty(&slot)) {
+            self.logs().remove((*id, index));
+        } else {
+            self.unknown.lock().push((*id, index));
+        }
     }
 
     /// Drops the replicas that a reassignment took from this broker.
-    fn remove_reassigned(&self, topic: &TopicImage) {
+    fn remove_reassigned(&self, before: &Image, topic: &TopicImage) {
         let removed: Vec<(i32, Replica)> = {
             let mut table = self.table.write();
             let Some(replicas) = table.ids.get_mut(&topic.id) else {
@@ -329,7 +339,9 @@ impl ReplicaManager {
             replicas.partitions.extract_if(.., |index, _| reassigned(index)).collect()
         };
         for (index, replica) in removed {
-            self.drop_replica(&topic.id, index, &replica);
+            let is_deleted =
+                reconcile::is_reassigned(before.partition_by_id((topic.id, index)), topic.partition(index));
+            self.drop_replica(&topic.id, index, &replica, is_deleted);
         }
     }
 

@@ -144,7 +144,8 @@ impl Partition {
             self.leader_epoch.store(next.leader_epoch, Ordering::Release);
         }
 
-        let commit_limit = self.shared.image().replica_logs(self.key()).commit_limit();
+        let image = self.shared.image();
+        let commit_limit = image.replica_logs(self.key()).commit_limit();
         let is_provisional = role == Role::Leading && commit_limit.is_some();
         self.is_provisional.store(is_provisional, Ordering::Release);
         self.needs_confirmation.fetch_and(is_provisional, Ordering::AcqRel);
@@ -155,6 +156,9 @@ impl Partition {
         self.leading.store(role == Role::Leading, Ordering::Release);
         if role == Role::Leading {
             let needed = self.effective_min_isr(next.replicas.len());
+            // After a takeover, the ELR may lack the end of the elected log although the ISR is large enough.
+            let has_elr = || image.partition_by_id(self.key()).is_some_and(|known| !known.elr.is_empty());
+            let commit_limit = commit_limit.map(|limit| if has_elr() { 0 } else { limit });
             self.progress.make_leader(self.shared.node_id, &next, needed, commit_limit, self.shared.now_ms());
         } else if !same_leader || self.progress.role() != role {
             self.progress.step_down(role);
@@ -396,8 +400,8 @@ impl Partition {
         }
 
         let appended = self.log.append_as_leader(records, cx)?;
+        self.request_confirmation();
         if appended.bytes > 0 {
-            self.request_confirmation();
             self.topic.appended(appended.bytes, appended.last_offset + 1 - appended.base_offset);
         }
         if origin == Origin::Coordinator {

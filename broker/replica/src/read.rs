@@ -309,6 +309,13 @@ impl Partition {
             ..FetchData::default()
         };
 
+        if let Reader::Replica { id, log_start, .. } = spec.reader
+            && log_start > data.log_start_offset
+            && self.shares_history_below(log_start, id, spec.last_fetched_epoch)
+        {
+            self.adopt_follower_start(log_start);
+        }
+
         if spec.last_fetched_epoch >= 0 {
             match self.divergence(&spec)? {
                 None => return Ok(ReadStep::Load),
@@ -403,6 +410,18 @@ impl Partition {
             shared.isr.push(self.key());
         }
         Ok(())
+    }
+
+    /// Whether a follower whose log ends in `last_epoch` had the records of this log below its `log_start`.
+    fn shares_history_below(&self, log_start: i64, follower: NodeId, last_epoch: i32) -> bool {
+        if last_epoch < 0 {
+            let image = self.shared().image();
+            let has_one_history = image.partition_by_id(self.key()).is_some_and(|known| known.unclean_epoch() == 0);
+            return has_one_history || self.is_in_isr_or_elr(follower);
+        }
+
+        let found = self.log().try_end_offset_for_epoch(self.led_epoch(), last_epoch);
+        found.is_some_and(|found| found.epoch == last_epoch && found.end >= log_start)
     }
 
     /// Whether an earlier leader has deleted this log's records below the `log_start` of an empty follower. An ISR or

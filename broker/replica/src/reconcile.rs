@@ -1,11 +1,12 @@
-//! Compares the logs found at startup with the first metadata image, before any of them is opened.
+//! Compares the stored logs with the metadata: which may be deleted, and which must be truncated before they are opened.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use millrace_log::manager::NoopObserver;
+use millrace_log::manager::{NoopObserver, Slot};
 use millrace_log::{LogDir, LogManager, PartitionKey, rows};
-use millrace_metadata::{Image, NodeId};
+use millrace_metadata::limits::spans_rollback;
+use millrace_metadata::{Image, NodeId, PartitionImage, TopicId};
 use millrace_store::{KvBatch, StoreError};
 
 /// Deletes the logs of deleted topics and reassigned replicas. Returns the logs that are not in the metadata. They are
@@ -16,6 +17,7 @@ pub(crate) fn remove_deleted_logs(logs: &LogManager, image: &Image, node: NodeId
     for (key, slot) in logs.slots() {
         match image.partition_by_id(key) {
             Some(known) if known.replicas.contains(&node) => {}
+            Some(known) if predates_rollback(logs, &slot, known.leader_epoch) => unknown.push(key),
             None if !deleted.contains(&key.0) && !logs.is_empty(&slot) => unknown.push(key),
             Some(_) | None => {
                 tracing::info!(topic = %key.0, partition = key.1, "deleting the log of a deleted or reassigned partition");
@@ -25,6 +27,32 @@ pub(crate) fn remove_deleted_logs(logs: &LogManager, image: &Image, node: NodeId
     }
 
     unknown
+}
+
+/// Whether a rollback, and not a reassignment, may have taken this log from its broker.
+fn predates_rollback(logs: &LogManager, slot: &Slot, leader_epoch: i32) -> bool {
+    if !spans_rollback(0, leader_epoch) || logs.is_empty(slot) {
+        return false;
+    }
+
+    let last = logs.open_log(slot, Arc::default(), Arc::new(NoopObserver)).and_then(|log| log.end_and_last_epoch());
+    last.ok().is_none_or(|(_, last_epoch)| spans_rollback(last_epoch, leader_epoch))
+}
+
+/// Of the `removed` topics, those that the metadata has lost instead of deleting them.
+pub(crate) fn forgotten_topics(image: &Image, removed: &[TopicId]) -> BTreeSet<TopicId> {
+    let mut forgotten = BTreeSet::from_iter(removed.iter().copied());
+    if !forgotten.is_empty() {
+        for id in image.deleted_topics() {
+            forgotten.remove(id);
+        }
+    }
+    forgotten
+}
+
+/// Whether a reassignment has removed a replica of the partition that was `before` and is `now`.
+pub(crate) fn is_reassigned(before: Option<&PartitionImage>, now: Option<&PartitionImage>) -> bool {
+    before.zip(now).is_some_and(|(before, now)| !spans_rollback(before.leader_epoch, now.leader_epoch))
 }
 
 /// An offline repair leaves gaps, which replication would never fill. Where another replica has all committed records,

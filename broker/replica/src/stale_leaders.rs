@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use millrace_log::PartitionKey;
+use millrace_metadata::features::MILLRACE_VERSION;
 use millrace_metadata::replica_logs::Candidate;
 use millrace_metadata::{Command, DirId, Image, NodeId, PartitionImage};
 
@@ -75,7 +76,8 @@ fn is_superseded(replicas: &ReplicaManager, image: &Image, key: PartitionKey) ->
         let broker = image.broker(other.node).filter(|broker| broker.epoch == other.broker_epoch);
         broker.is_some_and(|broker| broker.is_active()) && known.dir_of(other.node) != Some(DirId::LOST)
     };
-    comparison.candidates.iter().filter(can_lead).any(|other| other.log.supersedes(&own, other.node, known))
+    let order = image.replica_logs(key).order(image.level(MILLRACE_VERSION));
+    comparison.candidates.iter().filter(can_lead).any(|other| order.supersedes(&other.log, &own, other.node, known))
 }
 
 fn electable(image: &Image, key: PartitionKey, node: NodeId) -> Option<(String, Vec<i32>)> {

@@ -262,6 +262,10 @@ pub trait LogStore: Send + Sync {
     fn rows(&self) -> Arc<dyn Kv>;
     /// Blocks until every earlier write is durable.
     fn sync(&self) -> Result<(), StoreError>;
+    /// As [`LogStore::sync`], but fails with [`StoreError::Full`] instead of waiting for disk space.
+    fn sync_unless_full(&self) -> Result<(), StoreError> {
+        self.sync()
+    }
     /// Whether appends are refused because the disk is full. Never blocks.
     fn is_full(&self) -> bool;
     /// Disk usage of the file system and of the store, in bytes.

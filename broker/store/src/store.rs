@@ -262,6 +262,10 @@ impl LogStore for RocksLogStore {
         durable.recv().map_err(|_| StoreError::Closed)?
     }
 
+    fn sync_unless_full(&self) -> Result<(), StoreError> {
+        self.drain()
+    }
+
     fn is_full(&self) -> bool {
         self.core.status.is_full()
     }

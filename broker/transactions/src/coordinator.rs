@@ -38,6 +38,8 @@ pub struct TransactionCoordinator {
     inner: Arc<Inner>,
     /// See [`TransactionCoordinator::for_connection`].
     accepted: Option<Instant>,
+    /// See [`TransactionCoordinator::without_retries`].
+    retries: bool,
 }
 
 struct Inner {
@@ -68,14 +70,27 @@ impl TransactionCoordinator {
             marker_attempts: AtomicU64::new(0),
             marker_fence: MarkerFence::new(),
         };
-        (TransactionCoordinator { inner: Arc::new(inner), accepted: None }, tasks)
+        (TransactionCoordinator { inner: Arc::new(inner), accepted: None, retries: true }, tasks)
     }
 
     /// A handle for the requests of a client connection that this broker accepted at the given time. Its `add` and `end`
     /// refuse a request that may belong to an earlier transaction with [`crate::STALE_CONNECTION`].
     #[must_use]
     pub fn for_connection(&self, accepted: Instant) -> TransactionCoordinator {
-        TransactionCoordinator { inner: self.inner.clone(), accepted: Some(accepted) }
+        TransactionCoordinator { inner: self.inner.clone(), accepted: Some(accepted), retries: true }
+    }
+
+    /// For a client that may not retry. Its connection is refused only once it has used a newer one, and not merely for
+    /// being older than the load of the partition.
+    #[must_use]
+    pub fn without_retries(self) -> TransactionCoordinator {
+        TransactionCoordinator { retries: false, ..self }
+    }
+
+    /// The age of the connection, if it matters.
+    fn connection_age(&self, shard: &Shard, epoch_per_txn: bool) -> Option<Instant> {
+        let accepted = self.accepted.filter(|_| !epoch_per_txn)?;
+        Some(if self.retries { accepted } else { accepted.max(shard.load_began()) })
     }
 
     /// The broker that verifies a producer's writes. `None` if there is none, or if a marker has shown that the one in
@@ -132,9 +147,8 @@ impl TransactionCoordinator {
         partitions: &Partitions,
         epoch_per_txn: bool,
     ) -> Result<()> {
-        let accepted = self.accepted.filter(|_| !epoch_per_txn);
         self.write(id, no_id, |shard, _, now, out| {
-            shard.on_connection(id, producer, accepted, out, |shard, out| {
+            shard.on_connection(id, producer, self.connection_age(shard, epoch_per_txn), out, |shard, out| {
                 shard.add(id, AddRequest { producer, partitions, epoch_per_txn }, now, out)
             })
         })
@@ -162,9 +176,8 @@ impl TransactionCoordinator {
         let end = |txn: &mut Transaction, spare_id| {
             if epoch_per_txn { txn.end_and_bump(producer, commit, spare_id) } else { txn.end(producer, commit) }
         };
-        let accepted = self.accepted.filter(|_| !epoch_per_txn);
         self.write(id, new_id, |shard, spare_id, now, out| {
-            shard.on_connection(id, producer, accepted, out, |shard, out| {
+            shard.on_connection(id, producer, self.connection_age(shard, epoch_per_txn), out, |shard, out| {
                 shard.change(id, now, out, |txn| end(txn, spare_id))
             })
         })

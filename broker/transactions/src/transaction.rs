@@ -266,6 +266,18 @@ impl Transaction {
         }
     }
 
+    /// Fences every producer that may have held this id in an abandoned history, and aborts an undecided transaction.
+    /// Any epoch may have been granted there, so the next producer gets a new producer id.
+    pub(crate) fn retire(&mut self) {
+        if self.state == State::Ongoing {
+            self.state = State::PrepareAbort;
+        }
+        self.producer.epoch = i16::MAX;
+        self.last_epoch = NO_EPOCH;
+        self.previous_id = None;
+        self.next_id = None;
+    }
+
     /// All markers are written.
     pub(crate) fn complete(&mut self) {
         self.state = if self.state.is_commit() { State::CompleteCommit } else { State::CompleteAbort };

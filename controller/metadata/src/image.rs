@@ -13,6 +13,7 @@ use crate::config::parse_bool;
 use crate::delegation_token::DelegationTokens;
 use crate::document::{Document, Documents, LEASE_TABLES_KEY, TopicOwner};
 use crate::ids::{DirId, IncarnationId, NodeId, TopicId};
+use crate::levels::{MILLRACE_VERSION, ONE_HISTORY};
 use crate::limits::DELETED_TOPICS_KEPT;
 use crate::link::{Link, Links, TopicCopy};
 use crate::named_config::{Configurations, RevisionId};
@@ -440,6 +441,7 @@ impl Image {
     }
 
     fn change_partition(&mut self, id: TopicId, index: i32, delta: &PartitionDelta) {
+        let resets_cleaners = self.level(MILLRACE_VERSION) >= ONE_HISTORY;
         let Some(topic) = self.topics.get_mut(&id).filter(|topic| topic.partition(index).is_some()) else { return };
         let partition = &mut Arc::make_mut(topic).partitions[index as usize];
         if let Some(replicas) = &delta.replicas {
@@ -450,6 +452,9 @@ impl Image {
 
         if let Some(mut logs) = self.replica_logs.get(&(id, index)).cloned() {
             logs.follow(partition, delta.leader.is_some());
+            if resets_cleaners {
+                logs.reset_cleaners_outside(&partition.isr);
+            }
             self.set_replica_logs((id, index), logs);
         }
     }
@@ -497,12 +502,13 @@ impl Image {
     }
 
     fn add_partition(&mut self, topic: &TopicId, index: i32, partition: &PartitionImage) {
-        if let Some(topic) = self.topics.get_mut(topic)
-            && usize::try_from(index) == Ok(topic.partitions.len())
-        {
+        let Some(topic) = self.topics.get_mut(topic) else { return };
+        if usize::try_from(index) == Ok(topic.partitions.len()) {
             Arc::make_mut(topic).partitions.push(partition.clone());
             self.partition_count += 1;
             count_replicas(&mut self.replica_counts, &partition.replicas, 1);
+        } else if topic.partition(index).is_some() {
+            Arc::make_mut(topic).partitions[index as usize].raise_epochs(partition);
         }
     }
 

@@ -22,7 +22,7 @@ fn config(topic: &str, value: Option<&str>) -> Record {
 #[test]
 fn a_partition_and_its_records_are_small() {
     // Up to three replicas are stored inline. Each directory after the first takes 16 bytes.
-    assert!(size_of::<PartitionImage>() <= 136, "{}", size_of::<PartitionImage>());
+    assert!(size_of::<PartitionImage>() <= 144, "{}", size_of::<PartitionImage>());
     // A broker restart changes each of its partitions twice, and those records stay in memory for followers.
     assert!(size_of::<PartitionDelta>() <= 128, "{}", size_of::<PartitionDelta>());
     assert!(size_of::<Record>() <= 48, "{}", size_of::<Record>());

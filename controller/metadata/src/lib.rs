@@ -15,6 +15,7 @@ pub mod ids;
 pub mod image;
 #[cfg(test)]
 mod image_tests;
+mod levels;
 pub mod limits;
 pub mod link;
 pub mod maintenance;

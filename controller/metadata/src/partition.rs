@@ -30,6 +30,8 @@ pub struct PartitionImage {
     pub recovering: bool,
     /// Leader epochs since the last unclean election, saturating; see [`PartitionImage::unclean_epoch`].
     pub clean_epochs: u16,
+    /// Those that do not fit into `clean_epochs`.
+    pub further_clean_epochs: u32,
 }
 
 impl PartitionImage {
@@ -61,7 +63,28 @@ impl PartitionImage {
     /// The latest leader epoch that may have begun with an unclean election. Every later leader has all records
     /// committed since.
     pub fn unclean_epoch(&self) -> i32 {
-        self.leader_epoch.wrapping_sub(self.clean_epochs.into())
+        self.leader_epoch.wrapping_sub(self.clean_epochs.into()).wrapping_sub_unsigned(self.further_clean_epochs)
+    }
+
+    pub fn set_unclean_epoch(&mut self, epoch: i32) {
+        let since = self.leader_epoch.wrapping_sub(epoch).cast_unsigned();
+        self.clean_epochs = since.try_into().unwrap_or(u16::MAX);
+        self.further_clean_epochs = since - u32::from(self.clean_epochs);
+    }
+
+    /// Continues at a higher leader epoch, with no unclean election in between.
+    pub fn skip_to_epoch(&mut self, leader_epoch: i32) {
+        let unclean_epoch = self.unclean_epoch();
+        self.leader_epoch = leader_epoch;
+        self.set_unclean_epoch(unclean_epoch);
+    }
+
+    /// Takes the epochs of `later`, if they are higher.
+    pub(crate) fn raise_epochs(&mut self, later: &PartitionImage) {
+        if later.leader_epoch > self.leader_epoch && later.partition_epoch > self.partition_epoch {
+            self.skip_to_epoch(later.leader_epoch);
+            self.partition_epoch = later.partition_epoch;
+        }
     }
 
     /// Whether a replica other than `node` is known to have every committed record.
@@ -91,8 +114,10 @@ impl PartitionImage {
 
         if let Some(leader) = delta.leader {
             self.leader = leader;
-            self.leader_epoch = self.leader_epoch.wrapping_add(1);
-            self.clean_epochs = if self.recovering { 0 } else { self.clean_epochs.saturating_add(1) };
+            self.skip_to_epoch(self.leader_epoch.wrapping_add(1));
+            if self.recovering {
+                self.set_unclean_epoch(self.leader_epoch);
+            }
         }
         self.partition_epoch = self.partition_epoch.wrapping_add(1);
     }

@@ -2,6 +2,7 @@
 //! they are cleaned, for the expiry of tombstones and markers.
 
 use crate::ids::{NodeId, TopicId};
+use crate::levels::ONE_HISTORY;
 use crate::partition::PartitionImage;
 
 /// Leader epochs in a [`LogSummary`].
@@ -54,6 +55,11 @@ impl LogSummary {
             || self.has_committed_beyond(other, partition)
     }
 
+    /// Whether this log shows that `other` lacks committed records.
+    pub fn proves_incomplete(&self, other: &LogSummary, partition: &PartitionImage) -> bool {
+        self.has_deleted_beyond(other, partition) || self.has_committed_beyond(other, partition)
+    }
+
     /// Whether `other` lacks a record of this log that was committed since the last unclean election.
     pub fn has_committed_beyond(&self, other: &LogSummary, partition: &PartitionImage) -> bool {
         self.committed.is_some_and(|committed| committed.epoch >= partition.unclean_epoch() && other.lacks(committed))
@@ -93,6 +99,29 @@ impl LogSummary {
             Some(last) => self.epochs.iter().any(|own| own.epoch == last.epoch && own.end >= last.end),
             None => other.last.end == 0,
         }
+    }
+}
+
+/// How an election compares logs. The records above a stored high watermark may or may not have been acknowledged.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LogOrder {
+    /// No write was acknowledged since the ISR was empty, so it costs nothing to keep such records.
+    Longest,
+    /// A leader may have acknowledged writes with `acks=1`. Only records that are known to be committed outweigh them.
+    Latest,
+}
+
+impl LogOrder {
+    pub fn rank(self, log: &LogSummary) -> (Option<LogPosition>, LogPosition) {
+        match self {
+            LogOrder::Longest => log.rank(),
+            LogOrder::Latest => (None, log.last),
+        }
+    }
+
+    /// See [`LogSummary::supersedes`].
+    pub fn supersedes(self, log: &LogSummary, other: &LogSummary, node: NodeId, partition: &PartitionImage) -> bool {
+        log.supersedes(other, node, partition) && (self == LogOrder::Longest || log.proves_incomplete(other, partition))
     }
 }
 
@@ -169,6 +198,12 @@ impl ReplicaLogs {
         self.comparison.as_ref()?.elected.as_ref()
     }
 
+    /// `level` is the cluster's `millrace.version`.
+    pub fn order(&self, level: i16) -> LogOrder {
+        let is_confirmed = self.comparison.as_ref().is_some_and(|comparison| !comparison.is_provisional);
+        if is_confirmed && level >= ONE_HISTORY { LogOrder::Latest } else { LogOrder::Longest }
+    }
+
     /// The highest high watermark of a provisional leader; `None` if there is no such leader.
     pub fn commit_limit(&self) -> Option<i64> {
         let comparison = self.comparison.as_ref().filter(|comparison| comparison.is_provisional)?;
@@ -185,6 +220,13 @@ impl ReplicaLogs {
     pub fn awaited_clean_end(&self) -> i64 {
         let waiting = self.cleaners.iter().filter(|cleaner| cleaner.is_waiting);
         waiting.map(|cleaner| cleaner.clean_end).max().unwrap_or(0)
+    }
+
+    /// A replica may return to the ISR with another log, so it must report its progress again.
+    pub(crate) fn reset_cleaners_outside(&mut self, isr: &[NodeId]) {
+        for cleaner in self.cleaners.iter_mut().filter(|cleaner| !isr.contains(&cleaner.node)) {
+            *cleaner = CleanerProgress { node: cleaner.node, clean_end: 0, is_waiting: false };
+        }
     }
 
     /// Drops the reports that a partition change has outdated. `partition` is its result.

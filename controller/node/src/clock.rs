@@ -1,11 +1,16 @@
 //! The wall clock, and the monotonic clock that measures broker sessions.
 
 use std::sync::Arc;
+use std::time::UNIX_EPOCH;
 
 use tokio::time::Instant;
 
 /// Returns the wall-clock time in Unix ms.
 pub type Clock = Arc<dyn Fn() -> i64 + Send + Sync>;
+
+pub fn system_time_ms() -> i64 {
+    UNIX_EPOCH.elapsed().map_or(0, |elapsed| i64::try_from(elapsed.as_millis()).unwrap_or(i64::MAX))
+}
 
 /// Milliseconds since its creation, unaffected by changes of the wall clock.
 #[derive(Debug, Clone, Copy)]

@@ -8,7 +8,7 @@ use millrace_metadata::{Image, NodeId, VoterAddress};
 use millrace_state::Defaults;
 use tokio::sync::{mpsc, watch};
 
-use crate::clock::Clock;
+use crate::clock::{Clock, system_time_ms};
 use crate::error::StartError;
 use crate::raft::Raft;
 use crate::raft::config::FETCH_TIMEOUT_MS;
@@ -145,7 +145,6 @@ impl ControllerOptions {
 
     /// The settings of a standalone controller, with the system clock and a random seed.
     pub fn new(node_id: NodeId, dir: impl Into<PathBuf>) -> ControllerOptions {
-        let since_1970 = || std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
         ControllerOptions {
             node_id,
             dir: dir.into(),
@@ -166,7 +165,7 @@ impl ControllerOptions {
             fetch_timeout_ms: FETCH_TIMEOUT_MS,
             broker_session_timeout_ms: 3000,
             periodic_tasks: PeriodicTaskOptions::default(),
-            clock: Arc::new(move || since_1970().map_or(0, |d| i64::try_from(d.as_millis()).unwrap_or(i64::MAX))),
+            clock: Arc::new(system_time_ms),
             seed: rand::random(),
         }
     }

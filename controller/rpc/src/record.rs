@@ -131,8 +131,7 @@ impl Convert<pb::Partition> for PartitionImage {
     }
 
     fn from_pb(p: pb::Partition) -> Result<Self, DecodeError> {
-        let epochs_since = |epoch| p.leader_epoch.wrapping_sub(epoch).try_into().unwrap_or(u16::MAX);
-        Ok(PartitionImage {
+        let mut partition = PartitionImage {
             replicas: p.replicas.into(),
             dirs: Convert::from_pb(p.dirs)?,
             isr: p.isr.into(),
@@ -144,8 +143,10 @@ impl Convert<pb::Partition> for PartitionImage {
             leader_epoch: p.leader_epoch,
             partition_epoch: p.partition_epoch,
             recovering: p.recovering,
-            clean_epochs: p.unclean_epoch.map_or(0, epochs_since),
-        })
+            ..PartitionImage::default()
+        };
+        partition.set_unclean_epoch(p.unclean_epoch.unwrap_or(p.leader_epoch));
+        Ok(partition)
     }
 }
 

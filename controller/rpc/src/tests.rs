@@ -81,6 +81,7 @@ fn partition() -> impl Strategy<Value = PartitionImage> {
             partition_epoch,
             recovering: r,
             clean_epochs: if r { 0 } else { partition_epoch as u16 },
+            further_clean_epochs: 0,
         },
     )
 }

@@ -9,7 +9,6 @@ use millrace_metadata::tiering::BucketClaim;
 use millrace_metadata::{DirId, Image, NO_NODE, NodeId, PartitionImage, Record, TopicId};
 
 use crate::draft::elr_enabled;
-use crate::quorum_recovery::{EPOCH_GAP, PRODUCER_ID_GAP};
 use crate::snapshot;
 
 /// Settings that name the former brokers.
@@ -18,7 +17,7 @@ const DROPPED_SETTINGS: [&str; 3] =
 /// Settings that cannot exceed the number of brokers.
 const REPLICA_COUNTS: [&str; 2] = ["min.insync.replicas", "default.replication.factor"];
 
-/// The first entry of the new quorum.
+/// The first entry of the new quorum. The controller passes it through [`crate::Rollback`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RestoredMetadata {
     pub records: Vec<Record>,
@@ -28,13 +27,11 @@ pub struct RestoredMetadata {
 
 /// Places the replicas of `image` on `brokers`, which must not be empty. Equal arguments give equal records.
 pub fn restored_metadata(image: &Image, brokers: &BTreeSet<NodeId>, claim: BucketClaim) -> RestoredMetadata {
-    let former = image.tiering().claim().map_or(0, |former| former.generation.incarnation);
     let mut restore = Restore {
         image,
         brokers: brokers.iter().copied().collect(),
         is_same_brokers: image.brokers().map(|broker| broker.id).eq(brokers.iter().copied()),
         claim,
-        gaps: i32::try_from(claim.generation.incarnation.saturating_sub(former)).unwrap_or(i32::MAX),
         placed: 0,
         changes: BTreeSet::new(),
     };
@@ -48,8 +45,6 @@ struct Restore<'a> {
     brokers: Vec<NodeId>,
     is_same_brokers: bool,
     claim: BucketClaim,
-    /// Each incarnation since the snapshot may have used up one gap of epochs and producer ids.
-    gaps: i32,
     /// The number of partitions so far.
     placed: usize,
     changes: BTreeSet<String>,
@@ -66,9 +61,6 @@ impl Restore<'_> {
             | Record::Drained { .. } => return None,
             // The new log begins at index 0.
             Record::Counters { features_index, .. } => *features_index = 1,
-            Record::ProducerIds { next, .. } => {
-                *next = next.saturating_add(PRODUCER_ID_GAP.saturating_mul(self.gaps.into()));
-            }
             Record::BucketClaim(claim) => **claim = self.claim,
             Record::Partition { topic, partition, .. } => {
                 let name = self.image.topic_name(topic).unwrap_or_default();
@@ -96,8 +88,6 @@ impl Restore<'_> {
     fn partition(&mut self, topic: &str, old: &PartitionImage) -> PartitionImage {
         let replicas = self.place(topic, old);
         let first: Nodes = replicas.iter().copied().take(1).collect();
-        let gap = i32::from(EPOCH_GAP).saturating_mul(self.gaps);
-
         PartitionImage {
             dirs: replicas.iter().map(|_| DirId::UNASSIGNED).collect(),
             replicas,
@@ -105,8 +95,8 @@ impl Restore<'_> {
             last_known_elr: if elr_enabled(self.image) { first.clone() } else { Nodes::new() },
             isr: first,
             leader: NO_NODE,
-            leader_epoch: old.leader_epoch.saturating_add(gap),
-            partition_epoch: old.partition_epoch.saturating_add(gap),
+            leader_epoch: old.leader_epoch,
+            partition_epoch: old.partition_epoch,
             ..PartitionImage::default()
         }
     }

@@ -7,6 +7,7 @@ use millrace_metadata::{ApiError, ErrorCode, PartitionImage, Record};
 
 use crate::create_topics::{place, validate_assignment};
 use crate::placement::{Loads, new_partition};
+use crate::rollback::Rollback;
 use crate::validation::{distinct, limit_reached};
 use crate::{Cx, Draft, read_only};
 
@@ -79,7 +80,9 @@ fn expand_topic(
         }
     };
 
-    for (index, partition) in (current..).zip(parts) {
+    let rollback = Rollback::new(&draft.image().cluster_id, cx.wall_ms);
+    for (index, mut partition) in (current..).zip(parts) {
+        rollback.skip_in_added(&topic, &mut partition);
         draft.push(Record::Partition { topic: topic.id, index, partition: Box::new(partition) });
     }
     *remaining = left;

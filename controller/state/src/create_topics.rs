@@ -11,6 +11,7 @@ use millrace_metadata::{
 };
 
 use crate::placement::{Loads, new_partition};
+use crate::rollback::Rollback;
 use crate::validation::{distinct, invalid_request, limit_reached};
 use crate::{Cx, Defaults, Draft, configs};
 
@@ -96,7 +97,14 @@ fn create_one(
     for (key, value) in configs {
         draft.push(Record::config(ConfigResource::topic(&topic.name), key, Some(value)));
     }
-    for (index, partition) in (0..).zip(parts) {
+
+    // A rollback shows in every topic that it meets, and in all later ones.
+    let existing = draft.image().topics().find(|other| other.id != id).cloned();
+    let rollback = Rollback::new(&draft.image().cluster_id, cx.wall_ms);
+    for (index, mut partition) in (0..).zip(parts) {
+        if let Some(existing) = &existing {
+            rollback.skip_in_added(existing, &mut partition);
+        }
         draft.push(Record::Partition { topic: id, index, partition: Box::new(partition) });
     }
     Ok(created)

@@ -28,6 +28,7 @@ mod quorum_recovery;
 mod quotas;
 mod read_only;
 mod reassignment;
+mod rollback;
 mod scram;
 mod sessions;
 mod snapshot;
@@ -48,6 +49,7 @@ pub use election::{balance_leaders, elect_unclean};
 pub use features::{QuorumMember, bootstrap};
 pub use operations::{advance_operation, current_operation, health_problem, unavailable_broker, wait_reason};
 pub use quorum_recovery::{partitions_at_risk, recovered_records};
+pub use rollback::Rollback;
 pub use scram::bootstrap_users;
 pub use sessions::{Session, Sessions};
 pub use snapshot::records as snapshot_records;
@@ -137,7 +139,7 @@ pub fn decide_into(draft: &mut Draft, command: &Command, cx: &mut Cx<'_>) -> Rep
             draft.decide_or_validate(*validate_only, |draft| features::update(draft, changes, cx)),
         ),
         Command::AllocateProducerIds { broker, broker_epoch } => {
-            Reply::AllocateProducerIds(producer_ids::allocate(draft, *broker, *broker_epoch))
+            Reply::AllocateProducerIds(producer_ids::allocate(draft, *broker, *broker_epoch, cx.wall_ms))
         }
         Command::RegisterBroker { cluster_id, registration, unclean } => {
             Reply::RegisterBroker(brokers::register(draft, cluster_id, registration, *unclean, cx))

@@ -1,7 +1,7 @@
 //! Elects the most complete log after the ISR was empty. ELR membership alone is no proof, because a replica may have
 //! been restored from an older copy since.
 
-use millrace_metadata::replica_logs::{Candidate, ReplicaLogs};
+use millrace_metadata::replica_logs::{Candidate, LogOrder, ReplicaLogs};
 use millrace_metadata::{NodeId, PartitionImage};
 
 #[derive(Debug, Clone, Copy)]
@@ -13,6 +13,7 @@ pub(crate) struct Elected {
 pub(crate) struct LogElection<'a> {
     pub partition: &'a PartitionImage,
     pub logs: &'a ReplicaLogs,
+    pub order: LogOrder,
     /// The replicas that can lead and have reported. Of equal logs the first wins.
     pub candidates: Vec<&'a Candidate>,
     /// A running replica has yet to report.
@@ -37,7 +38,8 @@ impl<'a> LogElection<'a> {
         // The number of rounds is limited, because logs of different histories can supersede each other in a cycle.
         let mut winner = eligible;
         for _ in &self.candidates {
-            let next = self.most_complete(|other| other.log.supersedes(&winner.log, other.node, self.partition));
+            let next =
+                self.most_complete(|other| self.order.supersedes(&other.log, &winner.log, other.node, self.partition));
             winner = next.unwrap_or(winner);
         }
 
@@ -77,12 +79,13 @@ impl<'a> LogElection<'a> {
     /// A replica that returned after the election with a more complete log than the leader's.
     pub fn successor(&self) -> Option<Elected> {
         let elected = self.logs.elected()?;
-        let winner = self.most_complete(|other| other.log.supersedes(elected, other.node, self.partition))?;
+        let winner =
+            self.most_complete(|other| self.order.supersedes(&other.log, elected, other.node, self.partition))?;
         Some(Elected { node: winner.node, unclean: false })
     }
 
     fn most_complete(&self, filter: impl Fn(&Candidate) -> bool) -> Option<&'a Candidate> {
         let candidates = self.candidates.iter().rev().copied().filter(|candidate| filter(candidate));
-        candidates.max_by_key(|candidate| candidate.log.rank())
+        candidates.max_by_key(|candidate| self.order.rank(&candidate.log))
     }
 }

@@ -1,7 +1,7 @@
 //! Builds partition change records: reassignment completion, ELR, leader election and epochs (`PartitionChangeBuilder`,
 //! KIP-966).
 
-use millrace_metadata::features::{LOG_REPORTS, MILLRACE_VERSION};
+use millrace_metadata::features::{LOG_REPORTS, MILLRACE_VERSION, ONE_HISTORY};
 use millrace_metadata::operation::ReplicaLocation;
 use millrace_metadata::record::{Dirs, Nodes, PartitionDelta};
 use millrace_metadata::{DirId, Image, NO_NODE, NodeId, PartitionImage, Record, TopicImage};
@@ -128,6 +128,9 @@ impl<'a> ChangeBuilder<'a> {
     pub fn build(mut self) -> Option<Record> {
         let mut delta = PartitionDelta::default();
         self.complete_reassignment();
+        if !self.elr.is_empty() {
+            self.await_follower(self.partition.leader);
+        }
         self.fill_elr();
         self.elect(&mut delta);
 
@@ -158,7 +161,34 @@ impl<'a> ChangeBuilder<'a> {
         if delta.is_empty() {
             return None;
         }
+
+        self.debug_check(&delta);
         Some(Record::PartitionChange { topic: self.topic.id, index: self.index, delta: Box::new(delta) })
+    }
+
+    /// Asserts the invariants of the partition that results from `delta`.
+    fn debug_check(&self, delta: &PartitionDelta) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+
+        let mut next = self.partition.clone();
+        next.change(delta);
+        debug_assert!(
+            next.isr.iter().chain(&next.elr).all(|node| next.replicas.contains(node)),
+            "ISR and ELR are subsets of the assignment: {next:?}"
+        );
+        debug_assert!(next.elr.iter().all(|node| !next.isr.contains(node)), "ISR and ELR are disjoint: {next:?}");
+        // `await_follower` may have raised `min_isr`.
+        debug_assert!(next.elr.is_empty() || next.isr.len() < self.min_isr, "the ELR is empty at min ISR: {next:?}");
+
+        if next.has_leader() {
+            debug_assert!(self.acceptable(next.leader), "the leader is active and on an online directory: {next:?}");
+            debug_assert!(
+                next.leader == self.partition.leader || next.isr.contains(&next.leader),
+                "a new leader is in the ISR: {next:?}"
+            );
+        }
     }
 
     fn complete_reassignment(&mut self) {
@@ -169,7 +199,9 @@ impl<'a> ChangeBuilder<'a> {
         let keep = |nodes: &Nodes| -> Nodes { nodes.iter().copied().filter(|r| !self.removing.contains(r)).collect() };
         let isr = keep(&self.isr);
         let replicas = keep(&self.replicas);
-        if isr.is_empty() || replicas.is_empty() || !replicas.iter().all(|r| isr.contains(r)) {
+        // A stopped replica that stays delays only a lower replication factor (KAFKA-19975).
+        let awaited = if self.removing.len() > self.adding.len() { replicas.clone() } else { keep(&self.adding) };
+        if isr.is_empty() || !awaited.iter().all(|r| isr.contains(r)) {
             return;
         }
 
@@ -177,6 +209,27 @@ impl<'a> ChangeBuilder<'a> {
         self.replicas = replicas;
         self.adding.clear();
         self.removing.clear();
+    }
+
+    /// Raises min ISR to 2 for a provisional leader that has taken over, so that the former ISR stays eligible while it
+    /// cannot reach that leader. This ends when the leader has waited, or proves the former ISR to be incomplete.
+    fn await_follower(&mut self, leader: NodeId) {
+        let logs = self.image.replica_logs((self.topic.id, self.index));
+        let Some(comparison) = logs.comparison.as_ref().filter(|comparison| comparison.is_provisional) else { return };
+        let Some(elected) = &comparison.elected else { return };
+
+        let may_commit_alone = comparison.candidate(leader).is_some_and(|report| {
+            if leader == self.partition.leader {
+                report.has_waited
+            } else {
+                report.log.proves_incomplete(elected, self.partition)
+            }
+        });
+        let may_follow = |node: &NodeId| *node != leader && self.acceptable(*node);
+        let has_follower = self.isr.iter().chain(&self.elr).any(may_follow);
+        if has_follower && !may_commit_alone && self.image.level(MILLRACE_VERSION) >= ONE_HISTORY {
+            self.min_isr = self.min_isr.max(2);
+        }
     }
 
     /// A replica that leaves the ISR as it drops below min ISR keeps all committed records, because the high watermark
@@ -276,6 +329,7 @@ impl<'a> ChangeBuilder<'a> {
         let mut election = LogElection {
             partition,
             logs,
+            order: logs.order(self.image.level(MILLRACE_VERSION)),
             candidates: Vec::new(),
             awaits_running: false,
             awaits_stopped: false,
@@ -340,7 +394,16 @@ impl<'a> ChangeBuilder<'a> {
         }
 
         if elected.node != NO_NODE && !elected.unclean && !self.isr.contains(&elected.node) {
-            // A leader that yields to a more complete log stays eligible, as do its followers, unless min ISR is 1.
+            debug_assert!(
+                self.can_lead(elected.node)
+                    || self.image.replica_logs((self.topic.id, self.index)).comparison.is_some(),
+                "a clean leader from outside the ISR is in the ELR or has won a log comparison"
+            );
+
+            // A leader that yields to a more complete log stays eligible, as do its followers.
+            if !self.isr.is_empty() {
+                self.await_follower(elected.node);
+            }
             self.elr.extend(self.isr.iter().copied());
             self.isr = Nodes::from_slice(&[elected.node]);
             self.elr.retain(|r| *r != elected.node);

@@ -6,10 +6,16 @@ use millrace_metadata::link::PRODUCER_ID_SHIFT;
 use millrace_metadata::{ApiError, ErrorCode, NodeId, Record};
 
 use crate::Draft;
+use crate::rollback::lowest_producer_id;
 
-pub(crate) fn allocate(draft: &mut Draft, broker: NodeId, broker_epoch: i64) -> Result<ProducerIdBlock, ApiError> {
+pub(crate) fn allocate(
+    draft: &mut Draft,
+    broker: NodeId,
+    broker_epoch: i64,
+    wall_ms: i64,
+) -> Result<ProducerIdBlock, ApiError> {
     draft.broker_at(broker, broker_epoch)?;
-    let first = draft.image().next_producer_id;
+    let first = draft.image().next_producer_id.max(lowest_producer_id(&draft.image().cluster_id, wall_ms));
     let next = first
         .checked_add(PRODUCER_ID_BLOCK)
         .filter(|next| *next <= PRODUCER_ID_SHIFT)

@@ -1,16 +1,11 @@
 //! The metadata with which one surviving controller starts a new quorum. Its image may lack the last commits of the
-//! lost majority, so nothing that those could have allocated is used again.
+//! lost majority, so it passes through [`crate::Rollback`] first.
 
 use millrace_metadata::record::Nodes;
 use millrace_metadata::{DirId, Image, NO_NODE, NodeId, PartitionImage, Record};
 
 use crate::draft::elr_enabled;
 use crate::snapshot;
-
-/// The leader epochs and partition epochs that each partition skips.
-pub(crate) const EPOCH_GAP: u16 = 10_000;
-/// The producer ids that the cluster skips.
-pub(crate) const PRODUCER_ID_GAP: i64 = 1 << 32;
 
 /// The snapshot records of the new quorum. The `lost` voters are registered with [`DirId::LOST`], which lets their
 /// replacements become voters.
@@ -19,16 +14,10 @@ pub fn recovered_records(image: &Image, lost: &[NodeId]) -> impl Iterator<Item =
         match &mut record {
             Record::RegisterController(controller) if lost.contains(&controller.id) => controller.dir = DirId::LOST,
             Record::RegisterBroker { registration, fenced, .. } if lost.contains(&registration.id) => *fenced = true,
-            Record::ProducerIds { next, .. } => *next = next.saturating_add(PRODUCER_ID_GAP),
             // The lost majority may have ended the comparison and let records commit.
             Record::ReplicaLogs { logs, .. } => logs.comparison = None,
             Record::BucketClaim(claim) => claim.is_rolled_back = true,
-            Record::Partition { partition, .. } => {
-                partition.leader_epoch = partition.leader_epoch.saturating_add(EPOCH_GAP.into());
-                partition.partition_epoch = partition.partition_epoch.saturating_add(EPOCH_GAP.into());
-                partition.clean_epochs = partition.clean_epochs.saturating_add(EPOCH_GAP);
-                prefer_survivors(partition, lost, elr_enabled(image));
-            }
+            Record::Partition { partition, .. } => prefer_survivors(partition, lost, elr_enabled(image)),
             _ => {}
         }
 
@@ -61,7 +50,7 @@ fn prefer_survivors(partition: &mut PartitionImage, lost: &[NodeId], has_elr: bo
 
     // A lost node that returns must follow the new history, even if it has more committed records.
     if !replicas.is_empty() {
-        partition.clean_epochs = 0;
+        partition.set_unclean_epoch(partition.leader_epoch);
     }
 
     let isr = surviving(&partition.isr);

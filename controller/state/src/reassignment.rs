@@ -54,11 +54,13 @@ fn change(
     }
 
     // A second reassignment replaces the first. An adding replica that is no longer wanted is dropped immediately,
-    // unless it is in sync. In that case it stays until the target replicas are in sync and counts as both adding and
+    // unless it may lead. In that case it stays until the target replicas are in sync and counts as both adding and
     // removing, so that a cancellation still restores the original assignment. Kafka instead treats it as an original
     // replica.
     let original = |r: &NodeId| !partition.adding.contains(r);
-    let leaving = |r: &NodeId| !target.contains(r) && (original(r) || partition.isr.contains(r));
+    let may_lead =
+        |r: &NodeId| partition.isr.contains(r) || partition.elr.contains(r) || partition.last_known_elr.contains(r);
+    let leaving = |r: &NodeId| !target.contains(r) && (original(r) || may_lead(r));
     let mut removing: Nodes = partition.replicas.iter().copied().filter(leaving).collect();
     removing.sort_unstable();
 

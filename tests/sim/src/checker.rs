@@ -173,11 +173,14 @@ impl Checker {
         }
     }
 
-    /// An older copy leads. It may take writes once it has waited for the complete replicas in vain.
+    /// An older copy leads. Once it has waited for the complete replicas in vain, it may get followers and take writes.
     fn allow_second_history(&mut self, tp: Tp, partition: &PartitionImage) {
-        let is_confirmed = self.image.replica_logs(tp).commit_limit().is_none();
-        let is_complete = |node: &NodeId| self.is_complete(*node, tp);
-        if self.has_long_outages && is_confirmed && !partition.isr.iter().any(is_complete) {
+        if !self.has_long_outages || partition.isr.iter().any(|node| self.is_complete(*node, tp)) {
+            return;
+        }
+
+        self.stale.extend(partition.isr.iter().map(|node| (*node, tp)));
+        if self.image.replica_logs(tp).commit_limit().is_none() {
             let history = self.histories.entry(tp).or_default();
             history.loss_allowed = true;
             history.has_hidden_loss = true;
@@ -261,7 +264,9 @@ impl Checker {
 
             // A log that restarted at its leader's log start offset has nothing below it.
             let held = shadow.durable > shadow.log_start;
-            if end < shadow.durable && held && !history.loss_allowed {
+            // An unfinished first copy continues between two transactions.
+            let is_first_copy = (shadow.durable as i64) < self.image.replica_logs(tp).expiry_offset;
+            if end < shadow.durable && held && !is_first_copy && !history.loss_allowed {
                 return at(SURVIVES, format!("{} were durable, {end} are left", shadow.durable));
             }
             // A crash can undo retention. After a loss, the history does not know the records that then return.
@@ -354,7 +359,15 @@ impl Checker {
     pub fn wiped(&mut self, id: NodeId, old: DirId, new: DirId) {
         self.wiped.insert(id, new);
         self.disks_lost = true;
-        self.replicas.retain(|_, shadow| shadow.location.is_none_or(|(dir, _)| dir != old));
+        for ((_, tp), _) in self.replicas.extract_if(.., |_, shadow| shadow.location.is_some_and(|(dir, _)| dir == old))
+        {
+            // The controller has not learnt of a move to this disk, so the new, empty log is like an older copy.
+            let assigned = self.image.partition_by_id(tp).and_then(|partition| partition.dir_of(id));
+            if assigned.is_some_and(|dir| ![old, DirId::UNASSIGNED, DirId::LOST].contains(&dir)) {
+                self.stale.insert((id, tp));
+                self.rolled_back.insert(tp);
+            }
+        }
     }
 
     /// Records that a broker's disks were replaced with an older copy.

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use millrace_log::PartitionKey;
 use millrace_metadata::config::parse_bool;
 use millrace_metadata::{DirId, Image, NO_NODE, NodeId, PartitionImage, TopicImage};
 use millrace_replica::Partition;
-
-use crate::rpc::Tp;
 
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -124,7 +123,7 @@ pub fn election(
 }
 
 /// Whether the election between these images could have chosen the eligible replica on `node`.
-pub fn takes_part((was, is): (&Image, &Image), tp: Tp, node: NodeId) -> bool {
+pub fn takes_part((was, is): (&Image, &Image), tp: PartitionKey, node: NodeId) -> bool {
     let Some((then, now)) = was.partition_by_id(tp).zip(is.partition_by_id(tp)) else { return false };
     let Some(broker) = is.broker(node).filter(|broker| broker.is_active()) else { return false };
     let candidate = was.replica_logs(tp).comparison.as_ref().and_then(|comparison| comparison.candidate(node));

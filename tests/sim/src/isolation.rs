@@ -43,6 +43,8 @@ pub struct Outcomes {
     /// By transaction number.
     txns: Vec<(ProducerEpoch, Outcome)>,
     commits_sent: BTreeSet<usize>,
+    /// The partition of `__transaction_state` that has each producer id.
+    coordinators: BTreeMap<i64, i32>,
     /// The client that received each producer id and epoch.
     owners: BTreeMap<(i64, i16), usize>,
 }
@@ -56,7 +58,8 @@ impl Outcomes {
     }
 
     /// Returns the transaction's number.
-    pub fn begin(&mut self, producer: ProducerEpoch) -> usize {
+    pub fn begin(&mut self, producer: ProducerEpoch, coordinator: i32) -> usize {
+        self.coordinators.insert(producer.id, coordinator);
         self.txns.push((producer, Outcome::Uncommitted));
         self.txns.len() - 1
     }
@@ -89,11 +92,17 @@ impl Outcomes {
     }
 
     /// Checks the committed logs of all partitions, once every transaction has ended.
-    pub fn check_logs(&self, logs: &[&[Rec]]) -> Result<(), Violation> {
+    /// It skips the producers of the `lost` partitions of `__transaction_state`.
+    pub fn check_logs(&self, logs: &[&[Rec]], lost: &[i32]) -> Result<(), Violation> {
+        let is_waived =
+            |producer: ProducerEpoch| self.coordinators.get(&producer.id).is_some_and(|index| lost.contains(index));
         let mut found: BTreeMap<usize, BTreeSet<Option<bool>>> = BTreeMap::new();
         for log in logs {
             let mut epochs = BTreeMap::new();
             for (offset, (rec, committed)) in log.iter().zip(decisions(log)).enumerate() {
+                if rec.producer.is_some_and(is_waived) {
+                    continue;
+                }
                 if rec.producer.is_some_and(|p| epochs.insert(p.id, p.epoch) > Some(p.epoch)) {
                     return Err(Violation::new(ZOMBIE, format!("{rec:?} at {offset} follows a newer epoch")));
                 }
@@ -153,4 +162,20 @@ pub fn check_read(
         return Err(Violation::new(rule, format!("{:?} at {offset}, in a read of {range:?}", log.get(at))));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lost_coordinator_excuses_only_its_own_transactions() {
+        let producer = ProducerEpoch { id: 7, epoch: 0 };
+        let mut outcomes = Outcomes::default();
+        outcomes.begin(producer, 1);
+        let hanging = [Rec { value: TRANSACTIONAL, producer: Some(producer), ..Rec::ABSENT }];
+
+        assert_eq!(outcomes.check_logs(&[&hanging], &[0]).unwrap_err().rule, HANGING);
+        assert_eq!(outcomes.check_logs(&[&hanging], &[1]), Ok(()));
+    }
 }

@@ -67,7 +67,8 @@ impl Promises {
     }
 
     pub fn deleted(&mut self, replica: &Partition, start: i64) {
-        self.starts.insert(log_id(replica), start.min(replica.local_start_offset()));
+        let confirmed = self.starts.entry(log_id(replica)).or_default();
+        *confirmed = start.min(replica.local_start_offset()).max(*confirmed);
     }
 
     pub fn check_start(&self, replica: &Partition) -> Result<(), Violation> {

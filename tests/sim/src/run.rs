@@ -136,6 +136,7 @@ fn count(world: &mut World) {
         schemas_erased: world.schemas.erased.len() as u64,
         partitions: check.histories.len() as u64,
         excused: check.histories.keys().filter(is_excused).count() as u64,
+        lost_coordinators: world.is_state_lost().into(),
         recovery_ms: (world.now / 1000).saturating_sub(world.plan.faults_ms),
         tiering: world.uploads.as_ref().map(|uploads| uploads.bucket.state().stats).unwrap_or_default(),
         link: world.link.stats,

@@ -31,6 +31,8 @@ pub struct Stats {
     pub partitions: u64,
     /// Partitions whose faults exceeded the guarantee.
     pub excused: u64,
+    /// Runs in which one of them belongs to `__transaction_state`.
+    pub lost_coordinators: u64,
     /// The longest simulated recovery time, in ms.
     pub recovery_ms: u64,
     pub tiering: TieringStats,
@@ -57,6 +59,7 @@ impl AddAssign for Stats {
         self.restores += other.restores;
         self.partitions += other.partitions;
         self.excused += other.excused;
+        self.lost_coordinators += other.lost_coordinators;
         self.tiering += other.tiering;
         self.link += other.link;
         self.recovery_ms = self.recovery_ms.max(other.recovery_ms);

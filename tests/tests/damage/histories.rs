@@ -13,15 +13,15 @@ use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use super::{TIMEOUT, UNHEALTHY, flip, millrace, scratch, split_plan, succeed};
 use crate::compaction::read_committed;
 
-const TOPIC: &str = "t";
+pub const TOPIC: &str = "t";
 const BACKOFF: &str = "log.cleaner.backoff.ms";
 const NEVER: &str = "3600000";
 
-fn plan() -> Plan {
+pub fn plan() -> Plan {
     split_plan().set(BACKOFF, "50").set("transaction.state.log.num.partitions", "1")
 }
 
-fn start(plan: &Plan, replicas: &[i32], policy: &str, min_isr: &str) -> Result<Cluster> {
+pub fn start(plan: &Plan, replicas: &[i32], policy: &str, min_isr: &str) -> Result<Cluster> {
     let mut cluster = Cluster::start(plan)?;
     let configs = vec![
         ("cleanup.policy", policy),
@@ -35,7 +35,7 @@ fn start(plan: &Plan, replicas: &[i32], policy: &str, min_isr: &str) -> Result<C
     Ok(cluster)
 }
 
-fn send(producer: &BaseProducer, records: &[(&str, Option<&str>)]) -> Result<()> {
+pub fn send(producer: &BaseProducer, records: &[(&str, Option<&str>)]) -> Result<()> {
     for (key, value) in records {
         let record = BaseRecord { payload: *value, ..BaseRecord::to(TOPIC).partition(0).key(*key) };
         producer.send(record).map_err(|(error, _)| error)?;
@@ -44,21 +44,21 @@ fn send(producer: &BaseProducer, records: &[(&str, Option<&str>)]) -> Result<()>
 }
 
 /// Writes one batch.
-fn put(cluster: &Cluster, records: &[(&str, Option<&str>)]) -> Result<()> {
+pub fn put(cluster: &Cluster, records: &[(&str, Option<&str>)]) -> Result<()> {
     let mut config = ClientConfig::new();
     config.set("bootstrap.servers", cluster.bootstrap()).set("linger.ms", "60000");
     send(&config.set("batch.num.messages", records.len().to_string()).create()?, records)
 }
 
 /// Waits until the leader has exactly these keys, in this order.
-fn wait_for_keys(cluster: &mut Cluster, keys: &[&str]) -> Result<()> {
+pub fn wait_for_keys(cluster: &mut Cluster, keys: &[&str]) -> Result<()> {
     cluster.wait(&format!("the keys {keys:?}"), TIMEOUT, |cluster| {
         Ok(read_committed(cluster, TOPIC, 0)?.iter().map(|(key, _)| key).eq(keys).then_some(()))
     })
 }
 
 /// Makes each replica the leader in turn, and compares its latest values.
-fn expect_everywhere(cluster: &mut Cluster, expected: &[(&str, &str)]) -> Result<()> {
+pub fn expect_everywhere(cluster: &mut Cluster, expected: &[(&str, &str)]) -> Result<()> {
     cluster.wait_in_sync(TOPIC, TIMEOUT)?;
     for replica in cluster.leaders(TOPIC)?.remove(0).replicas {
         lead(cluster, TOPIC, replica)?;
@@ -73,7 +73,7 @@ fn expect_everywhere(cluster: &mut Cluster, expected: &[(&str, &str)]) -> Result
     Ok(())
 }
 
-fn wait_for_isr(cluster: &mut Cluster, replicas: &[i32]) -> Result<()> {
+pub fn wait_for_isr(cluster: &mut Cluster, replicas: &[i32]) -> Result<()> {
     cluster.wait(&format!("the ISR {replicas:?}"), TIMEOUT, |cluster| {
         let mut isr = cluster.leaders(TOPIC)?.remove(0).isr;
         isr.sort_unstable();

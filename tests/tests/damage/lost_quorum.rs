@@ -1,11 +1,12 @@
 //! `millrace storage recover-quorum`, after a majority of the controllers is lost.
 
 use anyhow::Result;
-use millrace_tests::cluster::{Cluster, Plan};
+use millrace_tests::cluster::{Cluster, NewTopic, Plan};
 use millrace_tests::harness::Peer;
 
 use super::ledger::{Ledger, PARTITIONS, TOPIC};
 use super::{TIMEOUT, UNHEALTHY, data, millrace, plan, small, succeed};
+use crate::link_kafka::writer::Writer;
 
 fn start(plan: &Plan) -> Result<(Cluster, Ledger)> {
     let mut cluster = Cluster::start(plan)?;
@@ -166,5 +167,38 @@ fn an_old_majority_that_returns_stops_and_then_joins_the_new_quorum() -> Result<
     cluster.spawn(3)?;
     assert_healed(&mut cluster, &mut ledger, 1)?;
     assert!(cluster.spec(2).data_dir().join("__cluster_metadata.superseded-1").is_dir());
+    Ok(())
+}
+
+#[test]
+fn a_broker_keeps_the_logs_that_the_survivor_does_not_assign_to_it() -> Result<()> {
+    let on_broker =
+        |name, id| NewTopic { name, partitions: -1, replicas: -1, assignment: vec![vec![id]], configs: Vec::new() };
+    let mut cluster = Cluster::start(&small(Plan::split(Peer::Millrace, 2, 3).dynamic()))?;
+    cluster.create(&on_broker("moved", 1))?;
+    // A restarted controller is ready once it follows the leader.
+    cluster.restart(101)?;
+    Writer::idempotent(&cluster)?.write("moved", 0, 7001..7002)?;
+    cluster.kill9(101)?;
+
+    cluster.create(&on_broker("forgotten", 2))?;
+    Writer::idempotent(&cluster)?.write("forgotten", 0, 7002..7003)?;
+    assert_eq!(cluster.connect(2)?.reassign("moved", 0, Some(&[2]))?, 0);
+    let wait_for_replica = |cluster: &mut Cluster, id| {
+        cluster.wait("the assignment", TIMEOUT, |cluster| {
+            Ok((cluster.connect(2)?.partitions("moved")?[0].replicas == [id]).then_some(()))
+        })
+    };
+    wait_for_replica(&mut cluster, 2)?;
+
+    lose_disks(&mut cluster, [102, 103])?;
+    recover(&cluster, 101)?;
+    cluster.spawn(101)?;
+    wait_for_replica(&mut cluster, 1)?;
+    cluster.restart(2)?;
+    cluster.stop(2)?;
+
+    let dump = succeed(&cluster, &["storage", "dump", &data(&cluster, 2), "--records", "-o", "json"])?;
+    assert!(dump.contains("\"7001\"") && dump.contains("\"7002\""), "{dump}");
     Ok(())
 }

@@ -9,11 +9,15 @@ mod ledger;
 mod lost_quorum;
 mod matrix;
 mod node_snapshots;
+mod outages;
+mod reassignments;
 mod remedies;
 mod replaced_disk;
 mod reports;
+mod rollbacks;
 mod salvage;
 mod space;
+mod start_matrix;
 mod tools;
 
 use std::fs;

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use anyhow::Result;
 use millrace_tests::harness::Dir;
+use millrace_tests::raw::{ProducePart, producer_fields, sample_batch};
 
 use super::*;
 use crate::link_kafka::reader::numbers;
@@ -206,4 +207,26 @@ fn brokers_on_both_sides_are_killed_while_transactions_are_copied() -> Result<()
     copied.sort_unstable();
     assert_eq!(copied, expected);
     link.run(&["verify"])
+}
+
+#[test]
+fn a_client_of_the_source_shares_no_producer_id_or_leader_epoch_with_the_promoted_copy() -> Result<()> {
+    let mut pair = Pair::start(&nodes(1), &nodes(1))?;
+    pair.source.create_topic("orders", 1, 1, &[])?;
+    let old = pair.source.connect(1)?.init_producer_id()?;
+    pair.source.restart(1)?;
+    pair.source.wait_in_sync("orders", TIMEOUT)?;
+    let link = pair.link(&[])?;
+    pair.wait_for_copy("orders")?;
+    link.promote()?;
+
+    let mut conn = pair.target.connect(1)?;
+    for (offset, (id, epoch)) in (0..).zip([conn.init_producer_id()?, old]) {
+        let mut batch = sample_batch(100, 100);
+        producer_fields(&mut batch, id, epoch, 0);
+        let produced = conn.produce(&ProducePart { topic: "orders", partition: 0, batch: &batch }, -1)?;
+        assert_eq!((produced.error, produced.base_offset), (0, offset));
+    }
+    assert!(pair.target.leaders("orders")?[0].leader_epoch > pair.source.leaders("orders")?[0].leader_epoch);
+    Ok(())
 }

@@ -8,6 +8,8 @@ use millrace_records::{Batches, Marker, OwnedRecord, decompression_limit};
 use crate::state_machine::ReplayRecord;
 
 pub enum Entry {
+    /// Precedes the entries of each batch.
+    LeaderEpoch(i32),
     Record(ReplayRecord),
     Marker(Marker),
 }
@@ -20,6 +22,8 @@ pub fn decode(bytes: Bytes, mut each: impl FnMut(i64, Entry)) -> Result<Option<i
     for batch in &mut batches {
         let batch = batch?;
         let view = batch.view();
+        each(view.last_offset(), Entry::LeaderEpoch(view.leader_epoch()));
+
         let transactional_producer = view.is_transactional().then(|| (view.producer_id(), view.producer_epoch()));
         if let Some(marker) = Marker::read(view) {
             each(view.base_offset(), Entry::Marker(marker));

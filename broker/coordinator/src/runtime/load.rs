@@ -27,6 +27,7 @@ pub async fn load<S: StateMachine>(shared: &Shared<S>, partition: &Partition<S>)
             let next = decode(bytes, |offset, entry| match entry {
                 // The first batch may start below the log start offset.
                 _ if offset < bounds.start_offset => {}
+                Entry::LeaderEpoch(epoch) => state.replay_epoch(epoch),
                 Entry::Marker(marker) => state.replay_marker(marker),
                 Entry::Record(record) => {
                     if let Err(error) = state.replay(record, now) {

@@ -142,7 +142,8 @@ fn directories(broker: &Broker) -> impl Iterator<Item = Fault> {
 
 fn unknown_logs(broker: &Broker) -> impl Iterator<Item = Fault> {
     broker.replicas.unknown_logs().into_iter().take(MAX_PARTITIONS).map(|((topic, index), slot)| {
-        let cause = format!("the metadata does not know partition {index} of topic id {topic}; its log is kept");
+        let cause =
+            format!("the metadata does not know partition {index} of topic id {topic} on this broker; its log is kept");
         let remedy =
             "Restore the newer metadata, or stop the broker and run `millrace storage repair DIR --delete-unknown`.";
         Fault::new(FaultKind::UnknownLog, slot.dir.path(), cause, remedy)

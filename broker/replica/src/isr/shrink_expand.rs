@@ -6,8 +6,8 @@ use super::proposal::PendingChange;
 use super::{IsrContext, IsrTracker, LeaderOffsets, UNKNOWN};
 
 impl IsrTracker {
-    /// Proposes adding the follower at index `at` if it is eligible and has reached both the high watermark and the
-    /// start of the leader epoch. Also updates its `joining` flag. True if there is an ISR change to propose.
+    /// Proposes adding the follower at index `at` if it is eligible, does not lag, and has reached the high watermark and
+    /// the start of the leader epoch. Also updates its `joining` flag. True if there is an ISR change to propose.
     pub(super) fn maybe_expand(&mut self, at: usize, log: LeaderOffsets, cx: &IsrContext<'_>) -> bool {
         let follower = &self.followers[at];
         if self.isr.contains(&follower.id) {
@@ -15,7 +15,9 @@ impl IsrTracker {
             return false;
         }
         let eligible = follower.end != UNKNOWN && cx.brokers.is_isr_eligible(follower.id, follower.broker_epoch);
-        let reached = follower.end >= log.high_watermark.max(log.epoch_start);
+        // Below min ISR the high watermark stands still, and may be far behind the records written with acks=1.
+        let reached =
+            follower.end >= log.high_watermark.max(log.epoch_start) && follower.is_caught_up(log.durable_end, cx);
         let id = follower.id;
         self.followers[at].joining = eligible && follower.is_nearly_caught_up(log.durable_end, cx);
         eligible && reached && self.expand(id)

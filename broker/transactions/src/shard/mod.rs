@@ -2,7 +2,7 @@
 
 mod connections;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use millrace_coordinator::{
     DeferredResponse, Event, LogError, Marker, Now, Release, ReplayRecord, RuntimeConfig, StateMachine,
 };
 use millrace_metadata::ErrorCode;
+use millrace_metadata::limits::spans_rollback;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
@@ -89,6 +90,9 @@ pub struct Shard {
     transactions: BTreeMap<Arc<str>, Transaction>,
     load_began: Instant,
     connections: Connections,
+    /// While loading: whether the current batch predates a rollback, and the ids whose last record does.
+    is_before_rollback: bool,
+    rolled_back: BTreeSet<Arc<str>>,
     /// The next timeout check on the monotonic clock, while any transaction may be ongoing.
     next_check_ms: Option<i64>,
 }
@@ -107,8 +111,14 @@ impl Shard {
             transactions: BTreeMap::new(),
             load_began,
             connections: Connections::default(),
+            is_before_rollback: false,
+            rolled_back: BTreeSet::new(),
             next_check_ms: None,
         }
+    }
+
+    pub(crate) fn load_began(&self) -> Instant {
+        self.load_began
     }
 
     pub fn transactions(&self) -> &BTreeMap<Arc<str>, Transaction> {
@@ -150,8 +160,7 @@ impl Shard {
         let max_bytes = self.settings.max_batch_bytes.saturating_sub(RECORD_OVERHEAD + id.len());
         self.next_check_ms.get_or_insert(now.monotonic_ms + self.settings.timeout_check_interval_ms);
         self.change(id, now, out, |txn| {
-            let size =
-                |(topic, indexes): (&String, &std::collections::BTreeSet<i32>)| topic.len() + 8 + 4 * indexes.len();
+            let size = |(topic, indexes): (&String, &BTreeSet<i32>)| topic.len() + 8 + 4 * indexes.len();
             if txn.partitions.iter().chain(partitions).map(size).sum::<usize>() > max_bytes {
                 return Err(ErrorCode::UnknownServerError.into());
             }
@@ -292,8 +301,18 @@ impl StateMachine for Shard {
         self.settings = settings;
     }
 
+    fn replay_epoch(&mut self, leader_epoch: i32) {
+        self.is_before_rollback = spans_rollback(leader_epoch, self.coordinator_epoch);
+    }
+
     fn replay(&mut self, record: ReplayRecord, _: Now) -> Result<(), DecodeError> {
         let id = decode_key(record.key.ok_or(DecodeError::UnexpectedNull)?)?;
+        if self.is_before_rollback && record.value.is_some() {
+            self.rolled_back.insert(Arc::from(&*id));
+        } else {
+            self.rolled_back.remove(&*id);
+        }
+
         match record.value {
             Some(value) => self.transactions.insert(id.into(), decode_value(value)?),
             None => self.transactions.remove(&*id),
@@ -302,6 +321,14 @@ impl StateMachine for Shard {
     }
 
     fn on_loaded(&mut self, now: Now, out: &mut Effects) {
+        // A producer that has outlived a rollback would commit a transaction with other records than it wrote.
+        for id in std::mem::take(&mut self.rolled_back) {
+            if let Some(txn) = self.transactions.get_mut(&id) {
+                txn.retire();
+                out.records.put(|key| put_key(key, &id), |value| put_value(value, txn));
+            }
+        }
+
         // Any connection from before the load may be older than the one that began the transaction.
         for (id, txn) in self.transactions.iter().filter(|(_, txn)| txn.state == State::Ongoing) {
             self.connections.refuse_before(id, txn.producer, self.load_began);

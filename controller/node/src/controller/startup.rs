@@ -6,7 +6,8 @@ use futures::future::BoxFuture;
 use millrace_kv::{Kv, StoreError};
 use millrace_metadata::features::unknown_level;
 use millrace_metadata::{Record, VoterAddress};
-use millrace_state::{bootstrap, bootstrap_users};
+use millrace_state::{Rollback, bootstrap, bootstrap_users};
+use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 
 use crate::backup::import_metadata;
@@ -45,7 +46,7 @@ impl Controller {
         };
         let mut kv = match open().await? {
             Err(damage @ StoreError::Corrupt { .. }) if can_refetch(&options) => {
-                set_aside(&options, &damage.into()).await?;
+                set_aside(&options, own_listener(&options)?, &damage.into()).await?;
                 open().await??
             }
             opened => opened?,
@@ -70,7 +71,7 @@ impl Controller {
         mut options: ControllerOptions,
         snapshot_after: usize,
     ) -> Result<Controller, StartError> {
-        let restored = options.restored.as_deref().map(import_metadata).transpose()?;
+        let mut restored = options.restored.as_deref().map(import_metadata).transpose()?;
         if let Some([Record::ClusterId { id }, ..]) = restored.as_deref() {
             options.cluster_id.get_or_insert_with(|| id.clone());
         }
@@ -83,6 +84,10 @@ impl Controller {
         let mut opened = opened.map_err(|e| StartError::Raft(e.to_string()))??;
         let mode = discover_quorum(&store, &options, &mut opened).await?;
         let others = if options.is_standalone() { Vec::new() } else { addresses(&options) };
+        let rollback = Rollback::new(&opened.identity.cluster_id, (options.clock)());
+        for record in restored.iter_mut().flatten() {
+            rollback.skip(record);
+        }
         let first = restored.unwrap_or_else(|| initial_records(&opened.identity, &options));
         let (controller, fatal_error) = Controller::assemble(opened, options, closable).await?;
 
@@ -170,11 +175,14 @@ async fn discover_quorum(
         return Ok(StartMode::Initialize(single_voter(identity, address)));
     }
 
-    let listener = options.listener.as_ref().map(|l| listen(l)).transpose();
-    let listener = listener.map_err(|e| StartError::Raft(e.to_string()))?;
-    let result = bootstrap_quorum(kv, options, identity, listener).await?;
+    let result = bootstrap_quorum(kv, options, identity, own_listener(options)?).await?;
     identity.cluster_id = result.cluster_id;
     Ok(result.members.map_or(StartMode::Join, StartMode::Initialize))
+}
+
+fn own_listener(options: &ControllerOptions) -> Result<Option<TcpListener>, StartError> {
+    let listener = options.listener.as_ref().map(|listener| listen(listener)).transpose();
+    listener.map_err(|error| StartError::Raft(error.to_string()))
 }
 
 fn initial_records(identity: &Identity, options: &ControllerOptions) -> Vec<Record> {

@@ -23,7 +23,7 @@ use crate::raft::state_machine::{Outputs, StateMachine};
 pub struct Opened {
     pub identity: Identity,
     pub log: Log,
-    /// `None` for a controller without peers.
+    /// `None` for a store in memory.
     pub origin: Option<Origin>,
     pub machine: StateMachine,
     pub images: watch::Receiver<Arc<Image>>,
@@ -47,10 +47,10 @@ pub fn open(kv: Arc<dyn Kv>, options: &ControllerOptions, snapshot_after: usize)
     };
     let machine = StateMachine::open(Arc::clone(&kv), outputs).map_err(unreadable)?;
 
-    // A store in memory has no directory.
-    let origin = (!options.is_standalone() && options.dir.is_dir()).then(|| Origin::read(&options.dir));
-    let has_mark = origin.is_some() && can_refetch(options);
-    let mark = has_mark.then(|| CommitMark::open(&options.dir, identity.dir)).flatten();
+    let origin = options.dir.is_dir().then(|| Origin::read(&options.dir, can_refetch(options)));
+    // Every controller creates the file, because its birth time reveals a copy.
+    let mark =
+        origin.as_ref().and_then(|_| CommitMark::open(&options.dir, identity.dir)).filter(|_| can_refetch(options));
     let log = Log::open(kv, mark).map_err(unreadable)?;
     Ok(Opened { identity, log, origin, machine, images, snapshot_trigger, recent_entries, rng })
 }

@@ -65,7 +65,7 @@ impl Controller {
             log: log.clone(),
         };
         let timing = Timing::of_fetch_timeout(options.fetch_timeout_ms);
-        let is_open = origin.is_none() || log.is_pristine();
+        let is_open = origin.is_none() || options.is_standalone() || log.is_pristine();
         let config = Arc::new(openraft::Config { enable_elect: is_open, ..raft_config(timing)? });
         let raft = Raft::new(id, config, network, log.clone(), machine).await.map_err(|e| failed(&e))?;
 
@@ -106,7 +106,8 @@ impl Controller {
             store,
         };
 
-        controller.spawn("decision-loop", controller.decision_loop(&options, commands, rng, clock).run());
+        controller
+            .spawn("decision-loop", controller.decision_loop(&options, commands, rng, clock, origin.clone()).run());
         controller.spawn("metadata-snapshots", trigger_snapshots(raft.clone(), snapshot_trigger));
         controller.spawn("leader-info", publish_leader_info(raft.clone(), leader_sender));
         controller.spawn("single-node-tracker", log.alone.clone().track(raft.clone()));
@@ -122,7 +123,7 @@ impl Controller {
         let (error_sender, fatal_error) = oneshot::channel();
         controller.spawn("quorum-joiner", controller.joiner(&options, error_sender).run());
         controller.spawn("controller-registration", registering);
-        if let Some(origin) = origin {
+        if let Some(origin) = origin.filter(|_| !options.is_standalone()) {
             controller.spawn("log-comparison", controller.log_comparison(&options, origin, timing).run());
         }
         let vote_gate = controller.vote_gate.clone();
@@ -152,8 +153,10 @@ impl Controller {
         commands: mpsc::Receiver<PendingCommand>,
         rng: StdRng,
         clock: MonotonicClock,
+        origin: Option<Origin>,
     ) -> DecisionLoop {
         DecisionLoop {
+            origin,
             raft: self.raft.clone(),
             commands,
             images: self.images.clone(),

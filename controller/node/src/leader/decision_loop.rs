@@ -12,7 +12,7 @@ use millrace_metadata::limits::{ELECTIONS_PER_SWEEP_MAX, RECORDS_PER_DECISION_MA
 use millrace_metadata::{ApiError, Command, ErrorCode, Image, NodeId, Record, Reply};
 use millrace_rpc::{encoded_len, record_to_pb};
 use millrace_state::{
-    Cx, Defaults, Draft, QuorumMember, Session, Sessions, advance_operation, balance_leaders, decide_into,
+    Cx, Defaults, Draft, QuorumMember, Rollback, Session, Sessions, advance_operation, balance_leaders, decide_into,
     elect_unclean, remove_expired_tokens,
 };
 use rand::rngs::StdRng;
@@ -25,6 +25,7 @@ use crate::leader::periodic_tasks::{PeriodicTasks, Task};
 use crate::options::CHECK_INTERVAL_MS;
 use crate::quorum::feature_support::FeatureSupport;
 use crate::raft::leadership::{has_lease, leader_term, propose};
+use crate::raft::log::origin::Origin;
 use crate::raft::peer_activity::PeerActivity;
 use crate::raft::{Raft, RaftId, controller_id};
 use crate::transport::rpc::ENTRY_BYTES_MAX;
@@ -100,6 +101,8 @@ pub struct DecisionLoop {
     pub is_leader: bool,
     /// Counts the unclean leader elections decided here.
     pub unclean_elections: Arc<AtomicU64>,
+    /// Set until this controller has been active.
+    pub origin: Option<Origin>,
 }
 
 type Replies = Vec<(oneshot::Sender<Result<Reply, ApiError>>, Reply)>;
@@ -130,7 +133,7 @@ impl DecisionLoop {
             }
 
             self.compensate_for_stall(wake_ms);
-            let image = self.leader_image();
+            let image = self.leader_image().await;
             self.is_leader = image.is_some();
             if let Some(image) = image {
                 self.run_due_task(image).await;
@@ -148,7 +151,7 @@ impl DecisionLoop {
     }
 
     async fn process(&mut self, first: PendingCommand) {
-        match self.leader_image() {
+        match self.leader_image().await {
             Some(image) => self.commit_batch(image, first).await,
             None => drop(first.responder.send(Err(ErrorCode::NotController.into()))),
         }
@@ -156,7 +159,7 @@ impl DecisionLoop {
 
     /// The image to decide on, if this node is the leader. A new leader knows what its predecessors committed only
     /// after it has applied the first entry of its own term.
-    fn leader_image(&mut self) -> Option<Arc<Image>> {
+    async fn leader_image(&mut self) -> Option<Arc<Image>> {
         let term = leader_term(&self.raft)?;
         let image = Arc::clone(&self.images.borrow());
         if image.term != term || image.cluster_id.is_empty() {
@@ -166,7 +169,26 @@ impl DecisionLoop {
             let before = std::mem::replace(&mut self.last_led_term, term);
             self.on_elected(&image, before);
         }
-        Some(image)
+
+        let Some(origin) = &self.origin else { return Some(image) };
+        // A copy that has followed another leader has that leader's history.
+        if origin.was_replaced() && self.activity.leader_after(0).is_none() {
+            self.skip_abandoned_epochs(&image).await.ok()?;
+        }
+        self.origin.take()?.record();
+        Some(Arc::clone(&self.images.borrow())).filter(|image| image.term == term)
+    }
+
+    /// Runs before any decision, because the cluster may have continued after its directories were copied.
+    async fn skip_abandoned_epochs(&self, image: &Image) -> Result<(), ApiError> {
+        let rollback = Rollback::new(&image.cluster_id, (self.wall_clock)());
+        let records = Vec::from_iter(image.topics().flat_map(|topic| rollback.records(image, topic)));
+        tracing::info!(partitions = records.len(), "the metadata log is a copy; skipping leader epochs");
+
+        for entry in records.chunks(RECORDS_PER_DECISION_MAX) {
+            propose(&self.raft, image.term, entry.to_vec()).await?;
+        }
+        Ok(())
     }
 
     /// Gives every broker a full session to reconnect, and probes their endpoints. The previous leader is the

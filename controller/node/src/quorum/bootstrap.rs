@@ -79,15 +79,7 @@ pub async fn bootstrap_quorum(
         adopted: Arc::new(adopted),
     };
 
-    let (stop, mut stopped) = watch::channel(());
-    if let Some(listener) = listener {
-        let router = Server::builder().add_service(QuorumServer::new(service.clone()));
-        // On `stop` the server releases the port at once, and finishes the requests in flight.
-        let stop = async move { drop(stopped.changed().await) };
-        let acceptor = Acceptor::new(options.authenticator(None), options.clients.clone());
-        let serve = serve_at(router, listener, acceptor, stop);
-        tokio::spawn(critical("bootstrap-listener", async move { drop(serve.await) }));
-    }
+    let stop = serve_until_dropped(service.clone(), options, listener);
 
     let polling = poll_peers(options, identity, &service);
     let result = tokio::select! {
@@ -105,6 +97,24 @@ pub async fn bootstrap_quorum(
     let stored = tokio::task::spawn_blocking(move || identity::adopt(&*store, &row, &cluster_id)).await;
     stored.map_err(|e| StartError::Raft(e.to_string()))??;
     Ok(result)
+}
+
+/// Serves the listener before Raft starts. Dropping the result releases the port at once, and finishes the requests in
+/// flight.
+pub fn serve_until_dropped(
+    service: impl QuorumService,
+    options: &ControllerOptions,
+    listener: Option<TcpListener>,
+) -> watch::Sender<()> {
+    let (stop, mut stopped) = watch::channel(());
+    if let Some(listener) = listener {
+        let router = Server::builder().add_service(QuorumServer::new(service));
+        let stopped = async move { drop(stopped.changed().await) };
+        let acceptor = Acceptor::new(options.authenticator(None), options.clients.clone());
+        let serve = serve_at(router, listener, acceptor, stopped);
+        tokio::spawn(critical("bootstrap-listener", async move { drop(serve.await) }));
+    }
+    stop
 }
 
 /// Polls the peers until this node can join or initialize a quorum.
@@ -168,6 +178,11 @@ fn step(options: &ControllerOptions, identity: &Identity, round: &Round) -> Resu
     }
 
     let lost_log = |(address, info): &(&Address, &PeerInfo)| {
+        if info.dir == DirId::LOST {
+            return Some(format!(
+                "controller {address} (its log is damaged, and no other has one; run `millrace backup restore`)"
+            ));
+        }
         (!info.pristine).then(|| {
             format!("controller {address} (it has voted before but lost its log; empty its metadata directory)")
         })

@@ -4,17 +4,26 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use millrace_kv::{KvStore, StoreError};
+use millrace_metadata::DirId;
+use millrace_metadata::features::ranges;
+use millrace_rpc::pb::quorum_server::Quorum as QuorumService;
+use millrace_rpc::{pb, ranges_to_pb};
+use tokio::net::TcpListener;
+use tonic::{Request, Response, Status};
 
 use crate::error::StartError;
 use crate::options::ControllerOptions;
-use crate::quorum::identify::{addresses, identify_all};
+use crate::quorum::bootstrap::serve_until_dropped;
+use crate::quorum::identify::{Address, PeerInfo, addresses, identify_all, missing};
 use crate::quorum::{divergence, identity};
 use crate::raft::log::commit_mark::CommitMark;
 use crate::raft::log::stored_range;
+use crate::transport::rpc::PROTOCOL;
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 /// Polling rounds between two log lines.
 const LOG_EVERY: u32 = 20;
+const DAMAGED: &str = "its metadata log is damaged";
 
 /// With fewer than three controllers the others cannot elect a leader.
 pub fn can_refetch(options: &ControllerOptions) -> bool {
@@ -47,18 +56,27 @@ pub fn open_checked(options: &ControllerOptions) -> Result<KvStore, StoreError> 
 
 /// Waits for a quorum that works without this controller, then renames the metadata directory. The controller restarts
 /// with a new directory id, so it cannot vote before it has caught up.
-pub async fn set_aside(options: &ControllerOptions, damage: &StartError) -> Result<(), StartError> {
+pub async fn set_aside(
+    options: &ControllerOptions,
+    listener: Option<TcpListener>,
+    damage: &StartError,
+) -> Result<(), StartError> {
+    let _serving = serve_until_dropped(WithoutLog::new(options), options, listener);
     let dialer = options.address_book().dialer;
     let mut others = addresses(options);
     others.retain(|address| address.node != Some(options.node_id));
+    let mut logged = String::new();
     for round in 0.. {
-        let mut info = identify_all(&dialer, &others).await.into_iter().filter_map(|(_, info)| info.ok());
+        let peers = identify_all(&dialer, &others).await;
+        let mut info = peers.iter().flat_map(|(_, info)| info);
         // A restarted controller remembers an old leader; only the leader itself knows that it leads.
         if info.any(|info| info.leader == Some(info.id()) && options.cluster_id.as_ref() == Some(&info.cluster_id)) {
             break;
         }
-        if round % LOG_EVERY == 0 {
-            tracing::error!("{damage}. Waiting for the other controllers to elect a leader");
+        let remedy = remedy(&peers);
+        if round % LOG_EVERY == 0 || remedy != logged {
+            tracing::error!("{damage}. Waiting for the other controllers to elect a leader{remedy}");
+            logged = remedy;
         }
         tokio::time::sleep(RETRY_BACKOFF).await;
     }
@@ -69,6 +87,57 @@ pub async fn set_aside(options: &ControllerOptions, damage: &StartError) -> Resu
         kept.display()
     );
     Ok(())
+}
+
+/// Empty if another controller has a log. That one knows the voters, and names the remedy.
+fn remedy(peers: &[(Address, Result<PeerInfo, String>)]) -> String {
+    let absent = missing(peers);
+    if !absent.is_empty() {
+        format!("; start {}", absent.join(", "))
+    } else if peers.iter().flat_map(|(_, info)| info).all(|info| info.nodes.is_empty()) {
+        "; none has a readable log, so put their files back or run `millrace backup restore`".to_owned()
+    } else {
+        String::new()
+    }
+}
+
+/// Tells the other voters that this controller has no log that they could wait for.
+struct WithoutLog(pb::IdentifyResponse);
+
+impl WithoutLog {
+    fn new(options: &ControllerOptions) -> WithoutLog {
+        WithoutLog(pb::IdentifyResponse {
+            node_id: options.node_id,
+            dir: DirId::LOST.0.to_vec(),
+            cluster_id: options.cluster_id.clone().unwrap_or_default(),
+            // Empty controllers must not form a new cluster with this one.
+            pristine: false,
+            protocol: PROTOCOL,
+            features: ranges_to_pb(&ranges(options.defaults.features)),
+            ..pb::IdentifyResponse::default()
+        })
+    }
+}
+
+#[tonic::async_trait]
+impl QuorumService for WithoutLog {
+    async fn identify(&self, _: Request<pb::Blank>) -> Result<Response<pb::IdentifyResponse>, Status> {
+        Ok(Response::new(self.0.clone()))
+    }
+
+    async fn found(&self, _: Request<pb::BootstrapRequest>) -> Result<Response<pb::Blank>, Status> {
+        Err(Status::unavailable(DAMAGED))
+    }
+
+    async fn change(&self, _: Request<pb::QuorumChange>) -> Result<Response<pb::QuorumChangeReply>, Status> {
+        Err(Status::unavailable(DAMAGED))
+    }
+
+    type PulseStream = futures::stream::Pending<Result<pb::Blank, Status>>;
+
+    async fn pulse(&self, _: Request<pb::Blank>) -> Result<Response<Self::PulseStream>, Status> {
+        Err(Status::unavailable(DAMAGED))
+    }
 }
 
 /// Gives the metadata directory the first free extension `reason-N`, and returns its new path.

@@ -8,9 +8,10 @@ use std::sync::Arc;
 use millrace_kv::{Kv, KvBatch, KvStore, MemoryKv, StoreError};
 use millrace_metadata::{DirId, Image, NodeId};
 use millrace_rpc::{encode, pb};
-use millrace_state::{partitions_at_risk, recovered_records};
+use millrace_state::{Rollback, partitions_at_risk, recovered_records};
 use openraft::EntryPayload;
 
+use crate::clock::system_time_ms;
 use crate::error::StartError;
 use crate::quorum::identity::{self, Identity};
 use crate::quorum::superseded::TERM_GAP;
@@ -100,7 +101,8 @@ impl QuorumRecovery {
 
         let end = pb::LogId { term: self.image.term + TERM_GAP, index: self.image.index + INDEX_GAP };
         let mut image = Image::at(end.index, end.term);
-        for record in recovered_records(&self.image, &self.lost) {
+        let rollback = Rollback::new(&self.image.cluster_id, system_time_ms());
+        for record in recovered_records(&rollback.image(&self.image), &self.lost) {
             image.apply(&record);
         }
 

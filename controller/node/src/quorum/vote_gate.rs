@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use openraft::RaftMetrics;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::VoteRequest;
 use tokio::sync::watch;
@@ -120,7 +121,13 @@ impl LogComparison {
         }
 
         self.raft.runtime_config().elect(true);
-        self.origin.record();
+
+        // A leader records it in the decision loop, once it has skipped the epochs that a copy would repeat.
+        let me = *self.raft.node_id();
+        let follows = |now: &RaftMetrics<_>| now.current_leader.is_some_and(|leader| leader != me);
+        if self.raft.wait(None).metrics(follows, "another leader").await.is_ok() {
+            self.origin.record();
+        }
     }
 
     async fn compare(&self) {

@@ -9,7 +9,7 @@ use millrace_metadata::record::PartitionDelta;
 use millrace_metadata::{ApiError, ConfigResource, ErrorCode, Record, TopicId, TopicImage};
 
 use crate::validation::invalid_request;
-use crate::{Cx, Draft, configs, create_partitions, create_topics};
+use crate::{Cx, Draft, Rollback, configs, create_partitions, create_topics};
 
 /// A topic and its copy's state.
 struct Found {
@@ -46,6 +46,12 @@ impl Found {
 
     /// The new leader epoch rejects the appends that were prepared for the former state.
     fn store_and_fence(&self, draft: &mut Draft, copy: TopicCopy) {
+        // A consumer that comes from the source must not take its leader epoch for the present one.
+        if copy.state == CopyState::Promoted {
+            for record in Rollback::new(&draft.image().cluster_id, copy.since_ms).records(draft.image(), &self.topic) {
+                draft.push(record);
+            }
+        }
         store(draft, self.topic.id, copy);
 
         for (index, partition) in (0..).zip(&self.topic.partitions) {

@@ -251,7 +251,8 @@ fn sessions_expire_one_at_a_time_oldest_first() {
 fn producer_ids_are_allocated_in_blocks() {
     let mut cluster = Cluster::of(1);
     let ask = Command::AllocateProducerIds { broker: 1, broker_epoch: cluster.epoch(1) };
-    for first in [0, 1000, 2000] {
+    let lowest = crate::rollback::lowest_producer_id("cluster", cluster.wall_ms);
+    for first in [lowest, lowest + 1000, lowest + 2000] {
         let block = ProducerIdBlock { first, len: 1000 };
         assert_eq!(cluster.run(&ask), Reply::AllocateProducerIds(Ok(block)));
     }

@@ -257,3 +257,55 @@ fn an_empty_log_waits_before_an_unclean_election() {
     assert_eq!(report(&mut cluster, 3, log_end(&[], false)), NO_NODE);
     assert_eq!(report(&mut cluster, 3, log_end(&[], true)), 3);
 }
+
+/// Broker 2 leads with the shorter log of the two that were eligible.
+fn led_by_the_shorter_log(min_isr: &str) -> Cluster {
+    let mut cluster = stopped(running());
+    assert_eq!(report(&mut cluster, 2, log_end(&[(0, 5)], true)), 2);
+    cluster.set("a", "min.insync.replicas", min_isr);
+    cluster
+}
+
+/// A log of six records, of which the first `committed` are below its stored high watermark.
+fn longer_log(committed: i64, has_waited: bool) -> LogStatus {
+    let last = LogPosition { epoch: 0, end: 6 };
+    let committed = Some(LogPosition { epoch: 0, end: committed });
+    LogStatus::End { log: LogSummary { start: 0, epochs: vec![last], last, committed }, has_waited }
+}
+
+#[test]
+fn after_a_write_only_a_stored_high_watermark_outweighs_the_leader() {
+    for (committed, is_restarted, winner) in [(5, false, 2), (5, true, 2), (6, false, 1), (6, true, 1)] {
+        let mut cluster = led_by_the_shorter_log("2");
+        let last = LogPosition { epoch: cluster.partition("a").leader_epoch, end: 305 };
+        report(&mut cluster, 2, LogStatus::Appended);
+        if is_restarted {
+            cluster.fence(2);
+            let log = LogSummary { start: 0, epochs: vec![LogPosition { epoch: 0, end: 5 }], last, committed: None };
+            report(&mut cluster, 2, LogStatus::End { log, has_waited: false });
+        }
+
+        assert_eq!(report(&mut cluster, 1, longer_log(committed, true)), winner, "{committed} {is_restarted}");
+    }
+}
+
+#[test]
+fn the_former_isr_stays_eligible_until_the_new_leader_may_commit() {
+    let endings: [fn(&mut Cluster); 3] = [
+        |cluster| _ = report(cluster, 1, LogStatus::Appended),
+        |cluster| _ = report(cluster, 1, longer_log(5, true)),
+        |cluster| _ = cluster.alter_partition(1, cluster.isr_change("a", &[1, 2])).unwrap(),
+    ];
+    for end in endings {
+        let mut cluster = led_by_the_shorter_log("1");
+        assert_eq!(report(&mut cluster, 1, longer_log(5, false)), 1);
+        assert_eq!(cluster.partition("a").elr[..], [2]);
+
+        end(&mut cluster);
+        assert!(cluster.partition("a").elr.is_empty());
+    }
+
+    let mut cluster = led_by_the_shorter_log("1");
+    assert_eq!(report(&mut cluster, 1, longer_log(6, false)), 1);
+    assert!(cluster.partition("a").elr.is_empty(), "broker 2 is known to lack a committed record");
+}

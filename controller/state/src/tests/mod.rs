@@ -15,6 +15,7 @@ mod operations;
 mod partitions;
 mod quotas;
 mod rebalance;
+mod rollback;
 mod scram;
 mod tiering;
 mod tokens;

@@ -324,9 +324,9 @@ fn a_second_reassignment_replaces_the_first() {
 
 #[test]
 fn cancellation_that_needs_an_unclean_election_is_rejected() {
-    let mut cluster = Cluster::of(3);
+    let mut cluster = Cluster::of(4);
     cluster.assigned("a", &[1, 2]);
-    reassign(&mut cluster, "a", Some(&[3, 2])).unwrap();
+    reassign(&mut cluster, "a", Some(&[3, 4, 2])).unwrap();
     shrink(&mut cluster, "a", &[1, 3]);
     cluster.fence(1);
     assert_eq!(cluster.partition("a").isr[..], [3]);
@@ -365,4 +365,35 @@ fn the_replication_factor_changes_only_if_allowed() {
     assert_eq!(reassign(&mut cluster, "a", Some(&[2])), Ok(()));
     let partition = cluster.partition("a");
     assert_eq!((&partition.replicas[..], partition.leader), (&[2][..], 2));
+}
+
+#[test]
+fn a_replaced_reassignment_ends_without_the_replica_that_the_first_one_added() {
+    for target in [1, 3] {
+        let mut cluster = Cluster::of(3);
+        cluster.assigned("a", &[1]);
+        reassign(&mut cluster, "a", Some(&[2, 3])).unwrap();
+        shrink(&mut cluster, "a", &[1, 2]);
+
+        reassign(&mut cluster, "a", Some(&[target])).unwrap();
+        if target == 3 {
+            let joined = cluster.alter_partition(1, cluster.isr_change("a", &[1, 2, 3]));
+            assert_eq!(code(joined), Some(ErrorCode::NewLeaderElected));
+        }
+        assert_eq!(cluster.partition("a").replicas[..], [target]);
+    }
+}
+
+#[test]
+fn a_second_reassignment_keeps_an_added_replica_that_alone_is_eligible() {
+    let mut cluster = Cluster::of(3);
+    cluster.assigned("a", &[1]);
+    reassign(&mut cluster, "a", Some(&[2, 3])).unwrap();
+    shrink(&mut cluster, "a", &[1, 2]);
+    cluster.fence(1);
+    cluster.fence(2);
+
+    reassign(&mut cluster, "a", Some(&[1, 3])).unwrap();
+    assert_eq!(cluster.partition("a").replicas[..], [1, 3, 2]);
+    assert_eq!(cluster.partition("a").elr[..], [2]);
 }

@@ -193,6 +193,10 @@ pub enum Fault {
         topic: usize,
         on: bool,
     },
+    /// Only group members send requests.
+    IdleClients {
+        ms: u64,
+    },
     /// Changes a topic's setting.
     Setting {
         topic: usize,

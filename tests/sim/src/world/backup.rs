@@ -7,6 +7,7 @@ use std::sync::Arc;
 use millrace_metadata::tiering::BucketClaim;
 use millrace_metadata::{Image, NodeId, Record};
 use millrace_replica::{BackupCut, ELECTION_WAIT_MS};
+use millrace_state::Rollback;
 use rand::Rng;
 
 use crate::checker::Checker;
@@ -149,7 +150,8 @@ impl World {
             uploads.bucket.undelete();
             cut.image.apply(&Record::BucketClaim(Box::new(BucketClaim { is_rolled_back: true, ..claim })));
         }
-        self.controller.restore(cut.image, self.now_ms());
+        let rollback = Rollback::new(&cut.image.cluster_id, self.now_ms());
+        self.controller.restore(rollback.image(&cut.image), self.now_ms());
         let restored = Checker::restored(self.controller.image(), &self.check, stale);
         let histories = std::mem::replace(&mut self.check, restored).histories;
         self.link = LinkLedger::restored(std::mem::take(&mut self.link));

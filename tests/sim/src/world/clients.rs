@@ -231,6 +231,9 @@ impl World {
         if self.clients[client].busy || !self.working {
             return;
         }
+        if self.now < self.idle_until {
+            return self.after(self.idle_until - self.now, Event::Client(client));
+        }
         if matches!(self.clients[client].work, Work::Transact(_)) {
             return self.transactional_turn(client);
         }

@@ -133,6 +133,7 @@ impl World {
             }
             Fault::MoveDir { node, topic, partition } => self.move_replica(node, &target(topic, partition)),
             Fault::Snapshot { node, age_ms, down_ms } => self.take_snapshot(node, age_ms, down_ms),
+            Fault::IdleClients { ms } => self.idle_until = self.now + ms * 1000,
             Fault::Backup { step_ms } => self.begin_backup(step_ms),
             Fault::PowerCut { spread_ms, down_ms } => self.cut_power(spread_ms, down_ms),
             Fault::ReassignOffline { node, topic, partition, down_ms } => {

@@ -62,7 +62,7 @@ use crate::tiering::uploads::Uploads;
 use crate::trace::Trace;
 
 /// The wall-clock time at which every run starts, in ms since the Unix epoch.
-const START_MS: i64 = 1_700_000_000_000;
+const START_MS: i64 = 1_800_000_000_000;
 /// Maximum events per run. More indicates a livelock.
 const EVENTS_MAX: u64 = 400_000;
 /// Scheduler turns that the coordinators' tasks get after an event has woken one.
@@ -153,6 +153,8 @@ pub struct World {
     pub mutation: Option<Mutation>,
     /// Whether clients still send requests. Group members go on, so that their groups converge.
     pub working: bool,
+    /// They also pause until this time.
+    idle_until: u64,
     pub calls: BTreeMap<CallId, Call>,
     pub stats: Stats,
     /// Runs the coordinators' tasks. Its clock follows `now`.
@@ -192,6 +194,7 @@ impl World {
             slow_cleaner: None,
             mutation,
             working: true,
+            idle_until: 0,
             calls: BTreeMap::new(),
             stats: Stats::default(),
             started: runtime.block_on(async { tokio::time::Instant::now() }),

@@ -38,17 +38,21 @@ impl World {
         Ok(Ok(next))
     }
 
-    /// Whether every disk that held a partition of `__transaction_state` was lost.
     pub fn is_state_lost(&self) -> bool {
-        let topic = self.controller.image().topic(TRANSACTION_STATE);
-        topic.is_some_and(|t| (0..t.partitions.len() as i32).any(|index| self.check.is_loss_allowed(&(t.id, index))))
+        !self.lost_coordinators().is_empty()
+    }
+
+    /// The partitions of `__transaction_state` that may have lost records.
+    pub fn lost_coordinators(&self) -> Vec<i32> {
+        let Some(topic) = self.controller.image().topic(TRANSACTION_STATE) else { return Vec::new() };
+        (0..topic.partitions.len() as i32).filter(|index| self.check.is_loss_allowed(&(topic.id, *index))).collect()
     }
 
     /// The final check of transactions, after the cluster has recovered.
     pub fn transactions_ended(&self) -> Result<(), Violation> {
         let image = self.controller.image();
         let is_led = image.topic(TRANSACTION_STATE).is_some_and(|t| t.partitions.iter().all(|p| p.has_leader()));
-        if !is_led || self.is_state_lost() {
+        if !is_led {
             return Ok(());
         }
         let mut logs = Vec::new();
@@ -56,13 +60,16 @@ impl World {
         for topic in names.filter_map(|name| image.topic(name)).filter(|topic| !topic.is_read_only()) {
             for (index, partition) in (0..).zip(&topic.partitions).filter(|(_, p)| p.has_leader()) {
                 if let Some(history) = self.check.histories.get(&(topic.id, index)).filter(|h| !h.loss_allowed) {
-                    self.check_replicas(&topic.name, index, &partition.replicas)?;
+                    // One hanging transaction holds back the whole partition.
+                    if !self.is_state_lost() {
+                        self.check_replicas(&topic.name, index, &partition.replicas)?;
+                    }
                     let (_, local) = self.link.split((topic.id, index), &history.committed);
                     logs.push(if topic.copy.is_some() { local } else { &history.committed });
                 }
             }
         }
-        self.outcomes.check_logs(&logs)
+        self.outcomes.check_logs(&logs, &self.lost_coordinators())
     }
 
     fn check_replicas(&self, topic: &str, index: i32, ids: &[NodeId]) -> Result<(), Violation> {

@@ -51,9 +51,16 @@ impl World {
         }
     }
 
+    /// The producer's partition of `__transaction_state`.
+    fn coordinator_of(&mut self, at: usize) -> i32 {
+        java_string_hash(&self.producer(at).writer.id).abs() % self.plan.topics[2].partitions
+    }
+
     fn begin_transaction(&mut self, at: usize) {
         let Writer { producer, epoch_per_txn, .. } = self.producer(at).writer;
-        let (txn, mut steps) = (self.outcomes.begin(producer), VecDeque::new());
+        let coordinator = self.coordinator_of(at);
+        let txn = self.outcomes.begin(producer, coordinator);
+        let mut steps = VecDeque::new();
         for write in 0..self.rng.random_range(1..=4) {
             let topic = self.choose_topic();
             let target = (topic.name.clone(), self.rng.random_range(0..topic.partitions));
@@ -82,11 +89,12 @@ impl World {
             }
             self.begin_transaction(at);
         }
-        let (now_ms, partitions) = (self.now_ms(), self.plan.topics[2].partitions);
+        let now_ms = self.now_ms();
+        let coordinator = self.coordinator_of(at);
         let producer = self.producer(at);
         let target = match &producer.steps[0] {
             Step::Write(target, _) => target.clone(),
-            Step::Call(_) => (TRANSACTION_STATE.to_owned(), java_string_hash(&producer.writer.id).abs() % partitions),
+            Step::Call(_) => (TRANSACTION_STATE.to_owned(), coordinator),
         };
         (self.clients[at].topic, self.clients[at].partition) = target;
         self.find_leader(at);
@@ -113,7 +121,8 @@ impl World {
         tp: Tp,
         response: Option<Response>,
     ) -> Result<(), Violation> {
-        let (step, is_checked) = (self.producer(at).steps[0].clone(), !self.is_state_lost());
+        let step = self.producer(at).steps[0].clone();
+        let is_checked = !self.lost_coordinators().contains(&self.coordinator_of(at));
         self.trace.record(self.now, format_args!("client {at}: {step:x?}: {response:?}"));
         if matches!((&step, &response), (Step::Call(_), None | Some(Response::Txn(Err(STALE_CONNECTION))))) {
             self.producer(at).connection = None;

@@ -8,22 +8,32 @@ use std::time::UNIX_EPOCH;
 
 use super::commit_mark::CommitMark;
 
+#[derive(Clone)]
 pub struct Origin {
     mark: PathBuf,
     path: PathBuf,
     is_copy: bool,
+    was_replaced: bool,
 }
 
 impl Origin {
     /// Must precede [`CommitMark::open`]: an operator accepts a copy by deleting the mark.
-    pub fn read(dir: &Path) -> Origin {
+    pub fn read(dir: &Path, can_refetch: bool) -> Origin {
         let mark = CommitMark::path(dir);
         let path = dir.with_extension("origin");
         let recorded = std::fs::read_to_string(&path).ok().and_then(|text| text.parse::<u128>().ok());
-        let is_copy = recorded.zip(birth_time(&mark)).is_some_and(|(recorded, actual)| recorded != actual);
-        Origin { mark, path, is_copy }
+        let actual = birth_time(&mark);
+        let was_replaced = recorded.is_some() && recorded != actual;
+        let is_copy = was_replaced && actual.is_some() && can_refetch;
+        Origin { mark, path, is_copy, was_replaced }
     }
 
+    /// Whether the files are a copy, accepted or not.
+    pub fn was_replaced(&self) -> bool {
+        self.was_replaced
+    }
+
+    /// Whether the files are a copy that must wait for the other voters.
     pub fn is_copy(&self) -> bool {
         self.is_copy
     }
@@ -32,12 +42,18 @@ impl Origin {
         &self.mark
     }
 
-    /// Makes the present files the original. After a failure, the next start may only wait longer or miss a copy.
+    /// Makes the present files the original. After a failure, the next start may miss a copy.
     pub fn record(&self) {
-        if let Some(born) = birth_time(&self.mark)
-            && let Err(error) = std::fs::write(&self.path, born.to_string())
-        {
-            tracing::info!(%error, path = %self.path.display(), "failed to record the metadata log's origin");
+        let born = birth_time(&self.mark).map(|born| born.to_string());
+        if born == std::fs::read_to_string(&self.path).ok() {
+            return;
+        }
+
+        let written = born.is_some_and(|born| millrace_files::replace(&self.path, born).is_ok());
+        if !written {
+            // With an outdated file, every start would count as a rollback.
+            let removed = std::fs::remove_file(&self.path);
+            tracing::info!(?removed, path = %self.path.display(), "failed to record the metadata log's origin");
         }
     }
 }

@@ -47,7 +47,13 @@ fn check_transition(was: &TopicImage, is: &TopicImage) {
         other => panic!("{other:?}"),
     };
     for (before, after) in was.partitions.iter().zip(&is.partitions) {
-        assert_eq!((after.leader, after.leader_epoch - before.leader_epoch), (before.leader, i32::from(is_fenced)));
+        let bumps = after.leader_epoch - before.leader_epoch;
+        assert_eq!(after.leader, before.leader);
+        if is_fenced && new.state == Promoted {
+            assert!(bumps > 10_000);
+        } else {
+            assert_eq!(bumps, i32::from(is_fenced));
+        }
     }
 }
 

@@ -1,0 +1,105 @@
+//! The rule for every way back in time: a restored backup or bucket, a recovered quorum, copied directories, a promoted link.
+//!
+//! Clients outlive a rollback, so the producer ids and leader epochs of the abandoned history must not be issued again.
+//! No stored counter survives it, least of all if one backup is restored twice. Both therefore follow the wall clock.
+
+use millrace_metadata::features::{MILLRACE_VERSION, ONE_HISTORY};
+use millrace_metadata::limits::{ROLLBACK_EPOCH_GAP, spans_rollback};
+use millrace_metadata::{Image, PartitionImage, Record, TopicImage};
+
+use crate::snapshot;
+
+/// 2026-01-01T00:00:00Z
+const ORIGIN_MS: i64 = 1_767_225_600_000;
+
+const MS_PER_EPOCH: i64 = 500;
+/// The clock reaches this in 2057. The rest of the range is left to elections and gaps.
+const CLOCK_EPOCH_MAX: i64 = 2_000_000_000;
+
+const PRODUCER_IDS_PER_MS: i64 = 32;
+/// The clock reaches this after 139 years.
+const CLOCK_PRODUCER_IDS_MAX: i64 = 1 << 47;
+/// Kafka and earlier releases count from 0, and stay below this.
+const FIRST_PRODUCER_ID_MIN: i64 = 1 << 40;
+/// The cluster id chooses the first producer id among `2^CLUSTER_BITS`.
+const CLUSTER_BITS: u32 = 46;
+const PRODUCER_ID_GAP: i64 = 1 << 32;
+
+/// The lowest producer id that a cluster issues at this time. It also holds after a rollback that nobody notices.
+pub(crate) fn lowest_producer_id(cluster_id: &str, wall_ms: i64) -> i64 {
+    // Every release must compute the same hash.
+    let hash =
+        cluster_id.bytes().fold(0, |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x9e37_79b9_7f4a_7c15));
+    let elapsed = wall_ms.saturating_sub(ORIGIN_MS).saturating_mul(PRODUCER_IDS_PER_MS);
+    FIRST_PRODUCER_ID_MIN + (hash >> (64 - CLUSTER_BITS)).cast_signed() + elapsed.clamp(0, CLOCK_PRODUCER_IDS_MAX)
+}
+
+/// The beginning of a new history.
+#[derive(Debug, Clone, Copy)]
+pub struct Rollback {
+    wall_ms: i64,
+    lowest_producer_id: i64,
+}
+
+impl Rollback {
+    pub fn new(cluster_id: &str, wall_ms: i64) -> Rollback {
+        Rollback { wall_ms, lowest_producer_id: lowest_producer_id(cluster_id, wall_ms) }
+    }
+
+    /// Skips the abandoned identifiers in one record of a snapshot.
+    pub fn skip(self, record: &mut Record) {
+        match record {
+            Record::Partition { partition, .. } => self.skip_epochs(partition),
+            // Some clock is or was wrong, so the next block would follow the last one.
+            Record::ProducerIds { next, .. } if *next > self.lowest_producer_id => {
+                *next = after_gap(*next, PRODUCER_ID_GAP, self.wall_ms.saturating_mul(PRODUCER_IDS_PER_MS));
+            }
+            _ => {}
+        }
+    }
+
+    /// As [`Rollback::skip`], for a whole image.
+    pub fn image(self, old: &Image) -> Image {
+        let mut image = Image::at(old.index, old.term);
+        for mut record in snapshot::records(old) {
+            self.skip(&mut record);
+            image.apply(&record);
+        }
+        image
+    }
+
+    /// The records that skip the epochs of `topic` in a log that continues. There are none below their feature level.
+    pub fn records(self, image: &Image, topic: &TopicImage) -> Vec<Record> {
+        if image.level(MILLRACE_VERSION) < ONE_HISTORY {
+            return Vec::new();
+        }
+
+        let skipped = |(index, old): (i32, &PartitionImage)| {
+            let mut partition = Box::new(old.clone());
+            self.skip_epochs(&mut partition);
+            Record::Partition { topic: topic.id, index, partition }
+        };
+        (0..).zip(&topic.partitions).map(skipped).collect()
+    }
+
+    /// If the existing `topic` has been rolled back, the abandoned history may have had the `added` partition too.
+    pub(crate) fn skip_in_added(self, topic: &TopicImage, added: &mut PartitionImage) {
+        if topic.partitions.first().is_some_and(|first| spans_rollback(0, first.leader_epoch)) {
+            self.skip_epochs(added);
+        }
+    }
+
+    fn skip_epochs(self, partition: &mut PartitionImage) {
+        let by_clock = self.wall_ms.saturating_sub(ORIGIN_MS) / MS_PER_EPOCH;
+        let by_gap = after_gap(partition.leader_epoch.into(), ROLLBACK_EPOCH_GAP.into(), by_clock);
+        let epoch = if by_clock <= CLOCK_EPOCH_MAX { by_gap.max(by_clock) } else { by_gap };
+
+        partition.skip_to_epoch(i32::try_from(epoch).unwrap_or(i32::MAX));
+        partition.partition_epoch = partition.partition_epoch.saturating_add(ROLLBACK_EPOCH_GAP);
+    }
+}
+
+/// A number between one and two gaps above `last`. It moves with `clock`, so that two rollbacks to one state differ.
+fn after_gap(last: i64, gap: i64, clock: i64) -> i64 {
+    last + gap + clock.saturating_sub(last).rem_euclid(gap)
+}
