@@ -1,7 +1,7 @@
 //! What the handlers of the transaction APIs share.
 
 use millrace_metadata::ErrorCode;
-use millrace_transactions::{Partitions, ProducerEpoch, STALE_CONNECTION};
+use millrace_transactions::{Partitions, ProducerEpoch, STALE_CONNECTION, TransactionCoordinator};
 use millrace_wire::kp::messages::ProducerId;
 
 use crate::Cx;
@@ -12,6 +12,13 @@ pub fn producer(id: ProducerId, epoch: i16) -> ProducerEpoch {
 
 pub fn one_partition(topic: &str, index: i32) -> Partitions {
     Partitions::from([(topic.to_owned(), [index].into())])
+}
+
+/// The coordinator's handle for this connection. Clients that name their software (KIP-511) retry after
+/// [`reconnect_if_stale`], and so does aiokafka, which sends version 0. KafkaJS does not, so it has no late requests.
+pub fn for_connection(cx: &Cx, coordinator: &TransactionCoordinator) -> TransactionCoordinator {
+    let handle = coordinator.for_connection(cx.conn.accepted);
+    if cx.conn.software().is_some() || cx.version() == 0 { handle } else { handle.without_retries() }
 }
 
 /// Makes a client whose connection was refused as stale retry on a new one. Other errors pass unchanged.

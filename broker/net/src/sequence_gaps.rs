@@ -70,6 +70,14 @@ impl SequenceGaps {
         Some(gap.error)
     }
 
+    /// Clears the gap if this batch has inherited its error, and the client has not resent the missing one first.
+    pub fn close_if_resent(&self, batch: BatchSequence) {
+        let mut gaps = self.0.lock();
+        if gaps.get(&batch.partition).is_some_and(|gap| batch.follows(gap.first) && !batch.follows(gap.last)) {
+            gaps.remove(&batch.partition);
+        }
+    }
+
     /// Records a rejected batch and its error code.
     pub fn on_rejected(&self, batch: BatchSequence, error: i16) {
         let mut gaps = self.0.lock();

@@ -8,11 +8,10 @@ use super::TOPIC;
 /// Arbitrary.
 const PRODUCER: i64 = 7000;
 const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
-const OUT_OF_ORDER_SEQUENCE_NUMBER: i16 = 45;
 
 /// librdkafka would infer the first batch's success from the second's. Apache Kafka 4.3.1 accepts the second batch.
 #[test]
-fn batches_after_a_rejected_one_are_out_of_order() -> anyhow::Result<()> {
+fn batches_after_a_rejected_one_get_its_error() -> anyhow::Result<()> {
     let spec = Spec::new(Peer::from_env())?.set("auto.create.topics.enable", "false");
     let broker = Broker::start(&spec)?;
     let mut conn = Conn::open(spec.port)?;
@@ -28,8 +27,8 @@ fn batches_after_a_rejected_one_are_out_of_order() -> anyhow::Result<()> {
     // Rejected because the broker does not know the topic yet.
     assert_eq!(send(&mut conn, 0)?, (UNKNOWN_TOPIC_OR_PARTITION, -1));
     Conn::open(spec.port)?.create_and_wait(TOPIC, 1, &[])?;
-    assert_eq!(send(&mut conn, 1)?, (OUT_OF_ORDER_SEQUENCE_NUMBER, -1));
-    assert_eq!(send(&mut conn, 2)?, (OUT_OF_ORDER_SEQUENCE_NUMBER, -1));
+    assert_eq!(send(&mut conn, 1)?, (UNKNOWN_TOPIC_OR_PARTITION, -1));
+    assert_eq!(send(&mut conn, 2)?, (UNKNOWN_TOPIC_OR_PARTITION, -1));
     for sequence in 0..3 {
         assert_eq!(send(&mut conn, sequence)?, (0, i64::from(sequence)));
     }

@@ -7,7 +7,7 @@ use millrace_metadata::names::CONSUMER_OFFSETS;
 use millrace_security::Operation;
 use millrace_wire::kp::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 
-use crate::transactions::{for_version, one_partition, producer, reconnect_if_stale};
+use crate::transactions::{for_connection, for_version, one_partition, producer, reconnect_if_stale};
 use crate::{Cx, Response};
 
 const PRODUCER_FENCED: i16 = 2;
@@ -22,8 +22,7 @@ async fn add(cx: &Cx, request: &AddOffsetsToTxnRequest) -> Result<(), ErrorCode>
     // The group's partition depends on the topic's partition count.
     internal_topics::ensure(&cx.broker, CONSUMER_OFFSETS).await?;
     let partition = one_partition(CONSUMER_OFFSETS, groups.partition_for(&request.group_id));
-    coordinator
-        .for_connection(cx.conn.accepted)
+    for_connection(cx, coordinator)
         .add(&request.transactional_id, producer(request.producer_id, request.producer_epoch), &partition, false)
         .await
         .map_err(|error| reconnect_if_stale(cx, error))

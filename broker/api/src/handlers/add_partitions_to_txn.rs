@@ -13,7 +13,7 @@ use millrace_wire::kp::messages::add_partitions_to_txn_request::{
 use millrace_wire::kp::messages::add_partitions_to_txn_response::*;
 use millrace_wire::kp::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 
-use crate::transactions::{for_version, producer, reconnect_if_stale};
+use crate::transactions::{for_connection, for_version, producer, reconnect_if_stale};
 use crate::{Cx, Response};
 
 const PRODUCER_FENCED: i16 = 2;
@@ -45,7 +45,7 @@ async fn for_client(cx: &Cx, request: &AddPartitionsToTxnRequest) -> Result<Refu
         Err(refused) => return Ok(refused),
     };
     let producer = producer(request.v3_and_below_producer_id, request.v3_and_below_producer_epoch);
-    let coordinator = coordinator.for_connection(cx.conn.accepted);
+    let coordinator = for_connection(cx, coordinator);
     coordinator.add(id, producer, &partitions, false).await.map_err(|error| reconnect_if_stale(cx, error))?;
     Ok(Refused::new())
 }

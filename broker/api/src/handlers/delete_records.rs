@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::{StreamExt, stream};
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::image::Image;
 use millrace_metadata::names::is_internal;
@@ -14,6 +15,12 @@ use millrace_wire::kp::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 
 use crate::convert::topic_name;
 use crate::{Cx, Response, error_codes};
+
+/// Each occupies a blocking thread, and they share a sync.
+const CONCURRENT_DELETIONS: usize = 8;
+
+/// A partition and its new log start offset.
+type Advanced = Result<(Arc<Partition>, i64), ErrorCode>;
 
 /// Advances the log start offset of every partition, then waits up to the request timeout for the live replicas to
 /// follow (`DelayedDeleteRecords.scala`).
@@ -27,14 +34,10 @@ pub fn handle(
         let mut pending = Vec::new();
         for (name, partitions) in distinct(&request) {
             let granted = cx.authorize_topic(Operation::Delete, name);
-            let mut advanced = Vec::with_capacity(partitions.len());
-            for (index, offset) in partitions {
-                let outcome = match &granted {
-                    Ok(topic) => advance_log_start(&cx, &image, topic, index, offset).await,
-                    Err(error) => Err(*error),
-                };
-                advanced.push((index, outcome));
-            }
+            let advanced = match &granted {
+                Ok(topic) => advance_all(&cx, &image, topic, partitions).await,
+                Err(error) => partitions.into_keys().map(|index| (index, Err(*error))).collect(),
+            };
             pending.push((name, advanced));
         }
 
@@ -65,14 +68,17 @@ fn distinct(request: &DeleteRecordsRequest) -> BTreeMap<&str, BTreeMap<i32, i64>
     topics
 }
 
-/// Returns the partition and its new log start offset.
-async fn advance_log_start(
+async fn advance_all(
     cx: &Cx,
     image: &Image,
     topic: &Granted<&str>,
-    index: i32,
-    offset: i64,
-) -> Result<(Arc<Partition>, i64), ErrorCode> {
+    offsets: BTreeMap<i32, i64>,
+) -> Vec<(i32, Advanced)> {
+    let advance = |(index, offset)| async move { (index, advance_log_start(cx, image, topic, index, offset).await) };
+    stream::iter(offsets).map(advance).buffered(CONCURRENT_DELETIONS).collect().await
+}
+
+async fn advance_log_start(cx: &Cx, image: &Image, topic: &Granted<&str>, index: i32, offset: i64) -> Advanced {
     image.partition(topic, index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     if is_internal(topic) {
         return Err(ErrorCode::InvalidTopicException);

@@ -5,7 +5,7 @@ use millrace_security::Operation;
 use millrace_transactions::EndRequest;
 use millrace_wire::kp::messages::{EndTxnRequest, EndTxnResponse, ProducerId};
 
-use crate::transactions::{for_version, producer, reconnect_if_stale};
+use crate::transactions::{for_connection, for_version, producer, reconnect_if_stale};
 use crate::{Cx, Response};
 
 const PRODUCER_FENCED: i16 = 2;
@@ -17,7 +17,7 @@ pub async fn handle(cx: Cx, request: EndTxnRequest) -> Response<EndTxnResponse> 
     let bumps = cx.version() >= EPOCH_PER_TXN;
     let ended = async {
         let coordinator = cx.authorize_transactional_id(Operation::Write, id).map_err(|error| error.code)?;
-        let coordinator = coordinator.for_connection(cx.conn.accepted);
+        let coordinator = for_connection(&cx, coordinator);
         let producer = producer(request.producer_id, request.producer_epoch);
         let end = EndRequest { producer, commit: request.committed, epoch_per_txn: bumps };
         coordinator.end_transaction(id, end, || cx.broker.next_producer_id()).await

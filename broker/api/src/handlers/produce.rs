@@ -35,6 +35,7 @@ use crate::{Cx, Response, broker_endpoints, schema_validation};
 
 /// Client id under which Kafka's tools may write to internal topics.
 const ADMIN_CLIENT: &str = "__admin_client";
+const JAVA_CLIENT: &str = "apache-kafka-java";
 /// First version with topic ids.
 const TOPIC_IDS: i16 = 13;
 /// First version with record errors and messages.
@@ -179,9 +180,7 @@ impl Appender<'_> {
                 Err(error) => (*error).into(),
             };
             let mut slot = PartitionAppend { index, place, state };
-            if !self.is_transactional {
-                slot.inherit_retriable_error(self.cx);
-            }
+            slot.inherit_retriable_error(self.cx, self.is_transactional);
             slot.track_sequence_gap(self.cx);
             slot
         });
@@ -222,6 +221,9 @@ impl Appender<'_> {
             Ok(partition) => partition,
             Err(error) => return error.into(),
         };
+        if let Some(place) = place.filter(|_| needs_certain_gap(self.cx, self.is_transactional)) {
+            self.cx.conn.gaps.close_if_resent(place);
+        }
         let after_gap = place.is_some_and(|place| {
             self.cx.conn.gaps.has_gap_before(place) || self.skips_first_batch(&partition, &records)
         });
@@ -264,14 +266,18 @@ impl Appender<'_> {
         State::from_append(appended, partition, append_cx)
     }
 
-    /// librdkafka, Sarama and Millrace's own client are exempt. They continue their sequence in a recreated topic, where
-    /// a refusal would fail their records.
+    /// Applies only to the Java client, which recovers from the refusal in a recreated topic. Other clients would fail
+    /// their records there.
     fn skips_first_batch(&self, partition: &Partition, records: &[u8]) -> bool {
         BatchView::new(records).is_some_and(|batch| partition.log().skips_first_batch(batch))
-            && !self.cx.conn.software().is_some_and(|software| {
-                software.is_librdkafka() || software.name == "sarama" || software.name == "millrace"
-            })
+            && self.cx.conn.software().is_some_and(|software| software.name == JAVA_CLIENT)
     }
+}
+
+/// A gap may be outdated: another leader has stored the missing batch, or the client has given it up. A refusal would
+/// then abort a transaction, or stop a client that predates KIP-511 for good. Their retry shows whether it is outdated.
+fn needs_certain_gap(cx: &Cx, is_transactional: bool) -> bool {
+    is_transactional || cx.conn.software().is_none()
 }
 
 /// The sequence position of an idempotent producer's batch.
@@ -434,7 +440,13 @@ impl PartitionAppend {
     fn track_sequence_gap(&self, cx: &Cx) {
         match (self.place, &self.state) {
             (Some(place), State::Done(outcome)) => {
-                cx.conn.gaps.on_rejected(place, outcome.error.as_ref().map_or(0, |error| error.code.code()));
+                let code = outcome.error.as_ref().map_or(ErrorCode::None, |error| error.code);
+                // aiokafka gives up an invalid batch, and continues with the next sequence.
+                let is_given_up =
+                    cx.conn.software().is_none() && !RETRIABLE.contains(&code) && code != ErrorCode::UnknownProducerId;
+                if !is_given_up {
+                    cx.conn.gaps.on_rejected(place, code.code());
+                }
             }
             (Some(place), State::Waiting { .. }) => cx.conn.gaps.on_appended(place),
             (_, State::Deferred { .. }) | (None, _) => {}
@@ -444,14 +456,15 @@ impl PartitionAppend {
     /// Gives a batch that is out of order, because the one before it must be retried, that one's error.
     ///
     /// On OUT_OF_ORDER_SEQUENCE_NUMBER librdkafka bumps its epoch and resends all unacknowledged batches. Those that
-    /// were stored would be stored twice. In a transaction the bump aborts them instead.
-    fn inherit_retriable_error(&mut self, cx: &Cx) {
+    /// were stored would be stored twice. For other clients, see [`needs_certain_gap`].
+    fn inherit_retriable_error(&mut self, cx: &Cx, is_transactional: bool) {
         let (Some(place), State::Done(Outcome { error: Some(error), .. })) = (self.place, &mut self.state) else {
             return;
         };
 
-        if error.code == ErrorCode::OutOfOrderSequenceNumber
-            && cx.conn.software().is_some_and(|software| software.is_librdkafka())
+        let is_librdkafka = cx.conn.software().is_some_and(|software| software.is_librdkafka());
+        if matches!(error.code, ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId)
+            && (is_librdkafka || needs_certain_gap(cx, is_transactional))
             && let Some(inherited) = cx.conn.gaps.inherit_error(place)
             && let Some(code) = RETRIABLE.into_iter().find(|code| code.code() == inherited)
         {
@@ -500,9 +513,7 @@ impl PartitionAppend {
                 }
                 appended => State::from_append(appended, partition, append_cx),
             };
-            if !is_transactional {
-                self.inherit_retriable_error(cx);
-            }
+            self.inherit_retriable_error(cx, is_transactional);
             self.track_sequence_gap(cx);
         }
     }
