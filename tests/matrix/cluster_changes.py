@@ -11,6 +11,8 @@ from wire import request
 TIMEOUT_MS = TIMEOUT_SECONDS * 1000
 MAX_BATCH_BYTES = 16384
 PREFERRED_ELECTION = 0
+TOPIC_RESOURCE = 2
+SET_CONFIG = 0
 
 
 def check(results: Iterable[Any]) -> None:
@@ -61,9 +63,24 @@ def add_partition(topics: list[str]) -> None:
     settle(topics)
 
 
-def move_leaders(topics: list[str], choose: Callable[[int], int]) -> None:
+def set_retention(topics: list[str], retention_ms: int) -> None:
+    def is_known(node: int) -> bool:
+        wanted = [(TOPIC_RESOURCE, topic, ["retention.ms"]) for topic in topics]
+        results = request(node, "DescribeConfigs", resources=wanted).results
+        return all(it.configs[0].value == str(retention_ms) for it in results)
+
+    changes = [(TOPIC_RESOURCE, topic, [("retention.ms", SET_CONFIG, str(retention_ms))]) for topic in topics]
+    check(request(1, "IncrementalAlterConfigs", resources=changes).responses)
+    wait("the new retention", lambda: all(is_known(node) for node in NODES))
+
+
+def move_leaders(topics: list[str], choose: Callable[[int], int], only_index: int | None = None) -> None:
     """`choose` maps a partition's leader to its next one."""
-    wanted = {partition: replicas_from(choose(it.leader)) for partition, it in placements(topics).items()}
+    wanted = {
+        (topic, index): replicas_from(choose(it.leader))
+        for (topic, index), it in placements(topics).items()
+        if only_index in (None, index)
+    }
     indexes = {topic: [index for name, index in wanted if name == topic] for topic in topics}
 
     orders = [(topic, [(index, wanted[topic, index]) for index in indexes[topic]]) for topic in topics]

@@ -12,6 +12,7 @@ TRANSACTIONS = "__transaction_state"
 TRANSACTIONAL_ID_NOT_FOUND = 105
 READ_COMMITTED = 1
 LATEST = -1
+EARLIEST = -2
 MAX_FETCH_BYTES = 1 << 20
 
 Partition = tuple[str, int]
@@ -84,9 +85,24 @@ def is_settled(topics: list[str]) -> bool:
         return False
 
 
+def list_offset(partition: Partition, leader: int, timestamp: int) -> int:
+    topic, index = partition
+    response = request(leader, "ListOffsets", replica_id=-1, topics=[(topic, [(index, timestamp)])])
+    listed = response.topics[0].partitions[0]
+    assert listed.error_code == 0, f"ListOffsets of {partition} returned error {listed.error_code}"
+    return int(listed.offset)
+
+
+def are_empty(topics: list[str]) -> bool:
+    return all(
+        list_offset(partition, it.leader, EARLIEST) == list_offset(partition, it.leader, LATEST)
+        for partition, it in placements(topics).items()
+    )
+
+
 def read_log(partition: Partition, leader: int) -> Log:
     topic, index = partition
-    wanted = [(topic, [(index, 0, MAX_FETCH_BYTES)])]
+    wanted = [(topic, [(index, list_offset(partition, leader, EARLIEST), MAX_FETCH_BYTES)])]
     response = request(leader, "Fetch", max_wait_ms=0, min_bytes=0, isolation_level=READ_COMMITTED, topics=wanted)
     fetched = response.responses[0].partitions[0]
     assert fetched.error_code == 0, f"Fetch of {partition} returned error {fetched.error_code}"

@@ -73,10 +73,14 @@ class Driver:
             print(line, file=self.process.stdin, flush=True)
         return inbox
 
-    def call(self, name: str, *words: object) -> str | None:
+    def call(self, name: str, command: str, *arguments: object) -> str | None:
+        self.post(name, command, *arguments)
+        return self.receive(name, command)
+
+    def receive(self, name: str, command: str) -> str | None:
         """Returns the client's error, if any. Raises TimeoutError if the client hangs."""
         try:
-            kind, text = self.post(name, *words).responses.get(timeout=TIMEOUT_SECONDS)
+            kind, text = self.inboxes[name].responses.get(timeout=TIMEOUT_SECONDS)
         except queue.Empty:
-            raise TimeoutError(f"{words[0]} did not return") from None
+            raise TimeoutError(f"{command} did not return") from None
         return None if kind == "ok" else text

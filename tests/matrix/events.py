@@ -6,15 +6,15 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
 
-from cluster_changes import add_partition, create_topics, delete_topics, move_leaders, settle
-from cluster_state import GROUPS, TRANSACTIONS, placements
+from cluster_changes import add_partition, create_topics, delete_topics, move_leaders, set_retention, settle
+from cluster_state import GROUPS, TRANSACTIONS, are_empty, placements
+from held_requests import batches_in_flight, late_produce, late_requests
 from local_cluster import NODES, wait
-from nodes import Node
+from nodes import Nodes
 from outcomes import Grade, Outcome
 from producers import RECOVERY_ROUNDS, Producer, TransactionalProducer
+from proxy import Api
 from workload import Workload
-
-Nodes = dict[int, Node]
 
 
 @contextmanager
@@ -138,6 +138,18 @@ def rejected_first_batch(workload: Workload, _: Nodes) -> None:
     workload.open_consumers()
 
 
+def retention(workload: Workload, _: Nodes) -> None:
+    start(workload)
+    set_retention(workload.topics, 1)
+    wait("all records to expire", lambda: are_empty(workload.topics))
+    set_retention(workload.topics, -1)
+
+    for producer in workload.producers:
+        producer.forget_records()
+    workload.write()
+    workload.verify()
+
+
 def deposed_leader(workload: Workload, nodes: Nodes) -> None:
     """Node 3 resumes with the consumers' fetches, for partitions that it no longer leads."""
     start(workload)
@@ -166,6 +178,13 @@ EVENTS: dict[str, Callable[[Workload, Nodes], None]] = {
     "automatic-creation": automatic_creation,
     "fetch-limit": fetch_limit,
     "rejected-first-batch": rejected_first_batch,
+    "first-batches-in-flight": partial(batches_in_flight, are_first=True),
+    "later-batches-in-flight": partial(batches_in_flight, are_first=False),
+    "late-produce": late_produce,
+    "late-add-to-txn": partial(late_requests, [Api.ADD_PARTITIONS_TO_TXN, Api.ADD_OFFSETS_TO_TXN]),
+    "late-offset-commit": partial(late_requests, [Api.TXN_OFFSET_COMMIT]),
+    "late-end-txn": partial(late_requests, [Api.END_TXN]),
+    "retention": retention,
     "deposed-leader": deposed_leader,
     "cluster-outage": cluster_outage,
 }

@@ -9,10 +9,11 @@ import time
 from cluster_changes import create_internal_topics, move_leaders
 from cluster_state import GROUPS, TRANSACTIONS
 from driver import COMMANDS, Driver
-from events import EVENTS, Nodes
+from events import EVENTS
 from local_cluster import NODES
-from nodes import LOGS, Node, prepare_kafka, prepare_millrace
-from outcomes import Outcome, load_recorded, record
+from nodes import LOGS, Node, Nodes, prepare_kafka, prepare_millrace
+from outcomes import BETTER_THAN_KAFKA, Outcome, load_recorded, record
+from proxy import Proxy
 from workload import Workload
 
 
@@ -26,11 +27,11 @@ def parse_arguments() -> argparse.Namespace:
     return arguments
 
 
-def run_event(event: str, nodes: Nodes, drivers: list[Driver]) -> dict[str, Outcome]:
+def run_event(event: str, nodes: Nodes, drivers: list[Driver], proxy: Proxy) -> dict[str, Outcome]:
     started = time.monotonic()
     move_leaders([GROUPS, TRANSACTIONS], lambda _: 1)
 
-    workload = Workload(event, drivers)
+    workload = Workload(event, drivers, proxy)
     EVENTS[event](workload, nodes)
     workload.close()
 
@@ -38,13 +39,16 @@ def run_event(event: str, nodes: Nodes, drivers: list[Driver]) -> dict[str, Outc
     return workload.outcomes()
 
 
-def judge(millrace: Outcome, kafka: Outcome | None) -> tuple[str, str]:
+def judge(cell: str, millrace: Outcome, kafka: Outcome | None) -> tuple[str, str]:
     """The runner's result and detail."""
     if kafka is None:
         return "fail", f"{millrace.grade.name.lower()} (no row in kafka.tsv) {millrace.detail}"
 
     detail = f"{millrace.grade.name.lower()} (Kafka: {kafka.grade.name.lower()}) {millrace.detail}"
-    return "pass" if millrace.grade >= kafka.grade else "fail", detail
+    required = max(kafka.grade, BETTER_THAN_KAFKA.get(cell, kafka.grade))
+    if millrace.grade < required:
+        return "fail", f"{detail}; required: {required.name.lower()}"
+    return "pass", detail
 
 
 def main() -> int:
@@ -57,18 +61,19 @@ def main() -> int:
     prepare = prepare_kafka if arguments.record else prepare_millrace
     nodes = {node: Node(node, prepare(node)) for node in NODES}
     drivers = [Driver(client) for client in COMMANDS]
+    proxy = Proxy()
     create_internal_topics()
 
     if arguments.record:
         for event in arguments.events:
-            record(run_event(event, nodes, drivers))
+            record(run_event(event, nodes, drivers, proxy))
         return 0
 
     kafka = load_recorded()
     failed = False
     for event in arguments.events:
-        for cell, outcome in run_event(event, nodes, drivers).items():
-            result, detail = judge(outcome, kafka.get(cell))
+        for cell, outcome in run_event(event, nodes, drivers, proxy).items():
+            result, detail = judge(cell, outcome, kafka.get(cell))
             print(f"matrix.{cell}\t{result}\t{detail}", flush=True)
             failed |= result == "fail"
     return int(failed)

@@ -15,11 +15,14 @@ PARTITIONS = 3
 SETTINGS = {
     "process.roles": "broker,controller",
     "controller.listener.names": "CONTROLLER",
+    "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,PROXIED:PLAINTEXT,CONTROLLER:PLAINTEXT",
+    "inter.broker.listener.name": "PLAINTEXT",
     "controller.quorum.voters": ",".join(f"{node}@{HOST}:{node}093" for node in NODES),
     "default.replication.factor": 3,
     "min.insync.replicas": 2,
     "num.partitions": PARTITIONS,
     "group.initial.rebalance.delay.ms": 0,
+    "log.retention.check.interval.ms": 500,
     # All clients share one coordinator of each kind.
     "offsets.topic.num.partitions": 1,
     "transaction.state.log.num.partitions": 1,
@@ -34,10 +37,20 @@ def port(node: int) -> int:
     return node * 1000 + 92
 
 
+def proxy_port(node: int) -> int:
+    return node * 1000 + 94
+
+
+def proxied_port(node: int) -> int:
+    return node * 1000 + 95
+
+
 def write_settings(node: int, extra: dict[str, str]) -> Path:
+    direct = f"PLAINTEXT://{HOST}:{port(node)}"
     own = {
         "node.id": node,
-        "listeners": f"PLAINTEXT://{HOST}:{port(node)},CONTROLLER://{HOST}:{node}093",
+        "listeners": f"{direct},PROXIED://{HOST}:{proxied_port(node)},CONTROLLER://{HOST}:{node}093",
+        "advertised.listeners": f"{direct},PROXIED://{HOST}:{proxy_port(node)}",
         "log.dirs": DATA / f"data{node}",
     }
     file = DATA / f"node{node}.properties"
@@ -75,3 +88,6 @@ class Node:
     def kill(self) -> None:
         self.process.kill()
         self.process.wait()
+
+
+Nodes = dict[int, Node]

@@ -17,6 +17,24 @@ class Grade(IntEnum):
     CONTINUES = 3
 
 
+# Millrace differs from Kafka in order to reach these grades. Kafka's grades would also pass without the difference.
+BETTER_THAN_KAFKA = {
+    "first-batches-in-flight.java.idempotent": Grade.CONTINUES,
+    "first-batches-in-flight.librdkafka.idempotent": Grade.CONTINUES,
+    "first-batches-in-flight.librdkafka.transactional": Grade.CONTINUES,
+    "later-batches-in-flight.librdkafka.transactional": Grade.CONTINUES,
+    "late-produce.librdkafka.transactional": Grade.RECOVERS,
+    "late-offset-commit.aiokafka.transactional": Grade.CONTINUES,
+    "late-offset-commit.kafka-python.transactional": Grade.CONTINUES,
+    "late-offset-commit.kafkajs.transactional": Grade.RECOVERS,
+    "late-offset-commit.librdkafka.transactional": Grade.CONTINUES,
+    "late-end-txn.aiokafka.transactional": Grade.CONTINUES,
+    "late-end-txn.kafka-python.transactional": Grade.CONTINUES,
+    "late-end-txn.librdkafka.transactional": Grade.CONTINUES,
+    "late-end-txn.sarama.transactional": Grade.CONTINUES,
+}
+
+
 @dataclass
 class Outcome:
     grade: Grade = Grade.CONTINUES

@@ -30,23 +30,47 @@ class Producer:
         self.keys: tuple[str, ...] = KEYS[:PARTITIONS]
         self.padding_bytes = 0
         self.acknowledged: set[str] = set()
+        self.in_flight: list[str] = []
         # As of the last audit.
         self.logs: dict[Partition, Log] = {}
 
     def call(self, command: str, *arguments: object) -> bool:
-        error = self.driver.call(self.name, command, *arguments)
+        self.driver.post(self.name, command, *arguments)
+        return self.receive(command)
+
+    def receive(self, command: str) -> bool:
+        error = self.driver.receive(self.name, command)
         if error is not None:
             self.outcome.lower(Grade.RECOVERS, f"{command}: {error}")
         return error is None
 
-    def open(self, metadata_age_ms: int) -> None:
-        assert self.call(self.role, metadata_age_ms), f"{self.name} failed to start: {self.outcome.detail}"
+    def open(self, metadata_age_ms: int, brokers: str) -> None:
+        assert self.call(self.role, metadata_age_ms, brokers), f"{self.name} failed to start: {self.outcome.detail}"
+
+    def next_value(self) -> str:
+        return f"{self.role}-{next(self.serials)}.{random_text(self.padding_bytes)}"
 
     def send(self, key: str, ledger: set[str]) -> bool:
-        value = f"{self.role}-{next(self.serials)}.{random_text(self.padding_bytes)}"
+        value = self.next_value()
         if sent := self.call("send", key, value):
             ledger.add(value)
         return sent
+
+    def start_send(self) -> None:
+        """Writes to partition 0 without waiting for the acknowledgement."""
+        self.in_flight.append(self.next_value())
+        self.driver.post(self.name, "send", KEYS[0], self.in_flight[-1])
+
+    def receive_sends(self, ledger: set[str]) -> bool:
+        # A response does not name its record, so the records count as acknowledged only together.
+        sent = [self.receive("send") for _ in self.in_flight]
+        if all(sent):
+            ledger.update(self.in_flight)
+        self.in_flight.clear()
+        return all(sent)
+
+    def finish_sends(self) -> None:
+        self.receive_sends(self.acknowledged)
 
     def send_oversized(self) -> None:
         error = self.driver.call(self.name, "send", KEYS[0], random_text(2 * MAX_BATCH_BYTES))
@@ -88,6 +112,11 @@ class Producer:
             if copies[value] != 1:
                 self.outcome.lower(Grade.CORRUPTS, f"{value.partition('.')[0]} is stored {copies[value]} times")
 
+        for log in self.logs.values():
+            serials = [serial(value) for value in log.values.values() if value in self.acknowledged]
+            if serials != sorted(serials):
+                self.outcome.lower(Grade.CORRUPTS, f"records are stored in the order {serials}")
+
 
 class TransactionalProducer(Producer):
     """A round is a transaction, which also commits an offset. The commit acknowledges its records."""
@@ -123,10 +152,32 @@ class TransactionalProducer(Producer):
             self.call("abort")
 
         # Otherwise the next transaction would spend its retries on CONCURRENT_TRANSACTIONS.
-        wait("the markers", lambda: not transaction(self.name).transaction_state.startswith("Prepare"))
+        self.wait_for_markers()
         if committed and self.pending_offset is not None:
             wait("the transaction's offset", lambda: self.pending_offset in committed_offsets(self.name).values())
         return committed
+
+    def wait_for_markers(self) -> None:
+        wait("the markers", lambda: not transaction(self.name).transaction_state.startswith("Prepare"))
+
+    def start_send(self) -> None:
+        if not self.in_flight:
+            self.pending.clear()
+            self.pending_offset = None
+            self.can_commit = self.call("begin")
+        super().start_send()
+
+    def abort_send(self) -> None:
+        """Aborts while a batch waits for its retry. That fails the send, which does not lower the outcome."""
+        self.driver.post(self.name, "abort")
+        errors = [self.driver.receive(self.name, "send or abort") for _ in range(2)]
+        assert errors.count(None) == 1, f"{self.name} did not abort its batch: {errors}"
+        self.in_flight.clear()
+        self.wait_for_markers()
+
+    def finish_sends(self) -> None:
+        self.can_commit &= self.receive_sends(self.pending)
+        self.end()
 
     def write_round(self) -> bool:
         self.begin()
@@ -144,6 +195,10 @@ class TransactionalProducer(Producer):
         super().forget_records()
         self.pending.clear()
         self.pending_offset = None
+
+
+def serial(value: str) -> int:
+    return int(value.partition(".")[0].partition("-")[2])
 
 
 def random_text(length: int) -> str:

@@ -7,16 +7,20 @@ from contextlib import contextmanager
 from cluster_changes import settle
 from consumers import Consumer
 from driver import Driver
+from local_cluster import NODES
+from nodes import HOST, port, proxy_port
 from outcomes import Grade, Outcome
 from producers import Producer, TransactionalProducer
+from proxy import Proxy
 
 # The default of most clients. They therefore learn of an event from the brokers' errors.
 METADATA_AGE_MS = 300_000
 
 
 class Workload:
-    def __init__(self, event: str, drivers: list[Driver]) -> None:
+    def __init__(self, event: str, drivers: list[Driver], proxy: Proxy) -> None:
         self.drivers = drivers
+        self.proxy = proxy
         self.producers = [kind(event, driver) for driver in drivers for kind in (Producer, TransactionalProducer)]
         self.consumers = [Consumer(event, driver, self.producers) for driver in drivers]
         self.topics = [producer.name for producer in self.producers]
@@ -34,8 +38,9 @@ class Workload:
         with ThreadPoolExecutor(len(self.producers)) as pool:
             list(pool.map(run, [it for it in self.producers if it.outcome.grade > Grade.STOPS]))
 
-    def open_producers(self) -> None:
-        self.each_producer(lambda it: it.open(self.metadata_age_ms))
+    def open_producers(self, *, proxied: bool = False) -> None:
+        brokers = ",".join(f"{HOST}:{proxy_port(node) if proxied else port(node)}" for node in NODES)
+        self.each_producer(lambda it: it.open(self.metadata_age_ms, brokers))
 
     def write(self, rounds: int = 1) -> None:
         for _ in range(rounds):

@@ -4,12 +4,6 @@
 const readline = require("node:readline");
 const { Kafka, logLevel } = require("kafkajs");
 
-const kafka = new Kafka({
-  brokers: process.env.BROKERS.split(","),
-  logLevel: logLevel.NOTHING,
-  // A busy machine can exceed the default of 1 s.
-  connectionTimeout: 30000,
-});
 const clients = new Map();
 const transactions = new Map();
 
@@ -17,13 +11,24 @@ function report(name, kind, text) {
   console.log(`${name} ${kind} ${String(text).replaceAll("\n", " ")}`);
 }
 
-function openProducer(name, metadataAgeMs, options) {
+function createKafka(name, brokers) {
+  return new Kafka({
+    clientId: name,
+    brokers: brokers.split(","),
+    logLevel: logLevel.NOTHING,
+    // A busy machine can exceed the default of 1 s.
+    connectionTimeout: 30000,
+  });
+}
+
+function openProducer(name, metadataAgeMs, brokers, options) {
+  const kafka = createKafka(name, brokers);
   clients.set(name, kafka.producer({ idempotent: true, metadataMaxAge: Number(metadataAgeMs), ...options }));
   return clients.get(name).connect();
 }
 
 async function consume(name, metadataAgeMs, ...topics) {
-  const consumer = kafka.consumer({
+  const consumer = createKafka(name, process.env.BROKERS).consumer({
     groupId: name,
     metadataMaxAge: Number(metadataAgeMs),
     maxBytesPerPartition: 4096,
@@ -51,7 +56,8 @@ function sendOffset(name, offset) {
 
 const commands = {
   idempotent: openProducer,
-  transactional: (name, ageMs) => openProducer(name, ageMs, { transactionalId: name, transactionTimeout: 600000 }),
+  transactional: (name, ageMs, brokers) =>
+    openProducer(name, ageMs, brokers, { transactionalId: name, transactionTimeout: 600000 }),
   send,
   begin: async (name) => transactions.set(name, await clients.get(name).transaction()),
   offset: sendOffset,

@@ -15,21 +15,21 @@ type franzClient struct {
 	producer *kgo.Client
 }
 
-func newFranz(metadataAge time.Duration, options ...kgo.Opt) (*kgo.Client, error) {
+func newFranz(metadataAge time.Duration, seeds []string, options ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append(options,
-		kgo.SeedBrokers(brokers...),
+		kgo.SeedBrokers(seeds...),
 		kgo.MetadataMaxAge(metadataAge),
 		// With the default of 5 s, a consumer takes over 10 s to report a recreated topic.
 		kgo.MetadataMinAge(250*time.Millisecond),
 	)...)
 }
 
-func (c *franzClient) openProducer(metadataAge time.Duration, transactional bool) (err error) {
-	options := []kgo.Opt{kgo.DefaultProduceTopic(c.name), kgo.AllowAutoTopicCreation()}
+func (c *franzClient) openProducer(metadataAge time.Duration, seeds []string, transactional bool) (err error) {
+	options := []kgo.Opt{kgo.ClientID(c.name), kgo.DefaultProduceTopic(c.name), kgo.AllowAutoTopicCreation()}
 	if transactional {
 		options = append(options, kgo.TransactionalID(c.name), kgo.TransactionTimeout(transactionTimeout))
 	}
-	c.producer, err = newFranz(metadataAge, options...)
+	c.producer, err = newFranz(metadataAge, seeds, options...)
 	return err
 }
 
@@ -56,7 +56,7 @@ func (c *franzClient) abort() error {
 func (c *franzClient) close() { c.producer.Close() }
 
 func (c *franzClient) consume(ctx context.Context, metadataAge time.Duration, topics []string) error {
-	consumer, err := newFranz(metadataAge,
+	consumer, err := newFranz(metadataAge, brokers,
 		kgo.ConsumerGroup(c.name),
 		kgo.ConsumeTopics(topics...),
 		kgo.AutoCommitInterval(commitInterval),

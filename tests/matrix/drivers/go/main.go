@@ -21,7 +21,7 @@ var brokers = strings.Split(os.Getenv("BROKERS"), ",")
 
 // client is one producer or one consumer.
 type client interface {
-	openProducer(metadataAge time.Duration, transactional bool) error
+	openProducer(metadataAge time.Duration, seeds []string, transactional bool) error
 	send(key, value string) error
 	begin() error
 	sendOffset(offset int64) error
@@ -45,7 +45,7 @@ type instance struct {
 func (i *instance) execute(command string, arguments []string) error {
 	switch command {
 	case "idempotent", "transactional":
-		return i.openProducer(milliseconds(arguments[0]), command == "transactional")
+		return i.openProducer(milliseconds(arguments[0]), strings.Split(arguments[1], ","), command == "transactional")
 	case "send":
 		return i.send(arguments[0], arguments[1])
 	case "begin":

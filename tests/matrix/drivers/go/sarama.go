@@ -12,8 +12,9 @@ type saramaClient struct {
 	producer sarama.SyncProducer
 }
 
-func (c *saramaClient) openProducer(metadataAge time.Duration, transactional bool) (err error) {
+func (c *saramaClient) openProducer(metadataAge time.Duration, seeds []string, transactional bool) (err error) {
 	config := sarama.NewConfig()
+	config.ClientID = c.name
 	config.Metadata.RefreshFrequency = metadataAge
 	config.Net.MaxOpenRequests = 1
 	config.Producer.Idempotent = true
@@ -24,7 +25,7 @@ func (c *saramaClient) openProducer(metadataAge time.Duration, transactional boo
 		config.Producer.Transaction.Timeout = transactionTimeout
 	}
 
-	c.producer, err = sarama.NewSyncProducer(brokers, config)
+	c.producer, err = sarama.NewSyncProducer(seeds, config)
 	return err
 }
 

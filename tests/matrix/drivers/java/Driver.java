@@ -51,7 +51,7 @@ public final class Driver {
             throws ExecutionException, InterruptedException {
         var producer = producers.get(name);
         switch (command) {
-            case "idempotent", "transactional" -> openProducer(name, command, arguments.get(0));
+            case "idempotent", "transactional" -> openProducer(name, command, arguments.get(0), arguments.get(1));
             case "send" -> producer.send(new ProducerRecord<>(name, arguments.get(0), arguments.get(1))).get();
             case "begin" -> producer.beginTransaction();
             case "offset" -> sendOffset(name, Long.parseLong(arguments.get(0)));
@@ -64,9 +64,10 @@ public final class Driver {
         }
     }
 
-    private void openProducer(String name, String role, String metadataAgeMs) {
+    private void openProducer(String name, String role, String metadataAgeMs, String brokers) {
         Map<String, Object> config = new HashMap<>();
-        config.put("bootstrap.servers", BROKERS);
+        config.put("bootstrap.servers", brokers);
+        config.put("client.id", name);
         config.put("metadata.max.age.ms", metadataAgeMs);
         boolean transactional = role.equals("transactional");
         if (transactional) {

@@ -10,14 +10,18 @@ class Client:
         self.name = name
         self.consuming = True
 
-    async def idempotent(self, metadata_age_ms: str, **options: object) -> None:
+    async def idempotent(self, metadata_age_ms: str, brokers: str, **options: object) -> None:
         self.producer = AIOKafkaProducer(
-            bootstrap_servers=BROKERS, metadata_max_age_ms=int(metadata_age_ms), enable_idempotence=True, **options
+            bootstrap_servers=brokers,
+            client_id=self.name,
+            metadata_max_age_ms=int(metadata_age_ms),
+            enable_idempotence=True,
+            **options,
         )
         await self.producer.start()
 
-    async def transactional(self, metadata_age_ms: str) -> None:
-        await self.idempotent(metadata_age_ms, transactional_id=self.name, transaction_timeout_ms=600_000)
+    async def transactional(self, metadata_age_ms: str, brokers: str) -> None:
+        await self.idempotent(metadata_age_ms, brokers, transactional_id=self.name, transaction_timeout_ms=600_000)
 
     async def send(self, key: str, value: str) -> None:
         await self.producer.send_and_wait(self.name, value.encode(), key.encode())

@@ -10,13 +10,17 @@ class Client:
         self.name = name
         self.consuming = True
 
-    def idempotent(self, metadata_age_ms: str, **options: object) -> None:
+    def idempotent(self, metadata_age_ms: str, brokers: str, **options: object) -> None:
         self.producer = KafkaProducer(
-            bootstrap_servers=BROKERS, metadata_max_age_ms=int(metadata_age_ms), enable_idempotence=True, **options
+            bootstrap_servers=brokers,
+            client_id=self.name,
+            metadata_max_age_ms=int(metadata_age_ms),
+            enable_idempotence=True,
+            **options,
         )
 
-    def transactional(self, metadata_age_ms: str) -> None:
-        self.idempotent(metadata_age_ms, transactional_id=self.name, transaction_timeout_ms=600_000)
+    def transactional(self, metadata_age_ms: str, brokers: str) -> None:
+        self.idempotent(metadata_age_ms, brokers, transactional_id=self.name, transaction_timeout_ms=600_000)
         self.producer.init_transactions()
 
     def send(self, key: str, value: str) -> None:

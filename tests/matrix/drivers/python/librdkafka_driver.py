@@ -9,12 +9,12 @@ class Client:
         self.name = name
         self.consuming = True
 
-    def idempotent(self, metadata_age_ms: str) -> None:
-        self.producer = Producer(common_config(metadata_age_ms) | {"enable.idempotence": True})
+    def idempotent(self, metadata_age_ms: str, brokers: str) -> None:
+        self.producer = Producer(common_config(self.name, metadata_age_ms, brokers) | {"enable.idempotence": True})
 
-    def transactional(self, metadata_age_ms: str) -> None:
+    def transactional(self, metadata_age_ms: str, brokers: str) -> None:
         config = {"transactional.id": self.name, "transaction.timeout.ms": 600_000}
-        self.producer = Producer(common_config(metadata_age_ms) | config)
+        self.producer = Producer(common_config(self.name, metadata_age_ms, brokers) | config)
         self.producer.init_transactions()
 
         # Only a consumer can create this. Without brokers, it never connects.
@@ -49,7 +49,7 @@ class Client:
             "auto.commit.interval.ms": 250,
             "max.partition.fetch.bytes": 4096,
         }
-        consumer = Consumer(common_config(metadata_age_ms) | config)
+        consumer = Consumer(common_config(self.name, metadata_age_ms, BROKERS) | config)
         consumer.subscribe(list(topics))
 
         while self.consuming:
@@ -68,9 +68,10 @@ class Client:
         self.consuming = False
 
 
-def common_config(metadata_age_ms: str) -> dict[str, object]:
+def common_config(name: str, metadata_age_ms: str, brokers: str) -> dict[str, object]:
     return {
-        "bootstrap.servers": BROKERS,
+        "bootstrap.servers": brokers,
+        "client.id": name,
         "topic.metadata.refresh.interval.ms": metadata_age_ms,
         # The default. Unless it is set, it shrinks with the refresh interval.
         "metadata.max.age.ms": 900_000,
