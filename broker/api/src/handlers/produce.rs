@@ -589,6 +589,10 @@ impl LeaderHints<'_> {
         let Some(current) = known.and_then(|topic| topic.partition(partition.index)) else {
             return;
         };
+        // librdkafka may still be following the previous batch's hint, and would then stay with that broker.
+        if current.leader == self.cx.broker.node_id {
+            return;
+        }
 
         partition.current_leader.leader_id = BrokerId(current.leader);
         partition.current_leader.leader_epoch = current.leader_epoch;
