@@ -96,8 +96,8 @@ impl LogManager {
     /// Finds or creates each partition's log. New logs are durable on return, with one sync per directory; may block on
     /// disk.
     ///
-    /// `index` is the metadata log index of the request. It only increases, so a directory that comes back online
-    /// cannot resurrect a log that has been replaced.
+    /// `index` is the metadata log index of the request. It gives a new log a higher generation than the partition's
+    /// earlier ones, unless the cluster was restored in between.
     pub fn get_or_create(&self, requests: &[LogRequest], index: u64) -> Vec<Result<Slot, StoreError>> {
         let generation = index.saturating_mul(GENERATIONS_PER_INDEX);
         let mut slots = self.slots.lock();
@@ -107,7 +107,9 @@ impl LogManager {
 
         for (at, request) in requests.iter().enumerate() {
             if let Some(slot) = slots.get(&request.key) {
-                out.push(Ok(slot.clone()));
+                // The assigned directory may have a newer log than one that has returned.
+                let assigned = self.assigned_dir(request).map(|at| self.dirs[at].store()).transpose();
+                out.push(assigned.map(|_| slot.clone()));
                 continue;
             }
 
@@ -145,10 +147,14 @@ impl LogManager {
         out
     }
 
+    fn assigned_dir(&self, request: &LogRequest) -> Option<usize> {
+        self.dirs.iter().position(|d| !d.id().is_zero() && d.id() == request.dir)
+    }
+
     /// Picks the directory for a new log: the one assigned in the metadata, else the online one with the fewest logs.
     /// Drained directories come last.
     fn choose(&self, request: &LogRequest, planned: &[usize]) -> Result<usize, StoreError> {
-        if let Some(at) = self.dirs.iter().position(|d| !d.id().is_zero() && d.id() == request.dir) {
+        if let Some(at) = self.assigned_dir(request) {
             self.dirs[at].store()?;
             return Ok(at);
         }
@@ -206,6 +212,23 @@ impl LogManager {
         self.discard(&slot);
     }
 
+    /// Durably moves a log that is not open to a topic id of its own, and returns its new key.
+    pub fn set_aside(&self, key: PartitionKey) -> Result<PartitionKey, StoreError> {
+        let mut slots = self.slots.lock();
+        let slot = slots.get(&key).cloned().ok_or(StoreError::Closed)?;
+        let (topic, partition) = spare_key(key, |key| slots.contains_key(key));
+
+        let assignment = Assignment { topic, partition, role: Role::Current, generation: slot.generation };
+        let mut batch = KvBatch::default();
+        rows::put_assignment(&mut batch, slot.plog, &assignment);
+        slot.dir.rows()?.write(batch, true)?;
+
+        slots.remove(&key);
+        slots.insert((topic, partition), slot);
+        self.changes.fetch_add(1, Ordering::Relaxed);
+        Ok((topic, partition))
+    }
+
     /// Every log, sorted by partition.
     pub fn slots(&self) -> Vec<(PartitionKey, Slot)> {
         self.slots.lock().iter().map(|(key, slot)| (*key, slot.clone())).collect()
@@ -233,6 +256,7 @@ impl LogManager {
             rows::delete_state(&mut batch, slot.plog);
             rows::delete_append_times(&mut batch, slot.plog);
             rows::set_copy_origin(&mut batch, slot.plog, None);
+            rows::set_unknown(&mut batch, slot.plog, false);
             rows::delete_high_watermark(&mut batch, slot.plog);
             rows::delete_first_gap(&mut batch, slot.plog);
             slot.dir.rows()?.write(batch, false)
@@ -336,10 +360,39 @@ impl Slot {
         self.generation
     }
 
+    /// The metadata index at which the broker got this replica.
+    pub fn assigned_at(&self) -> u64 {
+        self.generation / GENERATIONS_PER_INDEX
+    }
+
+    /// Whether the metadata has lost this log's assignment. Blocks on disk.
+    pub fn is_unknown(&self) -> Result<bool, StoreError> {
+        rows::is_unknown(&*self.dir.rows()?, self.plog)
+    }
+
+    /// Blocks on disk.
+    pub fn set_unknown(&self, is_unknown: bool) -> Result<(), StoreError> {
+        if self.is_unknown()? == is_unknown {
+            return Ok(());
+        }
+
+        let mut batch = KvBatch::default();
+        rows::set_unknown(&mut batch, self.plog, is_unknown);
+        self.dir.rows()?.write(batch, true)
+    }
+
     /// Whether this slot refers to `location`.
     pub(crate) fn is(&self, location: &LogLocation) -> bool {
         Arc::ptr_eq(&self.dir, &location.dir) && self.plog == location.plog.id()
     }
+}
+
+/// The next free topic id, for a log that is kept beside its partition's current one.
+pub fn spare_key(mut key: PartitionKey, is_taken: impl Fn(&PartitionKey) -> bool) -> PartitionKey {
+    while is_taken(&key) {
+        key.0 = TopicId(u128::from_be_bytes(key.0.0).wrapping_add(1).to_be_bytes());
+    }
+    key
 }
 
 /// Takes the directory offline if the error makes further writes unsafe.

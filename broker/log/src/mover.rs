@@ -10,7 +10,7 @@ use millrace_records::batch::BatchView;
 use millrace_store::{KvBatch, Observer, Plog, ReadSpec, StoreError};
 
 use crate::dir::LogDir;
-use crate::manager::{LogManager, PartitionKey, Slot};
+use crate::manager::{LogManager, PartitionKey, Slot, fail_if_poisoned};
 use crate::partition_log::{LogLocation, PartitionLog, stored_batch};
 use crate::producer_cache::for_each_cold;
 use crate::rows::{self, Assignment, Role};
@@ -129,6 +129,13 @@ impl LogCopy {
             }
             self.abort(manager);
             return Err(error);
+        }
+
+        // If the target is lost, the source must not pass for the current log. On a full disk, `discard` frees space first.
+        let mut batch = KvBatch::default();
+        rows::delete_assignment(&mut batch, self.from.plog);
+        if let Err(error) = self.from.dir.rows().and_then(|rows| rows.write(batch, true)) {
+            fail_if_poisoned(&self.from.dir, &error);
         }
 
         activate();

@@ -13,6 +13,7 @@
 //! 0x19 plog:u64                 → (end:i64 epoch:i64 time:i64)*   see `append_times.rs`
 //! 0x1a plog:u64                 → offset:i64   up to where the cleaner's checkpoint is known to be of this log
 //! 0x1b plog:u64                 → expiry offset:i64 unclean epoch:i64   see `copy_origin.rs`
+//! 0x1c plog:u64                 → nothing   the metadata has lost this log's assignment
 //! ```
 //!
 //! All numbers are big-endian, so the rows of one log are adjacent.
@@ -36,6 +37,7 @@ const MARKER_SPANS: u8 = 0x18;
 const APPEND_TIMES: u8 = 0x19;
 const VERIFIED_CLEAN_END: u8 = 0x1a;
 const COPY_ORIGIN: u8 = 0x1b;
+const UNKNOWN: u8 = 0x1c;
 
 const VERSION: u8 = 1;
 
@@ -229,6 +231,18 @@ pub fn set_copy_origin(out: &mut KvBatch, plog: PlogId, origin: Option<[i64; 2]>
         Some(numbers) => out.put(key(COPY_ORIGIN, plog), encode_numbers(numbers)),
         None => out.delete(key(COPY_ORIGIN, plog)),
     };
+}
+
+pub(crate) fn is_unknown(rows: &dyn Kv, plog: PlogId) -> Result<bool, StoreError> {
+    Ok(rows.get(&key(UNKNOWN, plog))?.is_some())
+}
+
+pub(crate) fn set_unknown(out: &mut KvBatch, plog: PlogId, is_unknown: bool) {
+    if is_unknown {
+        out.put(key(UNKNOWN, plog), Vec::new());
+    } else {
+        out.delete(key(UNKNOWN, plog));
+    }
 }
 
 pub fn get_append_times(rows: &dyn Kv, plog: PlogId) -> Result<Vec<[i64; 3]>, StoreError> {

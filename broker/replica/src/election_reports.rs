@@ -1,6 +1,6 @@
 //! Reports where the local logs end while their partitions have no ISR, so that the most complete log is elected.
-//! While another log can take over, the leader reports its first append and its deletions. It always reports the
-//! deletion of uploaded records.
+//! While another log can take over, the leader reports its first append and its deletions. It always reports
+//! DeleteRecords, and the deletion of uploaded records.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub struct ElectionReports {
     image: Arc<Image>,
     /// The partitions whose logs are being compared, and since when, in monotonic ms.
     open: BTreeMap<PartitionKey, i64>,
-    /// A leader waits for the controller to delete uploaded records.
+    /// A leader waits for the controller to store a deletion.
     has_deletions: bool,
 }
 
@@ -54,7 +54,7 @@ impl ElectionReports {
         }
         self.image = image.clone();
 
-        let mut reports = deletion_reports(replicas);
+        let mut reports = deletion_reports(replicas, &image);
         self.has_deletions = !reports.is_empty();
         for ((topic, index), since_ms) in &self.open {
             let Ok(partition) = replicas.partition_by_id(topic, *index) else { continue };
@@ -83,7 +83,8 @@ impl Partition {
                 return Err(CommitError::NotLeader);
             }
             let is_applied = self.log().remote_head().map_or(self.local_start_offset(), |head| head.start) >= start;
-            if is_applied && !is_start_unreported(&image, self.key(), start) {
+            if is_applied && !is_start_unreported(&image, self.key(), start) && !self.is_trim_unreported(&image, start)
+            {
                 return Ok(());
             }
 
@@ -93,8 +94,8 @@ impl Partition {
     }
 }
 
-/// The log start offsets that the heads of uploaded partitions lack. Blocks on disk.
-fn deletion_reports(replicas: &ReplicaManager) -> Vec<LogReport> {
+/// The log start offsets that the metadata lacks. Blocks on disk.
+fn deletion_reports(replicas: &ReplicaManager, image: &Image) -> Vec<LogReport> {
     let starts = &replicas.shared().pending.starts;
     let requested = std::mem::take(&mut *starts.lock());
     let mut reports = Vec::new();
@@ -106,21 +107,21 @@ fn deletion_reports(replicas: &ReplicaManager) -> Vec<LogReport> {
             continue;
         }
 
-        match partition.log().remote_head() {
-            Some(head) if head.start < start => {
-                let mut starts = starts.lock();
-                let waiting = starts.entry((topic, index)).or_default();
-                *waiting = start.max(*waiting);
-                reports.push(LogReport { topic, partition: index, leader_epoch, status: LogStatus::Trimmed { start } });
+        let head = partition.log().remote_head();
+        // The start is a follower's, or the topic is no longer tiered.
+        if head.is_none() && partition.local_start_offset() < start {
+            let advanced = partition.advance_start(start);
+            if advanced.and_then(|()| partition.log_dir().store()?.sync_unless_full()).is_err() {
+                continue;
             }
-            Some(_) => {}
-            // The start is a follower's, or the topic is no longer tiered.
-            None => {
-                if partition.advance_start(start).and_then(|()| partition.log_dir().store()?.sync_unless_full()).is_ok()
-                {
-                    replicas.shared().image_changed.notify_waiters();
-                }
-            }
+            replicas.shared().image_changed.notify_waiters();
+        }
+
+        if head.is_some_and(|head| head.start < start) || partition.is_trim_unreported(image, start) {
+            let mut starts = starts.lock();
+            let waiting = starts.entry((topic, index)).or_default();
+            *waiting = start.max(*waiting);
+            reports.push(LogReport { topic, partition: index, leader_epoch, status: LogStatus::Trimmed { start } });
         }
     }
     reports

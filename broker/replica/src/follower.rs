@@ -86,6 +86,9 @@ impl Partition {
             if let Some(base) = self.straddling_batch_base(&appended) {
                 self.recreate(base)?;
                 appended = self.log().replicate(data.records, leader_epoch, origin)?;
+                // This replica has already confirmed the higher log start offset.
+                self.log().follow_log_start(data.log_start)?;
+                self.log_dir().store()?.sync_unless_full()?;
             }
             if appended.bytes > 0 {
                 self.progress().appended(appended.end, appended.bytes as u64);

@@ -37,12 +37,15 @@ mod reconcile;
 mod recopy;
 mod remote_log;
 mod repair;
+mod returned_dirs;
 mod shared;
 mod stale_leaders;
 mod state;
 mod tiered;
 mod topic_stats;
+mod unknown_logs;
 mod unread;
+mod unreported_dirs;
 
 pub use backup_cut::BackupCut;
 pub use change_feed::{ChangeFeed, Subscriber};
@@ -68,12 +71,14 @@ pub use purgatory::{Accepted, Acknowledgement, DelayedFetch};
 pub use read::{FetchData, FetchSpec, Isolation, Reader};
 pub use remote_log::{RemoteBatches, RemoteError, RemoteLog, RemoteRead, TimeQuery};
 pub use repair::{DamagedExtent, RepairAttempt, RepairFetch, Repairs};
+pub use returned_dirs::rank_returned_logs;
 pub use shared::ReplicationSettings;
 pub use stale_leaders::StaleLeaders;
 pub use state::{PartitionState, Writer};
 pub use tiered::{Eviction, Rebuild, RebuiltLog};
 pub use topic_stats::{HostedTopic, Traffic};
 pub use unread::Unread;
+pub use unreported_dirs::unreported_moves;
 
 // Former names.
 #[doc(hidden)]

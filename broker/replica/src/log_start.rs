@@ -1,11 +1,16 @@
 //! Advances a leader's log start offset: DeleteRecords and retention.
 //!
+//! With several replicas, DeleteRecords ends once the metadata has its offset, so every later leader repeats it.
+//!
 //! A partition with uploaded records has its log start offset in the metadata. Its leader asks the controller for a new
 //! one, and deletes local records only once the metadata has it.
 
 use std::sync::Arc;
 
+use millrace_metadata::Image;
 use millrace_metadata::config::Retention;
+use millrace_metadata::features::{MILLRACE_VERSION, ONE_HISTORY};
+use millrace_metadata::replica_logs::LogPosition;
 use millrace_metadata::tiering::RemoteHead;
 use millrace_store::StoreError;
 
@@ -50,11 +55,49 @@ impl Partition {
         }
         let start = self.log_start_offset().max(to);
         self.request_start(start);
+        if trimmed.is_ok() && self.is_trim_unreported(&self.shared().image(), start) {
+            self.queue_start(start);
+        }
 
         trimmed.map(|()| start).map_err(|error| match error {
             ReadError::Storage(error) => DeleteRecordsError::Storage(error),
             _ => DeleteRecordsError::NotLeader,
         })
+    }
+
+    /// Whether the metadata lacks this leader's deletion of the records below `start`, and another replica may need it.
+    pub(crate) fn is_trim_unreported(&self, image: &Image, start: i64) -> bool {
+        let trim = LogPosition { epoch: self.led_since().unwrap_or(i32::MAX), end: start };
+        let is_replicated = image.partition_by_id(self.key()).is_some_and(|known| known.replicas.len() > 1);
+        is_replicated && image.level(MILLRACE_VERSION) >= ONE_HISTORY && !image.replica_logs(self.key()).has_trim(trim)
+    }
+
+    /// Before this replica leads, deletes the records that others deleted while it was down. Blocks on disk.
+    pub(crate) fn repeat_deletions(&self) -> Result<(), StoreError> {
+        let image = self.shared().image();
+        let logs = image.replica_logs(self.key());
+        let own_start = self.local_start_offset();
+        let mut start = own_start;
+
+        // The elected start may be the one of a replica that had left its earlier records to the bucket.
+        if let Some(elected) = logs.elected()
+            && !self.lacks_history(elected.start, own_start)
+        {
+            start = start.max(elected.start);
+        }
+        for trim in logs.trims.iter().filter(|trim| trim.end > own_start) {
+            if let Some(last) = self.log().epoch_ends(trim.epoch.saturating_add(1), 1)?.pop() {
+                start = start.max(trim.end.min(last.end));
+            }
+        }
+        if start == own_start {
+            return Ok(());
+        }
+
+        // Only committed records can be deleted.
+        let start = start.min(self.durable_end_offset());
+        self.progress().restore_high_watermark(start);
+        self.log().set_log_start(start)
     }
 
     /// Deletes the committed records below `offset`, as the leader. Blocks on disk.
@@ -75,10 +118,11 @@ impl Partition {
         self.queue_start(offset);
     }
 
-    /// Deletes the records that a follower of the same history has deleted under an earlier leader. Does not block.
+    /// Deletes the records that a follower of the same history has deleted under an earlier leader, as by a shorter
+    /// retention. Does not block.
     pub(crate) fn adopt_follower_start(&self, start: i64) {
         // Eviction also advances the start of a log, and shows as a deletion once tiered storage is turned off.
-        let may_be_evicted = self.log().remote_head().is_some() || self.log().config().remote.deletes_on_disable;
+        let may_be_evicted = self.shared().image().tiering().claim().is_some();
         if !may_be_evicted && start <= self.epoch_start().min(self.durable_end_offset()) {
             // Only committed records can be deleted.
             self.progress().restore_high_watermark(start);
@@ -118,7 +162,13 @@ impl Partition {
         if new_start <= self.log_start_offset() {
             return Ok(false);
         }
-        self.advance_start(new_start).map(|()| true)
+        self.advance_start(new_start)?;
+
+        // A replica that misses this may lead under a longer retention.
+        if !self.is_fully_replicated() && self.is_trim_unreported(&self.shared().image(), new_start) {
+            self.queue_start(new_start);
+        }
+        Ok(true)
     }
 
     /// Applies the partition's head from the metadata. Blocks on disk.

@@ -78,27 +78,11 @@ impl Partition {
             prepared = self.align_with(&head);
         }
 
-        let adopted = prepared.and_then(|is_aligned| self.adopt_elected_start().map(|()| is_aligned));
+        let adopted = prepared.and_then(|is_aligned| self.repeat_deletions().map(|()| is_aligned));
         adopted.unwrap_or_else(|error| {
             tracing::error!(topic = %self.topic(), partition = self.index(), %error, "failed to advance the log start offset");
             true
         })
-    }
-
-    /// Before this replica leads, deletes the records that the other replicas deleted while it was down. Blocks on disk.
-    fn adopt_elected_start(&self) -> Result<(), StoreError> {
-        let image = self.shared().image();
-        let Some(elected) = image.replica_logs(self.key()).elected() else { return Ok(()) };
-
-        // That start may be the one of a replica that had left its earlier records to the bucket.
-        if self.lacks_history(elected.start, self.local_start_offset()) {
-            return Ok(());
-        }
-
-        // Only committed records can be deleted.
-        let start = elected.start.min(self.durable_end_offset());
-        self.progress().restore_high_watermark(start);
-        self.log().set_log_start(start)
     }
 
     /// Blocks on disk unless the log is empty.

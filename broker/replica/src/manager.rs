@@ -26,6 +26,7 @@ use crate::remote_log::RemoteLog;
 use crate::shared::Shared;
 use crate::state::{PartitionState, Writer};
 use crate::topic_stats::{HostedTopic, Traffic};
+use crate::unknown_logs::{NewReplica, UnknownLogs};
 
 /// Startup options of a [`ReplicaManager`].
 pub struct ReplicaOptions {
@@ -46,8 +47,7 @@ pub struct ReplicaManager {
     /// broker.
     leadership_deferred: AtomicBool,
     moves: Moves,
-    /// Logs whose partitions the first image neither contained nor listed as deleted.
-    unknown: Mutex<Vec<PartitionKey>>,
+    unknown: UnknownLogs,
     /// Locked before `table`.
     commit_pause: Mutex<Option<CommitPause>>,
 }
@@ -98,7 +98,7 @@ impl ReplicaManager {
             applied: Mutex::new(None),
             leadership_deferred: AtomicBool::new(false),
             moves: Moves::default(),
-            unknown: Mutex::default(),
+            unknown: UnknownLogs::default(),
             commit_pause: Mutex::default(),
         }
     }
@@ -169,9 +169,7 @@ impl ReplicaManager {
     /// Logs that are kept but not served, because the metadata neither contains their partitions nor lists them as
     /// deleted.
     pub fn unknown_logs(&self) -> Vec<(PartitionKey, Slot)> {
-        let unknown =
-            self.unknown.lock().clone().into_iter().filter(|key| self.partition_by_id(&key.0, key.1).is_err());
-        unknown.filter_map(|key| Some((key, self.logs().slot(key)?))).collect()
+        self.unknown.keys().into_iter().filter_map(|key| Some((key, self.logs().slot(key)?))).collect()
     }
 
     pub fn conflicts(&self) -> Vec<Conflict> {
@@ -245,14 +243,16 @@ impl ReplicaManager {
         let changed = changes.changed.iter().map(|(_, now)| now);
         let topics: Vec<&Arc<TopicImage>> = created.chain(changed).collect();
         if first {
-            *self.unknown.lock() = reconcile::remove_deleted_logs(self.logs(), image, self.node_id);
+            for key in reconcile::remove_deleted_logs(self.logs(), image, self.node_id) {
+                self.unknown.keep(self.logs(), key);
+            }
             reconcile::truncate_at_gaps(self.logs(), image, self.node_id);
         }
         for topic in &topics {
             self.remove_reassigned(&before, topic);
         }
 
-        let opened = self.open_missing(&topics, first, image.index, configs);
+        let opened = self.open_missing(&topics, applied.as_deref(), image.index, configs);
         self.pause_new_partitions();
         self.apply_remote_heads(&before, image);
         // A new min.insync.replicas must take effect together with the ISR of the same image, never with an older one.
@@ -305,12 +305,11 @@ impl ReplicaManager {
             removed
         };
 
-        let kept = Vec::from_iter(self.unknown.lock().extract_if(.., |key| is_deleted && key.0 == *id));
         for (index, replica) in removed.into_iter().flat_map(|r| r.partitions) {
             self.drop_replica(id, index, &replica, is_deleted);
         }
-        for key in kept {
-            self.logs().remove(key);
+        if is_deleted {
+            self.unknown.delete_topic(self.logs(), *id);
         }
     }
 
@@ -324,7 +323,7 @@ impl ReplicaManager {
         if is_deleted || self.logs().slot((*id, index)).is_none_or(|slot| self.logs().is_empty(&slot)) {
             self.logs().remove((*id, index));
         } else {
-            self.unknown.lock().push((*id, index));
+            self.unknown.keep(self.logs(), (*id, index));
         }
     }
 
@@ -349,8 +348,8 @@ impl ReplicaManager {
     fn open_missing(
         &self,
         topics: &[&Arc<TopicImage>],
-        first: bool,
-        index: u64,
+        before: Option<&Image>,
+        metadata_index: u64,
         configs: Configs<'_>,
     ) -> BTreeSet<PartitionKey> {
         let mut requests = Vec::new();
@@ -360,8 +359,17 @@ impl ReplicaManager {
                 let known = self.partition_by_id(&topic.id, index);
                 if self.hosts(partition) && known.is_err() {
                     let dir = partition.dir_of(self.node_id).unwrap_or(DirId::ZERO);
-                    let preexisting = first || matches!(known, Err(PartitionError::Offline(_)));
+                    let preexisting = before.is_none() || matches!(known, Err(PartitionError::Offline(_)));
                     let key = (topic.id, index);
+                    let earlier = before.and_then(|image| image.topic_by_id(&topic.id));
+                    let is_added = earlier.is_some_and(|earlier| earlier.partition(index).is_none());
+                    let replica = NewReplica { key, node: self.node_id, partition, metadata_index, is_added };
+                    if let Err(error) = self.unknown.make_way_for(self.logs(), &replica) {
+                        tracing::error!(topic = %topic.name, partition = index, %error, "failed to open the partition's log");
+                        self.table.write().insert(topic, index, Replica::Offline(Box::new(error)));
+                        continue;
+                    }
+
                     if can_copy_again(self.dirs(), partition, self.node_id) {
                         requests.push(LogRequest { key, dir: DirId::ZERO, preexisting: false });
                     } else {
@@ -372,7 +380,7 @@ impl ReplicaManager {
             }
         }
 
-        let slots = self.logs().get_or_create(&requests, index);
+        let slots = self.logs().get_or_create(&requests, metadata_index);
         let mut config: Option<(TopicId, Arc<TopicConfig>)> = None;
         for ((request, topic), slot) in requests.iter().zip(request_topics).zip(slots) {
             let config = match &config {

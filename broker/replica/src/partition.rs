@@ -9,6 +9,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use bytes::BytesMut;
 use millrace_log::{Incoming, LeaderAppend, LogDir, Origin, PartitionKey, PartitionLog, Producer};
+use millrace_metadata::limits::spans_rollback;
 use millrace_metadata::{DirId, NodeId, TopicId};
 use millrace_store::{KvBatch, StoreError};
 use parking_lot::{RwLock, RwLockReadGuard};
@@ -44,7 +45,7 @@ pub struct Partition {
     log: Arc<PartitionLog>,
     progress: Arc<Progress>,
     leading: AtomicBool,
-    /// The replica has been in the ISR since the broker started, so its log is not an older copy.
+    /// The replica has been in the ISR since the broker started and since the last rollback, so the ELR is right about it.
     was_in_sync: AtomicBool,
     /// This leader needs the controller's confirmation before it commits a new record.
     is_provisional: AtomicBool,
@@ -166,6 +167,8 @@ impl Partition {
         self.log.set_out_of_sync(role == Role::Following && !next.isr.contains(&self.shared.node_id));
         if next.isr.contains(&self.shared.node_id) && self.shared.may_lead() {
             self.was_in_sync.store(true, Ordering::Relaxed);
+        } else if spans_rollback(state.leader_epoch, next.leader_epoch) {
+            self.was_in_sync.store(false, Ordering::Relaxed);
         }
         *state = next;
     }

@@ -415,9 +415,7 @@ impl Partition {
     /// Whether a follower whose log ends in `last_epoch` had the records of this log below its `log_start`.
     fn shares_history_below(&self, log_start: i64, follower: NodeId, last_epoch: i32) -> bool {
         if last_epoch < 0 {
-            let image = self.shared().image();
-            let has_one_history = image.partition_by_id(self.key()).is_some_and(|known| known.unclean_epoch() == 0);
-            return has_one_history || self.is_in_isr_or_elr(follower);
+            return self.is_in_isr_or_elr(follower);
         }
 
         let found = self.log().try_end_offset_for_epoch(self.led_epoch(), last_epoch);

@@ -131,6 +131,7 @@ pub fn required_level(record: &Record) -> Option<(&'static str, i16)> {
         | Record::RemoveOperation { .. }
         | Record::Drained { .. } => Some((MILLRACE_VERSION, CONFIGURATIONS)),
         Record::Document(_) | Record::RemoveDocument { .. } => Some((MILLRACE_VERSION, DOCUMENTS)),
+        Record::ReplicaLogs { logs, .. } if !logs.trims.is_empty() => Some((MILLRACE_VERSION, ONE_HISTORY)),
         Record::ReplicaLogs { .. } => Some((MILLRACE_VERSION, LOG_REPORTS)),
         Record::BucketClaim(_) | Record::RemoteHead { .. } => Some((MILLRACE_VERSION, TIERED_STORAGE)),
         Record::Link(_) | Record::RemoveLink { .. } | Record::TopicCopy { .. } => Some((MILLRACE_VERSION, LINKS)),

@@ -44,5 +44,6 @@ pub const SCHEMA_REGISTRY: i16 = 16;
 /// The [`MILLRACE_VERSION`] level that adds links.
 pub const LINKS: i16 = 17;
 /// The [`MILLRACE_VERSION`] level at which a takeover keeps `acks=1` records and eligible replicas, a partition record
-/// can raise the epochs of an existing partition, and a cleaner's report holds only while its replica stays in the ISR.
+/// can raise the epochs of an existing partition, a cleaner's report holds only while its replica stays in the ISR, and
+/// the metadata has the offsets of DeleteRecords.
 pub const ONE_HISTORY: i16 = 18;

@@ -1,5 +1,5 @@
-//! What replicas have reported about their logs: where they end, for the election after the ISR was empty, and how far
-//! they are cleaned, for the expiry of tombstones and markers.
+//! What replicas have reported about their logs: where they end, for the election after the ISR was empty, how far
+//! they are cleaned, for the expiry of tombstones and markers, and what their leaders have deleted.
 
 use crate::ids::{NodeId, TopicId};
 use crate::levels::ONE_HISTORY;
@@ -182,15 +182,32 @@ pub struct ReplicaLogs {
     pub cleaners: Vec<CleanerProgress>,
     /// Every replica was in the ISR and had cleaned up to this offset. Tombstones and markers below it may be gone.
     pub expiry_offset: i64,
+    /// Each deletes the records below its `end` that were written up to its `epoch`. So it spares the records that get
+    /// the same offsets after a loss. Only such a loss leads to more than one.
+    pub trims: Vec<LogPosition>,
 }
 
 impl ReplicaLogs {
     /// A partition without reports.
-    pub const NONE: &ReplicaLogs = &ReplicaLogs { comparison: None, cleaners: Vec::new(), expiry_offset: 0 };
+    pub const NONE: &ReplicaLogs =
+        &ReplicaLogs { comparison: None, cleaners: Vec::new(), expiry_offset: 0, trims: Vec::new() };
 
     pub fn cleaner(&self, node: NodeId) -> CleanerProgress {
         let reported = self.cleaners.iter().find(|cleaner| cleaner.node == node);
         reported.copied().unwrap_or(CleanerProgress { node, clean_end: 0, is_waiting: false })
+    }
+
+    /// Whether the records that `trim` deletes are already deleted.
+    pub fn has_trim(&self, trim: LogPosition) -> bool {
+        trim.end <= 0 || self.trims.iter().any(|known| known.epoch >= trim.epoch && known.end >= trim.end)
+    }
+
+    /// `trim` is of the current leader epoch.
+    pub fn add_trim(&mut self, trim: LogPosition) {
+        if !self.has_trim(trim) {
+            self.trims.retain(|known| known.end > trim.end);
+            self.trims.push(trim);
+        }
     }
 
     /// See [`LogComparison::elected`].
@@ -233,7 +250,7 @@ impl ReplicaLogs {
     pub(crate) fn follow(&mut self, partition: &PartitionImage, is_new_epoch: bool) {
         if is_new_epoch && partition.recovering && partition.has_leader() {
             // An unclean leader assigns offsets again.
-            *self = ReplicaLogs::default();
+            *self = ReplicaLogs { trims: std::mem::take(&mut self.trims), ..ReplicaLogs::default() };
         }
         self.cleaners.retain(|cleaner| partition.replicas.contains(&cleaner.node));
 

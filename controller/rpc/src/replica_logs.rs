@@ -15,7 +15,7 @@ required!(LogSummary, LogSummary, "log summary");
 message!(Candidate { node, broker_epoch, log, has_waited } <=> LogCandidate);
 message!(LogComparison { since_epoch, candidates, elected, is_provisional } <=> LogComparison);
 message!(CleanerProgress { node, clean_end, is_waiting } <=> CleanerProgress);
-message!(ReplicaLogs { comparison, cleaners, expiry_offset } <=> ReplicaLogs);
+message!(ReplicaLogs { comparison, cleaners, expiry_offset, trims } <=> ReplicaLogs);
 required!(ReplicaLogs, ReplicaLogs, "replica logs");
 
 message!(LogReport { topic, partition, leader_epoch, status } <=> LogReport);

@@ -223,6 +223,7 @@ fn replica_logs() -> Record {
         }),
         cleaners: vec![CleanerProgress { node: 4, clean_end: 5, is_waiting: true }],
         expiry_offset: 6,
+        trims: vec![LogPosition { epoch: 9, end: 10 }],
     };
 
     Record::ReplicaLogs { topic: millrace_metadata::TopicId([7; 16]), index: 8, logs: Box::new(logs) }

@@ -1,8 +1,8 @@
 //! ReportLogs: stores what a broker reports about its logs, then elects leaders and advances expiry offsets.
 
-use millrace_metadata::features::{self, LOG_REPORTS, MILLRACE_VERSION, PROVISIONAL_ELECTIONS};
+use millrace_metadata::features::{self, LOG_REPORTS, MILLRACE_VERSION, ONE_HISTORY, PROVISIONAL_ELECTIONS};
 use millrace_metadata::replica_logs::{
-    Candidate, CleanerProgress, LogComparison, LogReport, LogStatus, ReplicaLogs, SUMMARY_EPOCHS_MAX,
+    Candidate, CleanerProgress, LogComparison, LogPosition, LogReport, LogStatus, ReplicaLogs, SUMMARY_EPOCHS_MAX,
 };
 use millrace_metadata::{ApiError, NodeId, PartitionImage, Record};
 
@@ -42,6 +42,9 @@ pub(crate) fn report(
             LogStatus::Appended if node == partition.leader => confirm_leader(&mut logs),
             LogStatus::Trimmed { start } if node == partition.leader => {
                 advance_start(&mut logs, start);
+                if draft.image().level(MILLRACE_VERSION) >= ONE_HISTORY {
+                    logs.add_trim(LogPosition { epoch: report.leader_epoch, end: start });
+                }
                 if let Some(record) = tiering::advance_start(draft.image(), key, start) {
                     draft.push(record);
                 }

@@ -15,6 +15,8 @@ use crate::promises::{KEEPS_WRITTEN, Promises};
 use crate::rpc::{Rec, Tp, is_idempotent};
 
 pub const SURVIVES: &str = "durable records survive a restart";
+pub const ACCEPTED: &str = "an idempotent producer's sequence is always accepted";
+pub const ELIGIBLE: &str = "ISR and ELR members have all committed records";
 
 type Checked = Result<(), Violation>;
 
@@ -48,6 +50,10 @@ pub struct History {
     pub had_unclean_election: bool,
     /// Older copies replaced the last complete logs. The cluster cannot know that it has lost records.
     pub has_hidden_loss: bool,
+    /// When the ISR became empty, until it has a complete member again.
+    outage_began_ms: Option<i64>,
+    /// An election has waited in vain for the complete replicas.
+    pub had_incomplete_leader: bool,
     pub promises: Promises,
 }
 
@@ -65,8 +71,7 @@ pub struct Checker {
     /// Brokers whose disk was replaced by this directory, until they report it.
     wiped: BTreeMap<NodeId, DirId>,
     disks_lost: bool,
-    /// A broker may stay down for longer than an election waits.
-    has_long_outages: bool,
+    election_wait_ms: i64,
     /// Replicas that were replaced by an older copy, until they have all committed records again.
     stale: BTreeSet<(NodeId, Tp)>,
     /// The stale replicas in the restored backup, with the number of records that were committed when it began.
@@ -83,8 +88,8 @@ pub struct Checker {
 }
 
 impl Checker {
-    pub fn new(has_long_outages: bool) -> Checker {
-        Checker { has_long_outages, ..Checker::default() }
+    pub fn new(election_wait_ms: i64) -> Checker {
+        Checker { election_wait_ms, ..Checker::default() }
     }
 
     /// The checker of a cluster that was restored from a backup, and so has lost all later records.
@@ -111,7 +116,7 @@ impl Checker {
     }
 
     /// Checks the transition to the next committed image.
-    pub fn on_commit(&mut self, was: &Arc<Image>, is: &Arc<Image>) -> Checked {
+    pub fn on_commit(&mut self, was: &Arc<Image>, is: &Arc<Image>, now_ms: i64) -> Checked {
         self.image = is.clone();
         self.wiped.retain(|id, dir| !is.broker(*id).is_some_and(|b| b.dirs.contains(dir)));
         for topic in is.topics_by_id() {
@@ -141,8 +146,8 @@ impl Checker {
                 }
                 if now.leader != NO_NODE && self.stale.contains(&(now.leader, tp)) {
                     self.allow_loss_without_complete_log(tp);
-                    self.allow_second_history(tp, now);
                 }
+                self.allow_second_history(was, tp, now, now_ms);
                 self.eligible(tp, now)?;
             }
         }
@@ -173,15 +178,30 @@ impl Checker {
         }
     }
 
-    /// An older copy leads. Once it has waited for the complete replicas in vain, it may get followers and take writes.
-    fn allow_second_history(&mut self, tp: Tp, partition: &PartitionImage) {
-        if !self.has_long_outages || partition.isr.iter().any(|node| self.is_complete(*node, tp)) {
+    /// The only eligible replicas that run are older copies. Once the election has waited for the others, any log that is
+    /// at least as complete may lead, get followers and take writes.
+    fn allow_second_history(&mut self, was: &Image, tp: Tp, partition: &PartitionImage, now_ms: i64) {
+        let history = self.histories.entry(tp).or_default();
+        if partition.isr.is_empty() {
+            history.outage_began_ms.get_or_insert(now_ms);
+            return;
+        }
+        let Some(began_ms) = history.outage_began_ms else { return };
+        if partition.isr.iter().any(|node| self.is_complete(*node, tp)) {
+            self.histories.entry(tp).or_default().outage_began_ms = None;
+            return;
+        }
+
+        let Some(then) = was.partition_by_id(tp) else { return };
+        let has_older_copy = then.isr.iter().chain(&then.elr).any(|node| self.stale.contains(&(*node, tp)));
+        if !has_older_copy || now_ms - began_ms < self.election_wait_ms {
             return;
         }
 
         self.stale.extend(partition.isr.iter().map(|node| (*node, tp)));
+        let history = self.histories.entry(tp).or_default();
+        history.had_incomplete_leader = true;
         if self.image.replica_logs(tp).commit_limit().is_none() {
-            let history = self.histories.entry(tp).or_default();
             history.loss_allowed = true;
             history.has_hidden_loss = true;
         }
@@ -209,7 +229,7 @@ impl Checker {
                     "{tp:?}: {committed} are committed, {member} holds {} durably; {partition:?}",
                     shadow.durable
                 );
-                return Err(Violation::new("ISR and ELR members have all committed records", text));
+                return Err(Violation::new(ELIGIBLE, text));
             }
             if let Some(at) = (shadow.matched..committed).find(|at| shadow.recs[*at] != history.committed[*at]) {
                 let text = format!(
@@ -266,7 +286,8 @@ impl Checker {
             let held = shadow.durable > shadow.log_start;
             // An unfinished first copy continues between two transactions.
             let is_first_copy = (shadow.durable as i64) < self.image.replica_logs(tp).expiry_offset;
-            if end < shadow.durable && held && !is_first_copy && !history.loss_allowed {
+            let ends_txn = is_first_copy && shadow.recs.iter().skip(end).any(|rec| rec.producer.is_some());
+            if end < shadow.durable && held && !ends_txn && !history.loss_allowed {
                 return at(SURVIVES, format!("{} were durable, {end} are left", shadow.durable));
             }
             // A crash can undo retention. After a loss, the history does not know the records that then return.
@@ -326,6 +347,9 @@ impl Checker {
         if history.loss_allowed {
             return Ok(());
         }
+        if leads {
+            history.promises.check_leader(partition).map_err(|violation| violation.on(node.id, partition))?;
+        }
         if leads && high_watermark > shadow.durable {
             return at("committed records are durable", format!("{high_watermark} > {}", shadow.durable));
         }
@@ -359,15 +383,7 @@ impl Checker {
     pub fn wiped(&mut self, id: NodeId, old: DirId, new: DirId) {
         self.wiped.insert(id, new);
         self.disks_lost = true;
-        for ((_, tp), _) in self.replicas.extract_if(.., |_, shadow| shadow.location.is_some_and(|(dir, _)| dir == old))
-        {
-            // The controller has not learnt of a move to this disk, so the new, empty log is like an older copy.
-            let assigned = self.image.partition_by_id(tp).and_then(|partition| partition.dir_of(id));
-            if assigned.is_some_and(|dir| ![old, DirId::UNASSIGNED, DirId::LOST].contains(&dir)) {
-                self.stale.insert((id, tp));
-                self.rolled_back.insert(tp);
-            }
-        }
+        self.replicas.retain(|_, shadow| shadow.location.is_none_or(|(dir, _)| dir != old));
     }
 
     /// Records that a broker's disks were replaced with an older copy.

@@ -91,16 +91,20 @@ impl Outcomes {
         (0..self.txns.len()).filter(|txn| self.txns[*txn].1 == Outcome::Committed)
     }
 
+    /// Whether one of the `lost` partitions of `__transaction_state` coordinates the record's transaction.
+    pub fn is_waived(&self, rec: &Rec, lost: &[i32]) -> bool {
+        let coordinator = rec.producer.and_then(|producer| self.coordinators.get(&producer.id));
+        coordinator.is_some_and(|index| lost.contains(index))
+    }
+
     /// Checks the committed logs of all partitions, once every transaction has ended.
     /// It skips the producers of the `lost` partitions of `__transaction_state`.
     pub fn check_logs(&self, logs: &[&[Rec]], lost: &[i32]) -> Result<(), Violation> {
-        let is_waived =
-            |producer: ProducerEpoch| self.coordinators.get(&producer.id).is_some_and(|index| lost.contains(index));
         let mut found: BTreeMap<usize, BTreeSet<Option<bool>>> = BTreeMap::new();
         for log in logs {
             let mut epochs = BTreeMap::new();
             for (offset, (rec, committed)) in log.iter().zip(decisions(log)).enumerate() {
-                if rec.producer.is_some_and(is_waived) {
+                if self.is_waived(rec, lost) {
                     continue;
                 }
                 if rec.producer.is_some_and(|p| epochs.insert(p.id, p.epoch) > Some(p.epoch)) {

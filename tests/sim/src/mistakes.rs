@@ -1,13 +1,16 @@
 //! Mutation test of the checker: it must detect every injected bug within a bounded number of seeds.
 
-use crate::checker::SURVIVES;
+use millrace_replica::ELECTION_WAIT_MS;
+
+use crate::checker::{ACCEPTED, ELIGIBLE, SURVIVES};
 use crate::lease_counter::LINEARIZABLE;
 use crate::link_ledger::{self as ledger, history};
 use crate::mutation::{ALL, Mutation};
 use crate::plan::{
-    CONSUMER_GROUP_SEEDS, Fault, LEASE_SEEDS, LINK_SEEDS, LinkFault, MIXED_SEEDS, Plan, Planned, REGISTRY_SEEDS,
+    CONSUMER_GROUP_SEEDS, Fault, LEASE_SEEDS, LINK_SEEDS, LinkFault, MIXED_SEEDS, Peer, Plan, Planned, REGISTRY_SEEDS,
     TIERED_SEEDS, TRANSACTIONAL_SEEDS, TieringMode,
 };
+use crate::promises::LEADS_DELETED;
 use crate::run::{run, run_plan};
 use crate::schema_ledger::UNIQUE;
 use crate::tiering::{erasure, manifest, uploads};
@@ -99,8 +102,47 @@ fn a_tombstone_that_stays_while_uploads_are_off_is_detected() {
 #[test]
 fn a_record_that_changes_after_an_unclean_election_is_detected() {
     let loss = Planned { at_ms: 1_000, fault: Fault::ElectUnclean { node: 1, topic: 0, down_ms: 500 } };
-    let crash = Planned { at_ms: 4_000, fault: Fault::Crash { node: 1, keep: 0, down_ms: 300 } };
-    assert_rule_breaks(MIXED_SEEDS, Mutation::ChangesRecordAfterLoss, SURVIVES, &[loss, crash]);
+    assert_rule_breaks(MIXED_SEEDS, Mutation::ChangesRecordAfterLoss, SURVIVES, &[loss, crash(4_000, 1, 300)]);
+}
+
+/// The checker excuses an incomplete leader only after the election's wait.
+#[test]
+fn an_older_copy_that_leads_without_waiting_is_detected() {
+    let snapshot = Planned { at_ms: 1_000, fault: Fault::Snapshot { node: 3, age_ms: 1_800, down_ms: 300 } };
+    let follower_returns = [snapshot.clone(), crash(1_500, 1, 1_700), crash(2_400, 2, 3_000)];
+    assert_plan_breaks(MIXED_SEEDS, Mutation::SkipsElectionWait, ELIGIBLE, |seed| of_three(seed, 2, &follower_returns));
+
+    let leads_alone = [snapshot, crash(2_700, 1, 2_500), crash(2_700, 2, 2_500)];
+    assert_plan_breaks(MIXED_SEEDS, Mutation::SkipsElectionWait, ACCEPTED, |seed| of_three(seed, 1, &leads_alone));
+}
+
+/// The checker excuses only the truncation of a transaction.
+#[test]
+fn a_first_copy_that_loses_a_batch_is_detected() {
+    let wipe = Planned { at_ms: 3_500, fault: Fault::Wipe { node: 1, down_ms: 50 } };
+    let slow = Planned { at_ms: 3_500, fault: Fault::SlowDisk { node: 1, sync_us: 300_000, ms: 2_000 } };
+    assert_rule_breaks(MIXED_SEEDS, Mutation::ShortensFirstCopy, SURVIVES, &[wipe, slow, crash(4_600, 1, 50)]);
+}
+
+#[test]
+fn a_leader_that_missed_a_deletion_is_detected() {
+    let deletion = Planned { at_ms: 2_500, fault: Fault::DeleteRecords { partition: 0, keep: 0 } };
+    let faults = [crash(1_000, 1, 4_000), crash(1_500, 2, 1_600), deletion, crash(3_000, 3, 2_000)];
+    assert_plan_breaks(MIXED_SEEDS, Mutation::DeletesOnlyLocally, LEADS_DELETED, |seed| Plan {
+        election_wait_ms: 250,
+        ..of_three(seed, 2, &faults)
+    });
+}
+
+#[test]
+fn an_empty_log_that_stays_eligible_after_a_move_is_detected() {
+    let cut = Fault::Cut { node: 1, peer: Peer::All, outgoing: true, incoming: true, ms: 1_500 };
+    let faults = [
+        Planned { at_ms: 1_500, fault: cut },
+        Planned { at_ms: 1_500, fault: Fault::MoveDir { node: 1, topic: 1, partition: 0 } },
+        Planned { at_ms: 2_900, fault: Fault::Wipe { node: 1, down_ms: 200 } },
+    ];
+    assert_plan_breaks(MIXED_SEEDS, Mutation::ForgetsMoves, ELIGIBLE, |seed| of_three(seed, 3, &faults));
 }
 
 #[test]
@@ -139,6 +181,10 @@ fn an_unconditional_append_of_a_schema_is_detected() {
     assert_rules_break(REGISTRY_SEEDS, &[(Mutation::IgnoresAppendCondition, UNIQUE)]);
 }
 
+fn crash(at_ms: u64, node: i32, down_ms: u64) -> Planned {
+    Planned { at_ms, fault: Fault::Crash { node, keep: 0, down_ms } }
+}
+
 fn assert_rules_break(first_seed: u64, mutations: &[(Mutation, &str)]) {
     for &(mutation, rule) in mutations {
         let mut failures = (1..=SEEDS).filter_map(|seed| run(first_seed + seed, Some(mutation), false).err());
@@ -153,8 +199,32 @@ fn assert_rules_break(first_seed: u64, mutations: &[(Mutation, &str)]) {
 /// Replaces the plans' faults, because few plans have those that the mutation needs.
 fn assert_rule_breaks(first_seed: u64, mutation: Mutation, rule: &str, faults: &[Planned]) {
     let plan = |seed| Plan { faults: faults.to_vec(), retention_ms: -1, delete_retention_ms: 400, ..Plan::of(seed) };
+    assert_plan_breaks(first_seed, mutation, rule, plan);
+}
+
+/// Each of three brokers has two directories and a replica of every partition.
+fn of_three(seed: u64, min_isr: i32, faults: &[Planned]) -> Plan {
+    let mut plan = Plan {
+        brokers: 3,
+        dirs: 2,
+        faults: faults.to_vec(),
+        faults_ms: 6_000,
+        retention_ms: -1,
+        election_wait_ms: ELECTION_WAIT_MS,
+        ..Plan::of(seed)
+    };
+    for topic in &mut plan.topics {
+        topic.factor = 3;
+        topic.min_isr = min_isr;
+        topic.unclean = false;
+    }
+    plan
+}
+
+fn assert_plan_breaks(first_seed: u64, mutation: Mutation, rule: &str, plan: impl Fn(u64) -> Plan) {
     let breaks_rule = |seed: &u64| {
         let outcome = run_plan(*seed, plan(*seed), Some(mutation), false);
+        println!("{mutation:?}: seed {seed}: {:?}", outcome.as_ref().err().map(|failure| &failure.rule));
         outcome.is_err_and(|failure| failure.rule == rule)
     };
 

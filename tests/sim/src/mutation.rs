@@ -1,6 +1,7 @@
 //! Bugs that the checker must detect. Each is injected in the simulation layer, around unmodified product code.
 
 use millrace_metadata::record::{Nodes, PartitionDelta};
+use millrace_metadata::replica_logs::LogStatus;
 use millrace_metadata::{Command, Image, Record};
 use rand::Rng;
 use rand::rngs::StdRng;
@@ -91,6 +92,14 @@ pub enum Mutation {
     PromotesWithoutComparison,
     /// A forced promotion aborts no transaction.
     PromotesOpenTransactions,
+    /// A leader acknowledges DeleteRecords at once, and the controller does not store it.
+    DeletesOnlyLocally,
+    /// An election waits for no stopped replica.
+    SkipsElectionWait,
+    /// A crash drops the last batch of a log that has not reached the expiry offset.
+    ShortensFirstCopy,
+    /// A broker registers without reporting the replicas that had moved to a lost directory.
+    ForgetsMoves,
 }
 
 pub const ALL: [Mutation; 10] = [
@@ -108,7 +117,17 @@ pub const ALL: [Mutation; 10] = [
 
 impl Mutation {
     /// Rewrites a command before the controller sees it.
-    pub fn command(self, command: Command, image: &Image) -> Command {
+    pub fn command(self, mut command: Command, image: &Image) -> Command {
+        if let Command::ReportLogs { reports, .. } = &mut command {
+            for report in reports {
+                match (self, &mut report.status) {
+                    (Mutation::SkipsElectionWait, LogStatus::End { has_waited, .. }) => *has_waited = true,
+                    (Mutation::DeletesOnlyLocally, LogStatus::Trimmed { start }) => *start = 0,
+                    _ => {}
+                }
+            }
+        }
+
         let Command::AlterPartition { mut broker, mut broker_epoch, mut changes } = command else {
             return command;
         };

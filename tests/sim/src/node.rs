@@ -9,7 +9,7 @@ use millrace_metadata::config::TopicConfig;
 use millrace_metadata::ids::IncarnationId;
 use millrace_metadata::names::{LEASE_TABLES, TRANSACTION_STATE};
 use millrace_metadata::record::BrokerRegistration;
-use millrace_metadata::{DirId, Image, NodeId, features};
+use millrace_metadata::{Command, DirId, Image, NodeId, features};
 use millrace_replica::{
     CleanerQueue, CommitError, ElectionReports, MoveTask, Partition, RepairAttempt, Repairs, ReplicaManager,
     ReplicaOptions, ReplicationSettings, StaleLeaders,
@@ -34,6 +34,8 @@ pub struct Node {
     pub id: NodeId,
     /// One per log directory.
     pub disks: Vec<Disk>,
+    /// The last disk that was replaced.
+    pub unmounted: Option<Disk>,
     /// Replaces `disks` when the process ends.
     pub snapshot: Option<Vec<Disk>>,
     /// How many disks the broker has had.
@@ -132,6 +134,7 @@ impl Node {
         let mut node = Node {
             id,
             disks: Vec::new(),
+            unmounted: None,
             snapshot: None,
             disks_used: 0,
             mirrors: plan.mirrors.clone(),
@@ -190,9 +193,12 @@ impl Node {
     }
 
     /// Starts a process on the disk.
-    pub fn start(&mut self, settings: ReplicationSettings, now_ms: i64) {
+    pub fn start(&mut self, settings: ReplicationSettings, image: &Image, now_ms: i64) {
         self.boot += 1;
-        let (stores, dirs) = self.disks.iter().map(Disk::open).unzip();
+        let (stores, dirs): (Vec<_>, Vec<_>) = self.disks.iter().map(Disk::open).unzip();
+        let opened = Vec::from_iter(dirs.iter().map(|dir| (dir.id, &**dir.store.as_ref().unwrap())));
+        millrace_replica::rank_returned_logs(image, self.id, &opened).unwrap();
+
         let manager = Arc::new(ReplicaManager::start(ReplicaOptions { node_id: self.id, dirs }));
         manager.set_replication(settings);
         self.process = Some(Process {
@@ -224,6 +230,12 @@ impl Node {
             fetches: BTreeMap::new(),
             heartbeat_call: None,
         });
+    }
+
+    pub fn unreported_moves(&self, image: &Image) -> Option<Command> {
+        let manager = self.manager()?;
+        let opened = Vec::from_iter(manager.dirs().iter().filter_map(|dir| Some((dir.id(), &**dir.store().ok()?))));
+        millrace_replica::unreported_moves(image, self.id, &opened)
     }
 
     pub fn registration(&self) -> BrokerRegistration {

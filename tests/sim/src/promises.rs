@@ -12,6 +12,7 @@ use crate::rpc::Rec;
 pub const KEEPS_WRITTEN: &str = "an election keeps the acks=1 records of a running leader";
 pub const KEEPS_LATER: &str = "a loss does not affect later records";
 pub const STAYS_DELETED: &str = "an acknowledged deletion survives a restart";
+pub const LEADS_DELETED: &str = "no later leader has the records of an acknowledged deletion";
 
 /// A batch that a leader has accepted.
 pub struct Write {
@@ -31,12 +32,14 @@ pub struct Promises {
     later: BTreeMap<usize, u64>,
     /// The start that each log had confirmed when a deletion was acknowledged.
     starts: BTreeMap<(DirId, PlogId), i64>,
+    /// The leader epoch and offset of the last acknowledged deletion.
+    deletion: (i32, i64),
 }
 
 impl Promises {
     /// Records a fault that may lose what was written before `epoch`.
     pub fn waive_before(&mut self, epoch: i32) {
-        *self = Promises { safe_epoch: epoch.max(self.safe_epoch), ..Promises::default() };
+        *self = Promises { safe_epoch: epoch.max(self.safe_epoch), deletion: self.deletion, ..Promises::default() };
     }
 
     pub fn acknowledged(&mut self, leader: NodeId, base: usize, write: &Write, is_current: bool) {
@@ -62,6 +65,20 @@ impl Promises {
             if found.is_none_or(|rec| rec.value != *value && *rec != removed(*offset)) {
                 return Err(Violation::new(KEEPS_LATER, format!("{value:x} at {offset} became {found:x?}")));
             }
+        }
+        Ok(())
+    }
+
+    pub fn acknowledged_deletion(&mut self, leader_epoch: i32, start: i64) {
+        self.deletion = self.deletion.max((leader_epoch, start));
+    }
+
+    /// An older copy may end before the deletion's offset.
+    pub fn check_leader(&self, leader: &Partition) -> Result<(), Violation> {
+        let (epoch, start) = self.deletion;
+        let found = leader.log_start_offset();
+        if leader.leader_epoch() > epoch && found < start.min(leader.high_watermark()) {
+            return Err(Violation::new(LEADS_DELETED, format!("it starts at {found}, below {start}")));
         }
         Ok(())
     }

@@ -37,6 +37,7 @@ pub struct Original {
     /// At the end of its run.
     pub histories: BTreeMap<Tp, History>,
     pub image: Arc<Image>,
+    pub lost_coordinators: Vec<i32>,
 }
 
 impl Original {
@@ -59,13 +60,14 @@ impl Original {
         let intact = Vec::from_iter(contents.iter().filter(|(replica, _)| is_intact(replica)));
         let originals = intact.iter().filter(|(replica, _)| !is_copy(replica.topic()));
         let records = originals.flat_map(|(_, received)| received.records.values());
+        let records = records.filter(|rec| !outcomes.is_waived(rec, &self.lost_coordinators));
         let visible: BTreeSet<usize> = records.filter_map(txn_of).collect();
         if let Some(txn) = visible.iter().find(|txn| !outcomes.was_commit_sent(**txn)) {
             return Err(Violation::new(WHOLE, format!("the aborted transaction {txn} is visible")));
         }
 
         for (replica, received) in intact {
-            self.check_partition(replica, received, &visible)
+            self.check_partition(replica, received, &visible, outcomes)
                 .map_err(|violation| violation.on(replica.state().leader, replica))?;
         }
         Ok(())
@@ -76,10 +78,15 @@ impl Original {
         replica: &Partition,
         received: &Received,
         visible: &BTreeSet<usize>,
+        outcomes: &Outcomes,
     ) -> Result<(), Violation> {
         let end = replica.high_watermark();
         // The link's final check covers the open transactions of a copy.
         if replica.last_stable_offset() < end && !replica.is_read_only() {
+            // One transaction of a lost coordinator holds back the whole partition.
+            if !self.lost_coordinators.is_empty() {
+                return Ok(());
+            }
             return Err(Violation::new(ENDS, format!("stable to {} of {end}", replica.last_stable_offset())));
         }
 
@@ -95,6 +102,7 @@ impl Original {
         let history = &self.histories[&replica.key()];
         for (offset, rec) in history.committed.iter().enumerate().skip(received.start as usize) {
             let rule = match txn_of(rec) {
+                _ if outcomes.is_waived(rec, &self.lost_coordinators) => continue,
                 Some(txn) if self.acknowledged.txns.contains(&txn) => COMPLETE,
                 Some(txn) if visible.contains(&txn) => WHOLE,
                 None if rec.producer.is_none() && offset < acknowledged_end => COMPLETE,

@@ -14,6 +14,7 @@ mod reassignments;
 mod remedies;
 mod replaced_disk;
 mod reports;
+mod returned_disks;
 mod rollbacks;
 mod salvage;
 mod space;

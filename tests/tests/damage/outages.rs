@@ -6,8 +6,8 @@ use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 use kafka_protocol::messages::{DeleteRecordsRequest, ListOffsetsRequest, TopicName};
 use millrace_tests::cluster::{Cluster, Plane};
 
-use super::TIMEOUT;
 use super::histories::{TOPIC, expect_everywhere, plan, put, start, wait_for_isr};
+use super::{TIMEOUT, succeed};
 use crate::link_kafka::writer::Writer;
 
 fn trim(cluster: &Cluster, leader: i32, offset: i64) -> Result<()> {
@@ -63,23 +63,48 @@ fn a_returning_replica_keeps_its_deletion_and_gives_up_its_unacknowledged_write(
     expect_everywhere(&mut cluster, &[("1", "1"), ("2", "2"), ("kept", "1")])
 }
 
+fn log_start(cluster: &mut Cluster, id: i32) -> Result<i64> {
+    cluster.wait("the log start offset", TIMEOUT, |cluster| {
+        let (error, start) = cluster.connect(id)?.list_offset(TOPIC, 0, -2)?;
+        Ok((error == 0).then_some(start))
+    })
+}
+
 #[test]
-fn the_leader_deletes_what_a_returning_replica_has_deleted() -> Result<()> {
+fn a_replica_that_missed_a_deletion_repeats_it_before_it_leads() -> Result<()> {
     let mut cluster = start(&plan(), &[1, 2], "delete", "2")?;
     put(&cluster, &[("a", Some("1")), ("b", Some("1"))])?;
     cluster.stop(2)?;
     trim(&cluster, 1, 2)?;
     cluster.stop(1)?;
     cluster.start_node(2)?;
-    wait_for_isr(&mut cluster, &[2])?;
+    assert_eq!(log_start(&mut cluster, 2)?, 2);
 
     cluster.start_node(1)?;
-    cluster.wait("the deletion on the leader", TIMEOUT, |cluster| {
-        Ok((cluster.connect(2)?.list_offset(TOPIC, 0, -2)? == (0, 2)).then_some(()))
-    })?;
     wait_for_isr(&mut cluster, &[1, 2])?;
     put(&cluster, &[("c", Some("1"))])?;
     expect_everywhere(&mut cluster, &[("c", "1")])
+}
+
+#[test]
+fn a_deletion_spares_the_records_that_get_its_offsets_after_an_unclean_election() -> Result<()> {
+    let mut cluster = start(&plan(), &[1, 2], "delete", "1")?;
+    put(&cluster, &[("deleted", Some("1"))])?;
+    cluster.stop(2)?;
+    put(&cluster, &[("lost", Some("1")), ("lost", Some("2"))])?;
+    trim(&cluster, 1, 3)?;
+    cluster.stop(1)?;
+
+    cluster.start_node(2)?;
+    succeed(&cluster, &["leader", "elect", TOPIC, "--unclean", "--yes"])?;
+    assert_eq!(log_start(&mut cluster, 2)?, 1);
+
+    put(&cluster, &[("a", Some("1")), ("b", Some("1")), ("c", Some("1"))])?;
+    cluster.start_node(1)?;
+    for _ in 0..2 {
+        expect_everywhere(&mut cluster, &[("a", "1"), ("b", "1"), ("c", "1")])?;
+    }
+    Ok(())
 }
 
 #[test]
@@ -119,11 +144,7 @@ fn a_deletion_survives_a_crash_just_after_its_response() -> Result<()> {
         cluster.kill9(1)?;
         cluster.start_node(1)?;
 
-        let found = cluster.wait("the log start offset", TIMEOUT, |cluster| {
-            let (error, start) = cluster.connect(1)?.list_offset(TOPIC, 0, -2)?;
-            Ok((error == 0).then_some(start))
-        })?;
-        assert_eq!(found, offset);
+        assert_eq!(log_start(&mut cluster, 1)?, offset);
     }
     Ok(())
 }

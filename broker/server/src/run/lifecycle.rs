@@ -42,6 +42,8 @@ pub enum BrokerState {
     Active,
     /// Controlled shutdown is complete: the broker leads no partition, and the other brokers know it.
     MayStop,
+    /// The controllers lack metadata that this broker has applied. Final.
+    Diverged,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -154,6 +156,9 @@ impl Lifecycle {
             if let Ok(session) = self.controller.open_heartbeat_session().await {
                 let stale = self.send_heartbeats(session).await;
                 self.lease.send_modify(|lease| lease.connected = false);
+                if *self.state.borrow() == BrokerState::Diverged {
+                    return std::future::pending().await;
+                }
                 if stale {
                     self.register_again().await;
                 }
@@ -188,6 +193,9 @@ impl Lifecycle {
                 }
                 Err(error) => {
                     tracing::debug!(%error, "heartbeat failed");
+                    if error.code == ErrorCode::InconsistentClusterId {
+                        self.state.send_replace(BrokerState::Diverged);
+                    }
                     return error.code == ErrorCode::StaleBrokerEpoch;
                 }
             }
@@ -237,7 +245,7 @@ impl Lifecycle {
             applied: *self.applied_index.borrow(),
             want_fence: false,
             want_shutdown: *self.shutting_down.borrow(),
-            offline_dirs: self.dirs(LogDir::is_offline),
+            offline_dirs: self.dirs(|dir| dir.is_offline() && !self.replicas.has_unreported_replicas(dir)),
             full_dirs: self.full.update(&full, Instant::now()),
             min_insync_replicas: Some(self.config.current().topic_defaults.0.min_insync_replicas),
         }
@@ -263,6 +271,16 @@ fn registration_error(node_id: NodeId, error: &ApiError) -> StartError {
 }
 
 impl LifecycleHandle {
+    /// Resolves if the controllers have gone back in time while this broker was running.
+    pub async fn diverged(&self) -> StartError {
+        if self.state.clone().wait_for(|state| *state == BrokerState::Diverged).await.is_err() {
+            std::future::pending::<()>().await;
+        }
+
+        let why = "the controllers run from an older copy, and lack changes that this broker has applied. Put back their newer directories, or restore the brokers too; see docs/recovery.md";
+        StartError::part("metadata", why)
+    }
+
     /// Waits until the broker is unfenced and has applied the current metadata.
     pub async fn wait_until_active(&mut self, controller: &ControllerLink, applied_index: &watch::Receiver<u64>) {
         let mut last_logged = Instant::now();

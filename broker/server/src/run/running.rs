@@ -78,7 +78,7 @@ impl Running {
         )
     }
 
-    /// Resolves when all data directories, or the local controller's metadata log, have failed. The process then exits,
+    /// Resolves when all data directories, or the metadata log, have failed. The process then exits,
     /// so that other nodes take over and a supervisor can restart it.
     pub async fn failed(&self) -> StartError {
         tokio::select! {
@@ -86,6 +86,7 @@ impl Running {
                 StartError::part("data directories", format!("{why}; no data directory is left online"))
             }
             error = metadata_log_failure(&self.broker.controller) => error,
+            error = self.handle.diverged() => error,
         }
     }
 

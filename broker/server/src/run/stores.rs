@@ -1,13 +1,14 @@
 //! Opens the stores of all data directories, and replaces or takes offline the damaged ones.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use millrace_config::{self, BrokerConfig};
 use millrace_controller::ControllerLink;
 use millrace_core::storage::layout::{self, STORE};
 use millrace_log::LogDerive;
 use millrace_metadata::{DirId, Image};
-use millrace_replica::DirSetup;
+use millrace_replica::{DirSetup, rank_returned_logs, unreported_moves};
 use millrace_store::{
     CappedIo, DiskIo, Expect, FlushPolicy, LogStore, RocksLogStore, StoreError, StoreOptions, open_log_store,
 };
@@ -26,6 +27,7 @@ const SEGMENT_BYTES: (u64, u64) = (4 << 20, 32 << 20);
 const MAX_WRITE_ONCE_BYTES: u64 = 128 << 20;
 
 const ACCEPT_STALE: &str = " --accept-stale";
+const REPORT_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The result of opening one directory's store.
 pub type Attempt = Result<Arc<RocksLogStore>, StoreError>;
@@ -72,8 +74,9 @@ pub async fn recover(
     config: &BrokerConfig,
 ) -> Result<Opened, StartError> {
     let image = damaged_store::current_image(controller).await;
-    let missing = damaged_store::missing_dirs(&image, config, &data.dirs);
     let stale = reject_stale(&mut attempts, &data.dirs, &image, config)?;
+    let image = reconcile_dirs(image, &attempts, &data.dirs, controller, config).await?;
+    let missing = damaged_store::missing_dirs(&image, config, &data.dirs);
     let synced = config.flush_policy == millrace_config::FlushPolicy::Sync;
     let is_clean = |(dir, attempt): (&DataDir, &Attempt)| {
         attempt.as_ref().is_ok_and(|store| synced || dir.cluster_id.is_none() || store.was_clean())
@@ -128,6 +131,38 @@ pub async fn recover(
 
     dirs.extend(missing);
     Ok(Opened { dirs, clean, recorder })
+}
+
+/// Deals with the directories that were lost or have returned since the last run. Returns the resulting image.
+async fn reconcile_dirs(
+    mut image: Arc<Image>,
+    attempts: &[Attempt],
+    dirs: &[DataDir],
+    controller: &ControllerLink,
+    config: &BrokerConfig,
+) -> Result<Arc<Image>, StartError> {
+    let mut opened: Vec<(DirId, &dyn LogStore)> = Vec::new();
+    for (dir, attempt) in dirs.iter().zip(attempts) {
+        if let Ok(store) = attempt {
+            opened.push((dir.id, &**store));
+        }
+    }
+
+    while let Some(report) = tokio::task::block_in_place(|| unreported_moves(&image, config.node_id, &opened)) {
+        if let Err(error) = controller.submit(report).await {
+            tracing::warn!(%error, "failed to report the replicas of a lost directory; retrying");
+            tokio::time::sleep(REPORT_BACKOFF).await;
+        }
+        image = damaged_store::current_image(controller).await;
+    }
+
+    let registered = image.broker(config.node_id).into_iter().flat_map(|broker| &broker.dirs);
+    for id in registered.filter(|id| dirs.iter().all(|dir| dir.id != **id)) {
+        tracing::warn!(%id, "a directory of the last run is not in log.dirs, or was emptied; its replicas count as lost");
+    }
+
+    let ranked = tokio::task::block_in_place(|| rank_returned_logs(&image, config.node_id, &opened));
+    ranked.map(|()| image).map_err(|error| StartError::part("data directories", error))
 }
 
 /// Treats stores that are older than the broker's last registration as damaged, and returns their directories.

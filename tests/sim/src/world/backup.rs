@@ -128,11 +128,9 @@ impl World {
         let Some(Backup { acknowledged, stale, mut disks, cut: Some(mut cut), .. }) = self.backup.take() else {
             return Ok(None);
         };
-        if self.is_state_lost() {
-            return Ok(None);
-        }
 
         self.start_producer(ABANDONED_PRODUCER)?;
+        let lost_coordinators = self.lost_coordinators();
         let image = self.controller.image().clone();
         self.trace.record(self.now, format_args!("the cluster is restored from its backup"));
         for id in 1..=self.plan.brokers {
@@ -158,7 +156,7 @@ impl World {
 
         self.start_cluster();
         self.stats.restores += 1;
-        Ok(Some(Original { acknowledged, histories, image }))
+        Ok(Some(Original { acknowledged, histories, image, lost_coordinators }))
     }
 
     /// Runs the producers that have outlived the restore beside a new one.

@@ -9,6 +9,7 @@ use millrace_records::BatchHeader;
 use rand::Rng;
 
 use super::groups::WORK;
+use crate::checker::ACCEPTED;
 use crate::group_member::GroupMember;
 use crate::invariants::Violation;
 use crate::lease_counter::Step;
@@ -408,8 +409,9 @@ impl World {
             Err(ClientError::Sequence | ClientError::Fenced) => {
                 let text = format!("producer {} at sequence {}: {tp:?}", producer.number, producer.sequence);
                 producer.abandon();
-                if !self.check.is_loss_allowed(&tp) {
-                    return Err(Violation::new("an idempotent producer's sequence is always accepted", text));
+                // A leader that lacks committed batches must refuse the ones that follow them.
+                if !self.check.is_loss_allowed(&tp) && !self.check.histories[&tp].had_incomplete_leader {
+                    return Err(Violation::new(ACCEPTED, text));
                 }
                 Ok(self.retry(at))
             }

@@ -6,6 +6,7 @@ use millrace_metadata::NodeId;
 use rand::Rng;
 
 use super::replication::FOREVER;
+use crate::mutation::Mutation;
 use crate::node::Deletion;
 use crate::plan::Fault;
 use crate::rpc::{CallId, Response, Tp};
@@ -31,7 +32,11 @@ impl World {
         if let Some(uploads) = &mut self.uploads {
             return uploads.allow_deletion(tp, offset);
         }
-        let done = Box::pin(async move { partition.wait_for_low_watermark(start, FOREVER).await });
+        let is_early = self.mutation == Some(Mutation::DeletesOnlyLocally);
+        let done =
+            Box::pin(
+                async move { if is_early { Ok(()) } else { partition.wait_for_low_watermark(start, FOREVER).await } },
+            );
         self.node(id).process.as_mut().unwrap().deletions.push(Deletion { tp, start, done });
     }
 
@@ -47,6 +52,9 @@ impl World {
         for (tp, start) in acknowledged {
             self.trace.record(self.now, format_args!("broker {id}: {tp:?} is deleted below {start}"));
             let promises = &mut self.check.histories.entry(tp).or_default().promises;
+            if let Some(leader) = self.nodes[id as usize - 1].replica(tp) {
+                promises.acknowledged_deletion(leader.leader_epoch(), start);
+            }
             for replica in self.nodes.iter().filter_map(|node| node.replica(tp)).filter(|log| log.failure().is_none()) {
                 promises.deleted(&replica, start);
             }

@@ -20,10 +20,22 @@ impl World {
         let index = self.random_dir();
         let node = self.node(id);
         let old = node.disks[index].id;
-        node.disks[index] = node.new_disk();
+        let empty = node.new_disk();
+        node.unmounted = Some(std::mem::replace(&mut node.disks[index], empty));
 
         let new = node.disks[index].id;
         self.check.wiped(id, old, new);
+    }
+
+    /// Mounts a replaced disk again beside the others, once the broker has run without it.
+    pub fn return_disk(&mut self, id: NodeId) {
+        let Some(broker) = self.controller.image().broker(id).cloned() else { return };
+        let is_forgotten = self.node(id).unmounted.as_ref().is_some_and(|disk| !broker.dirs.contains(&disk.id));
+        if is_forgotten && self.plan.dirs > 1 && self.befalls(0.5) {
+            self.trace.record(self.now, format_args!("broker {id} gets its former disk back"));
+            let node = self.node(id);
+            node.disks.extend(node.unmounted.take());
+        }
     }
 
     /// The broker sets its store aside if other replicas have everything, and then nothing may be lost. Otherwise it
@@ -97,6 +109,19 @@ impl World {
             && let Ok(task) = process.manager.begin_move(&target.0, target.1, &path)
         {
             process.moves.extend(task);
+        }
+    }
+
+    /// Implements [`Mutation::ShortensFirstCopy`](crate::mutation::Mutation::ShortensFirstCopy).
+    pub fn shorten_first_copies(&mut self, id: NodeId) {
+        for replica in self.node(id).manager().unwrap().partitions() {
+            let end = replica.durable_end_offset();
+            if replica.local_start_offset() < end
+                && end < self.controller.image().replica_logs(replica.key()).expiry_offset
+            {
+                // The disk may have failed.
+                drop(replica.log().truncate(end - 1));
+            }
         }
     }
 

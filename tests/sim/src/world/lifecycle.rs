@@ -47,7 +47,8 @@ impl World {
             ..ReplicationSettings::default()
         };
         let now_ms = self.now_ms();
-        self.node(id).start(settings, now_ms);
+        self.return_disk(id);
+        self.nodes[id as usize - 1].start(settings, self.controller.image(), now_ms);
         let (now, boot) = (self.now, self.node(id).boot);
         self.trace.record(now, format_args!("broker {id} starts, boot {boot}"));
         self.tick(id, 100, Tick::Register);
@@ -78,6 +79,9 @@ impl World {
         }
         if self.mutation == Some(Mutation::ChangesRecordAfterLoss) {
             self.change_first_batch_after_loss(id);
+        }
+        if self.mutation == Some(Mutation::ShortensFirstCopy) {
+            self.shorten_first_copies(id);
         }
         if let Some(process) = self.node(id).process.take() {
             process.stores.iter().for_each(|store| store.crash_keeping(keep));
@@ -163,6 +167,13 @@ impl World {
     }
 
     fn register(&mut self, id: NodeId) {
+        if let Some(report) = self.nodes[id as usize - 1].unreported_moves(self.controller.image())
+            && self.mutation != Some(Mutation::ForgetsMoves)
+        {
+            self.notify_controller(id, report);
+            return self.tick(id, 50_000, Tick::Register);
+        }
+
         let registration = self.node(id).registration();
         let command = Command::RegisterBroker { cluster_id: CLUSTER.to_owned(), registration, unclean: false };
         let request = Request::Command(Box::new(command));
@@ -403,7 +414,7 @@ impl World {
                         self.trace.record(self.now, format_args!("  [{at}] {record:?}"));
                     }
                 }
-                self.check.on_commit(&was.image, &is.image)?;
+                self.check.on_commit(&was.image, &is.image, self.now_ms())?;
                 self.link.on_commit(&was.image, &is.image, &self.check)?;
                 self.source_offset.on_commit(&was.image, &is.image);
 

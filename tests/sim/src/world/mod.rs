@@ -180,7 +180,7 @@ impl World {
             controller,
             nodes,
             clients: Vec::new(),
-            check: Checker::new(plan.has_long_outages()),
+            check: Checker::new(plan.election_wait_ms),
             offsets: OffsetBounds::default(),
             counter: Counter::default(),
             schemas: Ledger::default(),

@@ -30,7 +30,7 @@ impl World {
         }
         let Received { end: next, records: received, .. } = Received::filter(spec.offset, &data.batches, data.aborted);
         let tp = (partition.topic_id(), partition.index());
-        if !self.check.is_loss_allowed(&tp) && !self.is_state_lost() {
+        if !self.check.is_loss_allowed(&tp) {
             let locate = |v: Violation| Violation::new(v.rule, format!("{}-{}: {}", partition.topic(), tp.1, v.text));
             let is_compacted = original(partition.topic()) == COMPACTED;
             check_read(&self.check.decided_log(tp), spec.offset..next, &received, is_compacted).map_err(locate)?;

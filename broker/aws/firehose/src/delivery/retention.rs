@@ -11,6 +11,8 @@ use crate::record::now_ms;
 const KEEP_CONFIG: &str = "delete.retention.ms";
 /// How often records that were kept are deleted.
 const INTERVAL: Duration = Duration::from_secs(60);
+/// Without an active controller, a deletion takes effect but gets no response. Deliveries must go on.
+const DELETION_WAIT: Duration = Duration::from_secs(2);
 
 /// For the topic of a DirectPut stream.
 #[derive(Default)]
@@ -50,7 +52,8 @@ async fn first_kept(topic: &Topic) -> Result<Option<i64>, ClusterError> {
 
 /// These topics have one partition. After a failure, the next call deletes the records.
 pub async fn delete_before(topic: &Topic, offset: i64) {
-    if let Err(error) = topic.request(0, |route: Route| async move { route.delete_before(offset).await }).await {
+    let deletion = topic.request(0, |route: Route| async move { route.delete_before(offset).await });
+    if let Ok(Err(error)) = tokio::time::timeout(DELETION_WAIT, deletion).await {
         tracing::debug!(%error, "failed to delete delivered records");
     }
 }

@@ -119,7 +119,11 @@ fn repair(dir: &Path, claimed: &Stopped, steps: RepairSteps, out: &mut impl Writ
         let store = open_log_store(dir.join(STORE), options, Arc::new(LogDerive))?;
         let logs = LogManager::open(vec![DirSetup { path: dir.to_owned(), id: DirId::ZERO, store: Ok(store) }]);
         for entry in listed.iter().filter(|entry| entry.unknown) {
-            logs.remove((entry.topic_id.parse().map_err(|_| "the partition list is damaged")?, entry.partition));
+            let key = (entry.topic_id.parse().map_err(|_| "the partition list is damaged")?, entry.partition);
+            // After a crash, the list may name a log that a new replica has replaced.
+            if logs.slot(key).is_some_and(|slot| slot.generation() == entry.generation) {
+                logs.remove(key);
+            }
         }
         logs.close()?;
     }

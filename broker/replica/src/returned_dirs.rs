@@ -1,0 +1,105 @@
+//! Chooses between a replica's log and its older one in a directory that has returned.
+//!
+//! [`millrace_log::LogManager`] keeps the higher generation. That orders only the logs of directories that ran together:
+//! a restore lowers the generations, and the newer log may have stayed empty for want of a leader.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use millrace_log::PartitionKey;
+use millrace_log::manager::{NoopObserver, spare_key};
+use millrace_log::rows::{self, Assignment, Role};
+use millrace_metadata::{DirId, Image, NodeId, PartitionImage};
+use millrace_store::{KvBatch, LogStore, PlogId, RetentionClass, StoreError};
+
+struct StoredLog<'a> {
+    dir: DirId,
+    store: &'a dyn LogStore,
+    plog: PlogId,
+    assignment: Assignment,
+}
+
+impl StoredLog<'_> {
+    fn end(&self) -> Result<i64, StoreError> {
+        Ok(self.store.open(self.plog, RetentionClass::Forever, Arc::new(NoopObserver))?.bounds().end)
+    }
+
+    fn assign(&self, assignment: Assignment) -> Result<(), StoreError> {
+        let mut batch = KvBatch::default();
+        rows::put_assignment(&mut batch, self.plog, &assignment);
+        self.store.rows().write(batch, true)
+    }
+}
+
+/// Gives the highest generation to the log that the replica continues with, and sets aside any other that may be a last
+/// copy. `image` must precede this run's registration. Blocks on disk.
+pub fn rank_returned_logs(image: &Image, node: NodeId, opened: &[(DirId, &dyn LogStore)]) -> Result<(), StoreError> {
+    if opened.len() < 2 {
+        return Ok(());
+    }
+
+    let registered = image.broker(node).map_or(&[][..], |broker| &broker.dirs);
+    let stored = stored_logs(opened);
+    let mut keys = BTreeSet::from_iter(stored.keys().copied());
+    for (key, mut logs) in stored {
+        let Some(partition) = image.partition_by_id(key) else { continue };
+        // A crash during a move leaves two logs in registered directories.
+        let is_ordered =
+            logs.iter().all(|log| registered.contains(&log.dir)) || logs.iter().all(|log| log.dir == logs[0].dir);
+        if is_ordered {
+            continue;
+        }
+
+        logs.sort_by_key(|log| {
+            let is_known = registered.contains(&log.dir) || partition.dir_of(node) == Some(log.dir);
+            Reverse((is_known, log.assignment.generation))
+        });
+        for at in 1..logs.len() {
+            if needs_returned_log(partition, node, logs[0].end()?, logs[at].end()?) {
+                logs.swap(0, at);
+            }
+        }
+
+        let chosen = &logs[0];
+        let highest = logs[1..].iter().map(|log| log.assignment.generation).max().unwrap_or(0);
+        if chosen.assignment.generation <= highest {
+            chosen.assign(Assignment { generation: highest + 1, ..chosen.assignment })?;
+        }
+
+        let topic = image.topic_name(&key.0);
+        for other in &logs[1..] {
+            if partition.is_complete_without(node) || other.end()? == 0 {
+                tracing::info!(topic, partition = key.1, dir = %other.dir, "deleting a second log of this partition");
+                continue;
+            }
+
+            let spare = spare_key(key, |key| keys.contains(key));
+            keys.insert(spare);
+            other.assign(Assignment { topic: spare.0, ..other.assignment })?;
+            tracing::warn!(topic, partition = key.1, dir = %other.dir, "a second log of this partition is kept under the topic id {}", spare.0);
+        }
+    }
+    Ok(())
+}
+
+fn stored_logs<'a>(opened: &[(DirId, &'a dyn LogStore)]) -> BTreeMap<PartitionKey, Vec<StoredLog<'a>>> {
+    let mut logs: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for &(dir, store) in opened {
+        // A directory with an unreadable list goes offline, and keeps its logs.
+        let listed = rows::scan_assignments(&*store.rows()).unwrap_or_default();
+        for (plog, assignment) in listed.into_iter().filter(|(_, log)| log.role == Role::Current) {
+            let key = (assignment.topic, assignment.partition);
+            logs.entry(key).or_default().push(StoredLog { dir, store, plog, assignment });
+        }
+    }
+    logs
+}
+
+/// The returned log wins only if it may be the last copy, and the controller does not rely on the current one.
+fn needs_returned_log(partition: &PartitionImage, node: NodeId, current_end: i64, returned_end: i64) -> bool {
+    let is_relied_on =
+        partition.isr.iter().chain(&partition.elr).chain(&partition.last_known_elr).any(|id| *id == node);
+    let may_be_last_copy = !partition.has_leader() && (current_end == 0 || !partition.is_complete_without(node));
+    !is_relied_on && may_be_last_copy && returned_end > current_end
+}

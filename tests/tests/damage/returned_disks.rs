@@ -1,0 +1,126 @@
+//! The second disk of broker 1 is away for one run, and returns intact.
+
+use std::ops::Range;
+
+use anyhow::Result;
+use kafka_protocol::messages::alter_replica_log_dirs_request::{AlterReplicaLogDir, AlterReplicaLogDirTopic};
+use kafka_protocol::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsRequest, TopicName};
+use millrace_tests::cluster::Cluster;
+
+use super::histories::{TOPIC, expect_everywhere, put, start, wait_for_isr};
+use super::{TIMEOUT, data, plan, scratch, split_plan, succeed};
+
+const FIRST: Range<usize> = 0..1;
+const SECOND: Range<usize> = 1..2;
+const BOTH: Range<usize> = 0..2;
+
+fn second_dir(cluster: &Cluster) -> String {
+    scratch(cluster, 1, "second").display().to_string()
+}
+
+fn restart_with(cluster: &mut Cluster, disks: Range<usize>) -> Result<()> {
+    let dirs = [scratch(cluster, 1, "data").display().to_string(), second_dir(cluster)];
+    *cluster.spec_mut(1)? = cluster.spec(1).clone().set("log.dirs", &dirs[disks].join(","));
+    if cluster.pid(1).is_some() { cluster.restart(1) } else { cluster.start_node(1) }
+}
+
+fn dirs_with_a_log(cluster: &Cluster) -> Result<Vec<String>> {
+    let response = cluster.connect(1)?.request(2, &DescribeLogDirsRequest::default().with_topics(None))?;
+    let dirs = response.results.iter().filter(|dir| dir.topics.iter().any(|topic| **topic.name == *TOPIC));
+    Ok(dirs.map(|dir| dir.log_dir.to_string()).collect())
+}
+
+fn move_to_second_dir(cluster: &mut Cluster) -> Result<()> {
+    let topic = AlterReplicaLogDirTopic::default().with_name(TopicName(TOPIC.into())).with_partitions(vec![0]);
+    let target = AlterReplicaLogDir::default().with_path(second_dir(cluster).into()).with_topics(vec![topic]);
+    cluster.connect(1)?.request(2, &AlterReplicaLogDirsRequest::default().with_dirs(vec![target]))?;
+    cluster.wait("the move", TIMEOUT, |cluster| Ok((dirs_with_a_log(cluster)? == [second_dir(cluster)]).then_some(())))
+}
+
+#[test]
+fn a_log_survives_if_the_controller_has_not_learnt_of_its_move() -> Result<()> {
+    let mut cluster = start(&split_plan(), &[1], "delete", "1")?;
+    put(&cluster, &[("kept", Some("1"))])?;
+    restart_with(&mut cluster, BOTH)?;
+
+    let controller = cluster.controllers()[0];
+    cluster.kill9(controller)?;
+    move_to_second_dir(&mut cluster)?;
+    cluster.stop(1)?;
+
+    cluster.spawn(controller)?;
+    restart_with(&mut cluster, FIRST)?;
+    assert!(dirs_with_a_log(&cluster)?.is_empty(), "an empty log has replaced the missing one");
+
+    restart_with(&mut cluster, BOTH)?;
+    expect_everywhere(&mut cluster, &[("kept", "1")])
+}
+
+#[test]
+fn the_last_copy_wins_against_the_empty_log_that_replaced_it() -> Result<()> {
+    let mut cluster = start(&split_plan(), &[1, 2], "delete", "1")?;
+    restart_with(&mut cluster, BOTH)?;
+    move_to_second_dir(&mut cluster)?;
+    wait_for_isr(&mut cluster, &[1, 2])?;
+    cluster.stop(2)?;
+    put(&cluster, &[("kept", Some("1"))])?;
+    // Also lets the broker report the move.
+    restart_with(&mut cluster, BOTH)?;
+
+    restart_with(&mut cluster, FIRST)?;
+    restart_with(&mut cluster, BOTH)?;
+    assert_eq!(dirs_with_a_log(&cluster)?, [second_dir(&cluster)]);
+
+    succeed(&cluster, &["leader", "elect", TOPIC, "--unclean", "--yes"])?;
+    cluster.start_node(2)?;
+    expect_everywhere(&mut cluster, &[("kept", "1")])
+}
+
+#[test]
+fn a_log_of_an_abandoned_history_does_not_replace_the_restored_one() -> Result<()> {
+    let mut cluster = start(&plan(1)?, &[1], "delete", "1")?;
+    let backup = scratch(&cluster, 1, "backup").display().to_string();
+    put(&cluster, &[("saved", Some("1"))])?;
+    succeed(&cluster, &["backup", "create", &backup])?;
+    restart_with(&mut cluster, BOTH)?;
+    move_to_second_dir(&mut cluster)?;
+    put(&cluster, &[("abandoned", Some("1")), ("abandoned", Some("2"))])?;
+
+    cluster.stop(1)?;
+    std::fs::remove_dir_all(data(&cluster, 1))?;
+    succeed(&cluster, &["backup", "restore", &backup, &data(&cluster, 1)])?;
+    restart_with(&mut cluster, FIRST)?;
+    put(&cluster, &[("new", Some("1"))])?;
+    // The disk is refused until the metadata index has passed the one that it has seen.
+    for number in 0..30 {
+        cluster.create_topic(&format!("other-{number}"), 1, 1, &[])?;
+    }
+
+    restart_with(&mut cluster, BOTH)?;
+    expect_everywhere(&mut cluster, &[("new", "1"), ("saved", "1")])?;
+
+    cluster.stop(1)?;
+    assert!(
+        succeed(&cluster, &["storage", "dump", &second_dir(&cluster), "--records", "-o", "json"])?
+            .contains("abandoned")
+    );
+    Ok(())
+}
+
+#[test]
+fn an_outdated_log_does_not_stand_in_for_a_missing_directory() -> Result<()> {
+    let mut cluster = start(&split_plan(), &[1, 2], "delete", "1")?;
+    restart_with(&mut cluster, BOTH)?;
+    move_to_second_dir(&mut cluster)?;
+    restart_with(&mut cluster, FIRST)?;
+    wait_for_isr(&mut cluster, &[1, 2])?;
+    assert_eq!(cluster.connect(1)?.reassign(TOPIC, 0, Some(&[1]))?, 0);
+    wait_for_isr(&mut cluster, &[1])?;
+    put(&cluster, &[("kept", Some("1"))])?;
+
+    restart_with(&mut cluster, SECOND)?;
+    assert!(dirs_with_a_log(&cluster)?.is_empty(), "the outdated log is in use");
+
+    restart_with(&mut cluster, BOTH)?;
+    expect_everywhere(&mut cluster, &[("kept", "1")])
+}
