@@ -53,8 +53,9 @@ impl GroupCoordinator {
     /// Starts without partitions. Needs a tokio runtime.
     pub fn start(Dependencies { settings, partitions, log, clock, uuids }: Dependencies) -> GroupCoordinator {
         let (images, latest) = watch::channel(Arc::default());
-        let runtime =
-            Runtime::start(settings, log, clock, move |settings, _| Shard::new(settings, uuids(), latest.clone()));
+        let runtime = Runtime::start(settings, log, clock, move |settings, epoch| {
+            Shard::new(settings, uuids(), latest.clone()).at_epoch(epoch)
+        });
         GroupCoordinator {
             inner: Arc::new(Inner { runtime, partition_count: AtomicI32::new(partitions.max(1)), images }),
         }

@@ -60,6 +60,10 @@ impl StateMachine for GroupShard {
         }
     }
 
+    fn replay_epoch(&mut self, leader_epoch: i32) {
+        Shard::replay_epoch(self, leader_epoch);
+    }
+
     fn replay_marker(&mut self, marker: Marker) {
         self.apply_marker(marker, 0);
     }

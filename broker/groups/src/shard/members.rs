@@ -18,6 +18,7 @@ impl<W: Waiters> Shard<W> {
         if request.group_id.is_empty() {
             return Err(ErrorCode::InvalidGroupId);
         }
+        self.check_removed_member(&request.group_id, request.generation, now)?;
         if let Some(mut change) = self.change::<ConsumerGroup>(&request.group_id, now, &mut out.records) {
             return change.classic_heartbeat(request);
         }

@@ -10,6 +10,7 @@ mod members;
 mod offsets;
 mod rebalance;
 mod replay;
+mod rollback;
 mod share;
 mod streams;
 mod sync;
@@ -138,6 +139,11 @@ pub struct Shard<W: Waiters> {
     producers: Producers,
     /// Upper bound on the member metadata that was received since loading and is still in memory.
     metadata_bytes: usize,
+    coordinator_epoch: i32,
+    /// Whether the last batch that was replayed predates a rollback.
+    is_rolled_back: bool,
+    /// After a rollback: the empty groups that a removed member has contacted, and until when it may still commit.
+    rejoining: BTreeMap<Arc<str>, i64>,
 }
 
 impl<W: Waiters> Shard<W> {
@@ -150,6 +156,9 @@ impl<W: Waiters> Shard<W> {
             timers: Timers::default(),
             producers: Producers::default(),
             metadata_bytes: 0,
+            coordinator_epoch: 0,
+            is_rolled_back: false,
+            rejoining: BTreeMap::new(),
         }
     }
 

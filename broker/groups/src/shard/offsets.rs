@@ -148,6 +148,7 @@ impl<W: Waiters> Shard<W> {
         if commit.group_id.len() > MAX_STRING {
             return Err(ErrorCode::InvalidGroupId);
         }
+        self.check_removed_member(&commit.group_id, commit.generation, now)?;
         if let Some(group) = self.consumer_group(&commit.group_id) {
             return group.check_commit(commit, false);
         }

@@ -83,6 +83,10 @@ impl<W: Waiters> Shard<W> {
             if let Some(mut change) = self.change::<StreamsGroup>(&id, now, &mut out.records) {
                 change.loaded();
             }
+            if self.is_rolled_back {
+                self.remove_outdated_members(&id, now, out);
+            }
+
             let Some(mut transition) = self.transition(&id, now, out) else {
                 continue;
             };

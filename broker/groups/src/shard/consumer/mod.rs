@@ -70,7 +70,7 @@ impl<W: Waiters> Shard<W> {
     }
 
     /// Removes members. If only classic ones remain, the group becomes classic.
-    fn fence(&mut self, group: &str, ids: &[Arc<str>], cause: &str, now: Now, out: &mut Effects<W>) {
+    pub(super) fn fence(&mut self, group: &str, ids: &[Arc<str>], cause: &str, now: Now, out: &mut Effects<W>) {
         let Some(mut change) = self.change::<ConsumerGroup>(group, now, &mut out.records) else { return };
         let Some(member) = ids.iter().filter_map(|id| change.remove(id)).reduce(|_, last| last) else { return };
         change.drop_unused_regexes();

@@ -84,7 +84,7 @@ impl StreamsChange<'_> {
         self.put(StreamsKey::Metadata, &self.group.metadata.clone());
     }
 
-    fn fence(&mut self, id: &Arc<str>, cause: &str) {
+    pub(super) fn fence(&mut self, id: &Arc<str>, cause: &str) {
         if let Some(member) = self.remove(id) {
             self.bump(format!("{} {cause}", member.label()));
         }
