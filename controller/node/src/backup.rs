@@ -12,10 +12,12 @@ use crate::transport::rpc::ENTRY_BYTES_MAX;
 /// # Errors
 /// `POLICY_VIOLATION` if the image exceeds one Raft entry, so that a quorum could not restore it.
 pub fn export_metadata(image: &Image) -> Result<Vec<u8>, ApiError> {
+    // The lower half is zero, as in restored stores. The upper half tells this backup from others.
+    let incarnation = IncarnationId((u128::from(rand::random::<u64>()) << 64).to_le_bytes());
     let records = snapshot_records(image).map(|mut record| {
-        // The new log begins at index 0, and restored stores carry the zero incarnation.
+        // The new log begins at index 0.
         if let Record::RegisterBroker { registration, index, shutdown_at, .. } = &mut record {
-            registration.incarnation = IncarnationId([0; 16]);
+            registration.incarnation = incarnation;
             *index = 0;
             *shutdown_at = 0;
         }

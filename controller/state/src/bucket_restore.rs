@@ -26,7 +26,7 @@ pub struct RestoredMetadata {
 }
 
 /// Places the replicas of `image` on `brokers`, which must not be empty. Equal arguments give equal records.
-pub fn restored_metadata(image: &Image, brokers: &BTreeSet<NodeId>, claim: BucketClaim) -> RestoredMetadata {
+pub fn place_restored_replicas(image: &Image, brokers: &BTreeSet<NodeId>, claim: BucketClaim) -> RestoredMetadata {
     let mut restore = Restore {
         image,
         brokers: brokers.iter().copied().collect(),

@@ -5,6 +5,7 @@ mod acls;
 mod alter_partition;
 mod brokers;
 mod bucket_restore;
+mod compat;
 mod configs;
 mod create_partitions;
 mod create_topics;
@@ -42,13 +43,15 @@ use millrace_metadata::features::{Feature, TABLE};
 use millrace_metadata::{Command, Image, NodeId, Record, Reply};
 use rand::RngCore;
 
-pub use bucket_restore::{RestoredMetadata, restored_metadata};
+pub use bucket_restore::{RestoredMetadata, place_restored_replicas};
+#[doc(hidden)]
+pub use compat::{recovered_records, restored_metadata};
 pub use delegation_tokens::remove_expired as remove_expired_tokens;
 pub use draft::{Draft, min_isr_of};
 pub use election::{balance_leaders, elect_unclean};
 pub use features::{QuorumMember, bootstrap};
 pub use operations::{advance_operation, current_operation, health_problem, unavailable_broker, wait_reason};
-pub use quorum_recovery::{partitions_at_risk, recovered_records};
+pub use quorum_recovery::{new_quorum_records, partitions_at_risk};
 pub use rollback::Rollback;
 pub use scram::bootstrap_users;
 pub use sessions::{Session, Sessions};

@@ -1,6 +1,7 @@
 //! The metadata with which one surviving controller starts a new quorum. Its image may lack the last commits of the
 //! lost majority, so it passes through [`crate::Rollback`] first.
 
+use millrace_metadata::features::{LOG_REPORTS, MILLRACE_VERSION};
 use millrace_metadata::record::Nodes;
 use millrace_metadata::{DirId, Image, NO_NODE, NodeId, PartitionImage, Record};
 
@@ -9,7 +10,7 @@ use crate::snapshot;
 
 /// The snapshot records of the new quorum. The `lost` voters are registered with [`DirId::LOST`], which lets their
 /// replacements become voters.
-pub fn recovered_records(image: &Image, lost: &[NodeId]) -> impl Iterator<Item = Record> {
+pub fn new_quorum_records(image: &Image, lost: &[NodeId]) -> impl Iterator<Item = Record> {
     snapshot::records(image).map(move |mut record| {
         match &mut record {
             Record::RegisterController(controller) if lost.contains(&controller.id) => controller.dir = DirId::LOST,
@@ -17,7 +18,7 @@ pub fn recovered_records(image: &Image, lost: &[NodeId]) -> impl Iterator<Item =
             // The lost majority may have ended the comparison and let records commit.
             Record::ReplicaLogs { logs, .. } => logs.comparison = None,
             Record::BucketClaim(claim) => claim.is_rolled_back = true,
-            Record::Partition { partition, .. } => prefer_survivors(partition, lost, elr_enabled(image)),
+            Record::Partition { partition, .. } => prefer_survivors(partition, lost, image),
             _ => {}
         }
 
@@ -41,10 +42,24 @@ pub fn partitions_at_risk(image: &Image, lost: &[NodeId]) -> Vec<String> {
 
 /// Removes the brokers of lost nodes from the ISR. Otherwise a survivor would leave a full ISR when it restarts, and
 /// only empty replicas would stay eligible.
-fn prefer_survivors(partition: &mut PartitionImage, lost: &[NodeId], has_elr: bool) {
+fn prefer_survivors(partition: &mut PartitionImage, lost: &[NodeId], image: &Image) {
     let surviving = |nodes: &Nodes| -> Nodes { nodes.iter().copied().filter(|node| !lost.contains(node)).collect() };
     let replicas = surviving(&partition.replicas);
     if replicas == partition.replicas {
+        return;
+    }
+
+    let has_elr = elr_enabled(image);
+    let isr = surviving(&partition.isr);
+    let elr = surviving(&partition.elr);
+
+    // The ISR may be outdated, so several survivors compare their logs, as after any outage.
+    let can_compare = has_elr && image.level(MILLRACE_VERSION) >= LOG_REPORTS && replicas.len() > 1;
+    if can_compare && let Some(eligible) = isr.first().or(elr.first()) {
+        partition.leader = NO_NODE;
+        partition.last_known_elr = Nodes::from_slice(&[*eligible]);
+        partition.elr = isr.iter().chain(&elr).copied().collect();
+        partition.isr.clear();
         return;
     }
 
@@ -53,8 +68,6 @@ fn prefer_survivors(partition: &mut PartitionImage, lost: &[NodeId], has_elr: bo
         partition.set_unclean_epoch(partition.leader_epoch);
     }
 
-    let isr = surviving(&partition.isr);
-    let elr = surviving(&partition.elr);
     if let Some(first) = isr.first() {
         if lost.contains(&partition.leader) {
             partition.leader = *first;

@@ -42,6 +42,8 @@ pub struct Rollback {
 }
 
 impl Rollback {
+    pub(crate) const WITHOUT_CLOCK: Rollback = Rollback { wall_ms: 0, lowest_producer_id: -1 };
+
     pub fn new(cluster_id: &str, wall_ms: i64) -> Rollback {
         Rollback { wall_ms, lowest_producer_id: lowest_producer_id(cluster_id, wall_ms) }
     }

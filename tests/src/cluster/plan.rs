@@ -119,6 +119,12 @@ impl Plan {
         self.and(id, Roles::Broker)
     }
 
+    /// Adds an initial voter that is also a broker.
+    #[must_use]
+    pub fn combined_node(self, id: i32) -> Plan {
+        self.and(id, Roles::Combined)
+    }
+
     /// Adds a controller that is not an initial voter. It finds the quorum through the bootstrap servers.
     #[must_use]
     pub fn controller(self, id: i32) -> Plan {

@@ -5,7 +5,8 @@ use millrace_tests::cluster::{Cluster, NewTopic, Plan};
 use millrace_tests::harness::Peer;
 
 use super::ledger::{Ledger, PARTITIONS, TOPIC};
-use super::{TIMEOUT, UNHEALTHY, data, millrace, plan, small, succeed};
+use super::rollbacks::SKIPPED_EPOCHS;
+use super::{TIMEOUT, UNHEALTHY, data, histories, millrace, plan, small, succeed};
 use crate::link_kafka::writer::Writer;
 
 fn start(plan: &Plan) -> Result<(Cluster, Ledger)> {
@@ -196,9 +197,42 @@ fn a_broker_keeps_the_logs_that_the_survivor_does_not_assign_to_it() -> Result<(
     cluster.spawn(101)?;
     wait_for_replica(&mut cluster, 1)?;
     cluster.restart(2)?;
+
+    // The operator repeats the lost reassignment.
+    assert_eq!(cluster.connect(2)?.reassign("moved", 0, Some(&[2]))?, 0);
+    wait_for_replica(&mut cluster, 2)?;
+    cluster.restart(2)?;
     cluster.stop(2)?;
 
     let dump = succeed(&cluster, &["storage", "dump", &data(&cluster, 2), "--records", "-o", "json"])?;
     assert!(dump.contains("\"7001\"") && dump.contains("\"7002\""), "{dump}");
     Ok(())
+}
+
+#[test]
+fn the_most_complete_surviving_log_leads_although_the_survivor_knows_another_leader() -> Result<()> {
+    let plan = small(Plan::split(Peer::Millrace, 2, 2).combined_node(3).dynamic());
+    let mut cluster = histories::start(&plan, &[1, 2, 3], "delete", "2")?;
+    cluster.restart(101)?;
+    histories::put(&cluster, &[("early", Some("1"))])?;
+    cluster.kill9(101)?;
+
+    cluster.pause(1)?;
+    histories::wait_for_isr(&mut cluster, &[2, 3])?;
+    histories::put(&cluster, &[("late", Some("1"))])?;
+    histories::put(&cluster, &[("late", Some("2"))])?;
+
+    cluster.kill9(2)?;
+    lose_disks(&mut cluster, [3, 102])?;
+    recover(&cluster, 101)?;
+    cluster.resume(1)?;
+    cluster.spawn(101)?;
+    cluster.wait("the recovered metadata", TIMEOUT, |cluster| {
+        Ok((cluster.connect(1)?.partitions(histories::TOPIC)?[0].leader_epoch >= SKIPPED_EPOCHS).then_some(()))
+    })?;
+    cluster.start_node(3)?;
+    histories::wait_for_isr(&mut cluster, &[1, 3])?;
+
+    cluster.start_node(2)?;
+    histories::expect_everywhere(&mut cluster, &[("early", "1"), ("late", "2")])
 }

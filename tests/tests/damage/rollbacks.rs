@@ -1,19 +1,25 @@
 //! Clients that keep running while their cluster goes back in time.
 
 use std::ops::Range;
+use std::path::Path;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
-use millrace_tests::cluster::Cluster;
+use anyhow::{Result, ensure};
+use millrace_tests::cluster::{Cluster, NewTopic, Plan};
 use millrace_tests::damage::replace_dir;
-use rdkafka::consumer::{BaseConsumer, Consumer};
+use millrace_tests::harness::Peer;
+use millrace_tests::harness::proc::wait_for;
+use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
 use rdkafka::{ClientConfig, Message, Offset, TopicPartitionList};
 
-use super::{TIMEOUT, data, plan, scratch, succeed};
+use super::{TIMEOUT, data, plan, scratch, small, succeed};
 use crate::compaction::read_committed;
 use crate::link_kafka::writer::Writer;
 
 const TOPIC: &str = "t";
+/// A rollback skips at least this many leader epochs.
+pub const SKIPPED_EPOCHS: i32 = 10_000;
 /// A restore allows for two elections per second since the one before it.
 const ELECTIONS_OF_A_HISTORY: Duration = Duration::from_secs(3);
 
@@ -21,6 +27,15 @@ const ELECTIONS_OF_A_HISTORY: Duration = Duration::from_secs(3);
 enum Method {
     Backup,
     CopiedDirectories,
+    /// Leaves the unchanged files in place.
+    Rsync,
+}
+
+fn rsync(from: &Path, to: &Path) -> Result<()> {
+    let status =
+        Command::new("rsync").args(["--archive", "--checksum", "--delete"]).arg(from.join("")).arg(to).status()?;
+    ensure!(status.success(), "rsync: {status}");
+    Ok(())
 }
 
 fn save(cluster: &mut Cluster, method: Method) -> Result<()> {
@@ -29,6 +44,7 @@ fn save(cluster: &mut Cluster, method: Method) -> Result<()> {
     }
     restart_all(cluster, |cluster, id| match method {
         Method::Backup => Ok(()),
+        Method::Rsync => rsync(&cluster.spec(id).data_dir(), &scratch(cluster, id, "saved")),
         Method::CopiedDirectories => replace_dir(&cluster.spec(id).data_dir(), &scratch(cluster, id, "saved")),
     })
 }
@@ -40,6 +56,7 @@ fn restore(cluster: &mut Cluster, method: Method) -> Result<()> {
             std::fs::remove_dir_all(&dir)?;
             succeed(cluster, &["backup", "restore", scratch(cluster, 1, "saved").to_str().unwrap(), &dir]).map(drop)
         }
+        Method::Rsync => rsync(&scratch(cluster, id, "saved"), &cluster.spec(id).data_dir()),
         Method::CopiedDirectories => replace_dir(&scratch(cluster, id, "saved"), &cluster.spec(id).data_dir()),
     })
 }
@@ -124,8 +141,118 @@ fn the_copied_directory_of_a_single_node_is_put_back_twice() -> Result<()> {
 }
 
 #[test]
+fn a_copy_is_put_back_onto_the_existing_files() -> Result<()> {
+    clients_lose_nothing(1, Method::Rsync, 1)
+}
+
+#[test]
 fn the_copied_directories_of_a_cluster_are_put_back() -> Result<()> {
     clients_lose_nothing(3, Method::CopiedDirectories, 1)
+}
+
+/// The one that stayed down is no copy, and its log is at least as recent as theirs.
+#[test]
+fn the_copies_of_a_majority_are_put_back() -> Result<()> {
+    let mut cluster = Cluster::start(&plan(3)?)?;
+    cluster.create_topic(TOPIC, 1, 3, &[])?;
+    let stopped = cluster.active_controller()?;
+    let copied = Vec::from_iter(cluster.ids().into_iter().filter(|id| *id != stopped));
+    for id in &copied {
+        cluster.kill9(*id)?;
+    }
+    cluster.stop(stopped)?;
+
+    for id in &copied {
+        replace_dir(&cluster.spec(*id).data_dir(), &scratch(&cluster, *id, "saved"))?;
+        replace_dir(&scratch(&cluster, *id, "saved"), &cluster.spec(*id).data_dir())?;
+    }
+    for id in cluster.ids() {
+        cluster.spawn(id)?;
+    }
+    cluster.wait_formed(TIMEOUT)?;
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+    assert!(cluster.leaders(TOPIC)?[0].leader_epoch >= SKIPPED_EPOCHS);
+    Ok(())
+}
+
+/// Nothing shows that a moved directory or a snapshot of its volume is older, so the operator says so.
+#[test]
+fn a_restore_is_undone_as_the_manual_says() -> Result<()> {
+    let mut cluster = Cluster::start(&plan(1)?)?;
+    cluster.create_topic(TOPIC, 1, 1, &[])?;
+    let writer = Writer::idempotent(&cluster)?;
+    save(&mut cluster, Method::Backup)?;
+    writer.write(TOPIC, 0, 0..1)?;
+
+    let dir = cluster.spec(1).data_dir();
+    let original = scratch(&cluster, 1, "original");
+    restart_all(&mut cluster, |cluster, id| {
+        std::fs::rename(&dir, &original)?;
+        succeed(cluster, &["backup", "restore", scratch(cluster, id, "saved").to_str().unwrap(), &data(cluster, id)])
+            .map(drop)
+    })?;
+    let restored = Instant::now();
+    let abandoned_epoch = cluster.leaders(TOPIC)?[0].leader_epoch;
+    cluster.wait("the clock", TIMEOUT, |_| Ok((restored.elapsed() >= ELECTIONS_OF_A_HISTORY).then_some(())))?;
+
+    restart_all(&mut cluster, |_, _| {
+        std::fs::remove_dir_all(&dir)?;
+        std::fs::rename(&original, &dir)?;
+        Ok(std::fs::remove_file(dir.join("__cluster_metadata.committed"))?)
+    })?;
+    assert!(cluster.leaders(TOPIC)?[0].leader_epoch > abandoned_epoch);
+    writer.write(TOPIC, 0, 1..2)?;
+    assert_eq!(read_committed(&cluster, TOPIC, 0)?.len(), 2);
+    Ok(())
+}
+
+/// No leader epoch shows that the records below the consumers' position have changed.
+#[test]
+fn group_members_continue_at_the_restored_offsets_when_the_cluster_goes_forward_again() -> Result<()> {
+    let plan = plan(1)?
+        .set("group.consumer.min.heartbeat.interval.ms", "200")
+        .set("group.consumer.heartbeat.interval.ms", "200");
+    let mut cluster = Cluster::start(&plan)?;
+    cluster.create_topic(TOPIC, 1, 1, &[])?;
+    Writer::idempotent(&cluster)?.write(TOPIC, 0, 0..1)?;
+
+    let mut consumers: Vec<BaseConsumer> = Vec::new();
+    for protocol in ["classic", "consumer"] {
+        let mut config = ClientConfig::new();
+        config.set("bootstrap.servers", cluster.bootstrap()).set("reconnect.backoff.max.ms", "100");
+        config.set("group.id", protocol).set("group.protocol", protocol);
+        let consumer: BaseConsumer =
+            config.set("auto.offset.reset", "earliest").set("enable.auto.commit", "false").create()?;
+        consumer.subscribe(&[TOPIC])?;
+        wait_for_record(&mut cluster, &consumer, "0")?;
+        consumer.commit_consumer_state(CommitMode::Sync)?;
+        consumers.push(consumer);
+    }
+
+    let saved = scratch(&cluster, 1, "saved");
+    let newer = scratch(&cluster, 1, "newer");
+    succeed(&cluster, &["backup", "create", saved.to_str().unwrap()])?;
+    Writer::idempotent(&cluster)?.write(TOPIC, 0, 10..20)?;
+    succeed(&cluster, &["backup", "create", newer.to_str().unwrap()])?;
+
+    restore(&mut cluster, Method::Backup)?;
+    let restored = Instant::now();
+    Writer::idempotent(&cluster)?.write(TOPIC, 0, 20..23)?;
+    for consumer in &consumers {
+        wait_for_record(&mut cluster, consumer, "22")?;
+    }
+    cluster.wait("the clock", TIMEOUT, |_| Ok((restored.elapsed() >= ELECTIONS_OF_A_HISTORY).then_some(())))?;
+
+    replace_dir(&newer, &saved)?;
+    restore(&mut cluster, Method::Backup)?;
+    consumers.iter().try_for_each(|consumer| wait_for_record(&mut cluster, consumer, "10"))
+}
+
+fn wait_for_record(cluster: &mut Cluster, consumer: &BaseConsumer, value: &str) -> Result<()> {
+    cluster.wait(&format!("the record {value}"), TIMEOUT, |_| {
+        let message = consumer.poll(Duration::from_millis(50)).and_then(Result::ok);
+        Ok(message.filter(|message| message.payload() == Some(value.as_bytes())).map(drop))
+    })
 }
 
 #[test]
@@ -153,4 +280,89 @@ fn no_transaction_commits_across_a_restore() -> Result<()> {
     cluster.wait("the committed records", TIMEOUT, |cluster| {
         Ok(read_committed(cluster, TOPIC, 0)?.iter().map(|(key, _)| key).eq(["0", "8", "9"]).then_some(()))
     })
+}
+
+#[test]
+fn a_running_broker_stops_if_its_controller_goes_back_in_time() -> Result<()> {
+    let mut cluster = Cluster::start(&small(Plan::split(Peer::Millrace, 1, 1)))?;
+    let dir = cluster.spec(101).data_dir();
+    cluster.stop(101)?;
+    replace_dir(&dir, &scratch(&cluster, 101, "saved"))?;
+    cluster.start_node(101)?;
+    for number in 0..10 {
+        cluster.create_topic(&format!("lost-{number}"), 1, 1, &[])?;
+    }
+
+    cluster.stop(101)?;
+    replace_dir(&scratch(&cluster, 101, "saved"), &dir)?;
+    cluster.spawn(101)?;
+    wait_for("the broker's exit", TIMEOUT, || Ok((cluster.reap()? == [1]).then_some(())))?;
+    assert!(cluster.start_failing(1, TIMEOUT)?.contains("the cluster's metadata is an older copy"));
+    Ok(())
+}
+
+#[test]
+fn a_broker_from_another_backup_than_its_controller_does_not_start() -> Result<()> {
+    let mut cluster = Cluster::start(&small(Plan::split(Peer::Millrace, 1, 1)))?;
+    let backup = |cluster: &Cluster, id| scratch(cluster, id, "backup").display().to_string();
+    for id in [1, 101] {
+        succeed(&cluster, &["backup", "create", &backup(&cluster, id)])?;
+    }
+    for (id, role) in [(1, "--node=1"), (101, "--controller")] {
+        cluster.stop(id)?;
+        std::fs::remove_dir_all(data(&cluster, id))?;
+        succeed(&cluster, &["backup", "restore", &backup(&cluster, id), &data(&cluster, id), role])?;
+    }
+
+    cluster.spawn(101)?;
+    for _ in 0..2 {
+        assert!(cluster.start_failing(1, TIMEOUT)?.contains("restored from another backup"));
+    }
+    Ok(())
+}
+
+#[test]
+fn a_broker_that_misses_a_rollback_and_its_undoing_mixes_no_histories() -> Result<()> {
+    let mut cluster = Cluster::start(&small(Plan::split(Peer::Millrace, 2, 1)))?;
+    let dir = cluster.spec(101).data_dir();
+    cluster.stop(2)?;
+    cluster.stop(101)?;
+    replace_dir(&dir, &scratch(&cluster, 101, "older"))?;
+    cluster.start_node(101)?;
+    cluster.create_topic(TOPIC, 1, 1, &[])?;
+    Writer::idempotent(&cluster)?.write(TOPIC, 0, 0..3)?;
+
+    for (away, back, entries) in [("newer", "older", 10), ("older", "newer", 30)] {
+        cluster.pause(1)?;
+        cluster.stop(101)?;
+        replace_dir(&dir, &scratch(&cluster, 101, away))?;
+        replace_dir(&scratch(&cluster, 101, back), &dir)?;
+        cluster.spawn(101)?;
+
+        // The controller's index passes that of broker 1.
+        std::fs::remove_dir_all(data(&cluster, 2))?;
+        cluster.start_node(2)?;
+        for number in 0..entries {
+            let name = &format!("{back}-{number}");
+            cluster.create(&NewTopic {
+                name,
+                partitions: -1,
+                replicas: -1,
+                assignment: vec![vec![2]],
+                configs: Vec::new(),
+            })?;
+        }
+        cluster.restart(101)?;
+        cluster.stop(2)?;
+
+        cluster.resume(1)?;
+        cluster.wait("the controller's topics on broker 1", TIMEOUT, |cluster| {
+            let listed = succeed(cluster, &["topic", "list", "-o", "json"])?;
+            Ok((listed.contains(&format!("{back}-0")) && !listed.contains(away)).then_some(()))
+        })?;
+    }
+
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+    assert_eq!(read_committed(&cluster, TOPIC, 0)?.len(), 3);
+    Ok(())
 }

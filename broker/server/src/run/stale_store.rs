@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use millrace_metadata::{DirId, Image, IncarnationId, NodeId};
+use millrace_config::BrokerConfig;
+use millrace_controller::import_metadata;
+use millrace_core::storage::layout::RESTORED_METADATA;
+use millrace_metadata::{DirId, Image, IncarnationId, NodeId, Record};
 use millrace_store::{Registration, RocksLogStore};
 use tokio::sync::watch;
 
@@ -29,6 +32,25 @@ pub fn compare(stored: Registration, node: NodeId, dir: DirId, image: &Image) ->
     } else {
         stored.confirmed.then_some(Older::Metadata)
     }
+}
+
+/// Fails if this broker was just restored from another backup than the controllers.
+pub fn check_same_backup(config: &BrokerConfig, image: &Image) -> Result<(), StartError> {
+    let Some(broker) = image.broker(config.node_id) else { return Ok(()) };
+    if Registration::short_id(broker.incarnation.0) != Registration::RESTORED.incarnation {
+        return Ok(());
+    }
+
+    let restored = std::fs::read(config.metadata_dir.join(RESTORED_METADATA)).unwrap_or_default();
+    for record in import_metadata(&restored).unwrap_or_default() {
+        if let Record::RegisterBroker { registration, .. } = record
+            && registration.incarnation != broker.incarnation
+        {
+            let why = "it was restored from another backup than the active controller. Stop all nodes, empty their directories and restore each from the same backup";
+            return Err(StartError::path(&config.metadata_dir, why.to_owned()));
+        }
+    }
+    Ok(())
 }
 
 /// Records this run's registration in its stores.
@@ -65,7 +87,6 @@ impl Recorder {
 
 #[cfg(test)]
 mod tests {
-    use millrace_metadata::Record;
     use millrace_metadata::record::BrokerRegistration;
 
     use super::*;

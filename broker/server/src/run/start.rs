@@ -51,6 +51,7 @@ use super::readiness::BrokerReadiness;
 pub use super::running::Running;
 use super::running::{PROGRAM, metadata_log_failure};
 use super::stale_store::Recorder;
+use super::stale_store::check_same_backup;
 use super::stores::{self, Opened};
 use super::tasks::{Tasks, follow_access_keys, start_console, start_storage_tasks, start_tiering};
 use super::{StartError, options};
@@ -200,6 +201,8 @@ async fn open_components(
 
     // A directory that has an identity must have a store, so a new one is formatted only after its store has opened.
     stores::check_new(&claimed.dirs, &attempts)?;
+    let image = controller.images().borrow().clone();
+    check_same_backup(&config, &image)?;
     let mut data = claimed.format(controller.cluster_id())?;
     let Opened { dirs, clean, recorder } = stores::recover(attempts, &mut data, &controller, &config).await?;
     let node_id = config.node_id;

@@ -84,7 +84,8 @@ impl HeartbeatSession {
     /// Sends one heartbeat and waits for the response.
     ///
     /// # Errors
-    /// `STALE_BROKER_EPOCH` if the broker must register again. Any error ends the session.
+    /// `STALE_BROKER_EPOCH` if the broker must register again, and `INCONSISTENT_CLUSTER_ID` if its metadata is of an
+    /// abandoned history. Any error ends the session.
     pub async fn send(&mut self, beat: Heartbeat) -> Result<HeartbeatResponse, ApiError> {
         let result = async {
             match &mut self.route {

@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use millrace_metadata::Command;
 use millrace_metadata::features::{self, Feature};
 use millrace_metadata::record::ControllerRegistration;
 use millrace_state::Sessions;
@@ -86,6 +87,7 @@ impl Controller {
         let clock = MonotonicClock::new();
         let features = options.defaults.features;
         let registering = keep_registered(new_client(), raft.clone(), registration(&identity, features));
+        let recording = origin.clone().map(|origin| record_origin(new_client(), origin));
         let mut controller = Controller {
             raft: raft.clone(),
             identity,
@@ -123,6 +125,9 @@ impl Controller {
         let (error_sender, fatal_error) = oneshot::channel();
         controller.spawn("quorum-joiner", controller.joiner(&options, error_sender).run());
         controller.spawn("controller-registration", registering);
+        if let Some(recording) = recording {
+            controller.spawn("origin-recorder", recording);
+        }
         if let Some(origin) = origin.filter(|_| !options.is_standalone()) {
             controller.spawn("log-comparison", controller.log_comparison(&options, origin, timing).run());
         }
@@ -188,7 +193,13 @@ impl Controller {
             raft: self.raft.clone(),
             cluster: Arc::clone(cluster),
             me: *self.raft.node_id(),
-            heartbeats: HeartbeatServer { decisions, liveness, images: self.images(), stopping: stopping.clone() },
+            heartbeats: HeartbeatServer {
+                decisions,
+                liveness,
+                log: log.clone(),
+                images: self.images(),
+                stopping: stopping.clone(),
+            },
             watch_server: WatchServer {
                 cluster: Arc::clone(cluster),
                 recent_entries,
@@ -196,6 +207,7 @@ impl Controller {
                 leader_info: self.active.leader_info.clone(),
                 stopping: stopping.clone(),
                 permits: Arc::new(Semaphore::new(WATCHERS_MAX)),
+                me: *self.raft.node_id(),
             },
             images: self.images(),
             dir: self.identity.dir,
@@ -237,4 +249,15 @@ pub fn listen(listener: &std::net::TcpListener) -> io::Result<TcpListener> {
     let listener = listener.try_clone()?;
     listener.set_nonblocking(true)?;
     TcpListener::from_std(listener)
+}
+
+/// A leader decides nothing before it has skipped the epochs that a rollback would repeat. Until its first response, a
+/// copy that succeeds it must therefore skip them itself.
+async fn record_origin(active: ActiveController, origin: Origin) {
+    const RETRY_BACKOFF: std::time::Duration = std::time::Duration::from_millis(50);
+
+    while active.submit(Command::BARRIER).await.is_err() {
+        tokio::time::sleep(RETRY_BACKOFF).await;
+    }
+    origin.record();
 }

@@ -171,8 +171,7 @@ impl DecisionLoop {
         }
 
         let Some(origin) = &self.origin else { return Some(image) };
-        // A copy that has followed another leader has that leader's history.
-        if origin.was_replaced() && self.activity.leader_after(0).is_none() {
+        if origin.may_be_rolled_back() {
             self.skip_abandoned_epochs(&image).await.ok()?;
         }
         self.origin.take()?.record();

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use millrace_metadata::command::Heartbeat;
 use millrace_metadata::{ApiError, Command, ErrorCode, Image, Reply};
 use millrace_rpc::{command_from_pb, error_to_pb, pb, reply_to_pb};
 use tokio::sync::{mpsc, watch};
@@ -9,6 +10,7 @@ use tonic::{Status, Streaming};
 
 use crate::leader::broker_liveness::{BrokerLiveness, StreamGuard};
 use crate::leader::decision_loop::DecisionHandle;
+use crate::raft::log::Log;
 use crate::transport::peer_identity::{PeerIdentity, require_node};
 
 pub type Responses = mpsc::Sender<Result<pb::HeartbeatStreamReply, Status>>;
@@ -41,12 +43,23 @@ fn response_to_pb(result: &Result<Reply, ApiError>, index: u64, has_lease: bool)
 pub struct HeartbeatServer {
     pub decisions: DecisionHandle,
     pub liveness: Arc<BrokerLiveness>,
+    pub log: Log,
     pub images: watch::Receiver<Arc<Image>>,
     /// Closes when the controller stops.
     pub stopping: watch::Receiver<()>,
 }
 
 impl HeartbeatServer {
+    async fn decide(&self, beat: Heartbeat) -> Result<Reply, ApiError> {
+        // A leader has every committed entry. This one may have caught up and won its election during the lease check.
+        if beat.applied > self.log.last().1 && self.decisions.has_lease().await && beat.applied > self.log.last().1 {
+            let why =
+                format!("The broker has seen index {} of the metadata, which the controllers lack.", beat.applied);
+            return Err(ApiError::new(ErrorCode::InconsistentClusterId, why));
+        }
+        self.decisions.submit(Command::BrokerHeartbeat(beat)).await
+    }
+
     /// Serves one broker's stream until it closes or a heartbeat is rejected.
     pub async fn serve(
         mut self,
@@ -75,7 +88,7 @@ impl HeartbeatServer {
                 return;
             }
 
-            let result = self.decisions.submit(Command::BrokerHeartbeat(beat)).await;
+            let result = self.decide(beat).await;
             let rejected = !matches!(result, Ok(Reply::BrokerHeartbeat(Ok(_))));
             // Check the lease before reading the index, so that the image is at least as new as the lease check.
             let has_lease = !rejected && self.decisions.has_lease().await;

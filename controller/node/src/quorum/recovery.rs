@@ -8,7 +8,7 @@ use std::sync::Arc;
 use millrace_kv::{Kv, KvBatch, KvStore, MemoryKv, StoreError};
 use millrace_metadata::{DirId, Image, NodeId};
 use millrace_rpc::{encode, pb};
-use millrace_state::{Rollback, partitions_at_risk, recovered_records};
+use millrace_state::{Rollback, new_quorum_records, partitions_at_risk};
 use openraft::EntryPayload;
 
 use crate::clock::system_time_ms;
@@ -102,7 +102,7 @@ impl QuorumRecovery {
         let end = pb::LogId { term: self.image.term + TERM_GAP, index: self.image.index + INDEX_GAP };
         let mut image = Image::at(end.index, end.term);
         let rollback = Rollback::new(&self.image.cluster_id, system_time_ms());
-        for record in recovered_records(&rollback.image(&self.image), &self.lost) {
+        for record in new_quorum_records(&rollback.image(&self.image), &self.lost) {
             image.apply(&record);
         }
 

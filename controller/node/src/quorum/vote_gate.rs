@@ -10,13 +10,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use openraft::RaftMetrics;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::VoteRequest;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use crate::quorum::identify::{Address, identify_all, missing};
+use crate::quorum::identify::{Address, PeerInfo, identify_all, missing};
 use crate::raft::leadership::leader_term;
 use crate::raft::log::Log;
 use crate::raft::log::origin::Origin;
@@ -54,6 +53,7 @@ pub struct VoteGate {
     was_asked: Arc<AtomicBool>,
     /// A leader of an earlier term may be deposed.
     min_leader_term: Arc<AtomicU64>,
+    origin: Option<Origin>,
 }
 
 impl VoteGate {
@@ -64,7 +64,13 @@ impl VoteGate {
             state: Arc::new(watch::Sender::new(state)),
             was_asked: Arc::default(),
             min_leader_term: Arc::new(min_leader_term.into()),
+            origin: origin.cloned(),
         }
+    }
+
+    /// See [`Origin::may_be_rolled_back`].
+    pub fn may_be_rolled_back(&self) -> bool {
+        self.origin.as_ref().is_some_and(Origin::may_be_rolled_back)
     }
 
     /// Whether this voter may accept entries from the leader of `term`.
@@ -121,13 +127,6 @@ impl LogComparison {
         }
 
         self.raft.runtime_config().elect(true);
-
-        // A leader records it in the decision loop, once it has skipped the epochs that a copy would repeat.
-        let me = *self.raft.node_id();
-        let follows = |now: &RaftMetrics<_>| now.current_leader.is_some_and(|leader| leader != me);
-        if self.raft.wait(None).metrics(follows, "another leader").await.is_ok() {
-            self.origin.record();
-        }
     }
 
     async fn compare(&self) {
@@ -138,6 +137,9 @@ impl LogComparison {
             let others = self.other_voters();
             let round = identify_all(&self.address_book.dialer, &others).await;
             let absent = missing(&round);
+            if is_majority_rolled_back(round.iter().flat_map(|(_, info)| info), others.len() + 1) {
+                self.origin.suspect_rollback();
+            }
 
             let logs = round.iter().filter_map(|(_, info)| info.as_ref().ok()).map(|info| info.last);
             let newest = logs.fold(self.log.last(), Position::max);
@@ -199,4 +201,10 @@ impl LogComparison {
         // An error means that Raft has stopped.
         let _ = self.raft.vote(VoteRequest::new(vote, self.log.last_id())).await;
     }
+}
+
+/// Whether those of `peers` that are copies or have lost their logs could have committed entries by themselves.
+fn is_majority_rolled_back<'a>(peers: impl Iterator<Item = &'a PeerInfo>, voters: usize) -> bool {
+    let replaced = Vec::from_iter(peers.filter(|peer| peer.may_be_rolled_back || peer.last == position(None)));
+    replaced.len() > voters / 2 && replaced.iter().any(|peer| peer.may_be_rolled_back)
 }

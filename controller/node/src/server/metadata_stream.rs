@@ -1,5 +1,5 @@
-//! Streams the metadata to watchers: each applied entry in order, a full image if the watcher is too far behind, and
-//! the current leader. Any controller serves watches; a watcher that is ahead waits for it to catch up.
+//! Streams the metadata to watchers: a full image at first and whenever the watcher is too far behind, then each applied
+//! entry, and the current leader. Any controller serves watches; a watcher that is ahead waits for it to catch up.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use tonic::Status;
 
 use crate::quorum::leader_info::LeaderInfo;
 use crate::raft::recent_entries::{AppliedEntry, Next, RecentEntries};
-use crate::raft::snapshot;
+use crate::raft::{RaftId, snapshot};
 use crate::transport::rpc::KEEPALIVE;
 
 /// Concurrent watches per controller.
@@ -31,6 +31,7 @@ pub struct WatchServer {
     /// Closes when the controller stops.
     pub stopping: watch::Receiver<()>,
     pub permits: Arc<Semaphore>,
+    pub me: RaftId,
 }
 
 /// The watch has ended, from either side.
@@ -42,8 +43,14 @@ impl WatchServer {
         let permit = Arc::clone(&self.permits).try_acquire_owned();
         let permit = permit.map_err(|_| Status::resource_exhausted("too many metadata watches on this controller"))?;
         let (out, events) = mpsc::channel(QUEUE);
-        let subscription =
-            Subscription { server: self.clone(), out, index: request.index, term: request.term, _permit: permit };
+        let subscription = Subscription {
+            server: self.clone(),
+            out,
+            index: request.index,
+            term: request.term,
+            needs_image: true,
+            _permit: permit,
+        };
         tokio::spawn(subscription.run());
         Ok(events)
     }
@@ -55,6 +62,8 @@ struct Subscription {
     /// The last entry that the watcher has.
     index: u64,
     term: u64,
+    /// After a rollback, the watcher's image may be of another history with the same indexes and terms.
+    needs_image: bool,
     _permit: OwnedSemaphorePermit,
 }
 
@@ -86,7 +95,13 @@ impl Subscription {
         }
 
         let image = self.server.images.borrow_and_update().clone();
-        match self.server.recent_entries.after(self.index, self.term) {
+        let next = match self.server.recent_entries.after(self.index, self.term) {
+            Next::Entries(_) if self.needs_image => Next::TooFarBehind,
+            // Any other controller may be the one with the abandoned history.
+            Next::Diverged if self.server.leader_info.borrow().leader == Some(self.server.me) => Next::TooFarBehind,
+            next => next,
+        };
+        match next {
             Next::Entries(entries) if !entries.is_empty() => {
                 for entry in entries {
                     self.send_entry(&entry).await?;
@@ -131,6 +146,7 @@ impl Subscription {
         }
         self.index = image.index;
         self.term = image.term;
+        self.needs_image = false;
         self.send(Kind::ImageEnd(pb::Blank {})).await
     }
 }

@@ -28,6 +28,7 @@ fn peer_info(services: &Services) -> (PeerInfo, u64) {
         cluster_id: services.cluster.to_string(),
         configured_cluster_id: String::new(),
         pristine: metrics.last_log_index.is_none() && metrics.current_term == 0,
+        may_be_rolled_back: services.vote_gate.may_be_rolled_back(),
         voters: membership.voter_ids().collect(),
         nodes,
         leader: metrics.current_leader,

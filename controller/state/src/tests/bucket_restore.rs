@@ -6,7 +6,7 @@ use millrace_metadata::tiering::{BucketClaim, Generation};
 use millrace_metadata::{ConfigResource, NodeId, Record};
 
 use super::{Cluster, Image, registration};
-use crate::restored_metadata;
+use crate::place_restored_replicas;
 
 fn claim(incarnation: u32) -> BucketClaim {
     BucketClaim { generation: Generation { incarnation, number: 1 }, token: 9, opened_ms: 5, is_rolled_back: false }
@@ -26,7 +26,8 @@ fn old_cluster() -> Cluster {
 
 /// Returns the cluster before any broker has registered, and the listed changes.
 fn restore(old: &Cluster, brokers: &[NodeId], incarnation: u32) -> (Cluster, Vec<String>) {
-    let restored = restored_metadata(&old.image, &BTreeSet::from_iter(brokers.iter().copied()), claim(incarnation));
+    let restored =
+        place_restored_replicas(&old.image, &BTreeSet::from_iter(brokers.iter().copied()), claim(incarnation));
     let mut image = Image::at(1, 1);
     for record in &restored.records {
         image.apply(record);

@@ -20,7 +20,7 @@ use millrace_files::Replacement;
 use millrace_metadata::names::is_service_state;
 use millrace_metadata::tiering::{BucketClaim, Generation};
 use millrace_security::encryption::MasterKeys;
-use millrace_state::restored_metadata;
+use millrace_state::place_restored_replicas;
 use millrace_tiering::bucket;
 use millrace_tiering::claim::{self, StoredClaim};
 use millrace_tiering::restore::{Inventory, unreadable_partitions};
@@ -127,7 +127,7 @@ async fn plan(objects: &Objects, request: &BucketRestore, keys: &MasterKeys) -> 
 
     let generation = Generation { incarnation, number: 1 };
     let own = BucketClaim { generation, token: claim.token, opened_ms: claim.restored_ms, is_rolled_back: false };
-    let restored = restored_metadata(&source.image, &claim.brokers, own);
+    let restored = place_restored_replicas(&source.image, &claim.brokers, own);
     let metadata = export_records(restored.records.into_iter()).map_err(|error| error.message)?;
 
     let is_claimed = earlier.is_some();

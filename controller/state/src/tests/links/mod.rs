@@ -14,7 +14,7 @@ use millrace_metadata::tiering::{BucketClaim, Generation, RemoteHead, RestorePoi
 use millrace_metadata::{Command, ErrorCode, Image, Record, Reply, TopicId};
 
 use super::{Cluster, code};
-use crate::restored_metadata;
+use crate::place_restored_replicas;
 
 const LINK: u64 = 7;
 
@@ -156,7 +156,7 @@ fn a_restore_from_the_bucket_copies_the_lost_offsets_again() {
     let generation = Generation { incarnation: 1, number: 1 };
     let claim = BucketClaim { generation, token: 9, opened_ms: 5, is_rolled_back: false };
     let mut image = Image::at(1, 1);
-    for record in &restored_metadata(&cluster.image, &BTreeSet::from([1, 2, 3]), claim).records {
+    for record in &place_restored_replicas(&cluster.image, &BTreeSet::from([1, 2, 3]), claim).records {
         image.apply(record);
     }
     let restored = Cluster { image, ..Cluster::empty() };
