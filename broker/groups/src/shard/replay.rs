@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use millrace_coordinator::Now;
+use millrace_metadata::features::{MILLRACE_VERSION, ONE_HISTORY};
 
 use super::{Entry, Group, Shard};
 use crate::classic::{ClassicGroup, State};
@@ -72,6 +73,8 @@ impl<W: Waiters> Shard<W> {
         self.producers.loaded(now);
         self.remove_orphaned_offsets(&mut out.records);
 
+        // The backup of an earlier release opens with its members.
+        let removes_members = self.is_rolled_back && self.images.borrow().level(MILLRACE_VERSION) >= ONE_HISTORY;
         let ids: Vec<Arc<str>> = self.groups.keys().cloned().collect();
         for id in ids {
             if let Some(mut change) = self.change::<ShareGroup>(&id, now, &mut out.records) {
@@ -83,7 +86,7 @@ impl<W: Waiters> Shard<W> {
             if let Some(mut change) = self.change::<StreamsGroup>(&id, now, &mut out.records) {
                 change.loaded();
             }
-            if self.is_rolled_back {
+            if removes_members {
                 self.remove_outdated_members(&id, now, out);
             }
 

@@ -158,7 +158,7 @@ async fn reconcile_dirs(
 
     let registered = image.broker(config.node_id).into_iter().flat_map(|broker| &broker.dirs);
     for id in registered.filter(|id| dirs.iter().all(|dir| dir.id != **id)) {
-        tracing::warn!(%id, "a directory of the last run is not in log.dirs, or was emptied; its replicas count as lost");
+        tracing::info!(%id, "a directory of the last run is not in log.dirs, or was emptied; its replicas count as lost");
     }
 
     let ranked = tokio::task::block_in_place(|| rank_returned_logs(&image, config.node_id, &opened));
