@@ -40,7 +40,7 @@ use crate::raft::log::origin::Origin;
 use crate::raft::peer_activity::PeerActivity;
 use crate::raft::recent_entries::RecentEntries;
 use crate::raft::snapshot_trigger::trigger_snapshots;
-use crate::raft::{Peer, Raft, raft_id};
+use crate::raft::{Peer, Raft, RaftId, raft_id};
 use crate::server::metadata_stream::{WATCHERS_MAX, WatchServer};
 use crate::server::{Services, serve};
 use crate::transport::listener::Acceptor;
@@ -87,7 +87,7 @@ impl Controller {
         let clock = MonotonicClock::new();
         let features = options.defaults.features;
         let registering = keep_registered(new_client(), raft.clone(), registration(&identity, features));
-        let recording = origin.clone().map(|origin| record_origin(new_client(), origin));
+        let recording = origin.clone().map(|origin| record_origin(new_client(), id, origin));
         let mut controller = Controller {
             raft: raft.clone(),
             identity,
@@ -253,11 +253,15 @@ pub fn listen(listener: &std::net::TcpListener) -> io::Result<TcpListener> {
 
 /// A leader decides nothing before it has skipped the epochs that a rollback would repeat. Until its first response, a
 /// copy that succeeds it must therefore skip them itself.
-async fn record_origin(active: ActiveController, origin: Origin) {
+async fn record_origin(active: ActiveController, me: RaftId, origin: Origin) {
     const RETRY_BACKOFF: std::time::Duration = std::time::Duration::from_millis(50);
 
-    while active.submit(Command::BARRIER).await.is_err() {
+    // A leader records it in the decision loop. A single controller may have no right to connect to itself.
+    let mut leader_info = active.leader_info.clone();
+    while leader_info.wait_for(|info| info.leader.is_some_and(|leader| leader != me)).await.is_ok() {
+        if active.submit(Command::BARRIER).await.is_ok() {
+            return origin.record();
+        }
         tokio::time::sleep(RETRY_BACKOFF).await;
     }
-    origin.record();
 }
