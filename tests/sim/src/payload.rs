@@ -10,7 +10,7 @@ use millrace_transactions::ProducerEpoch;
 use rand::Rng;
 use rand::rngs::StdRng;
 
-use crate::plan::is_compacted;
+use crate::plan::{Plan, is_compacted};
 use crate::rpc::Rec;
 
 const INDEX_SHIFT: u32 = 16;
@@ -23,15 +23,21 @@ const KEY_WINDOW: u64 = 12;
 const KEY_STEP_US: u64 = 150_000;
 
 /// The lower half of a new record's value.
-pub fn draw(index: u64, topic: &str, now_us: u64, rng: &mut StdRng) -> u64 {
+pub fn draw(index: u64, topic: &str, plan: &Plan, now_us: u64, rng: &mut StdRng) -> u64 {
     let key = now_us / KEY_STEP_US + rng.random_range(0..KEY_WINDOW);
     let mut value = index << INDEX_SHIFT | key;
     if is_compacted(topic) && rng.random_bool(0.3) {
         value |= TOMBSTONE;
-    } else if rng.random_bool(0.02) {
+    } else if rng.random_bool(large_share(topic, plan)) {
         value |= LARGE;
     }
     value
+}
+
+/// The real store writes a segment once only if large batches of uncompacted topics fill it and the one before it. Its own
+/// threads decide where segments end, so most segments must qualify.
+fn large_share(topic: &str, plan: &Plan) -> f64 {
+    if plan.mirrors.is_some() && !is_compacted(topic) { 0.5 } else { 0.02 }
 }
 
 fn key_of(value: u64) -> [u8; 8] {

@@ -269,7 +269,7 @@ impl World {
                 if producer.first_sent_to.is_some_and(|first| first != tp) {
                     producer.abandon();
                 }
-                producer.fill(records, |index| payload::draw(index, topic, self.now, &mut self.rng));
+                producer.fill(records, |index| payload::draw(index, topic, &self.plan, self.now, &mut self.rng));
                 producer.first_sent_to = Some(tp);
                 let batch = producer.batch(now_ms);
                 Request::Produce { tp, acks: producer.acks, batch }

@@ -66,7 +66,7 @@ impl World {
             let target = (topic.name.clone(), self.rng.random_range(0..topic.partitions));
             steps.extend((!epoch_per_txn).then(|| Step::Call(TxnRequest::Add(target.clone()))));
             let values = (0..self.rng.random_range(1..=2))
-                .map(|i| value_of(txn, payload::draw(2 * write + i, &topic.name, self.now, &mut self.rng)));
+                .map(|i| value_of(txn, payload::draw(2 * write + i, &topic.name, &self.plan, self.now, &mut self.rng)));
             steps.push_back(Step::Write(target, values.collect()));
         }
         steps.push_back(Step::Call(TxnRequest::End { commit: self.rng.random_bool(0.75), txn }));
