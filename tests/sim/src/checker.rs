@@ -198,6 +198,14 @@ impl Checker {
             return;
         }
 
+        let has_complete_candidate = then
+            .elr
+            .iter()
+            .any(|node| invariants::takes_part((was, &self.image), tp, *node) && self.is_complete(*node, tp));
+        if then.isr.is_empty() && has_complete_candidate {
+            return;
+        }
+
         self.stale.extend(partition.isr.iter().map(|node| (*node, tp)));
         let history = self.histories.entry(tp).or_default();
         history.had_incomplete_leader = true;
