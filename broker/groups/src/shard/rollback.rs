@@ -28,7 +28,9 @@ impl<W: Waiters> Shard<W> {
     /// A member of aiokafka that learns of its removal commits once more, without a generation, as an admin tool does.
     /// An empty group would accept that. Call this for each heartbeat and commit of the classic protocol.
     pub(super) fn check_removed_member(&mut self, id: &str, generation: i32, now: Now) -> Result<(), ErrorCode> {
-        if !self.is_rolled_back || self.groups.get(id).is_some_and(|entry| entry.group.member_count() > 0) {
+        // The member may return after the coordinator has moved again, or to a partition without records.
+        let follows_rollback = spans_rollback(0, self.coordinator_epoch);
+        if !follows_rollback || self.groups.get(id).is_some_and(|entry| entry.group.member_count() > 0) {
             return Ok(());
         }
 
@@ -90,7 +92,7 @@ mod tests {
         for (epoch, refusal) in [(1, Ok(())), (ROLLBACK_EPOCH_GAP, Err(ErrorCode::UnknownMemberId))] {
             let (_sender, images) = tokio::sync::watch::channel(Arc::default());
             let mut shard = Shard::<NoWaiters>::new(Arc::default(), Box::new(|| [0; 16]), images).at_epoch(epoch);
-            shard.replay_epoch(0);
+            shard.replay_epoch(epoch - 1);
 
             let steps = [
                 ("a", -1, 0, Ok(())),
