@@ -18,6 +18,10 @@ use crate::state::LogState;
 
 /// Generations reserved per metadata index; more than the number of times a log is ever moved.
 const GENERATIONS_PER_INDEX: u64 = 1 << 20;
+/// No topic has this many partitions.
+const FIRST_SPARE_PARTITION: i32 = 1_000_000_000;
+/// The last digits of a spare partition number remain those of the original.
+const SPARE_PARTITION_STEP: i32 = 1_000_000;
 
 /// Topic id and partition index.
 pub type PartitionKey = (TopicId, i32);
@@ -212,7 +216,7 @@ impl LogManager {
         self.discard(&slot);
     }
 
-    /// Durably moves a log that is not open to a topic id of its own, and returns its new key.
+    /// Durably moves a log that is not open to a spare partition number, and returns its new key.
     pub fn set_aside(&self, key: PartitionKey) -> Result<PartitionKey, StoreError> {
         let mut slots = self.slots.lock();
         let slot = slots.get(&key).cloned().ok_or(StoreError::Closed)?;
@@ -227,6 +231,14 @@ impl LogManager {
         slots.insert((topic, partition), slot);
         self.changes.fetch_add(1, Ordering::Relaxed);
         Ok((topic, partition))
+    }
+
+    /// Puts an unknown log that is not open back in use. Blocks on disk.
+    pub fn reinstate(&self, key: PartitionKey) -> Result<(), StoreError> {
+        let slot = self.slot(key).ok_or(StoreError::Closed)?;
+        // After a crash, the offline tools may still list the former generation as unknown, and would delete it.
+        self.restore_slot(key, &slot, slot.generation)?;
+        slot.set_unknown(false)
     }
 
     /// Every log, sorted by partition.
@@ -387,10 +399,14 @@ impl Slot {
     }
 }
 
-/// The next free topic id, for a log that is kept beside its partition's current one.
+/// A free partition number, for a log that is kept beside its partition's current one. The log keeps its topic id, so
+/// that it is deleted with its topic.
 pub fn spare_key(mut key: PartitionKey, is_taken: impl Fn(&PartitionKey) -> bool) -> PartitionKey {
+    if key.1 < FIRST_SPARE_PARTITION {
+        key.1 += FIRST_SPARE_PARTITION;
+    }
     while is_taken(&key) {
-        key.0 = TopicId(u128::from_be_bytes(key.0.0).wrapping_add(1).to_be_bytes());
+        key.1 = key.1.wrapping_add(SPARE_PARTITION_STEP);
     }
     key
 }

@@ -43,7 +43,6 @@ pub fn rank_returned_logs(image: &Image, node: NodeId, opened: &[(DirId, &dyn Lo
     let stored = stored_logs(opened);
     let mut keys = BTreeSet::from_iter(stored.keys().copied());
     for (key, mut logs) in stored {
-        let Some(partition) = image.partition_by_id(key) else { continue };
         // A crash during a move leaves two logs in registered directories.
         let is_ordered =
             logs.iter().all(|log| registered.contains(&log.dir)) || logs.iter().all(|log| log.dir == logs[0].dir);
@@ -51,14 +50,10 @@ pub fn rank_returned_logs(image: &Image, node: NodeId, opened: &[(DirId, &dyn Lo
             continue;
         }
 
-        logs.sort_by_key(|log| {
-            let is_known = registered.contains(&log.dir) || partition.dir_of(node) == Some(log.dir);
-            Reverse((is_known, log.assignment.generation))
-        });
-        for at in 1..logs.len() {
-            if needs_returned_log(partition, node, logs[0].end()?, logs[at].end()?) {
-                logs.swap(0, at);
-            }
+        // Without a partition in the metadata, nothing tells which log is the better one.
+        let partition = image.partition_by_id(key);
+        if let Some(partition) = partition {
+            put_chosen_first(&mut logs, partition, node, registered)?;
         }
 
         let chosen = &logs[0];
@@ -67,17 +62,38 @@ pub fn rank_returned_logs(image: &Image, node: NodeId, opened: &[(DirId, &dyn Lo
             chosen.assign(Assignment { generation: highest + 1, ..chosen.assignment })?;
         }
 
+        // After an unclean election, even a complete replica may lack the records of a longer log.
+        let has_complete_replica = partition.is_some_and(|partition| partition.is_complete_without(node));
+        let superseded_end = if has_complete_replica { chosen.end()? } else { 0 };
         let topic = image.topic_name(&key.0);
         for other in &logs[1..] {
-            if partition.is_complete_without(node) || other.end()? == 0 {
+            if other.end()? <= superseded_end {
                 tracing::info!(topic, partition = key.1, dir = %other.dir, "deleting a second log of this partition");
                 continue;
             }
 
             let spare = spare_key(key, |key| keys.contains(key));
             keys.insert(spare);
-            other.assign(Assignment { topic: spare.0, ..other.assignment })?;
-            tracing::warn!(topic, partition = key.1, dir = %other.dir, "a second log of this partition is kept under the topic id {}", spare.0);
+            other.assign(Assignment { partition: spare.1, ..other.assignment })?;
+            tracing::warn!(topic, partition = key.1, dir = %other.dir, "a second log of this partition is kept as partition {}", spare.1);
+        }
+    }
+    Ok(())
+}
+
+fn put_chosen_first(
+    logs: &mut [StoredLog<'_>],
+    partition: &PartitionImage,
+    node: NodeId,
+    registered: &[DirId],
+) -> Result<(), StoreError> {
+    logs.sort_by_key(|log| {
+        let is_known = registered.contains(&log.dir) || partition.dir_of(node) == Some(log.dir);
+        Reverse((is_known, log.assignment.generation))
+    });
+    for at in 1..logs.len() {
+        if needs_returned_log(partition, node, logs[0].end()?, logs[at].end()?) {
+            logs.swap(0, at);
         }
     }
     Ok(())

@@ -50,8 +50,8 @@ impl UnknownLogs {
         let Some(slot) = logs.slot(key) else { return Ok(()) };
 
         let is_eligible = partition.isr.contains(&node) || partition.elr.contains(&node);
-        let is_marked = slot.is_unknown()?;
-        let is_abandoned = if is_marked || self.0.lock().contains(&key) {
+        let is_unknown = slot.is_unknown()? || self.0.lock().contains(&key);
+        let is_abandoned = if is_unknown {
             // Otherwise the operator has put back the metadata that relies on this log.
             is_added || (!is_eligible && partition.is_complete_without(node))
         } else {
@@ -62,15 +62,15 @@ impl UnknownLogs {
         };
         if !is_abandoned {
             self.0.lock().remove(&key);
-            return if is_marked { slot.set_unknown(false) } else { Ok(()) };
+            return if is_unknown { logs.reinstate(key) } else { Ok(()) };
         }
 
         let kept = logs.set_aside(key)?;
         tracing::warn!(
             topic = %key.0,
             partition = key.1,
-            "the log from before a rollback of the metadata is kept under the topic id {}; the replica starts empty",
-            kept.0
+            "the log from before a rollback of the metadata is kept as partition {}; the replica starts empty",
+            kept.1
         );
 
         let mut keys = self.0.lock();

@@ -9,6 +9,7 @@ mod dirs;
 mod durability;
 mod failover;
 mod fetchers;
+mod kept_logs;
 mod on_disk;
 mod partition;
 mod recopy;

@@ -37,6 +37,11 @@ fn move_to_second_dir(cluster: &mut Cluster) -> Result<()> {
     cluster.wait("the move", TIMEOUT, |cluster| Ok((dirs_with_a_log(cluster)? == [second_dir(cluster)]).then_some(())))
 }
 
+fn stop_and_dump(cluster: &mut Cluster) -> Result<String> {
+    cluster.stop(1)?;
+    succeed(cluster, &["storage", "dump", &second_dir(cluster), "--records", "-o", "json"])
+}
+
 #[test]
 fn a_log_survives_if_the_controller_has_not_learnt_of_its_move() -> Result<()> {
     let mut cluster = start(&split_plan(), &[1], "delete", "1")?;
@@ -99,11 +104,31 @@ fn a_log_of_an_abandoned_history_does_not_replace_the_restored_one() -> Result<(
     restart_with(&mut cluster, BOTH)?;
     expect_everywhere(&mut cluster, &[("new", "1"), ("saved", "1")])?;
 
-    cluster.stop(1)?;
-    assert!(
-        succeed(&cluster, &["storage", "dump", &second_dir(&cluster), "--records", "-o", "json"])?
-            .contains("abandoned")
-    );
+    assert!(stop_and_dump(&mut cluster)?.contains("abandoned"));
+
+    cluster.start_node(1)?;
+    succeed(&cluster, &["topic", "delete", TOPIC, "--yes"])?;
+    assert!(!stop_and_dump(&mut cluster)?.contains("abandoned"));
+    Ok(())
+}
+
+#[test]
+fn a_returning_log_is_kept_if_an_unclean_election_gave_up_its_records() -> Result<()> {
+    let mut cluster = start(&split_plan(), &[1, 2], "delete", "1")?;
+    restart_with(&mut cluster, BOTH)?;
+    move_to_second_dir(&mut cluster)?;
+    wait_for_isr(&mut cluster, &[1, 2])?;
+    cluster.stop(2)?;
+    put(&cluster, &[("last-copy", Some("1"))])?;
+    restart_with(&mut cluster, BOTH)?;
+
+    restart_with(&mut cluster, FIRST)?;
+    cluster.start_node(2)?;
+    succeed(&cluster, &["leader", "elect", TOPIC, "--unclean", "--yes"])?;
+    wait_for_isr(&mut cluster, &[1, 2])?;
+
+    restart_with(&mut cluster, BOTH)?;
+    assert!(stop_and_dump(&mut cluster)?.contains("last-copy"));
     Ok(())
 }
 
