@@ -8,7 +8,7 @@ module.exports = [
   { rules: { eqeqeq: "error", "no-eval": "error", "no-implied-eval": "error", "no-var": "error", "prefer-const": "error" } },
   { files: ["tests/**/*.js"], languageOptions: { sourceType: "commonjs", globals: globals.node } },
   {
-    files: ["broker/console/assets/*.js"],
+    files: ["broker/services/console/assets/*.js"],
     languageOptions: { globals: globals.browser },
     // Records and names must stay text.
     rules: { "no-restricted-properties": ["error", ...["innerHTML", "outerHTML", "insertAdjacentHTML"].map((property) => ({ property }))] },

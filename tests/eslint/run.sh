@@ -13,4 +13,4 @@ if ! cmp -s tests/eslint/package.json "$dir/installed"; then
   cp tests/eslint/package.json "$dir/installed"
 fi
 NODE_PATH=$dir/node_modules "$dir/node_modules/.bin/eslint" --config tests/eslint/config.js --max-warnings 0 \
-  broker/console/assets tests/matrix tests/src tests/tests
+  broker/services/console/assets tests/matrix tests/src tests/tests

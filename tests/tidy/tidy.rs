@@ -24,30 +24,30 @@ const CRATES: &[(&str, &str)] = &[
     ("controller/tasks", ""),
     ("controller/rpc", "metadata"),
     ("controller/node", "files tasks metadata state kv rpc"),
-    ("broker/records", ""),
-    ("broker/schema", ""),
-    ("broker/formats", "metadata records schema"),
-    ("broker/wire", "schema"),
-    ("broker/store", "files kv"),
-    ("broker/log", "metadata store records"),
-    ("broker/replica", "tasks metadata store records log"),
-    ("broker/coordinator", "tasks metadata records schema"),
-    ("broker/groups", "metadata records schema coordinator"),
-    ("broker/transactions", "metadata records schema coordinator"),
-    ("broker/share", "metadata records schema coordinator"),
-    ("broker/leases", "metadata coordinator"),
+    ("broker/protocol/records", ""),
+    ("broker/protocol/codec", ""),
+    ("broker/services/schema-formats", "metadata records schema"),
+    ("broker/protocol/wire", "schema"),
+    ("broker/storage/store", "files kv"),
+    ("broker/storage/log", "metadata store records"),
+    ("broker/storage/replica", "tasks metadata store records log"),
+    ("broker/coordinators/runtime", "tasks metadata records schema"),
+    ("broker/coordinators/groups", "metadata records schema coordinator"),
+    ("broker/coordinators/transactions", "metadata records schema coordinator"),
+    ("broker/coordinators/share", "metadata records schema coordinator"),
+    ("broker/coordinators/leases", "metadata coordinator"),
     ("broker/security", "tasks metadata"),
-    ("broker/client", "metadata records wire share security"),
-    ("broker/admin", "metadata wire security client"),
-    ("broker/http", "security client"),
-    ("broker/console", "metadata security client http admin formats registry"),
-    ("broker/connect", "client"),
+    ("broker/protocol/client", "metadata records wire share security"),
+    ("broker/services/admin", "metadata wire security client"),
+    ("broker/services/http", "security client"),
+    ("broker/services/console", "metadata security client http admin formats registry"),
+    ("broker/compat", "client"),
     ("broker/config", "metadata security"),
-    ("broker/net", "tasks wire security client config"),
-    ("broker/aws/model", ""),
-    ("broker/aws/client", "security aws-model"),
-    ("broker/tiering", "metadata records store log replica config aws-client"),
-    ("broker/link", "tasks metadata records wire replica coordinator security client aws-client"),
+    ("broker/protocol/net", "tasks wire security client config"),
+    ("broker/services/aws/model", ""),
+    ("broker/services/aws/client", "security aws-model"),
+    ("broker/storage/tiering", "metadata records store log replica config aws-client"),
+    ("broker/storage/link", "tasks metadata records wire replica coordinator security client aws-client"),
     (
         "broker/core",
         "tasks metadata controller records wire store log replica coordinator groups transactions share leases security \
@@ -57,18 +57,18 @@ const CRATES: &[(&str, &str)] = &[
         "broker/api",
         "metadata state controller records wire log replica groups transactions share leases security config net core",
     ),
-    ("broker/aws/protocol", "metadata records wire coordinator security client http aws-model"),
-    ("broker/registry", "tasks metadata records security client http admin formats aws-client aws"),
-    ("broker/aws/kinesis", "metadata records wire security client http aws-model aws"),
-    ("broker/aws/delivery", "tasks metadata security client aws-client aws kinesis"),
+    ("broker/services/aws/protocol", "metadata records wire coordinator security client http aws-model"),
+    ("broker/services/registry", "tasks metadata records security client http admin formats aws-client aws"),
+    ("broker/services/aws/kinesis", "metadata records wire security client http aws-model aws"),
+    ("broker/services/aws/delivery", "tasks metadata security client aws-client aws kinesis"),
     (
-        "broker/aws/firehose",
+        "broker/services/aws/firehose",
         "tasks metadata records formats wire security client aws-model aws-client aws kinesis delivery",
     ),
-    ("broker/aws/lambda", "tasks metadata records wire security client aws-model aws kinesis delivery"),
-    ("broker/aws/dynamodb", "metadata wire leases security aws-model aws kinesis"),
-    ("broker/aws/cloudwatch", "aws-model aws"),
-    ("broker/aws/video", "metadata records wire security client http aws-model aws"),
+    ("broker/services/aws/lambda", "tasks metadata records wire security client aws-model aws kinesis delivery"),
+    ("broker/services/aws/dynamodb", "metadata wire leases security aws-model aws kinesis"),
+    ("broker/services/aws/cloudwatch", "aws-model aws"),
+    ("broker/services/aws/video", "metadata records wire security client http aws-model aws"),
     (
         "broker/server",
         "tasks metadata state kv controller records wire store log replica coordinator groups transactions share security \
@@ -89,14 +89,14 @@ const PURE: &[&str] = &[
     "controller/metadata",
     "controller/balance",
     "controller/state",
-    "broker/records",
-    "broker/log",
-    "broker/replica",
-    "broker/coordinator",
-    "broker/groups",
-    "broker/transactions",
-    "broker/share",
-    "broker/leases",
+    "broker/protocol/records",
+    "broker/storage/log",
+    "broker/storage/replica",
+    "broker/coordinators/runtime",
+    "broker/coordinators/groups",
+    "broker/coordinators/transactions",
+    "broker/coordinators/share",
+    "broker/coordinators/leases",
 ];
 const HANDLERS: &str = "broker/api/src/handlers/";
 const CLOCKS: [&str; 7] =
@@ -210,16 +210,26 @@ fn wire_structs_and_rocksdb_stay_in_their_crates() {
     let mut findings = Vec::new();
     for (name, _, code) in sources() {
         // A link is a client of another cluster.
-        let may_use_wire =
-            ["broker/wire/", "broker/api/", "broker/client/", "broker/admin/", "broker/link/", "admin-cli/", "tests/"]
-                .iter()
-                .any(|r| name.starts_with(r));
+        let may_use_wire = [
+            "broker/protocol/wire/",
+            "broker/api/",
+            "broker/protocol/client/",
+            "broker/services/admin/",
+            "broker/storage/link/",
+            "admin-cli/",
+            "tests/",
+        ]
+        .iter()
+        .any(|r| name.starts_with(r));
         if !may_use_wire
             && (code.contains("kafka_protocol") || code.contains("millrace_wire::kp") || code.contains("kp::messages"))
         {
             findings.push(format!("{name}: Kafka message structs outside the handlers and the client"));
         }
-        if !name.starts_with("broker/store/") && !name.starts_with("controller/kv/") && code.contains("rocksdb::") {
+        if !name.starts_with("broker/storage/store/")
+            && !name.starts_with("controller/kv/")
+            && code.contains("rocksdb::")
+        {
             findings.push(format!("{name}: RocksDB outside kv and store"));
         }
     }
@@ -303,7 +313,7 @@ fn handlers_reach_partitions_and_groups_only_through_authorization() {
 #[test]
 fn every_served_request_is_fuzzed() {
     let read = |path: &str| fs::read_to_string(root().join(path)).unwrap();
-    let (table, target) = (read("broker/api/src/table/mod.rs"), read("broker/wire/src/request_list.in"));
+    let (table, target) = (read("broker/api/src/table/mod.rs"), read("broker/protocol/wire/src/request_list.in"));
     let fuzzed: BTreeSet<&str> = target.lines().map(|line| line.trim().trim_end_matches(',')).collect();
     let rows = table.lines().filter_map(|line| line.trim_start().split_once("Request => "));
     let served: Vec<String> = rows.map(|(name, _)| format!("{name}Request")).filter(|n| !n.contains(' ')).collect();
@@ -312,7 +322,7 @@ fn every_served_request_is_fuzzed() {
     let missing = served.iter().filter(|name| *name != "ProduceRequest" && !fuzzed.contains(name.as_str()));
     assert_only_exceptions(
         "fuzz",
-        missing.map(|name| format!("{name}: is missing from broker/wire/src/request_list.in")).collect(),
+        missing.map(|name| format!("{name}: is missing from broker/protocol/wire/src/request_list.in")).collect(),
     );
 }
 

@@ -62,7 +62,7 @@ pub enum LinkState {
     Promoted,
 }
 
-/// What an administrator sets. `broker/link` interprets it.
+/// What an administrator sets. `broker/storage/link` interprets it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LinkSpec {
     pub bootstrap_servers: String,

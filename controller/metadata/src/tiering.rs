@@ -1,5 +1,5 @@
 //! What the metadata knows of the bucket: which cluster owns it, and one head for each uploaded partition. The bucket
-//! holds the rest; see `broker/tiering/README.md`.
+//! holds the rest; see `broker/storage/tiering/README.md`.
 
 use std::sync::Arc;
 

@@ -2,11 +2,11 @@
 #![no_main]
 
 #[allow(dead_code)]
-#[path = "../../../broker/console/src/records/cursor.rs"]
+#[path = "../../../broker/services/console/src/records/cursor.rs"]
 mod cursor;
-#[path = "../../../broker/console/src/records/format.rs"]
+#[path = "../../../broker/services/console/src/records/format.rs"]
 mod format;
-#[path = "../../../broker/console/src/records/json_text.rs"]
+#[path = "../../../broker/services/console/src/records/json_text.rs"]
 mod json_text;
 mod seeds;
 

@@ -6,7 +6,7 @@ mod initial_topics;
 #[path = "../../../admin-cli/src/group/offsets_file.rs"]
 mod offsets_file;
 mod seeds;
-#[path = "../../../broker/admin/src/units.rs"]
+#[path = "../../../broker/services/admin/src/units.rs"]
 mod units;
 
 use libfuzzer_sys::fuzz_target;

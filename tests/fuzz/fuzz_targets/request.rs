@@ -55,7 +55,7 @@ macro_rules! requests {
     };
 }
 
-include!("../../../broker/wire/src/request_list.in");
+include!("../../../broker/protocol/wire/src/request_list.in");
 
 fn seed_corpus() {
     seeds::write(DECODERS.iter().enumerate().flat_map(|(which, decoder)| (decoder.samples)(which as u8)));

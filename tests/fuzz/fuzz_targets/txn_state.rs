@@ -3,10 +3,10 @@
 
 mod seeds;
 // The crate does not export its record format.
-#[path = "../../../broker/transactions/src/records.rs"]
+#[path = "../../../broker/coordinators/transactions/src/records.rs"]
 mod records;
 #[allow(dead_code)]
-#[path = "../../../broker/transactions/src/transaction.rs"]
+#[path = "../../../broker/coordinators/transactions/src/transaction.rs"]
 mod transaction;
 
 use bytes::Bytes;

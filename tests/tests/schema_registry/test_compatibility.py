@@ -1,4 +1,4 @@
-"""Compatibility levels. The rules of each format are tables in `broker/formats`."""
+"""Compatibility levels. The rules of each format are tables in `broker/services/schema-formats`."""
 
 from itertools import count
 

@@ -120,7 +120,8 @@ mod tests {
         for (logger, more) in LOGGERS {
             let own = (more.is_empty() && logger.starts_with(BROKER)).then_some(logger);
             for (package, module) in more.iter().chain(own).filter_map(|prefix| prefix.split_once("::")) {
-                let dir = package.replace(BROKER, "server").replace("millrace_", "");
+                let dir =
+                    package.replace(BROKER, "server").replace("millrace_net", "protocol/net").replace("millrace_", "");
                 let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(dir);
                 let path = dir.join("src").join(module.replace("::", "/"));
                 assert!(path.is_dir() || path.with_extension("rs").is_file(), "{package}::{module}");

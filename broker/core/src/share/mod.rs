@@ -1,4 +1,4 @@
-//! The I/O around `broker/share`: the share partitions that this broker leads, and the calls to share coordinators.
+//! The I/O around `broker/coordinators/share`: the share partitions that this broker leads, and the calls to share coordinators.
 //!
 //! ```text
 //! ShareFetch ─▶ registry: session ─▶ hosted: acknowledge ─▶ task: write ─▶ persister ─▶ share coordinator

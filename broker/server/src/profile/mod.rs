@@ -112,7 +112,7 @@ mod tests {
         let tokio = "/registry/tokio-util-0.10.0-alpha.3/src/runtime/mod.rs";
         for (name, file, qualified) in [
             ("run<a::B<C>>", tokio, Some("tokio-util::runtime::run")),
-            ("poll_all", "broker/net/src/connection.rs", Some("net::connection::poll_all")),
+            ("poll_all", "broker/protocol/net/src/connection.rs", Some("net::connection::poll_all")),
             ("{closure#0}", "/rustc/1/library/core/src/lib.rs", Some("core::{closure#0}")),
             ("<a::B as c::D>::e", tokio, None),
             ("rocksdb::DB::Get", "", None),

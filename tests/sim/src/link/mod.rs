@@ -1,4 +1,4 @@
-//! A link whose source is the simulated cluster itself: the tasks of `broker/link`.
+//! A link whose source is the simulated cluster itself: the tasks of `broker/storage/link`.
 
 pub mod context;
 mod copying;

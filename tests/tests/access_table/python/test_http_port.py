@@ -110,7 +110,7 @@ def test_console():
     console.row("POST", "delete-group", HIDDEN, name=GROUP)
     console.row("POST", "delete-topic", name=TOPIC, confirm=TOPIC)
 
-    routes = (REPOSITORY / "broker/console/src/routes.rs").read_text()
+    routes = (REPOSITORY / "broker/services/console/src/routes.rs").read_text()
     assert_covered(set(re.findall(r'\b([A-Z]+) "([^"]*)"', routes)), console.called)
 
 

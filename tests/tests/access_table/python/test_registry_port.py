@@ -57,7 +57,7 @@ def test_registry():
     registry.row("DELETE", "subjects/*", SUBJECT, query="?permanent=true")
     registry.row("DELETE", "", query="contexts/unused")
 
-    table = (REPOSITORY / "broker/registry/src/api/table.rs").read_text()
+    table = (REPOSITORY / "broker/services/registry/src/api/table.rs").read_text()
     assert_covered(set(re.findall(r'row\(Method::([A-Z]+), "([^"]*)"', table)), registry.called)
 
 

@@ -1,7 +1,0 @@
-//! Replicas whose older records are in the bucket. `broker/tiering` does the I/O.
-
-mod rebuild;
-mod retention;
-
-pub use rebuild::{Rebuild, RebuiltLog};
-pub use retention::Eviction;

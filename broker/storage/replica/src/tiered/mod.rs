@@ -1,0 +1,7 @@
+//! Replicas whose older records are in the bucket. `broker/storage/tiering` does the I/O.
+
+mod rebuild;
+mod retention;
+
+pub use rebuild::{Rebuild, RebuiltLog};
+pub use retention::Eviction;
