@@ -1,4 +1,6 @@
-"""Generates the Rust types of broker/services/aws/model from botocore's service models. Its README describes the input.
+"""Generates the Rust types of broker/services/aws/model from botocore's service models.
+
+Its README describes the input.
 
 Usage: python3 tools/aws_models.py [--check]
 """

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use millrace_aws_client::http::{direct, no_tls};
+use millrace_http_client::{direct, no_tls};
 use object_store::aws::AmazonS3Builder;
 use object_store::{ClientOptions, RetryConfig};
 

@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use clap::Args;
-use millrace_aws_client::{Client, Error as CallError, Request, http};
+use millrace_aws_client::{Client, Error as CallError, Request};
 use millrace_aws_model::Operation;
+use millrace_http_client as http;
 use reqwest::{Response, Url};
 
 use crate::connection::aws_credentials;

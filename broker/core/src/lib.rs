@@ -8,6 +8,7 @@ pub mod broker;
 pub mod bucket;
 pub mod client_telemetry;
 pub mod clock;
+mod compat;
 pub mod coordinator;
 pub mod directory_assignments;
 pub mod fetch_sessions;

@@ -35,3 +35,77 @@ pub mod login {
 pub mod tls {
     pub use {millrace_core::security::controller_tls::NodeCertificates, millrace_net::tls::*};
 }
+
+pub(crate) mod in_metrics {
+    use std::sync::Arc;
+
+    use millrace_api::dispatch::Dispatcher;
+    use millrace_cloudwatch::CloudWatch;
+    use millrace_config::LiveConfig;
+    pub use millrace_config::{Level, Names};
+    use millrace_controller::ControllerLink;
+    use millrace_core::Broker;
+    pub use millrace_core::metrics::{Metrics, Requests, Spread};
+    use millrace_firehose::Firehose;
+    use millrace_kinesis::Kinesis;
+    use millrace_lambda::Lambda;
+    use millrace_net::Server;
+
+    pub use self::BrokerSources as Serving;
+    use crate::metrics::{Collector, NodeSources, Page, RunningBroker, Scraper};
+    pub use crate::metrics::{NodeSources as Ground, ScrapeError as Silent};
+    use crate::services::aws::{cloudwatch, firehose, kinesis, lambda};
+    use crate::services::registry;
+
+    #[derive(Clone)]
+    pub struct BrokerSources {
+        pub broker: Arc<Broker>,
+        pub server: Arc<Server<Dispatcher>>,
+        pub aws: Option<AwsSources>,
+        pub registry: Option<Arc<millrace_registry::Port>>,
+    }
+
+    #[derive(Clone)]
+    pub struct AwsSources {
+        pub kinesis: Arc<Kinesis>,
+        pub firehose: Arc<Firehose>,
+        pub lambda: Arc<Lambda>,
+        pub cloudwatch: Arc<CloudWatch>,
+    }
+
+    impl Collector for BrokerSources {
+        fn collect(&self, page: &mut Page<'_>) {
+            if let Some(aws) = &self.aws {
+                kinesis::metrics::collect(page, &aws.kinesis);
+                firehose::metrics::collect(page, &aws.firehose);
+                lambda::metrics::collect(page, &aws.lambda);
+            }
+            if let Some(port) = &self.registry {
+                registry::metrics::collect(page, port);
+            }
+        }
+
+        fn collect_details(&self, page: &mut Page<'_>) {
+            if let Some(aws) = &self.aws {
+                cloudwatch::metrics::collect(page, &aws.cloudwatch);
+            }
+        }
+    }
+
+    #[doc(hidden)]
+    impl Scraper {
+        pub fn new(
+            config: Arc<LiveConfig>,
+            controller: Arc<ControllerLink>,
+            sources: NodeSources,
+            serving: Option<BrokerSources>,
+        ) -> Scraper {
+            let broker = serving.map(|it| RunningBroker {
+                broker: it.broker.clone(),
+                server: it.server.clone(),
+                services: Arc::new(it),
+            });
+            Scraper::of_node(config, controller, sources, broker)
+        }
+    }
+}

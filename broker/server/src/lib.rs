@@ -2,19 +2,16 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod auto_rebalance;
-mod aws;
 mod compat;
-mod console;
 mod error;
+mod host;
 pub mod http;
-mod links;
 pub mod metrics;
 mod profile;
-mod registry;
 mod revisions;
 pub mod run;
+mod services;
 pub mod telemetry;
-mod user_listener;
 
 #[doc(hidden)]
 pub use compat::*;

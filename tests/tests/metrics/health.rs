@@ -71,7 +71,12 @@ fn json_logs_parse_and_have_no_line_per_request() {
         let response: serde_json::Value = serde_json::from_str(line).unwrap_or_else(|error| panic!("{error}: {line}"));
         assert!(["timestamp", "level", "target"].iter().all(|field| response[field].is_string()), "{line}");
     }
-    for (page, part) in [("/debug/heap", "in use by the program"), ("/debug/tasks", "tasks: ")] {
+    for (page, part) in [
+        ("/debug/heap", "in use by the program"),
+        ("/debug/tasks", "tasks: "),
+        ("/debug/services", "Firehose: Off"),
+        ("/debug/services", "console: Running"),
+    ] {
         let (status, text) = http_get(http, page, "*/*").unwrap();
         assert!(status == 200 && text.contains(part), "{page}: {status} {text}");
     }

@@ -1,10 +1,11 @@
 //! Calls PutRecords and PutRecordBatch.
 
 use base64::Engine;
-use millrace_aws_client::{Client, Error as CallError, Request, http};
+use millrace_aws_client::{Client, Error as CallError, Request};
 use millrace_aws_model::firehose::{PutRecordBatchInput, PutRecordBatchOutput};
 use millrace_aws_model::kinesis::{PutRecordsInput, PutRecordsOutput};
 use millrace_aws_model::{BASE64, Operation};
+use millrace_http_client as http;
 
 use crate::batch::Unsent;
 use crate::config::Endpoint;

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use millrace_aws::Location;
-use millrace_aws_client::http::{direct, tls_for};
 use millrace_aws_client::{Client, Request};
 use millrace_aws_model::Route;
+use millrace_http_client::{direct, tls_for};
 use millrace_metadata::text::decode;
 use millrace_security::Secret;
 use millrace_security::sigv4::AwsCredentials;

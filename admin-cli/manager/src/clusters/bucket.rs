@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use futures::StreamExt;
-use millrace_aws_client::http::root_cause;
-use millrace_aws_client::s3_url::S3Url;
+use millrace_http_client::root_cause;
+use millrace_http_client::s3_url::S3Url;
 use millrace_metadata::config::{hide_url_credentials, parse_bool};
 use object_store::ObjectStore;
 use object_store::aws::AmazonS3;

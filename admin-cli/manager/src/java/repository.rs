@@ -8,8 +8,8 @@ use std::time::Duration;
 use std::{env, fs};
 
 use futures::{StreamExt, TryStreamExt, stream};
-use millrace_aws_client::http;
 use millrace_files::Replacement;
+use millrace_http_client as http;
 use reqwest::{Client, Url};
 use ring::digest::{Context, SHA256};
 

@@ -9,7 +9,7 @@ use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::api::{DeleteParams, EvictParams, ListParams, LogParams, Patch, PatchParams, PostParams, Preconditions};
 use kube::{Api, Resource, ResourceExt};
-use millrace_aws_client::http::root_cause;
+use millrace_http_client::root_cause;
 use millrace_security::sigv4::hash;
 use parking_lot::Mutex;
 use serde::Serialize;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use k8s_openapi::api::core::v1::{LocalObjectReference, Toleration};
-use millrace_aws_client::s3_url::S3Url;
+use millrace_http_client::s3_url::S3Url;
 use millrace_metadata::text::decode;
 use serde::Deserialize;
 

@@ -2,8 +2,8 @@
 
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 
-use millrace_aws_client::http::{direct, no_tls, root_cause};
 use millrace_client::{Broker, Client};
+use millrace_http_client::{direct, no_tls, root_cause};
 use millrace_metadata::config::list_items;
 use millrace_metadata::{ConfigResource, ResourceKind};
 

@@ -136,8 +136,8 @@ impl Coordinator {
             return run_step(&self.broker, request).await.map_err(|error| failed(error.code, error.message));
         }
 
-        let sent = self.broker.call_peer(node, Lane::Backup, |peer| async move { peer.send(request).await }).await;
-        let response = sent.map_err(|why| failed(ErrorCode::BrokerNotAvailable, why))?;
+        let sent = self.broker.send_to_peer(node, Lane::Backup, |peer| async move { peer.send(request).await }).await;
+        let response = sent.map_err(|error| failed(ErrorCode::BrokerNotAvailable, error.to_string()))?;
         match ErrorCode::from_code(response.error_code).unwrap_or(ErrorCode::UnknownServerError) {
             ErrorCode::None => Ok(()),
             code => Err(failed(code, response.error_message.unwrap_or_default())),

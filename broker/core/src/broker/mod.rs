@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use millrace_client::Connection;
+use millrace_client::pool::CallError;
 use millrace_config::LiveConfig;
 use millrace_controller::ControllerLink;
 use millrace_groups::GroupCoordinator;
@@ -146,16 +147,14 @@ impl Broker {
     }
 
     /// Sends a request to another broker.
-    ///
-    /// # Errors
-    /// See [`Peers::call`].
-    pub async fn call_peer<T, F: Future<Output = Result<T, millrace_client::Error>>>(
+    pub(crate) async fn send_to_peer<T, F: Future<Output = Result<T, millrace_client::Error>>>(
         &self,
         node: i32,
         lane: Lane,
         request: impl FnOnce(Arc<Connection>) -> F,
-    ) -> Result<T, String> {
-        self.peers.call(&self.config.current(), &self.tls, self.images.clone(), node, lane, request).await
+    ) -> Result<T, CallError> {
+        let lease = self.peers.lease(&self.config.current(), &self.tls, &self.images, node, lane).await?;
+        lease.run(request).await?.map_err(CallError::of_request)
     }
 
     /// # Errors

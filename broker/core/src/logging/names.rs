@@ -21,6 +21,7 @@ pub const LOGGERS: &[(&str, &[&str])] = &[
         "millrace_broker::aws",
         &[
             "millrace_aws",
+            "millrace_broker::services::aws",
             "millrace_delivery",
             "millrace_dynamodb",
             "millrace_firehose",

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
+use millrace_client::pool::CallError;
 use millrace_metadata::NodeId;
 use millrace_replica::Unread;
 use millrace_wire::extensions::{ConsumerPosition, UnreadRange};
@@ -39,8 +40,10 @@ pub async fn query_leaders(broker: &Broker, positions: &[ConsumerPosition]) -> V
 
     let query = async |leader: NodeId, indexes: &[usize]| {
         let wanted: Vec<_> = indexes.iter().map(|index| positions[*index].clone()).collect();
-        let call = broker.call_peer(leader, Lane::ConsumerLag, async |peer| peer.describe_lag(&wanted).await);
-        let result = timeout(QUERY_TIMEOUT, call).await.unwrap_or_else(|elapsed| Err(elapsed.to_string()));
+        let call = broker.send_to_peer(leader, Lane::ConsumerLag, async |peer| peer.describe_lag(&wanted).await);
+        let result = timeout(QUERY_TIMEOUT, call)
+            .await
+            .unwrap_or_else(|elapsed| Err(CallError::Indeterminate(elapsed.to_string())));
         result.inspect_err(|error| tracing::debug!(leader, %error, "consumer lag query failed")).unwrap_or_default()
     };
     let responses = join_all(by_leader.iter().map(|(leader, indexes)| query(*leader, indexes))).await;

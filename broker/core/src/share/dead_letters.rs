@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use millrace_client::inter_broker::produce;
+use millrace_client::pool::CallError;
 use millrace_metadata::command::{Command, NewTopic};
 use millrace_metadata::config::parse_bool;
 use millrace_metadata::image::TopicImage;
@@ -47,7 +48,7 @@ pub async fn run(broker: &Broker, hosted: &Hosted) -> Infallible {
                 backoff.reset();
             }
             Err(error) => {
-                tracing::warn!(key = %hosted.key, topic = rules.dead_letter_topic, error, "failed to write dead letters");
+                tracing::warn!(key = %hosted.key, topic = rules.dead_letter_topic, %error, "failed to write dead letters");
                 hosted.change(&rules, |state| state.follow_log_start(hosted.replica.log_start_offset()));
                 hosted.wake_writer.notify_one();
                 tokio::time::sleep(backoff.next_delay()).await;
@@ -62,7 +63,7 @@ async fn write(
     hosted: &Hosted,
     pending: Vec<DeadLetters>,
     rules: &Rules,
-) -> Result<Vec<DeadLetters>, String> {
+) -> Result<Vec<DeadLetters>, CallError> {
     let Some(name) = &rules.dead_letter_topic else { return Ok(pending) };
     let topic = usable_topic(broker, name).await?;
     let batches = read(hosted, pending[0].first).await?;
@@ -77,18 +78,17 @@ async fn write(
     let now_ms = broker.clock.now_ms();
     // Decompression is too slow for a thread that serves connections.
     let built = tokio::task::spawn_blocking(move || dead_letter::build(&source, &pending, &batches, max_bytes, now_ms));
-    let (batch, covered) = built.await.map_err(|error| error.to_string())?;
+    let (batch, covered) = built.await.map_err(unavailable)?;
     if let Some(batch) = batch {
         append(broker, &topic, hosted.key.partition % topic.partitions.len().max(1) as i32, batch).await?;
     }
-    if covered.is_empty() { Err("the records are not readable yet".to_owned()) } else { Ok(covered) }
+    if covered.is_empty() { Err(unavailable("the records are not readable yet")) } else { Ok(covered) }
 }
 
 /// Waits for records that are only in the bucket.
-async fn read(hosted: &Hosted, offset: i64) -> Result<Vec<Bytes>, String> {
+async fn read(hosted: &Hosted, offset: i64) -> Result<Vec<Bytes>, CallError> {
     loop {
-        let data =
-            fetch::read(&hosted.replica, offset, READ_BYTES, true, false).await.map_err(|error| error.to_string())?;
+        let data = fetch::read(&hosted.replica, offset, READ_BYTES, true, false).await.map_err(unavailable)?;
         if !data.awaits_remote {
             return Ok(data.batches);
         }
@@ -100,36 +100,38 @@ async fn read(hosted: &Hosted, offset: i64) -> Result<Vec<Bytes>, String> {
 }
 
 /// Whoever may configure a group must not be able to write to any topic, so the topic has to consent.
-async fn usable_topic(broker: &Broker, name: &str) -> Result<std::sync::Arc<TopicImage>, String> {
+async fn usable_topic(broker: &Broker, name: &str) -> Result<std::sync::Arc<TopicImage>, CallError> {
     let config = broker.config.current();
     let prefix = &config.share.dead_letter_prefix;
     if name.starts_with("__") || !name.starts_with(prefix) {
-        return Err(format!(
+        return Err(CallError::Denied(format!(
             "its name must start with errors.deadletterqueue.topic.name.prefix={prefix}, and not with __"
-        ));
+        )));
     }
 
     if broker.image().topic(name).is_none() && config.share.create_dead_letter_topics {
         let mut topic = NewTopic::new(name.to_owned(), -1, -1);
         topic.configs.push((ENABLE.to_owned(), Some("true".to_owned())));
         let created = broker.submit_and_apply(Command::CreateTopics { topics: vec![topic], validate_only: false });
-        created.await.map_err(|error| error.to_string())?;
+        created.await.map_err(unavailable)?;
     }
 
     let image = broker.image();
-    let topic = image.topic(name).ok_or_else(|| format!("the topic does not exist; create it with {ENABLE}=true"))?;
+    let topic = image
+        .topic(name)
+        .ok_or_else(|| CallError::Denied(format!("the topic does not exist; create it with {ENABLE}=true")))?;
     let is_enabled = image.topic_config(name).and_then(|own| parse_bool(own.get(ENABLE)?.trim())) == Some(true);
-    if is_enabled { Ok(topic.clone()) } else { Err(format!("the topic needs {ENABLE}=true")) }
+    if is_enabled { Ok(topic.clone()) } else { Err(CallError::Denied(format!("the topic needs {ENABLE}=true"))) }
 }
 
-async fn append(broker: &Broker, topic: &TopicImage, index: i32, batch: BytesMut) -> Result<(), String> {
+async fn append(broker: &Broker, topic: &TopicImage, index: i32, batch: BytesMut) -> Result<(), CallError> {
     let leader = topic.partition(index).map_or(-1, |partition| partition.leader);
     if leader != broker.node_id {
         let send = |peer: std::sync::Arc<_>| async move { produce(&peer, &topic.name, index, batch.freeze()).await };
-        return broker.call_peer(leader, Lane::DeadLetters, send).await;
+        return broker.send_to_peer(leader, Lane::DeadLetters, send).await;
     }
 
-    let partition = broker.replicas.partition_by_id(&topic.id, index).map_err(|error| error.to_string())?;
+    let partition = broker.replicas.partition_by_id(&topic.id, index).map_err(unavailable)?;
     let now_ms = broker.clock.now_ms();
     let cx = AppendCx {
         acks: -1,
@@ -141,6 +143,14 @@ async fn append(broker: &Broker, topic: &TopicImage, index: i32, batch: BytesMut
     };
 
     let accepted = partition.check(batch, cx).and_then(|batch| partition.append_as_leader(batch, cx));
-    let accepted = accepted.map_err(|error| error.to_string())?;
-    accepted.ack.within(COMMIT_TIMEOUT).await.map_err(|error| error.to_string())
+    let accepted = accepted.map_err(indeterminate)?;
+    accepted.ack.within(COMMIT_TIMEOUT).await.map_err(indeterminate)
+}
+
+fn unavailable(cause: impl ToString) -> CallError {
+    CallError::Unavailable(cause.to_string())
+}
+
+fn indeterminate(cause: impl ToString) -> CallError {
+    CallError::Indeterminate(cause.to_string())
 }

@@ -120,7 +120,7 @@ async fn end_offsets(broker: &Broker, partitions: Vec<TopicPartition>) -> BTreeM
     }
 
     let asked = remote.iter().map(|(leader, partitions)| {
-        broker.call_peer(*leader, Lane::Share, move |peer| async move { latest_offsets(&peer, partitions).await })
+        broker.send_to_peer(*leader, Lane::Share, move |peer| async move { latest_offsets(&peer, partitions).await })
     });
     let found = futures::future::join_all(Vec::from_iter(asked)).await.into_iter().flatten().flatten();
     ends.extend(found.filter_map(|((name, index), end)| Some(((image.topic_id(&name)?, index), end))));

@@ -62,9 +62,9 @@ async fn attempt(broker: &Broker, key: &ShareKey, request: &StateRequest) -> Res
         return broker.share_coordinator.execute(key, request).await;
     }
 
-    let sent =
-        broker.call_peer(coordinator, Lane::Share, |peer| async move { share_state::send(&peer, key, request).await });
-    match sent.await.map_err(|why| ApiError::new(ErrorCode::CoordinatorNotAvailable, why))? {
+    let sent = broker
+        .send_to_peer(coordinator, Lane::Share, |peer| async move { share_state::send(&peer, key, request).await });
+    match sent.await.map_err(|error| ApiError::new(ErrorCode::CoordinatorNotAvailable, error.to_string()))? {
         Err(error) if error.code == ErrorCode::ClusterAuthorizationFailed => {
             Err(ApiError::new(ErrorCode::UnknownServerError, "This broker's principal needs ClusterAction."))
         }

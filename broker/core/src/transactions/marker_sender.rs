@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::future::join_all;
-use millrace_client::inter_broker::{PartitionCodes, send_markers};
+use millrace_client::inter_broker::send_markers;
 use millrace_metadata::{ErrorCode, NodeId};
 use millrace_tasks::{Backoff, critical};
 use millrace_transactions::{MarkerRequest, MarkerTask};
@@ -72,13 +72,13 @@ async fn complete(broker: Arc<Broker>, task: MarkerTask) {
 /// Returns the partitions that must be tried again, and why the last one failed.
 async fn send(broker: &Broker, task: &MarkerTask, leader: NodeId, request: &MarkerRequest) -> (Partitions, String) {
     let mut partitions: Partitions = request.partitions.keys().cloned().collect();
-    let sent: Result<PartitionCodes, String> = if leader == broker.node_id {
+    let sent = if leader == broker.node_id {
         let written = markers::write_attempt(broker, task.marker, task.epoch_per_txn, request).await;
         Ok(partitions.iter().cloned().zip(written).collect())
     } else {
         let partitions = &partitions;
         broker
-            .call_peer(leader, Lane::Markers, |peer| async move {
+            .send_to_peer(leader, Lane::Markers, |peer| async move {
                 send_markers(&peer, task.marker, task.epoch_per_txn, partitions, encode_attempt(request)).await
             })
             .await
@@ -86,7 +86,8 @@ async fn send(broker: &Broker, task: &MarkerTask, leader: NodeId, request: &Mark
 
     let codes = match sent {
         Ok(codes) => codes,
-        Err(error) => return (partitions, error),
+        // A marker that is written twice has no further effect.
+        Err(error) => return (partitions, error.to_string()),
     };
 
     // A newer epoch in the partition means that this transaction has already ended there. A fenced coordinator retries

@@ -63,7 +63,7 @@ pub async fn ask(
         return ask_local(broker, id, producer, partitions, mode).await;
     }
 
-    let sent = broker.call_peer(coordinator, Lane::Verification, |peer| async move {
+    let sent = broker.send_to_peer(coordinator, Lane::Verification, |peer| async move {
         let writer = TxnWriter { transactional_id: id, producer_id: producer.id, producer_epoch: producer.epoch };
         match add_partitions_to_txn(&peer, writer, partitions, &broker.image(), mode == Mode::Verify).await {
             Err(Error::Api { code: ErrorCode::ClusterAuthorizationFailed, .. }) => Ok(None),
@@ -72,7 +72,7 @@ pub async fn ask(
     });
 
     let response =
-        sent.await.inspect_err(|error| tracing::debug!(coordinator, error, "failed to verify a transaction"));
+        sent.await.inspect_err(|error| tracing::debug!(coordinator, %error, "failed to verify a transaction"));
     let Some(codes) = response.map_err(|_| ErrorCode::CoordinatorNotAvailable)? else {
         tracing::warn!(coordinator, "failed to verify a transaction: this broker's principal needs ClusterAction");
         return Err(ErrorCode::ClusterAuthorizationFailed);

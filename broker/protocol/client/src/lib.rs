@@ -21,6 +21,7 @@ mod metadata;
 #[cfg(test)]
 mod mock;
 mod pipeline;
+pub mod pool;
 pub mod producer;
 mod protocol;
 pub mod sasl;

@@ -12,9 +12,10 @@ use std::time::{Duration, Instant};
 use futures::future::try_join_all;
 use millrace_client::Client;
 use millrace_client::admin::log_dirs::LogDir;
+use millrace_client::pool::CallError;
 use millrace_core::{Broker, peers};
 use millrace_metadata::operation::{AUTO_REBALANCE, OperationAction, OperationCommand, RebalanceLimits};
-use millrace_metadata::{BrokerImage, Command, Image, Reply};
+use millrace_metadata::{ApiError, BrokerImage, Command, Image, NodeId, Reply};
 
 use plan::Plan;
 use readiness::{Readiness, Topology};
@@ -25,6 +26,23 @@ const CLIENT_ID: &str = "millrace-auto-rebalance";
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Partitions that move concurrently, as in a drain.
 const CONCURRENT_MOVES: i32 = 10;
+
+#[derive(Debug, thiserror::Error)]
+enum RebalanceError {
+    #[error(transparent)]
+    Connect(#[from] CallError),
+    #[error("DescribeLogDirs, which needs Describe on the cluster, failed: {0}")]
+    Describe(millrace_client::Error),
+    #[error("broker {0} reported no data directory")]
+    NoDirectory(NodeId),
+    #[error(transparent)]
+    Planning(#[from] tokio::task::JoinError),
+    /// After a timeout, the operation may have started.
+    #[error("{}", .0.message)]
+    Controller(ApiError),
+    #[error("the controller sent an unexpected response")]
+    UnexpectedReply,
+}
 
 /// Runs until the broker stops. While the setting is off, it only waits for a change of the configuration.
 pub async fn run(broker: Arc<Broker>) {
@@ -49,14 +67,14 @@ pub async fn run(broker: Arc<Broker>) {
 }
 
 /// Submits an operation if the cluster needs one.
-async fn rebalance(broker: &Broker, image: Arc<Image>, settings: Settings) -> Result<(), String> {
+async fn rebalance(broker: &Broker, image: Arc<Image>, settings: Settings) -> Result<(), RebalanceError> {
     let dirs = try_join_all(image.brokers().map(|peer| log_dirs(broker, peer))).await?.concat();
     let planned_on = image.clone();
     let planning = tokio::task::spawn_blocking(move || Plan::make(&planned_on, &dirs, settings.disk_percent));
-    let Some(Plan { cause, moves }) = planning.await.map_err(|error| error.to_string())? else { return Ok(()) };
+    let Some(Plan { cause, moves }) = planning.await? else { return Ok(()) };
 
     // The plan may have taken seconds, and this broker's metadata may have been behind.
-    broker.submit_and_apply(Command::BARRIER).await.map_err(|error| error.message)?;
+    broker.submit_and_apply(Command::BARRIER).await.map_err(RebalanceError::Controller)?;
     let topology = |image: &Image| Topology::of(image, broker.node_id, broker.clock.now_ms(), &settings);
     if Settings::read(&broker.config).is_none() || topology(&broker.image()) != topology(&image) {
         return Ok(());
@@ -71,13 +89,13 @@ async fn rebalance(broker: &Broker, image: Arc<Image>, settings: Settings) -> Re
             tracing::info!(operation, partitions, %cause, "started an automatic rebalance");
             Ok(())
         }
-        Ok(Reply::Operation(Err(error))) | Err(error) => Err(error.message),
-        Ok(_) => Err("the controller sent an unexpected response".to_owned()),
+        Ok(Reply::Operation(Err(error))) | Err(error) => Err(RebalanceError::Controller(error)),
+        Ok(_) => Err(RebalanceError::UnexpectedReply),
     }
 }
 
-async fn log_dirs(broker: &Broker, peer: &BrokerImage) -> Result<Vec<LogDir>, String> {
-    let config = peers::client_config(peer, CLIENT_ID.to_owned(), &broker.config.current(), &broker.tls)?;
+async fn log_dirs(broker: &Broker, peer: &BrokerImage) -> Result<Vec<LogDir>, RebalanceError> {
+    let config = peers::client_settings(peer, CLIENT_ID.to_owned(), &broker.config.current(), &broker.tls)?;
     let describe = async {
         let client = Client::connect(config).await?;
         match client.brokers().await?.iter().find(|known| known.id == peer.id) {
@@ -87,8 +105,8 @@ async fn log_dirs(broker: &Broker, peer: &BrokerImage) -> Result<Vec<LogDir>, St
     };
 
     match describe.await {
-        Ok(dirs) if dirs.is_empty() => Err(format!("broker {} reported no data directory", peer.id)),
+        Ok(dirs) if dirs.is_empty() => Err(RebalanceError::NoDirectory(peer.id)),
         Ok(dirs) => Ok(dirs),
-        Err(error) => Err(format!("DescribeLogDirs, which needs Describe on the cluster, failed: {error}")),
+        Err(error) => Err(RebalanceError::Describe(error)),
     }
 }

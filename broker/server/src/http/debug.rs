@@ -1,9 +1,10 @@
 //! `/debug/…`: CPU, memory and task diagnostics, served only to local clients.
 
 use std::fmt::Write;
+use std::sync::Weak;
 
 use axum::Router;
-use axum::extract::{Extension, Request};
+use axum::extract::{Extension, Request, State};
 use axum::http::request::Parts;
 use axum::http::{StatusCode, header};
 use axum::middleware::{self, Next};
@@ -23,10 +24,18 @@ const NANOS: f64 = 1e9;
 pub fn routes() -> Router<HttpState> {
     Router::new()
         .route("/debug/heap", get(heap))
+        .route("/debug/services", get(services))
         .route("/debug/tasks", get(tasks))
         .merge(loggers::routes())
         .merge(profile::routes())
         .layer(middleware::from_fn(require_local_client))
+}
+
+async fn services(State(state): State<HttpState>) -> String {
+    match state.services.get().and_then(Weak::upgrade) {
+        Some(services) => services.to_string(),
+        None => "no service runs\n".to_owned(),
+    }
 }
 
 async fn require_local_client(Extension(peer): Extension<Peer>, request: Request, next: Next) -> Response {

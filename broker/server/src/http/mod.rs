@@ -18,9 +18,10 @@ mod metrics;
 mod profile;
 mod readiness;
 
+use std::fmt::Display;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 
 use axum::Router;
 use axum::http::StatusCode;
@@ -45,6 +46,8 @@ struct HttpState {
     loggers: Arc<Loggers>,
     ready: Arc<Readiness>,
     scrapes: Scrapes,
+    /// Weak, so that an open connection does not keep a stopped broker alive.
+    services: Arc<OnceLock<Weak<dyn Display + Send + Sync>>>,
 }
 
 /// An address in `http.listeners` could not be bound.
@@ -114,6 +117,11 @@ impl HttpServer {
     /// Starts serving `/metrics`.
     pub fn serve_metrics(&self, scraper: Scraper) {
         self.state.scrapes.begin(scraper);
+    }
+
+    /// Starts serving `/debug/services`.
+    pub(crate) fn describe_services(&self, services: Weak<dyn Display + Send + Sync>) {
+        self.state.services.get_or_init(|| services);
     }
 
     pub fn serve_console(&self, console: Arc<Console>) {

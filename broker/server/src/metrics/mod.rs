@@ -5,22 +5,17 @@
 mod aws_consumers;
 mod cleaner;
 mod clients;
-mod cloudwatch;
 mod consumer_lag;
 mod controller;
 mod exposition;
-mod firehose;
 mod groups;
 mod history;
 mod jmx_names;
-mod kinesis;
-mod lambda;
 mod links;
 mod network;
 mod partition_counts;
 mod partitions;
 mod process;
-mod registry;
 mod replication;
 mod requests;
 mod scrape_queue;
@@ -37,14 +32,9 @@ mod unread;
 pub use exposition::Page;
 pub use requests::name_of;
 pub use scrape_queue::{ScrapeError, Scrapes};
-pub use scraper::{AwsSources, BrokerSources, NodeSources, Scraper};
+pub(crate) use scraper::{Collector, RunningBroker};
+pub use scraper::{NodeSources, Scraper};
 pub use series::{Bean, Kind, Series};
 
-// Paths of the 0.1 API.
 #[doc(hidden)]
-pub use {
-    millrace_config::{Level, Names},
-    millrace_core::metrics::{Metrics, Requests, Spread},
-    scrape_queue::ScrapeError as Silent,
-    scraper::{BrokerSources as Serving, NodeSources as Ground},
-};
+pub use crate::compat::in_metrics::*;

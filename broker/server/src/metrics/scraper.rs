@@ -6,13 +6,9 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use millrace_api::dispatch::Dispatcher;
-use millrace_cloudwatch::CloudWatch;
 use millrace_config::LiveConfig;
 use millrace_controller::ControllerLink;
 use millrace_core::Broker;
-use millrace_firehose::Firehose;
-use millrace_kinesis::Kinesis;
-use millrace_lambda::Lambda;
 use millrace_net::Server;
 use millrace_net::tls::TlsListeners;
 use parking_lot::Mutex;
@@ -27,8 +23,8 @@ use super::series::Series;
 use super::tiering::TieredReplicas;
 use super::unread::UnreadCache;
 use super::{
-    aws_consumers, cleaner, clients, cloudwatch, consumer_lag, controller, firehose, groups, kinesis, lambda, links,
-    network, partitions, registry, replication, requests, security, share_groups, storage, topics, transactions,
+    aws_consumers, cleaner, clients, consumer_lag, controller, groups, links, network, partitions, replication,
+    requests, security, share_groups, storage, topics, transactions,
 };
 
 const SECONDS: Series = Series::gauge("millrace_scrape_seconds", "Duration of the previous scrape.");
@@ -42,21 +38,18 @@ const RUNNING: u64 = 3;
 const PENDING_CONTROLLED_SHUTDOWN: u64 = 6;
 
 /// The sources that exist only in the broker role.
-#[derive(Clone)]
-pub struct BrokerSources {
+pub(crate) struct RunningBroker {
     pub broker: Arc<Broker>,
     pub server: Arc<Server<Dispatcher>>,
-    pub aws: Option<AwsSources>,
-    pub registry: Option<Arc<millrace_registry::Port>>,
+    pub services: Arc<dyn Collector>,
 }
 
-/// The sources that exist only with `aws.listeners`.
-#[derive(Clone)]
-pub struct AwsSources {
-    pub kinesis: Arc<Kinesis>,
-    pub firehose: Arc<Firehose>,
-    pub lambda: Arc<Lambda>,
-    pub cloudwatch: Arc<CloudWatch>,
+/// Adds the series of the services.
+pub(crate) trait Collector: Send + Sync {
+    fn collect(&self, page: &mut Page<'_>);
+
+    /// Adds those that `metrics.max.series` cuts first.
+    fn collect_details(&self, page: &mut Page<'_>);
 }
 
 /// The sources that exist in every role.
@@ -72,7 +65,7 @@ pub struct Scraper {
     sources: NodeSources,
     config: Arc<LiveConfig>,
     controller: Arc<ControllerLink>,
-    serving: Option<BrokerSources>,
+    serving: Option<RunningBroker>,
     state: Mutex<State>,
 }
 
@@ -90,11 +83,11 @@ struct State {
 }
 
 impl Scraper {
-    pub fn new(
+    pub(crate) fn of_node(
         config: Arc<LiveConfig>,
         controller: Arc<ControllerLink>,
         sources: NodeSources,
-        serving: Option<BrokerSources>,
+        serving: Option<RunningBroker>,
     ) -> Scraper {
         Scraper { sources, config, controller, serving, state: Mutex::default() }
     }
@@ -127,7 +120,7 @@ impl Scraper {
 
         let broker = self.serving.as_ref().map(|serving| &*serving.broker);
         storage::space(&mut page, broker, self.sources.metadata_dir.as_deref());
-        if let Some(BrokerSources { broker, server, aws, registry }) = &self.serving {
+        if let Some(RunningBroker { broker, server, services }) = &self.serving {
             let image = broker.image();
             let shutting_down = image.broker(broker.node_id).is_some_and(|broker| broker.in_controlled_shutdown);
             page.one(&STATE, if shutting_down { PENDING_CONTROLLED_SHUTDOWN } else { RUNNING });
@@ -151,14 +144,7 @@ impl Scraper {
             let as_groups = aws_consumers::reports(&image, &consumers, &reports);
             let ranges = consumer_lag::collect(&mut page, broker, &mut state.unread, &reports, &shared, &as_groups);
             aws_consumers::collect(&mut page, &consumers, &ranges);
-            if let Some(aws) = aws {
-                kinesis::collect(&mut page, &aws.kinesis);
-                firehose::collect(&mut page, &aws.firehose);
-                lambda::collect(&mut page, &aws.lambda);
-            }
-            if let Some(port) = registry {
-                registry::collect(&mut page, port);
-            }
+            services.collect(&mut page);
             links::collect(&mut page, broker);
 
             // The most numerous series come last, so that the series limit cuts them first.
@@ -166,9 +152,7 @@ impl Scraper {
             state.tiered.collect_details(&mut page);
             partitions::collect(&mut page, broker);
             clients::collect(&mut page, broker);
-            if let Some(aws) = aws {
-                cloudwatch::collect(&mut page, &aws.cloudwatch);
-            }
+            services.collect_details(&mut page);
         }
 
         let left_out = page.left_out();

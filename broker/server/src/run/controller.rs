@@ -66,7 +66,7 @@ pub async fn start(
     let images = link.images();
     tasks.spawn(restarting("controller-settings", live.clone(), move |live| follow_settings(live, images.clone())));
     let sources = NodeSources { tls, metadata_dir: data.metadata_path() };
-    http.serve_metrics(Scraper::new(live.clone(), link.clone(), sources, None));
+    http.serve_metrics(Scraper::of_node(live.clone(), link.clone(), sources, None));
 
     let identity = Identity::of(config.node_id, link.cluster_id());
     let export = Export { identity, config: live, scrapes: http.scrapes().clone(), tracer: Arc::default() };

@@ -21,9 +21,8 @@ use super::controller_clients::ControllerClients;
 use super::identity::DataDirs;
 use super::lifecycle::LifecycleHandle;
 use super::tasks::Tasks;
-use crate::aws::AwsServer;
 use crate::http::HttpServer;
-use crate::registry::RegistryServer;
+use crate::services::RunningServices;
 
 pub(super) const PROGRAM: &str = "millrace-broker";
 /// How long the `ready` line waits for committed offsets. Groups still loading then get `COORDINATOR_LOAD_IN_PROGRESS`.
@@ -38,8 +37,7 @@ pub struct Running {
     /// Kafka clients of the controller listener.
     pub(super) controller_clients: Option<ControllerClients>,
     pub(super) http: HttpServer,
-    pub(super) aws: Option<AwsServer>,
-    pub(super) registry: RegistryServer,
+    pub(super) services: RunningServices,
     pub(super) groups: GroupCoordinator,
     pub(super) tasks: Tasks,
     pub(super) handle: LifecycleHandle,
@@ -129,7 +127,7 @@ impl Running {
     /// Completes in-flight requests, flushes, and writes the clean shutdown markers.
     pub async fn stop(mut self) -> Result<(), StartError> {
         self.http.readiness().stopping();
-        tokio::join!(OptionFuture::from(self.aws.take().map(AwsServer::stop)), self.registry.close_listeners());
+        self.services.close_ports().await;
         if self.broker.config.current().controlled_shutdown {
             self.handle.shut_down(&self.broker.controller).await;
         }
@@ -138,7 +136,7 @@ impl Running {
         let controller_clients = OptionFuture::from(self.controller_clients.take().map(ControllerClients::stop));
         tokio::join!(self.server.shutdown(), controller_clients);
         self.http.close().await;
-        self.registry.stop().await;
+        self.services.stop().await;
         self.groups.shutdown();
         self.broker.transactions.shutdown();
         self.broker.share_partitions.shutdown();

@@ -28,7 +28,6 @@ use millrace_core::security::jwks::TokenKeys;
 use millrace_core::storage::Backups;
 use millrace_core::transactions::marker_sender;
 use millrace_core::{Broker, LeaderLease};
-use millrace_link::Links;
 use millrace_metadata::Image;
 use millrace_metadata::record::BrokerRegistration;
 use millrace_net::tls::TlsListeners;
@@ -50,16 +49,15 @@ use super::metadata_applier::MetadataApplier;
 use super::readiness::BrokerReadiness;
 pub use super::running::Running;
 use super::running::{PROGRAM, metadata_log_failure};
-use super::stale_store::Recorder;
-use super::stale_store::check_same_backup;
+use super::stale_store::{Recorder, check_same_backup};
 use super::stores::{self, Opened};
-use super::tasks::{Tasks, follow_access_keys, start_console, start_storage_tasks, start_tiering};
+use super::tasks::{Tasks, follow_access_keys, start_links, start_storage_tasks, start_tiering};
 use super::{StartError, options};
-use crate::aws::{AwsListeners, StoredConsumers};
 use crate::http::HttpServer;
-use crate::metrics::{BrokerSources, NodeSources, Scraper};
-use crate::registry::RegistryListeners;
+use crate::metrics::{NodeSources, RunningBroker, Scraper};
 use crate::revisions;
+use crate::services::Services;
+use crate::services::aws::consumers::StoredConsumers;
 use crate::telemetry::{Export, Identity};
 
 /// Responses queued for slow clients may use `memory.limit` divided by this.
@@ -125,8 +123,7 @@ pub async fn start(
     endpoints::check_sasl_plaintext(&config, &bound)?;
 
     let http = HttpServer::open_with_tls(&config, PROGRAM, loggers.clone(), tls.get(CONSOLE_LISTENER).cloned()).await?;
-    let aws = AwsListeners::bind(&config).await?;
-    let registry = RegistryListeners::bind(&config).await?;
+    let services = Services::bind(&config).await?;
     let keys = config.sasl.listeners.iter().filter_map(|(name, sasl)| Some((name, sasl.tokens.as_ref()?)));
     let keys = TokenKeys::load(keys).await.map_err(|why| StartError::part("OAUTHBEARER keys", why))?;
     let (transport, clients) = ControllerTransport::open(&config, &tls)?;
@@ -143,7 +140,7 @@ pub async fn start(
     let clients = clients.serve(base.live.clone(), net.clone(), base.controller.clone(), loggers.clone());
     let controller = base.controller.clone();
     let mut running = tokio::select! {
-        running = Box::pin(serve(base, data, recorder, Ports { bound, http, aws, registry }, net, loggers)) => running?,
+        running = Box::pin(serve(base, data, recorder, Ports { bound, http, services }, net, loggers)) => running?,
         // The registration would otherwise wait for ever.
         error = metadata_log_failure(&controller) => return Err(error),
     };
@@ -247,8 +244,7 @@ fn warn_of_ignored_flush_settings(config: &BrokerConfig, image: &Image) {
 struct Ports {
     bound: Vec<BoundListener>,
     http: HttpServer,
-    aws: AwsListeners,
-    registry: RegistryListeners,
+    services: Services,
 }
 
 /// Joins the cluster and starts accepting connections.
@@ -260,7 +256,7 @@ async fn serve(
     mut net: NetOptions,
     loggers: Arc<Loggers>,
 ) -> Result<Running, StartError> {
-    let Ports { bound, http, aws, registry } = ports;
+    let Ports { bound, http, services } = ports;
     let config = base.config.clone();
     let scram = Arc::new(ScramCredentialCache::new(rand::random()).with_tokens(base.tokens.clone()));
     let keys = std::mem::take(&mut base.keys);
@@ -304,10 +300,9 @@ async fn serve(
     start_tiering(&mut tasks, &broker).await;
 
     let server = Arc::new(Dispatcher(broker.clone()).serve(bound, net));
-    let registry = registry.serve(&broker, &server);
     tasks.critical("replication", Replication::of(&broker).run());
     tasks.critical("registration-recorder", recorder.follow(base.controller.images()));
-    tasks.restarting("links", crate::links::open(&broker, &server), Links::run);
+    start_links(&mut tasks, &broker, &server);
     tasks.critical("marker-sender", marker_sender::run(broker.clone(), marker_tasks));
     tasks.critical("token-keys", keys.refresh());
 
@@ -318,17 +313,9 @@ async fn serve(
     follow_access_keys(&mut tasks, access_keys);
 
     let sources = NodeSources { tls: base.tls.clone(), metadata_dir: data.metadata_path() };
-    let aws = aws.serve(&broker, &server, aws_keys, registry.for_firehose())?;
-    let services = aws.as_ref().map(|aws| aws.services.clone());
-    let serving = BrokerSources {
-        broker: broker.clone(),
-        server: server.clone(),
-        aws: services,
-        registry: registry.port.clone(),
-    };
-    http.serve_metrics(Scraper::new(base.live.clone(), base.controller.clone(), sources, Some(serving)));
-    let video = aws.as_ref().map(|aws| aws.video.clone());
-    start_console(&mut tasks, &http, crate::console::open(&broker, &server, video, &registry));
+    let services = services.start(&broker, &server, &http, aws_keys)?;
+    let serving = RunningBroker { broker: broker.clone(), server: server.clone(), services: services.metrics() };
+    http.serve_metrics(Scraper::of_node(base.live.clone(), base.controller.clone(), sources, Some(serving)));
 
     start_export(&mut tasks, &broker, &http);
     let readiness = BrokerReadiness::of(config.node_id, &handle, base.controller.images(), applied_rx, groups.clone());
@@ -341,8 +328,7 @@ async fn serve(
         server,
         controller_clients: None,
         http,
-        aws,
-        registry,
+        services,
         groups,
         tasks,
         handle,

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
-use millrace_console::Console;
+use millrace_api::dispatch::Dispatcher;
 use millrace_core::Broker;
 use millrace_core::directory_assignments::DirectoryAssignments;
 use millrace_core::integrity::monitor::StorageMonitor;
 use millrace_core::integrity::scrub;
+use millrace_link::Links;
+use millrace_net::Server;
 use millrace_tasks::{restarting, spawn_critical};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -14,7 +16,7 @@ use tokio::task::JoinHandle;
 use super::access_keys::KeyFile;
 use super::identity::DataDirs;
 use super::{ballast, options};
-use crate::http::HttpServer;
+use crate::host::BrokerHost;
 
 /// Background tasks, aborted on drop, including when startup is cancelled.
 pub(super) struct Tasks(pub Vec<JoinHandle<()>>);
@@ -68,10 +70,9 @@ pub(super) fn follow_access_keys(tasks: &mut Tasks, file: Option<KeyFile>) {
     }
 }
 
-pub(super) fn start_console(tasks: &mut Tasks, http: &HttpServer, console: Option<Arc<Console>>) {
-    let Some(console) = console else { return };
-
-    tasks.restarting("console-sessions", console.clone(), |console| console.expire_sessions());
-    tasks.restarting("console-history", console.clone(), |console| console.record_history());
-    http.serve_console(console);
+/// The broker serves the APIs of links for as long as this task lives.
+pub(super) fn start_links(tasks: &mut Tasks, broker: &Arc<Broker>, server: &Arc<Server<Dispatcher>>) {
+    let links = Links::with_host(Arc::new(BrokerHost::new(broker.clone(), server.clone())));
+    broker.links.get_or_init(|| Arc::downgrade(&links));
+    tasks.restarting("links", links, Links::run);
 }

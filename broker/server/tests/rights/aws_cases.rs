@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use millrace_aws::cluster::put;
 use millrace_core::Broker;
+use millrace_frontend::cluster::put;
 use millrace_leases::{Action, Command, Condition, Definition, Value, Write};
 use millrace_metadata::acl::{Operation, ResourceKind};
 use millrace_metadata::command::{DocumentChange, NewTopic};

@@ -1,7 +1,7 @@
 //! The errors of the API, with Confluent's codes.
 
-use millrace_aws::cluster::ClusterError;
 use millrace_formats::SchemaError;
+use millrace_frontend::cluster::ClusterError;
 use millrace_metadata::ErrorCode;
 use serde::{Deserialize, Serialize};
 

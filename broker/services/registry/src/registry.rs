@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::Method;
-use millrace_aws::cluster::Cluster;
+use millrace_frontend::cluster::Cluster;
 use millrace_http::Workers;
 use millrace_security::Authorizer;
 use millrace_security::audit::{self, Entry, Event, Outcome};

@@ -9,12 +9,12 @@ use millrace_wire::extensions::{AlterLinksRequest, LinkProperty, link_action};
 use millrace_wire::kp::messages::MetadataResponse;
 
 use crate::error::LinkError;
-use crate::host::Host;
+use crate::host::LinkHost;
 use crate::settings::LinkSettings;
 use crate::source::connection::SourceConnection;
 use crate::source::{self, credentials};
 
-pub(crate) async fn apply(host: &dyn Host, request: AlterLinksRequest) -> Result<(), LinkError> {
+pub(crate) async fn apply(host: &dyn LinkHost, request: AlterLinksRequest) -> Result<(), LinkError> {
     // Another broker may have served the request before this one.
     host.submit(Command::BARRIER).await?;
     let image = host.image();
@@ -49,7 +49,7 @@ fn copy_id(image: &Image, link: &Link, name: &str) -> Result<TopicId, ApiError> 
     topic.map(|topic| topic.id).ok_or_else(unknown)
 }
 
-async fn create(host: &dyn Host, request: AlterLinksRequest) -> Result<(), LinkError> {
+async fn create(host: &dyn LinkHost, request: AlterLinksRequest) -> Result<(), LinkError> {
     let id = rand::random();
     let mut spec = with_settings(LinkSpec::default(), request.settings)?;
     let metadata = set_connection(host, id, &mut spec, request.connection).await?;
@@ -59,7 +59,7 @@ async fn create(host: &dyn Host, request: AlterLinksRequest) -> Result<(), LinkE
     Ok(host.change_link(id, command, request.validate_only).await?)
 }
 
-async fn altered(host: &dyn Host, link: &Link, request: AlterLinksRequest) -> Result<LinkSpec, LinkError> {
+async fn altered(host: &dyn LinkHost, link: &Link, request: AlterLinksRequest) -> Result<LinkSpec, LinkError> {
     let mut spec = with_settings(link.spec.clone(), request.settings)?;
 
     if !request.connection.is_empty() {
@@ -89,7 +89,7 @@ fn with_settings(mut spec: LinkSpec, changes: Vec<LinkProperty>) -> Result<LinkS
 /// The address and the credentials change only together. Otherwise an administrator could send stored credentials to
 /// a server of their own.
 async fn set_connection(
-    host: &dyn Host,
+    host: &dyn LinkHost,
     link: u64,
     spec: &mut LinkSpec,
     properties: Vec<LinkProperty>,

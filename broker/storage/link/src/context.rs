@@ -11,14 +11,14 @@ use parking_lot::Mutex;
 
 use crate::error::LinkError;
 use crate::findings::Findings;
-use crate::host::Host;
+use crate::host::LinkHost;
 use crate::local::Local;
 use crate::settings::LinkSettings;
 use crate::source::Source;
 
 /// Each version of a link gets a new one.
 pub(crate) struct Context {
-    pub host: Arc<dyn Host>,
+    pub host: Arc<dyn LinkHost>,
     pub link: Arc<Link>,
     pub settings: LinkSettings,
     pub source: Source,
@@ -57,7 +57,7 @@ impl Reports {
 }
 
 impl Context {
-    pub fn new(host: Arc<dyn Host>, link: Arc<Link>, reports: Arc<Reports>) -> Result<Context, LinkError> {
+    pub fn new(host: Arc<dyn LinkHost>, link: Arc<Link>, reports: Arc<Reports>) -> Result<Context, LinkError> {
         Ok(Context {
             settings: LinkSettings::parse(&link.spec.settings)?,
             source: Source::new(host.clone(), link.clone()),

@@ -11,9 +11,9 @@ use millrace_wire::extensions::{
 };
 
 use crate::context::{PartitionReport, Reports, coordinator};
-use crate::host::Host;
+use crate::host::LinkHost;
 
-pub(crate) fn link(host: &dyn Host, image: &Image, link: &Link, reports: &Reports) -> LinkDescription {
+pub(crate) fn link(host: &dyn LinkHost, image: &Image, link: &Link, reports: &Reports) -> LinkDescription {
     let coordinator = coordinator(image, link).unwrap_or(-1);
     let mut report = reports.coordinator.lock().clone().filter(|_| coordinator == host.id()).unwrap_or_default();
     if link.spec.credentials.is_plain_text() {
@@ -48,7 +48,7 @@ pub(crate) fn link(host: &dyn Host, image: &Image, link: &Link, reports: &Report
     }
 }
 
-fn topic(host: &dyn Host, topic: &TopicImage, copy: &TopicCopy, reports: &Reports) -> CopyDescription {
+fn topic(host: &dyn LinkHost, topic: &TopicImage, copy: &TopicCopy, reports: &Reports) -> CopyDescription {
     let mut partitions = Vec::new();
     for (index, known) in (0..).zip(&topic.partitions).filter(|(_, known)| known.leader == host.id()) {
         let Ok(led) = host.replicas().partition_by_id(&topic.id, index) else { continue };

@@ -1,26 +1,15 @@
 //! What links need from the broker that runs them.
 
 use std::path::PathBuf;
-use std::sync::Arc;
 
-use futures::future::BoxFuture;
-use millrace_client::Connection;
+use millrace_client::pool::LocalBroker;
 use millrace_metadata::config::BrokerDefaults;
 use millrace_metadata::link::LinkCommand;
-use millrace_metadata::{ApiError, Command, ErrorCode, Image, NodeId, Reply};
+use millrace_metadata::{ApiError, Command, ErrorCode, Reply};
 use millrace_replica::ReplicaManager;
-use tokio::sync::watch;
 
-pub trait Host: Send + Sync {
+pub trait LinkHost: LocalBroker {
     fn replicas(&self) -> &ReplicaManager;
-
-    fn images(&self) -> watch::Receiver<Arc<Image>>;
-
-    /// Resolves once [`Host::images`] shows the result.
-    fn submit(&self, command: Command) -> BoxFuture<'_, Result<Reply, ApiError>>;
-
-    /// Connects to a broker of this cluster, which may be this one, with a node's rights.
-    fn connect(&self, broker: NodeId) -> BoxFuture<'_, Result<Connection, String>>;
 
     fn settings(&self) -> HostSettings;
 
@@ -41,15 +30,7 @@ pub struct HostSettings {
     pub has_authorizer: bool,
 }
 
-impl dyn Host + '_ {
-    pub(crate) fn id(&self) -> NodeId {
-        self.replicas().node_id()
-    }
-
-    pub(crate) fn image(&self) -> Arc<Image> {
-        self.images().borrow().clone()
-    }
-
+impl dyn LinkHost + '_ {
     pub(crate) async fn change_link(
         &self,
         link: u64,

@@ -4,6 +4,7 @@
 
 mod alter;
 mod check;
+mod compat;
 mod context;
 mod copy;
 mod describe;
@@ -19,5 +20,8 @@ mod source;
 mod topic_plan;
 
 pub use error::LinkError;
-pub use host::{Host, HostSettings};
+pub use host::{HostSettings, LinkHost};
 pub use links::Links;
+
+#[doc(hidden)]
+pub use crate::compat::*;

@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 
 use crate::context::Context;
 use crate::error::LinkError;
-use crate::host::Host;
+use crate::host::LinkHost;
 use crate::source::{self, RECREATED, fetch};
 use crate::{alter, check, copy, describe, follow, forced};
 
@@ -23,13 +23,13 @@ use crate::{alter, check, copy, describe, follow, forced};
 const READ_BYTES: i32 = 4 << 20;
 
 pub struct Links {
-    host: Arc<dyn Host>,
+    host: Arc<dyn LinkHost>,
     /// By link id.
     running: Mutex<BTreeMap<u64, Arc<Context>>>,
 }
 
 impl Links {
-    pub fn new(host: Arc<dyn Host>) -> Arc<Links> {
+    pub fn with_host(host: Arc<dyn LinkHost>) -> Arc<Links> {
         Arc::new(Links { host, running: Mutex::default() })
     }
 

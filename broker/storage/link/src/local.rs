@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use millrace_client::pool::{CallError, Pool};
 use millrace_client::{Connection, group_id};
 use millrace_coordinator::group_partition;
 use millrace_metadata::link::Link;
@@ -13,11 +14,10 @@ use millrace_metadata::{ErrorCode, Image, NodeId, TopicImage};
 use millrace_wire::extensions::{CopiedPartition, DescribeLinksRequest};
 use millrace_wire::kp::messages::OffsetCommitRequest;
 use millrace_wire::kp::messages::offset_commit_request::OffsetCommitRequestTopic;
-use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use crate::error::LinkError;
-use crate::host::Host;
+use crate::host::LinkHost;
 use crate::source::fetch::code_of;
 use crate::source::groups;
 
@@ -27,9 +27,8 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 const COMMIT_VERSION: i16 = 9;
 
 pub(crate) struct Local {
-    host: Arc<dyn Host>,
-    /// A broker serves a connection in order, so each request takes one for itself.
-    idle: Mutex<HashMap<NodeId, Vec<Connection>>>,
+    host: Arc<dyn LinkHost>,
+    pool: Pool,
 }
 
 /// The partitions of a link's copies, by topic, as their leaders have reported them.
@@ -50,8 +49,8 @@ impl LocalEnds {
 }
 
 impl Local {
-    pub fn new(host: Arc<dyn Host>) -> Local {
-        Local { host, idle: Mutex::default() }
+    pub fn new(host: Arc<dyn LinkHost>) -> Local {
+        Local { host, pool: Pool::default() }
     }
 
     pub async fn call<T>(
@@ -61,23 +60,17 @@ impl Local {
         request: impl AsyncFnOnce(&Connection) -> Result<T, millrace_client::Error>,
     ) -> Result<T, LinkError> {
         let exchange = async {
-            let idle = self.idle.lock().get_mut(&broker).and_then(Vec::pop);
-            let connection = match idle {
-                Some(connection) => connection,
-                None => self.host.connect(broker).await?,
-            };
-
-            let response = request(&connection).await.map_err(|error| error.to_string())?;
-            self.idle.lock().entry(broker).or_default().push(connection);
-            Ok(response)
+            let lease = self.pool.lease(broker, self.host.images(), &|| self.host.connect(broker)).await?;
+            let response = lease.run(|connection| async move { request(&connection).await }).await?;
+            response.map_err(CallError::of_request)
         };
 
-        let result = timeout(limit, exchange).await.unwrap_or_else(|_| Err(format!("no response within {limit:?}")));
-        result.map_err(|why| {
-            // The broker may have restarted.
-            self.idle.lock().remove(&broker);
-            LinkError::Local(format!("broker {broker} of this cluster: {why}"))
-        })
+        let error = match timeout(limit, exchange).await {
+            Ok(Ok(response)) => return Ok(response),
+            Ok(Err(error)) => error,
+            Err(_) => CallError::Indeterminate(format!("no response within {limit:?}")),
+        };
+        Err(LinkError::Local(format!("broker {broker} of this cluster: {error}")))
     }
 
     /// Leaves out the partitions of a broker that does not respond.

@@ -224,6 +224,7 @@ def test_metrics_and_debug_pages():
         ("GET", "/version"): public,
         ("GET", "/metrics"): public,
         ("GET", "/debug/heap"): local,
+        ("GET", "/debug/services"): local,
         ("GET", "/debug/tasks"): local,
         ("GET", "/debug/loggers"): local,
         ("PUT", "/debug/loggers/{name}"): local,

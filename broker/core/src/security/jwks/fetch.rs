@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use millrace_aws_client::http::{direct, no_tls, root_cause};
 use millrace_config::JwksServer;
+use millrace_http_client::{direct, no_tls, root_cause};
 use millrace_security::tls::client_config;
 use reqwest::header::ACCEPT;
 use reqwest::redirect::{Action, Attempt, Policy};

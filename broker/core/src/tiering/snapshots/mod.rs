@@ -13,7 +13,7 @@ use millrace_tiering::cut::{self, Cut};
 use millrace_tiering::{Activity, TieringError, claim};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use self::positions::{Coordinator, Positions};
+use self::positions::{Coordinator, CutError, Positions};
 use self::write::{Written, write};
 use super::context::Context;
 
@@ -59,12 +59,12 @@ impl Task {
 
         match self.take_cut().await {
             Ok((cut, time_ms)) => self.complete(cut, time_ms).await,
-            Err(why) => self.write_partial(&why).await,
+            Err(why) => self.write_partial(&why.to_string()).await,
         }
     }
 
     /// Returns the cut and its wall-clock time.
-    async fn take_cut(&mut self) -> Result<(Cut, i64), String> {
+    async fn take_cut(&mut self) -> Result<(Cut, i64), CutError> {
         let Positions { image, ends, time_ms } = self.coordinator.consistent().await?;
 
         let job = async move |cx: &Context| {
@@ -74,7 +74,7 @@ impl Task {
             };
             Cut::new(image.clone(), ends, is_delayed)
         };
-        self.cx.run(job).await.map(|cut| (cut, time_ms)).map_err(|why| why.to_string())
+        Ok((self.cx.run(job).await?, time_ms))
     }
 
     /// Waits for the uploads, and writes the snapshot.

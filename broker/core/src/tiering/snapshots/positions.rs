@@ -10,9 +10,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use millrace_client::pool::CallError;
 use millrace_metadata::names::{SCHEMAS, TRANSACTION_STATE, is_internal};
 use millrace_metadata::{Command, Image, NodeId};
-use millrace_tiering::cut::Ends;
+use millrace_tiering::cut::{Ends, Spoiled};
 use millrace_wire::extensions::{CutPosition, TieringCutRequest};
 use tokio::time::timeout;
 
@@ -23,6 +24,23 @@ use crate::peers::Lane;
 /// The limit of a pause. It doubles, up to [`SNAPSHOT_PAUSE_MS_MAX`], while that is too short for the cluster.
 const MIN_PAUSE_MS: i32 = 250;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Why there is no consistent cut. A broker that may have paused its commits resumes by itself.
+#[derive(Debug, thiserror::Error)]
+pub enum CutError {
+    #[error("the active controller did not respond")]
+    NoController,
+    #[error("broker {0}: {1}")]
+    Broker(NodeId, CallError),
+    #[error("the cut took over {0:?}")]
+    TimedOut(Duration),
+    #[error("the first transaction began during the cut")]
+    FirstTransaction,
+    #[error("{SCHEMAS} was created or deleted during the cut")]
+    SchemasReplaced,
+    #[error(transparent)]
+    Unusable(#[from] Spoiled),
+}
 
 pub struct Positions {
     /// It is older than the ends, so its heads and the offsets in its documents do not exceed them.
@@ -50,8 +68,8 @@ impl Coordinator {
         Positions { image, ends, time_ms }
     }
 
-    /// Positions at which no marker or committed offset lacks its records. An error says why there are none.
-    pub async fn consistent(&mut self) -> Result<Positions, String> {
+    /// Positions at which no marker or committed offset lacks its records.
+    pub async fn consistent(&mut self) -> Result<Positions, CutError> {
         let image = self.current_image().await?;
         let time_ms = self.broker.clock.now_ms();
         let brokers = live_brokers(&image);
@@ -79,15 +97,15 @@ impl Coordinator {
 
         let later = self.current_image().await?;
         if has_transactions(&later) {
-            return Err("the first transaction began during the cut".to_owned());
+            return Err(CutError::FirstTransaction);
         }
         if later.topic_id(SCHEMAS) != image.topic_id(SCHEMAS) {
-            return Err(format!("{SCHEMAS} was created or deleted during the cut"));
+            return Err(CutError::SchemasReplaced);
         }
         Ok(Positions { image, ends, time_ms })
     }
 
-    async fn in_pause(&mut self, brokers: &[NodeId]) -> Result<Positions, String> {
+    async fn in_pause(&mut self, brokers: &[NodeId]) -> Result<Positions, CutError> {
         let step = TieringCutRequest { id: rand::random(), ..TieringCutRequest::default() };
         let limit = Duration::from_millis(self.pause_ms.unsigned_abs().into());
         let started = std::time::Instant::now();
@@ -99,7 +117,7 @@ impl Coordinator {
             }
             self.current_image().await
         };
-        let image = timeout(limit, pause).await.unwrap_or_else(|_| Err(format!("the cut took over {limit:?}")));
+        let image = timeout(limit, pause).await.unwrap_or(Err(CutError::TimedOut(limit)));
         let time_ms = self.broker.clock.now_ms();
 
         let positions = match image {
@@ -123,15 +141,15 @@ impl Coordinator {
         positions
     }
 
-    async fn current_image(&self) -> Result<Arc<Image>, String> {
+    async fn current_image(&self) -> Result<Arc<Image>, CutError> {
         match timeout(RESPONSE_TIMEOUT, self.broker.submit_and_apply(Command::BARRIER)).await {
             Ok(Ok(_)) => Ok(self.broker.image()),
-            Ok(Err(_)) | Err(_) => Err("the active controller did not respond".to_owned()),
+            Ok(Err(_)) | Err(_) => Err(CutError::NoController),
         }
     }
 
     /// Returns the ends that the leaders of `image` reported, and the failure of any broker.
-    async fn report(&self, image: &Image, brokers: &[NodeId], step: TieringCutRequest) -> (Ends, Result<(), String>) {
+    async fn report(&self, image: &Image, brokers: &[NodeId], step: TieringCutRequest) -> (Ends, Result<(), CutError>) {
         let request = TieringCutRequest { metadata_index: image.index.cast_signed(), ..step };
         let responses = join_all(brokers.iter().map(|node| self.call(*node, &request))).await;
 
@@ -152,24 +170,27 @@ impl Coordinator {
         (ends, outcome)
     }
 
-    async fn call(&self, node: NodeId, request: &TieringCutRequest) -> Result<Vec<CutPosition>, String> {
+    async fn call(&self, node: NodeId, request: &TieringCutRequest) -> Result<Vec<CutPosition>, CutError> {
         let exchange = async {
             if node == self.broker.node_id {
-                return run_snapshot_step(&self.broker, request).await.map_err(|error| error.message);
+                return run_snapshot_step(&self.broker, request)
+                    .await
+                    .map_err(|error| CallError::Indeterminate(error.message));
             }
 
             let send = |peer: Arc<millrace_client::Connection>| async move { peer.send(request).await };
-            let response = self.broker.call_peer(node, Lane::Backup, send).await?;
+            let response = self.broker.send_to_peer(node, Lane::Backup, send).await?;
             if response.error_code == 0 {
                 Ok(response.positions)
             } else {
-                Err(response.error_message.unwrap_or_default())
+                Err(CallError::Indeterminate(response.error_message.unwrap_or_default()))
             }
         };
 
         let response = timeout(RESPONSE_TIMEOUT, exchange).await;
-        let response = response.unwrap_or_else(|_| Err(format!("no response within {RESPONSE_TIMEOUT:?}")));
-        response.map_err(|why| format!("broker {node}: {why}"))
+        let response = response
+            .unwrap_or_else(|_| Err(CallError::Indeterminate(format!("no response within {RESPONSE_TIMEOUT:?}"))));
+        response.map_err(|error| CutError::Broker(node, error))
     }
 }
 

@@ -11,10 +11,10 @@ pub enum Error {
     #[error("the access key, the session token or the region has a control character")]
     InvalidCredentials,
     /// No response began. The request may have taken effect, unless this is a connection error.
-    #[error("{}", crate::http::root_cause(.0))]
+    #[error("{}", millrace_http_client::root_cause(.0))]
     NoResponse(reqwest::Error),
     /// The response ended early. The request may have taken effect.
-    #[error("{}", crate::http::root_cause(.0))]
+    #[error("{}", millrace_http_client::root_cause(.0))]
     Disconnected(reqwest::Error),
     #[error("the response has over {0} bytes")]
     TooLarge(usize),

@@ -2,10 +2,11 @@
 
 mod client;
 mod error;
-pub mod http;
 mod request;
-pub mod s3_url;
 
 pub use client::Client;
 pub use error::{Error, Refusal};
 pub use request::{Request, encode};
+
+#[doc(hidden)]
+pub use millrace_http_client::{self as http, s3_url};

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use millrace_aws::cluster::ClusterError;
+use millrace_frontend::cluster::ClusterError;
 use serde::{Deserialize, Serialize};
 
 /// Messages quote what destinations return. They end up in error records, logs and the metadata log.

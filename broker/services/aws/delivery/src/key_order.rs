@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use millrace_aws::cluster::ClusterError;
 use millrace_client::leader::{Fetched, Read};
+use millrace_frontend::cluster::ClusterError;
 use millrace_kinesis::{Run, ShardId, Shards, document_key};
 use millrace_metadata::{Image, TopicImage};
 use parking_lot::Mutex;

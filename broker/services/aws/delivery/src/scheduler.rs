@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use millrace_aws::cluster::{Cluster, delete, load, parse, put};
+use millrace_frontend::cluster::{Cluster, delete, load, parse, put};
 use millrace_metadata::Image;
 use millrace_metadata::command::DocumentChange;
 use millrace_tasks::restarting;

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use millrace_aws::cluster::{Cluster, ClusterError, parse, put};
+use millrace_frontend::cluster::{Cluster, ClusterError, parse, put};
 use millrace_metadata::document::ABSENT;
 use millrace_metadata::{Image, NodeId};
 use serde::{Deserialize, Serialize};

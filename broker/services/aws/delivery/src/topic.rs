@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use millrace_aws::cluster::{Cluster, ClusterError, Route};
+use millrace_frontend::cluster::{Cluster, ClusterError, Route};
 use millrace_metadata::{Image, TopicId, TopicImage};
 
 use crate::failure::{Code, Failure};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use millrace_aws::Error;
-use millrace_aws::cluster::{Cluster, ClusterError, put};
+use millrace_frontend::cluster::{Cluster, ClusterError, put};
 use millrace_leases::limits::MAX_BATCH_BYTES;
 use millrace_leases::{Command, Outcome, PARTITION, Refusal, codec};
 use millrace_metadata::command::DocumentChange;

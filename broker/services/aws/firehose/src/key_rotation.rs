@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use millrace_aws::cluster::{parse, put};
 use millrace_delivery::failure::{Failure, blocking};
+use millrace_frontend::cluster::{parse, put};
 use millrace_metadata::document::Document;
 use millrace_security::encryption::MasterKeys;
 

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use millrace_aws::cluster::Cluster;
 use millrace_delivery::Outputs;
 use millrace_delivery::buckets::Buckets;
 use millrace_delivery::failure::Failure;
 use millrace_delivery::function::Invoker;
 use millrace_delivery::outbound::Outbound;
+use millrace_frontend::cluster::Cluster;
 use millrace_metadata::features::{ENCRYPTED_SECRETS, MILLRACE_VERSION};
 use millrace_security::encryption::{EncryptError, MasterKeys};
 use parking_lot::{Mutex, RwLock};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use millrace_aws::cluster::load;
 use millrace_delivery::failure::LastError;
+use millrace_frontend::cluster::load;
 use millrace_metadata::{Image, NodeId};
 
 use crate::documents::{DeliveryStream, PROGRESS, Progress, STREAMS};

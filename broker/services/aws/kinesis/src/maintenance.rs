@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use millrace_aws::cluster::ClusterError;
 use millrace_aws::{Error, Timestamp};
+use millrace_frontend::cluster::ClusterError;
 
 use crate::service::{Kinesis, View};
 use crate::stream::State;

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use md5::{Digest, Md5};
-use millrace_aws::cluster::{ClusterError, Route};
 use millrace_aws::{Blob, Error, Timestamp};
 use millrace_aws_model::kinesis::{Record, ShardIteratorType, StartingPosition};
 use millrace_aws_model::{ResponseBlob, SmallText};
 use millrace_client::leader::{Fetched, Read};
+use millrace_frontend::cluster::{ClusterError, Route};
 use serde::{Deserialize, Serialize};
 
 use crate::service::{Kinesis, View};

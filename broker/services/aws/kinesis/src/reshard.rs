@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use millrace_aws::cluster::ClusterError;
 use millrace_aws::{Error, Timestamp};
+use millrace_frontend::cluster::ClusterError;
 use millrace_metadata::command::Layout;
 
 use crate::plan;

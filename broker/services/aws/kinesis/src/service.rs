@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
 
-use millrace_aws::cluster::{self, Cluster, ClusterError, RETENTION_CONFIG, Route};
 use millrace_aws::{Error, Timestamp, Volumes};
 use millrace_aws_model::kinesis::EncryptionType;
+use millrace_frontend::cluster::{self, Cluster, ClusterError, RETENTION_CONFIG, Route};
 use millrace_http::Budget;
 use millrace_metadata::command::Layout;
 use millrace_metadata::features::{self, KEYS_AND_POLICIES};

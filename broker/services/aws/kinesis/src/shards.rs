@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use millrace_aws::cluster::parse;
+use millrace_frontend::cluster::parse;
 use millrace_metadata::{Image, TopicImage};
 
 use crate::sequence::SequenceNumber;

@@ -1,6 +1,6 @@
 //! What the console shows of a stream.
 
-use millrace_aws::cluster::parse;
+use millrace_frontend::cluster::parse;
 use millrace_metadata::Image;
 
 use crate::stream::{Shard, ShardId, Stream, document_key};

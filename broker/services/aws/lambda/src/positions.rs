@@ -1,6 +1,6 @@
 //! Mappings as consumers, for `millrace group`, `doctor`, the console and the metrics.
 
-use millrace_aws::cluster::{load, parse};
+use millrace_frontend::cluster::{load, parse};
 use millrace_kinesis::{Run, Shards};
 use millrace_metadata::Image;
 use millrace_wire::extensions::{AwsConsumer, ShardPosition, consumer_kind};

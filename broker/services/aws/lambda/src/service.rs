@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use millrace_aws::cluster::Cluster;
 use millrace_delivery::Outputs;
+use millrace_frontend::cluster::Cluster;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 

@@ -10,6 +10,7 @@ use http::request::Parts;
 use http::{HeaderValue, Request, Version};
 use http_body::{Body, Frame};
 use http_body_util::{BodyExt, StreamBody};
+use millrace_frontend::quotas::{ClientQuotas, Quota};
 use millrace_http::{Budget, Peer};
 use millrace_security::audit::{self, Entry, Event, Outcome};
 use millrace_security::sigv4::Authorization;
@@ -25,7 +26,7 @@ use crate::change::Change;
 use crate::encoding::{Encoding, SMITHY_PROTOCOL};
 use crate::error::Error;
 use crate::query_protocol;
-use crate::quotas::{Charge, Quota, QuotaSource};
+use crate::quotas::Charge;
 use crate::response::{Response, error_response};
 use crate::row::{Kind, Traffic};
 use crate::sts;
@@ -39,7 +40,7 @@ pub struct Endpoint {
     admission: Admission,
     /// Apart from the requests' budgets, so that slow readers delay no producer.
     responses: Budget,
-    quotas: Option<QuotaSource>,
+    quotas: Option<ClientQuotas>,
     log_limit: LogRateLimit,
 }
 
@@ -67,8 +68,8 @@ impl Endpoint {
     }
 
     #[must_use]
-    pub fn with_quotas(self, quotas: QuotaSource) -> Endpoint {
-        Endpoint { quotas: Some(quotas), ..self }
+    pub fn with_quotas(self, quotas: impl Into<ClientQuotas>) -> Endpoint {
+        Endpoint { quotas: Some(quotas.into()), ..self }
     }
 
     pub async fn handle(&self, request: Request<impl Body<Data = Bytes> + Send + 'static>, peer: Peer) -> Response {

@@ -1,6 +1,8 @@
 //! Errors in AWS's form.
 
 use millrace_aws_model::{InputError, Problem, Violation};
+use millrace_frontend::cluster::ClusterError;
+use millrace_metadata::ErrorCode;
 use millrace_security::encryption::EncryptError;
 use millrace_security::sigv4::SignatureError;
 
@@ -134,5 +136,26 @@ impl From<SignatureError> for Error {
             SignatureError::UnknownKey => "UnrecognizedClientException",
         };
         Error::new(code, error.to_string()).with_status(403)
+    }
+}
+
+impl From<ClusterError> for Error {
+    fn from(error: ClusterError) -> Error {
+        let message = error.to_string();
+        match error {
+            ClusterError::Conflict => Error::in_use(message),
+            ClusterError::Rejected(error) => match error.code {
+                ErrorCode::TopicAlreadyExists => Error::in_use(message),
+                ErrorCode::PolicyViolation => Error::limit_exceeded(message),
+                ErrorCode::InvalidTopicException | ErrorCode::InvalidConfig | ErrorCode::InvalidRecord => {
+                    Error::invalid_argument(message)
+                }
+                ErrorCode::UnsupportedVersion => Error::new("UnsupportedOperationException", message),
+                _ => Error::internal(message),
+            },
+            ClusterError::Retriable(_) | ClusterError::Indeterminate(_) | ClusterError::OutOfRange => {
+                Error::internal(message)
+            }
+        }
     }
 }

@@ -7,7 +7,7 @@ mod api;
 mod call;
 mod caller;
 mod change;
-pub mod cluster;
+mod compat;
 mod encoding;
 mod endpoint;
 mod error;
@@ -35,8 +35,11 @@ pub use error::Error;
 pub use millrace_aws_model::{Blob, Empty, IsoTimestamp, Timestamp};
 pub use millrace_http::TlsSource;
 pub use names::check_name;
-pub use quotas::QuotaSource;
+pub use quotas::throttle_media;
 pub use response::{Response, streaming_response};
 pub use server::{MAX_CONNECTIONS_PER_ADDRESS, serve};
 pub use upload::Upload;
 pub use volumes::Volumes;
+
+#[doc(hidden)]
+pub use crate::compat::*;

@@ -1,5 +1,7 @@
 //! The properties of one operation.
 
+pub(crate) use millrace_frontend::quotas::Traffic;
+
 #[derive(Clone, Copy)]
 pub(crate) struct Row {
     pub name: &'static str,
@@ -18,14 +20,6 @@ impl Row {
         self.traffic == Traffic::Consume
             || ["Describe", "Discover", "Get", "List", "Query", "Scan"].iter().any(|verb| self.name.starts_with(verb))
     }
-}
-
-/// Which byte rate quota an operation counts against.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Traffic {
-    None,
-    Produce,
-    Consume,
 }
 
 /// How a request is read and authenticated.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
-use millrace_aws::cluster::Cluster;
 use millrace_aws::{Error, Volumes};
+use millrace_frontend::cluster::Cluster;
 use millrace_http::{Budget, Holder, Slot, Slots};
 use millrace_security::encryption::{Cipher, MasterKeys};
 use parking_lot::RwLock;

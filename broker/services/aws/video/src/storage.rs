@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use millrace_aws::Error;
-use millrace_aws::cluster::{Cluster, ClusterError, Route};
 use millrace_client::leader::{Fetched, Read};
+use millrace_frontend::cluster::{Cluster, ClusterError, Route};
 use millrace_metadata::ErrorCode;
 use millrace_records::BatchBuilder;
 use millrace_security::encryption::Cipher;

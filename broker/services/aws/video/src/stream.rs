@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use millrace_aws::cluster::{self, ClusterError, RETENTION_CONFIG};
 use millrace_aws::tags::Tags;
 use millrace_aws::{Error, Timestamp};
+use millrace_frontend::cluster::{self, ClusterError, RETENTION_CONFIG};
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::{VIDEO_KEY_PREFIX, VIDEO_TOPIC_PREFIX};
 use millrace_metadata::{Image, TopicImage};

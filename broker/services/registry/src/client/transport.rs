@@ -7,7 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::future::BoxFuture;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
-use millrace_aws_client::http::{direct, no_tls, root_cause, verifying_tls};
+use millrace_http_client::{direct, no_tls, root_cause, verifying_tls};
 use millrace_metadata::config::hide_url_credentials;
 use millrace_security::Secret;
 use percent_encoding::percent_decode_str;

@@ -11,7 +11,7 @@ use http::request::Parts;
 use http::{HeaderValue, Request, Response, StatusCode};
 use http_body::Body;
 use http_body_util::{BodyExt, Full};
-use millrace_aws::QuotaSource;
+use millrace_frontend::quotas::ClientQuotas;
 use millrace_http::{AddressLimit, Budget, Handler, Holder, Options, Peer, TlsSource, response_body};
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
@@ -38,7 +38,7 @@ const SMALL_RESPONSE_BYTES: usize = 16 << 10;
 pub struct Port {
     registry: Arc<Registry>,
     authenticator: Authenticator,
-    quotas: QuotaSource,
+    quotas: ClientQuotas,
     requests: Budget,
     responses: Budget,
     /// By HTTP status.
@@ -46,11 +46,11 @@ pub struct Port {
 }
 
 impl Port {
-    pub fn new(registry: Arc<Registry>, authentication: Authentication, quotas: QuotaSource) -> Arc<Port> {
+    pub fn new(registry: Arc<Registry>, authentication: Authentication, quotas: impl Into<ClientQuotas>) -> Arc<Port> {
         Arc::new(Port {
             registry,
             authenticator: Authenticator::new(authentication),
-            quotas,
+            quotas: quotas.into(),
             requests: Budget::new(REQUEST_MEMORY_BYTES),
             responses: Budget::new(RESPONSE_MEMORY_BYTES),
             counts: Mutex::default(),
@@ -123,7 +123,7 @@ impl Port {
         let body = if body.is_end_stream() { Bytes::new() } else { self.read(&request, body, &holder).await? };
         self.quotas
             .admit_request(&principal, body.len())
-            .map_err(|it| RegistryError::new(Code::THROTTLED, it.message))?;
+            .map_err(|it| RegistryError::new(Code::THROTTLED, it.to_string()))?;
 
         let target = request.uri.path_and_query().map_or("/", |target| target.as_str()).to_owned();
         let is_read = request.method.is_safe();

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use millrace_aws::cluster::{Cluster, ClusterError, Route};
 use millrace_client::leader::{Fetched, Read};
+use millrace_frontend::cluster::{Cluster, ClusterError, Route};
 use millrace_security::LogRateLimit;
 use millrace_tasks::Backoff;
 use tokio::sync::watch;

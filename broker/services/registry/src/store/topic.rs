@@ -1,6 +1,6 @@
 //! The topic `_schemas`: its leader, its creation, and the settings that it needs.
 
-use millrace_aws::cluster::{Cluster, ClusterError, Route};
+use millrace_frontend::cluster::{Cluster, ClusterError, Route};
 use millrace_metadata::config::{BrokerDefaults, TopicConfig};
 use millrace_metadata::features::{self, SCHEMA_REGISTRY};
 use millrace_metadata::names::SCHEMAS;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use futures::future::BoxFuture;
-use millrace_aws::cluster::ClusterError;
 use millrace_client::leader::Read;
+use millrace_frontend::cluster::ClusterError;
 use millrace_records::BatchBuilder;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};

@@ -14,13 +14,13 @@ use millrace_wire::extensions::{CheckLinkRequest, CheckLinkResponse};
 use crate::alter::merge;
 use crate::error::LinkError;
 use crate::findings::Findings;
-use crate::host::Host;
+use crate::host::LinkHost;
 use crate::settings::LinkSettings;
 use crate::source::connection::SourceConnection;
 use crate::source::{self, configs};
 use crate::topic_plan::{NO_TOPIC_REMEDY, TopicPlanner};
 
-pub(crate) async fn run(host: &Arc<dyn Host>, request: CheckLinkRequest) -> Result<CheckLinkResponse, LinkError> {
+pub(crate) async fn run(host: &Arc<dyn LinkHost>, request: CheckLinkRequest) -> Result<CheckLinkResponse, LinkError> {
     let mut values = BTreeMap::new();
     merge(&mut values, request.settings);
     let settings = LinkSettings::parse(&values)?;

@@ -13,7 +13,7 @@ use millrace_wire::kp::messages::{DescribeLogDirsRequest, MetadataRequest, Metad
 
 use crate::error::LinkError;
 use crate::findings::Findings;
-use crate::host::Host;
+use crate::host::LinkHost;
 use crate::local::Local;
 use crate::source::fetch;
 
@@ -172,7 +172,7 @@ async fn stored_bytes(client: &Client, metadata: &MetadataResponse) -> Offsets {
 
 /// `replicas` has the replication factor of each topic that is not tiered.
 pub(super) async fn check_space(
-    host: &Arc<dyn Host>,
+    host: &Arc<dyn LinkHost>,
     size: &Size,
     replicas: &BTreeMap<String, i16>,
     findings: &mut Findings,

@@ -8,14 +8,14 @@ use millrace_tasks::blocking;
 
 use super::connection::SourceConnection;
 use crate::error::LinkError;
-use crate::host::Host;
+use crate::host::LinkHost;
 
 fn unusable(cause: impl std::fmt::Display) -> LinkError {
     LinkError::Settings(format!("the link's credentials: {cause}"))
 }
 
 /// The file is read for each use, so that a new key needs no restart.
-async fn keys(host: &dyn Host) -> Result<MasterKeys, LinkError> {
+async fn keys(host: &dyn LinkHost) -> Result<MasterKeys, LinkError> {
     match host.settings().key_file {
         Some(path) => blocking(move || MasterKeys::load(&path)).await.map_err(unusable),
         None => Ok(MasterKeys::default()),
@@ -28,7 +28,7 @@ fn context(link: u64, bootstrap_servers: &str) -> String {
 }
 
 pub(crate) async fn store(
-    host: &dyn Host,
+    host: &dyn LinkHost,
     link: u64,
     connection: &SourceConnection,
 ) -> Result<StoredCredentials, LinkError> {
@@ -47,7 +47,7 @@ pub(crate) async fn store(
     })
 }
 
-pub(crate) async fn load(host: &dyn Host, link: &Link) -> Result<SourceConnection, LinkError> {
+pub(crate) async fn load(host: &dyn LinkHost, link: &Link) -> Result<SourceConnection, LinkError> {
     let bootstrap_servers = link.spec.bootstrap_servers.clone();
     let StoredCredentials { master_key_id, text } = link.spec.credentials.clone();
     if text.is_empty() {
@@ -68,7 +68,7 @@ pub(crate) async fn load(host: &dyn Host, link: &Link) -> Result<SourceConnectio
 }
 
 /// The credentials under the current master key, if they are not stored so.
-pub(crate) async fn rotated(host: &dyn Host, link: &Link) -> Result<Option<StoredCredentials>, LinkError> {
+pub(crate) async fn rotated(host: &dyn LinkHost, link: &Link) -> Result<Option<StoredCredentials>, LinkError> {
     let stored = &link.spec.credentials;
     if stored.text.is_empty() {
         return Ok(None);

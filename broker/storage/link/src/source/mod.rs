@@ -19,20 +19,20 @@ use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
 use tokio::sync::Mutex;
 
 use crate::error::LinkError;
-use crate::host::Host;
+use crate::host::LinkHost;
 
 /// Why a copy fails when its source's topic id changes.
 pub(crate) const RECREATED: &str = "the source's topic was deleted and created again";
 
 /// Connects on first use.
 pub(crate) struct Source {
-    host: Arc<dyn Host>,
+    host: Arc<dyn LinkHost>,
     link: Arc<Link>,
     client: Mutex<Option<Client>>,
 }
 
 impl Source {
-    pub fn new(host: Arc<dyn Host>, link: Arc<Link>) -> Source {
+    pub fn new(host: Arc<dyn LinkHost>, link: Arc<Link>) -> Source {
         Source { host, link, client: Mutex::new(None) }
     }
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
-use millrace_aws_client::http::{direct, no_tls, root_cause};
 use millrace_client::TokenSource;
+use millrace_http_client::{direct, no_tls, root_cause};
 use millrace_security::sasl::{Credentials, Secret};
 use millrace_security::tls::{TlsSettings, client_config};
 use reqwest::Url;

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use millrace_aws_client::http::root_cause;
+use millrace_http_client::root_cause;
 use object_store::Error::{NotFound, PermissionDenied};
 use object_store::ObjectStoreExt;
 use object_store::local::LocalFileSystem;

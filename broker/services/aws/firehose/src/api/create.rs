@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use millrace_aws::cluster::put;
 use millrace_aws::tags::{self, Tags};
 use millrace_aws::{Call, Error, Response};
 use millrace_aws_model::firehose::{CreateDeliveryStreamInput, CreateDeliveryStreamOutput, DeliveryStreamType, Tag};
 use millrace_delivery::topic::Topic;
+use millrace_frontend::cluster::put;
 use millrace_kinesis::Shards;
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::ABSENT;

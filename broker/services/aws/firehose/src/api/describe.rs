@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use millrace_aws::cluster::{load, parse};
 use millrace_aws::{Call, Error, Response, Timestamp, paging};
 use millrace_aws_model::firehose::{
     DeliveryStreamDescription, DeliveryStreamFailureType, DeliveryStreamStatus, DescribeDeliveryStreamInput,
     DescribeDeliveryStreamOutput, FailureDescription, KinesisStreamSourceDescription, ListDeliveryStreamsInput,
     ListDeliveryStreamsOutput, MskSourceDescription, SourceDescription,
 };
+use millrace_frontend::cluster::{load, parse};
 use millrace_security::Operation;
 
 use super::encryption;

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use millrace_aws::cluster::load;
 use millrace_aws::{Call, Empty, Error, Response};
 use millrace_aws_model::firehose::{
     DeliveryStreamEncryptionConfiguration, DeliveryStreamEncryptionConfigurationInput, DeliveryStreamEncryptionStatus,
     KeyType, StartDeliveryStreamEncryptionInput, StopDeliveryStreamEncryptionInput,
 };
+use millrace_frontend::cluster::load;
 use millrace_security::Operation;
 
 use super::lookup::{authorize, find, modify, require_kms_keys};

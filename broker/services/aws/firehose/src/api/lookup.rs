@@ -1,7 +1,7 @@
 //! What the handlers share: authorization, and reading and changing a delivery stream's document.
 
-use millrace_aws::cluster::{ClusterError, load, put};
 use millrace_aws::{Call, Error, Location};
+use millrace_frontend::cluster::{ClusterError, load, put};
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::VIDEO_TOPIC_PREFIX;
 use millrace_metadata::features::{self, KEYS_AND_POLICIES};

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use millrace_aws::cluster::Route;
 use millrace_aws::{Call, Error, Response};
 use millrace_aws_model::firehose::{
     PutRecordBatchInput, PutRecordBatchOutput, PutRecordBatchResponseEntry, PutRecordInput, PutRecordOutput, Record,
 };
 use millrace_delivery::topic::Topic;
+use millrace_frontend::cluster::Route;
 use millrace_records::BatchBuilder;
 use millrace_security::Operation;
 

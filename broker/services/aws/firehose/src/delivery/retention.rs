@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use millrace_aws::cluster::{ClusterError, Route};
 use millrace_delivery::topic::Topic;
+use millrace_frontend::cluster::{ClusterError, Route};
 
 use crate::record::now_ms;
 

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
-use millrace_aws::cluster::ClusterError;
 use millrace_delivery::failure::{Code, Failure};
 use millrace_delivery::key_order::{KeyOrder, Ordered};
 use millrace_delivery::topic::{Topic, expired};
+use millrace_frontend::cluster::ClusterError;
 use millrace_kinesis::ShardId;
 
 use super::buffering::{Cutter, Limits};

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use futures::FutureExt;
-use millrace_aws::cluster::{Cluster, delete};
 use millrace_delivery::scheduler::{Deliveries, Service, is_defined};
 use millrace_delivery::tenure::{Owner, Tenure};
+use millrace_frontend::cluster::{Cluster, delete};
 use millrace_metadata::Image;
 use millrace_metadata::command::DocumentChange;
 

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use millrace_aws::cluster::{Cluster, ClusterError};
 use millrace_client::leader::{Fetched, Read};
 use millrace_delivery::failure::{Code, Failure};
 use millrace_delivery::kpl::{self, UserRecord};
 use millrace_delivery::topic::{Topic, expired};
+use millrace_frontend::cluster::{Cluster, ClusterError};
 
 use crate::documents::{Buffer, DeliveryStream, Range, SourceKind};
 use crate::record::{Origin, Record};

@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use millrace_aws::cluster::load;
 use millrace_delivery::failure::{Code, Failure, LastError};
 use millrace_delivery::tenure::{Deposed, Tenure};
 use millrace_delivery::topic::Topic;
+use millrace_frontend::cluster::load;
 use millrace_tasks::Backoff;
 use tokio::time::sleep;
 

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use millrace_aws_client::http::root_cause;
 use millrace_aws_model::firehose::RedshiftDestinationConfiguration;
 use millrace_delivery::failure::Failure;
 use millrace_delivery::outbound::Outbound;
+use millrace_http_client::root_cause;
 use reqwest::Url;
 use serde::Serialize;
 use tokio_postgres::config::SslMode;

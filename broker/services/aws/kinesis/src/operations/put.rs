@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use futures::future::join_all;
-use millrace_aws::cluster::ClusterError;
 use millrace_aws::{Call, Error, Response, Timestamp};
 use millrace_aws_model::SmallText;
 use millrace_aws_model::kinesis::PutRecordsRequestEntry as Entry;
 use millrace_aws_model::kinesis::{
     EncryptionType, PutRecordInput, PutRecordOutput, PutRecordsInput, PutRecordsOutput, PutRecordsResultEntry,
 };
+use millrace_frontend::cluster::ClusterError;
 use millrace_records::{BatchBuilder, HEADER_LEN};
 use millrace_security::Operation;
 

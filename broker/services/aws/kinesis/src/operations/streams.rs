@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use millrace_aws::cluster::{self, ClusterError};
 use millrace_aws::tags;
 use millrace_aws::{Call, Empty, Error, Response, Timestamp, paging};
 use millrace_aws_model::kinesis::{
@@ -10,6 +9,7 @@ use millrace_aws_model::kinesis::{
     DescribeStreamSummaryInput, DescribeStreamSummaryOutput, EnhancedMetrics, ListStreamsInput, ListStreamsOutput,
     StreamDescription, StreamDescriptionSummary, StreamMode, StreamSummary,
 };
+use millrace_frontend::cluster::{self, ClusterError};
 use millrace_metadata::command::DocumentChange;
 use millrace_metadata::document::ABSENT;
 use millrace_metadata::features::{MILLRACE_VERSION, STREAM_CONSUMERS};

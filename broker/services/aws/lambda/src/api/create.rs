@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use millrace_aws::cluster::{ClusterError, put};
 use millrace_aws::tags::{self, Tags};
 use millrace_aws::{Call, Error, Response, Timestamp};
 use millrace_aws_model::lambda::{
@@ -12,6 +11,7 @@ use millrace_aws_model::lambda::{
 };
 use millrace_client::admin::offsets::EARLIEST;
 use millrace_delivery::topic::Topic;
+use millrace_frontend::cluster::{ClusterError, put};
 use millrace_metadata::document::ABSENT;
 use millrace_metadata::features::{self, STREAM_CONSUMERS};
 use millrace_security::{Operation, ResourceKind};

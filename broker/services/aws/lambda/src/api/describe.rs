@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use millrace_aws::cluster::{load, parse};
 use millrace_aws::{Call, Error, Response, paging};
 use millrace_aws_model::lambda::{EventSourceMappingConfiguration, ListEventSourceMappingsResponse};
+use millrace_frontend::cluster::{load, parse};
 use millrace_security::{Operation, ResourceKind};
 
 use super::lookup::{find, invalid};

@@ -1,8 +1,8 @@
 //! What the handlers share: errors, authorization, and reading and changing a mapping's document.
 
-use millrace_aws::cluster::{ClusterError, load, put};
 use millrace_aws::{Call, Error, check_name};
 use millrace_aws_model::Decode;
+use millrace_frontend::cluster::{ClusterError, load, put};
 use millrace_metadata::Image;
 use millrace_metadata::command::DocumentChange;
 use millrace_security::{Operation, ResourceKind};

@@ -1,8 +1,8 @@
 //! The members that both a creation and an update set, and the checks of the result.
 
-use millrace_aws::cluster::parse;
 use millrace_aws::{Call, Error, Timestamp};
 use millrace_aws_model::lambda::UpdateEventSourceMappingRequest;
+use millrace_frontend::cluster::parse;
 use millrace_metadata::Image;
 use millrace_security::Operation;
 

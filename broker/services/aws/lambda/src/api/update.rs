@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use millrace_aws::cluster::{self, ClusterError};
 use millrace_aws::{Call, Error, Response};
 use millrace_aws_model::lambda::{EventSourceMappingConfiguration, UpdateEventSourceMappingRequest};
+use millrace_frontend::cluster::{self, ClusterError};
 use millrace_security::Operation;
 
 use super::describe::describe;

@@ -6,12 +6,12 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use millrace_aws::Timestamp;
-use millrace_aws::cluster::parse;
 use millrace_delivery::failure::{Failure, LastError};
 use millrace_delivery::function::{InvokeError, Slot};
 use millrace_delivery::key_order::KeyOrder;
 use millrace_delivery::tenure::Tenure;
 use millrace_delivery::topic::Topic;
+use millrace_frontend::cluster::parse;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 

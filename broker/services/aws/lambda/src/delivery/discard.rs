@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::BytesMut;
-use millrace_aws::cluster::ClusterError;
 use millrace_aws::{IsoTimestamp, Timestamp};
 use millrace_client::Record;
 use millrace_client::producer::partition_for_key;
 use millrace_delivery::buckets::{Bucket, Object};
 use millrace_delivery::failure::Failure;
+use millrace_frontend::cluster::ClusterError;
 use millrace_metadata::{ErrorCode, Image};
 use millrace_records::BatchBuilder;
 use serde::Serialize;

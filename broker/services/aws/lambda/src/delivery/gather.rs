@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use millrace_aws::cluster::ClusterError;
 use millrace_client::Record;
 use millrace_client::leader::Read;
 use millrace_delivery::failure::{Code, Failure};
 use millrace_delivery::function::MAX_PAYLOAD_BYTES;
 use millrace_delivery::key_order::Ordered;
 use millrace_delivery::topic::{Topic, expired};
+use millrace_frontend::cluster::ClusterError;
 use millrace_metadata::Image;
 use tokio::time::{Instant, sleep, timeout};
 

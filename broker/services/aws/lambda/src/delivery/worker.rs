@@ -6,10 +6,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures::FutureExt;
-use millrace_aws::cluster::Cluster;
 use millrace_delivery::failure::LastError;
 use millrace_delivery::scheduler::{Deliveries, Service};
 use millrace_delivery::tenure::{Deposed, Owner, Tenure};
+use millrace_frontend::cluster::Cluster;
 use millrace_metadata::Image;
 use millrace_metadata::command::DocumentChange;
 use tokio::task::JoinSet;

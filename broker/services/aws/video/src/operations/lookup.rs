@@ -1,7 +1,7 @@
 //! Finds the stream that a request names, and authorizes the request.
 
-use millrace_aws::cluster::ClusterError;
 use millrace_aws::{Call, Error, Location, check_name};
+use millrace_frontend::cluster::ClusterError;
 use millrace_metadata::Image;
 use millrace_metadata::command::DocumentChange;
 use millrace_security::{Operation, ResourceKind};

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use millrace_aws::cluster::{self, ClusterError};
 use millrace_aws::tags::{self, Tags};
 use millrace_aws::{Call, Empty, Error, Location, Response, Timestamp, Volumes, paging};
 use millrace_aws_model::video::{
@@ -10,6 +9,7 @@ use millrace_aws_model::video::{
     GetDataEndpointInput, GetDataEndpointOutput, ListStreamsInput, ListStreamsOutput, Status, StreamInfo,
     UpdateStreamInput,
 };
+use millrace_frontend::cluster::{self, ClusterError};
 use millrace_metadata::command::{DocumentChange, NewTopic};
 use millrace_metadata::document::ABSENT;
 use millrace_metadata::features::{self, KEYS_AND_POLICIES, VIDEO_STREAMS};
