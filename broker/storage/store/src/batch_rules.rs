@@ -54,7 +54,7 @@ impl ReadBudget {
 /// is removed whole, so the end falls back to its base offset and the batch can be fetched again. In a gap left by
 /// compaction, the end is `to`.
 pub(crate) fn end_after_truncation(to: i64, first_removed: Option<i64>, end: i64, log_start: i64) -> i64 {
-    first_removed.map_or(to, |base| base.min(to)).min(end).max(log_start)
+    first_removed.unwrap_or(to).min(to).min(end).max(log_start)
 }
 
 /// Groups consecutive batches into extents of bounded size.
@@ -106,6 +106,6 @@ pub(crate) fn runs(batches: &[BatchMeta]) -> impl Iterator<Item = Range<usize>> 
 
         let run = start..(start + fitting.count().max(1)).min(batches.len());
         start = run.end;
-        (!run.is_empty()).then_some(run)
+        if run.is_empty() { None } else { Some(run) }
     })
 }

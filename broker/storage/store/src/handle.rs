@@ -132,7 +132,12 @@ impl Handle {
             let mut more = true;
             index::extents(&engine, self.log.id, from, &mut |_, row| {
                 let wanted = row.batches.iter().filter(|b| b.last_offset >= from && b.last_offset < stored_end);
-                more = wanted.copied().all(&mut *visit);
+                for batch in wanted {
+                    more = visit(*batch);
+                    if !more {
+                        break;
+                    }
+                }
                 Ok(more)
             })?;
             if !more {

@@ -86,10 +86,9 @@ impl Default for StoreOptions {
 impl StoreOptions {
     /// Rounds the sizes, and adapts them to a disk of `disk_bytes`.
     pub(crate) fn adjust(&mut self, disk_bytes: u64) {
-        let rounded = |bytes: u64| bytes.max(MIN_SEGMENT).next_multiple_of(MIN_SEGMENT);
-        self.segment_bytes = rounded(self.segment_bytes);
-        self.first_segment_bytes = rounded(self.first_segment_bytes);
-        self.write_once_bytes = rounded(self.write_once_bytes.min(disk_bytes / MIN_FILES)).max(self.segment_bytes);
+        self.segment_bytes = segment_size(self.segment_bytes);
+        self.first_segment_bytes = segment_size(self.first_segment_bytes);
+        self.write_once_bytes = segment_size(self.write_once_bytes.min(disk_bytes / MIN_FILES)).max(self.segment_bytes);
         if self.write_once_bytes > self.segment_bytes {
             // On a full disk, a merge must have space for the live batches of any file.
             self.reserve_bytes = self.reserve_bytes.max(self.write_once_bytes * 3 / 2);
@@ -112,4 +111,8 @@ impl StoreOptions {
             ..StoreOptions::default()
         }
     }
+}
+
+fn segment_size(bytes: u64) -> u64 {
+    bytes.max(MIN_SEGMENT).next_multiple_of(MIN_SEGMENT)
 }

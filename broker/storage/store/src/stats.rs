@@ -134,22 +134,21 @@ impl Stats {
     }
 
     pub(crate) fn read(&self) -> StoreStats {
-        let get = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         let ingest = self.ingest.read();
         StoreStats {
             write: self.write.read(),
             sync: self.sync.read(),
-            groups: get(&self.groups),
-            frames: get(&self.frames),
-            payload_bytes: get(&self.payload),
-            journal_bytes: get(&self.journal),
+            groups: self.groups.load(Ordering::Relaxed),
+            frames: self.frames.load(Ordering::Relaxed),
+            payload_bytes: self.payload.load(Ordering::Relaxed),
+            journal_bytes: self.journal.load(Ordering::Relaxed),
             ingests: ingest.count(),
-            ingested_bytes: get(&self.ingested),
-            written_once_bytes: get(&self.written_once),
+            ingested_bytes: self.ingested.load(Ordering::Relaxed),
+            written_once_bytes: self.written_once.load(Ordering::Relaxed),
             ingest,
-            merged_bytes: get(&self.merged),
-            dropped_buckets: get(&self.dropped),
-            tail_bytes: get(&self.tail),
+            merged_bytes: self.merged.load(Ordering::Relaxed),
+            dropped_buckets: self.dropped.load(Ordering::Relaxed),
+            tail_bytes: self.tail.load(Ordering::Relaxed),
             ..StoreStats::default()
         }
     }

@@ -213,13 +213,12 @@ fn spawn(
     run: impl FnOnce() + Send + 'static,
 ) -> Result<JoinHandle<()>, StoreError> {
     let watched = core.clone();
-    let body = move || {
+    let thread = std::thread::Builder::new().name(name.into()).spawn(move || {
         if std::panic::catch_unwind(AssertUnwindSafe(run)).is_err() {
             let path = watched.path.display().to_string();
             watched.poison(StoreError::Poisoned { path, what: format!("thread {name} panicked; see the log") });
         }
-    };
-    let thread = std::thread::Builder::new().name(name.into()).spawn(body);
+    });
     thread.map_err(|e| refused(&core.path, format!("cannot start a thread: {e}")))
 }
 
@@ -358,16 +357,21 @@ impl StoreFiles for RocksLogStore {
         self.roll()?;
         let engine = self.core.engine()?;
         let path = self.core.path.join(SNAPSHOT_DIR);
-        let failed = |error: &dyn std::fmt::Display| refused(&path, format!("failed to create a snapshot: {error}"));
-        std::fs::create_dir(&path).map_err(|e| failed(&e))?;
+        std::fs::create_dir(&path).map_err(|e| snapshot_failed(&path, &e))?;
 
         let snapshot = Snapshot(path.clone());
-        directory::mark_snapshot(&self.core.path, &path).map_err(|e| failed(&e))?;
+        directory::mark_snapshot(&self.core.path, &path).map_err(|e| snapshot_failed(&path, &e))?;
         self.registration.mark_snapshot(&path)?;
 
         // Data files and extent rows agree only between changes of the catalogue.
         let _catalogue = self.core.catalogue();
-        Checkpoint::new(&engine.db).and_then(|db| db.create_checkpoint(path.join("db"))).map_err(|e| failed(&e))?;
+        Checkpoint::new(&engine.db)
+            .and_then(|db| db.create_checkpoint(path.join("db")))
+            .map_err(|e| snapshot_failed(&path, &e))?;
         Ok(snapshot)
     }
+}
+
+fn snapshot_failed(path: &Path, error: &dyn std::fmt::Display) -> StoreError {
+    refused(path, format!("failed to create a snapshot: {error}"))
 }

@@ -1,8 +1,10 @@
 //! Turns a write-once journal segment into an SST file, without copying its large batches.
 
 use std::fs::OpenOptions;
+use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
+use std::path::Path;
 
 use millrace_kv::StoreError;
 
@@ -48,7 +50,9 @@ impl<'a> InPlace<'a> {
 
         let len = batch.bytes.len() as u32;
         let block = self.table.link(&key, len, slot.position() - prefix_len(len) as u64);
-        self.evictions.extend(evict.then_some(block));
+        if evict {
+            self.evictions.push(block);
+        }
         Place { slot, checksum, journal_copy: None }
     }
 
@@ -56,19 +60,20 @@ impl<'a> InPlace<'a> {
     pub(crate) fn finish(self) -> Result<u64, StoreError> {
         let (end, position) = self.table.finish();
         let path = &self.segment.source.path;
-        let write = || {
-            let file = OpenOptions::new().write(true).open(path)?;
-            file.write_all_at(&end, position)?;
-            file.set_len(position + end.len() as u64)?;
-            file.sync_data()?;
-
-            // The kernel evicts only whole folios.
-            for bytes in joined(self.evictions, ALIGN as u64) {
-                page_cache::evict(&file, bytes);
-            }
-            Ok(self.bytes)
-        };
-
-        write().map_err(|error| io_failed(path, &error))
+        write_end(path, &end, position, self.evictions).map_err(|error| io_failed(path, &error))?;
+        Ok(self.bytes)
     }
+}
+
+fn write_end(path: &Path, end: &[u8], position: u64, evictions: Vec<Range<u64>>) -> io::Result<()> {
+    let file = OpenOptions::new().write(true).open(path)?;
+    file.write_all_at(end, position)?;
+    file.set_len(position + end.len() as u64)?;
+    file.sync_data()?;
+
+    // The kernel evicts only whole folios.
+    for bytes in joined(evictions, ALIGN as u64) {
+        page_cache::evict(&file, bytes);
+    }
+    Ok(())
 }

@@ -55,10 +55,13 @@ impl SstFile<'_> {
     /// Adds a row. With `evict`, it leaves the page cache when the file is finished.
     pub(crate) fn put(&mut self, key: [u8; 24], value: &[u8], evict: bool) -> Result<Place, StoreError> {
         let slot = self.table.put(&internal_key(key), value);
-        self.evictions.extend(evict.then(|| slot.range(value.len() as u32)));
+        if evict {
+            self.evictions.push(slot.range(value.len() as u32));
+        }
 
-        let write = |bytes: &[u8], position| self.writeback.write(bytes, position);
-        self.table.flush(WRITEBACK_STEP as usize, write).map_err(|error| io_failed(self.path, &error))?;
+        self.table
+            .flush(WRITEBACK_STEP as usize, |bytes, position| self.writeback.write(bytes, position))
+            .map_err(|error| io_failed(self.path, &error))?;
         Ok(Place { slot, checksum: crc32_iscsi(value), journal_copy: None })
     }
 }

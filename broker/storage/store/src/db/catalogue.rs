@@ -44,14 +44,13 @@ impl Catalogue {
 
     pub(crate) fn load(engine: &Engine) -> Result<Catalogue, StoreError> {
         let mut catalogue = Catalogue::empty();
-        let bad = || corrupt(engine.path(), "malformed bucket or checkpoint row");
         if let Some(row) = engine.get_meta(CHECKPOINT_KEY)? {
-            catalogue.checkpoint = Checkpoint::decode(&row).ok_or_else(bad)?;
+            catalogue.checkpoint = Checkpoint::decode(&row).ok_or_else(|| malformed_row(engine))?;
         }
 
         engine.scan(META, b"B", b"C", &mut |key, value| {
-            let id = BucketId::of_key(key).ok_or_else(bad)?;
-            catalogue.buckets.insert(id, BucketRow::decode(value).ok_or_else(bad)?);
+            let id = BucketId::of_key(key).ok_or_else(|| malformed_row(engine))?;
+            catalogue.buckets.insert(id, BucketRow::decode(value).ok_or_else(|| malformed_row(engine))?);
             Ok(true)
         })?;
         list_files(engine, &mut catalogue.buckets)?;
@@ -88,8 +87,10 @@ impl Catalogue {
 
     /// The bytes of all files.
     pub(crate) fn bytes(&self) -> FileBytes {
-        let sum = |bytes: fn(&Summary) -> u64| self.summaries.values().map(bytes).sum();
-        FileBytes { total: sum(|bucket| bucket.bytes.total), live: sum(|bucket| bucket.bytes.live) }
+        FileBytes {
+            total: self.summaries.values().map(|bucket| bucket.bytes.total).sum(),
+            live: self.summaries.values().map(|bucket| bucket.bytes.live).sum(),
+        }
     }
 
     /// Whether the bucket accepts no more files.
@@ -112,6 +113,10 @@ impl Catalogue {
         self.buckets.insert(id, BucketRow::default());
         Ok(id)
     }
+}
+
+fn malformed_row(engine: &Engine) -> StoreError {
+    corrupt(engine.path(), "malformed bucket or checkpoint row")
 }
 
 /// Rebuilds the file list of buckets that an earlier release wrote without one. Scans every extent row.

@@ -100,12 +100,12 @@ impl Changes {
 
         let Some(places) = &row.places else { return self.erase(row.file_id(), row.bytes(), None, delay) };
         debug_assert_eq!(places.of_batches.len(), row.batches.len(), "each released batch has a range to erase");
-        let batches = || places.of_batches.iter().zip(&row.batches);
-        let ranges = batches().map(|(place, batch)| place.slot.range(batch.size));
+        let batches = places.of_batches.iter().zip(&row.batches);
+        let ranges = batches.clone().map(|(place, batch)| place.slot.range(batch.size));
         self.erase(row.file_id(), row.bytes(), Some(ranges.collect()), delay);
 
         if let Some(bucket) = places.journal_bucket {
-            let copies = batches().filter_map(|(place, batch)| Some(place.journal_copy?.range(batch.size)));
+            let copies = batches.filter_map(|(place, batch)| Some(place.journal_copy?.range(batch.size)));
             self.erase((bucket, row.file), 0, Some(copies.collect()), delay);
         }
     }
@@ -176,14 +176,17 @@ impl Changes {
         }
         engine.write(self.batch, sync)?;
 
-        let live = |row: Option<&BucketRow>, file: &u64| Some(row?.files.get(file)?.live);
-        let is_unchanged = |(id, file): &FileId| {
-            !buckets.contains_key(id) || live(buckets.get(id), file) == live(catalogue.buckets.get(id), file)
-        };
-        catalogue.unreadable = catalogue.unreadable.iter().copied().filter(is_unchanged).collect();
+        catalogue.unreadable.retain(|(id, file)| {
+            !buckets.contains_key(id)
+                || live_bytes(buckets.get(id), *file) == live_bytes(catalogue.buckets.get(id), *file)
+        });
 
-        self.erased.into_iter().for_each(|file| catalogue.dead.remove(file));
-        deadlines.into_iter().for_each(|(file, deadline)| catalogue.dead.add(file, deadline));
+        for file in self.erased {
+            catalogue.dead.remove(file);
+        }
+        for (file, deadline) in deadlines {
+            catalogue.dead.add(file, deadline);
+        }
         catalogue.dead.journal = catalogue.dead.journal.into_iter().chain(self.journal).reduce(Deadline::earliest);
 
         catalogue.summaries.extend(buckets.iter().map(|(id, row)| (*id, Summary::of(row))));
@@ -223,6 +226,10 @@ impl Changes {
             None => catalogue.size_of(file),
         }
     }
+}
+
+fn live_bytes(row: Option<&BucketRow>, file: u64) -> Option<u64> {
+    Some(row?.files.get(&file)?.live)
 }
 
 /// Visits the key and value of each erasure row of a file.

@@ -16,7 +16,6 @@ pub(crate) struct CopyBudget {
 impl CopyBudget {
     /// Takes `bytes` from the budget, if it has as many.
     pub(crate) fn take(&mut self, bytes: u64, now: Instant) -> bool {
-        let time_for = |bytes: u64| Duration::from_secs_f64(bytes as f64 / BYTES_PER_SECOND as f64);
         let full_at = self.full_at.map_or(now, |at| at.max(now)) + time_for(bytes);
 
         let is_covered = full_at <= now + time_for(MAX_BYTES);
@@ -25,6 +24,10 @@ impl CopyBudget {
         }
         is_covered
     }
+}
+
+fn time_for(bytes: u64) -> Duration {
+    Duration::from_secs_f64(bytes as f64 / BYTES_PER_SECOND as f64)
 }
 
 #[cfg(test)]

@@ -93,8 +93,10 @@ impl DataFiles {
 
     pub(crate) fn path(&self, db: &Db, id: FileId) -> Result<PathBuf, StoreError> {
         let number = self.with_tables(db, |tables| tables.get(&id).copied())?;
-        let missing = || corrupt(&self.dir, format!("data file {} of {} is missing", id.1, id.0.name()));
-        Ok(self.dir.join(format!("{:06}.sst", number.ok_or_else(missing)?)))
+        let Some(number) = number else {
+            return Err(corrupt(&self.dir, format!("data file {} of {} is missing", id.1, id.0.name())));
+        };
+        Ok(self.dir.join(format!("{number:06}.sst")))
     }
 
     fn with_tables<T>(&self, db: &Db, read: impl FnOnce(&HashMap<FileId, u64>) -> T) -> Result<T, StoreError> {
@@ -103,11 +105,8 @@ impl DataFiles {
             return Ok(read(tables));
         }
 
-        let entry = |sst: &LiveFile| {
-            Some(((BucketId::of_name(&sst.column_family_name)?, file_number(sst)?), table_number(&sst.name)?))
-        };
         let files = db.live_files().map_err(|e| read_failed(&self.dir, &e))?;
-        Ok(read(tables.insert(files.iter().filter_map(entry).collect())))
+        Ok(read(tables.insert(files.iter().filter_map(table_entry).collect())))
     }
 
     /// The file, if it is open already. Never blocks on disk.
@@ -159,4 +158,8 @@ pub(crate) fn file_number(sst: &LiveFile) -> Option<u64> {
 /// The number in a path such as `db/000012.sst`.
 fn table_number(path: &str) -> Option<u64> {
     path.rsplit('/').next()?.strip_suffix(".sst")?.parse().ok()
+}
+
+fn table_entry(sst: &LiveFile) -> Option<(FileId, u64)> {
+    Some(((BucketId::of_name(&sst.column_family_name)?, file_number(sst)?), table_number(&sst.name)?))
 }

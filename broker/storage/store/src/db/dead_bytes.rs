@@ -64,18 +64,12 @@ pub(crate) struct DeadBytes {
 impl DeadBytes {
     /// The delays are not stored, so everything is due at once.
     pub(crate) fn load(engine: &Engine, merge_after: Duration) -> Result<DeadBytes, StoreError> {
-        let malformed = || corrupt(engine.path(), "malformed erasure row");
-        let deadline = |row: &[u8]| {
-            let since_ms = ErasureRow::decode(row).ok_or_else(malformed)?.since_ms;
-            Ok(Deadline { since_ms, erase_at: Instant::now() })
-        };
-
-        let journal = engine.get_meta(JOURNAL_ERASURE_KEY)?.map(|row| deadline(&row)).transpose()?;
+        let journal = engine.get_meta(JOURNAL_ERASURE_KEY)?.map(|row| stored_deadline(engine, &row)).transpose()?;
         let mut dead = DeadBytes { journal, merge_after, ..DeadBytes::default() };
         engine.scan(META, b"E", b"F", &mut |key, row| {
-            let (file, sequence) = ErasureRow::parse_key(key).ok_or_else(malformed)?;
+            let (file, sequence) = ErasureRow::parse_key(key).ok_or_else(|| malformed_row(engine))?;
             dead.next_sequence = dead.next_sequence.max(sequence + 1);
-            dead.add(file, deadline(row)?);
+            dead.add(file, stored_deadline(engine, row)?);
             Ok(true)
         })?;
         Ok(dead)
@@ -89,8 +83,7 @@ impl DeadBytes {
 
     /// Records new dead bytes in a file.
     pub(crate) fn add(&mut self, file: FileId, deadline: Deadline) {
-        let new = || DeadFile { deadline, seen_at: Instant::now(), task: None };
-        let dead = self.files.entry(file).or_insert_with(new);
+        let dead = self.files.entry(file).or_insert_with(|| DeadFile { deadline, seen_at: Instant::now(), task: None });
         dead.deadline = dead.deadline.earliest(deadline);
         self.schedule(file, Some(Task::Punch));
     }
@@ -140,6 +133,15 @@ impl DeadBytes {
         let since_ms = deadlines.map(|deadline| deadline.since_ms).chain(self.erasing_journal).min();
         since_ms.map_or(Duration::ZERO, |since_ms| Duration::from_millis(now_ms().saturating_sub(since_ms)))
     }
+}
+
+fn stored_deadline(engine: &Engine, row: &[u8]) -> Result<Deadline, StoreError> {
+    let since_ms = ErasureRow::decode(row).ok_or_else(|| malformed_row(engine))?.since_ms;
+    Ok(Deadline { since_ms, erase_at: Instant::now() })
+}
+
+fn malformed_row(engine: &Engine) -> StoreError {
+    corrupt(engine.path(), "malformed erasure row")
 }
 
 fn now_ms() -> u64 {

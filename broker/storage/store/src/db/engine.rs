@@ -126,19 +126,22 @@ impl Engine {
 
     /// A property that RocksDB does not report is 0.
     pub(crate) fn stats(&self) -> EngineStats {
-        let memtable = |name| {
-            let family = self.family(name).ok()?;
-            self.db.property_int_value_cf(&family, "rocksdb.cur-size-all-mem-tables").ok()?
-        };
-        let running = |what| self.db.property_int_value(what).ok().flatten().unwrap_or_default();
-
         EngineStats {
             cache_bytes: self.caches.iter().map(|cache| cache.get_usage() as u64).sum(),
             // Batches arrive as SST files and bypass the memtable.
-            memtable_bytes: [META, ROWS].into_iter().filter_map(memtable).sum(),
-            compactions: running("rocksdb.num-running-compactions"),
-            flushes: running("rocksdb.num-running-flushes"),
+            memtable_bytes: [META, ROWS].into_iter().filter_map(|name| self.memtable_bytes(name)).sum(),
+            compactions: self.int_property("rocksdb.num-running-compactions"),
+            flushes: self.int_property("rocksdb.num-running-flushes"),
         }
+    }
+
+    fn memtable_bytes(&self, name: &str) -> Option<u64> {
+        let family = self.family(name).ok()?;
+        self.db.property_int_value_cf(&family, "rocksdb.cur-size-all-mem-tables").ok()?
+    }
+
+    fn int_property(&self, name: &str) -> u64 {
+        self.db.property_int_value(name).ok().flatten().unwrap_or_default()
     }
 
     pub(crate) fn family(&self, name: &str) -> Result<Arc<BoundColumnFamily<'_>>, StoreError> {

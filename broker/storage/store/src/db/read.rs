@@ -107,36 +107,43 @@ pub(crate) fn read(
 
     let mut wait = Wait::No;
     for (at, row) in rows.iter().enumerate() {
-        // All ranges are submitted together, so that the read waits for the disk's latency only once.
-        let mut on_miss = || {
-            prefetch(engine, &rows[at..]);
-            if is_full {
-                selection.prefetch_after(engine, &rows);
-            }
-            Wait::Yes
-        };
-
         let before = chunk.batches.len();
         let read = engine.shared.read(row, chunk, |chunk| match caching {
             Caching::CachedOnly => read_cached(engine, row, chunk),
-            Caching::Load => load(engine, selection.log, row, &mut wait, &mut on_miss, chunk),
+            Caching::Load => load(
+                engine,
+                selection.log,
+                row,
+                &mut wait,
+                &mut || on_miss(engine, selection, &rows, at, is_full),
+                chunk,
+            ),
             Caching::Unchanged => read_uncached(engine, selection.log, row, chunk),
         });
 
         if let Err(error) = read {
             let failed = chunk.batches.len() - before;
             let failed = row.slice(failed..failed + 1);
-            return match caching {
-                Caching::CachedOnly => Err(error),
-                _ if is_current(engine, selection.log, &failed)? => {
-                    Ok(Stored::Failed(failed.batches[0].last_offset, error))
-                }
-                _ => Ok(Stored::Moved),
+            return if caching == Caching::CachedOnly {
+                Err(error)
+            } else if is_current(engine, selection.log, &failed)? {
+                Ok(Stored::Failed(failed.batches[0].last_offset, error))
+            } else {
+                Ok(Stored::Moved)
             };
         }
     }
 
     Ok(if is_full { Stored::Full } else { Stored::Exhausted })
+}
+
+/// Submits all ranges from row `at` on together, so that the read waits for the disk's latency only once.
+fn on_miss(engine: &Arc<Engine>, selection: &Selection, rows: &[ExtentRow], at: usize, is_full: bool) -> Wait {
+    prefetch(engine, &rows[at..]);
+    if is_full {
+        selection.prefetch_after(engine, rows);
+    }
+    Wait::Yes
 }
 
 /// Whether the extent rows still reference `batch`, a row of one batch.
@@ -154,7 +161,9 @@ pub(crate) fn prefetch<'a>(engine: &Engine, rows: impl IntoIterator<Item = &'a E
         if let Some(spans) = spans(row)
             && let Ok(file) = engine.files.open(&engine.db, row.file_id())
         {
-            spans.into_iter().for_each(|span| page_cache::load(&file, span.bytes));
+            for span in spans {
+                page_cache::load(&file, span.bytes);
+            }
         }
     }
 }
@@ -192,12 +201,16 @@ pub(crate) fn read_uncached(
     let Some(spans) = spans(row) else { return file_system::uncached(|| read_by_key::read(engine, log, row, chunk)) };
     let file = engine.files.open(&engine.db, row.file_id())?;
 
-    let is_missing = |span: &&Span<'_>| !page_cache::is_cached(&file, span.bytes.start.midpoint(span.bytes.end));
-    let missing: Vec<_> = spans.iter().filter(is_missing).collect();
-    missing.iter().for_each(|span| page_cache::load(&file, span.bytes.clone()));
+    let missing: Vec<_> =
+        spans.iter().filter(|span| !page_cache::is_cached(&file, span.bytes.start.midpoint(span.bytes.end))).collect();
+    for span in &missing {
+        page_cache::load(&file, span.bytes.clone());
+    }
 
     let read = read_by_place::read(&file, &spans, &mut Wait::Yes, &mut || Wait::Yes, chunk);
-    missing.iter().for_each(|span| page_cache::evict_with_edges(&file, span.bytes.clone()));
+    for span in &missing {
+        page_cache::evict_with_edges(&file, span.bytes.clone());
+    }
     read.map_err(|error| unreadable(engine, row, &error))
 }
 
@@ -215,10 +228,13 @@ fn load(
 }
 
 fn read_cached(engine: &Engine, row: &ExtentRow, chunk: &mut ReadChunk) -> Result<(), StoreError> {
-    let uncached = || corrupt(engine.path(), "not in the page cache");
-    let file = engine.files.get_open(row.file_id()).ok_or_else(uncached)?;
-    let spans = spans(row).ok_or_else(uncached)?;
-    read_by_place::read(&file, &spans, &mut Wait::No, &mut || Wait::No, chunk).map_err(|_| uncached())
+    let file = engine.files.get_open(row.file_id()).ok_or_else(|| cache_miss(engine))?;
+    let spans = spans(row).ok_or_else(|| cache_miss(engine))?;
+    read_by_place::read(&file, &spans, &mut Wait::No, &mut || Wait::No, chunk).map_err(|_| cache_miss(engine))
+}
+
+fn cache_miss(engine: &Engine) -> StoreError {
+    corrupt(engine.path(), "not in the page cache")
 }
 
 fn spans(row: &ExtentRow) -> Option<Vec<Span<'_>>> {

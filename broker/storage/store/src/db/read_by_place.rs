@@ -42,17 +42,18 @@ pub(super) fn spans<'a>(batches: &'a [BatchMeta], places: &'a [Place]) -> Vec<Sp
     let mut first = 0;
     for (index, (batch, place)) in batches.iter().zip(places).enumerate() {
         let mut bytes = place.slot.position()..place.slot.range(batch.size).end;
-        let precedes = |last: &mut Span<'_>| {
-            (last.bytes.end..=last.bytes.end + MAX_GAP).contains(&bytes.start) && (last.len() as u64) < SPAN_BYTES
-        };
 
-        match spans.pop_if(precedes) {
+        match spans.pop_if(|last| can_extend(last, bytes.start)) {
             Some(last) => bytes.start = last.bytes.start,
             None => first = index,
         }
         spans.push(Span { bytes, batches: &batches[first..=index], places: &places[first..=index] });
     }
     spans
+}
+
+fn can_extend(span: &Span<'_>, next_start: u64) -> bool {
+    (span.bytes.end..=span.bytes.end + MAX_GAP).contains(&next_start) && (span.len() as u64) < SPAN_BYTES
 }
 
 /// Whether a read may wait for the disk.

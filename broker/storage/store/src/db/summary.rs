@@ -22,7 +22,11 @@ impl Summary {
             bytes: FileBytes { total: row.total(), live: row.live() },
             has_dead_file: row.files.values().any(|size| size.live == 0),
             sparsest: row.files.values().map(FileBytes::live_per_mille).min().unwrap_or(u64::MAX),
-            small_bytes: (sizes.len() >= SMALL_FILES).then(|| *sizes.select_nth_unstable(SMALL_FILES - 1).1),
+            small_bytes: if sizes.len() >= SMALL_FILES {
+                Some(*sizes.select_nth_unstable(SMALL_FILES - 1).1)
+            } else {
+                None
+            },
         }
     }
 }

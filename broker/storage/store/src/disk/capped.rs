@@ -69,12 +69,15 @@ fn thread_cpu_time() -> Duration {
 
 /// Skips holes, and files that disappear meanwhile. The hard links of a backup's snapshot share their file's size.
 fn used_bytes(dir: &Path) -> u64 {
-    let size = |entry: fs::DirEntry| match entry.metadata() {
+    fs::read_dir(dir).into_iter().flatten().flatten().map(entry_bytes).sum()
+}
+
+fn entry_bytes(entry: fs::DirEntry) -> u64 {
+    match entry.metadata() {
         Ok(metadata) if metadata.is_dir() => used_bytes(&entry.path()),
         Ok(metadata) => metadata.len().min(metadata.blocks() * STAT_BLOCK) / metadata.nlink().max(1),
         Err(_) => 0,
-    };
-    fs::read_dir(dir).into_iter().flatten().flatten().map(size).sum()
+    }
 }
 
 #[cfg(test)]

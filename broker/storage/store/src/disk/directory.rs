@@ -34,10 +34,14 @@ fn unwritable(path: &Path, error: &io::Error) -> StoreError {
 
 /// Creates the directory if needed, locks it and checks its format.
 pub(crate) fn claim(path: &Path) -> Result<Directory, StoreError> {
-    let unwritable = |error: io::Error| unwritable(path, &error);
-    std::fs::create_dir_all(path).map_err(unwritable)?;
+    std::fs::create_dir_all(path).map_err(|error| unwritable(path, &error))?;
     let lock_path = path.join("LOCK");
-    let lock = OpenOptions::new().create(true).truncate(false).write(true).open(lock_path).map_err(unwritable)?;
+    let lock = OpenOptions::new()
+        .create(true)
+        .truncate(false)
+        .write(true)
+        .open(lock_path)
+        .map_err(|error| unwritable(path, &error))?;
     lock_directory(path, &lock)?;
 
     let format = Arc::new(Format::new(path, format::read(path)?));
@@ -60,26 +64,26 @@ fn lock_directory(path: &Path, lock: &File) -> Result<(), StoreError> {
 
 /// Prepares a claimed directory for writing, and removes the clean-shutdown marker.
 pub(crate) fn prepare(path: &Path, format: &Format) -> Result<(), StoreError> {
-    let prepare = || {
-        for sub in ["journal", "ingest", "db"] {
-            std::fs::create_dir_all(path.join(sub))?;
-        }
-        format.raise(format::FIRST)?;
+    prepare_files(path, format).map_err(|error| unwritable(path, &error))
+}
 
-        for mark in [path.join("CLEAN"), path.join(VERIFY_MARK)] {
-            if mark.exists() {
-                std::fs::remove_file(mark)?;
-            }
-        }
-        for links in [path.join(SNAPSHOT_DIR), path.join(LINKS_DIR)] {
-            if links.exists() {
-                std::fs::remove_dir_all(links)?;
-            }
-        }
-        std::fs::read_dir(path.join("ingest"))?.flatten().try_for_each(|leftover| std::fs::remove_file(leftover.path()))
-    };
+fn prepare_files(path: &Path, format: &Format) -> io::Result<()> {
+    for sub in ["journal", "ingest", "db"] {
+        std::fs::create_dir_all(path.join(sub))?;
+    }
+    format.raise(format::FIRST)?;
 
-    prepare().map_err(|error| unwritable(path, &error))
+    for mark in [path.join("CLEAN"), path.join(VERIFY_MARK)] {
+        if mark.exists() {
+            std::fs::remove_file(mark)?;
+        }
+    }
+    for links in [path.join(SNAPSHOT_DIR), path.join(LINKS_DIR)] {
+        if links.exists() {
+            std::fs::remove_dir_all(links)?;
+        }
+    }
+    std::fs::read_dir(path.join("ingest"))?.flatten().try_for_each(|leftover| std::fs::remove_file(leftover.path()))
 }
 
 /// Writes the marker files of a cleanly closed store into a snapshot of `store`.

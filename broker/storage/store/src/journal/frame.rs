@@ -237,7 +237,9 @@ pub(crate) fn body_intact(body: &[u8], entry: &Entry) -> bool {
 
 /// Reads the metadata from a Kafka batch header.
 pub(crate) fn batch_meta(body: &[u8]) -> Option<BatchMeta> {
-    has_own_crc(body).then_some(())?;
+    if !has_own_crc(body) {
+        return None;
+    }
     let base_offset = i64::from_be_bytes(field(body, 0));
     Some(BatchMeta {
         base_offset,

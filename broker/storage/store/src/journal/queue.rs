@@ -78,36 +78,39 @@ impl Op {
     }
 
     pub(crate) fn entry(&self) -> Option<Entry> {
-        let entry = |kind, log: &Log, base, end| Entry {
-            kind,
-            log: log.id,
-            class: log.class(),
-            base,
-            last: base,
-            max_timestamp: -1,
-            leader_epoch: -1,
-            end,
-            body_len: 0,
-            checksum: 0,
-            own_crc: false,
-            in_block: false,
-        };
-
         Some(match self {
             Op::Append { log, batch, .. } => Entry {
                 last: batch.last_offset,
                 max_timestamp: batch.max_timestamp,
                 leader_epoch: batch.leader_epoch,
-                ..entry(Kind::Append, log, batch.base_offset, batch.last_offset + 1)
+                ..bare_entry(Kind::Append, log, batch.base_offset, batch.last_offset + 1)
             },
-            Op::Truncate { log, to, end } => entry(Kind::Truncate, log, *to, *end),
-            Op::LogStart { log, offset, end } => entry(Kind::LogStart, log, *offset, *end),
+            Op::Truncate { log, to, end } => bare_entry(Kind::Truncate, log, *to, *end),
+            Op::LogStart { log, offset, end } => bare_entry(Kind::LogStart, log, *offset, *end),
             Op::HighWatermark { log, offset, end } => {
-                Entry { last: *offset, ..entry(Kind::HighWatermark, log, 0, *end) }
+                Entry { last: *offset, ..bare_entry(Kind::HighWatermark, log, 0, *end) }
             }
-            Op::Delete { log } => entry(Kind::Delete, log, 0, 0),
+            Op::Delete { log } => bare_entry(Kind::Delete, log, 0, 0),
             Op::Barrier(_) | Op::Roll(_) => return None,
         })
+    }
+}
+
+/// An entry without the fields that describe a batch.
+fn bare_entry(kind: Kind, log: &Log, base: i64, end: i64) -> Entry {
+    Entry {
+        kind,
+        log: log.id,
+        class: log.class(),
+        base,
+        last: base,
+        max_timestamp: -1,
+        leader_epoch: -1,
+        end,
+        body_len: 0,
+        checksum: 0,
+        own_crc: false,
+        in_block: false,
     }
 }
 
@@ -149,7 +152,10 @@ impl Queue {
         *bytes += op.body().len() as u64;
         ops.append(deferred);
         ops.push_back(op);
-        let wakes = state.awaited_bytes.map_or(was_empty, |awaited| state.bytes >= awaited);
+        let wakes = match state.awaited_bytes {
+            Some(awaited) => state.bytes >= awaited,
+            None => was_empty,
+        };
         drop(state);
 
         if wakes {

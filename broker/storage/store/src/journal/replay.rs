@@ -34,12 +34,16 @@ pub(crate) fn successor(
     position: u64,
     chain: Chain,
 ) -> io::Result<Option<Header>> {
-    let is = |header: &Header, group| header.segment == segment && header.group == group;
-    let Some(unreadable) = header_at(file, position)?.filter(|header| is(header, chain.next_group)) else {
+    let Some(unreadable) = header_at(file, position)?.filter(|header| is_group(header, segment, chain.next_group))
+    else {
         return Ok(None);
     };
     let next = header_at(file, position + unreadable.group_len().next_multiple_of(GROUP_ALIGN))?;
-    Ok(next.filter(|header| is(header, chain.next_group + 1)))
+    Ok(next.filter(|header| is_group(header, segment, chain.next_group + 1)))
+}
+
+fn is_group(header: &Header, segment: u64, group: u64) -> bool {
+    header.segment == segment && header.group == group
 }
 
 /// The group number that replay expects next, and the lowest incarnation that it accepts.

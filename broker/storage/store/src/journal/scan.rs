@@ -51,15 +51,12 @@ pub(crate) struct Scan {
 
 pub(crate) fn scan(store: &Path, options: &StoreOptions, checkpoint: Checkpoint) -> Result<Scan, StoreError> {
     let dir = store.join("journal");
-    let unreadable = |error: io::Error| refused(&dir, format!("cannot read the journal: {error}"));
     let unmarked = mark(0, checkpoint.incarnation, options.flush);
     let [marked_group, marked_incarnation, sync] = SyncMark::read(&store.join(JOURNAL_MARK)).unwrap_or(unmarked);
 
     // Only the last run's groups count as evidence: with `FlushPolicy::Os`, a power cut leaves holes.
-    let was_synced = |header: &Header| {
-        sync == 1 && marked_incarnation == checkpoint.incarnation && header.incarnation == checkpoint.incarnation
-    };
-    let mut files = open_files(&dir, options).map_err(unreadable)?;
+    let last_run_synced = sync == 1 && marked_incarnation == checkpoint.incarnation;
+    let mut files = open_files(&dir, options).map_err(|e| unreadable(&dir, &e))?;
     let mut chain = Chain { next_group: checkpoint.next_group, incarnation: 0 };
     let mut expected_group = marked_group;
     let mut next_segment = checkpoint.next_segment;
@@ -76,15 +73,22 @@ pub(crate) fn scan(store: &Path, options: &StoreOptions, checkpoint: Checkpoint)
 
         let mut later = Some(header);
         if header.group == chain.next_group {
-            let mut keep = |entry, body| scanned.frames.push((entry, body));
-            scanned.position =
-                replay::replay(&scanned.file, header.segment, &mut chain, &mut keep).map_err(unreadable)?;
+            scanned.position = replay::replay(&scanned.file, header.segment, &mut chain, &mut |entry, body| {
+                scanned.frames.push((entry, body))
+            })
+            .map_err(|e| unreadable(&dir, &e))?;
             scanned.next_group = chain.next_group;
             end = Some(format!("; the readable part ends at byte {} of {}", scanned.position, scanned.path.display()));
-            later = replay::successor(&*scanned.file, header.segment, scanned.position, chain).map_err(unreadable)?;
+            later = replay::successor(&*scanned.file, header.segment, scanned.position, chain)
+                .map_err(|e| unreadable(&dir, &e))?;
         }
 
-        expected_group = later.filter(was_synced).map_or(0, |header| header.group).max(expected_group);
+        if let Some(later) = later
+            && last_run_synced
+            && later.incarnation == checkpoint.incarnation
+        {
+            expected_group = expected_group.max(later.group);
+        }
     }
 
     written_incarnation = written_incarnation.max(chain.incarnation);
@@ -108,6 +112,10 @@ pub(crate) fn scan(store: &Path, options: &StoreOptions, checkpoint: Checkpoint)
         incarnation: checkpoint.incarnation.max(written_incarnation).max(marked_incarnation),
         loss,
     })
+}
+
+pub(crate) fn unreadable(dir: &Path, error: &io::Error) -> StoreError {
+    refused(dir, format!("cannot read the journal: {error}"))
 }
 
 /// Syncs every segment of `store`, so that the mark may pass groups that were written without a sync.

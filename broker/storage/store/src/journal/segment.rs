@@ -88,8 +88,12 @@ impl Segment {
 
     /// Records that the segment has a frame of `log`.
     pub(crate) fn touch(&mut self, log: &Arc<Log>, seq: Option<u64>, end: Option<i64>) -> &mut SegmentLog {
-        let new = || SegmentLog { log: log.clone(), last_seq: None, end: 0, slots: Vec::new() };
-        let touched = self.touched.entry(log.id).or_insert_with(new);
+        let touched = self.touched.entry(log.id).or_insert_with(|| SegmentLog {
+            log: log.clone(),
+            last_seq: None,
+            end: 0,
+            slots: Vec::new(),
+        });
         if !Arc::ptr_eq(&touched.log, log) {
             self.deleted.push(std::mem::replace(&mut touched.log, log.clone()));
             touched.last_seq = None;
@@ -121,18 +125,18 @@ impl Segment {
 
     /// The classes whose large batches would stay in the file, the largest first. Only with `may_share` are there several.
     pub(crate) fn classes_in_place(&self, may_share: bool) -> Vec<RetentionClass> {
-        let bytes = |class: &RetentionClass| self.large_bytes[*class as usize];
         let mut classes = RetentionClass::ALL.to_vec();
-        classes.sort_by_key(|class| Reverse(bytes(class)));
+        classes.sort_by_key(|class| Reverse(self.large_bytes[*class as usize]));
 
-        // Without an index, salvage trusts compacted batches only in a file of their own class.
         let first = classes[0];
-        let shares = |class: &RetentionClass| {
-            let is_compacted = [first, *class].contains(&RetentionClass::Compact);
-            may_share && !is_compacted && bytes(class) * 100 > self.batch_bytes * SHARING_PERCENT
-        };
-        classes.retain(|class| *class == first || shares(class));
+        classes.retain(|class| *class == first || (may_share && self.can_share_file(first, *class)));
         classes
+    }
+
+    fn can_share_file(&self, first: RetentionClass, class: RetentionClass) -> bool {
+        // Without an index, salvage trusts compacted batches only in a file of their own class.
+        let is_compacted = [first, class].contains(&RetentionClass::Compact);
+        !is_compacted && self.large_bytes[class as usize] * 100 > self.batch_bytes * SHARING_PERCENT
     }
 
     /// Whether the next segment should be write-once, assuming that it gets similar batches.

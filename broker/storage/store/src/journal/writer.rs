@@ -127,17 +127,15 @@ impl GroupWriter {
 
     /// Divides the group at `position` among its batches.
     fn assign_slots(&mut self, position: u64) {
-        let entries = || self.directory.chunks_exact(ENTRY).map_while(Entry::decode);
-        let appends = || entries().filter(|entry| entry.kind == Kind::Append);
         let mut next = position as usize + HEADER + self.directory.len();
 
         // Salvage finds a batch outside an SST block only through the directory, which therefore is in no slot. Nor is
         // a long run of groups without batches.
-        if appends().any(|entry| !entry.in_block) || next as u64 - self.slot_end > CHUNK as u64 {
+        if appends(&self.directory).any(|entry| !entry.in_block) || next as u64 - self.slot_end > CHUNK as u64 {
             self.slot_end = next as u64;
         }
 
-        for entry in appends() {
+        for entry in appends(&self.directory) {
             let body = entry.body_range(&mut next);
             self.slots.push(Slot::new(self.slot_end, body.start as u64));
             self.slot_end = body.end as u64;
@@ -223,6 +221,10 @@ impl GroupWriter {
         debug_assert_eq!(self.block.len() as u64, (position + self.len()) % ALIGN as u64);
         Ok(())
     }
+}
+
+fn appends(directory: &[u8]) -> impl Iterator<Item = Entry> {
+    directory.chunks_exact(ENTRY).map_while(Entry::decode).filter(|entry| entry.kind == Kind::Append)
 }
 
 struct ChunkWriter<'a> {

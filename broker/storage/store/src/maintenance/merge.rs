@@ -58,13 +58,11 @@ pub(super) fn merge(
     let number = catalogue.next_file();
     let path = core.path.join("ingest").join(format!("{number:x}.sst"));
     let mut changes = Changes::default();
-    let mut copy_and_ingest = || {
-        let places = copy(engine, Pacing::per_mib(&core.pool, step), &extents, number, &path)?;
+    let ingested = copy(engine, Pacing::per_mib(&core.pool, step), &extents, number, &path).and_then(|places| {
         let bucket = changes.active_bucket(engine, catalogue, class, core.options.bucket_bytes)?;
         engine.files.ingest(&engine.db, (bucket, number), &path)?;
-        Ok::<_, MergeError>((bucket, places))
-    };
-    let ingested = copy_and_ingest();
+        Ok((bucket, places))
+    });
     remove_leftover(&path)?;
     let (bucket, places) = ingested?;
 

@@ -7,7 +7,7 @@ use crate::core::Core;
 use crate::db::catalogue::Catalogue;
 use crate::db::dead_bytes::Task;
 use crate::db::summary::SMALL_FILES;
-use crate::schema::{FileBytes, FileId};
+use crate::schema::{BucketId, FileBytes, FileId};
 
 /// What holes leave behind may add up to this many dead bytes per 100 live bytes.
 const DEAD_PERCENT: u64 = 30;
@@ -109,20 +109,24 @@ fn sparse_files(catalogue: &Catalogue, per_mille: u64) -> Vec<(FileId, FileBytes
     buckets.retain(|(sparsest, _)| *sparsest < per_mille);
     buckets.sort_unstable();
 
-    let is_candidate =
-        |(file, size): &(FileId, FileBytes)| size.live_per_mille() < per_mille && !catalogue.unreadable.contains(file);
-    let sparse = buckets.iter().map(|(_, id)| catalogue.files_of(*id).filter(is_candidate).collect());
+    let sparse = buckets
+        .iter()
+        .map(|(_, id)| readable_files(catalogue, *id).filter(|(_, size)| size.live_per_mille() < per_mille).collect());
     sparse.filter(|files: &Vec<_>| !files.is_empty()).take(MERGE_BUCKETS).flatten().collect()
 }
 
 /// The readable files below `bytes` of a bucket that has many of them.
 fn small_files(catalogue: &Catalogue, bytes: u64) -> Vec<(FileId, FileBytes)> {
-    let is_candidate = |(file, size): &(FileId, FileBytes)| size.total < bytes && !catalogue.unreadable.contains(file);
     let buckets =
         catalogue.summaries.iter().filter(|(_, summary)| summary.small_bytes.is_some_and(|small| small < bytes));
 
-    let mut small = buckets.map(|(id, _)| catalogue.files_of(*id).filter(is_candidate).collect());
+    let mut small =
+        buckets.map(|(id, _)| readable_files(catalogue, *id).filter(|(_, size)| size.total < bytes).collect());
     small.find(|files: &Vec<_>| files.len() >= SMALL_FILES).unwrap_or_default()
+}
+
+fn readable_files(catalogue: &Catalogue, bucket: BucketId) -> impl Iterator<Item = (FileId, FileBytes)> {
+    catalogue.files_of(bucket).filter(|(file, _)| !catalogue.unreadable.contains(file))
 }
 
 /// The first file, and the next ones of its class that fit into a segment and onto the disk.

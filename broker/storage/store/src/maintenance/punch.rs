@@ -74,7 +74,9 @@ pub(super) fn step(
 
     // After a crash, the same holes are punched again.
     changes.commit(engine, catalogue, false)?;
-    tasks.into_iter().for_each(|(file, task)| catalogue.dead.schedule(file, task));
+    for (file, task) in tasks {
+        catalogue.dead.schedule(file, task);
+    }
     Ok(())
 }
 
@@ -138,11 +140,14 @@ impl Job {
         }
 
         let is_erased = self.dead.ranges.is_empty() && !self.dead.has_unknown_places;
-        let mut is_affordable = || self.is_cheap_to_merge() || catalogue.copy_budget.take(self.live, Instant::now());
-        let merge = if self.needs_space(freed) && is_affordable() {
+        let merge = if self.needs_space(freed)
+            && (self.is_cheap_to_merge() || catalogue.copy_budget.take(self.live, Instant::now()))
+        {
             Some(Task::MergeForSpace)
+        } else if is_erased {
+            None
         } else {
-            (!is_erased).then_some(Task::MergeForErasure)
+            Some(Task::MergeForErasure)
         };
         changes.set_erased(engine, catalogue, self.file, merge.map(|_| &self.dead))?;
         Ok(merge)

@@ -17,7 +17,7 @@ use crate::db::changes::Changes;
 use crate::db::dead_bytes::Task;
 use crate::db::engine::Engine;
 use crate::disk::directory::SNAPSHOT_DIR;
-use crate::schema::{self, BucketId, BucketRow, FileId};
+use crate::schema::{self, BucketId, FileId};
 
 /// How long file removal continues while a thread is waiting for the space or for the ingester.
 const REMOVE_TURN: Duration = Duration::from_millis(50);
@@ -97,8 +97,8 @@ fn remove_dead(core: &Core, engine: &Engine, catalogue: &mut Catalogue) -> Resul
         }
     }
 
-    let empty = |(id, row): &(&BucketId, &BucketRow)| row.files.is_empty() && catalogue.is_closed(**id, row);
-    let empty: Vec<BucketId> = catalogue.buckets.iter().filter(empty).map(|(id, _)| *id).collect();
+    let empty = catalogue.buckets.iter().filter(|(id, row)| row.files.is_empty() && catalogue.is_closed(**id, row));
+    let empty: Vec<BucketId> = empty.map(|(id, _)| *id).collect();
     for id in empty {
         let mut changes = Changes::default();
         changes.delete(engine, &id.key(b'B'))?;

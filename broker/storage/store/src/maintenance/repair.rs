@@ -46,6 +46,9 @@ pub(crate) fn repair(core: &Core, damage: &Damage, copies: &[Bytes]) -> Result<(
 
 /// Offsets and leader epoch identify a batch on every replica. Its size may differ, because each compacts on its own.
 fn find_copy(copies: &[Bytes], damaged: BatchMeta) -> Option<(BatchMeta, Bytes)> {
-    let identity = |meta: &BatchMeta| (meta.base_offset, meta.last_offset, meta.leader_epoch);
     copies.iter().find_map(|copy| Some((batch_meta(copy).filter(|m| identity(m) == identity(&damaged))?, copy.clone())))
+}
+
+fn identity(meta: &BatchMeta) -> (i64, i64, i32) {
+    (meta.base_offset, meta.last_offset, meta.leader_epoch)
 }

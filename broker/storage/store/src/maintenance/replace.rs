@@ -1,5 +1,6 @@
 //! Replaces whole extents of one log with a new file, for compaction and repair.
 
+use std::path::Path;
 use std::time::Duration;
 
 use millrace_kv::StoreError;
@@ -29,21 +30,10 @@ pub(crate) fn replace(core: &Core, log: &Log, old: &[BatchMeta], new: &[Batch]) 
 
     let file = core.catalogue().next_file();
     let path = core.path.join("ingest").join(format!("{file:x}.sst"));
-    let write_and_commit = || {
-        // Writing is slow, so it happens before taking the catalogue lock.
-        let mut places = Vec::with_capacity(new.len());
-        if !new.is_empty() {
-            SstFile::with(&path, Pacing::per_mib(&core.pool, Duration::ZERO), |sst| {
-                for batch in new {
-                    places.push(sst.put(data_key(file, log.id, batch.last_offset), &batch.bytes, false)?);
-                }
-                Ok::<_, StoreError>(())
-            })?;
-        }
-        commit(core, &engine, log, old, new, NewFile { file, path: &path, places })
-    };
 
-    let replaced = write_and_commit();
+    // Writing is slow, so it happens before taking the catalogue lock.
+    let written = write_file(core, log, new, file, &path);
+    let replaced = written.and_then(|written| commit(core, &engine, log, old, new, written));
     remove_leftover(&path)?;
     if let Err(error @ StoreError::Poisoned { .. }) = &replaced {
         core.poison(error.clone());
@@ -55,8 +45,21 @@ pub(crate) fn replace(core: &Core, log: &Log, old: &[BatchMeta], new: &[Batch]) 
 /// The data file that holds the new batches.
 struct NewFile<'a> {
     file: u64,
-    path: &'a std::path::Path,
+    path: &'a Path,
     places: Vec<Place>,
+}
+
+fn write_file<'a>(core: &Core, log: &Log, new: &[Batch], file: u64, path: &'a Path) -> Result<NewFile<'a>, StoreError> {
+    let mut places = Vec::with_capacity(new.len());
+    if !new.is_empty() {
+        SstFile::with(path, Pacing::per_mib(&core.pool, Duration::ZERO), |sst| {
+            for batch in new {
+                places.push(sst.put(data_key(file, log.id, batch.last_offset), &batch.bytes, false)?);
+            }
+            Ok::<_, StoreError>(())
+        })?;
+    }
+    Ok(NewFile { file, path, places })
 }
 
 fn commit(
@@ -103,14 +106,17 @@ fn commit(
     }
 
     let mut head = log.state.lock().head(log.class(), core.truncation_of(log.id));
-    let counted = |batch: BatchMeta| if batch.last_offset >= head.counted_from { u64::from(batch.size) } else { 0 };
-    let removed: u64 = old.iter().copied().map(counted).sum();
-    let added: u64 = new.iter().map(Batch::meta).map(counted).sum();
+    let removed = counted_bytes(old.iter().copied(), head.counted_from);
+    let added = counted_bytes(new.iter().map(Batch::meta), head.counted_from);
     head.stored_bytes = (head.stored_bytes + added).saturating_sub(removed);
     changes.put(engine, &Head::key(log.id), &head.encode())?;
     changes.commit(engine, catalogue, true)?;
     log.state.lock().stored_bytes = head.stored_bytes;
     Ok(true)
+}
+
+fn counted_bytes(batches: impl Iterator<Item = BatchMeta>, counted_from: i64) -> u64 {
+    batches.filter(|batch| batch.last_offset >= counted_from).map(|batch| u64::from(batch.size)).sum()
 }
 
 /// The extent rows that hold exactly `old`, with their last offsets.
@@ -137,7 +143,6 @@ fn source_extents(
         Ok(key < last.last_offset)
     })?;
 
-    let is_needed = |batch: &&BatchMeta| batch.last_offset >= start;
-    let stored = rows.iter().flat_map(|(_, row)| &row.batches).filter(is_needed);
-    Ok((first.last_offset >= start && stored.eq(old)).then_some(rows))
+    let stored = rows.iter().flat_map(|(_, row)| &row.batches).filter(|batch| batch.last_offset >= start);
+    if first.last_offset >= start && stored.eq(old) { Ok(Some(rows)) } else { Ok(None) }
 }

@@ -263,7 +263,10 @@ impl Plog for MemoryPlog {
     fn replace(&self, old: &[BatchMeta], new: &[Batch]) -> Result<bool, StoreError> {
         let state = &mut *self.shared.state.lock();
         state.check()?;
-        let replaced = state.logs.get_mut(&self.id).is_some_and(|image| image.replace(old, new));
+        let replaced = match state.logs.get_mut(&self.id) {
+            Some(image) => image.replace(old, new),
+            None => false,
+        };
         if replaced && let Some(image) = self.shared.disk.state.lock().logs.get_mut(&self.id) {
             image.replace(old, new);
         }

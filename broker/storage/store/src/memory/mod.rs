@@ -115,7 +115,10 @@ impl State {
     }
 
     fn check(&self) -> Result<(), StoreError> {
-        self.stopped.clone().map_or(Ok(()), Err)
+        match &self.stopped {
+            Some(error) => Err(error.clone()),
+            None => Ok(()),
+        }
     }
 }
 

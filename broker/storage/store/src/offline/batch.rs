@@ -13,17 +13,17 @@ const MARKER_ATTRIBUTES: [&[u8]; 2] = [&[0, 0x30], &[0, 0x38]];
 /// The batch that `meta` describes, if `copies` determine it.
 pub(super) fn recover(meta: BatchMeta, class: RetentionClass, copies: &[Bytes]) -> Option<Bytes> {
     let prefix = unchecked_prefix(meta);
-    let distance = |copy: &Bytes| crc::differing_bytes(copy, &prefix);
     let candidates = copies.iter().filter(|copy| copy.len() == meta.size as usize && copy.len() >= BATCH_HEADER);
 
     // A truncated batch can have the same key and size, but another leader epoch.
-    let nearest = candidates.clone().map(distance).min().filter(|nearest| *nearest <= 1)?;
-    let candidates = candidates.filter(|copy| distance(copy) == nearest);
+    let distances = candidates.clone().map(|copy| crc::differing_bytes(copy, &prefix));
+    let nearest = distances.min().filter(|nearest| *nearest <= 1)?;
+    let candidates = candidates.filter(|copy| crc::differing_bytes(copy, &prefix) == nearest);
     let mut verified = candidates.filter_map(|copy| verify([&prefix[..], &copy[BATCH_CRC_AT..]].concat(), class));
 
     // A damaged key can give the batch of another log this key.
     let batch = verified.next()?;
-    verified.all(|other| other == batch).then_some(batch)
+    if verified.all(|other| other == batch) { Some(batch) } else { None }
 }
 
 /// Whether [`recover`] had to change a byte of the CRC or of what it covers.
@@ -48,5 +48,5 @@ fn verify(mut batch: Vec<u8>, class: RetentionClass) -> Option<Bytes> {
     // changes the meaning of other records.
     *checksum = crc::correct(checked, expected)?.to_be_bytes();
     let affects_others = class == RetentionClass::Compact || MARKER_ATTRIBUTES.contains(&&checked[..2]);
-    affects_others.then(|| batch.into())
+    if affects_others { Some(batch.into()) } else { None }
 }

@@ -7,7 +7,7 @@ use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -50,9 +50,8 @@ pub(super) struct DataFiles {
 impl DataFiles {
     /// Scans all data files of a store. [`LINKS_DIR`] may still have a file whose link in `db/` is lost.
     pub(super) fn add_all(&mut self, store: &Path) -> Result<(), StoreError> {
-        let list = |dir| std::fs::read_dir(store.join(dir)).into_iter().flatten().flatten().map(|entry| entry.path());
-        let tables = list("db").filter(|path| path.extension().is_some_and(|extension| extension == "sst"));
-        tables.chain(list(LINKS_DIR)).try_for_each(|path| self.add(&path))
+        let tables = list(store, "db").filter(|path| path.extension().is_some_and(|extension| extension == "sst"));
+        tables.chain(list(store, LINKS_DIR)).try_for_each(|path| self.add(&path))
     }
 
     /// Scans a file, unless it is missing or was scanned before.
@@ -85,19 +84,26 @@ impl DataFiles {
     }
 }
 
+fn list(store: &Path, dir: &str) -> impl Iterator<Item = PathBuf> {
+    std::fs::read_dir(store.join(dir)).into_iter().flatten().flatten().map(|entry| entry.path())
+}
+
 /// Reads part of a file, with zeros in place of bad sectors.
 fn read_range(path: &Path, range: Range<usize>) -> Result<Bytes, StoreError> {
-    let failed = |error: io::Error| refused(path, format!("cannot read the file: {error}"));
-    let file = File::open(path).map_err(failed)?;
+    let file = File::open(path).map_err(|error| unreadable(path, &error))?;
 
     let mut bytes = vec![0; range.len()];
     for (page, position) in bytes.chunks_mut(ALIGN).zip(range.step_by(ALIGN)) {
         match file.read_exact_at(page, position as u64) {
             Err(error) if error.raw_os_error() == Some(libc::EIO) => {}
-            read => read.map_err(failed)?,
+            read => read.map_err(|error| unreadable(path, &error))?,
         }
     }
     Ok(bytes.into())
+}
+
+fn unreadable(path: &Path, error: &io::Error) -> StoreError {
+    refused(path, format!("cannot read the file: {error}"))
 }
 
 /// Skips the contents of each batch, because a record's value may look like a row.
@@ -105,7 +111,6 @@ pub(super) fn find_batches(file: &Bytes) -> Vec<Found> {
     let mut batches = Vec::new();
     let mut compacted = Vec::new();
     let index = IndexedBlocks::read(file);
-    let is_indexed = |found: &Found| index.as_ref().map(|index| index.contains(found.range.start));
     let mut other_frame_bytes = 0;
     let mut position = 0;
 
@@ -131,7 +136,7 @@ pub(super) fn find_batches(file: &Bytes) -> Vec<Found> {
             // The row's length is certain only if the batch header confirms it.
             position = if row.meta.is_some() { row.range.end } else { row.range.start };
             // A hole has erased the directory of this frame, which may be of a compacted log.
-            if is_indexed(&row) == Some(false) {
+            if index.as_ref().is_some_and(|index| !index.contains(row.range.start)) {
                 row.meta = None;
             }
             batches.push(row);
@@ -143,8 +148,14 @@ pub(super) fn find_batches(file: &Bytes) -> Vec<Found> {
     // In the file of another class, these frames were dead from the start, and can outlive their tombstones.
     // The index tells them apart. Without it, the bytes of the other frames suggest the class.
     let is_mostly_other = other_frame_bytes > file.len() / 2;
-    for found in compacted.iter_mut().filter(|found| !is_indexed(found).unwrap_or(!is_mostly_other)) {
-        found.meta = None;
+    for found in &mut compacted {
+        let is_dead = match &index {
+            Some(index) => !index.contains(found.range.start),
+            None => is_mostly_other,
+        };
+        if is_dead {
+            found.meta = None;
+        }
     }
     batches.extend(compacted);
     batches

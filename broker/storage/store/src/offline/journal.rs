@@ -65,13 +65,16 @@ fn find_groups(file: &Bytes) -> Vec<Group> {
     let mut groups: Vec<Group> = Vec::new();
     let mut position = 0;
     while position < file.len() {
-        let is_current =
-            |group: &Group| groups.first().is_none_or(|first| first.header.segment == group.header.segment);
-        let group = Group::at(file, position).filter(is_current);
-        position = group.as_ref().map_or(position + HEADER, Group::end).next_multiple_of(GROUP_ALIGN as usize);
+        let group = Group::at(file, position).filter(|group| is_same_segment(group, &groups));
+        let end = group.as_ref().map_or(position + HEADER, Group::end);
+        position = end.next_multiple_of(GROUP_ALIGN as usize);
         groups.extend(group);
     }
     groups
+}
+
+fn is_same_segment(group: &Group, earlier: &[Group]) -> bool {
+    earlier.first().is_none_or(|first| first.header.segment == group.header.segment)
 }
 
 /// Returns false if the group's directory is unreadable.

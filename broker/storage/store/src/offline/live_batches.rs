@@ -69,7 +69,8 @@ pub(super) fn from_files(engine: &Engine, files: &DataFiles) -> (Logs, u64) {
             log.batches.retain(|batch| may_be_live(batch.meta, &indexed));
         }
         log.batches = without_truncated(std::mem::take(&mut log.batches));
-        log.end = log.batches.last().map_or(0, |batch| batch.meta.last_offset + 1).max(log.end);
+        let batches_end = log.batches.last().map_or(0, |batch| batch.meta.last_offset + 1);
+        log.end = log.end.max(batches_end);
         if !with_head.contains(id) {
             log.start = log.batches.first().map_or(0, |batch| batch.meta.base_offset);
         }
@@ -99,13 +100,14 @@ fn indexed_batches(engine: &Engine, log: PlogId) -> Option<Vec<BatchMeta>> {
 
     let counted = batches.iter().filter(|batch| batch.last_offset >= head.counted_from);
     let bytes: u64 = counted.map(|batch| u64::from(batch.size)).sum();
-    (scanned.is_ok() && bytes == head.stored_bytes).then_some(batches)
+    if scanned.is_ok() && bytes == head.stored_bytes { Some(batches) } else { None }
 }
 
 /// Whether `indexed` has the batch, or predates it.
 fn may_be_live(batch: BatchMeta, indexed: &[BatchMeta]) -> bool {
-    let precedes = |last: &BatchMeta| last.last_offset < batch.last_offset || last.leader_epoch < batch.leader_epoch;
-    indexed.last().is_none_or(precedes) || indexed.binary_search_by_key(&batch.last_offset, |b| b.last_offset).is_ok()
+    let Some(last) = indexed.last() else { return true };
+    let is_later = last.last_offset < batch.last_offset || last.leader_epoch < batch.leader_epoch;
+    is_later || indexed.binary_search_by_key(&batch.last_offset, |b| b.last_offset).is_ok()
 }
 
 /// Files still hold truncated batches. Those have a lower leader epoch than the batches that replaced them.
@@ -115,15 +117,16 @@ fn without_truncated(mut found: Vec<StoredBatch>) -> Vec<StoredBatch> {
     for batch in found {
         let next = batch.meta;
         kept.pop_if(|last| last.meta.last_offset >= next.base_offset && last.meta.leader_epoch < next.leader_epoch);
-        let follows = |last: &StoredBatch| {
-            last.meta.last_offset < next.base_offset && last.meta.leader_epoch <= next.leader_epoch
-        };
-        if kept.last().is_none_or(follows) {
+        if kept.last().is_none_or(|last| can_follow(&last.meta, &next)) {
             kept.push(batch);
         }
     }
 
     kept
+}
+
+fn can_follow(last: &BatchMeta, next: &BatchMeta) -> bool {
+    last.last_offset < next.base_offset && last.leader_epoch <= next.leader_epoch
 }
 
 #[cfg(test)]

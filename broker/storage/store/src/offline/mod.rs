@@ -96,7 +96,11 @@ impl OfflineStore {
         let (mut logs, replay) = match indexed {
             Some((logs, checkpoint)) => {
                 let scan = scan::scan(path, &options, checkpoint)?;
-                let end_group = record_damage(&mut problems, scan.loss.map_or(Ok(scan.next_group), Err))?;
+                let end_group = match scan.loss {
+                    Some(loss) => Err(loss),
+                    None => Ok(scan.next_group),
+                };
+                let end_group = record_damage(&mut problems, end_group)?;
                 let first_group = Some(checkpoint.next_group);
                 (logs, Replay { first_segment: checkpoint.next_segment, first_group, end_group })
             }
@@ -152,7 +156,7 @@ impl OfflineStore {
     /// # Errors
     /// A file cannot be accessed.
     pub fn salvage(&self, log: PlogId, batch: &StoredBatch) -> Result<Salvaged, StoreError> {
-        let key = |file| BatchKey { file, log, last_offset: batch.meta.last_offset };
+        let last_offset = batch.meta.last_offset;
         let mut files = self.data_files.lock();
         let (copies, damage) = match &batch.source {
             Source::Journal(frame) if frame.is_intact => return Ok(Salvaged::Intact(frame.body.clone())),
@@ -160,7 +164,8 @@ impl OfflineStore {
                 (vec![frame.body.clone()], corrupt(&frame.segment, "the batch fails its checksum"))
             }
             Source::Scanned(file) => {
-                (files.copies(key(*file))?, corrupt(&self.path.join("db"), "no data file has an intact copy"))
+                let key = BatchKey { file: *file, log, last_offset };
+                (files.copies(key)?, corrupt(&self.path.join("db"), "no data file has an intact copy"))
             }
             &Source::Extent((bucket, file), place) => {
                 let places = place.map(|place| Places { of_batches: vec![place], journal_bucket: None });
@@ -171,7 +176,7 @@ impl OfflineStore {
                 };
                 let path = self.db.engine.path_of((bucket, file));
                 files.add(&path)?;
-                (files.copies(key(file))?, corrupt(&path, what))
+                (files.copies(BatchKey { file, log, last_offset })?, corrupt(&path, what))
             }
         };
 

@@ -47,7 +47,7 @@ fn row(reader: &mut Reader<'_>) -> Option<Range<usize>> {
 
     let mut value = Reader(value);
     let block = handle(&mut value)?;
-    (shared == 0 && usize::from(key_bytes) == KEY_BYTES && value.0.is_empty()).then_some(block)
+    if shared == 0 && usize::from(key_bytes) == KEY_BYTES && value.0.is_empty() { Some(block) } else { None }
 }
 
 fn handle(reader: &mut Reader<'_>) -> Option<Range<usize>> {

@@ -57,7 +57,10 @@ pub(crate) fn inspect(path: &Path, options: &StoreOptions) -> Result<Inspection,
     };
 
     let mut journal = scan::scan(path, options, catalogue.checkpoint)?;
-    journal.loss.take().map_or(Ok(Inspection { ledger, catalogue, journal }), Err)
+    if let Some(loss) = journal.loss.take() {
+        return Err(loss);
+    }
+    Ok(Inspection { ledger, catalogue, journal })
 }
 
 /// `None` if the store is new.
@@ -77,7 +80,10 @@ pub(crate) fn check_ledger(path: &Path, engine: Option<&Engine>) -> Result<Ledge
     let db = path.join("db");
     let marked = LedgerState::marked(&path.join(DB_MARK));
     let ledger = LedgerState::check(engine.map(|e| &e.db), marked).map_err(|e| read_failed(&db, &e))?;
-    ledger.loss().map_or(Ok(ledger), |loss| Err(corrupt(&db, loss)))
+    if let Some(loss) = ledger.loss() {
+        return Err(corrupt(&db, loss));
+    }
+    Ok(ledger)
 }
 
 pub(crate) fn check_size(engine: &Engine, sst: &LiveFile) -> Result<(), StoreError> {

@@ -85,7 +85,6 @@ pub(crate) fn remove_uncommitted_files(engine: &Engine, catalogue: &Catalogue) -
 /// Applies the scanned journal to memory and returns the committer, ready to run.
 pub(crate) fn journal(core: &Arc<Core>, engine: &Engine, scan: Scan) -> Result<Committer, StoreError> {
     let dir = core.path.join("journal");
-    let io_error = |e: std::io::Error| refused(&dir, format!("cannot read the journal: {e}"));
     let mut used = Vec::new();
     let mut free = Vec::new();
 
@@ -106,7 +105,7 @@ pub(crate) fn journal(core: &Arc<Core>, engine: &Engine, scan: Scan) -> Result<C
     let incarnation = scan.incarnation + 1;
     let mut next_segment = scan.next_segment;
     if scan.synced_group < scan.next_group {
-        scan::sync_segments(&core.path).map_err(io_error)?;
+        scan::sync_segments(&core.path).map_err(|e| scan::unreadable(&dir, &e))?;
     }
     finish_replay(core, engine, incarnation)?;
 
@@ -132,7 +131,8 @@ pub(crate) fn journal(core: &Arc<Core>, engine: &Engine, scan: Scan) -> Result<C
         core.pool.seal(segment);
     }
 
-    let open_block = replay::open_block(&*active.source.file, active.position).map_err(io_error)?;
+    let open_block =
+        replay::open_block(&*active.source.file, active.position).map_err(|e| scan::unreadable(&dir, &e))?;
     Ok(Committer {
         core: core.clone(),
         active: Some(active),

@@ -122,18 +122,19 @@ impl BucketRow {
         }
 
         let sealed = reader.u8()? != 0;
-        let sums = FileBytes { total: u64::from_le_bytes(reader.take()?), live: u64::from_le_bytes(reader.take()?) };
+        let sums = FileBytes { total: reader.u64_le()?, live: reader.u64_le()? };
         if reader.0.is_empty() {
             return Some(BucketRow { sealed, files: BTreeMap::from([(UNLISTED, sums)]) });
         }
 
         let count = reader.varint()?;
-        let mut next = || {
-            Some((u64::from_le_bytes(reader.take()?), FileBytes { total: reader.varint()?, live: reader.varint()? }))
-        };
-        let files = (0..count).map(|_| next()).collect::<Option<_>>()?;
+        let files = (0..count).map(|_| decode_file(&mut reader)).collect::<Option<_>>()?;
         Some(BucketRow { sealed, files })
     }
+}
+
+fn decode_file(reader: &mut Reader<'_>) -> Option<(u64, FileBytes)> {
+    Some((reader.u64_le()?, FileBytes { total: reader.varint()?, live: reader.varint()? }))
 }
 
 #[cfg(test)]

@@ -33,8 +33,7 @@ impl Checkpoint {
         if reader.u8()? != VERSION {
             return None;
         }
-        let mut next = || Some(u64::from_le_bytes(reader.take()?));
-        Some(Checkpoint { next_group: next()?, next_segment: next()?, incarnation: next()? })
+        Some(Checkpoint { next_group: reader.u64_le()?, next_segment: reader.u64_le()?, incarnation: reader.u64_le()? })
     }
 }
 

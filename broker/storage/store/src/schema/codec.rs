@@ -17,6 +17,14 @@ impl Reader<'_> {
         self.take::<1>().map(|b| b[0])
     }
 
+    pub(super) fn u64_le(&mut self) -> Option<u64> {
+        self.take().map(u64::from_le_bytes)
+    }
+
+    pub(super) fn i64_le(&mut self) -> Option<i64> {
+        self.take().map(i64::from_le_bytes)
+    }
+
     pub(crate) fn varint(&mut self) -> Option<u64> {
         let mut value = 0u64;
         for shift in (0..64).step_by(7) {

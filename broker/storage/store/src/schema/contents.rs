@@ -21,8 +21,7 @@ pub(crate) fn encode_contents(contents: &[(PlogId, i64)]) -> Vec<u8> {
 
 pub(crate) fn decode_contents(bytes: &[u8]) -> Vec<(PlogId, i64)> {
     let mut reader = Reader(bytes);
-    let mut next = || Some((u64::from_le_bytes(reader.take()?), i64::from_le_bytes(reader.take()?)));
-    std::iter::from_fn(&mut next).collect()
+    std::iter::from_fn(|| Some((reader.u64_le()?, reader.i64_le()?))).collect()
 }
 
 #[cfg(test)]

@@ -45,8 +45,10 @@ impl ExtentRow {
 
     /// The row of some of the batches.
     pub(crate) fn slice(&self, batches: Range<usize>) -> ExtentRow {
-        let slice = |places: &Places| Places { of_batches: places.of_batches[batches.clone()].to_vec(), ..*places };
-        let places = self.places.as_ref().map(slice);
+        let places = self
+            .places
+            .as_ref()
+            .map(|places| Places { of_batches: places.of_batches[batches.clone()].to_vec(), ..*places });
         ExtentRow { bucket: self.bucket, file: self.file, batches: self.batches[batches].to_vec(), places }
     }
 

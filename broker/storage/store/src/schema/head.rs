@@ -51,16 +51,15 @@ impl Head {
         }
 
         let class = RetentionClass::from_number(reader.u8()?)?;
-        let mut next = || Some(i64::from_le_bytes(reader.take()?));
         Some(Head {
             class,
-            log_start: next()?,
-            end: next()?,
-            stored_end: next()?,
-            stored_bytes: next()? as u64,
-            counted_from: next()?,
-            trimmed_to: next()?,
-            high_watermark: next().unwrap_or(0),
+            log_start: reader.i64_le()?,
+            end: reader.i64_le()?,
+            stored_end: reader.i64_le()?,
+            stored_bytes: reader.u64_le()?,
+            counted_from: reader.i64_le()?,
+            trimmed_to: reader.i64_le()?,
+            high_watermark: reader.i64_le().unwrap_or(0),
         })
     }
 }

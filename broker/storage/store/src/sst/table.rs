@@ -122,27 +122,21 @@ impl Table {
 
     /// Ingestion divides by the raw sizes, so they must be present.
     fn properties(&self, index: &Range<u64>) -> Block {
-        let number = |n: u64| {
-            let mut out = Vec::new();
-            put_varint(&mut out, n);
-            out
-        };
-
         let sorted = [
             ("block.based.table.index.type", 0u32.to_le_bytes().to_vec()),
-            ("column.family.id", number(ANY_FAMILY)),
+            ("column.family.id", varint(ANY_FAMILY)),
             ("comparator", b"leveldb.BytewiseComparator".to_vec()),
             ("compression", b"NoCompression".to_vec()),
-            ("data.size", number(index.start)),
+            ("data.size", varint(index.start)),
             ("external_sst_file.global_seqno", 0u64.to_le_bytes().to_vec()),
             ("external_sst_file.version", 2u32.to_le_bytes().to_vec()),
-            ("format.version", number(FORMAT_VERSION.into())),
-            ("index.size", number(index.end - index.start)),
-            ("num.data.blocks", number(self.blocks)),
-            ("num.entries", number(self.rows)),
-            ("raw.key.size", number(self.rows * KEY_BYTES as u64)),
-            ("raw.value.size", number(self.value_bytes)),
-            ("tail.start.offset", number(index.start)),
+            ("format.version", varint(FORMAT_VERSION.into())),
+            ("index.size", varint(index.end - index.start)),
+            ("num.data.blocks", varint(self.blocks)),
+            ("num.entries", varint(self.rows)),
+            ("raw.key.size", varint(self.rows * KEY_BYTES as u64)),
+            ("raw.value.size", varint(self.value_bytes)),
+            ("tail.start.offset", varint(index.start)),
         ];
 
         let mut block = Block::default();
@@ -151,6 +145,12 @@ impl Table {
         }
         block
     }
+}
+
+fn varint(n: u64) -> Vec<u8> {
+    let mut out = Vec::new();
+    put_varint(&mut out, n);
+    out
 }
 
 fn handle(block: &Range<u64>) -> Vec<u8> {

@@ -96,21 +96,12 @@ impl Committer {
         group: &[Op],
         delay: &mut CommitDelay,
     ) -> std::io::Result<StoreState> {
-        let changes = || group.iter().filter(|op| !op.is_barrier());
+        let changes = group.iter().filter(|op| !op.is_barrier());
         let (frames, bytes) =
-            changes().fold((0, 0), |(frames, bytes), op| (frames + 1, bytes + op.body().len() as u64));
+            changes.clone().fold((0, 0), |(frames, bytes), op| (frames + 1, bytes + op.body().len() as u64));
         let need = padded_len(frames, bytes);
 
-        let fits = |active: &Segment| match active.source.usage {
-            // `append` has reserved a segment for this batch.
-            _ if !self.core.pool.files.fits(need) => false,
-            FileUsage::Recycled | FileUsage::Single => {
-                active.position + len(frames, bytes) <= active.source.file.size()
-            }
-            FileUsage::WriteOnce => active.position + len(frames, bytes) <= self.core.options.write_once_bytes,
-            FileUsage::ReadOnly => false,
-        };
-        if frames > 0 && !self.active.as_ref().is_some_and(fits) && self.roll(need)? == StoreState::Stopped {
+        if frames > 0 && !self.fits_active_segment(frames, bytes) && self.roll(need)? == StoreState::Stopped {
             return Ok(StoreState::Stopped);
         }
 
@@ -139,7 +130,7 @@ impl Committer {
             };
 
             let started = Instant::now();
-            let end = writer.write(header, changes().map(Op::body), file, active.position)?;
+            let end = writer.write(header, changes.clone().map(Op::body), file, active.position)?;
             let written = Instant::now();
             if sync {
                 file.sync()?;
@@ -150,7 +141,7 @@ impl Committer {
                 file.sync()?;
             }
 
-            let counted = changes().filter(|op| !matches!(op, Op::HighWatermark { .. })).count();
+            let counted = changes.filter(|op| !matches!(op, Op::HighWatermark { .. })).count();
             self.core.stats.group(counted, bytes, writer.len(), written - started, written.elapsed());
             self.group += 1;
             active.next_group = self.group;
@@ -162,6 +153,22 @@ impl Committer {
             scan::sync_segments(&self.core.path)?;
         }
         Ok(StoreState::Running)
+    }
+
+    fn fits_active_segment(&self, frames: usize, bytes: u64) -> bool {
+        let Some(active) = &self.active else { return false };
+        if !self.core.pool.files.fits(padded_len(frames, bytes)) {
+            // `append` has reserved a segment for this batch.
+            return false;
+        }
+
+        match active.source.usage {
+            FileUsage::Recycled | FileUsage::Single => {
+                active.position + len(frames, bytes) <= active.source.file.size()
+            }
+            FileUsage::WriteOnce => active.position + len(frames, bytes) <= self.core.options.write_once_bytes,
+            FileUsage::ReadOnly => false,
+        }
     }
 
     /// Seals the active segment and waits for the next one.
@@ -243,7 +250,9 @@ impl Committer {
             }
         }
 
-        ends.into_values().for_each(|(log, end)| notify_durable(&log, end));
+        for (log, end) in ends.into_values() {
+            notify_durable(&log, end);
+        }
 
         self.core.pool.prepare();
         if tail_shrunk && active.source.usage == FileUsage::WriteOnce {

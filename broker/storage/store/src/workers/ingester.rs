@@ -82,16 +82,12 @@ pub(crate) fn run(core: &Arc<Core>) {
 
 /// Reclaims disk space and updates the disk-full state. Returns when to run again.
 fn reclaim_space(core: &Core, journal: &mut JournalErasure, urgency: Urgency) -> Result<Option<Duration>, StoreError> {
-    let unless_full = |step: Result<Option<Duration>, StoreError>| match step {
-        Err(StoreError::Full { .. }) => Ok(Some(RETRY)),
-        more => more,
-    };
-    let files = unless_full(reclaim::step(core, urgency))?;
-    let journal = unless_full(journal.step(core))?;
+    let files = retry_if_full(reclaim::step(core, urgency))?;
+    let journal = retry_if_full(journal.step(core))?;
     let seal = journal_erasure::seal_if_due(core);
 
-    let unthrottled = core.has_waiters().then(|| core.pool.unthrottle());
-    let removed = reclaim::delete_removed(core).then_some(Duration::ZERO);
+    let unthrottled = if core.has_waiters() { Some(core.pool.unthrottle()) } else { None };
+    let removed = if reclaim::delete_removed(core) { Some(Duration::ZERO) } else { None };
     drop(unthrottled);
 
     let full = core.refresh_available() < core.options.reserve_bytes / 16 || core.pool.is_blocked();
@@ -107,6 +103,13 @@ fn reclaim_space(core: &Core, journal: &mut JournalErasure, urgency: Urgency) ->
     }
 
     Ok([files, journal, seal, removed, full.then_some(RETRY)].into_iter().flatten().min())
+}
+
+fn retry_if_full(step: Result<Option<Duration>, StoreError>) -> Result<Option<Duration>, StoreError> {
+    match step {
+        Err(StoreError::Full { .. }) => Ok(Some(RETRY)),
+        more => more,
+    }
 }
 
 fn as_poison(core: &Core, error: StoreError) -> StoreError {

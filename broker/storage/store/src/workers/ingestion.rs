@@ -41,7 +41,9 @@ pub(super) fn ingest(core: &Arc<Core>, segment: &Segment, is_retry: bool) -> Res
     let files = segment_files::write(core, segment, &mut parts)?;
     let catalogue = &mut *core.catalogue();
     pending::apply_pending(core, &engine, catalogue)?;
-    parts.iter_mut().for_each(|part| part.refresh(core, segment));
+    for part in &mut parts {
+        part.refresh(core, segment);
+    }
 
     let mut ingestion = Ingestion { core, engine: &engine, segment, changes: Changes::default(), journal_bucket: None };
     for file in files {
@@ -118,12 +120,12 @@ impl Ingestion<'_> {
             }
         }
 
-        let of_class = || parts.iter().filter(|part| part.file_class == file.class);
-        let written = of_class().flat_map(|part| &part.written).map(|(batch, _)| u64::from(batch.size)).sum();
+        let of_class = parts.iter().filter(|part| part.file_class == file.class);
+        let written = of_class.clone().flat_map(|part| &part.written).map(|(batch, _)| u64::from(batch.size)).sum();
         changes.bucket(catalogue, bucket).files.insert(segment.number, FileBytes { total: file.bytes, live: written });
 
         let mut extents = Vec::new();
-        for part in of_class() {
+        for part in of_class {
             let (batches, places): (Vec<_>, Vec<_>) = part.written.iter().copied().unzip();
             let with_copies = journal_bucket.filter(|_| places.iter().any(|place| place.journal_copy.is_some()));
             let all = ExtentRow { bucket, file: segment.number, batches, places: core.places(places, with_copies) };

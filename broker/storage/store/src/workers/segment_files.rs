@@ -72,7 +72,7 @@ fn copy(file: &mut SstFile<'_>, segment: &Segment, parts: Vec<&mut Part>, is_kep
         for (at, batch) in part.live().iter().enumerate() {
             let place =
                 file.put(data_key(segment.number, part.log.id, batch.last_offset), &batch.bytes, part.copied)?;
-            let journal_copy = is_kept.then(|| segment.slots[part.live_slots()[at]].0);
+            let journal_copy = if is_kept { Some(segment.slots[part.live_slots()[at]].0) } else { None };
             written.push((batch.meta(), Place { journal_copy, ..place }));
             bytes += batch.bytes.len() as u64;
         }

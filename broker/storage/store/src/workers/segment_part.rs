@@ -32,7 +32,17 @@ pub(super) struct Part {
 impl Part {
     /// The segment's batches by log, in key order, without logs that have been deleted since.
     pub(super) fn all(core: &Core, segment: &Segment) -> Vec<Part> {
-        let part = |touched: &SegmentLog| Part {
+        let mut parts: Vec<Part> = segment.touched.values().map(Part::new).collect();
+        parts.sort_unstable_by_key(|part| part.log.id);
+        for part in &mut parts {
+            part.refresh(core, segment);
+        }
+        parts.retain(|part| !part.is_deleted);
+        parts
+    }
+
+    fn new(touched: &SegmentLog) -> Part {
+        Part {
             log: touched.log.clone(),
             last_seq: touched.last_seq,
             end: touched.end,
@@ -44,13 +54,7 @@ impl Part {
             copied: false,
             is_deleted: false,
             written: Vec::new(),
-        };
-
-        let mut parts: Vec<Part> = segment.touched.values().map(part).collect();
-        parts.sort_unstable_by_key(|part| part.log.id);
-        parts.iter_mut().for_each(|part| part.refresh(core, segment));
-        parts.retain(|part| !part.is_deleted);
-        parts
+        }
     }
 
     pub(super) fn live(&self) -> &[Batch] {
@@ -76,15 +80,14 @@ impl Part {
         self.copied = in_segment.clone().all(|e| e.copied);
 
         let slots = segment.touched.get(&self.log.id).map_or(&[][..], |touched| &touched.slots);
-        let slot = |seq| slots.binary_search_by_key(&seq, |(seq, _)| *seq).ok().map(|at| slots[at].1);
-        self.slots = in_segment.clone().map(|e| slot(e.seq)).collect::<Option<_>>().unwrap_or_default();
+        self.slots = in_segment.clone().map(|e| find_slot(slots, e.seq)).collect::<Option<_>>().unwrap_or_default();
         self.batches = in_segment.map(|e| e.batch.clone()).collect();
         self.live_from = self.batches.partition_point(|b| b.last_offset < state.durable_start);
 
         // A crash may undo the truncation, but can restore only what RocksDB has, so the log must end there.
-        self.end = core
-            .truncation_of(self.log.id)
-            .map_or(self.end, |truncation| self.end.min(truncation.end.max(truncation.stored)));
+        if let Some(truncation) = core.truncation_of(self.log.id) {
+            self.end = self.end.min(truncation.end.max(truncation.stored));
+        }
         self.is_deleted = state.durably_deleted;
     }
 
@@ -122,4 +125,9 @@ impl Part {
         state.stored_end = self.stored_end(state.stored_end).min(state.end);
         state.head_end = self.end;
     }
+}
+
+fn find_slot(slots: &[(u64, usize)], seq: u64) -> Option<usize> {
+    let at = slots.binary_search_by_key(&seq, |(seq, _)| *seq).ok()?;
+    Some(slots[at].1)
 }

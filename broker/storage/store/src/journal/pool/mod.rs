@@ -168,11 +168,13 @@ impl Pool {
                 return Ok(Some(state.lend(file)));
             }
 
-            let file = match state.write_once_requested {
+            let file = if state.sealed.len() + usize::from(state.ingesting) >= self.limit {
                 // The batches of every segment stay in memory until it is ingested.
-                _ if state.sealed.len() + usize::from(state.ingesting) >= self.limit => None,
-                true => state.next_write_once.take(),
-                false => state.free.pop(),
+                None
+            } else if state.write_once_requested {
+                state.next_write_once.take()
+            } else {
+                state.free.pop()
             };
 
             self.start_preallocation(&mut state);
@@ -192,7 +194,8 @@ impl Pool {
     pub(crate) fn seal(&self, mut segment: Segment) {
         segment.source.written = segment.source.written.max(segment.position);
         let state = &mut *self.state.lock();
-        state.fill_time = state.sealed_at.replace(Instant::now()).map_or(Duration::ZERO, |before| before.elapsed());
+        let previous_seal = state.sealed_at.replace(Instant::now());
+        state.fill_time = previous_seal.map_or(Duration::ZERO, |before| before.elapsed());
         state.seal_at = None;
         state.sealed.push_back(segment);
         self.changed.notify_all();
@@ -250,7 +253,9 @@ mod tests {
         let pool = Arc::new(Pool::new(dir.path().to_owned(), &StoreOptions::small(), format, Arc::default()));
         let sizes = [400_000, 450_000, 500_000];
         for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
-            sizes.iter().for_each(|size| pool.reserve(*size).unwrap());
+            for size in &sizes {
+                pool.reserve(*size).unwrap();
+            }
             for at in order {
                 let file = pool.take(sizes[at], false).unwrap().unwrap();
                 assert!(file.file.size() >= sizes[at], "{order:?}");

@@ -18,31 +18,36 @@ impl Pool {
     }
 
     pub(super) fn start_preallocation(self: &Arc<Self>, state: &mut State) {
-        let preallocate = match state.write_once_requested {
-            _ if state.preallocating || state.stopped => return,
-            // One recycled segment must exist in case the disk fills up.
-            true if state.regular > 0 && state.next_write_once.is_none() => Pool::preallocate_write_once,
-            _ if !state.stale.is_empty() => Pool::zero_stale,
-            true if state.regular > 0 => return,
-            _ if state.free.is_empty() && state.regular < self.limit => Pool::preallocate_recycled,
-            _ => return,
+        if state.preallocating || state.stopped {
+            return;
+        }
+
+        // One recycled segment must exist in case the disk fills up.
+        let write_once = state.write_once_requested && state.regular > 0;
+        let preallocate = if write_once && state.next_write_once.is_none() {
+            Pool::preallocate_write_once
+        } else if !state.stale.is_empty() {
+            Pool::zero_stale
+        } else if !write_once && state.free.is_empty() && state.regular < self.limit {
+            Pool::preallocate_recycled
+        } else {
+            return;
         };
 
         let pool = self.clone();
-        let run = move || {
+        let thread = std::thread::Builder::new().name("store-segment".into()).spawn(move || {
             preallocate(&pool);
             pool.state.lock().preallocating = false;
             pool.changed.notify_all();
-        };
+        });
 
         // If the thread cannot start, the existing segments must suffice until the next call.
-        state.preallocating = std::thread::Builder::new().name("store-segment".into()).spawn(run).is_ok();
+        state.preallocating = thread.is_ok();
         state.write_once_requested &= state.preallocating;
     }
 
     fn preallocate_recycled(&self) {
-        let pause = || self.throttle(Instant::now() + ZERO_PAUSE);
-        let created = self.files.create_recycled(&pause);
+        let created = self.files.create_recycled(&|| self.pause_zeroing());
         let state = &mut *self.state.lock();
         state.no_space = created.as_ref().is_err_and(|e| e.raw_os_error() == Some(libc::ENOSPC));
         state.write_once_requested &= created.is_ok();
@@ -64,8 +69,7 @@ impl Pool {
         let Some(mut file) = state.stale.pop() else { return };
         state.zeroing = true;
 
-        let pause = || self.throttle(Instant::now() + ZERO_PAUSE);
-        match MutexGuard::unlocked(&mut state, || zero(&mut file, &pause)) {
+        match MutexGuard::unlocked(&mut state, || zero(&mut file, &|| self.pause_zeroing())) {
             Ok(()) => state.free.push(file),
             Err(error) => {
                 tracing::warn!(path = %file.path.display(), %error, "failed to erase a journal segment; removing it");
@@ -74,6 +78,10 @@ impl Pool {
             }
         }
         state.zeroing = false;
+    }
+
+    fn pause_zeroing(&self) {
+        self.throttle(Instant::now() + ZERO_PAUSE);
     }
 
     fn preallocate_write_once(&self) {

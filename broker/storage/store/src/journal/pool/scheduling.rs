@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Pool, State};
+use super::Pool;
 use crate::journal::segment::Segment;
 
 /// Reclamation starts this long after a log shrinks, to batch the changes of many logs.
@@ -100,8 +100,7 @@ impl Pool {
     pub(crate) fn wait_ingested(&self, time: Duration) -> bool {
         let _unthrottled = self.unthrottle();
         let mut state = self.state.lock();
-        let busy = |state: &mut State| state.ingesting || !state.sealed.is_empty();
-        !self.changed.wait_while_for(&mut state, busy, time).timed_out()
+        !self.changed.wait_while_for(&mut state, |state| state.ingesting || !state.sealed.is_empty(), time).timed_out()
     }
 
     /// Sleeps for up to `time`, and returns whether the pool is stopped.
