@@ -43,11 +43,18 @@ impl AppendTimes {
         self.0.retain(|known| known.end >= expired_end);
         self.0.push(mark);
         if self.0.len() > MARKS_MAX {
-            let gap = |at: &usize| self.0[at + 1].time_ms.saturating_sub(self.0[at - 1].time_ms);
-            let closest = (1..self.0.len() - 1).min_by_key(gap).unwrap_or_default();
+            let closest = (1..self.0.len() - 1).min_by_key(|at| self.gap_around_ms(*at)).unwrap_or_default();
             self.0.remove(closest);
         }
     }
+
+    fn gap_around_ms(&self, at: usize) -> i64 {
+        self.0[at + 1].time_ms.saturating_sub(self.0[at - 1].time_ms)
+    }
+}
+
+fn decode_mark(&[end, epoch, time_ms]: &[i64; 3]) -> Option<Mark> {
+    Some(Mark { end, leader_epoch: epoch.try_into().ok()?, time_ms })
 }
 
 /// The longest limit on the age of a batch; negative if there is none.
@@ -91,9 +98,8 @@ impl PartitionLog {
         let rows = location.dir.rows()?;
         let plog = location.plog.id();
         let stored = rows::get_append_times(&*rows, plog)?;
-        let decode =
-            |&[end, epoch, time_ms]: &[i64; 3]| Some(Mark { end, leader_epoch: epoch.try_into().ok()?, time_ms });
-        let mut times = AppendTimes(stored.iter().filter_map(decode).filter(|mark| mark.end > log_start).collect());
+        let mut times =
+            AppendTimes(stored.iter().filter_map(decode_mark).filter(|mark| mark.end > log_start).collect());
 
         // A truncation removes a suffix, so an intact mark vouches for those before it.
         while let Some(last) = times.0.last()

@@ -17,7 +17,10 @@ impl PartitionLog {
                 .chain(state.producers.first_open_txn())
                 .min()
         })?;
-        Some(unstable.map_or(high_watermark, |offset| offset.max(self.log_start()).min(high_watermark)))
+        match unstable {
+            Some(offset) => Some(offset.max(self.log_start()).min(high_watermark)),
+            None => Some(high_watermark),
+        }
     }
 
     /// First offset of the earliest open transaction. Also `None` if there is none.

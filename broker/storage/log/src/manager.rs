@@ -253,28 +253,15 @@ impl LogManager {
 
     /// Whether the log in `slot`, which must not be open, holds no records.
     pub fn is_empty(&self, slot: &Slot) -> bool {
-        let open = || slot.dir.store()?.open(slot.plog, RetentionClass::Forever, Arc::new(NoopObserver));
-        open().is_ok_and(|plog| plog.bounds().bytes == 0)
+        let Ok(store) = slot.dir.store() else { return false };
+        store
+            .open(slot.plog, RetentionClass::Forever, Arc::new(NoopObserver))
+            .is_ok_and(|plog| plog.bounds().bytes == 0)
     }
 
     pub(crate) fn discard(&self, slot: &Slot) {
         self.changes.fetch_add(1, Ordering::Relaxed);
-        let remove = || {
-            // Delete the data first, which needs no space: the disk may be full. The next start clears a row without a
-            // log.
-            slot.dir.store()?.open(slot.plog, RetentionClass::Forever, Arc::new(NoopObserver))?.delete()?;
-            let mut batch = KvBatch::default();
-            rows::delete_assignment(&mut batch, slot.plog);
-            rows::delete_state(&mut batch, slot.plog);
-            rows::delete_append_times(&mut batch, slot.plog);
-            rows::set_copy_origin(&mut batch, slot.plog, None);
-            rows::set_unknown(&mut batch, slot.plog, false);
-            rows::delete_high_watermark(&mut batch, slot.plog);
-            rows::delete_first_gap(&mut batch, slot.plog);
-            slot.dir.rows()?.write(batch, false)
-        };
-
-        if let Err(error) = remove() {
+        if let Err(error) = delete_log(slot) {
             fail_if_poisoned(&slot.dir, &error);
             tracing::warn!(plog = slot.plog, dir = %slot.dir.path().display(), %error, "failed to delete a log; the next start retries");
         }
@@ -360,6 +347,20 @@ impl LogManager {
         }
         result
     }
+}
+
+fn delete_log(slot: &Slot) -> Result<(), StoreError> {
+    // Delete the data first, which needs no space: the disk may be full. The next start clears a row without a log.
+    slot.dir.store()?.open(slot.plog, RetentionClass::Forever, Arc::new(NoopObserver))?.delete()?;
+    let mut batch = KvBatch::default();
+    rows::delete_assignment(&mut batch, slot.plog);
+    rows::delete_state(&mut batch, slot.plog);
+    rows::delete_append_times(&mut batch, slot.plog);
+    rows::set_copy_origin(&mut batch, slot.plog, None);
+    rows::set_unknown(&mut batch, slot.plog, false);
+    rows::delete_high_watermark(&mut batch, slot.plog);
+    rows::delete_first_gap(&mut batch, slot.plog);
+    slot.dir.rows()?.write(batch, false)
 }
 
 impl Slot {

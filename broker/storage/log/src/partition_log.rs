@@ -261,8 +261,10 @@ impl PartitionLog {
                 Ok(None) => break,
                 Ok(Some(batch)) => {
                     let size = batch.len();
-                    let restored =
-                        BatchView::new(&batch).map_or(Ok(()), |view| restore_producer(&location, state, view));
+                    let restored = match BatchView::new(&batch) {
+                        Some(view) => restore_producer(&location, state, view),
+                        None => Ok(()),
+                    };
                     match restored.map_err(AppendError::from).and_then(|()| append(&location, state, batch, origin)) {
                         Ok(last) => *end = last + 1,
                         Err(error) => stopped = Some(error),
@@ -372,7 +374,8 @@ impl PartitionLog {
         let Inner { end, state, .. } = &mut *self.inner.lock();
         match state {
             Some(state) => Some(read(state, *end)),
-            None => (*end == 0).then(|| read(&mut LogState::default(), 0)),
+            None if *end == 0 => Some(read(&mut LogState::default(), 0)),
+            None => None,
         }
     }
 
@@ -426,11 +429,10 @@ impl PartitionLog {
             let mut out = KvBatch::default();
             rows::delete_aborted_below(&mut out, location.plog.id(), offset);
             // On a full disk the rows stay until the next call.
-            location
-                .dir
-                .rows()?
-                .write(out, false)
-                .or_else(|e| matches!(e, StoreError::Full { .. }).then_some(()).ok_or(e))?;
+            match location.dir.rows()?.write(out, false) {
+                Ok(()) | Err(StoreError::Full { .. }) => {}
+                Err(error) => return Err(error),
+            }
         }
 
         Ok(())

@@ -48,7 +48,9 @@ impl LogManager {
                 location.dir.add_producers(state.producers.len());
                 let count = state.producers.unstored(stored_end);
                 unstored += count as u64;
-                waiting.extend((count > 0).then_some((location, end)));
+                if count > 0 {
+                    waiting.push((location, end));
+                }
             });
         }
 
@@ -99,13 +101,15 @@ impl PartitionLog {
         });
         let (mut removed, may_have_rows) = in_memory.unwrap_or((0, true));
         let location = self.location();
-        let mut next = may_have_rows.then_some(0);
+        let mut next = if may_have_rows { Some(0) } else { None };
 
         while let Some(from) = next.take() {
             let mut expired = Vec::new();
             rows::visit_producers(&*location.dir.rows()?, location.plog.id(), from, &mut |id, producer| {
-                next = (expired.len() == EXPIRED_ROWS_PER_WRITE).then_some(id);
-                expired.extend((next.is_none() && producer.is_expired(now_ms, expiration_ms)).then_some(id));
+                next = if expired.len() == EXPIRED_ROWS_PER_WRITE { Some(id) } else { None };
+                if next.is_none() && producer.is_expired(now_ms, expiration_ms) {
+                    expired.push(id);
+                }
                 next.is_none()
             })?;
 

@@ -82,10 +82,11 @@ impl Replacement {
         let mut batch = KvBatch::default();
         rows::put_assignment(&mut batch, self.to.plog, &assignment);
         let dir = &self.to.dir;
-        let write = || dir.rows()?.write(batch, true).inspect_err(|error| fail_if_poisoned(dir, error));
 
         current.replace(self.log.with_state(|state| state.clone())?, |_| {
-            let is_replaced = manager.replace_slot(self.key, &self.from, self.to.clone(), write)?;
+            let is_replaced = manager.replace_slot(self.key, &self.from, self.to.clone(), || {
+                dir.rows()?.write(batch, true).inspect_err(|error| fail_if_poisoned(dir, error))
+            })?;
             if is_replaced { Ok(self.log.location().plog.clone()) } else { Err(StoreError::Closed) }
         })?;
         manager.discard(&self.from);

@@ -51,9 +51,10 @@ impl PartitionLog {
         // Scan whole extents first, then the batches of the first extent that must partly stay.
         // An extent's max timestamp says nothing about its batches without one, so stop where their age is unknown.
         let whole_until = if append_times.is_empty() { i64::MAX } else { scan.appended_before_end };
-        let whole = |extent: &Extent| extent.last_offset < whole_until || extent.max_timestamp < 0;
-        let extents = |from| Ok(self.extents(from, CHUNK)?.into_iter().take_while(whole).collect());
-        let from = scan.walk(deletable.start, extents)?;
+        let from = scan.walk(deletable.start, |from| {
+            let extents = self.extents(from, CHUNK)?.into_iter();
+            Ok(extents.take_while(|extent| extent.last_offset < whole_until || extent.max_timestamp < 0).collect())
+        })?;
         scan.walk(from, |from| Ok(self.index(from, CHUNK)?.into_iter().map(as_extent).collect()))?;
         debug_assert!(scan.new_start <= deletable.end, "retention and eviction stop at the end of the deletable range");
         Ok(scan.new_start)

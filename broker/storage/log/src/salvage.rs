@@ -50,7 +50,10 @@ impl Outcomes {
             return Outcome::Unknown;
         }
         let aborted = self.completed.aborted(offset, offset + 1).find(|txn| txn.producer_id == producer_id);
-        aborted.map_or(Outcome::Committed, |txn| Outcome::Aborted { marker_offset: txn.marker_offset })
+        match aborted {
+            Some(txn) => Outcome::Aborted { marker_offset: txn.marker_offset },
+            None => Outcome::Committed,
+        }
     }
 
     fn is_committed(&self, batch: BatchView<'_>) -> bool {
@@ -153,8 +156,8 @@ impl TxnSalvage {
 
         // The rows lack the offsets of commit markers, but any lost offset before the producer's next batch will do.
         for (txn, until) in std::mem::take(&mut self.unmarked) {
-            let is_free = |offset: &i64| !self.repairs.markers.contains_key(offset);
-            let free = self.lost_in(txn.last_offset + 1..until).find(is_free);
+            let free =
+                self.lost_in(txn.last_offset + 1..until).find(|offset| !self.repairs.markers.contains_key(offset));
             match free {
                 Some(offset) => _ = self.repairs.markers.insert(offset, txn.marker(true)),
                 None => self.repairs.dropped.extend(txn.batches),

@@ -79,19 +79,21 @@ impl LogState {
         from: i64,
         bounds: Bounds,
     ) -> Result<(), StoreError> {
-        let mut apply = |batch: BatchView<'_>| {
-            self.restore_producer(rows, plog.id(), batch.producer_id())?;
-            self.apply(batch);
-            Ok(())
-        };
-
         // The tail still has batches below the log start offset. Without them, a row could be older than a cold
         // producer's last batch, and a transaction or the leader epoch of an evicted batch could be missed.
         let deleted = tail.iter().filter_map(|bytes| BatchView::new(bytes));
         for batch in deleted.filter(|batch| (from..bounds.log_start).contains(&batch.last_offset())) {
-            apply(batch)?;
+            self.replay_batch(rows, plog.id(), batch)?;
         }
-        for_each_batch(plog, from.max(bounds.log_start), bounds.end, &mut apply)
+        for_each_batch(plog, from.max(bounds.log_start), bounds.end, &mut |batch| {
+            self.replay_batch(rows, plog.id(), batch)
+        })
+    }
+
+    fn replay_batch(&mut self, rows: &dyn Kv, plog: PlogId, batch: BatchView<'_>) -> Result<(), StoreError> {
+        self.restore_producer(rows, plog, batch.producer_id())?;
+        self.apply(batch);
+        Ok(())
     }
 
     /// Reads the producer's row if the producer is cold; may block on disk.
@@ -162,12 +164,16 @@ fn look_back(plog: &dyn Plog, to: i64) -> Result<i64, StoreError> {
     let log_start = plog.bounds().log_start;
     let mut bytes = 0;
     let extents = plog.extents(log_start, usize::MAX)?;
-    let near = extents.iter().rev().filter(|extent| extent.first_offset < to).take_while(|extent| {
-        let within = bytes <= LOOK_BACK_BYTES;
+
+    let mut offset = log_start;
+    for extent in extents.iter().rev().filter(|extent| extent.first_offset < to) {
+        if bytes > LOOK_BACK_BYTES {
+            break;
+        }
         bytes += extent.bytes;
-        within
-    });
-    Ok(near.last().map_or(log_start, |extent| extent.first_offset.max(log_start)))
+        offset = extent.first_offset.max(log_start);
+    }
+    Ok(offset)
 }
 
 /// Visits the batches of `[from, to)`.

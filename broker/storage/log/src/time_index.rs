@@ -1,7 +1,6 @@
 //! Finds the exact offset for a timestamp: extents and batch metadata narrow the search to one batch, whose records are
 //! then scanned. Kafka: `UnifiedLog.fetchOffsetByTimestamp`, `LogSegment.findOffsetByTimestamp`.
 
-use millrace_records::DecodeError;
 use millrace_records::batch::BatchView;
 use millrace_records::compression::StreamSource;
 use millrace_records::record::{SliceSource, Source, skip_record};
@@ -128,30 +127,27 @@ impl PartitionLog {
 /// The first record with offset ≥ `start` and timestamp ≥ `target`. Returns `None` for a malformed batch, which
 /// validation rules out.
 pub fn first_at_or_after(batch: BatchView<'_>, start: i64, target: i64) -> Option<TimestampOffset> {
-    let walk = |source: &mut dyn FnMut() -> Result<(i64, i32), DecodeError>| {
-        for _ in 0..batch.count() {
-            let (timestamp_delta, offset_delta) = source().ok()?;
-            let offset = batch.base_offset() + i64::from(offset_delta);
-            let timestamp = batch.record_timestamp(timestamp_delta);
-            if timestamp >= target && offset >= start {
-                return Some(TimestampOffset { timestamp, offset, leader_epoch: batch.leader_epoch() });
-            }
-        }
-        None
-    };
-
-    fn next<S: Source>(source: &mut S) -> Result<(i64, i32), DecodeError> {
-        skip_record(source).map(|r| (r.timestamp_delta, r.offset_delta))
-    }
     match batch.codec() {
         0 => {
             let mut source = SliceSource::new(batch.payload());
-            walk(&mut || next(&mut source))
+            find_record(&mut source, batch, start, target)
         }
         codec => {
             // Validation enforced the decompression limit on append.
             let mut source = StreamSource::new(codec, batch.payload(), u64::MAX).ok()?;
-            walk(&mut || next(&mut source))
+            find_record(&mut source, batch, start, target)
         }
     }
+}
+
+fn find_record(source: &mut impl Source, batch: BatchView<'_>, start: i64, target: i64) -> Option<TimestampOffset> {
+    for _ in 0..batch.count() {
+        let record = skip_record(source).ok()?;
+        let offset = batch.base_offset() + i64::from(record.offset_delta);
+        let timestamp = batch.record_timestamp(record.timestamp_delta);
+        if timestamp >= target && offset >= start {
+            return Some(TimestampOffset { timestamp, offset, leader_epoch: batch.leader_epoch() });
+        }
+    }
+    None
 }

@@ -43,7 +43,9 @@ impl MarkerSpans {
     fn truncate(&mut self, to: i64) -> Option<i64> {
         let kept = self.0.partition_point(|(marker_offset, _)| *marker_offset < to);
         let from = self.0.drain(kept..).map(|(_, first_offset)| first_offset).min()?;
-        self.0.extend((from < to).then_some((to - 1, from)));
+        if from < to {
+            self.0.push((to - 1, from));
+        }
         Some(from)
     }
 }

@@ -15,8 +15,12 @@ impl Aborted {
     }
 
     pub fn contains(&self, batch: BatchView<'_>) -> bool {
+        if !batch.is_transactional() {
+            return false;
+        }
+
         let id = batch.producer_id();
-        let next = || self.0.range((id, batch.last_offset())..=(id, i64::MAX)).next();
-        batch.is_transactional() && next().is_some_and(|(_, first_offset)| *first_offset <= batch.last_offset())
+        let next = self.0.range((id, batch.last_offset())..=(id, i64::MAX)).next();
+        next.is_some_and(|(_, first_offset)| *first_offset <= batch.last_offset())
     }
 }

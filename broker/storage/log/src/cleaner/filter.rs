@@ -98,11 +98,10 @@ impl BatchFilter {
             return self.marker(batch, bytes, needs_header);
         }
 
-        let records = if self.aborted.contains(batch) { None } else { self.records(batch, bytes)? };
-        let retained = records.or_else(|| {
-            let header = || if batch.count() > 0 { empty(batch).freeze() } else { bytes.clone() };
-            needs_header.then(header)
-        });
+        let mut retained = if self.aborted.contains(batch) { None } else { self.records(batch, bytes)? };
+        if retained.is_none() && needs_header {
+            retained = Some(if batch.count() > 0 { empty(batch).freeze() } else { bytes.clone() });
+        }
         if batch.is_transactional() {
             *self.progress.in_txn.entry(batch.producer_id()).or_default() |= retained.is_some();
         }
@@ -112,11 +111,15 @@ impl BatchFilter {
     /// The last cleaned batch lets readers advance to the end of the gap, and a producer's last batch lets a new
     /// replica restore its epoch and sequence number.
     fn is_last(&self, batch: BatchView<'_>) -> bool {
-        let is_last_of = |last: &LastWrite| match *last {
-            LastWrite::Data { last_offset } => last_offset == batch.last_offset(),
-            LastWrite::Marker { epoch } => batch.is_control() && batch.producer_epoch() == epoch,
-        };
-        batch.last_offset() + 1 >= self.until || self.producers.get(&batch.producer_id()).is_some_and(is_last_of)
+        if batch.last_offset() + 1 >= self.until {
+            return true;
+        }
+
+        match self.producers.get(&batch.producer_id()) {
+            Some(&LastWrite::Data { last_offset }) => last_offset == batch.last_offset(),
+            Some(&LastWrite::Marker { epoch }) => batch.is_control() && batch.producer_epoch() == epoch,
+            None => false,
+        }
     }
 
     fn marker(&mut self, batch: BatchView<'_>, bytes: &Bytes, is_needed: bool) -> Result<Option<Bytes>, DecodeError> {
@@ -152,15 +155,17 @@ impl BatchFilter {
 
         for record in &self.progress.records {
             let offset = batch.base_offset() + i64::from(record.offset_delta);
-            let is_latest = || record.key.is_some_and(|key| self.is_latest(key, offset));
             let is_exempt = offset >= self.until.min(self.last_offset);
-            let keep = is_exempt || (is_latest() && (!record.is_tombstone || !tombstones_expired));
+            let keep = is_exempt
+                || (record.key.is_some_and(|key| self.is_latest(key, offset))
+                    && (!record.is_tombstone || !tombstones_expired));
             has_tombstone |= keep && record.is_tombstone && !is_exempt;
             self.progress.keep.push(keep);
         }
 
         // A tombstone's retention starts once every earlier value of its key is gone.
-        let horizon = (has_tombstone && batch.last_offset() < self.until).then(|| self.schedule_deletion(batch));
+        let horizon =
+            if has_tombstone && batch.last_offset() < self.until { Some(self.schedule_deletion(batch)) } else { None };
         let new_horizon = horizon.filter(|_| !batch.has_delete_horizon());
         let keep = &self.progress.keep;
 

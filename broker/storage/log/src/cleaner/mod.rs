@@ -152,11 +152,22 @@ fn view(bytes: &Bytes) -> Result<BatchView<'_>, CleanError> {
     BatchView::new(bytes).ok_or(CleanError::Batch { offset: -1, cause: DecodeError::Truncated })
 }
 
+fn malformed(batch: BatchView<'_>, cause: DecodeError) -> CleanError {
+    CleanError::Batch { offset: batch.base_offset(), cause }
+}
+
+fn ends_at(bytes: &Bytes, last_offset: i64) -> bool {
+    view(bytes).is_ok_and(|batch| batch.last_offset() == last_offset)
+}
+
 /// Whether two batches have the same offsets, leader epoch and producer.
 fn is_same_batch(old: BatchView<'_>, new: BatchView<'_>) -> bool {
-    let position = |batch: BatchView<'_>| (batch.base_offset(), batch.last_offset(), batch.leader_epoch());
-    let producer = |batch: BatchView<'_>| (batch.producer_id(), batch.producer_epoch(), batch.base_sequence());
-    position(old) == position(new) && producer(old) == producer(new)
+    old.base_offset() == new.base_offset()
+        && old.last_offset() == new.last_offset()
+        && old.leader_epoch() == new.leader_epoch()
+        && old.producer_id() == new.producer_id()
+        && old.producer_epoch() == new.producer_epoch()
+        && old.base_sequence() == new.base_sequence()
 }
 
 impl Pass<'_> {
@@ -178,10 +189,8 @@ impl Pass<'_> {
             batches.extend(read);
         }
 
-        let is_same = |(bytes, meta): (&Bytes, &BatchMeta)| {
-            view(bytes).is_ok_and(|batch| batch.last_offset() == meta.last_offset)
-        };
-        let is_exact = batches.len() == metas.len() && batches.iter().zip(metas).all(is_same);
+        let is_exact = batches.len() == metas.len()
+            && batches.iter().zip(metas).all(|(bytes, meta)| ends_at(bytes, meta.last_offset));
         if is_exact { Ok(batches) } else { Err(CleanError::Interrupted) }
     }
 
@@ -252,17 +261,18 @@ impl Pass<'_> {
 
             for bytes in &batches {
                 let batch = view(bytes)?;
-                let malformed = |cause| CleanError::Batch { offset: batch.base_offset(), cause };
                 at = batch.last_offset() + 1;
                 if batch.is_control() || filter.aborted.contains(batch) {
                     continue;
                 }
 
-                let unpacked = unpack(batch, filter.max_message_bytes).map_err(malformed)?;
-                filter.keys.hash(unpacked.records(), &mut filter.progress.records).map_err(malformed)?;
+                let unpacked = unpack(batch, filter.max_message_bytes).map_err(|e| malformed(batch, e))?;
+                filter.keys.hash(unpacked.records(), &mut filter.progress.records).map_err(|e| malformed(batch, e))?;
                 for record in &filter.progress.records {
                     let offset = batch.base_offset() + i64::from(record.offset_delta);
-                    if record.key.is_some_and(|key| !visit(&mut filter.keys, key, offset)) {
+                    if let Some(key) = record.key
+                        && !visit(&mut filter.keys, key, offset)
+                    {
                         return Ok(Visited::Stopped { offset });
                     }
                 }
@@ -297,8 +307,7 @@ impl Pass<'_> {
                     }
 
                     let retained = filter.apply(batch, &bytes);
-                    let retained =
-                        retained.map_err(|cause| CleanError::Batch { offset: batch.base_offset(), cause })?;
+                    let retained = retained.map_err(|e| malformed(batch, e))?;
                     cleaned.read += bytes.len() as u64;
                     step.is_changed |= retained.as_ref().is_none_or(|new| new.as_ptr() != bytes.as_ptr());
 

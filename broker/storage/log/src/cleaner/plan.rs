@@ -102,11 +102,10 @@ impl PartitionLog {
             return Ok(None);
         }
         let stored = Checkpoint::load(&location)?;
-        let within = |offset: i64| offset.clamp(bounds.log_start, bounds.end);
         let mut checkpoint = Checkpoint {
-            clean_end: within(stored.clean_end),
-            removed_end: within(stored.removed_end),
-            active_start: within(stored.active_start),
+            clean_end: stored.clean_end.clamp(bounds.log_start, bounds.end),
+            removed_end: stored.removed_end.clamp(bounds.log_start, bounds.end),
+            active_start: stored.active_start.clamp(bounds.log_start, bounds.end),
             ..stored
         };
         let is_overdue = config.max_compaction_lag_ms < NEVER
@@ -135,8 +134,9 @@ impl PartitionLog {
         let mut required_end = checkpoint.clean_end;
         if awaited_clean_end > required_end {
             // The other replica's offset may lie in a gap or inside a batch of this log.
-            required_end =
-                self.index(awaited_clean_end - 1, 1)?.pop().map_or(required_end, |last| last.last_offset + 1);
+            if let Some(last) = self.index(awaited_clean_end - 1, 1)?.pop() {
+                required_end = last.last_offset + 1;
+            }
         }
         let cleanable_end = checkpoint.active_start.max(required_end);
         if cleanable_end <= checkpoint.clean_end && !has_expired_tombstones {
@@ -147,10 +147,11 @@ impl PartitionLog {
         let mut until = cleanable_end.min(stable);
         if config.min_compaction_lag_ms > 0 {
             let newest_ms = now_ms.saturating_sub(config.min_compaction_lag_ms);
-            // Without append times, batches without timestamps count as old.
-            let old_end =
-                || Ok(self.append_times(stable, now_ms)?.map_or(i64::MAX, |times| times.end_before(newest_ms)));
-            until = self.first_newer(checkpoint.clean_end..until, newest_ms, old_end)?;
+            until = self.first_newer(checkpoint.clean_end..until, newest_ms, || {
+                // Without append times, batches without timestamps count as old.
+                let times = self.append_times(stable, now_ms)?;
+                Ok(times.map_or(i64::MAX, |times| times.end_before(newest_ms)))
+            })?;
         }
         let mut dirty_bytes = self.bytes_between(checkpoint.clean_end, until)?;
         let dirty_ratio = dirty_bytes as f64 / self.bytes_between(bounds.log_start, until)?.max(1) as f64;
@@ -244,16 +245,19 @@ impl PartitionLog {
                 known_old_end = Some(old_end()?);
             }
 
-            let is_newer = |batch: &&BatchMeta| match batch.max_timestamp {
-                ..0 => known_old_end.is_some_and(|end| batch.last_offset >= end),
-                timestamp => timestamp > newest_ms,
-            };
-            if let Some(newer) = batches.iter().find(is_newer) {
+            if let Some(newer) = batches.iter().find(|batch| is_newer(batch, newest_ms, known_old_end)) {
                 return Ok(newer.base_offset.max(from).min(until));
             }
             at = batches.last().map_or(until, |batch| batch.last_offset + 1);
         }
 
         Ok(until)
+    }
+}
+
+fn is_newer(batch: &BatchMeta, newest_ms: i64, old_end: Option<i64>) -> bool {
+    match batch.max_timestamp {
+        ..0 => old_end.is_some_and(|end| batch.last_offset >= end),
+        timestamp => timestamp > newest_ms,
     }
 }

@@ -81,7 +81,10 @@ impl RemotePass {
         filter.keys.hash(unpacked.records(), &mut filter.progress.records)?;
         for record in &filter.progress.records {
             let offset = batch.base_offset() + i64::from(record.offset_delta);
-            if offset >= self.dirty_start && record.key.is_some_and(|key| !filter.keys.insert(key, offset)) {
+            if offset >= self.dirty_start
+                && let Some(key) = record.key
+                && !filter.keys.insert(key, offset)
+            {
                 filter.until = offset;
                 break;
             }

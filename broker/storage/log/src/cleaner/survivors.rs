@@ -23,7 +23,6 @@ impl<'a> AllKeys<'a> {
     }
 
     pub fn insert(&mut self, [a, b, c, d]: KeyHash, offset: i64) -> io::Result<()> {
-        let word = |high: u32, low: u32| u64::from(high) << 32 | u64::from(low);
         self.records.push([word(a, b), word(c, d), offset as u64])
     }
 
@@ -37,6 +36,10 @@ impl<'a> AllKeys<'a> {
         }
         Ok(Survivors { offsets: latest.finish()?, of_batch: Vec::new() })
     }
+}
+
+fn word(high: u32, low: u32) -> u64 {
+    u64::from(high) << 32 | u64::from(low)
 }
 
 pub struct Survivors {

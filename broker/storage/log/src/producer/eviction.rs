@@ -42,9 +42,10 @@ impl Producers {
     /// Removes the producers that have been idle for `expiration_ms`. Those with a current row become cold, and the
     /// caller must delete the rows. Returns the number of the others.
     pub(crate) fn expire(&mut self, now_ms: i64, expiration_ms: i64, stored_end: i64) -> usize {
-        let is_expired = |producer: &Producer| producer.is_expired(now_ms, expiration_ms);
-        self.evict(stored_end, |producer| is_expired(producer) && producer.newest_offset() < stored_end);
-        let unstored = self.map.extract_if(.., |_, producer| is_expired(producer));
+        self.evict(stored_end, |producer| {
+            producer.is_expired(now_ms, expiration_ms) && producer.newest_offset() < stored_end
+        });
+        let unstored = self.map.extract_if(.., |_, producer| producer.is_expired(now_ms, expiration_ms));
         let unstored: Vec<_> = unstored.map(|(id, producer)| (id, producer.newest_offset())).collect();
         self.expired.extend(unstored.iter().copied());
         unstored.len()

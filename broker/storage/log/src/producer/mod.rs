@@ -69,8 +69,11 @@ pub struct Producer {
 
 impl PartialEq for Producer {
     fn eq(&self, other: &Producer) -> bool {
-        let fields = |p: &Producer| (p.epoch, p.coordinator_epoch, p.last_timestamp, p.txn_first_offset);
-        fields(self) == fields(other) && self.batches() == other.batches()
+        self.epoch == other.epoch
+            && self.coordinator_epoch == other.coordinator_epoch
+            && self.last_timestamp == other.last_timestamp
+            && self.txn_first_offset == other.txn_first_offset
+            && self.batches() == other.batches()
     }
 }
 
@@ -417,7 +420,9 @@ impl Producers {
         if let Some(old) = self.map.insert(producer_id, Box::new(producer)) {
             self.open.remove(&(old.txn_first_offset, producer_id));
         }
-        self.open.extend((producer.txn_first_offset >= 0).then_some((producer.txn_first_offset, producer_id)));
+        if producer.txn_first_offset >= 0 {
+            self.open.insert((producer.txn_first_offset, producer_id));
+        }
     }
 
     /// Entries in memory.
