@@ -76,8 +76,11 @@ fn options() -> rocksdb::Options {
 fn inspect(path: &Path) -> Result<LedgerState, StoreError> {
     let marked = LedgerState::marked(&path.join(MARK));
     let closed = std::fs::read_to_string(path.join(CLOSED)).ok().and_then(|text| text.parse::<u64>().ok());
-    let open = || Db::open_for_read_only(&options(), path, false).map_err(|e| open_failed(path, &e));
-    let stored = path.join("CURRENT").exists().then(open).transpose()?;
+    let stored = if path.join("CURRENT").exists() {
+        Some(Db::open_for_read_only(&options(), path, false).map_err(|e| open_failed(path, &e))?)
+    } else {
+        None
+    };
     let state = LedgerState::check(stored.as_ref(), marked).map_err(|e| read_failed(path, &e))?;
     if let Some(loss) = state.loss() {
         return Err(corrupt(path, loss));

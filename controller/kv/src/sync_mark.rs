@@ -29,12 +29,14 @@ impl SyncMark {
     }
 
     pub fn create(path: &Path, words: Words) -> Result<SyncMark, StoreError> {
-        let create = || {
-            let file = OpenOptions::new().create(true).truncate(false).write(true).open(path)?;
-            file.write_all_at(&encode(words), 0)?;
-            Ok(SyncMark(file))
-        };
-        create().map_err(|error: io::Error| refused(path, format!("failed to write {}: {error}", path.display())))
+        SyncMark::open_and_write(path, words)
+            .map_err(|error| refused(path, format!("failed to write {}: {error}", path.display())))
+    }
+
+    fn open_and_write(path: &Path, words: Words) -> io::Result<SyncMark> {
+        let file = OpenOptions::new().create(true).truncate(false).write(true).open(path)?;
+        file.write_all_at(&encode(words), 0)?;
+        Ok(SyncMark(file))
     }
 
     pub fn sync(&self) -> io::Result<()> {
