@@ -204,10 +204,9 @@ pub fn recompress_renumbered(
     out: &mut BytesMut,
     limit: usize,
 ) -> io::Result<()> {
-    let records = || decompressed(from, payload).map(Renumbered::new);
     // The deltas are varints, so the size changes, and zstd needs it in advance.
-    let len = io::copy(&mut records()?, &mut io::sink())?;
-    encode_limited(to, len, &mut records()?, out, limit)
+    let len = io::copy(&mut Renumbered::new(decompressed(from, payload)?), &mut io::sink())?;
+    encode_limited(to, len, &mut Renumbered::new(decompressed(from, payload)?), out, limit)
 }
 
 pub(crate) fn decompressed(codec: u8, payload: &[u8]) -> io::Result<Box<dyn Read + '_>> {

@@ -21,8 +21,11 @@ impl<'a> Unpacked<'a> {
     /// # Errors
     /// The records are corrupt, or decompress to more than `limit` bytes.
     pub fn new(batch: BatchView<'a>, limit: u64) -> Result<Unpacked<'a>, DecodeError> {
+        if batch.count() <= 0 {
+            return Ok(Unpacked { batch, payload: Cow::Borrowed(&[]) });
+        }
+
         let payload = match batch.codec() {
-            _ if batch.count() <= 0 => Cow::Borrowed(&[][..]),
             0 => Cow::Borrowed(batch.payload()),
             codec => Cow::Owned(decompress(codec, batch.payload(), limit)?),
         };

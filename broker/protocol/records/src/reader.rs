@@ -90,9 +90,12 @@ impl Batch {
     /// A record is malformed, or the records decompress to more than `limit` bytes.
     pub fn records(&self, limit: u64) -> Result<Vec<OwnedRecord>, DecodeError> {
         let view = self.view();
+        // Compaction leaves empty batches, whose payload is not valid in any codec.
+        if view.count() <= 0 {
+            return Ok(Vec::new());
+        }
+
         let payload = match view.codec() {
-            // Compaction leaves empty batches, whose payload is not valid in any codec.
-            _ if view.count() <= 0 => return Ok(Vec::new()),
             0 => self.bytes.slice_ref(view.payload()),
             codec => decompress(codec, view.payload(), limit)?.into(),
         };
@@ -113,9 +116,12 @@ impl Batch {
     pub fn page(&self, from: i64, limits: PageLimits) -> Result<Page, DecodeError> {
         let view = self.view();
         let mut page = Page::default();
+        if view.count() <= 0 {
+            return Ok(page);
+        }
+
         let first_delta = from.saturating_sub(view.base_offset());
         let (payload, count) = match view.codec() {
-            _ if view.count() <= 0 => return Ok(page),
             0 => (self.bytes.slice_ref(view.payload()), view.count()),
             codec => {
                 let window = decompress_window(codec, view.payload(), view.count(), first_delta, limits)?;

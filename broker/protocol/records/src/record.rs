@@ -52,7 +52,10 @@ impl<'a> SliceSource<'a> {
 
     fn nullable(&mut self) -> Result<Option<&'a [u8]>, DecodeError> {
         let len = skip_nullable(self)?;
-        Ok((len >= 0).then(|| &self.bytes[self.at - len as usize..self.at]))
+        if len < 0 {
+            return Ok(None);
+        }
+        Ok(Some(&self.bytes[self.at - len as usize..self.at]))
     }
 }
 
