@@ -48,18 +48,21 @@ impl ReplicaManager {
         self.shared().advance_clock(now_ms);
         let brokers = self.shared().brokers();
         let keys = self.shared().isr.take(MAX_CHANGES);
-        let propose = |(topic, index)| {
-            let partition = self.partition_by_id(&topic, index).ok()?;
+
+        let mut changes = Vec::new();
+        for (topic, index) in keys {
+            let Ok(partition) = self.partition_by_id(&topic, index) else { continue };
+            // The lock keeps the leader epoch and the proposal from belonging to different partition states.
             let state = partition.locked_state();
-            let (isr, partition_epoch) = partition.progress().propose(&brokers)?;
+            let Some((isr, partition_epoch)) = partition.progress().propose(&brokers) else { continue };
             // A leader is always recovered: after an unclean election its own log is authoritative
             // (`Partition.makeLeader`).
             let leader_epoch = state.leader_epoch;
             let recovering = false;
-            Some(IsrChange { topic, partition: index, leader_epoch, partition_epoch, isr, recovering })
-        };
+            changes.push(IsrChange { topic, partition: index, leader_epoch, partition_epoch, isr, recovering });
+        }
 
-        keys.into_iter().filter_map(propose).collect()
+        changes
     }
 
     /// Handles the response to `sent`; an accepted change takes effect with its metadata image. With `None`, the

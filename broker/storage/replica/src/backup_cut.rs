@@ -34,15 +34,14 @@ impl BackupCut {
             for (index, now) in (0..).zip(&topic.partitions) {
                 // A new partition has no committed records.
                 let was = before.partition_by_id((topic.id, index)).unwrap_or(now);
-                let name = || format!("{}-{index}", topic.name);
 
                 let complete: Nodes = eligible(was).filter(|node| brokers.contains(node)).collect();
                 // Until the election has compared the logs, an eligible replica may be an older copy.
                 let awaits_absent = !was.has_leader() && was.replicas.iter().any(|node| !brokers.contains(node));
                 if (complete.is_empty() || awaits_absent) && !now.has_leader() {
-                    cut.incomplete.push(name());
+                    cut.incomplete.push(format!("{}-{index}", topic.name));
                 } else if !can_recover(was, now, &complete) {
-                    return Err(CutError::ReplicasChanged { partition: name() });
+                    return Err(CutError::ReplicasChanged { partition: format!("{}-{index}", topic.name) });
                 } else if eligible(now).any(|node| !complete.contains(&node)) {
                     let delta = Box::new(restrict(now, &complete));
                     cut.image.apply(&Record::PartitionChange { topic: topic.id, index, delta });
@@ -57,8 +56,9 @@ impl BackupCut {
 fn check_absent_brokers(before: &Image, after: &Image, paused: &[NodeId]) -> Result<(), CutError> {
     for broker in before.brokers().chain(after.brokers()).filter(|broker| !paused.contains(&broker.id)) {
         // The pointer also changes if the broker was unfenced and fenced again.
-        let is_in = |image: &Image| image.broker(broker.id).is_some_and(|known| Arc::ptr_eq(known, broker));
-        if !(broker.fenced && is_in(before) && is_in(after)) {
+        let is_unchanged =
+            [before, after].iter().all(|image| image.broker(broker.id).is_some_and(|known| Arc::ptr_eq(known, broker)));
+        if !(broker.fenced && is_unchanged) {
             return Err(CutError::BrokerChanged { broker: broker.id });
         }
     }
@@ -79,6 +79,7 @@ fn can_recover(was: &PartitionImage, now: &PartitionImage, complete: &[NodeId]) 
 
 /// Removes the replicas that have no snapshot, or that may have caught up only after it.
 fn restrict(partition: &PartitionImage, complete: &[NodeId]) -> PartitionDelta {
-    let keep = |nodes: &Nodes| -> Nodes { nodes.iter().copied().filter(|node| complete.contains(node)).collect() };
-    PartitionDelta { isr: Some(keep(&partition.isr)), elr: Some(keep(&partition.elr)), ..PartitionDelta::default() }
+    let isr = partition.isr.iter().copied().filter(|node| complete.contains(node)).collect();
+    let elr = partition.elr.iter().copied().filter(|node| complete.contains(node)).collect();
+    PartitionDelta { isr: Some(isr), elr: Some(elr), ..PartitionDelta::default() }
 }

@@ -49,7 +49,7 @@ impl ChangeFeed {
     }
 
     /// Whether the same fetcher has replaced this feed's connection with that of `other`. Remembers if so.
-    pub(crate) fn is_superseded_by(&self, other: &ChangeFeed) -> bool {
+    pub(crate) fn mark_if_superseded_by(&self, other: &ChangeFeed) -> bool {
         let is_older = self.fetcher == other.fetcher && self.connection < other.connection;
         self.superseded.fetch_or(is_older, Ordering::Relaxed);
         is_older

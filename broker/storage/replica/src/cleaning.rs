@@ -39,9 +39,9 @@ impl ReplicaManager {
         now_ms: i64,
         throttle: Throttle<'_>,
     ) -> Result<Cleaned, CleanError> {
-        let mut may_continue =
-            |bytes| throttle(bytes) && plan.expiry_offset <= self.cleaning_bounds(partition).expiry_offset;
-        partition.log().clean_pass(plan, map_bytes, now_ms, &mut may_continue)
+        partition.log().clean_pass(plan, map_bytes, now_ms, &mut |bytes| {
+            throttle(bytes) && plan.expiry_offset <= self.cleaning_bounds(partition).expiry_offset
+        })
     }
 
     /// The bounds that the other replicas set, without those of the bucket.
@@ -86,7 +86,7 @@ fn cleaner_report(partition: &Partition, image: &Image, now_ms: i64) -> Option<L
     let logs = image.replica_logs(partition.key());
 
     // Evicted records need no cleaning here.
-    let evicted_end = log.remote_head().map_or(0, |_| partition.local_start_offset());
+    let evicted_end = if log.remote_head().is_some() { partition.local_start_offset() } else { 0 };
     let clean_end = log.clean_end().ok()?.max(evicted_end).min(partition.high_watermark());
     let is_waiting = clean_end > logs.expiry_offset && log.has_expired_horizon(now_ms).ok()?;
     let is_reported = logs.cleaner(node) == CleanerProgress { node, clean_end, is_waiting };

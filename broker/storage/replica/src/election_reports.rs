@@ -8,7 +8,7 @@ use std::sync::Arc;
 use millrace_log::PartitionKey;
 use millrace_metadata::features::{LOG_REPORTS, MILLRACE_VERSION, PROVISIONAL_ELECTIONS};
 use millrace_metadata::replica_logs::{Candidate, LogReport, LogStatus};
-use millrace_metadata::{Image, diff};
+use millrace_metadata::{Image, NodeId, diff};
 
 use crate::error::CommitError;
 use crate::manager::ReplicaManager;
@@ -40,16 +40,14 @@ impl ElectionReports {
             return Vec::new();
         }
 
-        let is_open = |key: &PartitionKey| {
-            let Some(known) = image.partition_by_id(*key) else { return false };
-            let is_shared = known.replicas.len() > 1 && known.replicas.contains(&replicas.node_id());
-            is_shared && (known.isr.is_empty() || image.replica_logs(*key).comparison.is_some())
-        };
-        self.open.retain(|key, _| is_open(key));
+        let node = replicas.node_id();
+        self.open.retain(|key, _| is_open(&image, *key, node));
         let changes = diff::topics(&self.image, &image);
         for topic in changes.created.iter().chain(changes.changed.iter().map(|(_, now)| now)) {
-            for key in (0..).zip(&topic.partitions).map(|(index, _)| (topic.id, index)).filter(is_open) {
-                self.open.entry(key).or_insert(now_ms);
+            for key in (0..).zip(&topic.partitions).map(|(index, _)| (topic.id, index)) {
+                if is_open(&image, key, node) {
+                    self.open.entry(key).or_insert(now_ms);
+                }
             }
         }
         self.image = image.clone();
@@ -64,6 +62,12 @@ impl ElectionReports {
         }
         reports
     }
+}
+
+fn is_open(image: &Image, key: PartitionKey, node: NodeId) -> bool {
+    let Some(known) = image.partition_by_id(key) else { return false };
+    let is_shared = known.replicas.len() > 1 && known.replicas.contains(&node);
+    is_shared && (known.isr.is_empty() || image.replica_logs(key).comparison.is_some())
 }
 
 impl ReplicaManager {

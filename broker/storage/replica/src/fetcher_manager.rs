@@ -115,8 +115,8 @@ impl FetcherManager {
 
         let mut table = self.table.lock();
         let before = table.fetchers.len();
-        let new = || Arc::new(Fetcher::new(leader, id as usize, self.shared.clone()));
-        let fetcher = table.fetchers.entry(next.fetcher()).or_insert_with(new).clone();
+        let entry = table.fetchers.entry(next.fetcher());
+        let fetcher = entry.or_insert_with(|| Arc::new(Fetcher::new(leader, id as usize, self.shared.clone()))).clone();
         table.assigned.insert(key, next);
 
         let added = table.fetchers.len() > before;

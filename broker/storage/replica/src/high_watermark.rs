@@ -468,8 +468,11 @@ impl Progress {
             return;
         };
         let mut bytes = 0;
-        while queues.uncommitted.front().is_some_and(|(end, _)| *end <= to) {
-            bytes += queues.uncommitted.pop_front().map_or(0, |(_, n)| n);
+        while let Some(&(end, size)) = queues.uncommitted.front()
+            && end <= to
+        {
+            queues.uncommitted.pop_front();
+            bytes += size;
         }
         Queues::complete_up_to(&mut queues.committed, to, completions);
         self.credit(state, bytes);

@@ -100,13 +100,12 @@ impl Partition {
     /// request can name thousands of partitions.
     async fn with_epoch(&self, offset: i64) -> Result<ListedOffset, ReadError> {
         let offset = offset.max(self.log_start_offset());
-        let epoch = || self.log().try_epoch_of(self.led_epoch(), offset);
-        if epoch().is_none() {
+        if self.log().try_epoch_of(self.led_epoch(), offset).is_none() {
             self.load_state().await?;
         }
 
         // A truncation can discard the state again. Clients retry.
-        let leader_epoch = epoch().ok_or(ReadError::OffsetNotAvailable)?;
+        let leader_epoch = self.log().try_epoch_of(self.led_epoch(), offset).ok_or(ReadError::OffsetNotAvailable)?;
         Ok(ListedOffset { timestamp: -1, offset, leader_epoch })
     }
 

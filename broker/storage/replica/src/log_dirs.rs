@@ -62,9 +62,8 @@ impl ReplicaManager {
 
     fn report_dirs(&self) -> Vec<DirReport> {
         let mut reports: Vec<DirReport> = self.dirs().iter().map(|dir| empty_report(dir)).collect();
-        let at = |dir: &Arc<LogDir>| self.dirs().iter().position(|d| Arc::ptr_eq(d, dir));
         for partition in self.partitions() {
-            let Some(at) = at(&partition.log_dir()) else {
+            let Some(at) = self.dir_index(&partition.log_dir()) else {
                 continue;
             };
             let offset_lag = (partition.high_watermark() - partition.log_end_offset()).max(0);
@@ -74,7 +73,7 @@ impl ReplicaManager {
 
         for copy in self.moves().running.lock().values() {
             let end = copy.end.load(Ordering::Acquire);
-            let Some(at) = at(&copy.dir).filter(|_| end >= 0) else {
+            let Some(at) = self.dir_index(&copy.dir).filter(|_| end >= 0) else {
                 continue;
             };
             let offset_lag = (copy.partition.log_end_offset() - end).max(0);
@@ -82,6 +81,10 @@ impl ReplicaManager {
         }
 
         reports
+    }
+
+    fn dir_index(&self, dir: &Arc<LogDir>) -> Option<usize> {
+        self.dirs().iter().position(|d| Arc::ptr_eq(d, dir))
     }
 
     /// Starts a background move of a partition to the directory at `path`. Cancels a running move of the same partition
@@ -167,12 +170,14 @@ impl ReplicaManager {
         }
 
         // A failed replica stays, because its copy would appear healthy.
-        let must_move =
-            |p: &Arc<Partition>| p.log_dir().is_drained() && p.failure().is_none() && !running.contains_key(&p.key());
+        let must_move = self
+            .partitions()
+            .into_iter()
+            .filter(|p| p.log_dir().is_drained() && p.failure().is_none() && !running.contains_key(&p.key()));
         let mut moves = Vec::new();
         let limit = MAX_DRAIN_MOVES.saturating_sub(running.len());
 
-        for partition in self.partitions().into_iter().filter(must_move).take(limit) {
+        for partition in must_move.take(limit) {
             let bytes = partition.size_bytes();
             let Some((free, dir)) = targets.iter_mut().max_by_key(|(free, _)| *free) else { return (moves, false) };
             if *free < bytes {

@@ -175,7 +175,10 @@ impl Partition {
     pub(crate) fn set_remote_head(&self, head: Option<Arc<RemoteHead>>) -> Result<(), StoreError> {
         let before = self.log_start_offset();
         // First, so that no lookup finds a local record once the deletion is visible. Followers learn it by fetching.
-        let trimmed = head.as_ref().filter(|_| self.is_leader()).map_or(Ok(()), |head| self.adopt_start(head));
+        let trimmed = match &head {
+            Some(head) if self.is_leader() => self.adopt_start(head),
+            _ => Ok(()),
+        };
 
         self.log().set_remote_head(head);
         if self.log_start_offset() != before {

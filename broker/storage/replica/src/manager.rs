@@ -258,9 +258,10 @@ impl ReplicaManager {
         // A new min.insync.replicas must take effect together with the ISR of the same image, never with an older one.
         let reconfigured = self.apply_configs(&before, image, configs);
         for topic in &topics {
-            let was = |index| before.partition_by_id((topic.id, index));
-            let is_new = |index| was(index) != topic.partition(index) || opened.contains(&(topic.id, index));
-            self.apply_partition_states(topic, is_new);
+            self.apply_partition_states(topic, |index| {
+                let key = (topic.id, index);
+                before.partition_by_id(key) != topic.partition(index) || opened.contains(&key)
+            });
         }
 
         for partition in reconfigured.iter() {
@@ -334,8 +335,10 @@ impl ReplicaManager {
             let Some(replicas) = table.ids.get_mut(&topic.id) else {
                 return;
             };
-            let reassigned = |index: &i32| !topic.partition(*index).is_some_and(|p| self.hosts(p));
-            replicas.partitions.extract_if(.., |index, _| reassigned(index)).collect()
+            replicas
+                .partitions
+                .extract_if(.., |index, _| !topic.partition(*index).is_some_and(|p| self.hosts(p)))
+                .collect()
         };
         for (index, replica) in removed {
             let is_deleted =

@@ -158,8 +158,9 @@ impl Partition {
         if role == Role::Leading {
             let needed = self.effective_min_isr(next.replicas.len());
             // After a takeover, the ELR may lack the end of the elected log although the ISR is large enough.
-            let has_elr = || image.partition_by_id(self.key()).is_some_and(|known| !known.elr.is_empty());
-            let commit_limit = commit_limit.map(|limit| if has_elr() { 0 } else { limit });
+            let awaits_elr =
+                commit_limit.is_some() && image.partition_by_id(self.key()).is_some_and(|known| !known.elr.is_empty());
+            let commit_limit = if awaits_elr { Some(0) } else { commit_limit };
             self.progress.make_leader(self.shared.node_id, &next, needed, commit_limit, self.shared.now_ms());
         } else if !same_leader || self.progress.role() != role {
             self.progress.step_down(role);
@@ -361,8 +362,9 @@ impl Partition {
 
     /// The first epoch of this broker's uninterrupted leadership; `None` if it is not the leader.
     pub fn led_since(&self) -> Option<i32> {
+        // `apply` writes both atomics under this lock, so they belong to the same leadership.
         let _state = self.state.read();
-        self.is_leader().then(|| self.led_since.load(Ordering::Acquire))
+        if self.is_leader() { Some(self.led_since.load(Ordering::Acquire)) } else { None }
     }
 
     /// As [`Partition::append_as_leader`], but fails unless `since` is `None` or equals [`Partition::led_since`].

@@ -120,7 +120,11 @@ impl CommitWait {
                 return Poll::Ready(result);
             }
             self.waker.register(cx.waker());
-            self.result().map_or(Poll::Pending, Poll::Ready)
+            // A completion just before the registration has not woken this task.
+            match self.result() {
+                Some(result) => Poll::Ready(result),
+                None => Poll::Pending,
+            }
         })
         .await
     }

@@ -190,12 +190,12 @@ impl Partition {
         let found = found.and_then(|data| self.with_aborted(spec, data));
         let now = self.tiered_local_start();
         let is_evicted = now != local_start && now > Some(spec.offset);
-        (!is_evicted).then(|| self.redirect_to_leader(spec, found))
+        if is_evicted { None } else { Some(self.redirect_to_leader(spec, found)) }
     }
 
     pub(crate) fn remote_log(&self) -> Result<&Arc<dyn RemoteLog>, ReadError> {
-        let is_off = || ReadError::Remote("this broker runs without remote.log.storage.system.enable".into());
-        self.shared().remote.get().ok_or_else(is_off)
+        let remote = self.shared().remote.get();
+        remote.ok_or_else(|| ReadError::Remote("this broker runs without remote.log.storage.system.enable".into()))
     }
 
     /// See [`RemoteLog::read`].
@@ -217,12 +217,16 @@ impl Partition {
     ) -> Result<ReadStep, ReadError> {
         let offset = spec.offset;
         let log_start = self.log_start_offset();
-        let out_of_range = || ReadError::OutOfRange { offset, log_start, end: self.log_end_offset() };
+        if offset < log_start {
+            return Err(ReadError::OutOfRange { offset, log_start, end: self.log_end_offset() });
+        }
+
         let until = match (spec.reader, spec.isolation) {
-            _ if offset < log_start => return Err(out_of_range()),
             (Reader::Replica { .. }, _) => return Err(ReadError::MovedToTieredStorage),
             // A repair can read the bucket itself.
-            (_, Isolation::LogEnd) => return Err(out_of_range()),
+            (_, Isolation::LogEnd) => {
+                return Err(ReadError::OutOfRange { offset, log_start, end: self.log_end_offset() });
+            }
             (_, Isolation::ReadUncommitted) => data.high_watermark,
             (_, Isolation::ReadCommitted) => data.last_stable_offset,
         };

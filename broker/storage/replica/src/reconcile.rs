@@ -75,8 +75,8 @@ fn truncate_in(dir: &Arc<LogDir>, logs: &LogManager, image: &Image, node: NodeId
     let mut done = KvBatch::default();
     for (key, slot) in logs.slots().into_iter().filter(|(_, slot)| Arc::ptr_eq(&slot.dir, dir)) {
         let (Some(gap), Some(known)) = (gaps.get(&slot.plog), image.partition_by_id(key)) else { continue };
-        let eligible = || known.isr.iter().chain(&known.elr);
-        if eligible().next().is_some() && eligible().all(|replica| *replica != node) {
+        let has_eligible = !known.isr.is_empty() || !known.elr.is_empty();
+        if has_eligible && !known.isr.contains(&node) && !known.elr.contains(&node) {
             logs.open_log(&slot, Arc::default(), Arc::new(NoopObserver))?.truncate(*gap)?;
             rows::delete_first_gap(&mut done, slot.plog);
         }

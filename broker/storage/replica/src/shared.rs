@@ -63,9 +63,9 @@ pub(crate) struct Brokers {
 
 impl Brokers {
     fn of(image: &Image) -> Brokers {
-        let view =
-            |broker: &millrace_metadata::BrokerImage| BrokerView { epoch: broker.epoch, active: broker.is_active() };
-        Brokers { views: image.brokers().map(|broker| (broker.id, view(broker))).collect() }
+        let views =
+            image.brokers().map(|broker| (broker.id, BrokerView { epoch: broker.epoch, active: broker.is_active() }));
+        Brokers { views: views.collect() }
     }
 
     /// Whether a replica that last fetched with broker epoch `epoch` may join the ISR (KIP-841, KIP-903). An epoch of

@@ -72,20 +72,29 @@ fn is_superseded(replicas: &ReplicaManager, image: &Image, key: PartitionKey) ->
     let Ok(partition) = replicas.partition_by_id(&key.0, key.1) else { return false };
     let Ok(own) = partition.log_summary(comparison.since_epoch) else { return false };
 
-    let can_lead = |other: &&Candidate| {
-        let broker = image.broker(other.node).filter(|broker| broker.epoch == other.broker_epoch);
-        broker.is_some_and(|broker| broker.is_active()) && known.dir_of(other.node) != Some(DirId::LOST)
-    };
     let order = image.replica_logs(key).order(image.level(MILLRACE_VERSION));
-    comparison.candidates.iter().filter(can_lead).any(|other| order.supersedes(&other.log, &own, other.node, known))
+    comparison
+        .candidates
+        .iter()
+        .filter(|other| can_lead(image, known, other))
+        .any(|other| order.supersedes(&other.log, &own, other.node, known))
+}
+
+fn can_lead(image: &Image, known: &PartitionImage, candidate: &Candidate) -> bool {
+    let broker = image.broker(candidate.node).filter(|broker| broker.epoch == candidate.broker_epoch);
+    broker.is_some_and(|broker| broker.is_active()) && known.dir_of(candidate.node) != Some(DirId::LOST)
 }
 
 fn electable(image: &Image, key: PartitionKey, node: NodeId) -> Option<(String, Vec<i32>)> {
     let name = image.topic_name(&key.0)?.to_string();
-    is_only_candidate(image.partition_by_id(key)?, node).then(|| (name, vec![key.1]))
+    if is_only_candidate(image.partition_by_id(key)?, node) { Some((name, vec![key.1])) } else { None }
 }
 
 fn is_only_candidate(partition: &PartitionImage, node: NodeId) -> bool {
-    let is_withdrawn = |replica: NodeId| partition.dir_of(replica) == Some(DirId::LOST);
-    !partition.has_leader() && partition.replicas.iter().all(|replica| is_withdrawn(*replica) == (*replica != node))
+    !partition.has_leader()
+        && partition.replicas.iter().all(|replica| is_withdrawn(partition, *replica) == (*replica != node))
+}
+
+fn is_withdrawn(partition: &PartitionImage, replica: NodeId) -> bool {
+    partition.dir_of(replica) == Some(DirId::LOST)
 }

@@ -69,16 +69,15 @@ impl HostedTopic {
     }
 
     pub fn traffic(&self) -> Traffic {
-        let get = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        let failed_produce = get(&self.failed_produce);
+        let failed_produce = self.failed_produce.load(Ordering::Relaxed);
         Traffic {
-            bytes_in: get(&self.bytes_in),
-            messages_in: get(&self.messages_in),
-            bytes_out: get(&self.bytes_out),
-            produces: get(&self.produced) + failed_produce,
-            fetches: get(&self.fetches),
+            bytes_in: self.bytes_in.load(Ordering::Relaxed),
+            messages_in: self.messages_in.load(Ordering::Relaxed),
+            bytes_out: self.bytes_out.load(Ordering::Relaxed),
+            produces: self.produced.load(Ordering::Relaxed) + failed_produce,
+            fetches: self.fetches.load(Ordering::Relaxed),
             failed_produce,
-            failed_fetch: get(&self.failed_fetch),
+            failed_fetch: self.failed_fetch.load(Ordering::Relaxed),
         }
     }
 

@@ -54,7 +54,10 @@ impl Partition {
             // Also forgets the transactions that have become stable.
             self.last_stable_offset();
         }
-        appended.stopped.map_or(Ok(()), |error| Err(error.into()))
+        match appended.stopped {
+            Some(error) => Err(error.into()),
+            None => Ok(()),
+        }
     }
 
     /// The copied transactions whose marker this log lacks. Empty until the log is loaded.

@@ -131,14 +131,13 @@ impl Copier {
 
     pub fn need(&self) -> Need {
         let end = self.partition.log_end_offset();
-        let without_epoch = |offset| Need::Fetch(SourcePosition { offset, last_epoch: NO_LEADER_EPOCH });
 
         match self.step {
             Step::Locate { .. } => Need::Start,
             Step::ReadTail => Need::Tail(end - 1),
-            Step::Compare(_) => without_epoch(end - 1),
-            Step::Probe(_) => without_epoch(end),
-            Step::Copy if self.source_start > end => without_epoch(self.source_start),
+            Step::Compare(_) => fetch_without_epoch(end - 1),
+            Step::Probe(_) => fetch_without_epoch(end),
+            Step::Copy if self.source_start > end => fetch_without_epoch(self.source_start),
             Step::Copy => Need::Fetch(SourcePosition { offset: end, last_epoch: self.last_source_epoch }),
         }
     }
@@ -168,7 +167,10 @@ impl Copier {
     /// `None` if the log no longer has that batch.
     pub fn on_tail(&mut self, batch: Option<Bytes>) {
         if matches!(self.step, Step::ReadTail) {
-            self.step = batch.map_or(Step::Copy, Step::Compare);
+            self.step = match batch {
+                Some(batch) => Step::Compare(batch),
+                None => Step::Copy,
+            };
         }
     }
 
@@ -243,7 +245,6 @@ impl Copier {
         }
 
         let batches = adopt(records, from..source.high_watermark, end, self.leader_epoch)?;
-        let gap = |next| Gap { partition: &self.partition, leader_epoch: self.leader_epoch, source_start: from, next };
         match batches {
             Some(batches) => {
                 let age_ms = window.now_ms.saturating_sub(self.caught_up_ms.max(window.caught_up_ms));
@@ -251,13 +252,13 @@ impl Copier {
                     return Err(CopyFailure::MissedTombstones { offset: end, retention_ms: window.retention_ms }.into());
                 }
 
-                gap(batches.first_offset).begin(window.now_ms)?;
+                self.gap(from, batches.first_offset).begin(window.now_ms)?;
                 self.partition.append_copied(batches.bytes, self.leader_epoch)?;
                 self.last_source_epoch = batches.last_source_epoch;
             }
             // The last stable offset would not do: an open transaction's batch may begin before the log start offset.
             None if from > end && source.high_watermark == from => {
-                gap(from).skip(window.now_ms)?;
+                self.gap(from, from).skip(window.now_ms)?;
                 self.last_source_epoch = NO_LEADER_EPOCH;
             }
             None => {}
@@ -268,6 +269,10 @@ impl Copier {
         }
         self.check_markers(source);
         Ok(())
+    }
+
+    fn gap(&self, source_start: i64, next: i64) -> Gap<'_> {
+        Gap { partition: &self.partition, leader_epoch: self.leader_epoch, source_start, next }
     }
 
     /// Each transaction that begins below a last stable offset should have its marker below the high watermark.
@@ -281,4 +286,8 @@ impl Copier {
             self.unverified = None;
         }
     }
+}
+
+fn fetch_without_epoch(offset: i64) -> Need {
+    Need::Fetch(SourcePosition { offset, last_epoch: NO_LEADER_EPOCH })
 }

@@ -24,7 +24,10 @@ pub(super) fn compare(tail: &Bytes, mut records: BytesMut, end: i64) -> Result<O
     }
 
     let copy = first_batch(tail.clone(), offset)?;
-    let is_same = copy.map_or(Ok(true), |copy| is_same(&copy, &source));
+    let is_same = match copy {
+        Some(copy) => is_same(&copy, &source),
+        None => Ok(true),
+    };
     if source.view().last_offset() >= end || !is_same.map_err(|error| CopyError::invalid(offset, error))? {
         return Err(CopyFailure::Diverged { offset }.into());
     }

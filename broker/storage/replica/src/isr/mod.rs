@@ -93,7 +93,7 @@ impl FollowerState {
     fn subscribe(&mut self, subscriber: Subscriber<'_>) -> bool {
         let known = self.feed.as_ref().and_then(|(feed, slot)| Some((feed.upgrade()?, *slot)));
         if let Some((known, slot)) = known {
-            if subscriber.feed.is_superseded_by(&known) {
+            if subscriber.feed.mark_if_superseded_by(&known) {
                 return false;
             }
             if Arc::ptr_eq(&known, subscriber.feed) && slot == subscriber.slot {
@@ -241,14 +241,16 @@ impl IsrTracker {
 
     /// Asserts that the high watermark may advance to `to`.
     pub(crate) fn debug_check_commit(&self, to: i64) {
-        let is_durable_on =
-            |isr: &Nodes| self.followers.iter().all(|follower| follower.end >= to || !isr.contains(&follower.id));
-        debug_assert!(is_durable_on(&self.isr), "committed records are durable on the whole ISR");
+        debug_assert!(self.is_durable_on(&self.isr, to), "committed records are durable on the whole ISR");
         debug_assert!(
-            self.pending.as_ref().is_none_or(|pending| is_durable_on(&pending.isr)),
+            self.pending.as_ref().is_none_or(|pending| self.is_durable_on(&pending.isr, to)),
             "committed records are durable on the proposed ISR"
         );
         debug_assert!(self.commit_limit.is_none_or(|limit| to <= limit), "a provisional leader stops at its limit");
+    }
+
+    fn is_durable_on(&self, isr: &Nodes, to: i64) -> bool {
+        self.followers.iter().all(|follower| follower.end >= to || !isr.contains(&follower.id))
     }
 
     /// Size of the committed ISR.
@@ -303,13 +305,11 @@ impl IsrTracker {
 
     /// In-sync followers whose log reaches `offset`.
     pub(crate) fn read_replicas(&self, offset: i64) -> Vec<ReadReplica> {
-        let holds = |follower: &&FollowerState| follower.end >= offset && self.isr.contains(&follower.id);
-        let read_replica = |follower: &FollowerState| ReadReplica {
-            id: follower.id,
-            end: follower.end,
-            caught_up_ms: follower.caught_up_ms,
-        };
-        self.followers.iter().filter(holds).map(read_replica).collect()
+        self.followers
+            .iter()
+            .filter(|follower| follower.end >= offset && self.isr.contains(&follower.id))
+            .map(|follower| ReadReplica { id: follower.id, end: follower.end, caught_up_ms: follower.caught_up_ms })
+            .collect()
     }
 
     /// Wakes the fetches of followers that are behind offset `end`.

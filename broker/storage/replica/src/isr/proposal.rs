@@ -41,13 +41,13 @@ impl IsrTracker {
             pending.expands || pending.isr.iter().all(|id| self.isr.contains(id)),
             "the high watermark waits for every proposed member"
         );
-        let epoch = |id: &NodeId| match self.followers.iter().find(|follower| follower.id == *id) {
-            // Existing members may not have fetched from this leader yet.
-            Some(follower) if follower.broker_epoch != -1 => follower.broker_epoch,
-            _ => brokers.epoch(*id),
-        };
         let isr = if pending.withdrawn { &self.isr } else { &pending.isr };
-        Some((isr.iter().map(|id| (*id, epoch(id))).collect(), self.partition_epoch))
+        let members = isr.iter().map(|&id| match self.followers.iter().find(|follower| follower.id == id) {
+            // Existing members may not have fetched from this leader yet.
+            Some(follower) if follower.broker_epoch != -1 => (id, follower.broker_epoch),
+            _ => (id, brokers.epoch(id)),
+        });
+        Some((members.collect(), self.partition_epoch))
     }
 
     fn is_stale(&self, leader_epoch: i32, partition_epoch: i32) -> bool {

@@ -67,15 +67,16 @@ impl IsrTracker {
             return false;
         }
 
-        let lags = |id: &NodeId| {
-            self.followers.iter().any(|r| r.id == *id && self.isr.contains(id) && !r.is_caught_up(log.durable_end, cx))
-        };
-        let isr: Nodes = self.isr.iter().filter(|id| !lags(id)).copied().collect();
+        let isr: Nodes = self.isr.iter().filter(|id| !self.is_lagging(id, log, cx)).copied().collect();
         if isr.len() == self.isr.len() {
             return false;
         }
 
         self.pending = Some(PendingChange::new(isr, false));
         true
+    }
+
+    fn is_lagging(&self, id: &NodeId, log: LeaderOffsets, cx: &IsrContext<'_>) -> bool {
+        self.followers.iter().any(|r| r.id == *id && self.isr.contains(id) && !r.is_caught_up(log.durable_end, cx))
     }
 }

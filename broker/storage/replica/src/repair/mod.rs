@@ -62,11 +62,11 @@ impl PartitionRepair {
     /// Whether this broker leads, and has damage that it cannot remove as the leader.
     fn must_resign(&self, replicas: &ReplicaManager, (topic, index): PartitionKey, now_ms: i64) -> bool {
         let Ok(partition) = replicas.partition_by_id(&topic, index) else { return false };
-        let is_uncommitted = |extent: &DamagedExtent| *extent.damage.offsets().end() >= partition.high_watermark();
 
         partition.is_leader()
             && now_ms - self.first_seen_ms >= WITHDRAW_TIMEOUT_MS
-            && (self.needs_recopy || self.extents.iter().any(is_uncommitted))
+            && (self.needs_recopy
+                || self.extents.iter().any(|extent| *extent.damage.offsets().end() >= partition.high_watermark()))
     }
 }
 
@@ -152,8 +152,9 @@ impl Repairs {
 }
 
 fn has_running_elr_member(image: &Image, partition: &PartitionImage) -> bool {
-    let is_running = |node: NodeId| image.broker(node).is_some_and(|broker| broker.is_active());
-    partition.elr.iter().any(|node| is_running(*node) && partition.dir_of(*node) != Some(DirId::LOST))
+    partition.elr.iter().any(|node| {
+        image.broker(*node).is_some_and(|broker| broker.is_active()) && partition.dir_of(*node) != Some(DirId::LOST)
+    })
 }
 
 fn find_damage(replicas: &ReplicaManager) -> BTreeMap<PartitionKey, Vec<DamagedExtent>> {
