@@ -2,8 +2,7 @@
 
 /// Hashes UTF-16 code units with wrapping arithmetic.
 pub fn java_string_hash(text: &str) -> i32 {
-    let step = |hash: i32, unit: u16| hash.wrapping_mul(31).wrapping_add(i32::from(unit));
-    text.encode_utf16().fold(0, step)
+    text.encode_utf16().fold(0, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)))
 }
 
 /// The partition of `__consumer_offsets` that has a group.

@@ -98,8 +98,12 @@ impl CoordinatorLog for MemoryLog {
             return std::future::ready(Err(LogError::NotLeader)).boxed();
         }
 
-        let rejected = self.under_min_isr.load(Ordering::Relaxed).then_some(LogError::NotEnoughReplicas);
-        if let Some(error) = rejected.or_else(|| self.failure.lock().take()) {
+        let rejected = if self.under_min_isr.load(Ordering::Relaxed) {
+            Some(LogError::NotEnoughReplicas)
+        } else {
+            self.failure.lock().take()
+        };
+        if let Some(error) = rejected {
             return async move {
                 running.await;
                 Err(error)
@@ -136,10 +140,13 @@ impl CoordinatorLog for MemoryLog {
     fn read(&self, partition: i32, offset: i64) -> BoxFuture<'static, Result<Vec<Bytes>, LogError>> {
         let running = self.running();
         let partitions = self.partitions.lock();
-        let batches = partitions.get(&partition).map_or(Vec::new(), |partition| {
-            let first = partition.batches.range(..=offset).next_back().map_or(offset, |(base, _)| *base);
-            partition.batches.range(first..).take(2).map(|(_, batch)| batch.clone()).collect()
-        });
+        let batches = match partitions.get(&partition) {
+            Some(partition) => {
+                let first = partition.batches.range(..=offset).next_back().map_or(offset, |(base, _)| *base);
+                partition.batches.range(first..).take(2).map(|(_, batch)| batch.clone()).collect()
+            }
+            None => Vec::new(),
+        };
         async move {
             running.await;
             Ok(batches)

@@ -89,7 +89,7 @@ impl SlidingDeadline {
             return false;
         }
         let expired = self.deadline_ms <= now_ms;
-        self.queued = (!expired).then(|| timers.set(self.deadline_ms, key()));
+        self.queued = if expired { None } else { Some(timers.set(self.deadline_ms, key())) };
         expired
     }
 }

@@ -235,7 +235,10 @@ impl<S: StateMachine> Partition<S> {
     /// Empties the queue; `None` if it was empty.
     pub fn take_batches(&self) -> Option<Batches> {
         let mut inner = self.inner.lock();
-        (!inner.queue.is_empty()).then(|| Batches { batches: inner.queue.take(), last_seq: inner.queued_seq })
+        if inner.queue.is_empty() {
+            return None;
+        }
+        Some(Batches { batches: inner.queue.take(), last_seq: inner.queued_seq })
     }
 
     /// Sends the responses that waited for transitions up to `last_seq`.

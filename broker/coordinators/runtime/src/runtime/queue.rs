@@ -33,14 +33,13 @@ impl Queue {
     /// Adds the records of one transition. They share a batch, and so commit together, unless they exceed `max_batch`
     /// bytes.
     pub fn push(&mut self, records: &Records, now_ms: i64, max_batch: usize) {
-        let size_of =
-            |(key, value): (&[u8], Option<&[u8]>)| key.len() + value.map_or(0, <[u8]>::len) + MAX_RECORD_OVERHEAD;
-        if self.open.len() + records.iter().map(size_of).sum::<usize>() + HEADER_RESERVE > max_batch {
+        let total: usize = records.iter().map(|(key, value)| max_record_bytes(key, value)).sum();
+        if self.open.len() + total + HEADER_RESERVE > max_batch {
             self.seal();
         }
 
         for (key, value) in records.iter() {
-            let size = size_of((key, value));
+            let size = max_record_bytes(key, value);
             if !self.open.is_empty() && self.open.len() + size + HEADER_RESERVE > max_batch {
                 self.seal();
             }
@@ -88,6 +87,10 @@ impl Queue {
         self.bytes = 0;
         self.sealed.drain(..).collect()
     }
+}
+
+fn max_record_bytes(key: &[u8], value: Option<&[u8]>) -> usize {
+    key.len() + value.map_or(0, <[u8]>::len) + MAX_RECORD_OVERHEAD
 }
 
 #[cfg(test)]
