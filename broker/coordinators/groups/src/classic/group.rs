@@ -151,7 +151,7 @@ impl<W: Waiters> ClassicGroup<W> {
 
     pub fn to_record(&self) -> GroupMetadata {
         let protocol = self.protocol.as_deref().unwrap_or_default();
-        let member = |member: &Member<W>| MemberMetadata {
+        let members = self.members.values().map(|member| MemberMetadata {
             member_id: member.id.to_string(),
             instance_id: member.instance_id.clone(),
             client_id: member.client_id.clone(),
@@ -160,7 +160,7 @@ impl<W: Waiters> ClassicGroup<W> {
             session_timeout_ms: member.session_timeout_ms,
             subscription: member.metadata(protocol),
             assignment: member.assignment.clone(),
-        };
+        });
 
         GroupMetadata {
             protocol_type: self.protocol_type.clone().unwrap_or_default(),
@@ -168,7 +168,7 @@ impl<W: Waiters> ClassicGroup<W> {
             protocol: self.protocol.clone(),
             leader: self.leader.as_deref().map(str::to_owned),
             state_time_ms: self.state_time_ms,
-            members: self.members.values().map(member).collect(),
+            members: members.collect(),
         }
     }
 
@@ -180,7 +180,10 @@ impl<W: Waiters> ClassicGroup<W> {
 
     /// Identifies a member in rebalance reasons.
     pub fn label(&self, member: &str) -> String {
-        self.members.get(member).map_or_else(|| format!("member {}", sanitize(member)), Member::label)
+        match self.members.get(member) {
+            Some(known) => known.label(),
+            None => format!("member {}", sanitize(member)),
+        }
     }
 
     pub fn is_leader(&self, member: &str) -> bool {
@@ -343,11 +346,10 @@ impl<W: Waiters> ClassicGroup<W> {
 
     /// Ensures that the leader is a member that has rejoined. Returns false if no member has.
     pub fn elect_joined_leader(&mut self) -> bool {
-        let joined = |member: &Member<W>| member.awaiting_join.is_some();
         let leader = self.leader.as_ref().and_then(|id| self.members.get(id));
         match leader {
-            Some(leader) if joined(leader) => true,
-            Some(_) => match self.members.values().find(|m| joined(m)) {
+            Some(leader) if leader.awaiting_join.is_some() => true,
+            Some(_) => match self.members.values().find(|m| m.awaiting_join.is_some()) {
                 Some(member) => {
                     self.leader = Some(member.id.clone());
                     true
@@ -361,10 +363,9 @@ impl<W: Waiters> ClassicGroup<W> {
     /// Selects the protocol with the most votes among those that all members support. Ties go to the first by name.
     pub fn select_protocol(&self) -> Option<String> {
         let all = self.members.len();
-        let common = |name: &str| self.supported.get(name) == Some(&all);
         let mut votes: BTreeMap<&str, usize> = BTreeMap::new();
         for member in self.members.values() {
-            if let Some(choice) = member.protocols.iter().find(|p| common(&p.name)) {
+            if let Some(choice) = member.protocols.iter().find(|p| self.supported.get(p.name.as_str()) == Some(&all)) {
                 *votes.entry(&choice.name).or_default() += 1;
             }
         }
@@ -410,12 +411,12 @@ impl<W: Waiters> ClassicGroup<W> {
     /// The member list of the leader's JoinGroup response.
     pub fn joined_members(&self) -> Vec<JoinedMember> {
         let protocol = self.protocol.as_deref().unwrap_or_default();
-        let joined = |member: &Member<W>| JoinedMember {
+        let joined = self.members.values().map(|member| JoinedMember {
             member_id: member.id.to_string(),
             instance_id: member.instance_id.clone(),
             metadata: member.metadata(protocol),
-        };
-        self.members.values().map(joined).collect()
+        });
+        joined.collect()
     }
 }
 

@@ -67,7 +67,8 @@ pub fn read_assignment(bytes: &Bytes, image: &Image) -> Result<Option<Assignment
     }
     let mut reader = Reader::new(bytes.clone());
     let partitions = reader.i16().and_then(|_| read_partitions(&mut reader, image))?;
-    Ok((skip_user_data(&mut reader)? == 0).then_some(partitions))
+    let has_user_data = skip_user_data(&mut reader)? != 0;
+    Ok(if has_user_data { None } else { Some(partitions) })
 }
 
 /// Encodes sorted partitions in the version of the member's subscription.

@@ -59,9 +59,12 @@ fn uniform(topics: &[Topic], previous: &[&Assignment]) -> Vec<Assignment> {
     let mut loads = vec![0; previous.len()];
 
     for Topic { id, partitions, members } in topics {
-        let new = || Pool { members, held: vec![Vec::new(); members.len()], free: Vec::new() };
         // Topics with few subscribers leave the least choice, so they go first.
-        let pool = pools.entry((members.len(), members)).or_insert_with(new);
+        let pool = pools.entry((members.len(), members)).or_insert_with(|| Pool {
+            members,
+            held: vec![Vec::new(); members.len()],
+            free: Vec::new(),
+        });
         for partition in (0..*partitions).map(|index| (*id, index)) {
             match owners.get(&partition).and_then(|owner| members.binary_search(owner).ok()) {
                 Some(at) => {
@@ -102,7 +105,11 @@ impl Pool<'_> {
         let mut given = 0;
         while let Some(&(low, to)) = all.first() {
             let from = holders.last().filter(|(high, _)| self.free.is_empty() && *high > low + 1).map(|(_, at)| *at);
-            let Some(partition) = from.map_or_else(|| self.free.pop(), |from| self.held[from].pop()) else { break };
+            let source = match from {
+                Some(from) => &mut self.held[from],
+                None => &mut self.free,
+            };
+            let Some(partition) = source.pop() else { break };
             self.held[to].push(partition);
             for at in from.into_iter().chain([to]) {
                 let load = &mut loads[self.members[at]];
@@ -110,7 +117,9 @@ impl Pool<'_> {
                 holders.remove(&(*load, at));
                 *load = if at == to { *load + 1 } else { *load - 1 };
                 all.insert((*load, at));
-                holders.extend((!self.held[at].is_empty()).then_some((*load, at)));
+                if !self.held[at].is_empty() {
+                    holders.insert((*load, at));
+                }
             }
 
             given += 1;

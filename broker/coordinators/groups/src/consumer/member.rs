@@ -37,18 +37,24 @@ impl Member {
     /// Whether a heartbeat may have this epoch. The previous one is valid if the response to it was lost.
     pub fn accepts(&self, epoch: i32, owned: Option<&Assignment>) -> bool {
         let Current { assigned, previous_epoch, .. } = &self.current;
-        let is_subset = || owned.is_some_and(|owned| owned.iter().all(|partition| assigned.contains_key(partition)));
         epoch == 0
             || epoch == self.current.epoch
-            || (epoch == *previous_epoch && epoch < self.current.epoch && is_subset())
+            || (epoch == *previous_epoch
+                && epoch < self.current.epoch
+                && owned.is_some_and(|owned| owned.iter().all(|partition| assigned.contains_key(partition))))
     }
 
     /// An older epoch may commit the partitions that the member has owned since then (KIP-1251).
     pub fn may_commit(&self, commit: &OffsetCommit) -> bool {
-        let Current { epoch, assigned, revoking, .. } = &self.current;
+        let epoch = self.current.epoch;
         let mut partitions = commit.topics.iter().flat_map(|t| t.partitions.iter().map(|p| (t.id, p.index)));
-        let was_owned = |p| assigned.get(&p).or(revoking.get(&p)).is_some_and(|since| *since <= commit.generation);
-        commit.generation == *epoch || (commit.generation < *epoch && partitions.all(was_owned))
+        commit.generation == epoch
+            || (commit.generation < epoch && partitions.all(|p| self.has_owned_since(p, commit.generation)))
+    }
+
+    fn has_owned_since(&self, partition: (TopicId, i32), epoch: i32) -> bool {
+        let Current { assigned, revoking, .. } = &self.current;
+        assigned.get(&partition).or(revoking.get(&partition)).is_some_and(|since| *since <= epoch)
     }
 
     /// The error for a commit or an offset fetch with the wrong epoch.
@@ -66,10 +72,7 @@ impl Member {
         owned: Option<&Assignment>,
     ) -> Current {
         let now = &self.current;
-        let owns_any = |partitions: &Owned| {
-            !partitions.is_empty() && owned.is_none_or(|owned| partitions.keys().any(|p| owned.contains(p)))
-        };
-        let is_revoking = owns_any(&now.revoking);
+        let is_revoking = may_own_any(owned, &now.revoking);
         let (mut assigned, mut revoking): (Owned, Owned) =
             (now.assigned.clone().into_iter()).partition(|(partition, _)| {
                 is_subscribed(&partition.0) && (is_revoking || self.target.contains(partition))
@@ -77,7 +80,7 @@ impl Member {
         if is_revoking {
             revoking.extend(&now.revoking);
         }
-        if owns_any(&revoking) {
+        if may_own_any(owned, &revoking) {
             let previous_epoch = if revoking == now.revoking { now.previous_epoch } else { now.epoch };
             return Current { epoch: now.epoch, previous_epoch, state: MemberState::Revoking, assigned, revoking };
         }
@@ -94,4 +97,8 @@ impl Member {
         let previous_epoch = if now.epoch == assignment_epoch { now.previous_epoch } else { now.epoch };
         Current { epoch: assignment_epoch, previous_epoch, state, assigned, revoking: Owned::new() }
     }
+}
+
+fn may_own_any(owned: Option<&Assignment>, partitions: &Owned) -> bool {
+    !partitions.is_empty() && owned.is_none_or(|owned| partitions.keys().any(|p| owned.contains(p)))
 }

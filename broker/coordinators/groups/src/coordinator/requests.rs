@@ -148,7 +148,8 @@ impl GroupCoordinator {
                 shard.check_fetch(fetch)?;
                 Ok(FetchedOffsets { topics: shard.fetch(fetch), unstable: shard.unstable(&fetch.group_id) })
             })?;
-            Ok((offsets, (!has_lease).then(|| partition.confirm_leadership(&unused_offset_key()))))
+            let confirmation = if has_lease { None } else { Some(partition.confirm_leadership(&unused_offset_key())) };
+            Ok((offsets, confirmation))
         });
 
         async move {

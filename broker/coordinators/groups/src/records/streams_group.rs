@@ -6,7 +6,7 @@ use millrace_schema::records::*;
 use millrace_schema::{DecodeError, Reader, RecordKey};
 
 use crate::streams::member::{Current, MemberState, Owned};
-use crate::streams::{Role, Tasks, by_subtopology, tasks_of};
+use crate::streams::{Role, Task, Tasks, by_subtopology, tasks_of};
 
 /// Which record of a group a key names. `S` is a member id.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,59 +54,52 @@ impl StreamsKey<&str> {
 }
 
 pub fn target_value(target: &Tasks) -> StreamsGroupTargetAssignmentMemberValue {
-    let ids =
-        |role| by_subtopology(role, target).map(|(subtopology_id, partitions)| TaskIds { subtopology_id, partitions });
-    let active_tasks = ids(Role::Active).collect();
-    let standby_tasks = ids(Role::Standby).collect();
+    let active_tasks = target_ids(Role::Active, target);
+    let standby_tasks = target_ids(Role::Standby, target);
     StreamsGroupTargetAssignmentMemberValue { active_tasks, standby_tasks, warmup_tasks: Vec::new() }
 }
 
+fn target_ids(role: Role, target: &Tasks) -> Vec<TaskIds> {
+    by_subtopology(role, target).map(|(subtopology_id, partitions)| TaskIds { subtopology_id, partitions }).collect()
+}
+
 pub fn read_target(value: StreamsGroupTargetAssignmentMemberValue) -> Tasks {
-    let tasks = |role, ids: Vec<TaskIds>| {
-        ids.into_iter().flat_map(move |ids| tasks_of(role, &ids.subtopology_id, &ids.partitions))
-    };
-    tasks(Role::Active, value.active_tasks).chain(tasks(Role::Standby, value.standby_tasks)).collect()
+    read_tasks(Role::Active, value.active_tasks).chain(read_tasks(Role::Standby, value.standby_tasks)).collect()
+}
+
+fn read_tasks(role: Role, ids: Vec<TaskIds>) -> impl Iterator<Item = Task> {
+    ids.into_iter().flat_map(move |ids| tasks_of(role, &ids.subtopology_id, &ids.partitions))
 }
 
 impl From<&Current> for StreamsGroupCurrentMemberAssignmentValue {
     fn from(current: &Current) -> Self {
-        let ids = |role, owned: &Owned| {
-            let mut epochs = owned.iter().filter(|(task, _)| task.role == role).map(|(_, epoch)| *epoch);
-            by_subtopology(role, owned.keys())
-                .map(|(subtopology_id, partitions)| {
-                    let assignment_epochs =
-                        (role == Role::Active).then(|| epochs.by_ref().take(partitions.len()).collect());
-                    OwnedIds { subtopology_id, partitions, assignment_epochs }
-                })
-                .collect::<Vec<_>>()
-        };
-
         Self {
             member_epoch: current.epoch,
             previous_member_epoch: current.previous_epoch,
             state: current.state as i8,
-            active_tasks: ids(Role::Active, &current.assigned),
-            standby_tasks: ids(Role::Standby, &current.assigned),
-            active_tasks_pending_revocation: ids(Role::Active, &current.revoking),
-            standby_tasks_pending_revocation: ids(Role::Standby, &current.revoking),
+            active_tasks: owned_ids(Role::Active, &current.assigned),
+            standby_tasks: owned_ids(Role::Standby, &current.assigned),
+            active_tasks_pending_revocation: owned_ids(Role::Active, &current.revoking),
+            standby_tasks_pending_revocation: owned_ids(Role::Standby, &current.revoking),
             ..Self::default()
         }
     }
 }
 
+fn owned_ids(role: Role, owned: &Owned) -> Vec<OwnedIds> {
+    let mut epochs = owned.iter().filter(|(task, _)| task.role == role).map(|(_, epoch)| *epoch);
+    by_subtopology(role, owned.keys())
+        .map(|(subtopology_id, partitions)| {
+            let assignment_epochs =
+                if role == Role::Active { Some(epochs.by_ref().take(partitions.len()).collect()) } else { None };
+            OwnedIds { subtopology_id, partitions, assignment_epochs }
+        })
+        .collect()
+}
+
 impl From<StreamsGroupCurrentMemberAssignmentValue> for Current {
     fn from(value: StreamsGroupCurrentMemberAssignmentValue) -> Self {
         let epoch = value.member_epoch;
-        let owned = |active: Vec<OwnedIds>, standby: Vec<OwnedIds>| {
-            let mut owned = Owned::new();
-            for (role, default, all) in [(Role::Active, epoch, active), (Role::Standby, 0, standby)] {
-                for ids in all {
-                    let epochs = ids.assignment_epochs.into_iter().flatten().chain(std::iter::repeat(default));
-                    owned.extend(tasks_of(role, &ids.subtopology_id, &ids.partitions).zip(epochs));
-                }
-            }
-            owned
-        };
 
         Current {
             epoch,
@@ -116,8 +109,19 @@ impl From<StreamsGroupCurrentMemberAssignmentValue> for Current {
                 3 => MemberState::Waiting,
                 _ => MemberState::Revoking,
             },
-            assigned: owned(value.active_tasks, value.standby_tasks),
-            revoking: owned(value.active_tasks_pending_revocation, value.standby_tasks_pending_revocation),
+            assigned: read_owned(epoch, value.active_tasks, value.standby_tasks),
+            revoking: read_owned(epoch, value.active_tasks_pending_revocation, value.standby_tasks_pending_revocation),
         }
     }
+}
+
+fn read_owned(epoch: i32, active: Vec<OwnedIds>, standby: Vec<OwnedIds>) -> Owned {
+    let mut owned = Owned::new();
+    for (role, default, all) in [(Role::Active, epoch, active), (Role::Standby, 0, standby)] {
+        for ids in all {
+            let epochs = ids.assignment_epochs.into_iter().flatten().chain(std::iter::repeat(default));
+            owned.extend(tasks_of(role, &ids.subtopology_id, &ids.partitions).zip(epochs));
+        }
+    }
+    owned
 }

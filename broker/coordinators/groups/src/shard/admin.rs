@@ -1,11 +1,9 @@
 //! ListGroups, DescribeGroups, DeleteGroups.
 
-use std::sync::Arc;
-
 use millrace_coordinator::{Now, Records, Timers};
 use millrace_metadata::ErrorCode;
 
-use super::{Entry, Group, Shard, TimerKey};
+use super::{Group, Shard, TimerKey};
 use crate::classic::subscription::CONSUMER;
 use crate::classic::{ClassicGroup, Member, State};
 use crate::consumer::ConsumerGroup;
@@ -17,10 +15,8 @@ use crate::types::{GroupDescription, GroupListing, GroupReport, ListFilter, Memb
 impl<W: Waiters> Shard<W> {
     /// The groups that match the filter, sorted by id.
     pub fn list(&self, filter: &ListFilter) -> Vec<GroupListing> {
-        let matches = |allowed: &[String], name: &str| {
-            allowed.is_empty() || allowed.iter().any(|allowed| allowed.trim().eq_ignore_ascii_case(name))
-        };
-        let listed = |(id, entry): (&Arc<str>, &Entry<W>)| {
+        let mut listed = Vec::new();
+        for (id, entry) in &self.groups {
             let state = entry.group.state();
             let (group_type, protocol_type) = match &entry.group {
                 Group::Share(_) => ("share", "share"),
@@ -29,16 +25,17 @@ impl<W: Waiters> Shard<W> {
                 Group::Streams(_) => ("streams", "streams"),
             };
 
-            let listing = || GroupListing {
-                group_id: id.to_string(),
-                protocol_type: protocol_type.to_owned(),
-                state,
-                group_type,
-            };
-            (matches(&filter.states, state) && matches(&filter.types, group_type)).then(listing)
-        };
+            if matches_filter(&filter.states, state) && matches_filter(&filter.types, group_type) {
+                listed.push(GroupListing {
+                    group_id: id.to_string(),
+                    protocol_type: protocol_type.to_owned(),
+                    state,
+                    group_type,
+                });
+            }
+        }
 
-        self.groups.iter().filter_map(listed).collect()
+        listed
     }
 
     /// `None` unless the group exists and is classic.
@@ -57,13 +54,13 @@ impl<W: Waiters> Shard<W> {
 
     /// All groups with their committed offsets, sorted by id.
     pub fn reports(&self) -> Vec<GroupReport> {
-        let report = |(id, entry): (&Arc<str>, &Entry<W>)| GroupReport {
+        let reports = self.groups.iter().map(|(id, entry)| GroupReport {
             group_id: id.clone(),
             state: entry.group.state(),
             members: entry.group.member_count(),
             topics: entry.offsets.reports(),
-        };
-        self.groups.iter().map(report).collect()
+        });
+        reports.collect()
     }
 
     /// Deletes an empty group with its offsets.
@@ -114,6 +111,10 @@ impl<W: Waiters> Shard<W> {
             }
         }
     }
+}
+
+fn matches_filter(allowed: &[String], name: &str) -> bool {
+    allowed.is_empty() || allowed.iter().any(|allowed| allowed.trim().eq_ignore_ascii_case(name))
 }
 
 fn cancel_timers<W: Waiters>(mut group: ClassicGroup<W>, timers: &mut Timers<TimerKey>) {

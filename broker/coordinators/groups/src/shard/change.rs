@@ -97,7 +97,8 @@ impl<G: HeartbeatGroup> Change<'_, G> {
             return Some(Timeout::Rebalance);
         }
 
-        let key = || G::timer_key(self.id.clone(), id.clone());
-        member.session.fire(self.timers, timer, self.now.monotonic_ms, key).then_some(Timeout::Session)
+        let now_ms = self.now.monotonic_ms;
+        let is_expired = member.session.fire(self.timers, timer, now_ms, || G::timer_key(self.id.clone(), id.clone()));
+        if is_expired { Some(Timeout::Session) } else { None }
     }
 }

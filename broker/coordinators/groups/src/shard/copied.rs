@@ -20,14 +20,16 @@ pub(super) fn stored_epoch<'a>(
     is_copy: bool,
     committed: impl FnOnce() -> Option<&'a OffsetValue>,
 ) -> Option<i32> {
-    let is_ahead = |local: &OffsetValue| local.leader_epoch != COPIED_OFFSET_EPOCH && local.offset >= offset;
-
     match leader_epoch {
         COPIED_OFFSET_EPOCH | MOVED_OFFSET_EPOCH if !is_copy => None,
-        COPIED_OFFSET_EPOCH if committed().is_some_and(is_ahead) => None,
+        COPIED_OFFSET_EPOCH if committed().is_some_and(|local| is_ahead(local, offset)) => None,
         COPIED_OFFSET_EPOCH | MOVED_OFFSET_EPOCH => Some(COPIED_OFFSET_EPOCH),
         own => Some(own),
     }
+}
+
+fn is_ahead(local: &OffsetValue, offset: i64) -> bool {
+    local.leader_epoch != COPIED_OFFSET_EPOCH && local.offset >= offset
 }
 
 pub(super) fn visible_epoch(stored: i32) -> i32 {

@@ -101,15 +101,13 @@ impl<W: Waiters> Shard<W> {
     pub(super) fn reserve_metadata(&mut self, bytes: usize) -> bool {
         self.metadata_bytes += bytes;
         if self.metadata_bytes > MAX_METADATA_BYTES {
-            let of_group = |entry: &Entry<W>| -> usize {
-                match &entry.group {
-                    Group::Share(group) => group.metadata_bytes(),
-                    Group::Classic(group) => group.members.values().map(|m| metadata_bytes(&m.protocols)).sum(),
-                    Group::Consumer(group) => group.metadata_bytes(),
-                    Group::Streams(group) => group.metadata_bytes(),
-                }
-            };
-            self.metadata_bytes = bytes + self.groups.values().map(of_group).sum::<usize>();
+            let sizes = self.groups.values().map(|entry| match &entry.group {
+                Group::Share(group) => group.metadata_bytes(),
+                Group::Classic(group) => group.members.values().map(|m| metadata_bytes(&m.protocols)).sum(),
+                Group::Consumer(group) => group.metadata_bytes(),
+                Group::Streams(group) => group.metadata_bytes(),
+            });
+            self.metadata_bytes = bytes + sizes.sum::<usize>();
         }
 
         self.metadata_bytes <= MAX_METADATA_BYTES
@@ -166,8 +164,8 @@ impl<W: Waiters> Transition<'_, W> {
             }
         } else if join.require_known_member_id {
             let mut session = SlidingDeadline::default();
-            let key = || TimerKey::Session { group: self.id.clone(), member: id.clone() };
-            session.reset(self.timers, self.now.monotonic_ms + i64::from(join.session_timeout_ms), key);
+            let at_ms = self.now.monotonic_ms + i64::from(join.session_timeout_ms);
+            session.reset(self.timers, at_ms, || TimerKey::Session { group: self.id.clone(), member: id.clone() });
             self.reject_join(waiter, ErrorCode::MemberIdRequired, &id);
             self.group.pending_joins.insert(id, session);
         } else {

@@ -233,5 +233,9 @@ fn storable(text: &str) -> bool {
     text.len() <= MAX_STRING
 }
 
+fn is_blank(text: &str) -> bool {
+    text.trim().is_empty()
+}
+
 #[cfg(test)]
 pub(crate) mod tests;

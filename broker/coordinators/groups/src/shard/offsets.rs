@@ -64,11 +64,11 @@ impl Offsets {
     }
 
     pub fn reports(&self) -> Vec<TopicReport> {
-        let report = |(topic, partitions): (&String, &BTreeMap<i32, OffsetValue>)| TopicReport {
+        let reports = self.topics.iter().map(|(topic, partitions)| TopicReport {
             topic: topic.clone(),
             offsets: partitions.iter().map(|(index, value)| (*index, value.topic_id, value.offset)).collect(),
-        };
-        self.topics.iter().map(report).collect()
+        });
+        reports.collect()
     }
 }
 
@@ -90,10 +90,6 @@ impl<W: Waiters> Shard<W> {
             self.groups.insert(Arc::from(&*commit.group_id), Entry::new(now.wall_ms));
         }
 
-        // Kafka counts UTF-16 code units.
-        let limit = self.settings.offset_metadata_max_bytes;
-        let too_large =
-            |text: &str| text.len() > MAX_STRING || text.len() > limit && text.encode_utf16().count() > limit;
         let expire_time_ms = commit.retention_ms.map(|retention| now.wall_ms.saturating_add(retention));
         let group = &*commit.group_id;
         let mut response = Vec::with_capacity(commit.topics.len());
@@ -102,14 +98,14 @@ impl<W: Waiters> Shard<W> {
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             // The handler may have checked the topic just before its offsets were removed.
             let is_deleted = is_deleted(&self.images.borrow(), &topic.name, topic.id);
-            let is_copy = || self.images.borrow().topic(&topic.name).is_some_and(|topic| topic.is_read_only());
-            let is_copy = topic.partitions.iter().any(copied::is_from_link) && is_copy();
+            let is_copy = topic.partitions.iter().any(copied::is_from_link)
+                && self.images.borrow().topic(&topic.name).is_some_and(|topic| topic.is_read_only());
             for CommitPartition { index, offset, leader_epoch, metadata } in topic.partitions {
                 if is_deleted {
                     partitions.push((index, ErrorCode::UnknownTopicOrPartition));
                     continue;
                 }
-                if too_large(&metadata) {
+                if self.is_metadata_too_large(&metadata) {
                     partitions.push((index, ErrorCode::OffsetMetadataTooLarge));
                     continue;
                 }
@@ -141,6 +137,12 @@ impl<W: Waiters> Shard<W> {
 
         self.remove_if_unused(group);
         response
+    }
+
+    fn is_metadata_too_large(&self, text: &str) -> bool {
+        // Kafka counts UTF-16 code units.
+        let limit = self.settings.offset_metadata_max_bytes;
+        text.len() > MAX_STRING || text.len() > limit && text.encode_utf16().count() > limit
     }
 
     fn check_commit(&mut self, commit: &OffsetCommit, now: Now, out: &mut Effects<W>) -> Result<(), ErrorCode> {
@@ -264,7 +266,6 @@ impl<W: Waiters> Shard<W> {
 
     /// Removes the offsets of deleted topics. `topics` must be sorted.
     pub fn topics_deleted(&mut self, topics: &[String], out: &mut Effects<W>) {
-        let deleted = |topic: &str| topics.binary_search_by(|name| name.as_str().cmp(topic)).is_ok();
         let mut committed = Vec::new();
         for (id, entry) in &self.groups {
             for (topic, partitions) in entry.offsets.of_topics(topics) {
@@ -277,7 +278,9 @@ impl<W: Waiters> Shard<W> {
         }
 
         let pending = self.groups.iter().flat_map(|(id, entry)| entry.pending.keys().map(move |key| (id.clone(), key)));
-        for (id, (topic, index)) in pending.filter(|(_, (topic, _))| deleted(topic)).collect::<Vec<_>>() {
+        for (id, (topic, index)) in
+            pending.filter(|(_, (topic, _))| topics.binary_search(topic).is_ok()).collect::<Vec<_>>()
+        {
             self.delete_offset(&id, &topic, index, &mut out.records);
         }
     }
@@ -385,12 +388,13 @@ fn is_expired<W: Waiters>(group: &Group<W>, topic: &str, value: &OffsetValue, no
 }
 
 fn fetch_topic(offsets: Option<&Offsets>, topic: &FetchTopic) -> FetchedTopic {
-    let find = |index: i32| {
-        let value = offsets?.get(&topic.name, index)?;
-        same_topic(value.topic_id, topic.id).then_some(value)
-    };
-    let partitions = topic.partitions.iter().map(|index| fetched(*index, find(*index))).collect();
+    let partitions =
+        topic.partitions.iter().map(|index| fetched(*index, find_offset(offsets, topic, *index))).collect();
     FetchedTopic { name: topic.name.clone(), partitions }
+}
+
+fn find_offset<'a>(offsets: Option<&'a Offsets>, topic: &FetchTopic, index: i32) -> Option<&'a OffsetValue> {
+    offsets?.get(&topic.name, index).filter(|value| same_topic(value.topic_id, topic.id))
 }
 
 /// Whether the topic is gone, or another has its name. The empty image that precedes the first real one proves nothing.

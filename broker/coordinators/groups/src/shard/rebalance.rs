@@ -46,8 +46,9 @@ impl<W: Waiters> Transition<'_, W> {
         };
         let timeout_ms = timeout_ms.unwrap_or(member.session_timeout_ms);
         let at_ms = self.now.monotonic_ms + i64::from(timeout_ms.max(0));
-        let key = || TimerKey::Session { group: self.id.clone(), member: member.id.clone() };
-        member.session.reset(self.timers, at_ms, key);
+        member
+            .session
+            .reset(self.timers, at_ms, || TimerKey::Session { group: self.id.clone(), member: member.id.clone() });
     }
 
     /// Removes a member and rejects its parked requests with UNKNOWN_MEMBER_ID.
@@ -159,8 +160,8 @@ impl<W: Waiters> Transition<'_, W> {
         }
 
         self.cancel_join_timer();
-        let absent = |m: &&crate::classic::Member<W>| m.awaiting_join.is_none() && !m.is_static();
-        let absent: Vec<Arc<str>> = self.group.members.values().filter(absent).map(|m| m.id.clone()).collect();
+        let absent = self.group.members.values().filter(|m| m.awaiting_join.is_none() && !m.is_static());
+        let absent: Vec<Arc<str>> = absent.map(|m| m.id.clone()).collect();
         for id in &absent {
             self.remove_member(id);
         }

@@ -27,9 +27,10 @@ impl<W: Waiters> Shard<W> {
 
         let rejection = if sync.group_id.is_empty() {
             Some(ErrorCode::InvalidGroupId)
+        } else if let Some(transition) = self.transition(&sync.group_id, now, out) {
+            transition.check_sync(&sync).err()
         } else {
-            self.transition(&sync.group_id, now, out)
-                .map_or(Some(ErrorCode::UnknownMemberId), |transition| transition.check_sync(&sync).err())
+            Some(ErrorCode::UnknownMemberId)
         };
 
         if let Some(error) = rejection {
@@ -52,7 +53,6 @@ impl<W: Waiters> Transition<'_, W> {
             return Err(ErrorCode::IllegalGeneration);
         }
 
-        let differs = |sent: &Option<String>, own: &Option<String>| sent.is_some() && own.is_some() && sent != own;
         if differs(&sync.protocol_type, &group.protocol_type) || differs(&sync.protocol, &group.protocol) {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
@@ -126,4 +126,8 @@ impl<W: Waiters> Transition<'_, W> {
             }
         }
     }
+}
+
+fn differs(sent: &Option<String>, own: &Option<String>) -> bool {
+    sent.is_some() && own.is_some() && sent != own
 }

@@ -22,9 +22,10 @@ fn assign_pool(members: &[usize], partitions: &[Partition], current: &[&Assignme
     let sharing = members.len().div_ceil(partitions.len());
     let places = sharing * partitions.len();
     let mut free: BTreeMap<_, _> = partitions.iter().map(|partition| (*partition, sharing)).collect();
-    let held =
-        |member: usize| current[member].iter().filter(|partition| free.contains_key(partition)).collect::<Vec<_>>();
-    let mut members: Vec<_> = members.iter().map(|member| (*member, held(*member))).collect();
+    let mut members = Vec::from_iter(members.iter().map(|member| {
+        let held = current[*member].iter().filter(|partition| free.contains_key(partition));
+        (*member, Vec::from_iter(held))
+    }));
 
     // The larger quotas go to the members that can keep the most.
     members.sort_by_key(|(_, held)| Reverse(held.len()));
@@ -38,7 +39,9 @@ fn assign_pool(members: &[usize], partitions: &[Partition], current: &[&Assignme
                 targets[*member].insert(**partition);
             }
         }
-        unfilled.extend((quota > 0).then_some((*member, quota)));
+        if quota > 0 {
+            unfilled.push_back((*member, quota));
+        }
     }
 
     for (partition, left) in free {
@@ -47,7 +50,9 @@ fn assign_pool(members: &[usize], partitions: &[Partition], current: &[&Assignme
             // Otherwise the partition already has a member, and so does every member that could take it.
             let Some((member, quota)) = at.and_then(|at| unfilled.remove(at)) else { break };
             targets[member].insert(partition);
-            unfilled.extend((quota > 1).then_some((member, quota - 1)));
+            if quota > 1 {
+                unfilled.push_back((member, quota - 1));
+            }
         }
     }
 }

@@ -18,6 +18,7 @@ use millrace_schema::{DecodeError, Reader, RecordKey, RecordValue, Uuid};
 use super::types::ShareSubscription;
 use super::{Member, ShareGroup};
 use crate::by_topic::by_topic;
+use crate::types::Assignment;
 
 /// What follows the group id in a key. `S` is a member id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,7 +75,6 @@ impl ShareKey<&str> {
     fn put_value(self, out: &mut Vec<u8>, group: &ShareGroup, image: &Image) {
         let absent = Member::default();
         let member = |id| group.members.get(id).unwrap_or(&absent);
-        let name = |id: Uuid| image.topic_name(&TopicId(id)).unwrap_or_default().to_owned();
         match self {
             ShareKey::Member(id) => {
                 let ShareSubscription { rack_id, client_id, client_host, topics } = member(id).subscription.clone();
@@ -106,21 +106,31 @@ impl ShareKey<&str> {
             }
             .encode(out),
             ShareKey::Partitions => {
-                let info =
-                    |topic_id, partitions| TopicPartitionsInfo { topic_id, topic_name: name(topic_id), partitions };
                 ShareGroupStatePartitionMetadataValue {
-                    initializing_topics: by_topic(&group.initializing, info),
-                    initialized_topics: by_topic(&group.initialized, info),
+                    initializing_topics: partitions_info(&group.initializing, image),
+                    initialized_topics: partitions_info(&group.initialized, image),
                     deleting_topics: group
                         .deleting
                         .iter()
-                        .map(|id| TopicInfo { topic_id: id.0, topic_name: name(id.0) })
+                        .map(|id| TopicInfo { topic_id: id.0, topic_name: topic_name(image, id.0) })
                         .collect(),
                 }
                 .encode(out);
             }
         }
     }
+}
+
+fn partitions_info(partitions: &Assignment, image: &Image) -> Vec<TopicPartitionsInfo> {
+    by_topic(partitions, |topic_id, partitions| TopicPartitionsInfo {
+        topic_id,
+        topic_name: topic_name(image, topic_id),
+        partitions,
+    })
+}
+
+fn topic_name(image: &Image, id: Uuid) -> String {
+    image.topic_name(&TopicId(id)).unwrap_or_default().to_owned()
 }
 
 macro_rules! flatten {

@@ -35,7 +35,6 @@ pub fn assign(members: &[Candidate<'_>], tasks: &[(Task, usize)]) -> Vec<Tasks> 
         previous.entry(task).or_default().push(at);
     }
 
-    let holders = |task: &Task, role| previous.get(&task.with_role(role)).into_iter().flatten().copied();
     let mut targets = Targets::new(members);
     let max_standbys = members.iter().map(|member| member.process).collect::<BTreeSet<_>>().len() - 1;
     let standbys = tasks.iter().flat_map(|(task, count)| vec![task.with_role(Role::Standby); max_standbys.min(*count)]);
@@ -51,8 +50,9 @@ pub fn assign(members: &[Candidate<'_>], tasks: &[(Task, usize)]) -> Vec<Tasks> 
         left.sort_by_key(|task| task.partition);
         for role in [Role::Active, Role::Standby] {
             left.retain(|task| {
-                let has_room = |at: &usize| targets.tasks[*at].len() < share + usize::from(extra > 0);
-                let Some(at) = holders(task, role).filter(has_room).find(|at| targets.may_hold(*at, task)) else {
+                let holders = previous.get(&task.with_role(role)).into_iter().flatten().copied();
+                let mut with_room = holders.filter(|at| targets.tasks[*at].len() < share + usize::from(extra > 0));
+                let Some(at) = with_room.find(|at| targets.may_hold(*at, task)) else {
                     return true;
                 };
                 extra -= usize::from(targets.tasks[at].len() == share);
@@ -99,10 +99,11 @@ struct Targets<'a> {
 impl<'a> Targets<'a> {
     fn new(members: &[Candidate<'a>]) -> Self {
         let mut sizes: BTreeMap<&str, usize> = BTreeMap::new();
-        let place = |Candidate { process, .. }: &Candidate<'a>| {
-            (*process, *sizes.entry(process).and_modify(|n| *n += 1).or_default())
-        };
-        let places: Vec<_> = members.iter().map(place).collect();
+        let mut places = Vec::with_capacity(members.len());
+        for Candidate { process, .. } in members {
+            let rank = *sizes.entry(process).and_modify(|n| *n += 1).or_default();
+            places.push((*process, rank));
+        }
         let by_load = places.iter().enumerate().map(|(at, (_, rank))| (0, *rank, at)).collect();
         Targets { tasks: vec![Tasks::new(); members.len()], places, by_load, held: BTreeSet::new() }
     }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use millrace_metadata::{ErrorCode, Image};
 use millrace_schema::RecordValue;
 use millrace_schema::records::streams_group_member_metadata_value::Endpoint;
+use millrace_schema::records::streams_group_topology_value::Subtopology;
 use millrace_schema::records::{
     StreamsGroupMetadataValue, StreamsGroupTargetAssignmentMetadataValue, StreamsGroupTopologyValue as Topology,
 };
@@ -72,7 +73,8 @@ impl StreamsGroup {
     pub fn set_current(&mut self, id: &Arc<str>, current: Current) {
         let member = self.members.entry(id.clone()).or_default();
         for task in std::mem::replace(&mut member.current, current).held() {
-            if self.holders.get_mut(task).is_some_and(|holders| holders.remove(id) && holders.is_empty()) {
+            let Some(holders) = self.holders.get_mut(task) else { continue };
+            if holders.remove(id) && holders.is_empty() {
                 self.holders.remove(task);
             }
         }
@@ -133,22 +135,11 @@ impl StreamsGroup {
 
         let subtopologies = self.topology.iter().flat_map(|topology| &topology.subtopologies);
         let by_id: BTreeMap<_, _> = subtopologies.map(|sub| (&sub.subtopology_id, sub)).collect();
-        let partitions = |tasks: &BTreeSet<&Task>, role| {
-            let mut found = Vec::new();
-            for (id, indexes) in by_subtopology(role, tasks.iter().copied()) {
-                for topic in by_id.get(&id).into_iter().flat_map(|sub| inputs(sub)).filter_map(|name| image.topic(name))
-                {
-                    let existing = indexes.iter().copied().filter(|index| topic.partition(*index).is_some());
-                    found.push((topic.name.to_string(), existing.collect()));
-                }
-            }
-            found
-        };
 
         let entries = tasks_by_endpoint.into_iter().map(|((host, port), tasks)| EndpointPartitions {
             endpoint: Endpoint { host: host.to_owned(), port },
-            active: partitions(&tasks, Role::Active),
-            standby: partitions(&tasks, Role::Standby),
+            active: input_partitions(&tasks, Role::Active, &by_id, image),
+            standby: input_partitions(&tasks, Role::Standby, &by_id, image),
         });
         entries.collect()
     }
@@ -183,6 +174,22 @@ impl StreamsGroup {
             })
         })
     }
+}
+
+fn input_partitions(
+    tasks: &BTreeSet<&Task>,
+    role: Role,
+    by_id: &BTreeMap<&String, &Subtopology>,
+    image: &Image,
+) -> Vec<(String, Vec<i32>)> {
+    let mut found = Vec::new();
+    for (id, indexes) in by_subtopology(role, tasks.iter().copied()) {
+        for topic in by_id.get(&id).into_iter().flat_map(|sub| inputs(sub)).filter_map(|name| image.topic(name)) {
+            let existing = indexes.iter().copied().filter(|index| topic.partition(*index).is_some());
+            found.push((topic.name.to_string(), existing.collect()));
+        }
+    }
+    found
 }
 
 /// Covers the ids and partition counts of a topology's topics. Another hash function would cost one needless assignment.

@@ -71,30 +71,29 @@ impl Member {
     /// Whether a heartbeat may have this epoch. The previous one is valid if the response to it was lost.
     pub fn accepts(&self, epoch: i32, owned: Option<&Tasks>) -> bool {
         let Current { assigned, previous_epoch, .. } = &self.current;
-        let is_subset = || owned.is_some_and(|owned| owned.iter().all(|task| assigned.contains_key(task)));
-        epoch == 0 || epoch == self.current.epoch || (epoch == *previous_epoch && is_subset())
+        epoch == 0
+            || epoch == self.current.epoch
+            || (epoch == *previous_epoch
+                && owned.is_some_and(|owned| owned.iter().all(|task| assigned.contains_key(task))))
     }
 
-    /// Whether the response must have the assignment.
-    pub fn needs_assignment(&mut self, is_new: bool, owned: Option<&Tasks>, now_ms: i64, interval_ms: i32) -> bool {
+    /// Returns whether this response must have the assignment, and schedules its repetition.
+    pub fn schedule_assignment(&mut self, is_new: bool, owned: Option<&Tasks>, now_ms: i64, interval_ms: i32) -> bool {
         let is_reported = owned.map(|owned| self.current.assigned.keys().eq(owned));
-        self.repeat.is_due(is_new, is_reported, now_ms, interval_ms)
+        self.repeat.on_heartbeat(is_new, is_reported, now_ms, interval_ms)
     }
 
     /// The next step: the member first revokes what it must lose, then gets the new epoch and the tasks that are
     /// free. `owned` is what it reports; `None` means unchanged.
     pub fn next(&self, assignment_epoch: i32, is_free: impl Fn(&Task) -> bool, owned: Option<&Tasks>) -> Current {
         let now = &self.current;
-        let owns_any = |tasks: &Owned| {
-            !tasks.is_empty() && owned.is_none_or(|owned| tasks.keys().any(|task| owned.contains(task)))
-        };
-        if owns_any(&now.revoking) {
+        if may_own_any(owned, &now.revoking) {
             return now.clone();
         }
 
         let (mut assigned, revoking): (Owned, Owned) =
             now.assigned.clone().into_iter().partition(|(task, _)| self.target.contains(task));
-        if owns_any(&revoking) {
+        if may_own_any(owned, &revoking) {
             return Current {
                 epoch: now.epoch,
                 previous_epoch: now.epoch,
@@ -116,4 +115,8 @@ impl Member {
         let previous_epoch = if now.epoch == assignment_epoch { now.previous_epoch } else { now.epoch };
         Current { epoch: assignment_epoch, previous_epoch, state, assigned, revoking: Owned::new() }
     }
+}
+
+fn may_own_any(owned: Option<&Tasks>, tasks: &Owned) -> bool {
+    !tasks.is_empty() && owned.is_none_or(|owned| tasks.keys().any(|task| owned.contains(task)))
 }

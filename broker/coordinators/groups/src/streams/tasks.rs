@@ -28,8 +28,8 @@ pub type Tasks = BTreeSet<Task>;
 
 pub fn tasks_of(role: Role, subtopology: &str, partitions: &[i32]) -> impl Iterator<Item = Task> + use<> {
     let subtopology = Arc::from(subtopology);
-    let task = |partition: &i32| Task { subtopology: Arc::clone(&subtopology), partition: *partition, role };
-    partitions.iter().map(task).collect::<Vec<_>>().into_iter()
+    let tasks = partitions.iter().map(|&partition| Task { subtopology: Arc::clone(&subtopology), partition, role });
+    tasks.collect::<Vec<_>>().into_iter()
 }
 
 /// The partitions of each subtopology in one role.

@@ -58,7 +58,6 @@ pub fn validate(topology: &Topology) -> Result<(), ApiError> {
             return Err(invalid(why));
         }
 
-        let exist = |indexes: &[i16], len| indexes.iter().all(|index| usize::try_from(*index).is_ok_and(|at| at < len));
         let sources = sub.source_topics.len();
         let repartitions = sub.repartition_source_topics.len();
         let mut groups = sub.copartition_groups.iter();
@@ -71,13 +70,18 @@ pub fn validate(topology: &Topology) -> Result<(), ApiError> {
             return Err(invalid("A subtopology names a source topic twice."));
         } else if sub.repartition_source_topics.iter().any(|topic| topic.partitions < 0) {
             return Err(invalid("A repartition topic has a negative partition count."));
-        } else if !groups.all(|g| exist(&g.source_topics, sources) && exist(&g.repartition_source_topics, repartitions))
+        } else if !groups
+            .all(|g| in_bounds(&g.source_topics, sources) && in_bounds(&g.repartition_source_topics, repartitions))
         {
             return Err(invalid("A copartition group has an index that names no topic of its subtopology."));
         }
     }
 
     Ok(())
+}
+
+fn in_bounds(indexes: &[i16], len: usize) -> bool {
+    indexes.iter().all(|index| usize::try_from(*index).is_ok_and(|at| at < len))
 }
 
 /// `topology` must have passed [`validate`].
@@ -174,12 +178,13 @@ impl<'a> Planner<'a> {
             }
         }
 
-        repartitions.find(|topic| self.count(&topic.name).is_none()).map_or(Ok(()), |topic| {
-            Err(Stop::Invalid(format!(
+        if let Some(topic) = repartitions.find(|topic| self.count(&topic.name).is_none()) {
+            return Err(Stop::Invalid(format!(
                 "Repartition topic {} has no partition count: no chain of at most {MAX_PASSES} subtopologies leads to it from a source topic.",
                 topic.name
-            )))
-        })
+            )));
+        }
+        Ok(())
     }
 
     /// Gives the topics of each copartition group the same count. Only those without a fixed count can change.

@@ -92,12 +92,11 @@ impl ConsumerChange<'_> {
 
         let topics = Vec::from_iter(topics);
         let targets = assignor(&topics, &members.iter().map(|(_, member)| &member.target).collect::<Vec<_>>());
-        // The record of a member that is revoking partitions never has more than its previous target.
-        let bytes =
-            |target: &Assignment| target.len() * PARTITION_BYTES + 2 * target.len().min(topics.len()) * TOPIC_BYTES;
 
-        if let Some(((id, _), target)) =
-            members.iter().zip(&targets).find(|(_, target)| bytes(target) > self.settings.max_value_bytes())
+        if let Some(((id, _), target)) = members
+            .iter()
+            .zip(&targets)
+            .find(|(_, target)| max_record_bytes(target, topics.len()) > self.settings.max_value_bytes())
         {
             let why = format!(
                 "One member would own {} partitions, which exceeds max.message.bytes of __consumer_offsets. Add members or raise it.",
@@ -142,4 +141,9 @@ impl ConsumerChange<'_> {
             self.group.insert(id.clone(), Member { current, ..member });
         }
     }
+}
+
+/// The record of a member that is revoking partitions never has more than its previous target.
+fn max_record_bytes(target: &Assignment, topic_count: usize) -> usize {
+    target.len() * PARTITION_BYTES + 2 * target.len().min(topic_count) * TOPIC_BYTES
 }

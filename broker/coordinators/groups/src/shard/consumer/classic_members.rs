@@ -30,8 +30,11 @@ impl<W: Waiters> Shard<W> {
         let response = change.join(&id, join)?;
         // A static member may have replaced the last one of the consumer protocol.
         if response.error == ErrorCode::None && change.should_downgrade() {
-            let reason =
-                (change.group.state() != "Stable").then(|| "the group returned to the classic protocol".to_owned());
+            let reason = if change.group.state() == "Stable" {
+                None
+            } else {
+                Some("the group returned to the classic protocol".to_owned())
+            };
             self.downgrade(&join.group_id, reason, now, out);
         }
         Ok(response)
@@ -69,9 +72,8 @@ impl ConsumerChange<'_> {
         let policy = &self.settings.consumer;
         self.check_capacity(id, instance_id).map_err(|error| error.code)?;
 
-        let classic = self.group.members.values().filter_map(|member| member.subscription.classic.as_ref());
-        let is_common = |name: &str| classic.clone().all(|other| other.protocols.iter().any(|p| p.name == name));
-        let is_supported = join.protocol_type == CONSUMER && join.protocols.iter().any(|p| is_common(&p.name));
+        let is_supported =
+            join.protocol_type == CONSUMER && join.protocols.iter().any(|p| self.is_common_protocol(&p.name));
         if !is_supported || !(policy.may_upgrade || policy.may_downgrade) {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
@@ -128,12 +130,18 @@ impl ConsumerChange<'_> {
         })
     }
 
+    fn is_common_protocol(&self, name: &str) -> bool {
+        let mut classic = self.group.members.values().filter_map(|member| member.subscription.classic.as_ref());
+        classic.all(|other| other.protocols.iter().any(|p| p.name == name))
+    }
+
     pub(in crate::shard) fn sync(&mut self, sync: &SyncRequest) -> Result<SyncResponse> {
         let id: Arc<str> = sync.member_id.as_str().into();
         let (member, classic) = self.classic_member(&id, sync.instance_id.as_deref(), sync.generation)?;
         let first = classic.protocols.first().ok_or(ErrorCode::InconsistentGroupProtocol)?;
-        let differs = |sent: &Option<String>, own: &str| sent.as_deref().is_some_and(|sent| sent != own);
-        if differs(&sync.protocol_type, CONSUMER) || differs(&sync.protocol, &first.name) {
+        if sync.protocol_type.as_deref().is_some_and(|sent| sent != CONSUMER)
+            || sync.protocol.as_deref().is_some_and(|sent| sent != first.name)
+        {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
         // A member that must revoke partitions learns which from this response.
@@ -161,12 +169,12 @@ impl ConsumerChange<'_> {
         // The group may have no member of the consumer protocol, whose heartbeat would do this.
         self.maybe_assign(&id).map_err(|error| error.code)?;
         let Member { current, target, .. } = self.group.member(&id, None)?;
-        let is_held_by_other =
-            |partition| !current.assigned.contains_key(partition) && self.group.taken.contains(partition);
         let must_rejoin = match current.state {
             MemberState::Stable => false,
             MemberState::Revoking => true,
-            MemberState::Waiting => !target.iter().any(is_held_by_other),
+            MemberState::Waiting => {
+                !target.iter().any(|p| !current.assigned.contains_key(p) && self.group.taken.contains(p))
+            }
         };
         if must_rejoin || current.epoch < self.group.assignment.0 {
             self.set_deadline(&id, true);

@@ -11,7 +11,7 @@ use super::ConsumerChange;
 use crate::consumer::{ConsumerGroup, LEFT_STATIC, assignors};
 use crate::effects::{Effects, Waiters};
 use crate::records::consumer_group::{ConsumerKey, Current, Matches, Owned, Subscription};
-use crate::shard::{Shard, storable};
+use crate::shard::{Shard, is_blank, storable};
 use crate::types::{ConsumerHeartbeat, ConsumerHeartbeatResponse};
 
 /// Finds the topics that match a regular expression and that the sender may describe. It also gets the previous matches,
@@ -47,12 +47,11 @@ impl<W: Waiters> Shard<W> {
         if request.member_epoch >= 0 {
             let group_id = request.group_id.clone();
             let matched = Cell::new(0);
-            let counting = |regex: &str, previous: Option<&BTreeSet<String>>, image: &Image| {
+            let response = change.heartbeat(id, request, &|regex, previous, image| {
                 let topics = matcher(regex, previous, image)?;
                 matched.set(topics.iter().map(String::len).sum());
                 Ok(topics)
-            };
-            let response = change.heartbeat(id, request, &counting);
+            });
 
             // A member that was refused leaves the group in its protocol.
             if response.is_err() && change.should_downgrade() {
@@ -83,43 +82,50 @@ impl<W: Waiters> Shard<W> {
     /// Refuses an invalid regular expression before the group changes. One that the group has stored stays valid.
     fn check_new_regex(&self, request: &ConsumerHeartbeat, matcher: Matcher<'_>) -> Result<(), ApiError> {
         let group = self.consumer_group(&request.group_id);
-        let is_new = |regex: &&str| !regex.is_empty() && group.is_none_or(|group| !group.regexes.contains_key(*regex));
-        match request.regex.as_deref().filter(is_new) {
-            Some(regex) => matcher(regex, None, &Image::default()).map(drop),
-            None => Ok(()),
+        if let Some(regex) = request.regex.as_deref()
+            && !regex.is_empty()
+            && group.is_none_or(|group| !group.regexes.contains_key(regex))
+        {
+            matcher(regex, None, &Image::default())?;
         }
+        Ok(())
     }
 
     fn check_consumer_heartbeat(&mut self, request: &ConsumerHeartbeat) -> Result<(), ApiError> {
         let ConsumerHeartbeat { group_id, member_id, member_epoch: epoch, instance_id, rack_id, regex, .. } = request;
-        let is_blank = |text: &str| text.trim().is_empty();
         let names = [group_id, member_id, &request.client_id]
             .into_iter()
             .chain([instance_id, rack_id, regex].into_iter().flatten());
         let bytes: usize = names.clone().chain(request.topics.iter().flatten()).map(|text| text.len() + 3).sum();
 
-        let invalid = match () {
-            () if is_blank(member_id) && (*epoch > 0 || *epoch == -1) => Some("MemberId can't be empty."),
-            () if is_blank(group_id) => Some("GroupId can't be empty."),
-            () if instance_id.as_deref().is_some_and(is_blank) => Some("InstanceId can't be empty."),
-            () if rack_id.as_deref().is_some_and(is_blank) => Some("RackId can't be empty."),
-            () if *epoch < LEFT_STATIC => Some("MemberEpoch is invalid."),
-            () if *epoch == LEFT_STATIC && instance_id.is_none() => Some("InstanceId can't be null."),
-            () if !names.clone().all(|text| storable(text)) => {
-                Some("An id or regular expression exceeds 32,767 bytes.")
-            }
-            () if bytes > self.settings.max_value_bytes() / 2 => Some(
+        let invalid = if is_blank(member_id) && (*epoch > 0 || *epoch == -1) {
+            Some("MemberId can't be empty.")
+        } else if is_blank(group_id) {
+            Some("GroupId can't be empty.")
+        } else if instance_id.as_deref().is_some_and(is_blank) {
+            Some("InstanceId can't be empty.")
+        } else if rack_id.as_deref().is_some_and(is_blank) {
+            Some("RackId can't be empty.")
+        } else if *epoch < LEFT_STATIC {
+            Some("MemberEpoch is invalid.")
+        } else if *epoch == LEFT_STATIC && instance_id.is_none() {
+            Some("InstanceId can't be null.")
+        } else if !names.clone().all(|text| storable(text)) {
+            Some("An id or regular expression exceeds 32,767 bytes.")
+        } else if bytes > self.settings.max_value_bytes() / 2 {
+            Some(
                 "The subscription exceeds half of max.message.bytes of __consumer_offsets; use fewer topics or raise it.",
-            ),
-            () if *epoch != 0 => None,
-            () if request.rebalance_timeout_ms.is_none() => Some("The first request must have RebalanceTimeoutMs."),
-            () if request.owned.as_ref().is_none_or(|owned| !owned.is_empty()) => {
-                Some("A joining member must own no partitions.")
-            }
-            () if request.topics.is_none() && regex.is_none() => {
-                Some("A joining member must name topics or a regular expression.")
-            }
-            () => None,
+            )
+        } else if *epoch != 0 {
+            None
+        } else if request.rebalance_timeout_ms.is_none() {
+            Some("The first request must have RebalanceTimeoutMs.")
+        } else if request.owned.as_ref().is_none_or(|owned| !owned.is_empty()) {
+            Some("A joining member must own no partitions.")
+        } else if request.topics.is_none() && regex.is_none() {
+            Some("A joining member must name topics or a regular expression.")
+        } else {
+            None
         };
         if let Some(why) = invalid {
             return Err(ApiError::new(ErrorCode::InvalidRequest, why));
@@ -196,14 +202,14 @@ impl ConsumerChange<'_> {
         let member = self.group.members.get_mut(&id).ok_or(ErrorCode::UnknownMemberId)?;
         let current = &member.current;
         let is_reported = owned.map(|owned| current.assigned.keys().eq(&owned));
-        let is_due = member.repeat.is_due(is_changed, is_reported, self.now.monotonic_ms, interval_ms);
+        let is_due = member.repeat.on_heartbeat(is_changed, is_reported, self.now.monotonic_ms, interval_ms);
+        let sends = is_full || is_due || epoch != current.epoch;
 
         Ok(ConsumerHeartbeatResponse {
             member_id: request.member_id,
             member_epoch: current.epoch,
             interval_ms,
-            assignment: (is_full || is_due || epoch != current.epoch)
-                .then(|| current.assigned.keys().copied().collect()),
+            assignment: if sends { Some(current.assigned.keys().copied().collect()) } else { None },
         })
     }
 
@@ -212,12 +218,7 @@ impl ConsumerChange<'_> {
         let old = self.group.regexes.get(regex);
         let index = self.image.index as i64;
         let at_ms = self.now.wall_ms;
-        let is_fresh = |old: &Matches| {
-            let refresh_ms = i64::from(self.settings.consumer.regex_refresh_interval_ms);
-            (0..if old.index == index { refresh_ms } else { MIN_MATCH_INTERVAL_MS })
-                .contains(&at_ms.saturating_sub(old.at_ms))
-        };
-        if regex.is_empty() || old.is_some_and(is_fresh) {
+        if regex.is_empty() || old.is_some_and(|old| self.is_fresh(old)) {
             return Ok(false);
         }
 
@@ -229,11 +230,20 @@ impl ConsumerChange<'_> {
             return Err(ApiError::new(ErrorCode::InvalidRequest, why));
         }
 
-        let is_changed = old.map_or(!matches.topics.is_empty(), |old| old.topics != matches.topics);
+        let is_changed = match old {
+            Some(old) => old.topics != matches.topics,
+            None => !matches.topics.is_empty(),
+        };
         if is_changed || old.is_none() {
             self.put(ConsumerKey::Regex(regex), &matches);
         }
         self.group.regexes.insert(regex.to_owned(), matches);
         Ok(is_changed)
+    }
+
+    fn is_fresh(&self, matches: &Matches) -> bool {
+        let refresh_ms = i64::from(self.settings.consumer.regex_refresh_interval_ms);
+        let max_age_ms = if matches.index == self.image.index as i64 { refresh_ms } else { MIN_MATCH_INTERVAL_MS };
+        (0..max_age_ms).contains(&self.now.wall_ms.saturating_sub(matches.at_ms))
     }
 }

@@ -24,13 +24,12 @@ impl<W: Waiters> Shard<W> {
             // The caller refuses a group of another protocol.
             Some(Group::Consumer(_) | Group::Share(_) | Group::Streams(_)) => return Ok(()),
             Some(Group::Classic(group)) if !group.members.is_empty() => {
-                let refuse = |why| {
+                members = convert(group, &self.settings, &self.images.borrow()).map_err(|why| {
                     ApiError::new(
                         ErrorCode::GroupIdNotFound,
                         format!("The classic group cannot change to the consumer protocol: {why}."),
                     )
-                };
-                members = convert(group, &self.settings, &self.images.borrow()).map_err(refuse)?;
+                })?;
                 epoch = group.generation.max(1);
             }
             Some(Group::Classic(_)) | None => {}
@@ -88,40 +87,41 @@ fn convert<W: Waiters>(
         return Err("it exceeds group.consumer.max.size");
     }
 
-    let convert = |old: &classic::Member<W>| {
-        let malformed = "a member's subscription or assignment is malformed";
-        let embedded =
-            read_subscription(&old.protocols.first().ok_or(malformed)?.metadata, image).map_err(|_| malformed)?;
-        let target = read_assignment(&old.assignment, image).map_err(|_| malformed)?;
-        let target = target.ok_or("its assignor stores user data, so switch to a standard assignor first")?;
+    group.members.values().map(|old| convert_member(old, group.generation, settings, image)).collect()
+}
 
-        let subscription = Subscription {
-            instance_id: old.instance_id.clone(),
-            rack_id: embedded.rack_id,
-            client_id: old.client_id.clone(),
-            client_host: old.client_host.clone(),
-            topics: embedded.topics,
-            rebalance_timeout_ms: old.rebalance_timeout_ms,
-            classic: Some(ClassicMember {
-                session_timeout_ms: old.session_timeout_ms,
-                protocols: old.protocols.clone(),
-            }),
-            ..Subscription::default()
-        };
+fn convert_member<W: Waiters>(
+    old: &classic::Member<W>,
+    epoch: i32,
+    settings: &GroupSettings,
+    image: &Image,
+) -> Result<(Arc<str>, Member), &'static str> {
+    let malformed = "a member's subscription or assignment is malformed";
+    let embedded =
+        read_subscription(&old.protocols.first().ok_or(malformed)?.metadata, image).map_err(|_| malformed)?;
+    let target = read_assignment(&old.assignment, image).map_err(|_| malformed)?;
+    let target = target.ok_or("its assignor stores user data, so switch to a standard assignor first")?;
 
-        let epoch = group.generation;
-        let mut bytes = Vec::new();
-        let assigned = target.iter().map(|partition| (*partition, epoch)).collect();
-        let current = Current { epoch, previous_epoch: epoch, assigned, ..Current::default() };
-        subscription.encode(&mut bytes);
-        current.encode(&mut bytes);
-        if bytes.len() > settings.max_value_bytes() {
-            return Err("a member's record would exceed max.message.bytes of __consumer_offsets");
-        }
-        Ok((old.id.clone(), Member { subscription, target, current, ..Member::default() }))
+    let subscription = Subscription {
+        instance_id: old.instance_id.clone(),
+        rack_id: embedded.rack_id,
+        client_id: old.client_id.clone(),
+        client_host: old.client_host.clone(),
+        topics: embedded.topics,
+        rebalance_timeout_ms: old.rebalance_timeout_ms,
+        classic: Some(ClassicMember { session_timeout_ms: old.session_timeout_ms, protocols: old.protocols.clone() }),
+        ..Subscription::default()
     };
 
-    group.members.values().map(convert).collect()
+    let mut bytes = Vec::new();
+    let assigned = target.iter().map(|partition| (*partition, epoch)).collect();
+    let current = Current { epoch, previous_epoch: epoch, assigned, ..Current::default() };
+    subscription.encode(&mut bytes);
+    current.encode(&mut bytes);
+    if bytes.len() > settings.max_value_bytes() {
+        return Err("a member's record would exceed max.message.bytes of __consumer_offsets");
+    }
+    Ok((old.id.clone(), Member { subscription, target, current, ..Member::default() }))
 }
 
 impl ConsumerChange<'_> {

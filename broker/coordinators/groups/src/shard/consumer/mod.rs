@@ -174,12 +174,14 @@ impl ConsumerChange<'_> {
     }
 
     fn drop_unused_regexes(&mut self) {
-        let is_unused =
-            |regex: &&String| self.group.members.values().all(|member| member.subscription.regex != **regex);
-        for regex in self.group.regexes.keys().filter(is_unused).cloned().collect::<Vec<_>>() {
+        for regex in self.group.regexes.keys().filter(|regex| self.is_unused(regex)).cloned().collect::<Vec<_>>() {
             self.group.regexes.remove(&regex);
             self.delete(ConsumerKey::Regex(&regex));
         }
+    }
+
+    fn is_unused(&self, regex: &str) -> bool {
+        self.group.members.values().all(|member| member.subscription.regex != regex)
     }
 
     /// Starts the member's rebalance timeout unless it is running, or stops it.

@@ -84,7 +84,6 @@ impl ConsumerChange<'_> {
     pub(in crate::shard) fn loaded(&mut self) {
         self.group.reindex();
         let members = self.group.members.iter();
-        let is_revoking = |current: &Current| current.state == MemberState::Revoking && current.epoch >= 0;
         for (id, is_revoking) in
             members.map(|(id, member)| (id.clone(), is_revoking(&member.current))).collect::<Vec<_>>()
         {
@@ -92,4 +91,8 @@ impl ConsumerChange<'_> {
             self.set_deadline(&id, is_revoking);
         }
     }
+}
+
+fn is_revoking(current: &Current) -> bool {
+    current.state == MemberState::Revoking && current.epoch >= 0
 }

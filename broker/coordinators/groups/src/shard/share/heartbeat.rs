@@ -49,24 +49,26 @@ impl<W: Waiters> Shard<W> {
 
     fn check_share_heartbeat(&mut self, request: &ShareHeartbeat) -> Result<(), ApiError> {
         let ShareHeartbeat { group_id, member_id, member_epoch: epoch, rack_id, client_id, topics, .. } = request;
-        let texts = || [group_id, member_id, client_id].into_iter().chain(rack_id).chain(topics.iter().flatten());
-        let bytes: usize = texts().map(|text| text.len() + 3).sum();
-        let why = match () {
-            () if member_id.trim().is_empty() => "MemberId can't be empty.",
-            () if group_id.trim().is_empty() => "GroupId can't be empty.",
-            () if rack_id.as_ref().is_some_and(|rack| rack.trim().is_empty()) => "RackId can't be empty.",
-            () if *epoch < LEAVE => "MemberEpoch is invalid.",
-            () if *epoch == 0 && topics.as_ref().is_none_or(|topics| topics.is_empty()) => {
-                "A joining member must name its topics."
-            }
-            () if !texts().all(|text| storable(text)) => "An id or name exceeds 32,767 bytes.",
-            () if bytes > self.settings.max_value_bytes() / 2 => {
-                "The subscription exceeds half of max.message.bytes of __consumer_offsets; use fewer topics or raise it."
-            }
-            () if topics.is_some() && !self.reserve_metadata(bytes) => {
-                return Err(ErrorCode::CoordinatorNotAvailable.into());
-            }
-            () => return Ok(()),
+        let mut texts = [group_id, member_id, client_id].into_iter().chain(rack_id).chain(topics.iter().flatten());
+        let bytes: usize = texts.clone().map(|text| text.len() + 3).sum();
+        let why = if member_id.trim().is_empty() {
+            "MemberId can't be empty."
+        } else if group_id.trim().is_empty() {
+            "GroupId can't be empty."
+        } else if rack_id.as_ref().is_some_and(|rack| rack.trim().is_empty()) {
+            "RackId can't be empty."
+        } else if *epoch < LEAVE {
+            "MemberEpoch is invalid."
+        } else if *epoch == 0 && topics.as_ref().is_none_or(|topics| topics.is_empty()) {
+            "A joining member must name its topics."
+        } else if !texts.all(|text| storable(text)) {
+            "An id or name exceeds 32,767 bytes."
+        } else if bytes > self.settings.max_value_bytes() / 2 {
+            "The subscription exceeds half of max.message.bytes of __consumer_offsets; use fewer topics or raise it."
+        } else if topics.is_some() && !self.reserve_metadata(bytes) {
+            return Err(ErrorCode::CoordinatorNotAvailable.into());
+        } else {
+            return Ok(());
         };
 
         Err(ApiError::new(ErrorCode::InvalidRequest, why))
@@ -106,12 +108,12 @@ impl ShareChange<'_> {
 
         let is_changed = self.reconcile(&id, self.group.epoch != epoch_before);
         let member = self.group.members.get(&id).ok_or(ErrorCode::UnknownMemberId)?;
+        // A member with an older epoch may have missed a response.
+        let sends = is_full || is_changed || (epoch != member.epoch && !member.assigned.is_empty());
         Ok(ShareHeartbeatResponse {
             member_epoch: member.epoch,
             interval_ms: self.setting("share.heartbeat.interval.ms", self.settings.share.heartbeat_interval_ms),
-            // A member with an older epoch may have missed a response.
-            assignment: (is_full || is_changed || (epoch != member.epoch && !member.assigned.is_empty()))
-                .then(|| member.assigned.clone()),
+            assignment: if sends { Some(member.assigned.clone()) } else { None },
             initialize,
         })
     }
@@ -202,9 +204,13 @@ impl ShareChange<'_> {
             return false;
         };
 
-        let is_subscribed =
-            |topic| image.topic_name(topic).is_some_and(|name| member.subscription.topics.contains(name));
-        let assigned: Assignment = member.target.iter().filter(|(topic, _)| is_subscribed(topic)).copied().collect();
+        let topics = &member.subscription.topics;
+        let assigned: Assignment = member
+            .target
+            .iter()
+            .filter(|(topic, _)| image.topic_name(topic).is_some_and(|name| topics.contains(name)))
+            .copied()
+            .collect();
         let is_changed = assigned != member.assigned;
         let is_behind = member.epoch != epoch;
         member.assigned = assigned;

@@ -13,9 +13,9 @@ use super::change::{Change, HeartbeatGroup};
 use super::{Entry, Group, Shard, TimerKey};
 use crate::effects::Waiters;
 use crate::member_timers::MemberTimers;
+use crate::share::ShareGroup;
 use crate::share::records::ShareKey;
 use crate::share::types::{ShareGroupDescription, ShareMemberDescription};
-use crate::share::{Member, ShareGroup};
 use crate::types::Assignment;
 
 type ShareChange<'a> = Change<'a, ShareGroup>;
@@ -75,26 +75,28 @@ impl<W: Waiters> Shard<W> {
 
     /// Creates a share group unless the id is in use. The caller stores it by starting a new epoch.
     fn ensure_share_group(&mut self, id: &str, wall_ms: i64) {
-        let new = || Entry { group: Group::Share(ShareGroup::new()), stored: true, ..Entry::new(wall_ms) };
-        self.groups.entry(id.into()).or_insert_with(new);
+        self.groups.entry(id.into()).or_insert_with(|| Entry {
+            group: Group::Share(ShareGroup::new()),
+            stored: true,
+            ..Entry::new(wall_ms)
+        });
     }
 
     /// ShareGroupDescribe.
     pub fn describe_share_group(&self, id: &str) -> Result<ShareGroupDescription, ApiError> {
         let group = self.share_group(id).ok_or_else(not_found)?;
-        let describe = |(id, member): (&Arc<str>, &Member)| ShareMemberDescription {
+        let members = group.members.iter().map(|(id, member)| ShareMemberDescription {
             member_id: id.to_string(),
             epoch: member.epoch,
             subscription: member.subscription.clone(),
             assignment: member.assigned.clone(),
-        };
+        });
 
-        let members = group.members.iter().map(describe).collect();
         Ok(ShareGroupDescription {
             state: group.state(),
             epoch: group.epoch,
             assignment_epoch: group.assignment_epoch,
-            members,
+            members: members.collect(),
         })
     }
 

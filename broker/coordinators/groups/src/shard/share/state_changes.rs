@@ -63,7 +63,7 @@ impl<W: Waiters> Shard<W> {
         group.initialized.retain(|partition| !partitions.contains(partition));
         group.initializing.retain(|partition| !partitions.contains(partition));
         group.deleting.extend(&deleted);
-        let kind = topics.map_or(ChangeKind::DeleteGroup, |_| ChangeKind::DeleteTopics(deleted));
+        let kind = if topics.is_some() { ChangeKind::DeleteTopics(deleted) } else { ChangeKind::DeleteGroup };
         Ok(change.begin(kind, partitions.into_iter().map(|partition| (partition, -1)).collect()))
     }
 
@@ -121,9 +121,11 @@ impl ShareChange<'_> {
         if !self.group.members.is_empty() {
             return Err(ErrorCode::NonEmptyGroup.into());
         }
-        // Clients retry this error.
-        let busy = || ApiError::new(ErrorCode::CoordinatorLoadInProgress, "The group's offsets are being changed.");
-        if self.is_changing() { Err(busy()) } else { Ok(()) }
+        if self.is_changing() {
+            // Clients retry this error.
+            return Err(ApiError::new(ErrorCode::CoordinatorLoadInProgress, "The group's offsets are being changed."));
+        }
+        Ok(())
     }
 
     /// Starts to initialize the subscribed partitions that have no state. One that was added to a known topic starts
@@ -168,10 +170,9 @@ impl ShareChange<'_> {
 
     fn begin(&mut self, kind: ChangeKind, partitions: BTreeMap<Partition, i64>) -> StateChange {
         // The share coordinator deletes the state of deleted topics by itself.
-        let exists = |topic: &TopicId| self.image.topic_by_id(topic).is_some();
-        self.group.initialized.retain(|(topic, _)| exists(topic));
-        self.group.initializing.retain(|(topic, _)| exists(topic));
-        self.group.deleting.retain(exists);
+        self.group.initialized.retain(|(topic, _)| self.image.topic_by_id(topic).is_some());
+        self.group.initializing.retain(|(topic, _)| self.image.topic_by_id(topic).is_some());
+        self.group.deleting.retain(|topic| self.image.topic_by_id(topic).is_some());
         self.group.changing_since_ms = Some(self.now.monotonic_ms);
         self.put(ShareKey::Partitions);
 

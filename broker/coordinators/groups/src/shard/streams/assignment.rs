@@ -76,7 +76,10 @@ impl StreamsChange<'_> {
             last_assignment_configs: Some(vec![standbys]),
         };
         let old = std::mem::replace(&mut self.group.metadata, metadata);
-        (old != self.group.metadata).then(|| "a topic of the topology or the number of standbys changed".to_owned())
+        if old == self.group.metadata {
+            return None;
+        }
+        Some("a topic of the topology or the number of standbys changed".to_owned())
     }
 
     /// Computes new targets if the group epoch is ahead. Returns why that must wait, if it must.

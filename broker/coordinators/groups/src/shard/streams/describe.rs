@@ -13,7 +13,9 @@ impl<W: Waiters> Shard<W> {
         topology.subtopologies.sort_by(|a, b| a.subtopology_id.cmp(&b.subtopology_id));
         for sub in topology.subtopologies.iter_mut().filter(|_| group.is_ready()) {
             for topic in sub.repartition_source_topics.iter_mut().chain(&mut sub.state_changelog_topics) {
-                topic.partitions = image.topic(&topic.name).map_or(topic.partitions, |t| t.partitions.len() as i32);
+                if let Some(known) = image.topic(&topic.name) {
+                    topic.partitions = known.partitions.len() as i32;
+                }
             }
         }
 

@@ -12,10 +12,12 @@ use super::static_members::needs_rebalance;
 use crate::config::group_config;
 use crate::effects::{Effects, Waiters};
 use crate::records::streams_group::StreamsKey;
-use crate::shard::{Entry, Group, Shard, storable};
+use crate::shard::{Entry, Group, Shard, is_blank, storable};
 use crate::streams::group::StreamsGroup;
 use crate::streams::member::LEFT_STATIC;
-use crate::streams::{MemberMetadata, Status, StreamsHeartbeat, StreamsHeartbeatResponse, Tasks, Topology, topology};
+use crate::streams::{
+    MemberMetadata, Status, StreamsHeartbeat, StreamsHeartbeatResponse, Subtopology, Tasks, Topology, topology,
+};
 use crate::types::sanitize;
 
 fn invalid(why: &str) -> ApiError {
@@ -31,7 +33,6 @@ impl<W: Waiters> Shard<W> {
         out: &mut Effects<W>,
     ) -> Result<StreamsHeartbeatResponse, ApiError> {
         let metadata = self.check_streams_heartbeat(&request)?;
-        let is_vacant = |entry: &Entry<W>| matches!(&entry.group, Group::Classic(group) if group.members.is_empty());
         if let Some(topology) = &request.topology
             && self.groups.get(&*request.group_id).is_none_or(is_vacant)
         {
@@ -74,20 +75,32 @@ impl<W: Waiters> Shard<W> {
     /// Returns the member's metadata after the request.
     fn check_streams_heartbeat(&mut self, request: &StreamsHeartbeat) -> Result<MemberMetadata, ApiError> {
         let StreamsHeartbeat { group_id, member_id, member_epoch: epoch, topology, .. } = request;
-        let is_blank = |text: &str| text.trim().is_empty();
-        let why = match () {
-            () if is_blank(member_id) => Some("MemberId can't be empty."),
-            () if is_blank(group_id) => Some("GroupId can't be empty."),
-            () if request.rack_id.as_deref().is_some_and(is_blank) => Some("RackId can't be empty."),
-            () if !storable(group_id) || !storable(member_id) => Some("An id exceeds 32,767 bytes."),
-            () if request.instance_id.as_deref().is_some_and(is_blank) => Some("InstanceId can't be empty."),
-            () if *epoch < LEFT_STATIC => Some("MemberEpoch is invalid."),
-            () if *epoch == LEFT_STATIC && request.instance_id.is_none() => Some("InstanceId can't be null."),
-            () if request.offsets.has_duplicates() => Some("The task offsets name a task twice."),
-            () if *epoch != 0 => topology.as_ref().map(|_| "Only a joining member may send a topology."),
-            () if request.rebalance_timeout_ms.is_none() => Some("The first request must have RebalanceTimeoutMs."),
-            () if !request.owned.as_ref().is_some_and(Tasks::is_empty) => Some("A joining member must own no tasks."),
-            () => topology.is_none().then_some("A joining member must send its topology."),
+        let why = if is_blank(member_id) {
+            Some("MemberId can't be empty.")
+        } else if is_blank(group_id) {
+            Some("GroupId can't be empty.")
+        } else if request.rack_id.as_deref().is_some_and(is_blank) {
+            Some("RackId can't be empty.")
+        } else if !storable(group_id) || !storable(member_id) {
+            Some("An id exceeds 32,767 bytes.")
+        } else if request.instance_id.as_deref().is_some_and(is_blank) {
+            Some("InstanceId can't be empty.")
+        } else if *epoch < LEFT_STATIC {
+            Some("MemberEpoch is invalid.")
+        } else if *epoch == LEFT_STATIC && request.instance_id.is_none() {
+            Some("InstanceId can't be null.")
+        } else if request.offsets.has_duplicates() {
+            Some("The task offsets name a task twice.")
+        } else if *epoch != 0 {
+            topology.as_ref().map(|_| "Only a joining member may send a topology.")
+        } else if request.rebalance_timeout_ms.is_none() {
+            Some("The first request must have RebalanceTimeoutMs.")
+        } else if !request.owned.as_ref().is_some_and(Tasks::is_empty) {
+            Some("A joining member must own no tasks.")
+        } else if topology.is_none() {
+            Some("A joining member must send its topology.")
+        } else {
+            None
         };
 
         if let Some(why) = why {
@@ -111,6 +124,10 @@ impl<W: Waiters> Shard<W> {
         }
         Ok(metadata)
     }
+}
+
+fn is_vacant<W: Waiters>(entry: &Entry<W>) -> bool {
+    matches!(&entry.group, Group::Classic(group) if group.members.is_empty())
 }
 
 fn merge(old: MemberMetadata, request: &StreamsHeartbeat) -> MemberMetadata {
@@ -188,7 +205,7 @@ impl StreamsChange<'_> {
 
         let interval_ms = self.setting("streams.heartbeat.interval.ms", self.settings.streams.heartbeat_interval_ms);
         let member = self.group.members.get_mut(&id).ok_or(ErrorCode::UnknownMemberId)?;
-        let sends = member.needs_assignment(
+        let sends = member.schedule_assignment(
             is_changed || missed_epoch,
             request.owned.as_ref(),
             self.now.monotonic_ms,
@@ -208,8 +225,11 @@ impl StreamsChange<'_> {
             statuses,
             assignment,
             endpoints_epoch: self.group.endpoints_epoch,
-            endpoints: (request.endpoints_epoch != self.group.endpoints_epoch)
-                .then(|| self.group.endpoints(&self.image)),
+            endpoints: if request.endpoints_epoch == self.group.endpoints_epoch {
+                None
+            } else {
+                Some(self.group.endpoints(&self.image))
+            },
             missing_topics: plan.missing_topics.clone(),
         })
     }
@@ -221,12 +241,6 @@ impl StreamsChange<'_> {
 
     /// The first member defines the topology. As in Kafka 4.4, it cannot change afterwards.
     fn topology_for(&self, sent: Option<Topology>) -> Result<Arc<Topology>, ApiError> {
-        let sorted = |topology: &Topology| {
-            let mut subtopologies = topology.subtopologies.clone();
-            subtopologies.sort_by(|a, b| a.subtopology_id.cmp(&b.subtopology_id));
-            (topology.epoch, subtopologies)
-        };
-
         match (&self.group.topology, sent) {
             (None, None) => Err(ErrorCode::FencedMemberEpoch.into()),
             (None, Some(sent)) => Ok(Arc::new(sent)),
@@ -257,7 +271,7 @@ impl StreamsChange<'_> {
 
         let member = self.group.members.entry(id.clone()).or_default();
         member.metadata = metadata;
-        is_rebalance.then(|| format!("{} {cause}", member.label()))
+        if is_rebalance { Some(format!("{} {cause}", member.label())) } else { None }
     }
 
     fn request_shutdown(&mut self, id: &Arc<str>, is_requested: bool) {
@@ -265,4 +279,10 @@ impl StreamsChange<'_> {
             self.group.shutdown_by.get_or_insert_with(|| id.clone());
         }
     }
+}
+
+fn sorted(topology: &Topology) -> (i32, Vec<Subtopology>) {
+    let mut subtopologies = topology.subtopologies.clone();
+    subtopologies.sort_by(|a, b| a.subtopology_id.cmp(&b.subtopology_id));
+    (topology.epoch, subtopologies)
 }
