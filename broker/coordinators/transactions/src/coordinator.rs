@@ -61,8 +61,9 @@ impl TransactionCoordinator {
         connection_clock: fn() -> Instant,
     ) -> (TransactionCoordinator, UnboundedReceiver<MarkerTask>) {
         let (markers, tasks) = unbounded_channel();
-        let new_shard = move |settings, epoch| Shard::new(settings, epoch, markers.clone(), connection_clock());
-        let runtime = Runtime::start(Arc::new(settings), log, clock, new_shard);
+        let runtime = Runtime::start(Arc::new(settings), log, clock, move |settings, epoch| {
+            Shard::new(settings, epoch, markers.clone(), connection_clock())
+        });
         let inner = Inner {
             runtime,
             partition_count: AtomicI32::new(1),
@@ -101,7 +102,7 @@ impl TransactionCoordinator {
         let is_deposed = self.inner.marker_fence.latest(producer_id, index).is_some_and(|latest| {
             latest.attempt.metadata_index > image.index && latest.coordinator_epoch > partition.leader_epoch
         });
-        (!is_deposed).then_some(partition.leader)
+        if is_deposed { None } else { Some(partition.leader) }
     }
 
     /// The partition of `__transaction_state` that stores an id, as in Kafka.
@@ -173,12 +174,11 @@ impl TransactionCoordinator {
         new_id: impl Fn() -> F,
     ) -> Result<ProducerEpoch> {
         let EndRequest { producer, commit, epoch_per_txn } = request;
-        let end = |txn: &mut Transaction, spare_id| {
-            if epoch_per_txn { txn.end_and_bump(producer, commit, spare_id) } else { txn.end(producer, commit) }
-        };
         self.write(id, new_id, |shard, spare_id, now, out| {
             shard.on_connection(id, producer, self.connection_age(shard, epoch_per_txn), out, |shard, out| {
-                shard.change(id, now, out, |txn| end(txn, spare_id))
+                shard.change(id, now, out, |txn| {
+                    if epoch_per_txn { txn.end_and_bump(producer, commit, spare_id) } else { txn.end(producer, commit) }
+                })
             })
         })
         .await
@@ -265,8 +265,11 @@ impl TransactionCoordinator {
 
     /// Those of the first `count` partitions that are loaded.
     pub fn loaded_partitions(&self, count: i32) -> Vec<i32> {
-        let is_loaded = |index: &i32| self.inner.runtime.partition(*index).and_then(|it| it.run(|_, _, _| ())).is_ok();
-        (0..count).filter(is_loaded).collect()
+        (0..count).filter(|index| self.is_loaded(*index)).collect()
+    }
+
+    fn is_loaded(&self, index: i32) -> bool {
+        self.inner.runtime.partition(index).and_then(|it| it.run(|_, _, _| ())).is_ok()
     }
 
     fn partition(&self, id: &str) -> Result<PartitionHandle<'_, Shard>> {

@@ -196,10 +196,15 @@ impl Transaction {
         if producer.id != self.producer.id {
             return Err(ErrorCode::InvalidProducerIdMapping.into());
         }
-        match self.state {
-            _ if producer.epoch != self.producer.epoch => return Err(ErrorCode::ProducerFenced.into()),
-            State::Ongoing => (self.state, self.epoch_per_txn) = (prepared(commit), false),
-            _ => self.check_retry(commit)?,
+        if producer.epoch != self.producer.epoch {
+            return Err(ErrorCode::ProducerFenced.into());
+        }
+
+        if self.state == State::Ongoing {
+            self.state = prepared(commit);
+            self.epoch_per_txn = false;
+        } else {
+            self.check_retry(commit)?;
         }
         Ok(self.producer)
     }

@@ -160,8 +160,9 @@ impl Shard {
         let max_bytes = self.settings.max_batch_bytes.saturating_sub(RECORD_OVERHEAD + id.len());
         self.next_check_ms.get_or_insert(now.monotonic_ms + self.settings.timeout_check_interval_ms);
         self.change(id, now, out, |txn| {
-            let size = |(topic, indexes): (&String, &BTreeSet<i32>)| topic.len() + 8 + 4 * indexes.len();
-            if txn.partitions.iter().chain(partitions).map(size).sum::<usize>() > max_bytes {
+            let topics = txn.partitions.iter().chain(partitions);
+            let bytes: usize = topics.map(|(topic, indexes)| topic.len() + 8 + 4 * indexes.len()).sum();
+            if bytes > max_bytes {
                 return Err(ErrorCode::UnknownServerError.into());
             }
             txn.add(partitions, epoch_per_txn, now.wall_ms);
@@ -238,14 +239,6 @@ impl Shard {
         transition: impl FnOnce(&mut Transaction) -> Result<T, Refusal>,
     ) -> Result<T, Refusal> {
         let txn = self.transactions.get_mut(id).ok_or(ErrorCode::InvalidProducerIdMapping)?;
-        let summary = |txn: &Transaction| {
-            (
-                txn.state,
-                txn.producer,
-                txn.timeout_ms,
-                txn.partitions.values().map(|indexes| indexes.len()).sum::<usize>(),
-            )
-        };
 
         let before = summary(txn);
         let result = transition(txn);
@@ -285,6 +278,11 @@ impl Shard {
     fn ids_where(&self, condition: impl Fn(&Transaction) -> bool) -> Vec<Arc<str>> {
         self.transactions.iter().filter(|(_, txn)| condition(txn)).map(|(id, _)| id.clone()).collect()
     }
+}
+
+/// A transition writes a record only if it changes one of these values.
+fn summary(txn: &Transaction) -> (State, ProducerEpoch, i32, usize) {
+    (txn.state, txn.producer, txn.timeout_ms, txn.partitions.values().map(|indexes| indexes.len()).sum::<usize>())
 }
 
 impl StateMachine for Shard {
