@@ -32,18 +32,19 @@ pub fn build(
 ) -> (Option<BytesMut>, Vec<DeadLetters>) {
     let mut out = BatchBuilder::new();
     let mut end = 0;
-    let from = |offset: i64| &pending[pending.partition_point(|letters| letters.last < offset)..];
     'log: for batch in log.iter().flat_map(|bytes| Batches::new(bytes.clone())).map_while(Result::ok) {
         let view = batch.view();
         let last = batch.view().last_offset();
-        let overlapping = from(view.base_offset()).iter().take_while(|letters| letters.first <= last);
+        let from = pending.partition_point(|letters| letters.last < view.base_offset());
+        let overlapping = pending[from..].iter().take_while(|letters| letters.first <= last);
         if !view.is_control() && overlapping.clone().next().is_some() {
             // A batch that cannot be decoded may be why consumers failed. Its dead letters have only headers.
             let records = batch.records(decompression_limit(view.payload().len(), max_bytes)).ok();
-            let offsets = |letters: &DeadLetters| letters.first.max(view.base_offset())..=letters.last.min(last);
-            for (offset, cause) in
-                overlapping.flat_map(|letters| offsets(letters).map(|offset| (offset, letters.value)))
-            {
+            let causes = overlapping.flat_map(|letters| {
+                let offsets = letters.first.max(view.base_offset())..=letters.last.min(last);
+                offsets.map(|offset| (offset, letters.value))
+            });
+            for (offset, cause) in causes {
                 let found =
                     records.as_ref().map(|all| all.binary_search_by_key(&offset, |r| r.offset).map(|at| &all[at]));
                 let Ok(record) = found.transpose() else { continue };
@@ -63,7 +64,8 @@ pub fn build(
         .iter()
         .take_while(|letters| letters.first < end)
         .map(|all| Span { last: all.last.min(end - 1), ..*all });
-    ((!out.is_empty()).then(|| out.finish()), covered.collect())
+    let batch = if out.is_empty() { None } else { Some(out.finish()) };
+    (batch, covered.collect())
 }
 
 struct Letter<'a> {
@@ -77,9 +79,8 @@ struct Letter<'a> {
 fn append(out: &mut BatchBuilder, source: &Source, letter: Letter<'_>, max_bytes: usize, now_ms: i64) -> bool {
     let Letter { offset, delivery_count, was_rejected, record } = letter;
     let fixed_bytes = LETTER_BYTES + source.group.len();
-    let size = |record: &OwnedRecord| record.key.iter().chain(&record.value).map(Bytes::len).sum::<usize>();
-    let record = record.filter(|record| source.copy_records && fixed_bytes + size(record) <= max_bytes);
-    if !out.is_empty() && out.len() + fixed_bytes + record.map_or(0, size) > max_bytes {
+    let record = record.filter(|record| source.copy_records && fixed_bytes + payload_bytes(record) <= max_bytes);
+    if !out.is_empty() && out.len() + fixed_bytes + record.map_or(0, payload_bytes) > max_bytes {
         return false;
     }
 
@@ -99,9 +100,14 @@ fn append(out: &mut BatchBuilder, source: &Source, letter: Letter<'_>, max_bytes
         ("__dlq.errors.message", Some(message)),
     ];
 
-    let (key, value) = record.map_or((None, None), |record| (record.key.as_deref(), record.value.as_deref()));
+    let key = record.and_then(|record| record.key.as_deref());
+    let value = record.and_then(|record| record.value.as_deref());
     out.append_with_headers(now_ms, key, value, &headers);
     true
+}
+
+fn payload_bytes(record: &OwnedRecord) -> usize {
+    record.key.iter().chain(&record.value).map(Bytes::len).sum()
 }
 
 #[cfg(test)]

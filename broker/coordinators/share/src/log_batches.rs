@@ -22,21 +22,21 @@ pub struct AbortedTxn {
 /// One entry per batch; `None` if a header is truncated.
 pub fn log_batches(batches: &[Bytes], mut aborted: Vec<AbortedTxn>) -> Option<Vec<LogBatch>> {
     aborted.sort_unstable_by_key(|txn| (txn.producer_id, txn.marker_offset));
-    let describe = |view: BatchView<'_>| {
-        let producer_id = view.producer_id();
-        let first = view.base_offset();
-        let next =
-            aborted.get(aborted.partition_point(|txn| (txn.producer_id, txn.marker_offset) < (producer_id, first)));
-        let in_aborted_txn = next.is_some_and(|txn| txn.producer_id == producer_id && txn.first_offset <= first);
-        // As in Kafka, markers are delivered, and the client acknowledges them as gaps.
-        LogBatch {
-            first,
-            last: view.last_offset(),
-            is_aborted: in_aborted_txn && view.is_transactional() && !view.is_control(),
-        }
-    };
+    batches.iter().map(|bytes| BatchView::new(bytes).map(|view| describe(view, &aborted))).collect()
+}
 
-    batches.iter().map(|bytes| BatchView::new(bytes).map(describe)).collect()
+/// `aborted` must be sorted by producer id and marker offset.
+fn describe(view: BatchView<'_>, aborted: &[AbortedTxn]) -> LogBatch {
+    let producer_id = view.producer_id();
+    let first = view.base_offset();
+    let next = aborted.get(aborted.partition_point(|txn| (txn.producer_id, txn.marker_offset) < (producer_id, first)));
+    let in_aborted_txn = next.is_some_and(|txn| txn.producer_id == producer_id && txn.first_offset <= first);
+    // As in Kafka, markers are delivered, and the client acknowledges them as gaps.
+    LogBatch {
+        first,
+        last: view.last_offset(),
+        is_aborted: in_aborted_txn && view.is_transactional() && !view.is_control(),
+    }
 }
 
 #[cfg(test)]

@@ -29,16 +29,17 @@ impl FromStr for ShareKey {
     type Err = ErrorCode;
 
     fn from_str(text: &str) -> Result<ShareKey, ErrorCode> {
-        let parse = || {
-            // A group id may contain colons.
-            let mut parts = text.rsplitn(3, ':');
-            let partition = parts.next()?.parse().ok()?;
-            let topic = parts.next()?.parse().ok()?;
-            let group = parts.next().filter(|group| !group.trim().is_empty())?;
-            Some(ShareKey { group: group.into(), topic, partition })
-        };
-        parse().ok_or(ErrorCode::InvalidRequest)
+        parse_key(text).ok_or(ErrorCode::InvalidRequest)
     }
+}
+
+fn parse_key(text: &str) -> Option<ShareKey> {
+    // A group id may contain colons.
+    let mut parts = text.rsplitn(3, ':');
+    let partition = parts.next()?.parse().ok()?;
+    let topic = parts.next()?.parse().ok()?;
+    let group = parts.next().filter(|group| !group.trim().is_empty())?;
+    Some(ShareKey { group: group.into(), topic, partition })
 }
 
 /// Kafka's ids of the record states that are stored. A lock is not stored: it ends with its leader.
@@ -88,7 +89,7 @@ impl StateBatch {
         };
         let is_valid = (0..=last).contains(&first) && last <= MAX_OFFSET && delivery_count >= 0;
         let batch = Span { first, last, value: Stored { state, delivery_count } };
-        is_valid.then_some(batch).ok_or(ErrorCode::InvalidRequest)
+        if is_valid { Ok(batch) } else { Err(ErrorCode::InvalidRequest) }
     }
 }
 

@@ -1,6 +1,6 @@
 //! The coordinator's copy of one share partition's state.
 
-use crate::range_map::{RangeMap, Span};
+use crate::range_map::RangeMap;
 use crate::state::{ShareState, StateBatch, Stored};
 
 #[derive(Debug, Clone)]
@@ -46,9 +46,9 @@ fn merge(map: &mut RangeMap<Stored>, batches: &[StateBatch]) {
     // A leader sends its batches sorted, which makes them one chunk.
     for sorted in batches.chunk_by(|a, b| a.last < b.first) {
         let edits = sorted.iter().flat_map(|batch| {
-            let is_earlier =
-                |piece: &Span<Option<Stored>>| piece.value.is_none_or(|old| old.progress() < batch.value.progress());
-            map.pieces(batch.first, batch.last).filter(is_earlier).map(|piece| piece.with(batch.value))
+            map.pieces(batch.first, batch.last)
+                .filter(|piece| piece.value.is_none_or(|old| old.progress() < batch.value.progress()))
+                .map(|piece| piece.with(batch.value))
         });
         let edits = Vec::from_iter(edits);
         map.overlay(&edits);

@@ -58,8 +58,9 @@ impl ShareCoordinator {
 
         let runtime = runtime.get_or_init(|| {
             let images = images.subscribe();
-            let new_shard = move |settings, _| Shard::new(settings, images.clone());
-            Runtime::start(Arc::new(settings()), log.clone(), clock.clone(), new_shard)
+            Runtime::start(Arc::new(settings()), log.clone(), clock.clone(), move |settings, _| {
+                Shard::new(settings, images.clone())
+            })
         });
         runtime.configure(settings());
         if before.topic_id(SHARE_GROUP_STATE) != image.topic_id(SHARE_GROUP_STATE) {

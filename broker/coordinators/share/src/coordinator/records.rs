@@ -64,8 +64,12 @@ fn put_key(out: &mut Vec<u8>, kind: Kind, key: &ShareKey) {
 }
 
 pub fn put(records: &mut Records, kind: Kind, key: &ShareKey, snapshot_epoch: i32, state: ShareState, wall_ms: i64) {
+    records.put(|out| put_key(out, kind, key), |out| put_value(out, kind, snapshot_epoch, state, wall_ms));
+}
+
+fn put_value(out: &mut Vec<u8>, kind: Kind, snapshot_epoch: i32, state: ShareState, wall_ms: i64) {
     let ShareState { state_epoch, leader_epoch, start_offset, delivery_complete_count, batches } = state;
-    let put_value = |out: &mut Vec<u8>| match kind {
+    match kind {
         Kind::Snapshot => ShareSnapshotValue {
             snapshot_epoch,
             state_epoch,
@@ -82,9 +86,7 @@ pub fn put(records: &mut Records, kind: Kind, key: &ShareKey, snapshot_epoch: i3
             ShareUpdateValue { snapshot_epoch, leader_epoch, start_offset, delivery_complete_count, state_batches }
                 .encode(out);
         }
-    };
-
-    records.put(|out| put_key(out, kind, key), put_value);
+    }
 }
 
 pub fn delete(records: &mut Records, key: &ShareKey) {

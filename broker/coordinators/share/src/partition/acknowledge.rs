@@ -23,15 +23,12 @@ impl AcknowledgementBatch {
     /// # Errors
     /// `INVALID_REQUEST`
     pub fn validate(batches: &[AcknowledgementBatch], may_renew: bool) -> Result<(), ErrorCode> {
-        let types = GAP..=if may_renew { RENEW } else { REJECT };
-        let is_valid = |batch: &AcknowledgementBatch| {
-            (0..=batch.last).contains(&batch.first)
-                && batch.last <= MAX_OFFSET
-                && [1, batch.count()].contains(&(batch.value.len() as i64))
-                && batch.value.iter().all(|kind| types.contains(kind))
-        };
         let is_sorted = batches.windows(2).all(|pair| pair[0].last < pair[1].first);
-        (is_sorted && batches.iter().all(is_valid)).then_some(()).ok_or(ErrorCode::InvalidRequest)
+        if is_sorted && batches.iter().all(|batch| is_valid(batch, may_renew)) {
+            Ok(())
+        } else {
+            Err(ErrorCode::InvalidRequest)
+        }
     }
 
     /// Whether the batch changes nothing that is stored.
@@ -48,6 +45,14 @@ impl AcknowledgementBatch {
             Span { first, last: if self.value.len() == 1 { self.last } else { next - 1 }, value: run[0] }
         })
     }
+}
+
+fn is_valid(batch: &AcknowledgementBatch, may_renew: bool) -> bool {
+    let types = GAP..=if may_renew { RENEW } else { REJECT };
+    (0..=batch.last).contains(&batch.first)
+        && batch.last <= MAX_OFFSET
+        && [1, batch.count()].contains(&(batch.value.len() as i64))
+        && batch.value.iter().all(|kind| types.contains(kind))
 }
 
 impl SharePartition {

@@ -85,11 +85,10 @@ impl SharePartition {
         let mut missing = demand.max_records;
         let window_end = self.window_end(rules);
         for piece in self.records.pieces(first, last) {
-            let at_most = |count: i64| piece.last.min(piece.first.saturating_add(count - 1));
             let last = match piece.value {
                 None if missing <= 0 || piece.first >= window_end => break,
                 None => {
-                    let mut last = at_most(missing.min(window_end - piece.first));
+                    let mut last = last_within(&piece, missing.min(window_end - piece.first));
                     if !demand.is_exact {
                         let batch = batches.get(batches.partition_point(|batch| batch.last < last));
                         last = batch.map_or(last, |batch| batch.last).min(piece.last);
@@ -109,8 +108,10 @@ impl SharePartition {
                         break;
                     }
 
-                    let last =
-                        at_most(suspects.unwrap_or(i64::MAX).min(if demand.is_exact { missing } else { i64::MAX }));
+                    let last = last_within(
+                        &piece,
+                        suspects.unwrap_or(i64::MAX).min(if demand.is_exact { missing } else { i64::MAX }),
+                    );
                     chosen.push(Span { first: piece.first, last, value: known });
                     if suspects.is_some() {
                         break;
@@ -126,23 +127,24 @@ impl SharePartition {
     }
 }
 
+/// The last offset of the piece, if it is limited to `count` records.
+fn last_within(piece: &Span<Option<Delivery>>, count: i64) -> i64 {
+    piece.last.min(piece.first.saturating_add(count - 1))
+}
+
 /// Cuts new records into ranges of at least `size` records that end with a batch.
 fn split(mut first: i64, last: i64, batches: &[LogBatch], size: i64, out: &mut Vec<Span<Delivery>>) {
-    let mut push = |first, last| {
-        out.push(Span {
-            first,
-            last,
-            value: Delivery { phase: Phase::Available, count: 0, range: (first, last - first + 1) },
-        });
-    };
-
     for batch in batches.iter().take_while(|batch| batch.first <= last) {
         if batch.first - first >= size.max(1) {
-            push(first, batch.first - 1);
+            out.push(undelivered(first, batch.first - 1));
             first = batch.first;
         }
     }
-    push(first, last);
+    out.push(undelivered(first, last));
+}
+
+fn undelivered(first: i64, last: i64) -> Span<Delivery> {
+    Span { first, last, value: Delivery { phase: Phase::Available, count: 0, range: (first, last - first + 1) } }
 }
 
 /// How many records may be delivered together once they have used half of their attempts. The number halves with

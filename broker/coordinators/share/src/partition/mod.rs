@@ -96,11 +96,11 @@ impl SharePartition {
 
     /// Where the next read starts; `None` while the in-flight limit allows no delivery.
     pub fn next_offset(&self, rules: &Rules) -> Option<i64> {
-        let is_deliverable = |piece: &Span<Option<Delivery>>| match piece.value {
+        let deliverable = self.records.pieces(self.start_offset, MAX_OFFSET).find(|piece| match piece.value {
             Some(delivery) => delivery.phase == Phase::Available,
             None => piece.first < self.window_end(rules),
-        };
-        self.records.pieces(self.start_offset, MAX_OFFSET).find(is_deliverable).map(|piece| piece.first)
+        });
+        deliverable.map(|piece| piece.first)
     }
 
     /// When the first lock expires.
@@ -146,8 +146,11 @@ impl SharePartition {
     }
 
     fn release_where(&mut self, rules: &Rules, condition: impl Fn(Owner, i64) -> bool) {
-        let is_chosen = |span: &&Span<Delivery>| span.value.lock().is_some_and(|(owner, at)| condition(owner, at));
-        let spans = self.records.spans().iter().filter(is_chosen);
+        let spans = self
+            .records
+            .spans()
+            .iter()
+            .filter(|span| span.value.lock().is_some_and(|(owner, at)| condition(owner, at)));
         self.apply(&spans.map(|span| span.with(span.value.released(rules))).collect::<Vec<_>>());
     }
 
