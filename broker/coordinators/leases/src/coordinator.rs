@@ -37,9 +37,10 @@ impl LeaseCoordinator {
     /// Loads the tables, unless this broker has done so since the leader epoch `led_since`. Needs a tokio runtime.
     pub fn lead(&self, led_since: i32, settings: Settings) {
         let Inner { log, clock, runtime } = &*self.0;
-        let start = || Runtime::start(Arc::new(settings.clone()), log.clone(), clock.clone(), |it, _| State::new(it));
 
-        let runtime = runtime.get_or_init(start);
+        let runtime = runtime.get_or_init(|| {
+            Runtime::start(Arc::new(settings.clone()), log.clone(), clock.clone(), |it, _| State::new(it))
+        });
         runtime.configure(settings);
         runtime.follow_leadership(PARTITION + 1, |_| Some(led_since));
     }

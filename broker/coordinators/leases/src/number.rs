@@ -72,11 +72,15 @@ impl Number {
 
 impl Ord for Number {
     fn cmp(&self, other: &Number) -> Ordering {
-        let size = |it: &Number| (it.magnitude(), it.digits.unsigned_abs() * 10_u128.pow(MAX_DIGITS - it.length()));
-        let by_size = size(self).cmp(&size(other));
+        let by_size = size_key(self).cmp(&size_key(other));
         let by_sign = self.digits.signum().cmp(&other.digits.signum());
         by_sign.then(if self.digits < 0 { by_size.reverse() } else { by_size })
     }
+}
+
+/// Orders numbers by their absolute value.
+fn size_key(number: &Number) -> impl Ord {
+    (number.magnitude(), number.digits.unsigned_abs() * 10_u128.pow(MAX_DIGITS - number.length()))
 }
 
 impl PartialOrd for Number {

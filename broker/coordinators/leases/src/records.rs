@@ -43,18 +43,15 @@ pub struct UsedToken {
 
 impl<'a> Key<'a> {
     pub fn decode(bytes: &'a [u8]) -> Result<Key<'a>, DecodeError> {
-        let invalid = || DecodeError("unknown key".to_owned());
-        let text = |bytes| str::from_utf8(bytes).map_err(|_| invalid());
-
         match bytes.split_first() {
-            Some((&TABLE, name)) => text(name).map(Key::Table),
+            Some((&TABLE, name)) => key_text(name).map(Key::Table),
             Some((&ITEM, rest)) => {
-                let (table, key) = rest.split_first_chunk().ok_or_else(invalid)?;
-                Ok(Key::Item { table: u64::from_be_bytes(*table), key: text(key)? })
+                let (table, key) = rest.split_first_chunk().ok_or_else(unknown_key)?;
+                Ok(Key::Item { table: u64::from_be_bytes(*table), key: key_text(key)? })
             }
-            Some((&TOKEN, token)) => text(token).map(Key::Token),
+            Some((&TOKEN, token)) => key_text(token).map(Key::Token),
             Some((&BARRIER, [])) => Ok(Key::Barrier),
-            _ => Err(invalid()),
+            _ => Err(unknown_key()),
         }
     }
 
@@ -82,4 +79,12 @@ impl<'a> Key<'a> {
     pub fn delete(self, out: &mut Records) {
         out.delete(|key| self.append(key));
     }
+}
+
+fn key_text(bytes: &[u8]) -> Result<&str, DecodeError> {
+    str::from_utf8(bytes).map_err(|_| unknown_key())
+}
+
+fn unknown_key() -> DecodeError {
+    DecodeError("unknown key".to_owned())
 }

@@ -141,8 +141,9 @@ impl State {
             }
 
             // One batch commits the writes together. Counting the old items also bounds the response.
-            let size = |item: Option<&EncodedItem>| item.map_or(0, |item| item.0.len());
-            bytes += RECORD_OVERHEAD + one.key.len() + size(one.new_item()).max(size(one.old_item()));
+            let new_bytes = one.new_item().map_or(0, |item| item.0.len());
+            let old_bytes = one.old_item().map_or(0, |item| item.0.len());
+            bytes += RECORD_OVERHEAD + one.key.len() + new_bytes.max(old_bytes);
             if bytes > max_bytes {
                 return Err(Refusal::BatchTooLarge(self.settings.max_batch_bytes));
             }
@@ -159,7 +160,6 @@ impl State {
             *growth.entry(&one.write.table).or_default() += added;
         }
 
-        let exceeds = |bytes: usize, added: isize, limit| added > 0 && bytes.saturating_add_signed(added) > limit;
         for (name, added) in &growth {
             if exceeds(self.table(name)?.bytes, *added, MAX_TABLE_BYTES) {
                 return Err(Refusal::TableFull((*name).to_owned()));
@@ -187,6 +187,10 @@ impl State {
         self.bytes += table.bytes;
         changed
     }
+}
+
+fn exceeds(bytes: usize, added: isize, limit: usize) -> bool {
+    added > 0 && bytes.saturating_add_signed(added) > limit
 }
 
 fn delete_items(table: u64, items: &Items, out: &mut Records) {

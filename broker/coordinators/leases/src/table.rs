@@ -90,8 +90,7 @@ impl Table {
         let after = after.map(|key| self.key_in(key)).transpose()?;
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let key_name = &self.definition.key;
-        let key_item = |key: &str| Item::from([(key_name.clone(), Value::Text(key.to_owned()))]);
-        let stored = |(key, item): (&String, &EncodedItem)| (key_item(key), item.clone());
+        let stored = |(key, item): (&String, &EncodedItem)| (self.key_item(key), item.clone());
 
         match selection {
             Selection::Key(key) => Ok(page(self.items.get_key_value(self.only_key_in(key)?).map(stored), limit)),
@@ -111,19 +110,26 @@ impl Table {
                 }
 
                 let Some(keys) = self.index.get(value) else { return Ok(Page::default()) };
-                let projected = |key: &String| {
-                    let mut item = key_item(key);
-                    item.insert(attribute.clone(), Value::Text(value.clone()));
-                    let encoded = EncodedItem::new(&item);
-                    (item, encoded)
-                };
                 Ok(if *is_reversed {
-                    page(keys.range::<str, _>((Bound::Unbounded, start)).rev().map(projected), limit)
+                    let keys = keys.range::<str, _>((Bound::Unbounded, start)).rev();
+                    page(keys.map(|key| self.index_entry(key, attribute, value)), limit)
                 } else {
-                    page(keys.range::<str, _>((start, Bound::Unbounded)).map(projected), limit)
+                    let keys = keys.range::<str, _>((start, Bound::Unbounded));
+                    page(keys.map(|key| self.index_entry(key, attribute, value)), limit)
                 })
             }
         }
+    }
+
+    fn key_item(&self, key: &str) -> Item {
+        Item::from([(self.definition.key.clone(), Value::Text(key.to_owned()))])
+    }
+
+    fn index_entry(&self, key: &str, attribute: &str, value: &str) -> (Item, EncodedItem) {
+        let mut item = self.key_item(key);
+        item.insert(attribute.to_owned(), Value::Text(value.to_owned()));
+        let encoded = EncodedItem::new(&item);
+        (item, encoded)
     }
 }
 

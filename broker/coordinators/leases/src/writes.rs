@@ -82,7 +82,8 @@ fn checked(table: &Table, item: Item) -> Result<Version, Refusal> {
         return Err(Refusal::ItemTooLarge);
     }
     if let Some(index) = &table.definition.index
-        && item.get(&index.attribute).is_some_and(|value| !value.as_text().is_some_and(is_valid_key))
+        && let Some(value) = item.get(&index.attribute)
+        && !value.as_text().is_some_and(is_valid_key)
     {
         return Err(Refusal::InvalidKey(index.attribute.clone()));
     }
