@@ -49,17 +49,19 @@ fn add(draft: &mut Draft, acl: &Acl) -> Result<(), ApiError> {
 /// Deletes and returns the ACLs that each filter matches. An ACL that two filters match is reported once.
 pub(crate) fn delete(draft: &mut Draft, filters: &[AclFilter]) -> Vec<Result<Vec<Acl>, ApiError>> {
     let mut removed = 0;
-    let each = |filter: &AclFilter| {
+    let mut results = Vec::with_capacity(filters.len());
+    for filter in filters {
         let matching: Vec<Arc<Acl>> = draft.image().acls().matching(filter).into_iter().cloned().collect();
         removed += matching.len();
         if removed > ACLS_PER_REQUEST_MAX {
-            return Err(too_many_acls());
+            results.push(Err(too_many_acls()));
+            continue;
         }
         for acl in matching.iter() {
             draft.push(Record::RemoveAcl(Box::new((**acl).clone())));
         }
-        Ok(matching.into_iter().map(Arc::unwrap_or_clone).collect())
-    };
+        results.push(Ok(matching.into_iter().map(Arc::unwrap_or_clone).collect()));
+    }
 
-    filters.iter().map(each).collect()
+    results
 }

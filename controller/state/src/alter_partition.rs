@@ -2,7 +2,7 @@
 
 use millrace_metadata::command::{IsrChange, IsrState, PerPartition};
 use millrace_metadata::record::{Nodes, PartitionDelta};
-use millrace_metadata::{ApiError, BrokerImage, DirId, ErrorCode, Image, NodeId, PartitionImage, Record};
+use millrace_metadata::{ApiError, DirId, ErrorCode, Image, NodeId, PartitionImage, Record};
 
 use crate::partition_change::ChangeBuilder;
 use crate::{Defaults, Draft};
@@ -15,8 +15,7 @@ pub(crate) fn alter(
     defaults: &Defaults,
 ) -> Result<PerPartition<IsrState>, ApiError> {
     draft.broker_at(broker, broker_epoch)?;
-    let result = |c: &IsrChange| ((c.topic, c.partition), alter_one(draft, broker, c, defaults));
-    Ok(changes.iter().map(result).collect())
+    Ok(changes.iter().map(|c| ((c.topic, c.partition), alter_one(draft, broker, c, defaults))).collect())
 }
 
 fn alter_one(draft: &mut Draft, broker: NodeId, change: &IsrChange, defaults: &Defaults) -> Result<IsrState, ApiError> {
@@ -25,9 +24,9 @@ fn alter_one(draft: &mut Draft, broker: NodeId, change: &IsrChange, defaults: &D
     check(draft.image(), broker, partition, change)?;
 
     // A replica on a full disk cannot store further records. It joins once there is free space.
-    let has_space = |node: &NodeId| !partition.dir_of(*node).is_some_and(|dir| draft.is_full(&dir));
-    let stays = |node: &NodeId| partition.isr.contains(node) || has_space(node);
-    let isr: Nodes = change.isr.iter().map(|(node, _)| *node).filter(stays).collect();
+    let proposed = change.isr.iter().map(|(node, _)| *node);
+    let isr: Nodes =
+        proposed.filter(|node| partition.isr.contains(node) || has_space(draft, partition, *node)).collect();
 
     if isr.len() < change.isr.len()
         && isr.iter().all(|node| partition.isr.contains(node))
@@ -57,6 +56,10 @@ fn alter_one(draft: &mut Draft, broker: NodeId, change: &IsrChange, defaults: &D
     })
 }
 
+fn has_space(draft: &Draft, partition: &PartitionImage, node: NodeId) -> bool {
+    !partition.dir_of(node).is_some_and(|dir| draft.is_full(&dir))
+}
+
 /// A leader withdraws earlier proposals by proposing the current ISR. The new partition epoch invalidates them, however
 /// late they arrive.
 fn bump_partition_epoch(change: &IsrChange, partition: &PartitionImage) -> Record {
@@ -66,20 +69,19 @@ fn bump_partition_epoch(change: &IsrChange, partition: &PartitionImage) -> Recor
 
 /// Validates in Kafka's order (`validateAlterPartitionData`).
 fn check(image: &Image, broker: NodeId, partition: &PartitionImage, change: &IsrChange) -> Result<(), ApiError> {
-    let reject = |code: ErrorCode| Err(ApiError::from(code));
     if change.leader_epoch > partition.leader_epoch || change.partition_epoch > partition.partition_epoch {
         // The sender has newer metadata, so this is probably no longer the active controller.
-        return reject(ErrorCode::NotController);
+        return Err(ErrorCode::NotController.into());
     }
     if change.leader_epoch < partition.leader_epoch {
-        return reject(ErrorCode::FencedLeaderEpoch);
+        return Err(ErrorCode::FencedLeaderEpoch.into());
     }
     if broker != partition.leader {
-        return reject(ErrorCode::InvalidRequest);
+        return Err(ErrorCode::InvalidRequest.into());
     }
 
     if change.partition_epoch < partition.partition_epoch {
-        return reject(ErrorCode::InvalidUpdateVersion);
+        return Err(ErrorCode::InvalidUpdateVersion.into());
     }
 
     let mut nodes: Vec<NodeId> = change.isr.iter().map(|(node, _)| *node).collect();
@@ -87,20 +89,22 @@ fn check(image: &Image, broker: NodeId, partition: &PartitionImage, change: &Isr
     let distinct = nodes.windows(2).all(|pair| pair[0] != pair[1]);
     let replicas = nodes.iter().all(|node| partition.replicas.contains(node));
     if !distinct || !replicas || !nodes.contains(&partition.leader) {
-        return reject(ErrorCode::InvalidRequest);
+        return Err(ErrorCode::InvalidRequest.into());
     }
     if change.recovering && (nodes.len() > 1 || !partition.recovering) {
-        return reject(ErrorCode::InvalidRequest);
+        return Err(ErrorCode::InvalidRequest.into());
     }
 
-    // A replica in a failed directory may have caught up earlier, and its leader cannot know of the failure.
-    let dir_online =
-        |b: &BrokerImage| partition.dir_of(b.id).is_some_and(|d| d == DirId::UNASSIGNED || b.dirs.contains(&d));
-    let eligible = |(node, epoch): &(NodeId, i64)| {
-        image.broker(*node).is_some_and(|b| b.is_active() && dir_online(b) && (*epoch == -1 || *epoch == b.epoch))
-    };
-    if !change.isr.iter().all(eligible) {
-        return reject(ErrorCode::IneligibleReplica);
+    if !change.isr.iter().all(|(node, epoch)| is_eligible(image, partition, *node, *epoch)) {
+        return Err(ErrorCode::IneligibleReplica.into());
     }
     Ok(())
+}
+
+fn is_eligible(image: &Image, partition: &PartitionImage, node: NodeId, broker_epoch: i64) -> bool {
+    let Some(broker) = image.broker(node) else { return false };
+
+    // A replica in a failed directory may have caught up earlier, and its leader cannot know of the failure.
+    let is_dir_online = partition.dir_of(broker.id).is_some_and(|d| d == DirId::UNASSIGNED || broker.dirs.contains(&d));
+    broker.is_active() && is_dir_online && (broker_epoch == -1 || broker_epoch == broker.epoch)
 }

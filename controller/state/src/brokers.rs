@@ -59,8 +59,7 @@ pub(crate) fn register(
         existing.iter().flat_map(|b| &b.dirs).copied().filter(|d| !registration.dirs.contains(d)).collect();
     if same.is_none() {
         remove_from_isrs(draft, id, unclean, cx.defaults);
-        let known = |dir: &DirId| existing.as_ref().is_none_or(|b| b.dirs.contains(dir));
-        let replaced = !registration.dirs.iter().all(known);
+        let replaced = existing.as_ref().is_some_and(|b| registration.dirs.iter().any(|dir| !b.dirs.contains(dir)));
         drop_lost_replicas(draft, id, DirChanges { vanished: !vanished.is_empty(), replaced }, cx.defaults);
     } else {
         remove_dirs_from_isrs(draft, id, &vanished, cx.defaults);
@@ -76,23 +75,28 @@ fn next_epoch(image: &Image) -> i64 {
 }
 
 fn check_dirs(image: &Image, registration: &BrokerRegistration) -> Result<(), ApiError> {
-    let bad = |text: String| Err(ApiError::new(ErrorCode::InvalidRegistration, text));
     let dirs = &registration.dirs;
     if dirs.is_empty() || dirs.len() > DIRS_PER_BROKER_MAX {
-        return bad(format!("A broker registers with 1 to {DIRS_PER_BROKER_MAX} log directories."));
+        return Err(invalid_registration(format!(
+            "A broker registers with 1 to {DIRS_PER_BROKER_MAX} log directories."
+        )));
     }
     if dirs.iter().any(|d| *d == DirId::UNASSIGNED || *d == DirId::LOST) {
-        return bad("A log directory has a reserved id.".to_owned());
+        return Err(invalid_registration("A log directory has a reserved id."));
     }
     if dirs.iter().collect::<BTreeSet<_>>().len() != dirs.len() {
-        return bad("Two log directories have the same id.".to_owned());
+        return Err(invalid_registration("Two log directories have the same id."));
     }
 
     let others = image.brokers().filter(|b| b.id != registration.id);
     match others.flat_map(|b| b.dirs.iter().map(move |d| (b.id, d))).find(|(_, d)| dirs.contains(d)) {
-        Some((owner, dir)) => bad(format!("Log directory {dir} belongs to broker {owner}.")),
+        Some((owner, dir)) => Err(invalid_registration(format!("Log directory {dir} belongs to broker {owner}."))),
         None => Ok(()),
     }
+}
+
+fn invalid_registration(why: impl Into<String>) -> ApiError {
+    ApiError::new(ErrorCode::InvalidRegistration, why)
 }
 
 /// Removes a broker from all ISRs and leaderships. If `unclean`, it may have lost committed records and also leaves the
@@ -121,14 +125,22 @@ fn drop_lost_replicas(draft: &mut Draft, id: NodeId, changes: DirChanges, defaul
     let Some(broker) = draft.image().broker(id).cloned() else {
         return;
     };
-    let lost = |p: &PartitionImage| match p.dir_of(id) {
+    sweep(
+        draft,
+        defaults,
+        |p| is_replica_lost(p, &broker, &changes),
+        |change| {
+            if changes.replaced { change.lost(id).dir(id, DirId::UNASSIGNED) } else { change.lost(id) }
+        },
+    );
+}
+
+fn is_replica_lost(partition: &PartitionImage, broker: &BrokerImage, changes: &DirChanges) -> bool {
+    match partition.dir_of(broker.id) {
         Some(DirId::UNASSIGNED | DirId::LOST) => changes.vanished,
         Some(dir) => !broker.dirs.contains(&dir),
         None => false,
-    };
-    sweep(draft, defaults, lost, |change| {
-        if changes.replaced { change.lost(id).dir(id, DirId::UNASSIGNED) } else { change.lost(id) }
-    });
+    }
 }
 
 fn change_broker(broker: &BrokerImage, fenced: Option<bool>, in_controlled_shutdown: Option<bool>) -> Record {
@@ -172,8 +184,12 @@ fn fence_with_suspects(draft: &mut Draft, id: NodeId, cx: &Cx<'_>) -> bool {
     for record in records {
         draft.push(record);
     }
-    let affected = |p: &PartitionImage| ids.iter().any(|id| p.isr.contains(id) || p.leader == *id);
-    sweep(draft, cx.defaults, affected, |change| ids.iter().fold(change, |change, id| change.without(*id)));
+    sweep(
+        draft,
+        cx.defaults,
+        |p| ids.iter().any(|id| p.isr.contains(id) || p.leader == *id),
+        |change| ids.iter().fold(change, |change, id| change.without(*id)),
+    );
     true
 }
 
@@ -210,12 +226,13 @@ pub(crate) fn heartbeat(draft: &mut Draft, request: &Heartbeat, cx: &mut Cx<'_>)
     };
     let next = next_state(draft.image(), current, request, caught_up, cx);
 
-    match next {
-        _ if next == current => {}
-        BrokerState::ShutdownNow if broker.fenced => {}
-        BrokerState::Fenced | BrokerState::ShutdownNow => fence(draft, &broker, cx.defaults),
-        BrokerState::Unfenced => unfence(draft, &broker, cx.defaults),
-        BrokerState::ControlledShutdown => start_shutdown(draft, &broker, cx.defaults),
+    if next != current {
+        match next {
+            BrokerState::ShutdownNow if broker.fenced => {}
+            BrokerState::Fenced | BrokerState::ShutdownNow => fence(draft, &broker, cx.defaults),
+            BrokerState::Unfenced => unfence(draft, &broker, cx.defaults),
+            BrokerState::ControlledShutdown => start_shutdown(draft, &broker, cx.defaults),
+        }
     }
 
     dirs_offline(draft, request, cx.defaults);
@@ -225,17 +242,18 @@ pub(crate) fn heartbeat(draft: &mut Draft, request: &Heartbeat, cx: &mut Cx<'_>)
 }
 
 fn next_state(image: &Image, current: BrokerState, request: &Heartbeat, caught_up: bool, cx: &Cx<'_>) -> BrokerState {
-    let leads = || image.topics_by_id().any(|t| t.partitions.iter().any(|p| p.leader == request.broker));
     match current {
         BrokerState::Fenced if request.want_shutdown => BrokerState::ShutdownNow,
         BrokerState::Fenced if !request.want_fence && caught_up => BrokerState::Unfenced,
         BrokerState::Fenced => BrokerState::Fenced,
         BrokerState::Unfenced if request.want_fence && request.want_shutdown => BrokerState::ShutdownNow,
         BrokerState::Unfenced if request.want_fence => BrokerState::Fenced,
-        BrokerState::Unfenced if request.want_shutdown && leads() => BrokerState::ControlledShutdown,
+        BrokerState::Unfenced if request.want_shutdown && is_leader(image, request.broker) => {
+            BrokerState::ControlledShutdown
+        }
         BrokerState::Unfenced if request.want_shutdown => BrokerState::ShutdownNow,
         BrokerState::Unfenced => BrokerState::Unfenced,
-        BrokerState::ControlledShutdown if leads() => BrokerState::ControlledShutdown,
+        BrokerState::ControlledShutdown if is_leader(image, request.broker) => BrokerState::ControlledShutdown,
         BrokerState::ControlledShutdown | BrokerState::ShutdownNow => {
             // The other brokers must have applied the leader changes, or they would still direct clients and fetches to
             // this one.
@@ -248,6 +266,10 @@ fn next_state(image: &Image, current: BrokerState, request: &Heartbeat, caught_u
             }
         }
     }
+}
+
+fn is_leader(image: &Image, broker: NodeId) -> bool {
+    image.topics_by_id().any(|t| t.partitions.iter().any(|p| p.leader == broker))
 }
 
 /// A failed directory takes only its own replicas offline.
@@ -280,19 +302,24 @@ fn dirs_full(draft: &mut Draft, request: &Heartbeat, defaults: &Defaults) {
     };
     draft.set_full_dirs(&broker, &request.full_dirs);
     if !request.full_dirs.is_empty() {
-        let in_dirs = |dir: Option<DirId>| dir.is_some_and(|d| request.full_dirs.contains(&d));
-        let affected =
-            |p: &PartitionImage| p.isr.len() > 1 && p.isr.contains(&broker.id) && in_dirs(p.dir_of(broker.id));
-        sweep(draft, defaults, affected, |c| c.full(broker.id));
+        sweep(
+            draft,
+            defaults,
+            |p| p.isr.len() > 1 && p.isr.contains(&broker.id) && is_in_dirs(p, broker.id, &request.full_dirs),
+            |c| c.full(broker.id),
+        );
     }
 }
 
 /// Removes the broker's replicas in these directories from their ISRs and leaderships.
 fn remove_dirs_from_isrs(draft: &mut Draft, id: NodeId, dirs: &[DirId], defaults: &Defaults) {
     let Some(offline) = dirs.first() else { return };
-    let in_dirs = |dir: Option<DirId>| dir.is_some_and(|d| dirs.contains(&d));
-    sweep(draft, defaults, |p| in_dirs(p.dir_of(id)), |c| c.without(id));
+    sweep(draft, defaults, |p| is_in_dirs(p, id, dirs), |c| c.without(id));
 
     // A withdrawn replica counts as part of an offline directory until its broker reports it again.
     sweep(draft, defaults, |p| p.dir_of(id) == Some(DirId::LOST), |c| c.dir(id, *offline));
+}
+
+fn is_in_dirs(partition: &PartitionImage, broker: NodeId, dirs: &[DirId]) -> bool {
+    partition.dir_of(broker).is_some_and(|dir| dirs.contains(&dir))
 }

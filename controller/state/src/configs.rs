@@ -69,12 +69,15 @@ pub(crate) fn alter_one(draft: &mut Draft, change: &ConfigChange, defaults: &Def
     exists(draft.image(), resource)?;
     check_stream_settings(draft.image(), resource, &before, &after)?;
 
-    let adds = |kind| resource.kind == kind && before.is_empty() && !after.is_empty();
+    let is_new = before.is_empty() && !after.is_empty();
     // Group configs may precede their group, so nothing else bounds their number.
-    if adds(ResourceKind::Group) && draft.image().group_config_count() >= GROUP_CONFIGS_MAX {
+    if is_new && resource.kind == ResourceKind::Group && draft.image().group_config_count() >= GROUP_CONFIGS_MAX {
         return Err(limit_reached(format!("The limit of {GROUP_CONFIGS_MAX} groups with settings is reached.")));
     }
-    if adds(ResourceKind::ClientMetrics) && draft.image().configs_of(resource.kind).count() >= CLIENT_METRICS_MAX {
+    if is_new
+        && resource.kind == ResourceKind::ClientMetrics
+        && draft.image().configs_of(resource.kind).count() >= CLIENT_METRICS_MAX
+    {
         return Err(limit_reached(format!("The limit of {CLIENT_METRICS_MAX} subscriptions is reached; delete one.")));
     }
 
@@ -171,12 +174,11 @@ fn new_value(
     current: Option<&String>,
     defaults: &Defaults,
 ) -> Result<Option<String>, ApiError> {
-    let value = || op.value.clone().ok_or_else(|| invalid_request(format!("The request has no value for {}.", op.key)));
     match op.op {
-        ConfigOpKind::Set => Ok(Some(value()?)),
+        ConfigOpKind::Set => Ok(Some(required_value(op)?)),
         ConfigOpKind::Delete => Ok(None),
         ConfigOpKind::Append | ConfigOpKind::Subtract => {
-            let value = value()?;
+            let value = required_value(op)?;
             let Some(default) = list_default(resource, &op.key, defaults) else {
                 let text = format!("{} is not a list: nothing can be appended or subtracted.", op.key);
                 return Err(ApiError::new(ErrorCode::InvalidConfig, text));
@@ -194,6 +196,10 @@ fn new_value(
             Ok(Some(items.join(",")))
         }
     }
+}
+
+fn required_value(op: &ConfigOp) -> Result<String, ApiError> {
+    op.value.clone().ok_or_else(|| invalid_request(format!("The request has no value for {}.", op.key)))
 }
 
 /// The default of a list setting, or `None` if the setting is not a list.
@@ -254,21 +260,24 @@ fn validate_value(resource: &ConfigResource, key: &str, value: &str) -> Result<(
 }
 
 fn validate_name(resource: &ConfigResource) -> Result<(), ApiError> {
-    let bad = |text: String| Err(invalid_request(text));
     match resource.kind {
-        ResourceKind::Topic if resource.name.is_empty() => bad("There are no default topic resources.".to_owned()),
+        ResourceKind::Topic if resource.name.is_empty() => {
+            Err(invalid_request("There are no default topic resources."))
+        }
         ResourceKind::Topic => validate_topic_name(&resource.name),
         ResourceKind::Broker if resource.name.is_empty() => Ok(()),
         ResourceKind::Broker => match resource.name.parse::<i32>() {
             Ok(id) if id >= 0 => Ok(()),
-            _ => bad(format!("'{}' is not a broker id.", resource.name)),
+            _ => Err(invalid_request(format!("'{}' is not a broker id.", resource.name))),
         },
-        ResourceKind::Group if resource.name.is_empty() => bad("There are no default group resources.".to_owned()),
-        ResourceKind::ClientMetrics if resource.name.is_empty() => bad("A subscription needs a name.".to_owned()),
+        ResourceKind::Group if resource.name.is_empty() => {
+            Err(invalid_request("There are no default group resources."))
+        }
+        ResourceKind::ClientMetrics if resource.name.is_empty() => Err(invalid_request("A subscription needs a name.")),
         ResourceKind::Group | ResourceKind::ClientMetrics => Ok(()),
         // Logger levels live in the broker's memory.
         ResourceKind::BrokerLogger => {
-            bad(format!("The controller keeps no configuration of {} resources.", resource.kind))
+            Err(invalid_request(format!("The controller keeps no configuration of {} resources.", resource.kind)))
         }
     }
 }
@@ -294,17 +303,19 @@ fn check_stream_settings(
 }
 
 fn exists(image: &Image, resource: &ConfigResource) -> Result<(), ApiError> {
-    let is_registered =
-        || resource.name.parse().is_ok_and(|id| image.broker(id).is_some() || image.controller(id).is_some());
     match resource.kind {
         ResourceKind::Topic if image.topic(&resource.name).is_none() => {
             let text = format!("The topic '{}' does not exist.", resource.name);
             Err(ApiError::new(ErrorCode::UnknownTopicOrPartition, text))
         }
-        ResourceKind::Broker if !resource.name.is_empty() && !is_registered() => {
+        ResourceKind::Broker if !resource.name.is_empty() && !is_registered(image, &resource.name) => {
             let text = format!("No broker or controller with id {} is registered.", resource.name);
             Err(ApiError::new(ErrorCode::BrokerIdNotRegistered, text))
         }
         _ => Ok(()),
     }
+}
+
+fn is_registered(image: &Image, node: &str) -> bool {
+    node.parse().is_ok_and(|id| image.broker(id).is_some() || image.controller(id).is_some())
 }

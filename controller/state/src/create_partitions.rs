@@ -47,16 +47,18 @@ fn expand_topic(
 ) -> Result<(), ApiError> {
     let topic = draft.image().topic(&requested.name).ok_or(ErrorCode::UnknownTopicOrPartition)?.clone();
     let current = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
-    let invalid = |text: String| Err(ApiError::new(ErrorCode::InvalidPartitions, text));
     if requested.count == current {
-        return invalid(format!("Topic already has {current} partition(s)."));
+        return Err(invalid_count(format!("Topic already has {current} partition(s).")));
     }
     if requested.count < current {
-        return invalid(format!("Topic has {current} partition(s); {} would not be an increase.", requested.count));
+        return Err(invalid_count(format!(
+            "Topic has {current} partition(s); {} would not be an increase.",
+            requested.count
+        )));
     }
     if is_internal(&requested.name) {
         let why = "A key's partition depends on the partition count, so more partitions would hide the stored state.";
-        return invalid(format!("{} keeps its {current} partition(s). {why}", requested.name));
+        return Err(invalid_count(format!("{} keeps its {current} partition(s). {why}", requested.name)));
     }
 
     let added = requested.count - current;
@@ -87,6 +89,10 @@ fn expand_topic(
     }
     *remaining = left;
     Ok(())
+}
+
+fn invalid_count(why: String) -> ApiError {
+    ApiError::new(ErrorCode::InvalidPartitions, why)
 }
 
 fn manual(draft: &Draft, assignments: &[Vec<i32>], factor: usize) -> Result<Vec<PartitionImage>, ApiError> {

@@ -42,22 +42,28 @@ fn effective_defaults(image: &Image, own: &Defaults) -> Defaults {
     let all = image.configurations();
     let revision = all.applied().current.as_ref().and_then(|id| all.revision(id));
     let values = revision.map(|r| parts(&r.properties).at_start).unwrap_or_default();
-    let number = |key: &str| values.get(key).and_then(|value| value.trim().parse::<i32>().ok());
-    let factor = number("default.replication.factor").and_then(|n| i16::try_from(n).ok());
+    let factor = int_setting(&values, "default.replication.factor").and_then(|n| i16::try_from(n).ok());
     Defaults {
-        num_partitions: number("num.partitions").unwrap_or(own.num_partitions),
+        num_partitions: int_setting(&values, "num.partitions").unwrap_or(own.num_partitions),
         replication_factor: factor.unwrap_or(own.replication_factor),
         ..own.clone()
     }
 }
 
+fn int_setting(values: &BTreeMap<String, String>, key: &str) -> Option<i32> {
+    values.get(key)?.trim().parse().ok()
+}
+
 fn partitions(requested: &[NewTopic], default: i32) -> usize {
-    let count = |t: &NewTopic| match (t.assignments.len(), t.partitions) {
+    requested.iter().map(|topic| partition_count(topic, default)).fold(0, usize::saturating_add)
+}
+
+fn partition_count(topic: &NewTopic, default: i32) -> usize {
+    match (topic.assignments.len(), topic.partitions) {
         (0, -1) => usize::try_from(default).unwrap_or(0),
         (0, n) => usize::try_from(n).unwrap_or(0),
         (n, _) => n,
-    };
-    requested.iter().map(count).fold(0, usize::saturating_add)
+    }
 }
 
 fn create_one(
@@ -135,7 +141,6 @@ fn check_configs(image: &Image, topic: &NewTopic, cx: &Cx<'_>) -> Result<BTreeMa
 }
 
 fn manual(image: &Image, topic: &NewTopic) -> Result<Vec<PartitionImage>, ApiError> {
-    let assignment = |text: String| ApiError::new(ErrorCode::InvalidReplicaAssignment, text);
     if topic.replication_factor != -1 {
         return Err(invalid_request("With a manual assignment the replication factor must be -1."));
     }
@@ -147,45 +152,50 @@ fn manual(image: &Image, topic: &NewTopic) -> Result<Vec<PartitionImage>, ApiErr
     let mut factor = None;
     for (index, replicas) in &topic.assignments {
         if parts.contains_key(index) {
-            return Err(assignment(format!("Partition {index} is assigned more than once.")));
+            return Err(invalid_assignment(format!("Partition {index} is assigned more than once.")));
         }
         validate_assignment(image, replicas, factor)?;
         factor = Some(replicas.len());
         let partition = new_partition(image, replicas).ok_or_else(|| {
-            assignment(format!("All brokers that partition {index} is assigned to are fenced or shutting down."))
+            invalid_assignment(format!(
+                "All brokers that partition {index} is assigned to are fenced or shutting down."
+            ))
         })?;
         parts.insert(*index, partition);
     }
 
     if !parts.keys().copied().eq(0..i32::try_from(parts.len()).unwrap_or(i32::MAX)) {
-        return Err(assignment("Partition numbers must start at 0 and have no gaps.".to_owned()));
+        return Err(invalid_assignment("Partition numbers must start at 0 and have no gaps."));
     }
     Ok(parts.into_values().collect())
 }
 
 /// Validates a manual replica assignment (`validateManualPartitionAssignment`).
 pub(crate) fn validate_assignment(image: &Image, replicas: &[NodeId], factor: Option<usize>) -> Result<(), ApiError> {
-    let bad = |text: String| Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, text));
     if replicas.is_empty() {
-        return bad("The manual assignment has an empty list of replicas.".to_owned());
+        return Err(invalid_assignment("The manual assignment has an empty list of replicas."));
     }
 
     let mut sorted = replicas.to_vec();
     sorted.sort_unstable();
     if let Some(id) = sorted.iter().find(|id| image.broker(**id).is_none()) {
-        return bad(format!("The manual assignment names broker {id}, which is not registered."));
+        return Err(invalid_assignment(format!("The manual assignment names broker {id}, which is not registered.")));
     }
     if let Some(pair) = sorted.windows(2).find(|pair| pair[0] == pair[1]) {
-        return bad(format!("The manual assignment names broker {} more than once.", pair[0]));
+        return Err(invalid_assignment(format!("The manual assignment names broker {} more than once.", pair[0])));
     }
 
     match factor {
-        Some(factor) if factor != replicas.len() => bad(format!(
+        Some(factor) if factor != replicas.len() => Err(invalid_assignment(format!(
             "The manual assignment gives one partition {} replica(s) and another {factor}.",
             replicas.len()
-        )),
+        ))),
         _ => Ok(()),
     }
+}
+
+fn invalid_assignment(why: impl Into<String>) -> ApiError {
+    ApiError::new(ErrorCode::InvalidReplicaAssignment, why)
 }
 
 fn automatic(
@@ -216,23 +226,23 @@ pub(crate) fn place(
     factor: i16,
     rng: &mut dyn rand::RngCore,
 ) -> Result<Vec<PartitionImage>, ApiError> {
-    let unable = |why: String| {
-        let text = format!("Unable to replicate the partition {factor} time(s): {why}");
-        ApiError::new(ErrorCode::InvalidReplicationFactor, text)
-    };
-
     // Work on a copy, so that a rejected topic does not affect the counts.
     let mut after = loads.clone();
     after.begin_topic(existing);
 
     let mut parts = Vec::with_capacity(usize::try_from(count).unwrap_or(0));
     for _ in 0..count {
-        let replicas = after.place(factor, rng).map_err(unable)?;
+        let replicas = after.place(factor, rng).map_err(|why| unable_to_place(factor, why))?;
         let partition = new_partition(image, &replicas)
-            .ok_or_else(|| unable("all brokers are fenced or shutting down.".to_owned()))?;
+            .ok_or_else(|| unable_to_place(factor, "all brokers are fenced or shutting down.".to_owned()))?;
         parts.push(partition);
     }
 
     *loads = after;
     Ok(parts)
+}
+
+fn unable_to_place(factor: i16, why: String) -> ApiError {
+    let text = format!("Unable to replicate the partition {factor} time(s): {why}");
+    ApiError::new(ErrorCode::InvalidReplicationFactor, text)
 }

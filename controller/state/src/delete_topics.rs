@@ -1,7 +1,9 @@
 //! DeleteTopics.
 
+use std::sync::Arc;
+
 use millrace_metadata::command::{DeletedTopic, TopicRef};
-use millrace_metadata::{ApiError, ErrorCode, Record};
+use millrace_metadata::{ApiError, ErrorCode, Image, Record, TopicImage};
 
 use crate::Draft;
 use crate::links::Deletions;
@@ -11,16 +13,9 @@ use crate::validation::{distinct, invalid_request};
 /// (`ControllerApis.deleteTopics`).
 pub(crate) fn topics(draft: &mut Draft, requested: &[TopicRef]) -> Vec<Result<DeletedTopic, (TopicRef, ApiError)>> {
     let before = draft.image().clone();
-    let resolve = |topic: &TopicRef| match topic {
-        TopicRef::Name(name) => before.topic(name),
-        TopicRef::Id(id) => before.topic_by_id(id),
-    };
-
-    // An unknown topic is keyed by its reference.
-    let key = |topic: &TopicRef| resolve(topic).map_or_else(|| topic.clone(), |found| TopicRef::Id(found.id));
     let mut promoted = Deletions::default();
-    let results = distinct(requested, "topic", key).into_iter().map(|(topic, unique)| {
-        let found = unique.and_then(|()| resolve(topic).ok_or_else(|| unknown(topic)));
+    let results = distinct(requested, "topic", |topic| key(&before, topic)).into_iter().map(|(topic, unique)| {
+        let found = unique.and_then(|()| resolve(&before, topic).ok_or_else(|| unknown(topic)));
         let found = found.and_then(|found| promoted.add(&before, found).map(|()| found));
         let found = found.map_err(|error| (topic.clone(), error))?;
         draft.push(Record::RemoveTopic { id: found.id });
@@ -30,6 +25,21 @@ pub(crate) fn topics(draft: &mut Draft, requested: &[TopicRef]) -> Vec<Result<De
 
     promoted.store(draft);
     results
+}
+
+fn resolve<'a>(image: &'a Image, topic: &TopicRef) -> Option<&'a Arc<TopicImage>> {
+    match topic {
+        TopicRef::Name(name) => image.topic(name),
+        TopicRef::Id(id) => image.topic_by_id(id),
+    }
+}
+
+/// An unknown topic is keyed by its reference.
+fn key(image: &Image, topic: &TopicRef) -> TopicRef {
+    match resolve(image, topic) {
+        Some(found) => TopicRef::Id(found.id),
+        None => topic.clone(),
+    }
 }
 
 fn unknown(topic: &TopicRef) -> ApiError {

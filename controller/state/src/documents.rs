@@ -22,15 +22,20 @@ fn alter_one(draft: &mut Draft, change: &DocumentChange, cx: &mut Cx<'_>) -> Res
     let DocumentChange { key, version, .. } = change;
     let current = draft.image().documents().get(key).cloned();
     let found = current.as_ref().map_or(ABSENT, |document| document.version);
-    if found == change.value.as_ref().map_or(ABSENT, |_| *version) {
+    let wanted = if change.value.is_some() { *version } else { ABSENT };
+    if found == wanted {
         return Ok(());
     }
     if found != change.expected {
         return Err(ApiError::new(ErrorCode::InvalidUpdateVersion, format!("{key} was changed concurrently.")));
     }
-    let (mut topic, mut shards) = current.map_or((None, Vec::new()), |old| (old.topic, old.shards.clone()));
+    let mut topic = current.as_ref().and_then(|old| old.topic);
+    let mut shards = current.map(|old| old.shards.clone()).unwrap_or_default();
     let Some(value) = &change.value else {
-        draft.push(topic.map_or_else(|| Record::RemoveDocument { key: key.clone() }, |id| Record::RemoveTopic { id }));
+        match topic {
+            Some(id) => draft.push(Record::RemoveTopic { id }),
+            None => draft.push(Record::RemoveDocument { key: key.clone() }),
+        }
         return Ok(());
     };
     if value.len() > DOCUMENT_BYTES_MAX {

@@ -8,6 +8,7 @@ use millrace_metadata::{ApiError, ErrorCode, PartitionImage, Record, TopicImage}
 
 use crate::draft::{indexed, unclean_allowed};
 use crate::partition_change::{ChangeBuilder, Election};
+use crate::validation::{unknown_partition, unknown_topic};
 use crate::{Defaults, Draft};
 
 /// Elects leaders for the listed partitions, or for all that need an election (`electLeaders`).
@@ -40,9 +41,8 @@ fn elect_one(
     unclean: bool,
     defaults: &Defaults,
 ) -> Result<(), ApiError> {
-    let unknown = |what: String| ApiError::new(ErrorCode::UnknownTopicOrPartition, what);
-    let topic = draft.image().topic(name).ok_or_else(|| unknown(format!("There is no topic '{name}'.")))?;
-    let partition = topic.partition(*index).ok_or_else(|| unknown(format!("There is no partition {name}-{index}.")))?;
+    let topic = draft.image().topic(name).ok_or_else(|| unknown_topic(name))?;
+    let partition = topic.partition(*index).ok_or_else(|| unknown_partition(name, *index))?;
     let done = if unclean { partition.has_leader() } else { partition.replicas.first() == Some(&partition.leader) };
     if done {
         return Err(ErrorCode::ElectionNotNeeded.into());
@@ -64,8 +64,10 @@ pub(crate) fn sweep(
     change: impl for<'a> Fn(ChangeBuilder<'a>) -> ChangeBuilder<'a>,
 ) {
     change_partitions(draft, usize::MAX, |draft, topic, index, partition| {
-        let builder = selects(partition).then(|| ChangeBuilder::new(draft, topic, index, defaults)).flatten();
-        builder.and_then(|c| change(c).build())
+        if !selects(partition) {
+            return None;
+        }
+        change(ChangeBuilder::new(draft, topic, index, defaults)?).build()
     });
 }
 
@@ -77,7 +79,10 @@ pub(crate) fn sweep_topics(
     selects: impl Fn(&PartitionImage) -> bool,
 ) {
     let image = draft.image();
-    let topics = only.map_or_else(|| Vec::from_iter(image.topics_by_id()), |name| Vec::from_iter(image.topic(name)));
+    let topics = match only {
+        Some(name) => Vec::from_iter(image.topic(name)),
+        None => Vec::from_iter(image.topics_by_id()),
+    };
     let selected = indexed(topics.into_iter()).filter(|(_, _, partition)| selects(partition));
     let changes = selected.filter_map(|(topic, index, _)| ChangeBuilder::new(draft, topic, index, defaults)?.build());
     for record in Vec::from_iter(changes) {

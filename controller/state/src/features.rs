@@ -88,20 +88,16 @@ fn check(image: &Image, change: &FeatureChange, cx: &Cx<'_>) -> Result<(), Strin
 /// (`FeatureControlManager.reasonNotSupported`).
 fn check_nodes(image: &Image, change: &FeatureChange, current: i16, quorum: &[QuorumMember]) -> Result<(), String> {
     let level = change.level;
-    let unsupported = |what: &str, id: NodeId, ranges: &[FeatureRange]| {
-        let (min, max) = features::range_of(ranges, &change.name);
-        let is_supported = level == 0 || (min..=max).contains(&level);
-        (!is_supported).then(|| format!("{what} {id} supports levels {min} to {max}."))
-    };
-
-    let mut reasons: Vec<String> =
-        image.brokers().filter_map(|broker| unsupported("Broker", broker.id, &broker.features)).collect();
+    let mut reasons: Vec<String> = image
+        .brokers()
+        .filter_map(|broker| unsupported_reason(change, "Broker", broker.id, &broker.features))
+        .collect();
 
     for member in quorum {
         let id = member.id;
         let registered = image.controller(id).filter(|c| c.dir == member.dir).map(|c| &c.features);
         match member.reported.as_ref().or(registered) {
-            Some(ranges) => reasons.extend(unsupported("Controller", id, ranges)),
+            Some(ranges) => reasons.extend(unsupported_reason(change, "Controller", id, ranges)),
             // A non-voter is checked before its promotion.
             None if !member.is_voter || level <= current => {}
             None => reasons.push(format!(
@@ -111,6 +107,14 @@ fn check_nodes(image: &Image, change: &FeatureChange, current: i16, quorum: &[Qu
     }
 
     if reasons.is_empty() { Ok(()) } else { Err(reasons.join(" ")) }
+}
+
+fn unsupported_reason(change: &FeatureChange, role: &str, id: NodeId, ranges: &[FeatureRange]) -> Option<String> {
+    let (min, max) = features::range_of(ranges, &change.name);
+    if change.level == 0 || (min..=max).contains(&change.level) {
+        return None;
+    }
+    Some(format!("{role} {id} supports levels {min} to {max}."))
 }
 
 /// Registers a controller (KIP-919, `ClusterControlManager.registerController`). Writes nothing until the feature level

@@ -27,10 +27,9 @@ pub(crate) struct LogElection<'a> {
 impl<'a> LogElection<'a> {
     /// Elects the most complete ELR member, or a log that supersedes it.
     pub fn among_eligible(&self, allows_unclean: bool) -> Option<Elected> {
-        let is_eligible = |candidate: &Candidate| self.partition.elr.contains(&candidate.node);
-        let eligible = self.most_complete(is_eligible)?;
+        let eligible = self.most_complete(|candidate| self.is_eligible(candidate))?;
         let is_waiting = self.awaits_running || self.awaits_stopped;
-        let has_waited = self.candidates.iter().any(|candidate| is_eligible(candidate) && candidate.has_waited);
+        let has_waited = self.candidates.iter().any(|candidate| self.is_eligible(candidate) && candidate.has_waited);
         if is_waiting && !has_waited {
             return None;
         }
@@ -54,6 +53,10 @@ impl<'a> LogElection<'a> {
             return self.among_all().filter(|_| allows_unclean || !is_waiting);
         }
         Some(Elected { node: winner.node, unclean: false })
+    }
+
+    fn is_eligible(&self, candidate: &Candidate) -> bool {
+        self.partition.elr.contains(&candidate.node)
     }
 
     /// Elects the most complete log although none is known to have all committed records.

@@ -50,8 +50,8 @@ fn not_found(name: &str) -> ApiError {
 
 /// Allows only the characters of topic names, so that `name:number` is unambiguous.
 fn check_name(name: &str) -> Result<(), ApiError> {
-    let known = |c: u8| c.is_ascii_alphanumeric() || matches!(c, b'.' | b'_' | b'-');
-    if name.is_empty() || name.len() > TOPIC_NAME_MAX || !name.bytes().all(known) {
+    let has_valid_chars = name.bytes().all(|c| c.is_ascii_alphanumeric() || matches!(c, b'.' | b'_' | b'-'));
+    if name.is_empty() || name.len() > TOPIC_NAME_MAX || !has_valid_chars {
         return Err(invalid_request(format!(
             "'{name}' is not a valid configuration name: use 1 to {TOPIC_NAME_MAX} ASCII letters, digits, '.', '_' and '-'."
         )));
@@ -96,12 +96,12 @@ fn delete(draft: &mut Draft, name: &str) -> Result<(), ApiError> {
 }
 
 fn in_use(image: &Image, name: &str) -> Option<String> {
-    let belongs = |id: &Option<RevisionId>| id.as_ref().is_some_and(|id| id.configuration == name);
-    if belongs(&image.configurations().applied().current) {
+    if image.configurations().applied().current.as_ref().is_some_and(|id| id.configuration == name) {
         return Some("one of its revisions is applied".to_owned());
     }
     let unfinished = image.operations().iter().filter(|operation| !operation.state.is_finished());
-    let mut applies = unfinished.filter(|o| matches!(&o.kind, OperationKind::Apply { to } if belongs(to)));
+    let mut applies =
+        unfinished.filter(|o| matches!(&o.kind, OperationKind::Apply { to: Some(id) } if id.configuration == name));
     applies.next().map(|operation| format!("operation {} applies it", operation.id))
 }
 

@@ -90,8 +90,8 @@ impl<'a> ChangeBuilder<'a> {
     /// Removes a replica on a full disk from the ISR, so that no write waits for it: it can neither lead nor keep up.
     /// It stays if no other ISR member has free space.
     pub fn full(self, node: NodeId) -> Self {
-        let has_space = |r: &NodeId| *r != node && self.acceptable(*r) && !self.is_full(*r);
-        if self.isr.iter().any(has_space) { self.without(node) } else { self }
+        let other_has_space = self.isr.iter().any(|r| *r != node && self.acceptable(*r) && !self.is_full(*r));
+        if other_has_space { self.without(node) } else { self }
     }
 
     pub fn unclean_shutdown(mut self, node: NodeId) -> Self {
@@ -196,11 +196,11 @@ impl<'a> ChangeBuilder<'a> {
             return;
         }
 
-        let keep = |nodes: &Nodes| -> Nodes { nodes.iter().copied().filter(|r| !self.removing.contains(r)).collect() };
-        let isr = keep(&self.isr);
-        let replicas = keep(&self.replicas);
+        let isr = self.staying(&self.isr);
+        let replicas = self.staying(&self.replicas);
         // A stopped replica that stays delays only a lower replication factor (KAFKA-19975).
-        let awaited = if self.removing.len() > self.adding.len() { replicas.clone() } else { keep(&self.adding) };
+        let awaited =
+            if self.removing.len() > self.adding.len() { replicas.clone() } else { self.staying(&self.adding) };
         if isr.is_empty() || !awaited.iter().all(|r| isr.contains(r)) {
             return;
         }
@@ -209,6 +209,10 @@ impl<'a> ChangeBuilder<'a> {
         self.replicas = replicas;
         self.adding.clear();
         self.removing.clear();
+    }
+
+    fn staying(&self, nodes: &Nodes) -> Nodes {
+        nodes.iter().copied().filter(|r| !self.removing.contains(r)).collect()
     }
 
     /// Raises min ISR to 2 for a provisional leader that has taken over, so that the former ISR stays eligible while it
@@ -225,8 +229,7 @@ impl<'a> ChangeBuilder<'a> {
                 report.log.proves_incomplete(elected, self.partition)
             }
         });
-        let may_follow = |node: &NodeId| *node != leader && self.acceptable(*node);
-        let has_follower = self.isr.iter().chain(&self.elr).any(may_follow);
+        let has_follower = self.isr.iter().chain(&self.elr).any(|node| *node != leader && self.acceptable(*node));
         if has_follower && !may_commit_alone && self.image.level(MILLRACE_VERSION) >= ONE_HISTORY {
             self.min_isr = self.min_isr.max(2);
         }
@@ -347,24 +350,24 @@ impl<'a> ChangeBuilder<'a> {
             }
         }
 
-        let drawbacks = |node| (self.is_full(node), self.image.is_in_maintenance(node), self.is_drained(node));
-        election.candidates.sort_by_key(|candidate| drawbacks(candidate.node));
+        election.candidates.sort_by_key(|candidate| {
+            let node = candidate.node;
+            (self.is_full(node), self.image.is_in_maintenance(node), self.is_drained(node))
+        });
         election
     }
 
     /// Kafka's election, which trusts ISR and ELR membership.
     fn choose_by_metadata(&self) -> Elected {
-        let clean = |node| Elected { node, unclean: false };
         // Avoid full disks most, because they reject writes. Then avoid brokers in maintenance mode, which may stop, and
         // drained ones, which clients would soon have to leave.
-        let stays = |node| !self.is_full(node) && !self.image.is_in_maintenance(node);
         if let Some(node) = self
-            .first_candidate(|node| stays(node) && !self.is_drained(node))
-            .or_else(|| self.first_candidate(stays))
+            .first_candidate(|node| self.can_keep_leading(node) && !self.is_drained(node))
+            .or_else(|| self.first_candidate(|node| self.can_keep_leading(node)))
             .or_else(|| self.first_candidate(|node| !self.is_full(node)))
             .or_else(|| self.first_candidate(|_| true))
         {
-            return clean(node);
+            return Elected { node, unclean: false };
         }
 
         // No replica is known to have all committed records. The leader of the last ISR has the most.
@@ -384,7 +387,11 @@ impl<'a> ChangeBuilder<'a> {
         {
             return Elected { node: *node, unclean: true };
         }
-        clean(NO_NODE)
+        Elected { node: NO_NODE, unclean: false }
+    }
+
+    fn can_keep_leading(&self, node: NodeId) -> bool {
+        !self.is_full(node) && !self.image.is_in_maintenance(node)
     }
 
     fn elect(&mut self, delta: &mut PartitionDelta) {
@@ -436,12 +443,18 @@ impl<'a> ChangeBuilder<'a> {
     }
 
     fn set_assignment(&self, delta: &mut PartitionDelta) {
-        let dir = |node: &NodeId| self.assigned_dir(*node).unwrap_or_else(|| default_dir(self.image, *node));
-        let dirs: Dirs = self.replicas.iter().map(dir).collect();
-        delta.dirs = (dirs != self.partition.dirs).then(|| dirs.into_vec().into());
-        let changed = |new: &Nodes, old: &Nodes| (new != old).then(|| new.clone());
+        let dirs: Dirs = self
+            .replicas
+            .iter()
+            .map(|r| self.assigned_dir(*r).unwrap_or_else(|| default_dir(self.image, *r)))
+            .collect();
+        delta.dirs = if dirs == self.partition.dirs { None } else { Some(dirs.into_vec().into()) };
         delta.replicas = changed(&self.replicas, &self.partition.replicas);
         delta.adding = changed(&self.adding, &self.partition.adding);
         delta.removing = changed(&self.removing, &self.partition.removing);
     }
+}
+
+fn changed(new: &Nodes, old: &Nodes) -> Option<Nodes> {
+    if new == old { None } else { Some(new.clone()) }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use millrace_metadata::image::ReplicaCounts;
 use millrace_metadata::operation::ReplicaLocation;
-use millrace_metadata::{BrokerImage, DirId, Image, NodeId, PartitionImage};
+use millrace_metadata::{DirId, Image, NodeId, PartitionImage};
 use rand::RngCore;
 
 #[derive(Debug, Clone)]
@@ -39,7 +39,7 @@ impl Loads {
             racks.entry(broker.rack.as_deref()).or_insert(next);
         }
 
-        let load = |b: &BrokerImage| Load {
+        let loads = image.brokers().map(|b| Load {
             id: b.id,
             active: b.is_active(),
             drained: image.drained().contains(&ReplicaLocation { broker: b.id, dir: None }),
@@ -47,9 +47,9 @@ impl Loads {
             rack: racks[&b.rack.as_deref()],
             all: image.replica_counts(b.id),
             topic: ReplicaCounts::default(),
-        };
+        });
 
-        Loads { brokers: image.brokers().map(|b| load(b)).collect(), racks: racks.len() }
+        Loads { brokers: loads.collect(), racks: racks.len() }
     }
 
     /// Starts placing a topic that already has these partitions.
@@ -94,8 +94,9 @@ impl Loads {
                 // Avoid drained brokers most, then fenced ones. A fenced broker never leads while another is active.
                 .min_by_key(|i| {
                     let b = &self.brokers[*i];
-                    let leaders = |counts: ReplicaCounts| if leading { counts.leaders } else { 0 };
-                    let even = (leaders(b.topic), b.topic.replicas, leaders(b.all), b.all.replicas);
+                    let topic_leaders = if leading { b.topic.leaders } else { 0 };
+                    let all_leaders = if leading { b.all.leaders } else { 0 };
+                    let even = (topic_leaders, b.topic.replicas, all_leaders, b.all.replicas);
                     (leading && !b.active, b.drained, leading && b.in_maintenance, on_rack[b.rack], !b.active, even)
                 });
 
@@ -129,8 +130,7 @@ impl Loads {
         rng: &mut dyn RngCore,
     ) -> Option<Vec<NodeId>> {
         let mut on_rack = vec![0u32; self.racks];
-        let stays = |b: &&Load| b.id != leaving && partition.replicas.contains(&b.id);
-        for b in self.brokers.iter().filter(stays) {
+        for b in self.brokers.iter().filter(|b| b.id != leaving && partition.replicas.contains(&b.id)) {
             on_rack[b.rack] += 1;
         }
 

@@ -43,15 +43,14 @@ pub fn partitions_at_risk(image: &Image, lost: &[NodeId]) -> Vec<String> {
 /// Removes the brokers of lost nodes from the ISR. Otherwise a survivor would leave a full ISR when it restarts, and
 /// only empty replicas would stay eligible.
 fn prefer_survivors(partition: &mut PartitionImage, lost: &[NodeId], image: &Image) {
-    let surviving = |nodes: &Nodes| -> Nodes { nodes.iter().copied().filter(|node| !lost.contains(node)).collect() };
-    let replicas = surviving(&partition.replicas);
+    let replicas = surviving(&partition.replicas, lost);
     if replicas == partition.replicas {
         return;
     }
 
     let has_elr = elr_enabled(image);
-    let isr = surviving(&partition.isr);
-    let elr = surviving(&partition.elr);
+    let isr = surviving(&partition.isr, lost);
+    let elr = surviving(&partition.elr, lost);
 
     // The ISR may be outdated, so several survivors compare their logs, as after any outage.
     let can_compare = has_elr && image.level(MILLRACE_VERSION) >= LOG_REPORTS && replicas.len() > 1;
@@ -82,10 +81,14 @@ fn prefer_survivors(partition: &mut PartitionImage, lost: &[NodeId], image: &Ima
         // Without a complete survivor, a lost node leads if it still has its records. Once all have returned empty,
         // a survivor is the last known leader.
         let candidates =
-            [&surviving(&partition.last_known_elr), &elr, &replicas, &partition.last_known_elr, &partition.isr];
+            [&surviving(&partition.last_known_elr, lost), &elr, &replicas, &partition.last_known_elr, &partition.isr];
         partition.last_known_elr = candidates.into_iter().flatten().take(1).copied().collect();
         partition.elr =
             if elr.is_empty() { partition.isr.iter().chain(&partition.elr).copied().collect() } else { elr };
         partition.isr.clear();
     }
+}
+
+fn surviving(nodes: &Nodes, lost: &[NodeId]) -> Nodes {
+    nodes.iter().copied().filter(|node| !lost.contains(node)).collect()
 }

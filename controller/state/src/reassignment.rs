@@ -2,11 +2,12 @@
 
 use millrace_metadata::command::{PartitionKey, Reassignment};
 use millrace_metadata::record::Nodes;
-use millrace_metadata::{ApiError, ErrorCode, NodeId, TopicImage};
+use millrace_metadata::{ApiError, ErrorCode, NodeId, PartitionImage, TopicImage};
 
 use crate::create_topics::validate_assignment;
 use crate::draft::{elr_enabled, unclean_allowed};
 use crate::partition_change::ChangeBuilder;
+use crate::validation::{unknown_partition, unknown_topic};
 use crate::{Defaults, Draft};
 
 pub(crate) fn partitions(
@@ -27,11 +28,9 @@ pub(crate) fn partitions(
 }
 
 fn find(draft: &Draft, request: &Reassignment) -> Result<std::sync::Arc<TopicImage>, ApiError> {
-    let unknown = |what: String| ApiError::new(ErrorCode::UnknownTopicOrPartition, what);
-    let topic = draft.image().topic(&request.topic);
-    let topic = topic.ok_or_else(|| unknown(format!("There is no topic '{}'.", request.topic)))?;
+    let topic = draft.image().topic(&request.topic).ok_or_else(|| unknown_topic(&request.topic))?;
     if topic.partition(request.partition).is_none() {
-        return Err(unknown(format!("There is no partition {}-{}.", request.topic, request.partition)));
+        return Err(unknown_partition(&request.topic, request.partition));
     }
     Ok(topic.clone())
 }
@@ -57,16 +56,13 @@ fn change(
     // unless it may lead. In that case it stays until the target replicas are in sync and counts as both adding and
     // removing, so that a cancellation still restores the original assignment. Kafka instead treats it as an original
     // replica.
-    let original = |r: &NodeId| !partition.adding.contains(r);
-    let may_lead =
-        |r: &NodeId| partition.isr.contains(r) || partition.elr.contains(r) || partition.last_known_elr.contains(r);
-    let leaving = |r: &NodeId| !target.contains(r) && (original(r) || may_lead(r));
-    let mut removing: Nodes = partition.replicas.iter().copied().filter(leaving).collect();
+    let unwanted = partition.replicas.iter().copied().filter(|r| !target.contains(r));
+    let mut removing: Nodes = unwanted.filter(|r| !partition.adding.contains(r) || may_lead(partition, *r)).collect();
     removing.sort_unstable();
 
     let replicas: Nodes = target.iter().copied().chain(removing.iter().copied()).collect();
     let mut adding: Nodes =
-        replicas.iter().copied().filter(|r| !partition.replicas.contains(r) || !original(r)).collect();
+        replicas.iter().copied().filter(|r| !partition.replicas.contains(r) || partition.adding.contains(r)).collect();
     adding.sort_unstable();
 
     let change = ChangeBuilder::new(draft, &topic, request.partition, defaults);
@@ -76,6 +72,10 @@ fn change(
     Ok(())
 }
 
+fn may_lead(partition: &PartitionImage, node: NodeId) -> bool {
+    partition.isr.contains(&node) || partition.elr.contains(&node) || partition.last_known_elr.contains(&node)
+}
+
 fn cancel(draft: &mut Draft, request: &Reassignment, defaults: &Defaults) -> Result<(), ApiError> {
     let topic = find(draft, request)?;
     let partition = topic.partition(request.partition).ok_or(ErrorCode::UnknownTopicOrPartition)?;
@@ -83,13 +83,12 @@ fn cancel(draft: &mut Draft, request: &Reassignment, defaults: &Defaults) -> Res
         return Err(ErrorCode::NoReassignmentInProgress.into());
     }
 
-    let stays = |r: &NodeId| !partition.adding.contains(r);
-    let replicas: Nodes = partition.replicas.iter().copied().filter(stays).collect();
-    let mut isr: Nodes = partition.isr.iter().copied().filter(stays).collect();
+    let replicas: Nodes = partition.replicas.iter().copied().filter(|r| !partition.adding.contains(r)).collect();
+    let mut isr: Nodes = partition.isr.iter().copied().filter(|r| !partition.adding.contains(r)).collect();
     let change = ChangeBuilder::new(draft, &topic, request.partition, defaults);
-    let eligible = |c: &ChangeBuilder<'_>| partition.elr.iter().any(|r| stays(r) && c.acceptable(*r));
+    let mut elr = partition.elr.iter().copied().filter(|r| !partition.adding.contains(r));
 
-    if isr.is_empty() && !change.as_ref().is_some_and(eligible) {
+    if isr.is_empty() && !change.as_ref().is_some_and(|c| elr.any(|r| c.acceptable(r))) {
         // Only adding replicas have all committed records (`PartitionReassignmentRevert`).
         if !unclean_allowed(draft.image(), &topic, defaults) {
             let text = "Cancelling would need an unclean leader election, which the topic does not allow.";

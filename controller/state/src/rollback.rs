@@ -76,12 +76,13 @@ impl Rollback {
             return Vec::new();
         }
 
-        let skipped = |(index, old): (i32, &PartitionImage)| {
+        let mut records = Vec::with_capacity(topic.partitions.len());
+        for (index, old) in (0..).zip(&topic.partitions) {
             let mut partition = Box::new(old.clone());
             self.skip_epochs(&mut partition);
-            Record::Partition { topic: topic.id, index, partition }
-        };
-        (0..).zip(&topic.partitions).map(skipped).collect()
+            records.push(Record::Partition { topic: topic.id, index, partition });
+        }
+        records
     }
 
     /// If the existing `topic` has been rolled back, the abandoned history may have had the `added` partition too.

@@ -16,8 +16,13 @@ type Results = BTreeMap<String, Result<(), ApiError>>;
 
 /// The records that create the initial SCRAM users of a new cluster.
 pub fn bootstrap_users(users: &[ScramUser], decoy: [u8; 32]) -> Vec<Record> {
-    let decoy = (!users.is_empty()).then(|| Record::ScramDecoy(Box::new(Decoy(decoy))));
-    decoy.into_iter().chain(users.iter().map(|user| Record::ScramUser(Box::new(user.clone())))).collect()
+    if users.is_empty() {
+        return Vec::new();
+    }
+
+    let mut records = vec![Record::ScramDecoy(Box::new(Decoy(decoy)))];
+    records.extend(users.iter().map(|user| Record::ScramUser(Box::new(user.clone()))));
+    records
 }
 
 /// Applies the change of each user that appears once across both lists. Other users stay unchanged.
@@ -27,9 +32,9 @@ pub(crate) fn alter(
     upsertions: &[ScramUpsertion],
     rng: &mut dyn RngCore,
 ) -> Vec<(String, Result<(), ApiError>)> {
-    let names = || deletions.iter().map(|d| &d.name).chain(upsertions.iter().map(|u| &u.name));
     if let Some(error) = request_error(draft, deletions.len() + upsertions.len(), upsertions) {
-        let names: BTreeSet<&String> = names().collect();
+        let names: BTreeSet<&String> =
+            deletions.iter().map(|d| &d.name).chain(upsertions.iter().map(|u| &u.name)).collect();
         return names.into_iter().map(|name| (name.clone(), Err(error.clone()))).collect();
     }
 
@@ -41,9 +46,9 @@ pub(crate) fn alter(
         record_result(&mut results, &u.name, || check_upsertion(u));
     }
 
-    let accepted = |name: &String| results.get(name).is_some_and(Result::is_ok);
-    let mut records: Vec<Record> = deletions.iter().filter(|d| accepted(&d.name)).filter_map(removal).collect();
-    records.extend(upsertions.iter().filter(|u| accepted(&u.name)).filter_map(addition));
+    let mut records: Vec<Record> =
+        deletions.iter().filter(|d| is_accepted(&results, &d.name)).filter_map(removal).collect();
+    records.extend(upsertions.iter().filter(|u| is_accepted(&results, &u.name)).filter_map(addition));
     if draft.image().scram().decoy.is_none() && !records.is_empty() {
         let mut decoy = Decoy([0; 32]);
         rng.fill_bytes(&mut decoy.0);
@@ -54,6 +59,10 @@ pub(crate) fn alter(
         draft.push(record);
     }
     results.into_iter().collect()
+}
+
+fn is_accepted(results: &Results, name: &str) -> bool {
+    results.get(name).is_some_and(Result::is_ok)
 }
 
 /// An error that rejects the whole request.
@@ -78,10 +87,13 @@ fn request_error(draft: &Draft, changes: usize, upsertions: &[ScramUpsertion]) -
 /// Keeps a user's first error. A second change for a user makes both changes an error.
 fn record_result(results: &mut Results, name: &str, check: impl FnOnce() -> Result<(), ApiError>) {
     let why = "A user credential cannot be altered twice in the same request";
-    let reject = |result: &mut Result<(), ApiError>| {
-        *result = result.clone().and(Err(ApiError::new(ErrorCode::DuplicateResource, why)));
+    let Some(earlier) = results.get_mut(name) else {
+        results.insert(name.to_owned(), check());
+        return;
     };
-    results.entry(name.to_owned()).and_modify(reject).or_insert_with(check);
+    if earlier.is_ok() {
+        *earlier = Err(ApiError::new(ErrorCode::DuplicateResource, why));
+    }
 }
 
 fn unacceptable<T>(why: impl Into<String>) -> Result<T, ApiError> {

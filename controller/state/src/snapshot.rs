@@ -9,7 +9,8 @@ use millrace_metadata::{Image, Record};
 /// The records that rebuild this image when applied to an empty one with the same index and term. The iterator is lazy,
 /// so a large image is not held twice.
 pub fn records(image: &Image) -> impl Iterator<Item = Record> + '_ {
-    let cluster = (!image.cluster_id.is_empty()).then(|| Record::ClusterId { id: image.cluster_id.to_string() });
+    let cluster =
+        if image.cluster_id.is_empty() { None } else { Some(Record::ClusterId { id: image.cluster_id.to_string() }) };
     let features = image.features.iter();
     let features = features.map(|(name, level)| Record::FeatureLevel { name: name.clone(), level: *level });
     // Must follow the feature records, which overwrite `features_index`.

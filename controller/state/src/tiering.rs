@@ -4,8 +4,9 @@ use millrace_metadata::config::TopicConfig;
 use millrace_metadata::features::{self, TIERED_STORAGE};
 use millrace_metadata::record::PartitionDelta;
 use millrace_metadata::tiering::{BucketClaim, Generation, HeadUpdate, NO_HEAD, RemoteHead, TieringCommand};
-use millrace_metadata::{ApiError, ErrorCode, Image, NodeId, Record, TopicId};
+use millrace_metadata::{ApiError, Image, NodeId, Record, TopicId};
 
+use crate::validation::invalid_config;
 use crate::{Cx, Draft};
 
 const FEATURE: &str = "Tiered topics";
@@ -110,21 +111,19 @@ pub(crate) fn turn_off(draft: &mut Draft, name: &str) {
 
 /// Checks that topic `name`, which need not exist, may get `config`.
 pub(crate) fn check_topic(image: &Image, name: &str, config: &TopicConfig) -> Result<(), ApiError> {
-    let invalid = |why: String| Err(ApiError::new(ErrorCode::InvalidConfig, why));
     let was_enabled = image.is_tiered(name);
 
     if was_enabled && !config.remote.is_enabled && !config.remote.deletes_on_disable {
-        return invalid(format!(
+        return Err(invalid_config(format!(
             "Turning off remote.storage.enable deletes the records of {name} that are only in the bucket. To confirm that, also set remote.log.delete.on.disable=true. To keep them and stop uploading, set remote.log.copy.disable=true, local.retention.ms=-2 and local.retention.bytes=-2 instead."
-        ));
+        )));
     }
 
     if config.remote.is_enabled && image.tiering().claim().is_none() {
-        features::require(image, TIERED_STORAGE, FEATURE).or_else(|error| invalid(error.message))?;
-        return invalid(
-            "Tiered storage is disabled in this cluster. Start the brokers with remote.log.storage.system.enable=true and rsm.config.url."
-                .to_owned(),
-        );
+        features::require(image, TIERED_STORAGE, FEATURE).map_err(|error| invalid_config(error.message))?;
+        return Err(invalid_config(
+            "Tiered storage is disabled in this cluster. Start the brokers with remote.log.storage.system.enable=true and rsm.config.url.",
+        ));
     }
     Ok(())
 }

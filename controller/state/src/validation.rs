@@ -32,3 +32,15 @@ pub(crate) fn distinct<'a, T, K: Ord>(
 
     first
 }
+
+pub(crate) fn invalid_config(why: impl Into<String>) -> ApiError {
+    ApiError::new(ErrorCode::InvalidConfig, why)
+}
+
+pub(crate) fn unknown_topic(name: &str) -> ApiError {
+    ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("There is no topic '{name}'."))
+}
+
+pub(crate) fn unknown_partition(topic: &str, index: i32) -> ApiError {
+    ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("There is no partition {topic}-{index}."))
+}

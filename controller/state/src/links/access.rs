@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use millrace_metadata::acl::Acl;
 use millrace_metadata::limits::LINK_ACLS_MAX;
 use millrace_metadata::link::Link;
-use millrace_metadata::quota::{ClientQuota, QuotaChange, QuotaValue};
+use millrace_metadata::quota::{ClientQuota, QuotaChange, QuotaEntity, QuotaValue};
 use millrace_metadata::{ApiError, Record};
 
 use crate::validation::limit_reached;
@@ -48,8 +48,8 @@ fn follow_acls(draft: &mut Draft, owned: &[Acl], source: &[Acl]) -> Result<Vec<A
         }
     }
 
-    let is_local = |acl: &Acl| draft.image().acls().contains(acl) && !owned.contains(acl);
-    let copied: Vec<Acl> = source.into_iter().filter(|acl| !is_local(acl)).cloned().collect();
+    let copied: Vec<Acl> =
+        source.into_iter().filter(|acl| !draft.image().acls().contains(acl) || owned.contains(acl)).cloned().collect();
     acls::create(draft, &copied).into_iter().collect::<Result<(), _>>()?;
 
     Ok(copied)
@@ -61,15 +61,12 @@ fn follow_quotas(
     owned: &[ClientQuota],
     source: &[ClientQuota],
 ) -> Result<Vec<ClientQuota>, ApiError> {
-    let current = |quota: &ClientQuota| draft.image().quotas().get(&quota.entity)?.get(quota.key);
-    let key_of = |quota: &ClientQuota| (quota.entity.clone(), quota.key.name());
-
-    let unchanged = owned.iter().filter(|quota| current(quota) == quota.value);
+    let unchanged = owned.iter().filter(|quota| current_value(draft, quota) == quota.value);
     let mut dropped: BTreeMap<_, &ClientQuota> = unchanged.map(|quota| (key_of(quota), quota)).collect();
 
     let mut copied = Vec::new();
     for quota in source {
-        if dropped.remove(&key_of(quota)).is_some() || current(quota).is_none() {
+        if dropped.remove(&key_of(quota)).is_some() || current_value(draft, quota).is_none() {
             copied.push(quota.clone());
         }
     }
@@ -81,6 +78,14 @@ fn follow_quotas(
     }
 
     Ok(copied)
+}
+
+fn current_value(draft: &Draft, quota: &ClientQuota) -> Option<QuotaValue> {
+    draft.image().quotas().get(&quota.entity)?.get(quota.key)
+}
+
+fn key_of(quota: &ClientQuota) -> (QuotaEntity, &'static str) {
+    (quota.entity.clone(), quota.key.name())
 }
 
 fn change(quota: &ClientQuota, value: Option<QuotaValue>) -> QuotaChange {

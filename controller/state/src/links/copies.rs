@@ -24,10 +24,10 @@ fn find(draft: &Draft, id: TopicId) -> Option<Found> {
 }
 
 fn find_in(draft: &Draft, wanted: CopyRef, states: &[CopyState]) -> Result<Found, ApiError> {
-    let is_current = |found: &Found| found.copy.version == wanted.version && states.contains(&found.copy.state);
-    let stale = || ApiError::new(ErrorCode::InvalidUpdateVersion, "The copy was changed concurrently.");
-
-    find(draft, wanted.topic).filter(is_current).ok_or_else(stale)
+    match find(draft, wanted.topic) {
+        Some(found) if found.copy.version == wanted.version && states.contains(&found.copy.state) => Ok(found),
+        _ => Err(ApiError::new(ErrorCode::InvalidUpdateVersion, "The copy was changed concurrently.")),
+    }
 }
 
 fn all_of(draft: &Draft, link: &Link) -> Vec<Found> {

@@ -43,8 +43,8 @@ fn create(draft: &mut Draft, link: Link) -> Result<(), ApiError> {
     let image = draft.image();
     let name = &link.name;
 
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-    if !(1..=LINK_NAME_MAX).contains(&name.len()) || !name.bytes().all(is_allowed) {
+    let has_valid_chars = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
+    if !(1..=LINK_NAME_MAX).contains(&name.len()) || !has_valid_chars {
         return Err(invalid_request(format!(
             "A link's name has 1 to {LINK_NAME_MAX} ASCII letters, digits, '.', '_' and '-'."
         )));

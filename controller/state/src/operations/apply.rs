@@ -59,11 +59,12 @@ fn revision_status(draft: &Draft, broker: NodeId, target: Option<&RevisionId>) -
     let Some(report) = report.filter(|report| active.is_some_and(|b| b.epoch == report.broker_epoch)) else {
         return RevisionStatus::Pending;
     };
-    match &report.rejected {
-        Some((id, why)) if id.as_ref() == target => RevisionStatus::Rejected(why.clone()),
-        _ if report.running.as_ref() == target => RevisionStatus::Running,
-        _ => RevisionStatus::Pending,
+    if let Some((id, why)) = &report.rejected
+        && id.as_ref() == target
+    {
+        return RevisionStatus::Rejected(why.clone());
     }
+    if report.running.as_ref() == target { RevisionStatus::Running } else { RevisionStatus::Pending }
 }
 
 fn set(step: &mut Step, state: StepState, now_ms: i64) {
@@ -116,12 +117,9 @@ fn mark_applied(draft: &mut Draft, to: Option<&RevisionId>, cx: &Cx<'_>) -> Resu
     let removed = now.keys().filter(|key| !values.contains_key(*key));
     let removed = removed.map(|key| ConfigOp { key: key.clone(), op: ConfigOpKind::Delete, value: None });
     let changed = values.iter().filter(|(key, value)| now.get(*key) != Some(value));
-    let set = |(key, value): (&String, &String)| ConfigOp {
-        key: key.clone(),
-        op: ConfigOpKind::Set,
-        value: Some(value.clone()),
-    };
-    let ops: Vec<ConfigOp> = removed.chain(changed.map(set)).collect();
+    let changed =
+        changed.map(|(key, value)| ConfigOp { key: key.clone(), op: ConfigOpKind::Set, value: Some(value.clone()) });
+    let ops: Vec<ConfigOp> = removed.chain(changed).collect();
     if !ops.is_empty() {
         let resource = ConfigResource::new(ResourceKind::Broker, "");
         let changes = [ConfigChange { resource, ops, replace: false }];
@@ -154,8 +152,8 @@ fn roll_back(draft: &Draft, operation: &mut Operation, cx: &Cx<'_>) {
 
     // Revert the broker in mid-change without a health check: it may be the reason why the cluster is unhealthy.
     let changing = operation.steps.iter().position(|step| step.state == StepState::Changing);
-    let changed = || operation.steps.iter().rposition(|step| step.state == StepState::Changed);
-    match changing.or_else(changed) {
+    let changed = operation.steps.iter().rposition(|step| step.state == StepState::Changed);
+    match changing.or(changed) {
         Some(at) if changing.is_some() || !must_wait(image, operation, cx.defaults) => {
             set(&mut operation.steps[at], StepState::Reverting, cx.wall_ms);
         }

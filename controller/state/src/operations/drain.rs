@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use millrace_metadata::command::Reassignment;
 use millrace_metadata::operation::{Operation, OperationKind, OperationState, ReplicaLocation};
-use millrace_metadata::{ApiError, ErrorCode, Image, NodeId, PartitionImage, Record};
+use millrace_metadata::{ApiError, DirId, ErrorCode, Image, NodeId, PartitionImage, Record};
 
 use super::health::{lost_brokers, must_wait};
 use super::{cancel_reassignments, leaders, throttle};
@@ -29,10 +29,9 @@ pub(super) fn plan(
     let broker = image.broker(id).ok_or_else(|| {
         ApiError::new(ErrorCode::BrokerIdNotRegistered, format!("No broker with id {id} is registered."))
     })?;
-    let free = |broker: NodeId, dir| !image.drained().contains(&ReplicaLocation { broker, dir });
     let elsewhere = match holder.dir {
-        None => image.brokers().any(|b| b.id != id && free(b.id, None)),
-        Some(own) => broker.dirs.iter().any(|dir| *dir != own && free(id, Some(*dir))),
+        None => image.brokers().any(|b| b.id != id && !is_drained(image, b.id, None)),
+        Some(own) => broker.dirs.iter().any(|dir| *dir != own && !is_drained(image, id, Some(*dir))),
     };
     if !elsewhere {
         return Err(invalid_request(match holder.dir {
@@ -56,14 +55,21 @@ pub(super) fn plan(
     Ok(OperationKind::Drain { location: holder, path: path.to_owned(), bytes_per_second, throttled_topics: Vec::new() })
 }
 
+fn is_drained(image: &Image, broker: NodeId, dir: Option<DirId>) -> bool {
+    image.drained().contains(&ReplicaLocation { broker, dir })
+}
+
 /// The first partition that already has a replica on every other available broker, with its replica count.
 fn unmovable_partition(image: &Image, leaving: NodeId) -> Option<(String, usize)> {
-    let others = || image.brokers().filter(|b| !image.drained().contains(&ReplicaLocation { broker: b.id, dir: None }));
-    let is_stuck = |p: &PartitionImage| {
-        p.replicas.contains(&leaving) && !p.is_reassigning() && others().all(|b| p.replicas.contains(&b.id))
-    };
-    let (topic, index, partition) = indexed(image.topics()).find(|(_, _, partition)| is_stuck(partition))?;
+    let (topic, index, partition) =
+        indexed(image.topics()).find(|(_, _, partition)| is_unmovable(image, partition, leaving))?;
     Some((format!("{}-{index}", topic.name), partition.replicas.len()))
+}
+
+fn is_unmovable(image: &Image, partition: &PartitionImage, leaving: NodeId) -> bool {
+    partition.replicas.contains(&leaving)
+        && !partition.is_reassigning()
+        && image.brokers().all(|b| is_drained(image, b.id, None) || partition.replicas.contains(&b.id))
 }
 
 fn count(image: &Image, holder: ReplicaLocation) -> usize {
@@ -134,14 +140,16 @@ fn advance_broker_drain(draft: &mut Draft, operation: &mut Operation, broker: No
     let full: BTreeSet<NodeId> = image.brokers().map(|b| b.id).filter(|id| is_full(draft, *id)).collect();
     let drained = lost_brokers(&image);
     cancel_reassignments(draft, cx.defaults, |_, _, p| {
-        let is_needed = |replica: &NodeId| drained.contains(replica) && !p.removing.contains(replica);
-        let lost = p.replicas.iter().any(|replica| image.broker(*replica).is_none() || is_needed(replica));
+        let lost = p
+            .replicas
+            .iter()
+            .any(|id| image.broker(*id).is_none() || (drained.contains(id) && !p.removing.contains(id)));
         p.removing.contains(&broker) && (lost || p.adding.iter().any(|to| full.contains(to)))
     });
 
     // Wait until the new replicas of the current batch are in sync.
-    let moves = |p: &PartitionImage| p.removing.contains(&broker);
-    let moving = draft.image().topics_by_id().any(|topic| topic.partitions.iter().any(moves));
+    let moving =
+        draft.image().topics_by_id().any(|topic| topic.partitions.iter().any(|p| p.removing.contains(&broker)));
     if moving {
         return;
     }
@@ -195,10 +203,12 @@ fn start_batch(draft: &mut Draft, broker: NodeId, cx: &mut Cx<'_>) -> Result<Opt
         if p.is_reassigning() {
             continue;
         }
-        let why = || format!("{}-{partition} finds no other broker with room for it", topic.name);
         let mut target = p.clone();
         for leaving in p.replicas.iter().filter(|id| **id == broker || lost.contains(id)) {
-            target.replicas = loads.replace(&target, *leaving, cx.rng).ok_or_else(why)?.into_iter().collect();
+            let Some(replicas) = loads.replace(&target, *leaving, cx.rng) else {
+                return Err(format!("{}-{partition} finds no other broker with room for it", topic.name));
+            };
+            target.replicas = replicas.into_iter().collect();
         }
 
         let replicas = target.replicas.to_vec();
@@ -211,7 +221,10 @@ fn start_batch(draft: &mut Draft, broker: NodeId, cx: &mut Cx<'_>) -> Result<Opt
     for ((topic, partition), result) in reassignment::partitions(draft, &moves, false, cx.defaults) {
         result.map_err(|error| format!("{topic}-{partition} cannot move: {}", error.message))?;
     }
-    Ok(left.then(|| moves.into_iter().map(|reassignment| reassignment.topic).collect()))
+    if !left {
+        return Ok(None);
+    }
+    Ok(Some(moves.into_iter().map(|reassignment| reassignment.topic).collect()))
 }
 
 /// Cancels the moves in progress and allows new replicas again.
@@ -223,9 +236,12 @@ pub(super) fn stop(draft: &mut Draft, kind: &OperationKind, defaults: &Defaults)
     remove_throttle(draft, kind, defaults);
     mark(draft, *holder, false);
     if holder.dir.is_none() {
-        let yielded = |p: &PartitionImage| p.replicas.first() == Some(&holder.broker) && p.leader != holder.broker;
-        sweep(draft, defaults, yielded, |c| c.election(Election::Preferred));
+        sweep(draft, defaults, |p| has_yielded_leadership(p, holder.broker), |c| c.election(Election::Preferred));
     }
+}
+
+fn has_yielded_leadership(partition: &PartitionImage, broker: NodeId) -> bool {
+    partition.replicas.first() == Some(&broker) && partition.leader != broker
 }
 
 /// Removes the throttle only if this operation set one.
@@ -239,8 +255,10 @@ pub(super) fn remove_throttle(draft: &mut Draft, kind: &OperationKind, defaults:
 
 /// Allows new replicas again. A no-op if the target is not drained.
 pub(super) fn undrain(draft: &mut Draft, holder: ReplicaLocation) -> Result<(), ApiError> {
-    let drains_it = |kind: &OperationKind| matches!(kind, OperationKind::Drain { location: h, .. } if *h == holder);
-    if let Some(operation) = draft.image().operations().iter().find(|o| !o.state.is_finished() && drains_it(&o.kind)) {
+    let draining = draft.image().operations().iter().find(|o| {
+        !o.state.is_finished() && matches!(o.kind, OperationKind::Drain { location, .. } if location == holder)
+    });
+    if let Some(operation) = draining {
         return Err(invalid_request(format!("Operation {} is draining it; cancel the operation.", operation.id)));
     }
     mark(draft, holder, false);

@@ -40,7 +40,7 @@ pub(super) fn lost_brokers(image: &Image) -> Vec<NodeId> {
 
 fn drained_broker(kind: &OperationKind) -> Option<NodeId> {
     let OperationKind::Drain { location, .. } = kind else { return None };
-    location.dir.is_none().then_some(location.broker)
+    if location.dir.is_none() { Some(location.broker) } else { None }
 }
 
 /// Describes a broker that is down or in maintenance mode. An automatic rebalance waits for it.
@@ -53,9 +53,14 @@ pub fn unavailable_broker(image: &Image) -> Option<String> {
 
 /// Why the cluster is not ready for the operation's next step.
 pub fn wait_reason(image: &Image, operation: &Operation, defaults: &Defaults) -> Option<String> {
-    let unavailable = operation.is_automatic().then(|| unavailable_broker(image)).flatten();
+    if operation.is_automatic()
+        && let Some(why) = unavailable_broker(image)
+    {
+        return Some(why);
+    }
+
     let lost = if drained_broker(&operation.kind).is_some() { lost_brokers(image) } else { Vec::new() };
-    unavailable.or_else(|| problem_without(image, &operation.kind.ignored_brokers(image), &lost, defaults))
+    problem_without(image, &operation.kind.ignored_brokers(image), &lost, defaults)
 }
 
 pub(super) fn must_wait(image: &Image, operation: &Operation, defaults: &Defaults) -> bool {
@@ -73,8 +78,8 @@ fn partition_problem(
         return Some("has no leader".to_owned());
     }
 
-    let missing = |r: &&NodeId| !partition.isr.contains(r) && !partition.adding.contains(r) && !is_ignored(r);
-    if let Some(replica) = partition.replicas.iter().find(missing) {
+    let mut out_of_sync = partition.replicas.iter().filter(|r| !partition.isr.contains(r));
+    if let Some(replica) = out_of_sync.find(|r| !partition.adding.contains(r) && !is_ignored(r)) {
         return Some(format!("is not in sync on broker {replica}"));
     }
     if partition.replicas.iter().any(is_ignored) {
@@ -82,5 +87,5 @@ fn partition_problem(
     }
 
     let min = min_isr(image, topic, partition, defaults);
-    (partition.isr.len() < min).then(|| format!("has fewer than {min} replicas in sync"))
+    if partition.isr.len() < min { Some(format!("has fewer than {min} replicas in sync")) } else { None }
 }

@@ -1,10 +1,10 @@
 //! The last step of a drain: evens out the preferred leaders, and elects them.
 
 use millrace_balance::{Cluster, Goal, Partition, Target, balance};
+use millrace_metadata::Record;
 use millrace_metadata::limits::ELECTIONS_PER_SWEEP_MAX;
 use millrace_metadata::operation::ReplicaLocation;
 use millrace_metadata::record::Nodes;
-use millrace_metadata::{NodeId, Record};
 
 use crate::draft::indexed;
 use crate::partition_change::{ChangeBuilder, Election};
@@ -16,8 +16,8 @@ pub(super) fn even_out(draft: &mut Draft, defaults: &Defaults) -> bool {
     let settled = indexed(image.topics()).filter(|(_, _, p)| p.has_leader() && !p.is_reassigning());
     let settled: Vec<_> = settled.collect();
 
-    let is_drained = |broker: NodeId| image.drained().contains(&ReplicaLocation { broker, dir: None });
-    let targets = image.brokers().filter(|broker| broker.is_active() && !is_drained(broker.id));
+    let active = image.brokers().filter(|broker| broker.is_active());
+    let targets = active.filter(|b| !image.drained().contains(&ReplicaLocation { broker: b.id, dir: None }));
     let partitions =
         settled.iter().map(|(topic, _, p)| Partition { topic: &topic.name, replicas: &p.replicas, bytes: 0 });
     let cluster = Cluster {
@@ -28,7 +28,10 @@ pub(super) fn even_out(draft: &mut Draft, defaults: &Defaults) -> bool {
     let reordered = balance(&cluster, &[Goal::Leaders]);
 
     let changes = settled.iter().enumerate().filter_map(|(at, (topic, index, partition))| {
-        let replicas = reordered.get(&at).map_or_else(|| partition.replicas.clone(), |ids| Nodes::from_slice(ids));
+        let replicas = match reordered.get(&at) {
+            Some(ids) => Nodes::from_slice(ids),
+            None => partition.replicas.clone(),
+        };
         let change = ChangeBuilder::new(draft, topic, *index, defaults)?.election(Election::Preferred);
         change.assignment(replicas, Nodes::new(), Nodes::new()).build()
     });

@@ -49,9 +49,11 @@ pub fn advance_operation(draft: &mut Draft, cx: &mut Cx<'_>) {
 
 /// Whether an automatic rebalance is waiting while another operation is queued, such as the drain of a lost broker.
 fn blocks_an_operator(image: &Image, operation: &Operation, defaults: &Defaults) -> bool {
-    let is_queued = |other: &Arc<Operation>| other.id != operation.id && !other.state.is_finished() && !other.paused;
     operation.is_automatic()
-        && image.operations().iter().any(is_queued)
+        && image
+            .operations()
+            .iter()
+            .any(|other| other.id != operation.id && !other.state.is_finished() && !other.paused)
         && wait_reason(image, operation, defaults).is_some()
 }
 
@@ -64,11 +66,21 @@ pub fn current_operation(image: &Image) -> Option<Arc<Operation>> {
     if rolling_back && first.steps.iter().any(|step| step.state == StepState::Changing) {
         return Some(Arc::clone(first));
     }
-    let is_rebalance =
-        |o: &&Arc<Operation>| !o.state.is_finished() && !o.paused && matches!(o.kind, OperationKind::Rebalance { .. });
-    let running = image.operations().iter().find(|o| is_rebalance(o) && o.state == OperationState::Running);
-    let next = || image.operations().iter().find(is_rebalance).filter(|_| has_orphaned_replica(image));
-    Some(Arc::clone(running.or_else(next).unwrap_or(first)))
+    if let Some(running) = rebalances(image).find(|o| o.state == OperationState::Running) {
+        return Some(Arc::clone(running));
+    }
+    if let Some(next) = rebalances(image).next()
+        && has_orphaned_replica(image)
+    {
+        return Some(Arc::clone(next));
+    }
+    Some(Arc::clone(first))
+}
+
+/// The rebalances that are neither finished nor paused.
+fn rebalances(image: &Image) -> impl Iterator<Item = &Arc<Operation>> {
+    let all = image.operations().iter();
+    all.filter(|o| !o.state.is_finished() && !o.paused && matches!(o.kind, OperationKind::Rebalance { .. }))
 }
 
 /// Whether a partition has a replica on an unregistered broker.
@@ -177,9 +189,10 @@ pub(crate) fn decide(draft: &mut Draft, command: &OperationCommand, cx: &mut Cx<
 
 /// Looks up an unfinished operation.
 fn find(draft: &Draft, id: i64) -> Result<Arc<Operation>, ApiError> {
-    let why = || format!("There is no operation {id}; it may have been removed from the history.");
-    let operation = draft.image().operations().get(id);
-    let operation = operation.ok_or_else(|| ApiError::new(ErrorCode::ResourceNotFound, why()))?;
+    let Some(operation) = draft.image().operations().get(id) else {
+        let why = format!("There is no operation {id}; it may have been removed from the history.");
+        return Err(ApiError::new(ErrorCode::ResourceNotFound, why));
+    };
     if operation.state.is_finished() {
         Err(invalid_request(format!("Operation {id} has ended: {}.", operation.state.name())))
     } else {

@@ -70,8 +70,8 @@ pub(super) fn advance(
         operation.started_ms = cx.wall_ms;
         if is_throttled {
             // An automatic rebalance keeps the rates that an operator has set.
-            let replaces = |rate: Option<&str>| rate.is_none() || !operation.is_automatic();
-            throttle::rates(draft, Some(pace.bytes_per_second), replaces, cx.defaults);
+            let overwrites = !operation.is_automatic();
+            throttle::rates(draft, Some(pace.bytes_per_second), |rate| rate.is_none() || overwrites, cx.defaults);
         }
     }
 
@@ -142,15 +142,23 @@ fn elect_preferred(draft: &mut Draft, plan: &[Placement], defaults: &Defaults) {
 /// The plan amended by manual reassignments, or `None` if none affects it. A cancelled partition keeps its current
 /// replicas.
 pub(super) fn amended_plan(image: &Image, plan: &[Placement], requests: &[&Reassignment]) -> Option<Arc<[Placement]>> {
-    let request = |at: &Placement| requests.iter().find(|w| w.topic == at.topic && w.partition == at.partition);
-    plan.iter().any(|at| request(at).is_some()).then(|| {
-        let instead = |at: &Placement| {
-            let stays = || image.topic(&at.topic)?.partition(at.partition).map(|p| p.replicas.to_vec());
-            let replicas = request(at).map(|request| request.replicas.clone().or_else(stays).unwrap_or_default());
-            Placement { replicas: replicas.unwrap_or_else(|| at.replicas.clone()), ..at.clone() }
-        };
-        plan.iter().map(instead).collect()
-    })
+    if plan.iter().all(|at| request_for(at, requests).is_none()) {
+        return None;
+    }
+    Some(plan.iter().map(|at| amended_placement(image, at, requests)).collect())
+}
+
+fn request_for<'a>(at: &Placement, requests: &[&'a Reassignment]) -> Option<&'a Reassignment> {
+    requests.iter().copied().find(|request| request.topic == at.topic && request.partition == at.partition)
+}
+
+fn amended_placement(image: &Image, at: &Placement, requests: &[&Reassignment]) -> Placement {
+    let Some(request) = request_for(at, requests) else { return at.clone() };
+    let replicas = match &request.replicas {
+        Some(replicas) => replicas.clone(),
+        None => image.partition(&at.topic, at.partition).map(|p| p.replicas.to_vec()).unwrap_or_default(),
+    };
+    Placement { replicas, ..at.clone() }
 }
 
 /// Cancels the unfinished moves.

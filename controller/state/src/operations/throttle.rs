@@ -73,9 +73,9 @@ pub(super) fn replicas<'a>(
     let names: BTreeSet<&str> = names.collect();
     let mut changes = Vec::new();
     for topic in names.into_iter().filter_map(|name| image.topic(name)) {
-        let moving = || topic.partitions.iter().enumerate().filter(|(_, p)| is_throttled && !p.adding.is_empty());
-        let leaders = replica_list(moving().map(|(index, p)| (index, &p.replicas[..])));
-        let followers = replica_list(moving().map(|(index, p)| (index, &p.adding[..])));
+        let moving = topic.partitions.iter().enumerate().filter(|(_, p)| is_throttled && !p.adding.is_empty());
+        let leaders = replica_list(moving.clone().map(|(index, p)| (index, &p.replicas[..])));
+        let followers = replica_list(moving.map(|(index, p)| (index, &p.adding[..])));
 
         let resource = ConfigResource::new(ResourceKind::Topic, &*topic.name);
         let lists = [(LEADER_REPLICAS, leaders), (FOLLOWER_REPLICAS, followers)];
