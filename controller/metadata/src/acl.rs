@@ -143,21 +143,21 @@ impl AclFilter {
 
     /// `ResourcePatternFilter.matches`.
     fn matches_name(&self, acl: &Acl) -> bool {
-        let named = |exactly: bool| {
-            let Some(name) = &self.name else { return true };
-            match acl.pattern {
-                _ if *name == acl.name => true,
-                _ if exactly => false,
-                Pattern::Literal => acl.name == WILDCARD,
-                Pattern::Prefixed => name.starts_with(&acl.name),
-            }
-        };
+        let is_exact = self.name.as_ref().is_none_or(|name| *name == acl.name);
 
         match self.pattern {
-            PatternFilter::Any => named(true),
-            PatternFilter::Only(pattern) => pattern == acl.pattern && named(true),
-            PatternFilter::Match => named(false),
+            PatternFilter::Any => is_exact,
+            PatternFilter::Only(pattern) => pattern == acl.pattern && is_exact,
+            PatternFilter::Match => is_exact || self.name.as_ref().is_some_and(|name| covers_other_name(acl, name)),
         }
+    }
+}
+
+/// Whether the ACL applies to `name` as a wildcard or a prefix.
+fn covers_other_name(acl: &Acl, name: &str) -> bool {
+    match acl.pattern {
+        Pattern::Literal => acl.name == WILDCARD,
+        Pattern::Prefixed => name.starts_with(&acl.name),
     }
 }
 

@@ -39,11 +39,10 @@ impl AclSet {
 
     /// The ACLs that `filter` matches, sorted. A filter for one resource visits only that resource's ACLs.
     pub fn matching(&self, filter: &AclFilter) -> Vec<&Arc<Acl>> {
-        let matches = |acl: &&Arc<Acl>| filter.matches(acl);
         let Some((kind, name)) =
             filter.kind.zip(filter.name.as_ref()).filter(|_| filter.pattern != PatternFilter::Match)
         else {
-            return self.iter().filter(matches).collect();
+            return self.iter().filter(|acl| filter.matches(acl)).collect();
         };
 
         let mut found = Vec::new();
@@ -55,7 +54,9 @@ impl AclSet {
             let lowest = Acl { kind, pattern, name: name.clone(), principal, host, operation, permission };
             let later = self.0.range::<Acl, _>((Bound::Included(lowest), Bound::Unbounded)).map(|(acl, ())| acl);
             found.extend(
-                later.take_while(|acl| (acl.kind, acl.pattern, &acl.name) == (kind, pattern, name)).filter(matches),
+                later
+                    .take_while(|acl| (acl.kind, acl.pattern, &acl.name) == (kind, pattern, name))
+                    .filter(|acl| filter.matches(acl)),
             );
         }
 

@@ -67,9 +67,13 @@ impl TopicOwner {
 
     /// The value of [`OPEN_SHARDS_CONFIG`]: `partition:shard:first offset` for each open shard.
     pub fn open_shards(&self) -> String {
-        let entry =
-            |(partition, shard): (usize, &OpenShard)| Some(format!("{partition}:{}:{}", shard.id?, shard.first_offset));
-        self.shards.iter().enumerate().filter_map(entry).collect::<Vec<_>>().join(",")
+        let mut entries = Vec::new();
+        for (partition, shard) in self.shards.iter().enumerate() {
+            if let Some(id) = shard.id {
+                entries.push(format!("{partition}:{id}:{}", shard.first_offset));
+            }
+        }
+        entries.join(",")
     }
 }
 

@@ -74,9 +74,13 @@ pub fn unknown_level<'a>(
     table: &[Feature],
     levels: impl IntoIterator<Item = (&'a String, &'a i16)>,
 ) -> Option<UnknownLevel> {
-    let known = |name: &str| find(table, name).map_or(0, |f| f.max);
-    let unknown = levels.into_iter().find(|(name, level)| **level > known(name));
-    unknown.map(|(name, level)| UnknownLevel { name: name.clone(), level: *level, known: known(name) })
+    for (name, level) in levels {
+        let known = find(table, name).map_or(0, |f| f.max);
+        if *level > known {
+            return Some(UnknownLevel { name: name.clone(), level: *level, known });
+        }
+    }
+    None
 }
 
 /// A finalized level that a node does not support, which prevents it from joining.
@@ -102,17 +106,18 @@ pub fn range_of(ranges: &[FeatureRange], name: &str) -> (i16, i16) {
 
 /// Returns the first finalized level outside a node's ranges.
 pub fn unsupported(levels: &BTreeMap<String, i16>, ranges: &[FeatureRange]) -> Option<Unsupported> {
-    levels.iter().find_map(|(name, level)| {
+    for (name, level) in levels {
         let (min, max) = range_of(ranges, name);
-        let fits = (min..=max).contains(level);
-        (!fits).then(|| Unsupported { name: name.clone(), level: *level, min, max })
-    })
+        if !(min..=max).contains(level) {
+            return Some(Unsupported { name: name.clone(), level: *level, min, max });
+        }
+    }
+    None
 }
 
 /// The feature level that must be finalized before this record is written. Every new record type or field needs an arm
 /// here, because an older version would reject the type or drop the field.
 pub fn required_level(record: &Record) -> Option<(&'static str, i16)> {
-    let non_empty = |nodes: &Option<Nodes>| nodes.as_ref().is_some_and(|nodes| !nodes.is_empty());
     match record {
         Record::RegisterController(_) => Some((MILLRACE_VERSION, CONTROLLERS_REGISTERED)),
         Record::Acl(_) | Record::RemoveAcl(_) => Some((MILLRACE_VERSION, ACL_SUPPORT)),
@@ -136,7 +141,7 @@ pub fn required_level(record: &Record) -> Option<(&'static str, i16)> {
         Record::BucketClaim(_) | Record::RemoteHead { .. } => Some((MILLRACE_VERSION, TIERED_STORAGE)),
         Record::Link(_) | Record::RemoveLink { .. } | Record::TopicCopy { .. } => Some((MILLRACE_VERSION, LINKS)),
         Record::Partition { partition, .. } if !partition.elr.is_empty() => Some((ELIGIBLE_LEADER_REPLICAS, 1)),
-        Record::PartitionChange { delta, .. } if non_empty(&delta.elr) || non_empty(&delta.last_known_elr) => {
+        Record::PartitionChange { delta, .. } if has_nodes(&delta.elr) || has_nodes(&delta.last_known_elr) => {
             Some((ELIGIBLE_LEADER_REPLICAS, 1))
         }
         Record::ClusterId { .. }
@@ -154,6 +159,10 @@ pub fn required_level(record: &Record) -> Option<(&'static str, i16)> {
     }
 }
 
+fn has_nodes(nodes: &Option<Nodes>) -> bool {
+    nodes.as_ref().is_some_and(|nodes| !nodes.is_empty())
+}
+
 /// Returns the first feature level that a sequence of records requires and the cluster lacks. A level that one record
 /// sets applies to the records after it.
 pub fn missing_level<'a>(
@@ -161,13 +170,18 @@ pub fn missing_level<'a>(
     records: impl IntoIterator<Item = &'a Record>,
 ) -> Option<(&'static str, i16)> {
     let mut changed: BTreeMap<&str, i16> = BTreeMap::new();
-    records.into_iter().find_map(|record| {
+    for record in records {
         if let Record::FeatureLevel { name, level } = record {
             changed.insert(name, *level);
         }
-        let now = |name| changed.get(name).or_else(|| levels.get(name)).copied().unwrap_or(0);
-        required_level(record).filter(|(name, level)| now(*name) < *level)
-    })
+
+        let Some((name, required)) = required_level(record) else { continue };
+        let current = changed.get(name).or_else(|| levels.get(name)).copied().unwrap_or(0);
+        if current < required {
+            return Some((name, required));
+        }
+    }
+    None
 }
 
 /// Checks that [`MILLRACE_VERSION`] is at least `level`. `what` names the gated feature, in the plural.

@@ -171,14 +171,17 @@ impl Image {
 
     /// The topic whose name equals `name` if `.` and `_` count as the same, as they do in metric names.
     pub fn colliding_topic(&self, name: &str) -> Option<&Arc<TopicImage>> {
-        let is_used = |prefix: &String| self.topics_from(prefix).next().is_some_and(|t| t.name.starts_with(prefix));
         let mut parts = name.split(['.', '_']);
         let mut prefixes = vec![parts.next()?.to_owned()];
         for part in parts {
             let longer = prefixes.iter().flat_map(|prefix| ['.', '_'].map(|c| format!("{prefix}{c}{part}")));
-            prefixes = longer.filter(is_used).collect();
+            prefixes = longer.filter(|prefix| self.has_topic_with_prefix(prefix)).collect();
         }
         prefixes.iter().find_map(|name| self.topic(name))
+    }
+
+    fn has_topic_with_prefix(&self, prefix: &str) -> bool {
+        self.topics_from(prefix).next().is_some_and(|topic| topic.name.starts_with(prefix))
     }
 
     /// All topics, sorted by id.

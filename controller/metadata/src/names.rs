@@ -40,34 +40,38 @@ pub fn is_service_state(name: &str) -> bool {
 /// # Errors
 /// `INVALID_TOPIC_EXCEPTION`, with the violated rule.
 pub fn validate_topic_name(name: &str) -> Result<(), ApiError> {
-    let bad = |what: String| Err(ApiError::new(ErrorCode::InvalidTopicException, what));
     if name.is_empty() {
-        return bad("Topic name is invalid: it must not be empty.".to_owned());
+        return Err(invalid_topic("Topic name is invalid: it must not be empty.".to_owned()));
     }
     if name == "." || name == ".." {
-        return bad(format!("Topic name is invalid: '{name}' is not allowed."));
+        return Err(invalid_topic(format!("Topic name is invalid: '{name}' is not allowed.")));
     }
     if name.len() > TOPIC_NAME_MAX {
-        return bad(format!("Topic name is invalid: it is longer than {TOPIC_NAME_MAX} characters."));
+        return Err(invalid_topic(format!("Topic name is invalid: it is longer than {TOPIC_NAME_MAX} characters.")));
     }
 
     if !name.bytes().all(|c| c.is_ascii_alphanumeric() || matches!(c, b'.' | b'_' | b'-')) {
-        return bad(format!(
+        return Err(invalid_topic(format!(
             "Topic name is invalid: '{name}' contains characters other than ASCII letters, digits, '.', '_' and '-'."
-        ));
+        )));
     }
     Ok(())
 }
 
+fn invalid_topic(why: String) -> ApiError {
+    ApiError::new(ErrorCode::InvalidTopicException, why)
+}
+
 /// Escapes the characters that end a line, control a terminal or reorder text.
 pub fn escape_controls(text: &str) -> std::borrow::Cow<'_, str> {
-    let is_control = |c: char| {
-        c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{200e}' | '\u{200f}')
-    };
     if !text.contains(is_control) {
         return text.into();
     }
     text.chars().map(|c| if is_control(c) { c.escape_default().to_string() } else { c.to_string() }).collect()
+}
+
+fn is_control(c: char) -> bool {
+    c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{200e}' | '\u{200f}')
 }
 
 #[cfg(test)]

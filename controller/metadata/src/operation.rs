@@ -194,7 +194,7 @@ impl Operation {
     pub fn revision_for(&self, broker: NodeId) -> Option<&Option<RevisionId>> {
         let OperationKind::Apply { to } = &self.kind else { return None };
         let step = self.steps.iter().find(|step| step.broker == broker)?;
-        matches!(step.state, StepState::Changing | StepState::Changed).then_some(to)
+        if matches!(step.state, StepState::Changing | StepState::Changed) { Some(to) } else { None }
     }
 }
 

@@ -4,7 +4,6 @@ use crate::image::Image;
 use crate::operation::{
     IgnoredBrokers, Operation, OperationKind, OperationState, Placement, ReplicaLocation, StepState,
 };
-use crate::partition::PartitionImage;
 
 impl Placement {
     /// Whether the partition has its target replicas. True for a deleted partition.
@@ -15,9 +14,9 @@ impl Placement {
 
     /// Whether the partition is being reassigned to exactly these replicas.
     pub fn is_in_progress(&self, image: &Image) -> bool {
-        let partition = image.partition(&self.topic, self.partition);
-        let has_target = |p: &PartitionImage| p.replicas.iter().filter(|r| !p.removing.contains(r)).eq(&self.replicas);
-        partition.is_some_and(|p| p.is_reassigning() && has_target(p))
+        let Some(partition) = image.partition(&self.topic, self.partition) else { return false };
+        let target = partition.replicas.iter().filter(|r| !partition.removing.contains(r));
+        partition.is_reassigning() && target.eq(&self.replicas)
     }
 }
 
@@ -41,8 +40,11 @@ impl OperationKind {
 impl Operation {
     /// Progress, from 0 to 100.
     pub fn percent(&self, image: &Image) -> i8 {
+        if self.state == OperationState::Done {
+            return 100;
+        }
+
         let (done, all) = match &self.kind {
-            _ if self.state == OperationState::Done => (1, 1),
             OperationKind::Apply { .. } => {
                 let changed = self.steps.iter().filter(|step| step.state == StepState::Changed).count();
                 (changed, self.steps.len())

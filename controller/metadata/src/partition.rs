@@ -94,17 +94,12 @@ impl PartitionImage {
 
     /// Applies a change. [`PartitionDelta`] describes its effect on the epochs.
     pub fn change(&mut self, delta: &PartitionDelta) {
-        let set = |field: &mut Nodes, value: &Option<Nodes>| {
-            if let Some(value) = value {
-                *field = value.clone();
-            }
-        };
-        set(&mut self.replicas, &delta.replicas);
-        set(&mut self.isr, &delta.isr);
-        set(&mut self.elr, &delta.elr);
-        set(&mut self.last_known_elr, &delta.last_known_elr);
-        set(&mut self.adding, &delta.adding);
-        set(&mut self.removing, &delta.removing);
+        update_nodes(&mut self.replicas, &delta.replicas);
+        update_nodes(&mut self.isr, &delta.isr);
+        update_nodes(&mut self.elr, &delta.elr);
+        update_nodes(&mut self.last_known_elr, &delta.last_known_elr);
+        update_nodes(&mut self.adding, &delta.adding);
+        update_nodes(&mut self.removing, &delta.removing);
         if let Some(dirs) = &delta.dirs {
             self.dirs = Dirs::from_slice(dirs);
         }
@@ -120,6 +115,12 @@ impl PartitionImage {
             }
         }
         self.partition_epoch = self.partition_epoch.wrapping_add(1);
+    }
+}
+
+fn update_nodes(field: &mut Nodes, value: &Option<Nodes>) {
+    if let Some(value) = value {
+        *field = value.clone();
     }
 }
 

@@ -41,8 +41,7 @@ impl QuotaEntity {
             }
         }
 
-        let part = |kind: &str| parts.get(kind).cloned();
-        match (part(USER), part(CLIENT_ID), part(IP)) {
+        match (parts.get(USER).cloned(), parts.get(CLIENT_ID).cloned(), parts.get(IP).cloned()) {
             (Some(user), Some(client), None) => Ok(QuotaEntity::UserClient { user, client }),
             (Some(user), None, None) => Ok(QuotaEntity::User(user)),
             (None, Some(client), None) => Ok(QuotaEntity::Client(client)),
@@ -91,10 +90,10 @@ impl QuotaKey {
     /// The entity type has no such quota.
     pub fn of(entity: &QuotaEntity, name: &str) -> Result<QuotaKey, String> {
         let is_ip = matches!(entity, QuotaEntity::Ip(_));
-        let possible = || QuotaKey::ALL.into_iter().filter(|key| (*key == QuotaKey::ConnectionCreationRate) == is_ip);
-        possible().find(|key| key.name() == name).ok_or_else(|| {
+        let possible = QuotaKey::ALL.into_iter().filter(|key| (*key == QuotaKey::ConnectionCreationRate) == is_ip);
+        possible.clone().find(|key| key.name() == name).ok_or_else(|| {
             let entity = entity.parts().iter().map(|(kind, _)| *kind).collect::<Vec<_>>().join(" and ");
-            let names = possible().map(|key| key.name()).collect::<Vec<_>>().join(", ");
+            let names = possible.map(|key| key.name()).collect::<Vec<_>>().join(", ");
             format!("There is no quota {name} for {entity}, only {names}.")
         })
     }

@@ -229,8 +229,9 @@ impl ReplicaLogs {
 
     /// The expiry offset that the reports allow now. It never passes the log end offset of a replica.
     pub fn next_expiry_offset(&self, partition: &PartitionImage) -> i64 {
-        let clean_end = |node: &NodeId| if partition.isr.contains(node) { self.cleaner(*node).clean_end } else { 0 };
-        partition.replicas.iter().map(clean_end).min().unwrap_or(0).max(self.expiry_offset)
+        let replicas = partition.replicas.iter();
+        let clean_ends = replicas.map(|r| if partition.isr.contains(r) { self.cleaner(*r).clean_end } else { 0 });
+        clean_ends.min().unwrap_or(0).max(self.expiry_offset)
     }
 
     /// The offset up to which some replica waits for the others to clean.

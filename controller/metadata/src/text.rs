@@ -3,11 +3,6 @@
 /// Decodes UTF-8 or UTF-16, with or without a byte order mark. Invalid UTF-8 bytes are read as ISO 8859-1, as in Java.
 /// A CR without an LF becomes an LF.
 pub fn decode(bytes: &[u8]) -> String {
-    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = rest.as_chunks().0.iter().copied().map(unit).collect();
-        String::from_utf16_lossy(&units)
-    };
-
     let text = match bytes {
         [0xff, 0xfe, rest @ ..] | rest @ [1..0x80, 0, ..] => utf16(rest, u16::from_le_bytes),
         [0xfe, 0xff, rest @ ..] | rest @ [0, 1..0x80, ..] => utf16(rest, u16::from_be_bytes),
@@ -18,6 +13,11 @@ pub fn decode(bytes: &[u8]) -> String {
     };
 
     text.split("\r\n").map(|part| part.replace('\r', "\n")).collect::<Vec<_>>().join("\r\n")
+}
+
+fn utf16(rest: &[u8], unit: fn([u8; 2]) -> u16) -> String {
+    let units: Vec<u16> = rest.as_chunks().0.iter().copied().map(unit).collect();
+    String::from_utf16_lossy(&units)
 }
 
 #[cfg(test)]

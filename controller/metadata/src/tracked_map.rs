@@ -51,11 +51,15 @@ impl<K: Ord + Clone, V: Clone> TrackedMap<K, V> {
 
     /// The keys whose entries may differ from those in `old`, which can be any map.
     pub fn written_since<'a>(&'a self, old: &'a Self) -> BTreeSet<&'a K> {
-        let writes = || self.recent.iter().chain(self.older.iter());
-        match old.recent.first().and_then(|newest| writes().position(|key| std::ptr::eq(key, newest))) {
-            Some(count) => writes().take(count).collect(),
+        match old.recent.first().and_then(|newest| self.writes().position(|key| std::ptr::eq(key, newest))) {
+            Some(count) => self.writes().take(count).collect(),
             None => old.map.keys().chain(self.map.keys()).collect(),
         }
+    }
+
+    /// The remembered keys, newest first.
+    fn writes(&self) -> impl Iterator<Item = &K> {
+        self.recent.iter().chain(self.older.iter())
     }
 }
 

@@ -77,11 +77,12 @@ fn check_double(def: &ConfigDef, value: &str) -> Result<(), Invalid> {
     let Ok(x) = value.trim().parse::<f64>() else {
         return invalid("not a number");
     };
-    match def.check {
-        Check::Ratio(lo, hi) if !(lo..=hi).contains(&x) => invalid(format!("must be between {lo} and {hi}")),
-        _ if x.is_nan() => invalid("not a number"),
-        _ => Ok(()),
+    if let Check::Ratio(lo, hi) = def.check
+        && !(lo..=hi).contains(&x)
+    {
+        return invalid(format!("must be between {lo} and {hi}"));
     }
+    if x.is_nan() { invalid("not a number") } else { Ok(()) }
 }
 
 fn check_list(def: &ConfigDef, value: &str) -> Result<(), Invalid> {
@@ -112,13 +113,20 @@ fn check_list(def: &ConfigDef, value: &str) -> Result<(), Invalid> {
 }
 
 fn check_throttled(items: &[&str]) -> Result<(), Invalid> {
-    let number = |s: &str| !s.is_empty() && s.bytes().all(|b| b.is_ascii_digit());
-    let pair = |s: &&str| s.split_once(':').is_some_and(|(p, b)| number(p) && number(b));
-    if items == ["*"] || items.iter().all(pair) {
+    if items == ["*"] || items.iter().all(|item| is_number_pair(item)) {
         Ok(())
     } else {
         invalid("must be * or a list of partition:broker pairs")
     }
+}
+
+fn is_number_pair(item: &str) -> bool {
+    let Some((partition, broker)) = item.split_once(':') else { return false };
+    is_number(partition) && is_number(broker)
+}
+
+fn is_number(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit())
 }
 
 fn check_string(def: &ConfigDef, value: &str) -> Result<(), Invalid> {

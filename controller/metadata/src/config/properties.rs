@@ -33,8 +33,9 @@ pub fn parse(text: &str) -> Result<Vec<Entry>, String> {
 
         let (key, value) = split(&logical);
         let line = number + 1;
-        let unescaped = |part: &str| unescape(part).map_err(|why| format!("line {line}: {why}"));
-        entries.push(Entry { line, last_line: last + 1, key: unescaped(key)?, value: unescaped(value)? });
+        let key = unescape(key).map_err(|why| format!("line {line}: {why}"))?;
+        let value = unescape(value).map_err(|why| format!("line {line}: {why}"))?;
+        entries.push(Entry { line, last_line: last + 1, key, value });
     }
 
     Ok(entries)
@@ -44,8 +45,14 @@ pub fn parse(text: &str) -> Result<Vec<Entry>, String> {
 pub fn without(text: &str, key: &str) -> Result<String, String> {
     let mut unwanted = parse(text)?;
     unwanted.retain(|entry| entry.key == key);
-    let stays = |number: &usize| !unwanted.iter().any(|entry| (entry.line..=entry.last_line).contains(number));
-    Ok((1..).zip(text.split_inclusive('\n')).filter(|(number, _)| stays(number)).map(|(_, line)| line).collect())
+
+    let mut kept = String::new();
+    for (number, line) in (1..).zip(text.split_inclusive('\n')) {
+        if !unwanted.iter().any(|entry| (entry.line..=entry.last_line).contains(&number)) {
+            kept.push_str(line);
+        }
+    }
+    Ok(kept)
 }
 
 /// Appends a line that [`parse`] reads back as `value`, except for leading whitespace. `key` must be a setting name.

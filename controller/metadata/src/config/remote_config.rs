@@ -49,21 +49,21 @@ impl RemoteConfig {
             return total;
         }
 
-        let resolve = |local: i64, total: i64| if local == AS_TOTAL { total } else { local };
         Retention {
-            ms: resolve(self.local_retention.ms, total.ms),
-            bytes: resolve(self.local_retention.bytes, total.bytes),
+            ms: if self.local_retention.ms == AS_TOTAL { total.ms } else { self.local_retention.ms },
+            bytes: if self.local_retention.bytes == AS_TOTAL { total.bytes } else { self.local_retention.bytes },
         }
     }
 
     /// The newest part of the log, which is not uploaded yet. `None` if uploads do not wait.
     pub fn copy_lag(&self, total: Retention) -> Option<Retention> {
         let local = self.local_retention(total);
-        let resolve = |lag: i64, local: i64| if lag < 0 { local } else { lag };
-        let lag =
-            Retention { ms: resolve(self.copy_lag.ms, local.ms), bytes: resolve(self.copy_lag.bytes, local.bytes) };
+        let lag = Retention {
+            ms: if self.copy_lag.ms < 0 { local.ms } else { self.copy_lag.ms },
+            bytes: if self.copy_lag.bytes < 0 { local.bytes } else { self.copy_lag.bytes },
+        };
 
-        (self.is_enabled && lag.ms != 0 && lag.bytes != 0 && !lag.is_unlimited()).then_some(lag)
+        if self.is_enabled && lag.ms != 0 && lag.bytes != 0 && !lag.is_unlimited() { Some(lag) } else { None }
     }
 
     /// Validates the settings against the total retention (`LogConfig.validateTopicLogConfigValues`).

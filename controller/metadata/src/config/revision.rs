@@ -70,8 +70,10 @@ pub fn parts(text: &str) -> Parts {
 /// Gives the value of a renamed setting to its successors, unless they are set. Earlier releases accepted any value.
 fn rename(given: &mut Values) {
     for (old, successors) in broker::RENAMED {
-        let is_valid = |value: &&String| successors.iter().all(|new| check_setting(new, value).is_ok());
-        let Some(value) = given.get(old).filter(is_valid).cloned() else { continue };
+        let Some(value) = given.get(old).cloned() else { continue };
+        if successors.iter().any(|new| check_setting(new, &value).is_err()) {
+            continue;
+        }
 
         given.remove(old);
         for new in successors {
@@ -90,7 +92,6 @@ fn assignment(entry: properties::Entry) -> (String, String) {
 /// # Errors
 /// `INVALID_CONFIG` for the first invalid setting.
 pub fn check(text: &str) -> Result<(), ApiError> {
-    let invalid = |why: String| ApiError::new(ErrorCode::InvalidConfig, why);
     if text.len() > REVISION_BYTES_MAX {
         return Err(invalid(format!("The properties have {} bytes; the maximum is {REVISION_BYTES_MAX}.", text.len())));
     }
@@ -108,6 +109,10 @@ pub fn check(text: &str) -> Result<(), ApiError> {
         check_setting(&entry.key, entry.value.trim()).map_err(|why| invalid(format!("Line {}: {why}.", entry.line)))?;
     }
     Ok(())
+}
+
+fn invalid(why: String) -> ApiError {
+    ApiError::new(ErrorCode::InvalidConfig, why)
 }
 
 pub(crate) fn is_node_only(key: &str) -> bool {

@@ -52,6 +52,5 @@ const REMOVED_PREFIXES: &[&str] = &["password.encoder.", "zookeeper."];
 
 /// Whether a setting that is missing from the tables is ignored. Any other unknown setting is an error.
 pub fn is_ignored(key: &str) -> bool {
-    let starts = |prefixes: &[&str]| prefixes.iter().any(|prefix| key.starts_with(prefix));
-    starts(PLUGIN_PREFIXES) || starts(REMOVED_PREFIXES) || REMOVED.contains(&key)
+    PLUGIN_PREFIXES.iter().chain(REMOVED_PREFIXES).any(|prefix| key.starts_with(prefix)) || REMOVED.contains(&key)
 }

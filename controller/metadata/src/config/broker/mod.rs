@@ -86,8 +86,8 @@ const MECHANISM_SETTINGS: &[&str] = &[
 /// Splits `listener.name.<listener>.[<mechanism>.]<setting>` into the listener and the overridden setting.
 pub fn split_listener_prefix(name: &str) -> Option<(&str, &str)> {
     let (listener, setting) = name.strip_prefix("listener.name.")?.split_once('.')?;
-    let oauth = || setting.strip_prefix("oauthbearer.").filter(|setting| setting.starts_with("sasl."));
-    let after_mechanism = MECHANISM_SETTINGS.iter().find(|s| setting.ends_with(**s)).copied().or_else(oauth);
+    let oauth = setting.strip_prefix("oauthbearer.").filter(|setting| setting.starts_with("sasl."));
+    let after_mechanism = MECHANISM_SETTINGS.iter().find(|s| setting.ends_with(**s)).copied().or(oauth);
     Some((listener, after_mechanism.unwrap_or(setting)))
 }
 
@@ -137,7 +137,10 @@ pub fn dynamic_update_error(name: &str, per_broker: bool) -> Option<String> {
         Some(setting) => CLUSTER_WIDE_LISTENER_SETTINGS.contains(&setting),
         None => def.dynamic == Dynamic::ClusterWide,
     };
-    (!per_broker && !may_be_cluster_wide).then(|| format!("{name} can be changed only for a specific broker"))
+    if !per_broker && !may_be_cluster_wide {
+        return Some(format!("{name} can be changed only for a specific broker"));
+    }
+    None
 }
 
 fn controls_access(def: &ConfigDef) -> bool {
