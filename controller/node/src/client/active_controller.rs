@@ -261,8 +261,7 @@ fn is_idempotent(command: &Command) -> bool {
         | Command::CreatePartitions { validate_only, .. }
         | Command::UpdateFeatures { validate_only, .. } => *validate_only,
         Command::AlterConfigs { changes, .. } => {
-            let plain = |kind| matches!(kind, ConfigOpKind::Set | ConfigOpKind::Delete);
-            changes.iter().flat_map(|c| &c.ops).all(|op| plain(op.op))
+            changes.iter().flat_map(|c| &c.ops).all(|op| matches!(op.op, ConfigOpKind::Set | ConfigOpKind::Delete))
         }
         // A retry would find no credential to delete.
         Command::AlterScram { deletions, .. } => deletions.is_empty(),

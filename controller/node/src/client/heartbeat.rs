@@ -92,7 +92,9 @@ impl HeartbeatSession {
                 Route::Local(decisions, images) => {
                     let reply = decisions.submit(Command::BrokerHeartbeat(beat)).await?;
                     let has_lease = decisions.has_lease().await;
-                    Ok((reply, has_lease.then(|| images.borrow().index)))
+                    // Read after the lease check, so that the index covers every commit before it.
+                    let agreed = if has_lease { Some(images.borrow().index) } else { None };
+                    Ok((reply, agreed))
                 }
                 Route::Remote { sender, responses, leader_index, .. } => {
                     sender

@@ -81,13 +81,15 @@ impl Controller {
     /// the committed one.
     pub fn addresses(&self) -> Vec<VoterAddress> {
         let leader_info = self.active.leader_info.borrow();
-        let address = |peer: &Peer| {
-            let configured = self.configured_addresses.iter().find(|known| known.node_id == peer.controller).cloned();
-            configured.unwrap_or(VoterAddress { node_id: peer.controller, host: peer.host.clone(), port: peer.port })
-        };
         // A controller that lost its directory is a member twice, until its former self is removed.
-        let by_id: BTreeMap<_, _> = leader_info.nodes.values().map(|peer| (peer.controller, address(peer))).collect();
+        let by_id: BTreeMap<_, _> =
+            leader_info.nodes.values().map(|peer| (peer.controller, self.address_of(peer))).collect();
         by_id.into_values().collect()
+    }
+
+    fn address_of(&self, peer: &Peer) -> VoterAddress {
+        let configured = self.configured_addresses.iter().find(|known| known.node_id == peer.controller).cloned();
+        configured.unwrap_or(VoterAddress { node_id: peer.controller, host: peer.host.clone(), port: peer.port })
     }
 
     /// Whether this node is the active controller and in contact with a majority.

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use millrace_kv::{Kv, StoreError};
+use millrace_kv::{Kv, KvStore, StoreError};
+use millrace_metadata::Record;
 use millrace_metadata::features::unknown_level;
-use millrace_metadata::{Record, VoterAddress};
 use millrace_state::{Rollback, bootstrap, bootstrap_users};
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
@@ -39,15 +39,10 @@ impl Controller {
             // Do not create the directory: the operator may want to move the metadata there.
             return Err(options.missing());
         }
-        let open = async || {
-            let options = options.clone();
-            let opened = tokio::task::spawn_blocking(move || open_checked(&options)).await;
-            opened.map_err(|e| StartError::Raft(e.to_string()))
-        };
-        let mut kv = match open().await? {
+        let mut kv = match open_store(&options).await? {
             Err(damage @ StoreError::Corrupt { .. }) if can_refetch(&options) => {
                 set_aside(&options, own_listener(&options)?, &damage.into()).await?;
-                open().await??
+                open_store(&options).await??
             }
             opened => opened?,
         };
@@ -59,7 +54,7 @@ impl Controller {
                 "controller {successor} belongs to a recovered quorum, which this one now joins; its former log is kept in {}",
                 kept.display()
             );
-            kv = open().await??;
+            kv = open_store(&options).await??;
         }
 
         Controller::start_on(Arc::new(kv), options, RECORDS_MAX).await
@@ -152,6 +147,13 @@ impl Controller {
     }
 }
 
+/// The outer error is a failure of the blocking task.
+async fn open_store(options: &ControllerOptions) -> Result<Result<KvStore, StoreError>, StartError> {
+    let options = options.clone();
+    let opened = tokio::task::spawn_blocking(move || open_checked(&options)).await;
+    opened.map_err(|e| StartError::Raft(e.to_string()))
+}
+
 /// Bootstraps or discovers the quorum if this controller has none yet. The cluster id is known on return.
 async fn discover_quorum(
     kv: &Arc<dyn Kv>,
@@ -166,8 +168,7 @@ async fn discover_quorum(
         return Err(options.missing());
     }
 
-    let named = |v: &VoterAddress| v.node_id == options.node_id;
-    if !options.voters.is_empty() && !options.voters.iter().any(named) {
+    if !options.voters.is_empty() && !options.voters.iter().any(|v| v.node_id == options.node_id) {
         return Err(StartError::NotAVoter { node: options.node_id });
     }
     if options.is_standalone() {

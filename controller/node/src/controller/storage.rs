@@ -35,8 +35,6 @@ pub struct Opened {
 pub fn open(kv: Arc<dyn Kv>, options: &ControllerOptions, snapshot_after: usize) -> Result<Opened, StartError> {
     let mut rng = StdRng::seed_from_u64(options.seed);
     let identity = identity::load_or_create(&*kv, options, &mut rng)?;
-    let unreadable =
-        |e: io::Error| StartError::Unreadable { dir: options.dir.display().to_string(), what: e.to_string() };
     let (sender, images) = watch::channel(Arc::new(Image::default()));
     let snapshot_trigger = Arc::new(SnapshotTrigger::new(snapshot_after));
     let recent_entries = Arc::new(RecentEntries::default());
@@ -45,12 +43,16 @@ pub fn open(kv: Arc<dyn Kv>, options: &ControllerOptions, snapshot_after: usize)
         snapshot_trigger: Arc::clone(&snapshot_trigger),
         recent_entries: Arc::clone(&recent_entries),
     };
-    let machine = StateMachine::open(Arc::clone(&kv), outputs).map_err(unreadable)?;
+    let machine = StateMachine::open(Arc::clone(&kv), outputs).map_err(|e| unreadable(options, &e))?;
 
-    let origin = options.dir.is_dir().then(|| Origin::read(&options.dir, can_refetch(options)));
+    let origin = if options.dir.is_dir() { Some(Origin::read(&options.dir, can_refetch(options))) } else { None };
     // Every controller creates the file, because its birth time reveals a copy.
-    let mark =
-        origin.as_ref().and_then(|_| CommitMark::open(&options.dir, identity.dir)).filter(|_| can_refetch(options));
-    let log = Log::open(kv, mark).map_err(unreadable)?;
+    let mark = if origin.is_some() { CommitMark::open(&options.dir, identity.dir) } else { None };
+    let mark = mark.filter(|_| can_refetch(options));
+    let log = Log::open(kv, mark).map_err(|e| unreadable(options, &e))?;
     Ok(Opened { identity, log, origin, machine, images, snapshot_trigger, recent_entries, rng })
+}
+
+fn unreadable(options: &ControllerOptions, error: &io::Error) -> StartError {
+    StartError::Unreadable { dir: options.dir.display().to_string(), what: error.to_string() }
 }

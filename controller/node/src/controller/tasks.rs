@@ -55,7 +55,6 @@ impl Controller {
     ) -> Result<(Controller, oneshot::Receiver<StartError>), StartError> {
         let Opened { identity, log, origin, machine, images, snapshot_trigger, recent_entries, rng } = opened;
         let id = raft_id(identity.node_id, identity.dir);
-        let failed = |e: &dyn std::fmt::Display| StartError::Raft(e.to_string());
         let cluster: Arc<str> = Arc::from(identity.cluster_id.as_str());
         let activity = Arc::new(PeerActivity::new(Arc::clone(&options.clock)));
         let address_book = options.address_book();
@@ -68,16 +67,17 @@ impl Controller {
         let timing = Timing::of_fetch_timeout(options.fetch_timeout_ms);
         let is_open = origin.is_none() || options.is_standalone() || log.is_pristine();
         let config = Arc::new(openraft::Config { enable_elect: is_open, ..raft_config(timing)? });
-        let raft = Raft::new(id, config, network, log.clone(), machine).await.map_err(|e| failed(&e))?;
+        let raft =
+            Raft::new(id, config, network, log.clone(), machine).await.map_err(|e| StartError::Raft(e.to_string()))?;
 
         let feature_support = FeatureSupport { raft: raft.clone(), address_book: Arc::new(address_book.clone()) };
         let (decisions, commands) = DecisionHandle::new(id, feature_support);
         let (leader_sender, leader_info) = watch::channel(LeaderInfo::default());
-        let dialer = || address_book.dialer.clone();
+        let dialer = &address_book.dialer;
         let new_client = || {
             ActiveController::new(
                 Arc::clone(&cluster),
-                dialer(),
+                dialer.clone(),
                 leader_info.clone(),
                 images.clone(),
                 Some(decisions.clone()),
@@ -93,7 +93,7 @@ impl Controller {
             identity,
             active: new_client(),
             stop_serving: None,
-            members: MembershipManager::new(raft.clone(), Arc::clone(&cluster), images.clone(), dialer()),
+            members: MembershipManager::new(raft.clone(), Arc::clone(&cluster), images.clone(), dialer.clone()),
             images,
             tasks: Vec::new(),
             activity,
@@ -115,7 +115,7 @@ impl Controller {
         controller.spawn("single-node-tracker", log.alone.clone().track(raft.clone()));
         controller.spawn("quorum-loss-log", log_quorum_loss(raft.clone(), timing.lease()));
         if let Some(listener) = &options.listener {
-            let listener = listen(listener).map_err(|e| failed(&e))?;
+            let listener = listen(listener).map_err(|e| StartError::Raft(e.to_string()))?;
             let (stop, stopping) = watch::channel(());
             let services = controller.services(&options, decisions, recent_entries, log.clone(), stopping.clone());
             let acceptor = Acceptor::new(Arc::clone(&services.authenticator), options.clients.clone());

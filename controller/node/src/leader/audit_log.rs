@@ -17,25 +17,28 @@ pub fn lines(before: &Image, records: &[Record]) -> Vec<String> {
         }
     }
 
-    let line = |(what, names): (&str, BTreeSet<String>)| {
-        // Clients choose some of these names, so they are escaped.
-        let shown: Vec<String> = names.iter().take(NAMES_MAX).map(|name| name.escape_debug().to_string()).collect();
-        let more = names.len() - shown.len();
-        let rest = if more > 0 { format!(" and {more} more") } else { String::new() };
-        format!("{what}: {}{rest}", shown.join(", "))
-    };
-    changes.into_iter().map(line).collect()
+    changes.iter().map(|(what, names)| line(what, names)).collect()
+}
+
+fn line(what: &str, names: &BTreeSet<String>) -> String {
+    // Clients choose some of these names, so they are escaped.
+    let shown: Vec<String> = names.iter().take(NAMES_MAX).map(|name| name.escape_debug().to_string()).collect();
+    let more = names.len() - shown.len();
+    let rest = if more > 0 { format!(" and {more} more") } else { String::new() };
+    format!("{what}: {}{rest}", shown.join(", "))
 }
 
 /// The partitions in which `records` elect a leader that may lack committed records.
 pub fn unclean_elections(before: &Image, records: &[Record]) -> Vec<String> {
-    let name = |record: &Record| match record {
-        Record::PartitionChange { topic, index, delta } if delta.recovering == Some(true) => {
-            Some(format!("{}-{index}", before.topic_name(topic).unwrap_or_default()))
+    let mut names = Vec::new();
+    for record in records {
+        if let Record::PartitionChange { topic, index, delta } = record
+            && delta.recovering == Some(true)
+        {
+            names.push(format!("{}-{index}", before.topic_name(topic).unwrap_or_default()));
         }
-        _ => None,
-    };
-    records.iter().filter_map(name).collect()
+    }
+    names
 }
 
 /// The kind of change, and the name of its subject.

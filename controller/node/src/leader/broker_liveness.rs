@@ -124,8 +124,8 @@ impl BrokerLiveness {
     /// Removes and returns the id and epoch of a suspect whose grace period has expired.
     pub fn take_dead(&self, now_ms: i64) -> Option<(NodeId, i64)> {
         let mut brokers = self.brokers.lock();
-        let expired = |state: &Connections| state.suspect_ms.is_some_and(|since| now_ms - since >= self.grace_ms);
-        let (id, state) = brokers.iter().find(|(_, state)| expired(state)).map(|(id, state)| (*id, *state))?;
+        let (&id, &state) =
+            brokers.iter().find(|(_, state)| state.suspect_ms.is_some_and(|since| now_ms - since >= self.grace_ms))?;
         brokers.remove(&id);
         Some((id, state.epoch))
     }
@@ -155,8 +155,8 @@ impl Drop for StreamGuard {
 /// Probes the endpoints of unfenced brokers that have not connected. This is how a new active controller finds brokers
 /// that died with its predecessor. A refused connection makes the broker a suspect, which may still reconnect.
 pub async fn probe(image: Arc<Image>, me: NodeId, liveness: Arc<BrokerLiveness>) {
-    let absent = |b: &&Arc<BrokerImage>| b.id != me && !liveness.is_connected(b.id, b.epoch);
-    let brokers: Vec<Arc<BrokerImage>> = image.live_brokers().filter(absent).cloned().collect();
+    let brokers: Vec<Arc<BrokerImage>> =
+        image.live_brokers().filter(|b| b.id != me && !liveness.is_connected(b.id, b.epoch)).cloned().collect();
     let probes = brokers.into_iter().map(|broker| {
         let liveness = Arc::clone(&liveness);
         async move {

@@ -69,9 +69,8 @@ impl DecisionHandle {
             _ => Vec::new(),
         };
         let (responder, reply) = oneshot::channel();
-        let closed = || ApiError::new(ErrorCode::UnknownServerError, "the controller is shutting down");
-        self.commands.send(PendingCommand { command, quorum, responder }).await.map_err(|_| closed())?;
-        reply.await.map_err(|_| closed())?
+        self.commands.send(PendingCommand { command, quorum, responder }).await.map_err(|_| shutting_down())?;
+        reply.await.map_err(|_| shutting_down())?
     }
 
     /// Whether a majority has acknowledged this leader within its lease, so that no other leader can exist yet. A
@@ -79,6 +78,10 @@ impl DecisionHandle {
     pub async fn has_lease(&self) -> bool {
         has_lease(&self.feature_support.raft).await
     }
+}
+
+fn shutting_down() -> ApiError {
+    ApiError::new(ErrorCode::UnknownServerError, "the controller is shutting down")
 }
 
 pub struct DecisionLoop {
@@ -201,7 +204,10 @@ impl DecisionLoop {
         let silent =
             self.activity.leader_after(previous_term).map(|(leader, silence)| (controller_id(leader), silence));
         for broker in image.live_brokers() {
-            let silence = silent.filter(|(id, _)| *id == broker.id && *id != me).map_or(Duration::ZERO, |(_, s)| s);
+            let silence = match silent {
+                Some((id, silence)) if id == broker.id && id != me => silence,
+                _ => Duration::ZERO,
+            };
             self.sessions.assume_alive(broker.id, broker.epoch, now_ms, silence);
             // The first leader since this process started: the whole cluster was probably down.
             if previous_term == 0 && silent.is_none() {
@@ -232,16 +238,18 @@ impl DecisionLoop {
             next = if has_capacity { self.commands.try_recv().ok() } else { None };
         }
 
-        let committed = match draft.is_empty() && requested {
+        let committed = if draft.is_empty() && requested {
             // A no-op reply needs the lease: without it, another leader may have changed the state.
-            true => has_lease(&self.raft).await.then_some(()).ok_or(ErrorCode::NotController.into()),
-            false if bytes > ENTRY_BYTES_MAX => Err(ApiError::new(
+            if has_lease(&self.raft).await { Ok(()) } else { Err(ErrorCode::NotController.into()) }
+        } else if bytes > ENTRY_BYTES_MAX {
+            Err(ApiError::new(
                 ErrorCode::PolicyViolation,
                 format!(
                     "The change takes {bytes} bytes of metadata; the limit is {ENTRY_BYTES_MAX}. Split the request."
                 ),
-            )),
-            false => self.commit(&image, draft, requested).await,
+            ))
+        } else {
+            self.commit(&image, draft, requested).await
         };
 
         for (responder, reply) in replies {
@@ -281,20 +289,16 @@ impl DecisionLoop {
     fn decide(&mut self, draft: &mut Draft, command: &Command, quorum: &[QuorumMember]) -> Reply {
         let now_ms = self.clock.now_ms();
         let reply = decide_into(draft, command, &mut self.cx(quorum));
-        let mut renew_session = |broker: NodeId, broker_epoch, applied| {
-            self.liveness.record_heartbeat(broker, broker_epoch, applied);
-            self.sessions.record_heartbeat(broker, Session { broker_epoch, last_heartbeat_ms: now_ms, applied });
-        };
 
         match (command, &reply) {
             (Command::RegisterBroker { registration, .. }, Reply::RegisterBroker(Ok(registered))) => {
-                renew_session(registration.id, registered.epoch, 0);
+                self.renew_session(registration.id, registered.epoch, 0, now_ms);
             }
             (
                 Command::BrokerHeartbeat(Heartbeat { broker, broker_epoch, applied, full_dirs, .. }),
                 Reply::BrokerHeartbeat(Ok(_)),
             ) => {
-                renew_session(*broker, *broker_epoch, *applied);
+                self.renew_session(*broker, *broker_epoch, *applied, now_ms);
                 self.sessions.set_full_dirs(*broker, full_dirs);
             }
             (Command::UnregisterBroker { broker }, Reply::UnregisterBroker(Ok(()))) => self.sessions.remove(*broker),
@@ -302,6 +306,11 @@ impl DecisionLoop {
         }
 
         reply
+    }
+
+    fn renew_session(&mut self, broker: NodeId, broker_epoch: i64, applied: u64, now_ms: i64) {
+        self.liveness.record_heartbeat(broker, broker_epoch, applied);
+        self.sessions.record_heartbeat(broker, Session { broker_epoch, last_heartbeat_ms: now_ms, applied });
     }
 
     fn cx<'a>(&'a mut self, quorum: &'a [QuorumMember]) -> Cx<'a> {

@@ -20,22 +20,19 @@ pub fn unexpected() -> ApiError {
 }
 
 fn response_to_pb(result: &Result<Reply, ApiError>, index: u64, has_lease: bool) -> pb::HeartbeatStreamReply {
-    let error = |error: &ApiError| pb::HeartbeatStreamReply {
-        error: Some(error_to_pb(error)),
-        reply: None,
-        index,
-        has_lease: false,
-    };
-
     match result {
-        Ok(Reply::BrokerHeartbeat(Err(rejected))) | Err(rejected) => error(rejected),
+        Ok(Reply::BrokerHeartbeat(Err(rejected))) | Err(rejected) => error_response(rejected, index),
         Ok(reply) => match reply_to_pb(reply).kind {
             Some(pb::reply::Kind::Heartbeat(reply)) => {
                 pb::HeartbeatStreamReply { error: None, reply: Some(reply), index, has_lease }
             }
-            _ => error(&unexpected()),
+            _ => error_response(&unexpected(), index),
         },
     }
+}
+
+fn error_response(error: &ApiError, index: u64) -> pb::HeartbeatStreamReply {
+    pb::HeartbeatStreamReply { error: Some(error_to_pb(error)), reply: None, index, has_lease: false }
 }
 
 /// The controller's side of heartbeat streams.

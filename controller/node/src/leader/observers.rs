@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use millrace_metadata::{BrokerImage, Image};
+use millrace_metadata::Image;
 use tokio::sync::watch;
 
 use crate::leader::broker_liveness::BrokerLiveness;
@@ -22,20 +22,17 @@ pub fn describe_quorum(
     let now_ms = activity.now_ms();
     let caught_up = u64::try_from(quorum.high_watermark - 1).unwrap_or_default();
 
-    let observer = |broker: &Arc<BrokerImage>| {
-        let (applied, ago_ms) = liveness.last_heartbeat(broker.id)?;
+    let known: Vec<_> = quorum.voters.iter().chain(&quorum.observers).map(|v| v.id).collect();
+    for broker in image.brokers().filter(|broker| !known.contains(&broker.id)) {
+        let Some((applied, ago_ms)) = liveness.last_heartbeat(broker.id) else { continue };
         let at_ms = now_ms - ago_ms;
-        Some(Voter {
+        quorum.observers.push(Voter {
             id: broker.id,
             dir: broker.dirs.first().copied().unwrap_or_default(),
             log_end: i64::try_from(applied).unwrap_or(i64::MAX - 1) + 1,
             last_fetch_ms: at_ms,
             last_caught_up_ms: if applied >= caught_up { now_ms } else { at_ms },
-        })
-    };
-
-    let known: Vec<_> = quorum.voters.iter().chain(&quorum.observers).map(|v| v.id).collect();
-    let others = image.brokers().filter(|broker| !known.contains(&broker.id));
-    quorum.observers.extend(others.filter_map(observer));
+        });
+    }
     quorum
 }

@@ -10,9 +10,9 @@ use std::time::Duration;
 use millrace_kv::Kv;
 use millrace_metadata::DirId;
 use millrace_metadata::features::{Feature, ranges};
+use millrace_rpc::pb;
 use millrace_rpc::pb::quorum_client::QuorumClient;
 use millrace_rpc::pb::quorum_server::{Quorum as QuorumService, QuorumServer};
-use millrace_rpc::{DecodeError, pb};
 use millrace_tasks::critical;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -177,17 +177,7 @@ fn step(options: &ControllerOptions, identity: &Identity, round: &Round) -> Resu
         return Ok(Step::Wait(absent));
     }
 
-    let lost_log = |(address, info): &(&Address, &PeerInfo)| {
-        if info.dir == DirId::LOST {
-            return Some(format!(
-                "controller {address} (its log is damaged, and no other has one; run `millrace backup restore`)"
-            ));
-        }
-        (!info.pristine).then(|| {
-            format!("controller {address} (it has voted before but lost its log; empty its metadata directory)")
-        })
-    };
-    let lost_log: Vec<String> = peers.iter().filter_map(lost_log).collect();
+    let lost_log: Vec<String> = peers.iter().filter_map(|(address, info)| lost_log_reason(address, info)).collect();
     if !lost_log.is_empty() {
         return Ok(Step::Wait(lost_log));
     }
@@ -205,6 +195,20 @@ fn step(options: &ControllerOptions, identity: &Identity, round: &Round) -> Resu
     Ok(Step::Initialize(choose_cluster_id(wanted, identity, &peers)?, members))
 }
 
+fn lost_log_reason(address: &Address, info: &PeerInfo) -> Option<String> {
+    if info.dir == DirId::LOST {
+        return Some(format!(
+            "controller {address} (its log is damaged, and no other has one; run `millrace backup restore`)"
+        ));
+    }
+    if !info.pristine {
+        return Some(format!(
+            "controller {address} (it has voted before but lost its log; empty its metadata directory)"
+        ));
+    }
+    None
+}
+
 /// Every configured controller that responded, including this node if it is configured.
 fn members(
     options: &ControllerOptions,
@@ -213,10 +217,9 @@ fn members(
 ) -> Result<Members, StartError> {
     let mut members = Members::new();
     let mut nodes = BTreeSet::new();
-    let peer = |node, dir, host: &str, port| Peer { controller: node, dir, host: host.to_owned(), port };
     let own = options.voters.iter().find(|v| v.node_id == identity.node_id);
-    let own = own.map(|v| peer(identity.node_id, identity.dir, &v.host, v.port));
-    let others = peers.iter().map(|(a, s)| peer(s.node, s.dir, &a.host, a.port));
+    let own = own.map(|v| Peer { controller: identity.node_id, dir: identity.dir, host: v.host.clone(), port: v.port });
+    let others = peers.iter().map(|(a, s)| Peer { controller: s.node, dir: s.dir, host: a.host.clone(), port: a.port });
 
     for peer in own.into_iter().chain(others) {
         let id = raft_id(peer.controller, peer.dir);
@@ -287,8 +290,7 @@ struct BootstrapService {
 
 impl BootstrapService {
     async fn accept(&self, bootstrap: pb::BootstrapRequest) -> Result<(), Status> {
-        let malformed = |e: DecodeError| Status::invalid_argument(e.to_string());
-        let members = peers_from_pb(bootstrap.members).map_err(malformed)?;
+        let members = peers_from_pb(bootstrap.members).map_err(|e| Status::invalid_argument(e.to_string()))?;
         if !members.contains_key(&raft_id(self.identity.node_id, self.identity.dir)) {
             return Err(Status::permission_denied("its directory id has changed"));
         }

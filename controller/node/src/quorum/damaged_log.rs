@@ -34,7 +34,7 @@ pub fn can_refetch(options: &ControllerOptions) -> bool {
 pub fn open_checked(options: &ControllerOptions) -> Result<KvStore, StoreError> {
     let kv = KvStore::open(options.dir.clone())?;
     // Opening the log reports any error of these reads.
-    let identity = can_refetch(options).then(|| identity::load(&kv, options).ok()?).flatten();
+    let identity = if can_refetch(options) { identity::load(&kv, options).ok().flatten() } else { None };
     if identity.as_ref().is_some_and(|identity| divergence::is_marked(&options.dir, identity.dir)) {
         let what = "it has committed entries that the quorum has lost".to_owned();
         return Err(StoreError::Corrupt { path: options.dir.display().to_string(), what });

@@ -39,18 +39,20 @@ pub fn quorum_info(raft: &Raft, images: &watch::Receiver<Arc<Image>>, activity: 
     let now = activity.now_ms();
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
-    let end = |index: Option<u64>| index.map_or(0, |i| i64::try_from(i).unwrap_or(i64::MAX - 1) + 1);
 
     // Raft's metrics lag slightly behind the image.
-    let applied = end(metrics.last_applied.as_ref().map(|id| id.index()));
-    let high_watermark = applied.max(end(Some(images.borrow().index)));
+    let applied = end_offset(metrics.last_applied.as_ref().map(|id| id.index()));
+    let high_watermark = applied.max(end_offset(Some(images.borrow().index)));
     let membership = metrics.membership_config.membership();
 
     let voter = |id: RaftId| {
         let me = id == metrics.id;
         let replicated = metrics.replication.as_ref().and_then(|r| r.get(&id)).and_then(|l| l.as_ref());
-        let known = if me { end(metrics.last_log_index).max(high_watermark) } else { -1 };
-        let log_end = replicated.map_or(known, |l| end(Some(l.index())).max(known));
+        let known = if me { end_offset(metrics.last_log_index).max(high_watermark) } else { -1 };
+        let log_end = match replicated {
+            Some(last) => end_offset(Some(last.index())).max(known),
+            None => known,
+        };
         let progress = activity.progress(id).filter(|_| !me && metrics.replication.is_some());
         let progress = if me {
             FollowerProgress { fetched_ms: now, caught_up_ms: now }
@@ -77,43 +79,47 @@ pub fn quorum_info(raft: &Raft, images: &watch::Receiver<Arc<Image>>, activity: 
     }
 }
 
-pub fn quorum_to_pb(quorum: &QuorumInfo) -> pb::QuorumReply {
-    let replica = |v: &Voter| pb::QuorumReplica {
-        id: v.id,
-        dir: v.dir.0.to_vec(),
-        log_end: v.log_end,
-        last_fetch_ms: v.last_fetch_ms,
-        last_caught_up_ms: v.last_caught_up_ms,
-    };
+fn end_offset(last_index: Option<u64>) -> i64 {
+    last_index.map_or(0, |i| i64::try_from(i).unwrap_or(i64::MAX - 1) + 1)
+}
 
+pub fn quorum_to_pb(quorum: &QuorumInfo) -> pb::QuorumReply {
     pb::QuorumReply {
         error: None,
         leader: quorum.leader.unwrap_or(-1),
         epoch: quorum.epoch,
         high_watermark: quorum.high_watermark,
-        voters: quorum.voters.iter().map(replica).collect(),
-        observers: quorum.observers.iter().map(replica).collect(),
+        voters: quorum.voters.iter().map(replica_to_pb).collect(),
+        observers: quorum.observers.iter().map(replica_to_pb).collect(),
+    }
+}
+
+fn replica_to_pb(v: &Voter) -> pb::QuorumReplica {
+    pb::QuorumReplica {
+        id: v.id,
+        dir: v.dir.0.to_vec(),
+        log_end: v.log_end,
+        last_fetch_ms: v.last_fetch_ms,
+        last_caught_up_ms: v.last_caught_up_ms,
     }
 }
 
 pub fn quorum_from_pb(reply: pb::QuorumReply) -> Result<QuorumInfo, DecodeError> {
-    let replica = |r: pb::QuorumReplica| {
-        Ok(Voter {
-            id: r.id,
-            dir: dir_id(&r.dir)?,
-            log_end: r.log_end,
-            last_fetch_ms: r.last_fetch_ms,
-            last_caught_up_ms: r.last_caught_up_ms,
-        })
-    };
-
-    let replicas =
-        |list: Vec<pb::QuorumReplica>| list.into_iter().map(replica).collect::<Result<Vec<_>, DecodeError>>();
     Ok(QuorumInfo {
         leader: (reply.leader >= 0).then_some(reply.leader),
         epoch: reply.epoch,
         high_watermark: reply.high_watermark,
-        voters: replicas(reply.voters)?,
-        observers: replicas(reply.observers)?,
+        voters: reply.voters.into_iter().map(replica_from_pb).collect::<Result<_, _>>()?,
+        observers: reply.observers.into_iter().map(replica_from_pb).collect::<Result<_, _>>()?,
+    })
+}
+
+fn replica_from_pb(r: pb::QuorumReplica) -> Result<Voter, DecodeError> {
+    Ok(Voter {
+        id: r.id,
+        dir: dir_id(&r.dir)?,
+        log_end: r.log_end,
+        last_fetch_ms: r.last_fetch_ms,
+        last_caught_up_ms: r.last_caught_up_ms,
     })
 }

@@ -109,16 +109,24 @@ impl FailureDetector {
             let membership = now.membership_config.membership();
             let others = membership.voter_ids().filter(|id| *id != dead && *id != now.id);
             let peers = others.filter_map(|id| membership.get_node(&id));
-            let address = |(host, port): (&str, u16), node| Address { node: Some(node), host: host.to_owned(), port };
-            peers.map(|peer| address(self.address_book.address_of(peer), peer.controller)).collect()
+            peers.map(|peer| self.address_of(peer)).collect()
         };
 
-        let last_entry = async |address: &Address| {
-            let info = tokio::time::timeout(PROBE_TIMEOUT, identify(&self.address_book.dialer, address)).await;
-            info.ok().and_then(Result::ok).map_or((0, 0), |info| info.last)
-        };
-        let theirs = futures::future::join_all(others.iter().map(last_entry)).await;
+        let theirs = futures::future::join_all(others.iter().map(|address| self.last_entry_of(address))).await;
         theirs.into_iter().any(|last| last > self.log.last())
+    }
+
+    fn address_of(&self, peer: &Peer) -> Address {
+        let (host, port) = self.address_book.address_of(peer);
+        Address { node: Some(peer.controller), host: host.to_owned(), port }
+    }
+
+    /// The term and index of a voter's last entry. A voter that does not respond counts as empty.
+    async fn last_entry_of(&self, address: &Address) -> (u64, u64) {
+        match tokio::time::timeout(PROBE_TIMEOUT, identify(&self.address_book.dialer, address)).await {
+            Ok(Ok(info)) => info.last,
+            Ok(Err(_)) | Err(_) => (0, 0),
+        }
     }
 
     /// Starts elections until there is a new leader. Voters are staggered, lowest id first.

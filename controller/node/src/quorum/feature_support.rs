@@ -22,9 +22,8 @@ impl FeatureSupport {
             let metrics = self.raft.metrics();
             let now = metrics.borrow_watched();
             let membership = now.membership_config.membership();
-            let votes = |id| membership.voter_ids().any(|voter| voter == id);
             let others = membership.nodes().filter(|(id, _)| **id != now.id);
-            others.map(|(id, peer)| (*id, peer.clone(), votes(*id))).collect()
+            others.map(|(id, peer)| (*id, peer.clone(), membership.voter_ids().any(|voter| voter == *id))).collect()
         };
         futures::future::join_all(others.iter().map(|(id, peer, votes)| self.query(*id, peer, *votes))).await
     }

@@ -37,19 +37,18 @@ pub fn single_voter(identity: &Identity, address: Option<(String, u16)>) -> BTre
 
 /// Initializes a new quorum, or starts an election at once for a single voter. Returns whether this is the only voter.
 pub async fn start_quorum(raft: &Raft, mode: StartMode) -> Result<bool, StartError> {
-    let failed = |e: &dyn std::fmt::Display| StartError::Raft(e.to_string());
     if let StartMode::Initialize(members) = mode {
         let alone = members.len() == 1;
-        raft.initialize(members).await.map_err(|e| failed(&e))?;
+        raft.initialize(members).await.map_err(|e| StartError::Raft(e.to_string()))?;
         return Ok(alone);
     }
 
     let me = *raft.node_id();
     // Read Raft's state, not its metrics, which are empty just after startup.
     let alone = raft.with_raft_state(move |state| state.membership_state.effective().voter_ids().eq([me])).await;
-    let alone = alone.map_err(|e| failed(&e))?;
+    let alone = alone.map_err(|e| StartError::Raft(e.to_string()))?;
     if alone {
-        raft.trigger().elect(false).await.map_err(|e| failed(&e))?;
+        raft.trigger().elect(false).await.map_err(|e| StartError::Raft(e.to_string()))?;
     }
     Ok(alone)
 }
@@ -122,10 +121,13 @@ pub async fn propose_initial_records(
             }
         }
 
-        let closed = |what: String| ApiError::new(ErrorCode::UnknownServerError, what);
         tokio::select! {
             changed = metrics.changed() => changed.map_err(|e| closed(e.to_string()))?,
             changed = images.changed() => changed.map_err(|e| closed(e.to_string()))?,
         }
     }
+}
+
+fn closed(why: String) -> ApiError {
+    ApiError::new(ErrorCode::UnknownServerError, why)
 }

@@ -111,8 +111,12 @@ impl PeerInfo {
 
 /// Derives each Raft id from the peer, and ignores the one in the message.
 pub fn peers_from_pb(voters: Vec<pb::Voter>) -> Result<BTreeMap<RaftId, Peer>, DecodeError> {
-    let one = |voter| peer_from_pb(voter).map(|peer| (raft_id(peer.controller, peer.dir), peer));
-    voters.into_iter().map(one).collect()
+    let mut peers = BTreeMap::new();
+    for voter in voters {
+        let peer = peer_from_pb(voter)?;
+        peers.insert(raft_id(peer.controller, peer.dir), peer);
+    }
+    Ok(peers)
 }
 
 /// Identifies the controller at `address`. The error is a short reason for log lines.
@@ -132,14 +136,17 @@ pub async fn identify(dialer: &Dialer, address: &Address) -> Result<PeerInfo, St
 
 /// Identifies all addresses concurrently, and returns the results in the same order.
 pub async fn identify_all(dialer: &Dialer, addresses: &[Address]) -> Vec<(Address, Result<PeerInfo, String>)> {
-    let one = async |address: &Address| (address.clone(), identify(dialer, address).await);
-    futures::future::join_all(addresses.iter().map(one)).await
+    let requests = addresses.iter().map(async |address| (address.clone(), identify(dialer, address).await));
+    futures::future::join_all(requests).await
 }
 
 /// Describes each controller that did not respond, with the reason.
 pub fn missing(round: &[(Address, Result<PeerInfo, String>)]) -> Vec<String> {
-    let one = |(address, info): &(Address, Result<PeerInfo, String>)| {
-        info.as_ref().err().map(|why| format!("controller {address} ({why})"))
-    };
-    round.iter().filter_map(one).collect()
+    let mut absent = Vec::new();
+    for (address, info) in round {
+        if let Err(why) = info {
+            absent.push(format!("controller {address} ({why})"));
+        }
+    }
+    absent
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use millrace_kv::{Kv, KvBatch, StoreError};
 use millrace_metadata::{DirId, NodeId};
-use millrace_rpc::pb;
+use millrace_rpc::{DecodeError, pb};
 use rand::RngCore;
 
 use crate::error::StartError;
@@ -27,18 +27,12 @@ pub fn load_or_create(kv: &dyn Kv, options: &ControllerOptions, rng: &mut dyn Rn
         return Ok(found);
     }
 
-    let mut random = || {
-        let mut bytes = [0; 16];
-        rng.fill_bytes(&mut bytes);
-        DirId::from_random(bytes)
-    };
-
     let identity = Identity {
         node_id: options.node_id,
         // Every new log gets a new directory id, so that an empty log is never mistaken for the lost one.
-        dir: random(),
+        dir: random_id(rng),
         cluster_id: if options.is_standalone() {
-            options.cluster_id.clone().unwrap_or_else(|| random().to_string())
+            options.cluster_id.clone().unwrap_or_else(|| random_id(rng).to_string())
         } else {
             String::new()
         },
@@ -46,6 +40,12 @@ pub fn load_or_create(kv: &dyn Kv, options: &ControllerOptions, rng: &mut dyn Rn
 
     store(kv, &identity, !options.is_standalone())?;
     Ok(identity)
+}
+
+fn random_id(rng: &mut dyn RngCore) -> DirId {
+    let mut bytes = [0; 16];
+    rng.fill_bytes(&mut bytes);
+    DirId::from_random(bytes)
 }
 
 /// The stored identity, checked against the configuration.
@@ -72,20 +72,23 @@ pub fn adopt(kv: &dyn Kv, identity: &Identity, cluster_id: &str) -> Result<(), S
 }
 
 pub fn decode(bytes: &[u8], path: &Path) -> Result<Identity, StartError> {
-    let unreadable = |e| StartError::Unreadable { dir: path.display().to_string(), what: format!("{e}") };
-    let row: pb::Identity = millrace_rpc::decode(bytes).map_err(unreadable)?;
-    let dir = millrace_rpc::dir_id(&row.dir).map_err(unreadable)?;
+    let row: pb::Identity = millrace_rpc::decode(bytes).map_err(|e| unreadable(path, &e))?;
+    let dir = millrace_rpc::dir_id(&row.dir).map_err(|e| unreadable(path, &e))?;
     Ok(Identity { node_id: row.node_id, dir, cluster_id: row.cluster_id })
 }
 
+fn unreadable(path: &Path, error: &DecodeError) -> StartError {
+    StartError::Unreadable { dir: path.display().to_string(), what: error.to_string() }
+}
+
 fn check(found: Identity, options: &ControllerOptions) -> Result<Identity, StartError> {
-    let dir = || options.dir.display().to_string();
+    let dir = options.dir.display().to_string();
     if found.node_id != options.node_id {
-        return Err(StartError::WrongNode { dir: dir(), found: found.node_id, wanted: options.node_id });
+        return Err(StartError::WrongNode { dir, found: found.node_id, wanted: options.node_id });
     }
     match &options.cluster_id {
         Some(wanted) if *wanted != found.cluster_id && !found.cluster_id.is_empty() => {
-            Err(StartError::WrongCluster { dir: dir(), found: found.cluster_id, wanted: wanted.clone() })
+            Err(StartError::WrongCluster { dir, found: found.cluster_id, wanted: wanted.clone() })
         }
         _ => Ok(found),
     }

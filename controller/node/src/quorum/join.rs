@@ -36,8 +36,7 @@ pub fn is_lost_voter(image: &Image, id: NodeId) -> bool {
 fn report_emptied_voters<'a>(membership: &Membership, peers: impl Iterator<Item = &'a PeerInfo>) {
     let running: Vec<&PeerInfo> = peers.collect();
     let voters: Vec<&Peer> = membership.voter_ids().filter_map(|id| membership.get_node(&id)).collect();
-    let is_emptied = |voter: &Peer| running.iter().any(|peer| peer.node == voter.controller && peer.dir != voter.dir);
-    let emptied = voters.iter().filter(|voter| is_emptied(voter)).count();
+    let emptied = voters.iter().filter(|voter| is_emptied(voter, &running)).count();
 
     if emptied > 0 && emptied * 2 >= voters.len() {
         tracing::warn!(
@@ -45,6 +44,10 @@ fn report_emptied_voters<'a>(membership: &Membership, peers: impl Iterator<Item 
             voters.len()
         );
     }
+}
+
+fn is_emptied(voter: &Peer, running: &[&PeerInfo]) -> bool {
+    running.iter().any(|peer| peer.node == voter.controller && peer.dir != voter.dir)
 }
 
 /// The background task that maintains this controller's membership.
@@ -217,8 +220,7 @@ impl QuorumJoiner {
         let mut addresses: BTreeSet<Address> = self.addresses.iter().cloned().collect();
         for (_, peer) in membership.nodes().filter(|(_, peer)| peer.port != 0) {
             let (host, port) = self.address_book.address_of(peer);
-            let known = |a: &Address| (a.host.as_str(), a.port) == (host, port);
-            if !addresses.iter().any(known) {
+            if !addresses.iter().any(|known| known.host == host && known.port == port) {
                 addresses.insert(Address { node: Some(peer.controller), host: host.to_owned(), port });
             }
         }
@@ -233,16 +235,16 @@ impl QuorumJoiner {
         let peers: Vec<&PeerInfo> =
             round.iter().filter_map(|(_, info)| info.as_ref().ok()).filter(|s| s.id() != me).collect();
         let cluster = Arc::clone(&self.members.cluster);
-        let ours = |info: &&&PeerInfo| info.cluster_id.is_empty() || info.cluster_id == *cluster;
-        let foreign: Vec<&&PeerInfo> = peers.iter().filter(|info| !ours(info)).collect();
+        let (ours, foreign): (Vec<&PeerInfo>, Vec<&PeerInfo>) =
+            peers.iter().partition(|info| info.cluster_id.is_empty() || info.cluster_id == *cluster);
         if let Some(found) = foreign.first() {
             self.report_wrong_cluster(found, foreign.len() == peers.len() && foreign.len() * 2 >= addresses.len());
         }
-        if let Some(newer) = peers.iter().filter(ours).find_map(|info| unknown_level(self.features, &info.levels)) {
+        if let Some(newer) = ours.iter().find_map(|info| unknown_level(self.features, &info.levels)) {
             self.fail(newer.into());
             return;
         }
-        let leading = peers.iter().filter(ours).find_map(|info| {
+        let leading = ours.iter().find_map(|info| {
             let leader = info.leader.filter(|leader| info.voters.contains(leader))?;
             Some((leader, info.nodes.get(&leader)?, info.nodes.contains_key(&me)))
         });
@@ -266,7 +268,7 @@ impl QuorumJoiner {
                 let absent = missing(&round);
                 let pending = if absent.is_empty() { "an election".to_owned() } else { absent.join(", ") };
                 tracing::warn!("no controller is active; waiting for {pending}");
-                report_emptied_voters(membership, peers.iter().filter(ours).copied());
+                report_emptied_voters(membership, ours.iter().copied());
             }
             None => {}
         }

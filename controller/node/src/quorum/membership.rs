@@ -11,7 +11,7 @@ use openraft::errors::{ClientWriteError, RaftError};
 use tokio::sync::watch;
 
 use crate::quorum::identify::{Address, PeerInfo, identify, identify_all, missing};
-use crate::quorum::voter_change::{Change, Kind, VoterId};
+use crate::quorum::voter_change::{Change, Kind, VoterId, timed_out};
 use crate::raft::leadership::{hand_over, leader_term};
 use crate::raft::{Membership, Peer, Raft, RaftId, raft_id};
 use crate::transport::dialer::Dialer;
@@ -63,7 +63,6 @@ impl MembershipManager {
             }
         };
 
-        let timed_out = || ApiError::new(ErrorCode::RequestTimedOut, "The quorum did not commit the change in time.");
         tokio::time::timeout(change.limit, done).await.map_err(|_| timed_out())?
     }
 
@@ -102,10 +101,10 @@ impl MembershipManager {
     /// Rejects a controller that does not support the cluster's feature levels: it could not decode the log.
     fn check_features(&self, peer: &Peer, info: &PeerInfo) -> Result<(), ApiError> {
         let unsupported_level = unsupported(&self.images.borrow().features, &info.features);
-        unsupported_level.map_or(Ok(()), |why| {
-            let why = format!("Controller {} at {}:{} is too old. {why}", peer.controller, peer.host, peer.port);
-            Err(ApiError::new(ErrorCode::UnsupportedVersion, why))
-        })
+        let Some(why) = unsupported_level else { return Ok(()) };
+
+        let why = format!("Controller {} at {}:{} is too old. {why}", peer.controller, peer.host, peer.port);
+        Err(ApiError::new(ErrorCode::UnsupportedVersion, why))
     }
 
     /// Replicates the log to a controller before it becomes a voter, so that it does not delay commits.
@@ -138,8 +137,7 @@ impl MembershipManager {
                     return Ok(id);
                 }
             }
-            let closed = |e: &dyn std::fmt::Display| ApiError::new(ErrorCode::UnknownServerError, e.to_string());
-            metrics.changed().await.map_err(|e| closed(&e))?;
+            metrics.changed().await.map_err(server_error)?;
         }
     }
 
@@ -252,7 +250,6 @@ impl MembershipManager {
 
     /// Commits a change after the previous one. Both Raft steps continue even if the caller stops waiting.
     async fn apply(&self, changes: ChangeMembers<RaftId, Peer>, retain: bool) -> Result<(), ApiError> {
-        let unknown = |e: &dyn std::fmt::Display| ApiError::new(ErrorCode::UnknownServerError, e.to_string());
         let raft = self.raft.clone();
         let change_lock = Arc::clone(&self.change_lock).lock_owned().await;
         let steps = async move {
@@ -261,7 +258,7 @@ impl MembershipManager {
         };
         let changed = tokio::spawn(steps).await;
 
-        match changed.map_err(|e| unknown(&e))? {
+        match changed.map_err(server_error)? {
             Ok(_) => Ok(()),
             Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Err(ErrorCode::NotController.into()),
             Err(RaftError::APIError(
@@ -272,7 +269,11 @@ impl MembershipManager {
                 let why = format!("Another voter change is in progress, or interrupted this one ({e}).");
                 Err(ApiError::new(ErrorCode::RequestTimedOut, why))
             }
-            Err(RaftError::Fatal(e)) => Err(unknown(&e)),
+            Err(RaftError::Fatal(e)) => Err(server_error(e)),
         }
     }
+}
+
+fn server_error(error: impl std::fmt::Display) -> ApiError {
+    ApiError::new(ErrorCode::UnknownServerError, error.to_string())
 }

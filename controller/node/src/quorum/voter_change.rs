@@ -94,7 +94,6 @@ pub async fn send(
     let channel = dialer.channel(address.0, address.1).ok_or(ErrorCode::NotController)?;
     let mut client = QuorumClient::new(channel);
     let sent = tokio::time::timeout(change.limit, client.change(addressed(change.to_pb(), cluster, leader))).await;
-    let timed_out = || ApiError::new(ErrorCode::RequestTimedOut, "The quorum did not commit the change in time.");
     let response = sent.map_err(|_| timed_out())?.map_err(|status| match status.code() {
         // Rejected before execution: the address no longer belongs to that leader.
         tonic::Code::PermissionDenied => ApiError::from(ErrorCode::NotController),
@@ -106,4 +105,8 @@ pub async fn send(
             Err(error_from_pb(error).unwrap_or_else(|e| ApiError::new(ErrorCode::UnknownServerError, e.to_string())))
         }
     }
+}
+
+pub(super) fn timed_out() -> ApiError {
+    ApiError::new(ErrorCode::RequestTimedOut, "The quorum did not commit the change in time.")
 }

@@ -58,9 +58,9 @@ pub fn nodes_from_pb(nodes: Vec<pb::Voter>) -> Result<BTreeMap<RaftId, Peer>, De
 }
 
 pub fn membership_to_pb(membership: &Membership) -> pb::Membership {
-    let set = |set: &std::collections::BTreeSet<u64>| pb::NodeSet { nodes: set.iter().copied().collect() };
+    let configs = membership.get_joint_config().iter();
     pb::Membership {
-        configs: membership.get_joint_config().iter().map(set).collect(),
+        configs: configs.map(|set| pb::NodeSet { nodes: set.iter().copied().collect() }).collect(),
         nodes: membership.nodes().map(|(id, peer)| node_to_pb(*id, peer)).collect(),
     }
 }

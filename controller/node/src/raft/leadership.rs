@@ -19,7 +19,7 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(1);
 pub fn leader_term(raft: &Raft) -> Option<u64> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
-    (metrics.state == ServerState::Leader).then_some(metrics.current_term)
+    if metrics.state == ServerState::Leader { Some(metrics.current_term) } else { None }
 }
 
 /// As [`leader_term`], but only while a majority of the voters has responded recently. Without one nothing commits, and
@@ -30,7 +30,7 @@ pub fn leader_term_with_quorum(raft: &Raft, lease: Duration) -> Option<u64> {
     let metrics = metrics.borrow_watched();
     let alone = metrics.membership_config.membership().voter_ids().count() == 1;
     let acknowledged = metrics.last_quorum_acked.as_ref().is_some_and(|at| at.elapsed() < lease * QUORUM_LOSS_LEASES);
-    (alone || acknowledged).then_some(term)
+    if alone || acknowledged { Some(term) } else { None }
 }
 
 /// Whether a majority has acknowledged this leader within its lease.

@@ -150,11 +150,11 @@ impl RaftStateMachine<Types> for StateMachine {
 }
 
 async fn store(kv: Arc<dyn Kv>, storing: Arc<Mutex<()>>, snapshot: Snapshot) -> io::Result<()> {
-    let work = move || {
+    let stored = tokio::task::spawn_blocking(move || {
         let _storing = storing.lock();
         snapshot::store(&*kv, &snapshot)
-    };
-    tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?
+    });
+    stored.await.map_err(io::Error::other)?
 }
 
 /// Writes one snapshot while the state machine keeps applying entries.
@@ -171,8 +171,9 @@ impl RaftSnapshotBuilder<Types> for Builder {
     async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
         store(Arc::clone(&self.kv), Arc::clone(&self.storing), self.snapshot.clone()).await?;
         let mut current = self.current.lock();
-        let newer = |c: &Snapshot| c.meta.last_log_id > self.snapshot.meta.last_log_id;
-        if !current.as_ref().is_some_and(newer) {
+        // The leader may have installed a newer snapshot while this one was being stored.
+        let has_newer = current.as_ref().is_some_and(|c| c.meta.last_log_id > self.snapshot.meta.last_log_id);
+        if !has_newer {
             *current = Some(self.snapshot.clone());
         }
         Ok(self.snapshot.clone())

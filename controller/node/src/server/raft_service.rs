@@ -127,16 +127,16 @@ impl RaftService for Services {
     ) -> Result<Response<pb::SnapshotResponse>, Status> {
         let identity = PeerIdentity::of(&request);
         let mut chunks = self.accept(request)?;
-        let truncated = || Status::invalid_argument("the snapshot is truncated");
-        let head = chunks.message().await?.ok_or_else(truncated)?;
+        let head = chunks.message().await?.ok_or_else(truncated_snapshot)?;
         let vote = required_vote(head.vote).map_err(malformed)?;
         require_node(identity.as_ref(), controller_id(vote.leader_id.voted_for))?;
         self.require_current_leader(vote.leader_id.term)?;
 
-        let meta = head.meta.ok_or_else(truncated).and_then(|m| snapshot_meta_from_pb(m).map_err(malformed))?;
+        let meta =
+            head.meta.ok_or_else(truncated_snapshot).and_then(|m| snapshot_meta_from_pb(m).map_err(malformed))?;
         let mut image = Image::at(head.index, head.term);
         loop {
-            let chunk = chunks.message().await?.ok_or_else(truncated)?;
+            let chunk = chunks.message().await?.ok_or_else(truncated_snapshot)?;
             if chunk.last {
                 break;
             }
@@ -153,4 +153,8 @@ impl RaftService for Services {
         accepted.map_err(|e| Status::failed_precondition(e.to_string()))?;
         Ok(Response::new(pb::Blank {}))
     }
+}
+
+fn truncated_snapshot() -> Status {
+    Status::invalid_argument("the snapshot is truncated")
 }

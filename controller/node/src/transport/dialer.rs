@@ -83,7 +83,6 @@ impl Dialer {
     }
 
     async fn handshake(&self, mut stream: Box<dyn Transport>) -> io::Result<Box<dyn Transport>> {
-        let denied = |why: String| io::Error::new(io::ErrorKind::PermissionDenied, why);
         let (sasl_mechanism, mut exchange) = self.sasl.as_ref().map(|sasl| sasl.client()).transpose()?.unzip();
         let sasl_mechanism = sasl_mechanism.unwrap_or_default();
         let mut request = pb::HandshakeRequest {
@@ -114,6 +113,10 @@ impl Dialer {
             last_response = Some(response);
         }
     }
+}
+
+fn denied(why: String) -> io::Error {
+    io::Error::new(io::ErrorKind::PermissionDenied, why)
 }
 
 /// Opens the connections of one channel.

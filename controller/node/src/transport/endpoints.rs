@@ -33,7 +33,10 @@ pub struct NodeEndpoints {
 impl NodeEndpoints {
     /// The local image; empty during bootstrap.
     pub fn image(&self) -> Arc<Image> {
-        self.quorum.as_ref().map_or_else(Arc::default, |(_, images)| Arc::clone(&images.borrow()))
+        match &self.quorum {
+            Some((_, images)) => Arc::clone(&images.borrow()),
+            None => Arc::default(),
+        }
     }
 
     /// The node's hosts; empty for an unknown node. `controller.quorum.voters` overrides what the node registered.
@@ -59,10 +62,12 @@ impl NodeEndpoints {
         }
 
         let others = known.into_iter().filter(|node| Some(*node) != self.alone);
-        let found =
-            join_all(others.map(async |node| any_resolves_to(&self.hosts_of(node), address).await.then_some(node)));
+        let found = join_all(others.map(async |node| {
+            let is_at_address = any_resolves_to(&self.hosts_of(node), address).await;
+            if is_at_address { Some(node) } else { None }
+        }));
         let nodes: Arc<[NodeId]> = found.await.into_iter().flatten().collect();
-        (!nodes.is_empty()).then_some(NodeIds::AtAddress(nodes))
+        if nodes.is_empty() { None } else { Some(NodeIds::AtAddress(nodes)) }
     }
 
     /// As [`NodeEndpoints::hosts_of`], assuming that the node's broker has these endpoints.
@@ -82,11 +87,12 @@ impl NodeEndpoints {
 }
 
 async fn any_resolves_to(hosts: &[String], address: IpAddr) -> bool {
+    join_all(hosts.iter().map(|host| resolves_to(host, address))).await.contains(&true)
+}
+
+async fn resolves_to(host: &str, address: IpAddr) -> bool {
+    let Ok(Ok(found)) = tokio::time::timeout(LOOKUP_TIMEOUT, lookup_host((host, 0))).await else { return false };
+
     // A connection within one machine may come from another of its loopback addresses.
-    let is_same = |found: IpAddr| found == address || (found.is_loopback() && address.is_loopback());
-    let resolves = async |host: &String| {
-        let found = tokio::time::timeout(LOOKUP_TIMEOUT, lookup_host((host.as_str(), 0))).await;
-        found.is_ok_and(|found| found.is_ok_and(|mut found| found.any(|one| is_same(one.ip().to_canonical()))))
-    };
-    join_all(hosts.iter().map(resolves)).await.contains(&true)
+    found.map(|one| one.ip().to_canonical()).any(|ip| ip == address || (ip.is_loopback() && address.is_loopback()))
 }

@@ -61,13 +61,13 @@ impl Acceptor {
 
     /// Yields each node's connection as soon as it is authenticated.
     fn incoming(self: Arc<Self>, listener: TcpListener) -> impl Stream<Item = io::Result<NodeStream>> {
-        let start_handshake = move |stream: io::Result<TcpStream>| {
+        let started = TcpIncoming::from(listener).map(move |stream| {
             let acceptor = Arc::clone(&self);
             // One task per connection: a handshake costs about a millisecond of CPU. It ends with the listener, because
             // it keeps the metadata log open.
             AbortOnDropHandle::new(tokio::spawn(async move { acceptor.accept(stream?).await }))
-        };
-        let handshakes = TcpIncoming::from(listener).map(start_handshake).buffer_unordered(HANDSHAKES_MAX);
+        });
+        let handshakes = started.buffer_unordered(HANDSHAKES_MAX);
         handshakes.filter_map(async |connection| connection.map_err(io::Error::other).flatten().transpose())
     }
 

@@ -153,12 +153,12 @@ impl PeerAuthenticator {
     /// it declares.
     fn verify_node(&self, identity: &PeerIdentity, request: &pb::HandshakeRequest) -> Result<(), String> {
         let known = self.endpoints.hosts_of(request.node_id);
-        let hosts = match known.is_empty() {
-            false => known,
-            true if self.security.tls.is_none() || ServerName::try_from(request.host.as_str()).is_ok() => {
-                vec![request.host.clone()]
-            }
-            true => return Err("it advertises no valid host; set its advertised.listeners".to_owned()),
+        let hosts = if !known.is_empty() {
+            known
+        } else if self.security.tls.is_none() || ServerName::try_from(request.host.as_str()).is_ok() {
+            vec![request.host.clone()]
+        } else {
+            return Err("it advertises no valid host; set its advertised.listeners".to_owned());
         };
         self.admit(identity, request.node_id, &hosts)
     }
@@ -179,11 +179,11 @@ impl PeerAuthenticator {
     /// Rejects a registration whose endpoints do not match the broker's certificate: the broker could not reconnect.
     fn check_registration(&self, identity: &PeerIdentity, registration: &BrokerRegistration) -> Result<(), ApiError> {
         let hosts = self.endpoints.hosts_with_endpoints(registration.id, &registration.endpoints);
-        let verified = || match identity.nodes {
+        let verified = match identity.nodes {
             NodeIds::Declared(node) => self.admit(identity, node, &hosts),
             NodeIds::Any | NodeIds::AtAddress(_) => identity.check_node_id(registration.id),
         };
-        verified().map_err(|why| {
+        verified.map_err(|why| {
             let why = format!("The broker is not registered: {}.", why.trim_end_matches('.'));
             ApiError::new(ErrorCode::InvalidRegistration, why)
         })

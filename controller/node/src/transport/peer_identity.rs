@@ -99,7 +99,8 @@ impl PeerIdentity {
 
 /// Rejects a request that a peer sends under another node's id.
 pub fn require_node(identity: Option<&PeerIdentity>, node: NodeId) -> Result<(), Status> {
-    identity.map_or(Ok(()), |identity| identity.check_node_id(node)).map_err(Status::permission_denied)
+    let Some(identity) = identity else { return Ok(()) };
+    identity.check_node_id(node).map_err(Status::permission_denied)
 }
 
 #[cfg(test)]

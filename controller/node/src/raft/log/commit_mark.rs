@@ -27,7 +27,7 @@ impl CommitMark {
     pub fn read(dir: &Path, id: DirId) -> Option<u64> {
         let bytes = std::fs::read(CommitMark::path(dir)).ok()?;
         let index = u64::from_be_bytes(*bytes.get(16..)?.first_chunk()?);
-        (bytes == encode(id, index)).then_some(index)
+        if bytes == encode(id, index) { Some(index) } else { None }
     }
 
     /// `None` if the file cannot be created, which does not prevent a start on a full disk.

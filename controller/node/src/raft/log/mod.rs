@@ -177,7 +177,10 @@ impl Log {
         })
         .map_err(io::Error::other)?;
 
-        bad.map_or(Ok(entries), Err)
+        match bad {
+            Some(error) => Err(error),
+            None => Ok(entries),
+        }
     }
 
     async fn read(&self, from: u64, to: u64, whole: bool) -> io::Result<Vec<Entry>> {

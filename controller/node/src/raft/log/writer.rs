@@ -116,10 +116,8 @@ fn run(kv: &dyn Kv, alone: &SingleNode, queue: &Receiver<Job>, mut written: impl
             batch.ops.append(&mut job.batch.ops);
         }
 
-        let deferrable = group
-            .iter()
-            .all(|job| matches!(job.done, Completion::Silent | Completion::Dropped { .. }))
-            .then(|| batch.clone());
+        let may_defer = group.iter().all(|job| matches!(job.done, Completion::Silent | Completion::Dropped { .. }));
+        let deferrable = if may_defer { Some(batch.clone()) } else { None };
 
         if failure.is_none()
             && let Err(error) = write(kv, alone, batch, durable)
@@ -133,7 +131,10 @@ fn run(kv: &dyn Kv, alone: &SingleNode, queue: &Receiver<Job>, mut written: impl
         }
 
         for job in group {
-            let result = failure.as_ref().map_or(Ok(()), |what| Err(io::Error::other(what.clone())));
+            let result = match &failure {
+                Some(what) => Err(io::Error::other(what.clone())),
+                None => Ok(()),
+            };
             if result.is_ok() {
                 written(job.flushed);
             }
