@@ -10,7 +10,7 @@ use millrace_metadata::{
     ApiError, ConfigResource, ErrorCode, Image, NodeId, PartitionImage, Record, ResourceKind, TopicId,
 };
 
-use crate::placement::{Loads, new_partition};
+use crate::placement::{Loads, PlacementError, new_partition};
 use crate::rollback::Rollback;
 use crate::validation::{distinct, invalid_request, limit_reached};
 use crate::{Cx, Defaults, Draft, configs};
@@ -232,9 +232,9 @@ pub(crate) fn place(
 
     let mut parts = Vec::with_capacity(usize::try_from(count).unwrap_or(0));
     for _ in 0..count {
-        let replicas = after.place(factor, rng).map_err(|why| unable_to_place(factor, why))?;
-        let partition = new_partition(image, &replicas)
-            .ok_or_else(|| unable_to_place(factor, "all brokers are fenced or shutting down.".to_owned()))?;
+        let replicas = after.place(factor, rng).map_err(|error| unable_to_place(factor, error))?;
+        let partition =
+            new_partition(image, &replicas).ok_or_else(|| unable_to_place(factor, PlacementError::NoActiveBroker))?;
         parts.push(partition);
     }
 
@@ -242,7 +242,11 @@ pub(crate) fn place(
     Ok(parts)
 }
 
-fn unable_to_place(factor: i16, why: String) -> ApiError {
+fn unable_to_place(factor: i16, error: PlacementError) -> ApiError {
+    let why = match error {
+        PlacementError::TooFewBrokers { registered } => format!("only {registered} broker(s) are registered."),
+        PlacementError::NoActiveBroker => "all brokers are fenced or shutting down.".to_owned(),
+    };
     let text = format!("Unable to replicate the partition {factor} time(s): {why}");
     ApiError::new(ErrorCode::InvalidReplicationFactor, text)
 }

@@ -34,10 +34,7 @@ pub fn bootstrap(cluster_id: &str, table: &[Feature], controller: Option<Control
 /// Updates the features atomically.
 pub(crate) fn update(draft: &mut Draft, changes: &[FeatureChange], cx: &Cx<'_>) -> Result<(), ApiError> {
     for change in changes {
-        check(draft.image(), change, cx).map_err(|why| {
-            let text = format!("Invalid update version {} for feature {}. {why}", change.level, change.name);
-            ApiError::new(ErrorCode::InvalidUpdateVersion, text)
-        })?;
+        check(draft.image(), change, cx)?;
     }
 
     for change in changes {
@@ -49,29 +46,40 @@ pub(crate) fn update(draft: &mut Draft, changes: &[FeatureChange], cx: &Cx<'_>) 
     Ok(())
 }
 
-fn check(image: &Image, change: &FeatureChange, cx: &Cx<'_>) -> Result<(), String> {
+fn invalid_update(change: &FeatureChange, why: &str) -> ApiError {
+    let text = format!("Invalid update version {} for feature {}. {why}", change.level, change.name);
+    ApiError::new(ErrorCode::InvalidUpdateVersion, text)
+}
+
+fn check(image: &Image, change: &FeatureChange, cx: &Cx<'_>) -> Result<(), ApiError> {
     let level = change.level;
     if level < 0 {
-        return Err("A feature level cannot be negative.".to_owned());
+        return Err(invalid_update(change, "A feature level cannot be negative."));
     }
     let Some(feature) = features::find(cx.defaults.features, &change.name) else {
-        return Err("The controllers do not know this feature.".to_owned());
+        return Err(invalid_update(change, "The controllers do not know this feature."));
     };
     if level != 0 && !(feature.min..=feature.max).contains(&level) || level < feature.min {
-        return Err(format!("The controllers support levels {} to {}.", feature.min, feature.max));
+        return Err(invalid_update(
+            change,
+            &format!("The controllers support levels {} to {}.", feature.min, feature.max),
+        ));
     }
 
     let current = image.level(&change.name);
     check_nodes(image, change, current, cx.quorum)?;
     if level < current && change.kind == FeatureChangeKind::Upgrade {
-        return Err("Lowering a level requires a safe or an unsafe downgrade.".to_owned());
+        return Err(invalid_update(change, "Lowering a level requires a safe or an unsafe downgrade."));
     }
     if level > current && change.kind != FeatureChangeKind::Upgrade {
-        return Err("A downgrade cannot raise the level.".to_owned());
+        return Err(invalid_update(change, "A downgrade cannot raise the level."));
     }
     if level < current && [features::METADATA_VERSION, features::MILLRACE_VERSION].contains(&&*change.name) {
         // Records of the higher level may already exist, and older versions cannot read them.
-        return Err("This version cannot be lowered: metadata written at the higher level would be lost.".to_owned());
+        return Err(invalid_update(
+            change,
+            "This version cannot be lowered: metadata written at the higher level would be lost.",
+        ));
     }
 
     if level == 0
@@ -79,14 +87,17 @@ fn check(image: &Image, change: &FeatureChange, cx: &Cx<'_>) -> Result<(), Strin
         && let Some(topic) = image.topics().find(|t| t.partitions.iter().any(|p| p.isr.is_empty()))
     {
         // Without the ELR, nothing would identify the replicas that may lead it.
-        return Err(format!("A partition of {} has an empty ISR; start its brokers first.", topic.name));
+        return Err(invalid_update(
+            change,
+            &format!("A partition of {} has an empty ISR; start its brokers first.", topic.name),
+        ));
     }
     Ok(())
 }
 
 /// Every registered broker, fenced or not, and every quorum member must support the level
 /// (`FeatureControlManager.reasonNotSupported`).
-fn check_nodes(image: &Image, change: &FeatureChange, current: i16, quorum: &[QuorumMember]) -> Result<(), String> {
+fn check_nodes(image: &Image, change: &FeatureChange, current: i16, quorum: &[QuorumMember]) -> Result<(), ApiError> {
     let level = change.level;
     let mut reasons: Vec<String> = image
         .brokers()
@@ -106,7 +117,7 @@ fn check_nodes(image: &Image, change: &FeatureChange, current: i16, quorum: &[Qu
         }
     }
 
-    if reasons.is_empty() { Ok(()) } else { Err(reasons.join(" ")) }
+    if reasons.is_empty() { Ok(()) } else { Err(invalid_update(change, &reasons.join(" "))) }
 }
 
 fn unsupported_reason(change: &FeatureChange, role: &str, id: NodeId, ranges: &[FeatureRange]) -> Option<String> {

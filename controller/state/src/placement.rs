@@ -9,6 +9,12 @@ use millrace_metadata::operation::ReplicaLocation;
 use millrace_metadata::{DirId, Image, NodeId, PartitionImage};
 use rand::RngCore;
 
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum PlacementError {
+    TooFewBrokers { registered: usize },
+    NoActiveBroker,
+}
+
 #[derive(Debug, Clone)]
 struct Load {
     id: NodeId,
@@ -74,13 +80,13 @@ impl Loads {
     }
 
     /// Chooses and counts the replicas of one new partition, preferred leader first.
-    pub fn place(&mut self, factor: i16, rng: &mut dyn RngCore) -> Result<Vec<NodeId>, String> {
+    pub fn place(&mut self, factor: i16, rng: &mut dyn RngCore) -> Result<Vec<NodeId>, PlacementError> {
         let wanted = usize::try_from(factor).unwrap_or(0);
         if wanted > self.brokers.len() {
-            return Err(format!("only {} broker(s) are registered.", self.brokers.len()));
+            return Err(PlacementError::TooFewBrokers { registered: self.brokers.len() });
         }
         if !self.brokers.iter().any(|b| b.active) {
-            return Err("all brokers are fenced or shutting down.".to_owned());
+            return Err(PlacementError::NoActiveBroker);
         }
 
         let mut on_rack = vec![0u32; self.racks];

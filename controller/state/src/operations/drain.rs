@@ -164,10 +164,10 @@ fn advance_broker_drain(draft: &mut Draft, operation: &mut Operation, broker: No
             }
             throttle_topics(draft, operation, topics.unwrap_or_default(), cx.defaults);
         }
-        Err(why) => {
+        Err(error) => {
             stop(draft, &operation.kind, cx.defaults);
             operation.state = OperationState::Failed;
-            operation.reason = why;
+            operation.reason = error.message;
         }
     }
 }
@@ -190,7 +190,7 @@ fn throttle_topics(draft: &mut Draft, operation: &mut Operation, topics: BTreeSe
 }
 
 /// Starts the next batch of moves and returns its topics, or `None` if no partition is left.
-fn start_batch(draft: &mut Draft, broker: NodeId, cx: &mut Cx<'_>) -> Result<Option<BTreeSet<String>>, String> {
+fn start_batch(draft: &mut Draft, broker: NodeId, cx: &mut Cx<'_>) -> Result<Option<BTreeSet<String>>, ApiError> {
     let mut loads = Loads::of(draft.image());
     loads.exclude(|id| id == broker || is_full(draft, id));
     let lost = lost_brokers(draft.image());
@@ -206,7 +206,8 @@ fn start_batch(draft: &mut Draft, broker: NodeId, cx: &mut Cx<'_>) -> Result<Opt
         let mut target = p.clone();
         for leaving in p.replicas.iter().filter(|id| **id == broker || lost.contains(id)) {
             let Some(replicas) = loads.replace(&target, *leaving, cx.rng) else {
-                return Err(format!("{}-{partition} finds no other broker with room for it", topic.name));
+                let why = format!("{}-{partition} finds no other broker with room for it", topic.name);
+                return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, why));
             };
             target.replicas = replicas.into_iter().collect();
         }
@@ -219,7 +220,9 @@ fn start_batch(draft: &mut Draft, broker: NodeId, cx: &mut Cx<'_>) -> Result<Opt
     }
 
     for ((topic, partition), result) in reassignment::partitions(draft, &moves, false, cx.defaults) {
-        result.map_err(|error| format!("{topic}-{partition} cannot move: {}", error.message))?;
+        result.map_err(|error| {
+            ApiError::new(error.code, format!("{topic}-{partition} cannot move: {}", error.message))
+        })?;
     }
     if !left {
         return Ok(None);

@@ -83,10 +83,10 @@ pub(super) fn advance(
             remove_throttle(draft, operation, cx.defaults);
             operation.state = OperationState::Done;
         }
-        Err(why) => {
+        Err(error) => {
             stop(draft, operation, cx.defaults);
             operation.state = OperationState::Failed;
-            operation.reason = why;
+            operation.reason = error.message;
         }
     }
 }
@@ -106,7 +106,7 @@ fn start_moves(
     plan: &[Placement],
     pace: RebalanceLimits,
     defaults: &Defaults,
-) -> Result<bool, String> {
+) -> Result<bool, ApiError> {
     let left: Vec<&Placement> = plan.iter().filter(|placement| !placement.is_complete(draft.image())).collect();
     let (in_progress, waiting): (Vec<_>, Vec<_>) = left.into_iter().partition(|at| at.is_in_progress(draft.image()));
     let mut slots = usize::try_from(pace.concurrency).unwrap_or(1).saturating_sub(in_progress.len());
@@ -118,7 +118,9 @@ fn start_moves(
         let reassignment =
             Reassignment { topic: topic.clone(), partition: *partition, replicas: Some(replicas.clone()) };
         for (_, result) in reassignment::partitions(draft, &[reassignment], true, defaults) {
-            result.map_err(|error| format!("{topic}-{partition} cannot move: {}", error.message))?;
+            result.map_err(|error| {
+                ApiError::new(error.code, format!("{topic}-{partition} cannot move: {}", error.message))
+            })?;
         }
         // Reordering the same replicas completes immediately.
         slots -= usize::from(placement.is_in_progress(draft.image()));
