@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::TryFutureExt;
 use millrace_kv::Kv;
 use millrace_metadata::DirId;
 use millrace_metadata::features::{Feature, ranges};
@@ -22,12 +23,13 @@ use tonic::{Request, Response, Status};
 
 use crate::error::StartError;
 use crate::options::ControllerOptions;
-use crate::quorum::identify::{Address, PeerInfo, addresses, identify_all, missing, peers_from_pb};
+use crate::quorum::identify::{Address, IdentifyError, PeerInfo, addresses, identify_all, missing, peers_from_pb};
 use crate::quorum::identity::{self, Identity};
 use crate::raft::codec::peer_to_pb;
 use crate::raft::{Peer, RaftId, raft_id};
 use crate::transport::dialer::Dialer;
 use crate::transport::listener::{Acceptor, serve_at};
+use crate::transport::rpc::is_denied;
 
 /// Backoff between rounds of `Identify` requests.
 const ROUND_BACKOFF: Duration = Duration::from_millis(100);
@@ -38,7 +40,7 @@ const FIRST_LOG_DELAY: Duration = Duration::from_secs(2);
 /// How long a peer may take to persist the cluster id.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(5);
 
-type Round = [(Address, Result<PeerInfo, String>)];
+type Round = [(Address, Result<PeerInfo, IdentifyError>)];
 type Members = BTreeMap<RaftId, Peer>;
 
 #[derive(Debug)]
@@ -135,7 +137,9 @@ async fn poll_peers(
             Step::Initialize(cluster_id, members) => {
                 match send_bootstrap(&dialer, &members, identity, &cluster_id).await {
                     Ok(()) => return Ok(BootstrapResult { cluster_id, members: Some(members) }),
-                    Err(why) => vec![why],
+                    Err((peer, error)) => {
+                        vec![format!("controller {} at {}:{} ({error})", peer.controller, peer.host, peer.port)]
+                    }
                 }
             }
             Step::Wait(why) => why,
@@ -252,30 +256,46 @@ fn choose_cluster_id(
     }
 }
 
+/// Why a peer did not confirm the bootstrap request.
+#[derive(Debug, thiserror::Error)]
+enum SendError {
+    /// Nothing was sent.
+    #[error("invalid address")]
+    InvalidAddress,
+    /// The peer persisted nothing.
+    #[error("{0}")]
+    Denied(String),
+    /// The peer may have persisted the cluster id.
+    #[error("{0}")]
+    OutcomeUnknown(String),
+}
+
 /// Sends the cluster id and members to the peers. Returns once all have persisted the cluster id.
-async fn send_bootstrap(
+async fn send_bootstrap<'a>(
     dialer: &Dialer,
-    members: &Members,
+    members: &'a Members,
     identity: &Identity,
     cluster_id: &str,
-) -> Result<(), String> {
+) -> Result<(), (&'a Peer, SendError)> {
     let me = raft_id(identity.node_id, identity.dir);
     let bootstrap =
         pb::BootstrapRequest { cluster_id: cluster_id.to_owned(), members: members.values().map(peer_to_pb).collect() };
-    let send_one = async |peer: &Peer| {
-        let failed = |why: &str| format!("controller {} at {}:{} ({why})", peer.controller, peer.host, peer.port);
-        let channel = dialer.channel(&peer.host, peer.port).ok_or_else(|| failed("invalid address"))?;
-        let mut client = QuorumClient::new(channel);
-        let sent = tokio::time::timeout(BOOTSTRAP_TIMEOUT, client.found(bootstrap.clone())).await;
-        match sent {
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(status)) => Err(failed(status.message())),
-            Err(_) => Err(failed("no response")),
-        }
-    };
 
-    let others = members.iter().filter(|(id, _)| **id != me).map(|(_, peer)| send_one(peer));
-    futures::future::join_all(others).await.into_iter().collect()
+    let others = members.iter().filter(|(id, _)| **id != me);
+    let sent = others.map(|(_, peer)| send_to(dialer, peer, &bootstrap).map_err(move |error| (peer, error)));
+    futures::future::join_all(sent).await.into_iter().collect()
+}
+
+async fn send_to(dialer: &Dialer, peer: &Peer, bootstrap: &pb::BootstrapRequest) -> Result<(), SendError> {
+    let channel = dialer.channel(&peer.host, peer.port).ok_or(SendError::InvalidAddress)?;
+    let mut client = QuorumClient::new(channel);
+    let sent = tokio::time::timeout(BOOTSTRAP_TIMEOUT, client.found(bootstrap.clone())).await;
+    match sent {
+        Ok(Ok(_)) => Ok(()),
+        Ok(Err(status)) if is_denied(&status) => Err(SendError::Denied(status.message().to_owned())),
+        Ok(Err(status)) => Err(SendError::OutcomeUnknown(status.message().to_owned())),
+        Err(_) => Err(SendError::OutcomeUnknown("no response".to_owned())),
+    }
 }
 
 /// The `Quorum` service of a controller that has no quorum yet.
@@ -362,7 +382,7 @@ mod tests {
         Identity { node_id: node, dir: DirId([node as u8; 16]), cluster_id: String::new() }
     }
 
-    fn info(node: i32) -> (Address, Result<PeerInfo, String>) {
+    fn info(node: i32) -> (Address, Result<PeerInfo, IdentifyError>) {
         let info = PeerInfo {
             node,
             dir: DirId([node as u8; 16]),
@@ -380,7 +400,7 @@ mod tests {
         (Address { node: Some(node), host: "h".into(), port: node as u16 }, Ok(info))
     }
 
-    fn with(node: i32, change: impl FnOnce(&mut PeerInfo)) -> (Address, Result<PeerInfo, String>) {
+    fn with(node: i32, change: impl FnOnce(&mut PeerInfo)) -> (Address, Result<PeerInfo, IdentifyError>) {
         let (address, mut info) = info(node);
         change(info.as_mut().unwrap());
         (address, info)
@@ -392,7 +412,10 @@ mod tests {
 
     #[test]
     fn lowest_id_initializes_once_all_respond() {
-        let unreachable = (Address { node: Some(3), host: "h".into(), port: 3 }, Err("connection refused".to_owned()));
+        let unreachable = (
+            Address { node: Some(3), host: "h".into(), port: 3 },
+            Err(IdentifyError::Unavailable("connection refused".to_owned())),
+        );
         let Ok(Step::Wait(why)) = after(1, &[info(2), unreachable]) else { panic!() };
         assert_eq!(why, ["controller 3 at h:3 (connection refused)"]);
         let Ok(Step::Initialize(cluster, members)) = after(1, &[info(2), info(3)]) else { panic!() };
@@ -428,7 +451,7 @@ mod tests {
 
     #[test]
     fn bootstrap_servers_form_the_quorum_if_they_include_this_node() {
-        let at = |(mut address, info): (Address, Result<PeerInfo, String>)| {
+        let at = |(mut address, info): (Address, Result<PeerInfo, IdentifyError>)| {
             address.node = None;
             (address, info)
         };

@@ -14,7 +14,7 @@ use tonic::{Request, Response, Status};
 use crate::error::StartError;
 use crate::options::ControllerOptions;
 use crate::quorum::bootstrap::serve_until_dropped;
-use crate::quorum::identify::{Address, PeerInfo, addresses, identify_all, missing};
+use crate::quorum::identify::{Address, IdentifyError, PeerInfo, addresses, identify_all, missing};
 use crate::quorum::{divergence, identity};
 use crate::raft::log::commit_mark::CommitMark;
 use crate::raft::log::stored_range;
@@ -90,7 +90,7 @@ pub async fn set_aside(
 }
 
 /// Empty if another controller has a log. That one knows the voters, and names the remedy.
-fn remedy(peers: &[(Address, Result<PeerInfo, String>)]) -> String {
+fn remedy(peers: &[(Address, Result<PeerInfo, IdentifyError>)]) -> String {
     let absent = missing(peers);
     if !absent.is_empty() {
         format!("; start {}", absent.join(", "))

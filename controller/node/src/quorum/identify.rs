@@ -13,7 +13,7 @@ use crate::options::ControllerOptions;
 use crate::raft::codec::{peer_from_pb, peer_to_pb};
 use crate::raft::{Peer, RaftId, raft_id};
 use crate::transport::dialer::Dialer;
-use crate::transport::rpc::{PROTOCOL, reason};
+use crate::transport::rpc::{PROTOCOL, is_denied, reason};
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -119,29 +119,54 @@ pub fn peers_from_pb(voters: Vec<pb::Voter>) -> Result<BTreeMap<RaftId, Peer>, D
     Ok(peers)
 }
 
-/// Identifies the controller at `address`. The error is a short reason for log lines.
-pub async fn identify(dialer: &Dialer, address: &Address) -> Result<PeerInfo, String> {
-    let channel = dialer.channel(&address.host, address.port).ok_or("invalid address")?;
+/// Why a controller was not identified, as a short reason for log lines. The request changes nothing.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum IdentifyError {
+    #[error("invalid address")]
+    InvalidAddress,
+    #[error("no response")]
+    TimedOut,
+    /// The connection, including TLS, or the service failed.
+    #[error("{0}")]
+    Unavailable(String),
+    #[error("{0}")]
+    Denied(String),
+    #[error(transparent)]
+    Malformed(#[from] DecodeError),
+    #[error("node {0} responds at that address; correct the address")]
+    WrongNode(NodeId),
+    #[error("its directory id has changed")]
+    WrongDirectory,
+}
+
+impl From<tonic::Status> for IdentifyError {
+    fn from(status: tonic::Status) -> IdentifyError {
+        let why = reason(&status);
+        if is_denied(&status) { IdentifyError::Denied(why) } else { IdentifyError::Unavailable(why) }
+    }
+}
+
+/// Identifies the controller at `address`.
+pub async fn identify(dialer: &Dialer, address: &Address) -> Result<PeerInfo, IdentifyError> {
+    let channel = dialer.channel(&address.host, address.port).ok_or(IdentifyError::InvalidAddress)?;
     let mut client = QuorumClient::new(channel);
     let response = tokio::time::timeout(RESPONSE_TIMEOUT, client.identify(pb::Blank {})).await;
-    let response = response.map_err(|_| "no response".to_owned())?.map_err(|status| reason(&status))?;
-    let info = PeerInfo::from_pb(response.into_inner()).map_err(|e| e.to_string())?;
+    let response = response.map_err(|_| IdentifyError::TimedOut)??;
+    let info = PeerInfo::from_pb(response.into_inner())?;
     match address.node {
-        Some(node) if node != info.node => {
-            Err(format!("node {} responds at that address; correct the address", info.node))
-        }
+        Some(node) if node != info.node => Err(IdentifyError::WrongNode(info.node)),
         _ => Ok(info),
     }
 }
 
 /// Identifies all addresses concurrently, and returns the results in the same order.
-pub async fn identify_all(dialer: &Dialer, addresses: &[Address]) -> Vec<(Address, Result<PeerInfo, String>)> {
+pub async fn identify_all(dialer: &Dialer, addresses: &[Address]) -> Vec<(Address, Result<PeerInfo, IdentifyError>)> {
     let requests = addresses.iter().map(async |address| (address.clone(), identify(dialer, address).await));
     futures::future::join_all(requests).await
 }
 
 /// Describes each controller that did not respond, with the reason.
-pub fn missing(round: &[(Address, Result<PeerInfo, String>)]) -> Vec<String> {
+pub fn missing(round: &[(Address, Result<PeerInfo, IdentifyError>)]) -> Vec<String> {
     let mut absent = Vec::new();
     for (address, info) in round {
         if let Err(why) = info {

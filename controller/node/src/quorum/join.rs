@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::error::StartError;
 use crate::quorum::bootstrap::LOG_INTERVAL;
-use crate::quorum::identify::{Address, PeerInfo, identify_all, missing};
+use crate::quorum::identify::{Address, IdentifyError, PeerInfo, identify_all, missing};
 use crate::quorum::membership::MembershipManager;
 use crate::quorum::superseded::successor;
 use crate::quorum::voter_change::{Change, Kind, send};
@@ -120,7 +120,7 @@ impl QuorumJoiner {
     }
 
     /// Stops Raft, and with it the node, if a peer belongs to a quorum that has replaced this one.
-    async fn stop_if_superseded(&self, round: &[(Address, Result<PeerInfo, String>)]) -> bool {
+    async fn stop_if_superseded(&self, round: &[(Address, Result<PeerInfo, IdentifyError>)]) -> bool {
         // An emptied controller that is copying the new quorum's log has its old entries first, but follows its leader.
         let vote = self.members.raft.metrics().borrow_watched().vote;
         let followed_term = if vote.committed { vote.leader_id.term } else { 0 };

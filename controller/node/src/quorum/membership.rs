@@ -10,7 +10,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
 use tokio::sync::watch;
 
-use crate::quorum::identify::{Address, PeerInfo, identify, identify_all, missing};
+use crate::quorum::identify::{Address, IdentifyError, PeerInfo, identify, identify_all, missing};
 use crate::quorum::voter_change::{Change, Kind, VoterId, timed_out};
 use crate::raft::leadership::{hand_over, leader_term};
 use crate::raft::{Membership, Peer, Raft, RaftId, raft_id};
@@ -184,7 +184,7 @@ impl MembershipManager {
         for ((voter, _), (_, info)) in others.iter().zip(&mut round) {
             // The vote belongs to the original directory.
             if info.as_ref().is_ok_and(|info| info.id() != *voter) {
-                *info = Err("its directory id has changed".to_owned());
+                *info = Err(IdentifyError::WrongDirectory);
             }
         }
 

@@ -5,7 +5,7 @@ use millrace_kv::Kv;
 use millrace_metadata::NodeId;
 
 use crate::options::ControllerOptions;
-use crate::quorum::identify::{Address, PeerInfo, addresses, identify_all};
+use crate::quorum::identify::{Address, IdentifyError, PeerInfo, addresses, identify_all};
 use crate::quorum::identity;
 use crate::raft::log::stored_range;
 
@@ -13,7 +13,11 @@ use crate::raft::log::stored_range;
 pub const TERM_GAP: u64 = 1 << 22;
 
 /// A peer whose log comes from a later recovery than a log that ends in `last_term`.
-pub fn successor(round: &[(Address, Result<PeerInfo, String>)], cluster_id: &str, last_term: u64) -> Option<NodeId> {
+pub fn successor(
+    round: &[(Address, Result<PeerInfo, IdentifyError>)],
+    cluster_id: &str,
+    last_term: u64,
+) -> Option<NodeId> {
     // An empty log belongs to no quorum.
     if last_term == 0 {
         return None;

@@ -19,9 +19,10 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::server::{Connected, Router, TcpIncoming};
 
 use crate::transport::handshake::Transport;
-use crate::transport::peer_auth::PeerAuthenticator;
+use crate::transport::peer_auth::{AdmitError, PeerAuthenticator};
 use crate::transport::peer_identity::{NodeIds, PeerIdentity};
 use crate::transport::protocol::{ClientConnection, SniffedStream};
+use crate::transport::security::NodeTls;
 
 /// Connections that may be in the handshake at once.
 const HANDSHAKES_MAX: usize = 256;
@@ -79,29 +80,35 @@ impl Acceptor {
         let timeout = if has_slots { HANDSHAKE_TIMEOUT } else { BUSY_HANDSHAKE_TIMEOUT };
         let result = tokio::time::timeout(timeout, self.handshake(stream, address)).await;
         self.handshakes_in_progress.fetch_sub(1, Ordering::Relaxed);
-        Ok(result.unwrap_or_else(|_| Err("the handshake timed out".to_owned())).unwrap_or_else(|why| {
-            self.authenticator.audit(address, Err(&why));
-            self.authenticator.warn_once(address, format!("the controller listener rejected a connection: {why}"));
-            None
-        }))
+
+        let why = match result {
+            Ok(Ok(node)) => return Ok(node),
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => "the handshake timed out".to_owned(),
+        };
+        self.authenticator.audit(address, Err(&why));
+        self.authenticator.warn_once(address, format!("the controller listener rejected a connection: {why}"));
+        Ok(None)
     }
 
     /// `None` if the peer is a Kafka client, or closed without sending anything, as a port check does.
-    async fn handshake(&self, stream: TcpStream, address: IpAddr) -> Result<Option<NodeStream>, String> {
+    async fn handshake(&self, stream: TcpStream, address: IpAddr) -> Result<Option<NodeStream>, AdmitError> {
         let mut first = [0];
         if !stream.peek(&mut first).await.is_ok_and(|read| read > 0) {
             return Ok(None);
         }
 
         let addresses = stream.set_nodelay(true).and_then(|()| Ok((stream.local_addr()?, stream.peer_addr()?)));
-        let (local_addr, peer_addr) = addresses.map_err(|error| error.to_string())?;
+        let (local_addr, peer_addr) = addresses?;
         let (stream, certificate) = self.establish_tls(stream, first[0] == TLS_HANDSHAKE_RECORD).await?;
-        let mut stream = SniffedStream::new(stream).await.map_err(|error| self.authenticator.explain(&error))?;
+        let mut stream = SniffedStream::new(stream)
+            .await
+            .map_err(|error| AdmitError::Unavailable(self.authenticator.explain(&error)))?;
         if stream.is_kafka() {
-            let clients = self.clients.as_ref().ok_or("it is a Kafka client")?;
+            let clients = self.clients.as_ref().ok_or_else(|| AdmitError::Denied("it is a Kafka client".to_owned()))?;
             let queued = clients.try_send(ClientConnection { stream, local_addr, peer_addr, certificate });
             let why = "too many Kafka clients are connected, or wait for this controller to join the quorum";
-            return queued.map(|()| None).map_err(|_| why.to_owned());
+            return queued.map(|()| None).map_err(|_| AdmitError::Unavailable(why.to_owned()));
         }
 
         let identity =
@@ -115,18 +122,25 @@ impl Acceptor {
         &self,
         stream: TcpStream,
         peer_uses_tls: bool,
-    ) -> Result<(Box<dyn Transport>, Option<CertificateDer<'static>>), String> {
+    ) -> Result<(Box<dyn Transport>, Option<CertificateDer<'static>>), AdmitError> {
         match (self.authenticator.tls(), peer_uses_tls) {
             (Some(tls), true) => {
-                let stream = TlsAcceptor::from(tls.server()).accept(stream).await.map_err(|error| tls.explain(&error))?;
+                let accepted = TlsAcceptor::from(tls.server()).accept(stream).await;
+                let stream = accepted.map_err(|error| tls_error(tls, &error))?;
                 let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
                 Ok((Box::new(stream), certificate))
             }
             (None, false) => Ok((Box::new(stream), None)),
-            (Some(_), false) => Err("it does not speak TLS; set security.protocol in a client; if it is a node of this cluster, map its controller listener to SSL in listener.security.protocol.map".to_owned()),
-            (None, true) => Err("it speaks TLS, and this listener does not; give all nodes and clients the same protocol for the controller listener".to_owned()),
+            (Some(_), false) => Err(AdmitError::Denied("it does not speak TLS; set security.protocol in a client; if it is a node of this cluster, map its controller listener to SSL in listener.security.protocol.map".to_owned())),
+            (None, true) => Err(AdmitError::Denied("it speaks TLS, and this listener does not; give all nodes and clients the same protocol for the controller listener".to_owned())),
         }
     }
+}
+
+fn tls_error(tls: &dyn NodeTls, error: &io::Error) -> AdmitError {
+    let why = tls.explain(error);
+    // rustls reports a rejected certificate or protocol as invalid data.
+    if error.kind() == io::ErrorKind::InvalidData { AdmitError::Denied(why) } else { AdmitError::Unavailable(why) }
 }
 
 impl Connected for NodeStream {

@@ -26,6 +26,23 @@ const WARN_INTERVAL: Duration = Duration::from_secs(60);
 /// Distinct warnings per interval.
 const WARNINGS_MAX: usize = 64;
 
+/// Why the listener did not admit a peer.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum AdmitError {
+    /// The peer's protocol, credentials or permissions are not accepted.
+    #[error("{0}")]
+    Denied(String),
+    /// The connection failed, or the listener has no room for it.
+    #[error("{0}")]
+    Unavailable(String),
+}
+
+impl From<io::Error> for AdmitError {
+    fn from(error: io::Error) -> AdmitError {
+        AdmitError::Unavailable(error.to_string())
+    }
+}
+
 /// What the listener requires.
 pub struct Security {
     pub tls: Option<Arc<dyn NodeTls>>,
@@ -91,27 +108,32 @@ impl PeerAuthenticator {
         &self,
         stream: &mut impl Transport,
         mut identity: PeerIdentity,
-    ) -> Result<PeerIdentity, String> {
+    ) -> Result<PeerIdentity, AdmitError> {
         if self.security.tls.is_none() && self.security.sasl.is_none() {
             identity.nodes = self.admit_anonymous(&identity).await?;
             return Ok(identity);
         }
 
-        let request: pb::HandshakeRequest = read_message(stream).await.map_err(|error| self.explain(&error))?;
+        let request: pb::HandshakeRequest =
+            read_message(stream).await.map_err(|error| AdmitError::Unavailable(self.explain(&error)))?;
         identity.nodes = NodeIds::Declared(request.node_id);
         let authenticated = self.authenticate(stream, &request, &mut identity).await;
-        let response = match authenticated.and_then(|token| self.verify_node(&identity, &request).map(|()| token)) {
+        let verified = authenticated.and_then(|token| self.verify_node(&identity, &request).map(|()| token));
+        let rejection = verified.as_ref().err().cloned();
+        let response = match verified {
             Ok(sasl_token) => pb::HandshakeResponse { sasl_token, ..Default::default() },
-            Err(error) => pb::HandshakeResponse { error, ..Default::default() },
+            Err(error) => pb::HandshakeResponse { error: error.to_string(), ..Default::default() },
         };
-        write_message(stream, &response).await.map_err(|error| error.to_string())?;
-        if response.error.is_empty() {
-            return Ok(identity);
-        }
+        write_message(stream, &response).await?;
+        let Some(rejection) = rejection else { return Ok(identity) };
 
         // The peer has received the reason, so a failed shutdown does not matter.
         stream.shutdown().await.ok();
-        Err(format!("it claims to be node {}: {}", request.node_id, response.error))
+        let why = format!("it claims to be node {}: {rejection}", request.node_id);
+        match rejection {
+            AdmitError::Denied(_) => Err(AdmitError::Denied(why)),
+            AdmitError::Unavailable(_) => Err(AdmitError::Unavailable(why)),
+        }
     }
 
     /// Runs the SASL exchange, if the listener has one, and returns the server's last token.
@@ -120,10 +142,10 @@ impl PeerAuthenticator {
         stream: &mut impl Transport,
         request: &pb::HandshakeRequest,
         identity: &mut PeerIdentity,
-    ) -> Result<Vec<u8>, String> {
+    ) -> Result<Vec<u8>, AdmitError> {
         let Some(sasl) = &self.security.sasl else { return Ok(Vec::new()) };
-        let mut exchange = sasl.server(&request.sasl_mechanism, &self.endpoints.image())?;
-        let mut step = exchange.step(&request.sasl_token)?;
+        let mut exchange = sasl.server(&request.sasl_mechanism, &self.endpoints.image()).map_err(AdmitError::Denied)?;
+        let mut step = exchange.step(&request.sasl_token).map_err(AdmitError::Denied)?;
         loop {
             match step {
                 SaslStep::Done { token, user } => {
@@ -132,9 +154,9 @@ impl PeerAuthenticator {
                 }
                 SaslStep::Continue(sasl_token) => {
                     let challenge = pb::HandshakeResponse { sasl_token, sasl_continues: true, ..Default::default() };
-                    write_message(stream, &challenge).await.map_err(|error| error.to_string())?;
-                    let next: pb::HandshakeRequest = read_message(stream).await.map_err(|error| error.to_string())?;
-                    step = exchange.step(&next.sasl_token)?;
+                    write_message(stream, &challenge).await?;
+                    let next: pb::HandshakeRequest = read_message(stream).await?;
+                    step = exchange.step(&next.sasl_token).map_err(AdmitError::Denied)?;
                 }
             }
         }
@@ -142,7 +164,7 @@ impl PeerAuthenticator {
 
     /// Clusters whose authorizer never applied to this listener keep working: without `ClusterAction`, a peer at the
     /// address of known nodes may still act as those nodes.
-    async fn admit_anonymous(&self, identity: &PeerIdentity) -> Result<NodeIds, String> {
+    async fn admit_anonymous(&self, identity: &PeerIdentity) -> Result<NodeIds, AdmitError> {
         let Err(denied) = self.admit(identity, -1, &[]) else { return Ok(NodeIds::Any) };
         let nodes = self.endpoints.nodes_at(identity.address).await.ok_or_else(|| denied.clone())?;
         self.warn_once(identity.address, format!("accepted only because a known node has this address: {denied}"));
@@ -151,27 +173,27 @@ impl PeerAuthenticator {
 
     /// Verifies the declared node id against that node's known hosts. An unknown node is checked against the host that
     /// it declares.
-    fn verify_node(&self, identity: &PeerIdentity, request: &pb::HandshakeRequest) -> Result<(), String> {
+    fn verify_node(&self, identity: &PeerIdentity, request: &pb::HandshakeRequest) -> Result<(), AdmitError> {
         let known = self.endpoints.hosts_of(request.node_id);
         let hosts = if !known.is_empty() {
             known
         } else if self.security.tls.is_none() || ServerName::try_from(request.host.as_str()).is_ok() {
             vec![request.host.clone()]
         } else {
-            return Err("it advertises no valid host; set its advertised.listeners".to_owned());
+            return Err(AdmitError::Denied("it advertises no valid host; set its advertised.listeners".to_owned()));
         };
         self.admit(identity, request.node_id, &hosts)
     }
 
-    fn admit(&self, identity: &PeerIdentity, node: NodeId, hosts: &[String]) -> Result<(), String> {
+    fn admit(&self, identity: &PeerIdentity, node: NodeId, hosts: &[String]) -> Result<(), AdmitError> {
         let caller = identity.caller(node, hosts);
         let image = self.endpoints.image();
 
         if let Some(tls) = &self.security.tls {
-            tls.admit(&caller, &image)?;
+            tls.admit(&caller, &image).map_err(AdmitError::Denied)?;
         }
         if let Some(authorizer) = &self.security.authorizer {
-            authorizer.authorize(&caller, &image)?;
+            authorizer.authorize(&caller, &image).map_err(AdmitError::Denied)?;
         }
         Ok(())
     }
@@ -181,10 +203,12 @@ impl PeerAuthenticator {
         let hosts = self.endpoints.hosts_with_endpoints(registration.id, &registration.endpoints);
         let verified = match identity.nodes {
             NodeIds::Declared(node) => self.admit(identity, node, &hosts),
-            NodeIds::Any | NodeIds::AtAddress(_) => identity.check_node_id(registration.id),
+            NodeIds::Any | NodeIds::AtAddress(_) => {
+                identity.check_node_id(registration.id).map_err(|why| AdmitError::Denied(why.to_string()))
+            }
         };
         verified.map_err(|why| {
-            let why = format!("The broker is not registered: {}.", why.trim_end_matches('.'));
+            let why = format!("The broker is not registered: {}.", why.to_string().trim_end_matches('.'));
             ApiError::new(ErrorCode::InvalidRegistration, why)
         })
     }

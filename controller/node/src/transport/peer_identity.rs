@@ -21,6 +21,17 @@ pub enum NodeIds {
     AtAddress(Arc<[NodeId]>),
 }
 
+/// Why a peer may not act under a node id.
+#[derive(Debug, thiserror::Error)]
+pub enum NodeIdDenied {
+    #[error("Node {own} cannot act as node {node}.")]
+    NotOwn { own: NodeId, node: NodeId },
+    #[error(
+        "Node {node} is not registered, and User:ANONYMOUS from {address} lacks ClusterAction; use SSL or SASL on the controller listener, see docs/security.md."
+    )]
+    NotAtAddress { node: NodeId, address: IpAddr },
+}
+
 /// An authenticated peer, attached to every request on its connection.
 #[derive(Debug, Clone)]
 pub struct PeerIdentity {
@@ -43,13 +54,12 @@ impl PeerIdentity {
         Caller { node, hosts, certificate, user, address: self.address }
     }
 
-    pub fn check_node_id(&self, node: NodeId) -> Result<(), String> {
+    pub fn check_node_id(&self, node: NodeId) -> Result<(), NodeIdDenied> {
         match &self.nodes {
-            NodeIds::Declared(own) if *own != node => Err(format!("Node {own} cannot act as node {node}.")),
-            NodeIds::AtAddress(known) if !known.contains(&node) => Err(format!(
-                "Node {node} is not registered, and User:ANONYMOUS from {} lacks ClusterAction; use SSL or SASL on the controller listener, see docs/security.md.",
-                self.address
-            )),
+            NodeIds::Declared(own) if *own != node => Err(NodeIdDenied::NotOwn { own: *own, node }),
+            NodeIds::AtAddress(known) if !known.contains(&node) => {
+                Err(NodeIdDenied::NotAtAddress { node, address: self.address })
+            }
             NodeIds::Declared(_) | NodeIds::AtAddress(_) | NodeIds::Any => Ok(()),
         }
     }
@@ -93,14 +103,14 @@ impl PeerIdentity {
             | Command::Operation { .. } => return Ok(()),
         };
 
-        self.check_node_id(by).map_err(|why| ApiError::new(ErrorCode::ClusterAuthorizationFailed, why))
+        self.check_node_id(by).map_err(|why| ApiError::new(ErrorCode::ClusterAuthorizationFailed, why.to_string()))
     }
 }
 
 /// Rejects a request that a peer sends under another node's id.
 pub fn require_node(identity: Option<&PeerIdentity>, node: NodeId) -> Result<(), Status> {
     let Some(identity) = identity else { return Ok(()) };
-    identity.check_node_id(node).map_err(Status::permission_denied)
+    identity.check_node_id(node).map_err(|why| Status::permission_denied(why.to_string()))
 }
 
 #[cfg(test)]

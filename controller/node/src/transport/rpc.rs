@@ -1,11 +1,13 @@
 //! Headers, limits and helpers that all gRPC services share.
 
+use std::error::Error;
+use std::io;
 use std::time::Duration;
 
 use futures::Stream;
 use tokio::sync::mpsc;
 use tonic::metadata::MetadataValue;
-use tonic::{Request, Status};
+use tonic::{Code, Request, Status};
 
 use crate::raft::RaftId;
 
@@ -49,13 +51,23 @@ pub fn check_protocol(metadata: &tonic::metadata::MetadataMap) -> Result<(), Sta
 
 /// The innermost error; the outer ones only say that a connection failed.
 pub fn reason(status: &tonic::Status) -> String {
-    let mut cause: Option<&dyn std::error::Error> = std::error::Error::source(status);
+    let mut cause: Option<&dyn Error> = Error::source(status);
     let mut text = status.message().to_owned();
     while let Some(error) = cause {
         text = error.to_string();
         cause = error.source();
     }
     text
+}
+
+/// Whether the handshake or the service denied the request, which was then not executed.
+pub fn is_denied(status: &Status) -> bool {
+    let causes = std::iter::successors(status.source(), |&error| error.source());
+    let mut io_errors = causes.filter_map(|error| error.downcast_ref::<io::Error>());
+
+    // An OS error of this kind comes from a firewall, possibly after the request was sent.
+    status.code() == Code::PermissionDenied
+        || io_errors.any(|error| error.kind() == io::ErrorKind::PermissionDenied && error.raw_os_error().is_none())
 }
 
 /// Adapts a channel to a stream.
