@@ -16,6 +16,15 @@ Check = Callable[[], list[Result]]
 CLIPPY = ["clippy", "--workspace", "--all-targets", "--features", "millrace-fuzz/targets"]
 CLIPPY_FLAGS = ["--", "-D", "warnings", "--cfg", "fuzzing"]
 TEST_PACKAGES = ("millrace-fuzz", "millrace-sim", "millrace-tests", "millrace-tidy")
+# tests/rust_api runs the same command, and so reuses the checked dependencies.
+CARGO_DOC = [
+    "doc",
+    "--workspace",
+    *(f"--exclude={name}" for name in TEST_PACKAGES),
+    "--no-deps",
+    "--keep-going",
+    "--config=profile.dev.debug-assertions=false",
+]
 
 
 def scripts(suffix: str) -> list[str]:
@@ -45,9 +54,7 @@ def eslint() -> list[Result]:
 
 def rustdoc() -> list[Result]:
     """Also checks the libraries as a release compiles them: without debug assertions and the features of the tests."""
-    packages = ["--workspace", *(f"--exclude={name}" for name in TEST_PACKAGES)]
-    options = ["--no-deps", "--document-private-items", "--keep-going", "--config=profile.dev.debug-assertions=false"]
-    return check("rustdoc", ["env", "RUSTDOCFLAGS=-D warnings", *CARGO, "doc", *packages, *options])
+    return check("rustdoc", ["env", "RUSTDOCFLAGS=-D warnings", *CARGO, *CARGO_DOC, "--document-private-items"])
 
 
 def quick_checks() -> list[Check]:

@@ -83,6 +83,7 @@ FULL: dict[str, Stage] = {
     **{f"upgrade-{release}": partial(upgrade_from, release) for release in os.environ.get("PREVIOUS", "").split()},
     **{f"rust-{name}": end_to_end(tests) for name, tests in RUST_PARTS.items()},
     "rust-other": end_to_end(f"not ({' | '.join([UPGRADE, KUBERNETES, *RUST_PARTS.values()])})"),
+    "rust-api": lambda: check("rust-api", ["python3", "tests/rust_api"]),
     "kubernetes": end_to_end(KUBERNETES),
     "simulation": simulation,
     "suites": lambda: suites.run_suites(suites.FULL),
@@ -96,7 +97,7 @@ FULL: dict[str, Stage] = {
 }
 
 # These use nothing that the stage `build` compiles.
-STANDALONE = {"lint", "tooling", "simulation", "install-cargo", "newcomer", "fuzz"}
+STANDALONE = {"lint", "tooling", "rust-api", "simulation", "install-cargo", "newcomer", "fuzz"}
 # A failure in one of these ends the run.
 GATES = {"lint", "build"}
 # Each of these uses at most one core, so neighbours among them run at the same time.

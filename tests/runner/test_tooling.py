@@ -14,6 +14,7 @@ from unittest import mock
 import stages
 import suites
 import test_caches
+import test_rust_api
 from commands import missing, rows
 from history import History
 from results import SKIP_MARKER, Result, from_junit, from_row, summary
@@ -163,7 +164,7 @@ def test_missing_packages_are_installed_or_named():
 
 
 if __name__ == "__main__":
-    for name, test in [*globals().items(), *vars(test_caches).items()]:
+    for name, test in [*globals().items(), *vars(test_caches).items(), *vars(test_rust_api).items()]:
         if name.startswith("test_") and callable(test):
             try:
                 test()
