@@ -32,6 +32,7 @@ pub trait Store { type Key; fn get(&self) {} }
 pub struct Shape {}
 pub type Id = i32;
 pub const MAX: i64 = 1;
+pub fn skip(to: base::Code) {}
 #[doc(hidden)] pub fn hidden() {}
 #[macro_export] macro_rules! trace { () => {} }
 """
@@ -74,6 +75,7 @@ pub trait Store { type Key; fn get(&self) {} fn put(&self) {} }
 pub struct Shape {}
 pub type Id = i32;
 pub const MAX: i64 = 2;
+pub fn skip(to: impl Into<base::Position>) {}
 #[doc(hidden)] pub fn hidden() {}
 """
 # Text of the new crates, its replacement, and the items that this breaks.
@@ -81,7 +83,7 @@ FAULTS = [
     ("sync: bool", "sync: u8", "app::flush"),
     ("H: Clone", "H: Clone + Send", "app::log::seek"),
     ("pub size", "size", "app::log::Plain::size"),
-    ("impl From", "// impl From", "impl core::convert::From<base::Code> for base::private::Position"),
+    ("impl From", "// impl From", "impl core::convert::From<base::Code> for base::private::Position", "app::skip"),
     ("bytes: u8", "bytes: i8", "app::config::Limits::bytes"),
     ("port: u16", "port: u32", "app::Broker::port"),
     ("pub const LIMIT", "const LIMIT", "app::Broker::LIMIT"),

@@ -2,6 +2,7 @@
 
 import re
 from collections import defaultdict, deque
+from collections.abc import Container
 from dataclasses import dataclass, field
 
 from rust_api.model import BOX_FUTURE, Api, Item, Scope, exports, tagged
@@ -139,8 +140,17 @@ def trait_impls(api: Api, moved: dict[Item, Item]) -> dict[str, Signature]:
     return found
 
 
-def difference(old: Signature, new: Signature) -> str | None:
-    if old.text != new.text and old.text not in new.replaces:
+def converts(old: str, new: str, conversions: Container[str]) -> bool:
+    """Whether the only change is a parameter that became `impl Into<T>`, and its former type converts to `T`."""
+    split = re.fullmatch(r"(.*)impl core::convert::Into<([\w:]+)>(.*->.*)", new)
+    if not split or not old.startswith(split[1]) or not old.endswith(split[3]):
+        return False
+    former = old.removeprefix(split[1]).removesuffix(split[3])
+    return f"impl core::convert::From<{former}> for {split[2]}" in conversions
+
+
+def difference(old: Signature, new: Signature, conversions: Container[str]) -> str | None:
+    if old.text != new.text and old.text not in new.replaces and not converts(old.text, new.text, conversions):
         text = f"changed from `{old.text}` to `{new.text}`"
         return text if short(old.text) == short(new.text) else short(text)
     added = new.requirements - old.requirements
@@ -156,6 +166,7 @@ class Comparison:
         self.moved: dict[Item, Item] = {}
         # The paths in the old signatures compared so far.
         self.mentioned: set[str] = set()
+        self.new_impls = trait_impls(new, {})
 
         self.resolve_paths(old, new)
         unexported = self.match_unexported(old, new)
@@ -172,7 +183,7 @@ class Comparison:
                 self.compare_item(item.path, item, unexported.pop(item))
         for item in unexported:
             del self.moved[item]
-        self.compare_impls(old, new)
+        self.compare_impls(old)
 
     def resolve_paths(self, old: Api, new: Api) -> None:
         queue = deque((name, root, new.roots.get(name)) for name, root in old.roots.items())
@@ -236,17 +247,16 @@ class Comparison:
             if kind in ("struct_field", "variant") and not in_new_variant:
                 self.added.add(f"{path}::{name}")
 
-    def compare_impls(self, old: Api, new: Api) -> None:
+    def compare_impls(self, old: Api) -> None:
         # These are either reported as gone or were never public.
         unmatched = {item.path for item in old.items.values() if item.kind in TYPES and item not in self.moved}
         unmatched -= {item.path for item in self.moved.values()}
-        current = trait_impls(new, {})
         for name, impl in trait_impls(old, self.moved).items():
             if unmatched.isdisjoint(PATH.findall(name)):
-                self.compare(name, impl, [current[name]] if name in current else [])
+                self.compare(name, impl, [self.new_impls[name]] if name in self.new_impls else [])
 
     def compare(self, name: str, old: Signature, candidates: list[Signature]) -> None:
         self.mentioned.update(PATH.findall(old.text))
-        problems = [difference(old, new) for new in candidates] or ["is gone"]
+        problems = [difference(old, new, self.new_impls) for new in candidates] or ["is gone"]
         if all(problems):
             self.broken[name] = str(problems[0])
