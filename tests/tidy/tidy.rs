@@ -301,7 +301,7 @@ fn no_handler_imports_another() {
 
 #[test]
 fn handlers_reach_partitions_and_groups_only_through_authorization() {
-    const BYPASSES: [&str; 3] = ["replicas.partition(", "replicas.partition_by_id(", "broker.groups"];
+    const BYPASSES: [&str; 3] = ["replicas.partition(", "replicas.partition_by_id(", "coordinators.groups"];
     let handlers = sources().into_iter().filter(|(name, _, _)| name.starts_with(HANDLERS));
     let findings = handlers.filter(|(_, _, code)| BYPASSES.iter().any(|call| code.contains(call)));
     assert_only_exceptions(

@@ -104,14 +104,16 @@ impl Cx {
         if self.is_front_end()
             && let Some(cluster) = self.cluster_wide_grant(Operation::ClusterAction)
         {
-            return Ok(cluster.map(|_| &self.broker.groups));
+            return Ok(cluster.map(|_| &self.broker.coordinators.groups));
         }
         if self.denies_control(operation, ResourceKind::Group, group) {
             return Err(ErrorCode::GroupAuthorizationFailed);
         }
 
-        let granted = self.broker.authorizer.grant(self.subject(), operation, ResourceKind::Group, group);
-        granted.map(|group| group.map(|_| &self.broker.groups)).map_err(|_| ErrorCode::GroupAuthorizationFailed)
+        let granted = self.broker.security.authorizer.grant(self.subject(), operation, ResourceKind::Group, group);
+        granted
+            .map(|group| group.map(|_| &self.broker.coordinators.groups))
+            .map_err(|_| ErrorCode::GroupAuthorizationFailed)
     }
 
     /// [`Cx::authorize_group`] for the APIs of the consumer protocol.
@@ -174,12 +176,17 @@ impl Cx {
                 tracing::warn!(%error, "refused a transactional client");
             }
         })?;
-        Ok(&self.broker.transactions)
+        Ok(&self.broker.coordinators.transactions)
     }
 
     /// Whether the client may describe the transactional id. Used to filter responses, so a denial is not reported.
     pub fn is_transactional_id_visible(&self, id: &str) -> bool {
-        self.broker.authorizer.would_allow(self.subject(), Operation::Describe, ResourceKind::TransactionalId, id)
+        self.broker.security.authorizer.would_allow(
+            self.subject(),
+            Operation::Describe,
+            ResourceKind::TransactionalId,
+            id,
+        )
     }
 
     /// The groups that this broker coordinates and the client may describe.
@@ -187,7 +194,7 @@ impl Cx {
     /// # Errors
     /// The coordinator has not loaded its groups yet.
     pub fn visible_groups(&self, filter: &ListFilter) -> Result<Vec<GroupListing>, ErrorCode> {
-        let mut groups = self.broker.groups.list(filter)?;
+        let mut groups = self.broker.coordinators.groups.list(filter)?;
         if !self.allows_cluster_wide(Operation::Describe) {
             groups.retain(|group| self.is_group_visible(&group.group_id));
         }

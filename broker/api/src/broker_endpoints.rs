@@ -76,7 +76,7 @@ fn node(cx: &Cx, image: &Image, broker: &BrokerImage) -> Option<Node> {
 fn dialed_host(cx: &Cx, registered: &str) -> String {
     match cx.conn.server_name() {
         Some(name) => name.to_owned(),
-        None if cx.broker.tls.get(&cx.conn.listener).is_some() => registered.to_owned(),
+        None if cx.broker.security.tls.get(&cx.conn.listener).is_some() => registered.to_owned(),
         None => printable(cx.conn.local_addr.ip()),
     }
 }

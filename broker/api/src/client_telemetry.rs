@@ -1,6 +1,6 @@
 //! Identifies the sender of a telemetry request.
 
-use millrace_core::client_telemetry::{ClientKey, Subscription};
+use millrace_core::metrics::client_telemetry::{ClientKey, Subscription};
 use millrace_metadata::TopicId;
 
 use crate::Cx;

@@ -2,11 +2,11 @@
 
 use millrace_config::alter::{Plan, ResourceRequest, duplicate_resources, plan, plan_on_controller};
 use millrace_config::changes_sasl_users;
-use millrace_core::logging::{ROOT, find, level_names};
-use millrace_core::pattern::whole;
+use millrace_logging::{ROOT, find, level_names};
 use millrace_metadata::command::{Command, ConfigChange, Reply};
 use millrace_metadata::config::{Dynamic, SetBy, broker, client_metrics};
 use millrace_metadata::{ApiError, ErrorCode, ResourceKind};
+use millrace_regex::whole;
 use millrace_security::{Decision, Operation};
 
 use crate::NodeCx;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use millrace_core::quotas::Charge;
+use millrace_core::node::quotas::Charge;
 use millrace_core::{Broker, Node};
 use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_net::Conn;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use millrace_core::quotas::Charge;
+use millrace_core::node::quotas::Charge;
 use millrace_core::{Broker, Node};
 use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_net::{
@@ -42,7 +42,7 @@ impl Dispatcher {
 impl Service for Dispatcher {
     #[inline]
     fn answer_memory(&self) -> &ResponseMemory {
-        &self.0.response_memory
+        &self.0.fetch.response_memory
     }
 
     #[inline]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
-use millrace_core::quotas::Charge;
+use millrace_core::node::quotas::Charge;
 use millrace_metadata::error::ErrorCode;
 use millrace_net::{Outcome, Pending};
 use millrace_wire::{CodecError, Frame, WireRequest, WireResponse};

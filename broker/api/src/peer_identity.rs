@@ -17,7 +17,7 @@ impl Cx {
         }
 
         let check = |certificate: Option<&_>| {
-            let Some(tls) = self.broker.tls.get(&self.conn.listener) else { return Ok(()) };
+            let Some(tls) = self.broker.security.tls.get(&self.conn.listener) else { return Ok(()) };
             let image = self.broker.image();
             let endpoint = image.broker(node).and_then(|broker| broker.endpoint(&self.conn.listener));
             let hosts: Vec<&str> = endpoint.iter().map(|endpoint| endpoint.host.as_str()).collect();

@@ -71,6 +71,6 @@ fn settings(image: &Image, id: Option<&RevisionId>) -> revision::Parts {
 }
 
 fn deny(cx: &Cx, operation: Operation, why: Decision<'_>, message: String) -> ApiError {
-    cx.broker.authorizer.report_denial(cx.subject(), operation, ResourceKind::Cluster, CLUSTER_NAME, why);
+    cx.broker.security.authorizer.report_denial(cx.subject(), operation, ResourceKind::Cluster, CLUSTER_NAME, why);
     ApiError::new(ErrorCode::ClusterAuthorizationFailed, message)
 }

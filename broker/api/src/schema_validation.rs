@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::BytesMut;
 use millrace_core::Broker;
-use millrace_core::schema_ids::SchemaIds;
+use millrace_core::service_hooks::schema_ids::SchemaIds;
 use millrace_log::validate::MAX_RECORD_ERRORS;
 use millrace_metadata::ErrorCode;
 use millrace_metadata::config::{SchemaRule, SchemaValidation, TopicConfig};
@@ -32,7 +32,7 @@ struct Validator<'a> {
 
 impl<'a> Validator<'a> {
     fn new(broker: &Broker, topic: &'a str, validation: SchemaValidation) -> Option<Validator<'a>> {
-        Some(Validator { registry: broker.schema_ids.get().and_then(Weak::upgrade)?, topic, validation })
+        Some(Validator { registry: broker.hooks.schema_ids.get().and_then(Weak::upgrade)?, topic, validation })
     }
 
     fn allows(&self, part: Part, claim: Claim) -> bool {
@@ -146,7 +146,7 @@ pub(crate) async fn check(
     records: BytesMut,
 ) -> Result<BytesMut, ProduceError> {
     let validator = Validator::new(broker, topic, config.schemas).ok_or_else(unavailable)?;
-    let permit = broker.validation_permits.clone().acquire_owned().await;
+    let permit = broker.validation_permit().await;
     let scan = move || {
         let _permit = permit;
         find_claims(&records, &config).map(|found| (found, records))

@@ -75,11 +75,11 @@ impl<'a> Sender<'a> {
         added: &[TopicPartition],
         forgotten: &[TopicPartition],
     ) -> Result<[SessionView; 2], ErrorCode> {
-        self.cx.broker.share_partitions.advance(self.key, epoch, added, forgotten, self.image.partition_count())
+        self.cx.broker.fetch.share_partitions.advance(self.key, epoch, added, forgotten, self.image.partition_count())
     }
 
     pub fn close_session(&self) {
-        self.cx.broker.share_partitions.close(self.key, &self.rules);
+        self.cx.broker.fetch.share_partitions.close(self.key, &self.rules);
     }
 
     /// A partition that the sender may read and this broker leads.
@@ -108,7 +108,7 @@ impl<'a> Sender<'a> {
             AcknowledgementBatch::validate(batches, may_renew)?;
             self.replica((topic, partition))?;
             let key = ShareKey { group: session.group.clone(), topic, partition };
-            let hosted = self.cx.broker.share_partitions.get(&key).ok_or(ErrorCode::InvalidRecordState)?;
+            let hosted = self.cx.broker.fetch.share_partitions.get(&key).ok_or(ErrorCode::InvalidRecordState)?;
             is_contended |= hosted.has_waiting_fetches();
             Ok::<_, ErrorCode>(Some(hosted.acknowledge(session.owner, batches, &self.rules)))
         };

@@ -30,7 +30,7 @@ pub async fn execute(cx: &Cx, group: &str, topics: Topics<Result<StateRequest, E
         let key = ShareKey { group: std::sync::Arc::clone(group), topic: topic.into(), partition };
         let outcome = async {
             enabled.clone()?;
-            cx.broker.share_coordinator.execute(&key, &request?).await
+            cx.broker.coordinators.share.execute(&key, &request?).await
         };
         (partition, outcome.await)
     };

@@ -65,7 +65,7 @@ impl LocalBroker for BrokerHost {
         }
 
         let broker = &self.broker;
-        peers::open(&broker.image(), id, FRONT_END_CLIENT_ID.to_owned(), &broker.config.current(), &broker.tls)
+        peers::open(&broker.image(), id, FRONT_END_CLIENT_ID.to_owned(), &broker.config.current(), &broker.security.tls)
     }
 }
 
@@ -115,7 +115,7 @@ impl LinkHost for BrokerHost {
             replication_factor: config.topics.default_replication_factor,
             memory_limit: config.memory_limit,
             key_file: config.aws.secret_keys.clone(),
-            has_authorizer: self.broker.authorizer.has_acls(),
+            has_authorizer: self.broker.security.authorizer.has_acls(),
         }
     }
 

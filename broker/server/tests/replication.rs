@@ -8,8 +8,8 @@ use std::time::Duration;
 use millrace_broker::run::start::{Running, start};
 use millrace_config::{LiveConfig, Settings};
 use millrace_core::Broker;
-use millrace_core::logging::Loggers;
 use millrace_core::replication::{Replication, configure};
+use millrace_logging::Loggers;
 use millrace_metadata::command::{Heartbeat, NewTopic};
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::record::{BrokerRegistration, Endpoint};
@@ -179,7 +179,7 @@ async fn records_are_acknowledged_when_the_follower_has_them() {
         assert_eq!(follower.durable_end_offset(), pair.leader(index).log_end_offset());
     }
     assert!(pair.follower.meters.bytes_in() > 100_000);
-    assert_eq!(pair.broker.replication_metrics.bytes_out(), pair.follower.meters.bytes_in());
+    assert_eq!(pair.broker.replication.metrics.bytes_out(), pair.follower.meters.bytes_in());
     fetching.abort();
     pair.stop().await;
 }

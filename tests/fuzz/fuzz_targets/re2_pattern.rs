@@ -3,7 +3,7 @@
 
 // The crate links RocksDB.
 #[allow(dead_code)]
-#[path = "../../../broker/core/src/pattern/mod.rs"]
+#[path = "../../../broker/protocol/regex/src/lib.rs"]
 mod pattern;
 mod seeds;
 

@@ -3,7 +3,7 @@
 
 // The crate does not export its reader.
 #[allow(dead_code)]
-#[path = "../../../broker/core/src/client_telemetry/payload.rs"]
+#[path = "../../../broker/core/src/metrics/client_telemetry/payload.rs"]
 mod payload;
 mod seeds;
 

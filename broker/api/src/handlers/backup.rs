@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use millrace_controller::export_metadata;
 use millrace_core::Broker;
+use millrace_core::backup::Listing;
 use millrace_core::backup::{self, CutReport, run_blocking};
-use millrace_core::storage::Listing;
 use millrace_metadata::{ApiError, Command, ErrorCode};
 use millrace_wire::extensions::{BackupFile, BackupRequest, BackupResponse, backup_action};
 

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use millrace_core::pattern;
 use millrace_groups::types::{ConsumerHeartbeat, ConsumerHeartbeatResponse};
 use millrace_metadata::{ApiError, ErrorCode, Image};
 use millrace_security::Operation;
@@ -39,7 +38,7 @@ fn start(
     }
 
     let matcher = |regex: &str, previous: Option<&BTreeSet<String>>, image: &Image| {
-        let pattern = pattern::of_topics(regex, previous)?;
+        let pattern = millrace_regex::of_topics(regex, previous)?;
         let is_match = |name: &&str| pattern.is_match(name) && cx.is_topic_visible(name);
         Ok(image.topics().map(|topic| &*topic.name).filter(is_match).map(str::to_owned).collect())
     };

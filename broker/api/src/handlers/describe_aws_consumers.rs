@@ -20,7 +20,7 @@ fn describe(cx: &Cx, name: Option<&str>) -> DescribeAwsConsumersResponse {
     let sees_all = cx.allows_cluster_wide(Operation::Describe);
     let is_visible = |group: &str| sees_all || cx.is_group_visible(group);
 
-    let mappings = broker.aws_consumers.mappings(&image, name).into_iter();
+    let mappings = broker.hooks.aws_consumers.mappings(&image, name).into_iter();
     let mut response = DescribeAwsConsumersResponse {
         coordinator: image.lease_topic().and_then(|topic| topic.partition(PARTITION)).map_or(-1, |state| state.leader),
         consumers: mappings.filter(|(group, _)| is_visible(group)).map(|(_, mapping)| mapping).collect(),
@@ -28,7 +28,7 @@ fn describe(cx: &Cx, name: Option<&str>) -> DescribeAwsConsumersResponse {
     };
 
     let is_wanted = |table: &str| name.is_none_or(|name| name == table) && is_visible(table);
-    match broker.aws_consumers.applications(&image, &broker.leases, &is_wanted) {
+    match broker.hooks.aws_consumers.applications(&image, &broker.coordinators.leases, &is_wanted) {
         Ok(applications) => response.consumers.extend(applications),
         Err(error) => response.error_code = error.code(),
     }

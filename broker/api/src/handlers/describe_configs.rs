@@ -72,7 +72,7 @@ fn describe(
 fn hash_keys(cx: &NodeCx, resource: &DescribeConfigsResource) -> Option<Entry> {
     resource.configuration_keys.iter().flatten().find(|key| &***key == HASH_KEYS_CONFIG)?;
     let broker = Broker::narrow(cx.clone())?.broker;
-    let shards = broker.aws_consumers.starting_hash_keys(&broker.image(), &resource.resource_name)?;
+    let shards = broker.hooks.aws_consumers.starting_hash_keys(&broker.image(), &resource.resource_name)?;
 
     let entries: Vec<String> = shards.iter().map(|(partition, low)| format!("{partition}:{low}")).collect();
     Some(Entry { read_only: true, ..plain(HASH_KEYS_CONFIG, &entries.join(","), ConfigSource::Default) })

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
-use millrace_core::tiering_report::{Failure, Failures, ReplicaReport, describe_replicas};
+use millrace_core::tiering::report::{Failure, Failures, ReplicaReport, describe_replicas};
 use millrace_metadata::ErrorCode;
 use millrace_security::Operation;
 use millrace_wire::extensions::{DescribeTieringRequest, DescribeTieringResponse, TieredReplica, TieringFailure};

@@ -8,7 +8,7 @@ use millrace_core::fetch_sessions::{
     FetchContext, Follower, Outcome, PartitionRequest, SessionRequest, SessionResponse, Target, TargetTopic, Targets,
     TopicKey,
 };
-use millrace_core::throttle;
+use millrace_core::replication::throttle;
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::image::{Image, TopicImage};
 use millrace_metadata::limits::FRONT_END_WAITING_FETCH_BYTES;
@@ -120,7 +120,7 @@ fn open_session(
     is_broker: bool,
 ) -> Result<FetchContext, (ErrorCode, Option<String>)> {
     cx.check_node(replica).map_err(|reason| (ErrorCode::ClusterAuthorizationFailed, Some(reason)))?;
-    let opened = cx.broker.sessions.open(cx.broker.clock.monotonic_ms(), session_request(cx, request, is_broker));
+    let opened = cx.broker.fetch.sessions.open(cx.broker.clock.monotonic_ms(), session_request(cx, request, is_broker));
     opened.map_err(|error| (error_codes::fetch_session(error), None))
 }
 
@@ -168,7 +168,7 @@ struct ReplicationThrottle {
 
 impl ReplicationThrottle {
     fn now(cx: &Cx) -> Self {
-        let throttles = &cx.broker.throttles;
+        let throttles = &cx.broker.replication.throttles;
         let now_ms = cx.broker.clock.monotonic_ms();
         let wait = |ms: u64| (ms > 0).then(|| Duration::from_millis(ms));
         let rate = cx.broker.config.current().replication.leader_rate;
@@ -216,7 +216,7 @@ fn limits(cx: &Cx, request: &FetchRequest, replica: i32) -> Limits {
     };
     let max_bytes = request.max_bytes.max(0).min(cx.broker.config.current().fetch_max_bytes) as usize;
     let max_bytes = if replica < 0 { cx.cap_fetch_bytes(max_bytes) } else { max_bytes };
-    let max_bytes = cx.broker.response_memory.allowance(max_bytes);
+    let max_bytes = cx.broker.fetch.response_memory.allowance(max_bytes);
 
     // One large batch would wake all waiting reads of a front end. It fetches that batch again, without waiting.
     let is_small = request.max_bytes as usize <= FRONT_END_WAITING_FETCH_BYTES;
@@ -285,13 +285,13 @@ async fn fetch(cx: &Cx, mut context: FetchContext, params: FetchParams) -> Fetch
     }
 
     let targets = context.targets();
-    let acl_version = cx.broker.authorizer.version();
+    let acl_version = cx.broker.security.authorizer.version();
     let mut reads = items(cx, &mut context, &targets, &params);
-    let mut found = delayed_fetch::read(&reads, params.limits, &cx.broker.response_memory).await;
-    if cx.broker.authorizer.version() != acl_version {
+    let mut found = delayed_fetch::read(&reads, params.limits, &cx.broker.fetch.response_memory).await;
+    if cx.broker.security.authorizer.version() != acl_version {
         // ACLs changed during the wait. Authorize again, so that a revoked permission takes effect.
         reads = items(cx, &mut context, &targets, &params);
-        found = delayed_fetch::read_once(&reads, params.limits, &cx.broker.response_memory).await;
+        found = delayed_fetch::read_once(&reads, params.limits, &cx.broker.fetch.response_memory).await;
     }
 
     if found.iter().any(|found| found.needs_leader_check) {
@@ -301,7 +301,7 @@ async fn fetch(cx: &Cx, mut context: FetchContext, params: FetchParams) -> Fetch
     delayed_fetch::record_metrics(&reads, &found);
 
     let outcomes: Vec<Outcome> = found.iter().map(outcome).collect();
-    let verdict = context.finish(&cx.broker.sessions, cx.broker.clock.monotonic_ms(), &targets, &outcomes);
+    let verdict = context.finish(&cx.broker.fetch.sessions, cx.broker.clock.monotonic_ms(), &targets, &outcomes);
     respond(cx, verdict, targets, found)
 }
 
@@ -314,7 +314,7 @@ async fn confirm_leadership(
     mut found: Vec<ReadResult>,
 ) -> Vec<ReadResult> {
     if cx.broker.confirm_metadata_current().await {
-        return delayed_fetch::read_once(items, params.limits, &cx.broker.response_memory).await;
+        return delayed_fetch::read_once(items, params.limits, &cx.broker.fetch.response_memory).await;
     }
     for result in found.iter_mut().filter(|result| result.needs_leader_check) {
         result.redirect_to_leader();
@@ -347,7 +347,7 @@ async fn fetch_for_follower(
 
     let (targets, found) = read;
     let outcomes: Vec<Outcome> = found.iter().map(outcome).collect();
-    let verdict = context.finish(&cx.broker.sessions, cx.broker.clock.monotonic_ms(), &targets, &outcomes);
+    let verdict = context.finish(&cx.broker.fetch.sessions, cx.broker.clock.monotonic_ms(), &targets, &outcomes);
     for (target, found) in targets.partitions.iter().zip(&found) {
         if found.starved || verdict.error.is_some() {
             feed.put_back(target.slot);
@@ -383,10 +383,10 @@ fn record_replicated_bytes(cx: &Cx, targets: &Targets, found: &[ReadResult], par
     }
 
     let now_ms = cx.broker.clock.monotonic_ms();
-    cx.broker.replication_metrics.replicated_out(all);
-    cx.broker.throttles.catch_up.sent(behind, now_ms);
+    cx.broker.replication.metrics.replicated_out(all);
+    cx.broker.replication.throttles.catch_up.sent(behind, now_ms);
     if let Some(rate) = rate {
-        cx.broker.throttles.leader.record(throttled, rate, now_ms);
+        cx.broker.replication.throttles.leader.record(throttled, rate, now_ms);
     }
 }
 
@@ -399,7 +399,7 @@ async fn read_slots(
     let targets = context.targets_of(slots);
     let items = items(cx, context, &targets, params);
     let limits = Limits { throttled_bytes: params.throttle.slice.unwrap_or(usize::MAX), ..params.limits };
-    let found = delayed_fetch::read_once(&items, limits, &cx.broker.response_memory).await;
+    let found = delayed_fetch::read_once(&items, limits, &cx.broker.fetch.response_memory).await;
     (targets, found)
 }
 

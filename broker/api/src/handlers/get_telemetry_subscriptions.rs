@@ -1,6 +1,6 @@
 //! GetTelemetrySubscriptions (KIP-714): tells a client which metrics to push, and how often.
 
-use millrace_core::client_telemetry::CODECS;
+use millrace_core::metrics::client_telemetry::CODECS;
 use millrace_metadata::{ErrorCode, TopicId};
 use millrace_wire::messages::{GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse};
 

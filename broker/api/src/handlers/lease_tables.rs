@@ -21,7 +21,7 @@ async fn execute(cx: &Cx, request: &LeaseTablesRequest) -> Result<Bytes, ErrorCo
     }
 
     let command = codec::decode(&request.command).map_err(|_| ErrorCode::InvalidRequest)?;
-    let outcome = cx.broker.leases.execute(&command)?.await?;
+    let outcome = cx.broker.coordinators.leases.execute(&command)?.await?;
     Ok(codec::encode(&outcome).into())
 }
 

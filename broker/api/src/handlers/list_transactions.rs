@@ -2,9 +2,9 @@
 
 use std::collections::HashSet;
 
-use millrace_core::pattern::whole;
 use millrace_metadata::ErrorCode;
 use millrace_metadata::names::TRANSACTION_STATE;
+use millrace_regex::whole;
 use millrace_transactions::State;
 use millrace_wire::extensions::{Details, ListingCoverage, Tagged};
 use millrace_wire::kp::messages::list_transactions_response::TransactionState;
@@ -35,7 +35,7 @@ fn list(cx: &Cx, request: &ListTransactionsRequest) -> Result<ListTransactionsRe
     let mut found = Vec::new();
     let before = wants_coverage(request).then(|| loaded_partitions(cx));
 
-    cx.broker.transactions.for_each(|id, txn| {
+    cx.broker.coordinators.transactions.for_each(|id, txn| {
         if (states.is_empty() || states.contains(txn.state.name()))
             && (producers.is_empty() || producers.contains(&txn.producer.id))
             && (request.duration_filter < 0 || now_ms - txn.start_ms > request.duration_filter)
@@ -75,7 +75,7 @@ fn wants_coverage(request: &ListTransactionsRequest) -> bool {
 
 fn loaded_partitions(cx: &Cx) -> ListingCoverage {
     let partition_count = cx.broker.image().topic(TRANSACTION_STATE).map_or(0, |topic| topic.partitions.len() as i32);
-    let partitions = cx.broker.transactions.loaded_partitions(partition_count);
+    let partitions = cx.broker.coordinators.transactions.loaded_partitions(partition_count);
     ListingCoverage { partition_count, partitions, has_hidden: false }
 }
 

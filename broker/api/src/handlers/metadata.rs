@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use millrace_core::auto_create_topics;
+use millrace_core::broker::auto_create_topics;
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::ids::{NodeId, TopicId};
 use millrace_metadata::image::{Image, PartitionImage, TopicImage};
@@ -38,7 +38,11 @@ pub fn handle(cx: Cx, request: MetadataRequest) -> impl Future<Output = Response
         }
 
         let requested = RequestedTopics::of(&request, cx.version());
-        cx.broker.suspects.wait_for_election(&cx.broker.images, |image, node| requested.is_led_by(image, node)).await;
+        cx.broker
+            .replication
+            .suspects
+            .wait_for_election(&cx.broker.images, |image, node| requested.is_led_by(image, node))
+            .await;
         let mut topics = Vec::new();
         match &requested {
             RequestedTopics::All => all(&cx, &mut topics),

@@ -261,7 +261,7 @@ impl Appender<'_> {
         let bytes = records.len();
         let appended = partition.append_as_leader(records, append_cx);
         if appended.is_ok() {
-            self.cx.broker.throttles.catch_up.written(bytes);
+            self.cx.broker.replication.throttles.catch_up.written(bytes);
         }
         State::from_append(appended, partition, append_cx)
     }
@@ -500,7 +500,7 @@ impl PartitionAppend {
         let appended = if is_cheap {
             Ok(work())
         } else {
-            let permit = cx.broker.validation_permits.clone().acquire_owned().await;
+            let permit = cx.broker.validation_permit().await;
             tokio::task::spawn_blocking(move || (work(), permit).0).await
         };
 

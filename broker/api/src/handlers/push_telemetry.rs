@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use millrace_core::client_telemetry::Push;
+use millrace_core::metrics::client_telemetry::Push;
 use millrace_metadata::ErrorCode;
 use millrace_wire::messages::{PushTelemetryRequest, PushTelemetryResponse};
 

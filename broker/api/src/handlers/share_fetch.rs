@@ -150,7 +150,8 @@ async fn acquire(
     };
 
     let limits = Limits { demand, min_bytes: max_bytes.min(request.min_bytes.max(0) as usize), max_bytes, deadline };
-    let has_left = || cx.conn.is_closed_by_peer() || !cx.broker.share_partitions.is_open(sender.key, session.owner);
+    let has_left =
+        || cx.conn.is_closed_by_peer() || !cx.broker.fetch.share_partitions.is_open(sender.key, session.owner);
     let fetched = fetch(&cx.broker, &hosted, &sender.rules, limits, has_left).await;
     cx.record_fetch_bytes(fetched.iter().flatten().map(|found| found.bytes).sum());
 

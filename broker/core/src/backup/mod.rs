@@ -7,8 +7,10 @@ mod coordinator;
 mod participant;
 mod snapshot_body;
 mod snapshot_step;
+mod snapshots;
 
 pub use coordinator::{CutReport, cut, is_supported};
 pub use participant::{run_blocking, run_step};
 pub use snapshot_body::{BodyError, SnapshotBody};
 pub use snapshot_step::{SNAPSHOT_PAUSE_MS_MAX, run_snapshot_step};
+pub use snapshots::{Backups, Listing};

@@ -1,100 +1,48 @@
-//! The state of a running broker. Request handlers can reach nothing else.
+//! Assembles the [`Broker`], and sends its requests to the controller and to other brokers.
 
+mod assembly;
+pub mod auto_create_topics;
 mod leader_lease;
+pub(crate) mod submit_limits;
 
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use millrace_client::Connection;
 use millrace_client::pool::CallError;
-use millrace_config::LiveConfig;
-use millrace_controller::ControllerLink;
-use millrace_groups::GroupCoordinator;
-use millrace_leases::LeaseCoordinator;
 use millrace_link::Links;
 use millrace_metadata::config::CompressionType;
 use millrace_metadata::{ApiError, Command, ErrorCode, Image, Reply};
-use millrace_net::ResponseMemory;
-use millrace_net::tls::TlsListeners;
-use millrace_replica::ReplicaManager;
-use millrace_security::Authorizer;
-use millrace_security::quota::Quotas;
-use millrace_security::sasl::DelegationTokenCache;
-use millrace_share::{Rules, ShareCoordinator};
-use millrace_transactions::{ProducerIds, TransactionCoordinator};
-use tokio::sync::{Semaphore, watch};
+use millrace_share::Rules;
+use tokio::sync::{OwnedSemaphorePermit, watch};
 
-use crate::aws_consumers::AwsConsumers;
-use crate::bucket::Tiering;
-use crate::clock::Clock;
-use crate::fetch_sessions::FetchSessions;
-use crate::logging::Loggers;
-use crate::metrics::{Metrics, ReplicationMetrics, Tracer};
-use crate::peers::{Lane, Peers};
-use crate::schema_ids::SchemaIds;
-use crate::share_partitions::{self, Registry};
-use crate::storage::{Backups, StorageHealth};
-use crate::submit_limits::SubmitLimits;
-use crate::suspect_leaders::SuspectLeaders;
-use crate::throttle::Throttles;
+use self::submit_limits::SubmitLimits;
+pub use crate::Broker;
+use crate::peers::Lane;
+use crate::share::partitions;
 
+pub use assembly::BrokerParts;
 pub use leader_lease::LeaderLease;
-
-pub struct Broker {
-    pub node_id: i32,
-    /// 22 characters.
-    pub cluster_id: String,
-    /// Static and dynamic configuration.
-    pub config: Arc<LiveConfig>,
-    /// The broker epoch, which changes with each registration.
-    pub epoch: watch::Receiver<i64>,
-    pub controller: Arc<ControllerLink>,
-    /// The cluster metadata that this broker serves.
-    pub images: watch::Receiver<Arc<Image>>,
-    /// Index of the last image that was applied to the local replicas.
-    pub applied_index: watch::Receiver<u64>,
-    pub lease: watch::Receiver<LeaderLease>,
-    pub replicas: Arc<ReplicaManager>,
-    pub groups: GroupCoordinator,
-    pub transactions: TransactionCoordinator,
-    pub share_coordinator: ShareCoordinator,
-    pub share_partitions: Registry,
-    pub leases: LeaseCoordinator,
-    pub aws_consumers: Box<dyn AwsConsumers>,
-    /// Set once the broker serves. It is weak, because the registry is a client of this broker.
-    pub schema_ids: OnceLock<Weak<dyn SchemaIds>>,
-    /// As `schema_ids`.
-    pub links: OnceLock<Weak<Links>>,
-    pub peers: Peers,
-    pub producer_ids: ProducerIds,
-    pub sessions: FetchSessions,
-    pub clock: Clock,
-    pub loggers: Arc<Loggers>,
-    pub authorizer: Arc<Authorizer>,
-    /// Delegation tokens and their credentials.
-    pub tokens: Arc<DelegationTokenCache>,
-    pub quotas: Arc<Quotas>,
-    pub metrics: Metrics,
-    pub tracer: Arc<Tracer>,
-    pub replication_metrics: Arc<ReplicationMetrics>,
-    pub throttles: Arc<Throttles>,
-    pub suspects: Arc<SuspectLeaders>,
-    /// Accounts for response bytes that are queued for slow readers.
-    pub response_memory: ResponseMemory,
-    /// Limits concurrent validation of expensive batches, so that they cannot starve other requests.
-    pub validation_permits: Arc<Semaphore>,
-    pub storage: Arc<StorageHealth>,
-    pub backups: Backups,
-    /// `None` if tiered storage is off.
-    pub tiering: Option<Arc<Tiering>>,
-    pub tls: Arc<TlsListeners>,
-}
 
 impl Broker {
     /// The latest metadata image.
     #[inline]
     pub fn image(&self) -> Arc<Image> {
         self.images.borrow().clone()
+    }
+
+    /// The broker epoch, which changes with each registration.
+    pub fn epoch(&self) -> i64 {
+        *self.epoch.borrow()
+    }
+
+    pub fn epochs(&self) -> watch::Receiver<i64> {
+        self.epoch.clone()
+    }
+
+    /// Hold the result while validating an expensive batch, so that such batches cannot starve other requests.
+    pub async fn validation_permit(&self) -> Option<OwnedSemaphorePermit> {
+        self.validation_permits.clone().acquire_owned().await.ok()
     }
 
     /// Submits a command to the controller and waits until this broker has applied the result, so that the client's
@@ -153,19 +101,19 @@ impl Broker {
         lane: Lane,
         request: impl FnOnce(Arc<Connection>) -> F,
     ) -> Result<T, CallError> {
-        let lease = self.peers.lease(&self.config.current(), &self.tls, &self.images, node, lane).await?;
+        let lease = self.peers.lease(&self.config.current(), &self.security.tls, &self.images, node, lane).await?;
         lease.run(request).await?.map_err(CallError::of_request)
     }
 
     /// # Errors
     /// `BROKER_NOT_AVAILABLE` while the broker starts or stops.
     pub fn links(&self) -> Result<Arc<Links>, ApiError> {
-        self.links.get().and_then(Weak::upgrade).ok_or_else(|| ErrorCode::BrokerNotAvailable.into())
+        self.hooks.links.get().and_then(Weak::upgrade).ok_or_else(|| ErrorCode::BrokerNotAvailable.into())
     }
 
     /// The delivery settings of a share group.
     pub fn share_rules(&self, group: &str) -> Rules {
-        share_partitions::rules(&self.config.current().share, &self.image(), group)
+        partitions::rules(&self.config.current().share, &self.image(), group)
     }
 
     /// Whether `advertised.listeners` sets the address of this listener.

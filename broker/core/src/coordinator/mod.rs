@@ -5,6 +5,19 @@ pub mod internal_topics;
 
 pub use internal_log::InternalLog;
 
+use millrace_groups::GroupCoordinator;
+use millrace_leases::LeaseCoordinator;
+use millrace_share::ShareCoordinator;
+use millrace_transactions::TransactionCoordinator;
+
+#[derive(Clone)]
+pub struct Coordinators {
+    pub groups: GroupCoordinator,
+    pub transactions: TransactionCoordinator,
+    pub share: ShareCoordinator,
+    pub leases: LeaseCoordinator,
+}
+
 // Former names.
 #[doc(hidden)]
 pub use self::{InternalLog as OffsetsPartitions, internal_topics as offsets_topic};

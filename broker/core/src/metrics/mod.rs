@@ -1,5 +1,6 @@
 //! Counters that requests and replication update. `broker/server` reads them when it is scraped.
 
+pub mod client_telemetry;
 mod histogram;
 mod replication;
 pub mod requests;
@@ -13,7 +14,7 @@ use std::time::Instant;
 use millrace_log::PartitionKey;
 use parking_lot::Mutex;
 
-use crate::client_telemetry::ClientTelemetry;
+use crate::metrics::client_telemetry::ClientTelemetry;
 
 pub use histogram::HistogramSnapshot;
 pub use replication::ReplicationMetrics;

@@ -15,9 +15,9 @@ use parking_lot::Mutex;
 use super::Node;
 use crate::Broker;
 use crate::clock::Clock;
-use crate::logging::Loggers;
 use crate::metrics::Metrics;
 use crate::security::controller_auth::ControllerLogin;
+use millrace_logging::Loggers;
 
 /// A controller as its Kafka clients see it.
 pub struct ControllerState {

@@ -1,6 +1,7 @@
 //! What the admin APIs need of the node that serves them: a broker, or a controller on its own listener (KIP-919).
 
 mod controller;
+pub mod quotas;
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -13,9 +14,9 @@ use millrace_security::quota::Quotas;
 use millrace_security::sasl::DelegationTokenCache;
 
 use crate::Broker;
-use crate::logging::Loggers;
+use crate::broker::submit_limits::SubmitLimits;
 use crate::metrics::Metrics;
-use crate::submit_limits::SubmitLimits;
+use millrace_logging::Loggers;
 
 pub use controller::ControllerState;
 
@@ -85,16 +86,16 @@ impl Node for Broker {
 
     #[inline]
     fn authorizer(&self) -> &Authorizer {
-        &self.authorizer
+        &self.security.authorizer
     }
 
     fn tokens(&self) -> &DelegationTokenCache {
-        &self.tokens
+        &self.security.tokens
     }
 
     #[inline]
     fn quotas(&self) -> &Quotas {
-        &self.quotas
+        &self.security.quotas
     }
 
     fn loggers(&self) -> &Loggers {

@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use super::Replication;
 use super::fetch_session::FetchSession;
 use super::leader_connection::{Address, ConnectionError, LeaderConnection, SocketOptions};
-use crate::throttle::{self, FOLLOWER_REPLICAS};
+use crate::replication::throttle::{self, FOLLOWER_REPLICAS};
 
 /// Topic and partition.
 type Key = (TopicId, i32);

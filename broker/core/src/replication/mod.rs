@@ -7,6 +7,8 @@ mod isr;
 mod leader_connection;
 mod log_reports;
 mod repair_fetch;
+pub mod suspect_leaders;
+pub mod throttle;
 mod unread;
 
 use std::collections::BTreeSet;
@@ -27,11 +29,19 @@ use tokio::time::sleep;
 use crate::Broker;
 use crate::clock::Clock;
 use crate::metrics::ReplicationMetrics;
-use crate::suspect_leaders::SuspectLeaders;
-use crate::throttle::Throttles;
+use crate::replication::suspect_leaders::SuspectLeaders;
+use crate::replication::throttle::Throttles;
 
 pub use repair_fetch::fetch_copies;
 pub use unread::{query_leaders, unread_range};
+
+/// What the fetchers share with the request handlers.
+#[derive(Default)]
+pub struct ReplicationState {
+    pub metrics: Arc<ReplicationMetrics>,
+    pub throttles: Arc<Throttles>,
+    pub suspects: Arc<SuspectLeaders>,
+}
 
 /// Lower bound on the interval between checks for lagging followers.
 const MIN_TICK_MS: u64 = 100;
@@ -80,10 +90,10 @@ impl Replication {
             served: broker.applied_index.clone(),
             epoch: broker.epoch.clone(),
             clock: broker.clock,
-            meters: broker.replication_metrics.clone(),
-            throttles: broker.throttles.clone(),
-            suspects: broker.suspects.clone(),
-            tls: broker.tls.clone(),
+            meters: broker.replication.metrics.clone(),
+            throttles: broker.replication.throttles.clone(),
+            suspects: broker.replication.suspects.clone(),
+            tls: broker.security.tls.clone(),
         }
     }
 

@@ -25,7 +25,7 @@ pub async fn fetch_copies(broker: &Broker, fetch: RepairFetch) -> Result<Bytes, 
     let config = broker.config.current();
     let address = Address::of(&broker.image(), fetch.source, &config.inter_broker_listener);
     let address = address.ok_or_else(|| std::io::Error::other("the broker has no inter-broker listener"))?;
-    let options = SocketOptions::of(&config, &broker.tls);
+    let options = SocketOptions::of(&config, &broker.security.tls);
     let mut connection =
         LeaderConnection::connect(&address, format!("broker-{}-repair", broker.node_id), options).await?;
 

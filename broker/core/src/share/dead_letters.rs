@@ -18,7 +18,7 @@ use millrace_tasks::Backoff;
 use super::fetch;
 use crate::Broker;
 use crate::peers::Lane;
-use crate::share_partitions::Hosted;
+use crate::share::partitions::Hosted;
 
 /// The topic config that lets brokers write to a topic on behalf of a group.
 const ENABLE: &str = "errors.deadletterqueue.group.enable";

@@ -10,7 +10,7 @@ use millrace_share::{AbortedTxn, Acquired, Demand, LogBatch, Owner, Rules, log_b
 use tokio::time::Instant;
 
 use crate::Broker;
-use crate::share_partitions::{Hosted, TURN_TIMEOUT_MS};
+use crate::share::partitions::{Hosted, TURN_TIMEOUT_MS};
 
 /// A consumer allows 50 MB but takes 500 records, so a read is sized by the records of the previous one. These are the
 /// size of the first read, and the margin of the others.
@@ -164,7 +164,7 @@ impl Fetch<'_> {
 
         let records = demand.max_records.min(rules.max_in_flight.into()) as usize;
         let wanted = record_bytes.map_or(FIRST_READ_BYTES, |bytes| bytes.saturating_mul(records + records / 8));
-        let memory = broker.response_memory.hold(wanted.saturating_add(READ_MARGIN_BYTES).min(max_bytes));
+        let memory = broker.fetch.response_memory.hold(wanted.saturating_add(READ_MARGIN_BYTES).min(max_bytes));
         let data = match read(&hosted.replica, from, memory.bytes(), at_least_one, rules.read_committed).await {
             Ok(data) => data,
             // Retention overtook the read. The next attempt follows the log start offset.

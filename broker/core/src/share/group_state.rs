@@ -44,7 +44,7 @@ pub fn apply(
         if let Some(error) = failures.values().find(|error| error.code != ErrorCode::UnknownTopicId) {
             tracing::warn!(group = change.group_id, partitions = failures.len(), %error, "failed to change share state");
         }
-        broker.groups.finish_share_change(&change, &failures.keys().copied().collect()).await?;
+        broker.coordinators.groups.finish_share_change(&change, &failures.keys().copied().collect()).await?;
         Ok(failures)
     });
 
@@ -56,7 +56,7 @@ pub fn apply(
 /// # Errors
 /// The group still exists, but may have lost some of its state.
 pub async fn delete_group(broker: Arc<Broker>, id: String) -> Result<(), ErrorCode> {
-    let change = broker.groups.delete_share_offsets(&id, None).await.map_err(|error| error.code)?;
+    let change = broker.coordinators.groups.delete_share_offsets(&id, None).await.map_err(|error| error.code)?;
     let failures = apply(&broker, change).await.map_err(|error| error.code)?;
     failures.values().next().map_or(Ok(()), |error| Err(error.code))
 }

@@ -8,6 +8,7 @@
 mod dead_letters;
 pub mod fetch;
 pub mod group_state;
+pub mod partitions;
 mod persister;
 mod service;
 mod task;

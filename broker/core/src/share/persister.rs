@@ -59,7 +59,7 @@ async fn attempt(broker: &Broker, key: &ShareKey, request: &StateRequest) -> Res
 
     let coordinator = image.partition(SHARE_GROUP_STATE, index).map_or(-1, |partition| partition.leader);
     if coordinator == broker.node_id {
-        return broker.share_coordinator.execute(key, request).await;
+        return broker.coordinators.share.execute(key, request).await;
     }
 
     let sent = broker

@@ -12,8 +12,8 @@ use tokio::time::Instant;
 
 use super::task;
 use crate::Broker;
-use crate::share_partitions::Hosted;
-use crate::share_partitions::State;
+use crate::share::partitions::Hosted;
+use crate::share::partitions::State;
 
 /// How often closed connections and lost leadership are looked for.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
@@ -30,7 +30,7 @@ pub async fn open_session(
 ) -> Result<(), ErrorCode> {
     loop {
         let opened = {
-            let mut state = broker.share_partitions.0.lock();
+            let mut state = broker.fetch.share_partitions.0.lock();
             start_sweeper(broker, &mut state);
             state.open(key, conn, broker.config.current().share.max_sessions, &|group| broker.share_rules(group))
         };
@@ -46,7 +46,7 @@ pub async fn open_session(
 /// # Errors
 /// `NOT_LEADER_OR_FOLLOWER`
 pub fn host(broker: &Arc<Broker>, key: ShareKey, replica: Arc<Partition>) -> Result<Arc<Hosted>, ErrorCode> {
-    let mut state = broker.share_partitions.0.lock();
+    let mut state = broker.fetch.share_partitions.0.lock();
     let led_since = replica.led_since().filter(|_| !state.is_stopped).ok_or(ErrorCode::NotLeaderOrFollower)?;
     if let Some(hosted) = state.partitions.get(&key).filter(|hosted| hosted.is_open()) {
         return Ok(hosted.clone());
@@ -77,7 +77,7 @@ async fn run(broker: Arc<Broker>, hosted: Arc<Hosted>, mut previous: Option<Arc<
         () = hosted.closed() => previous.iter().for_each(|previous| previous.close(ErrorCode::NotLeaderOrFollower)),
     }
 
-    let partitions = &mut broker.share_partitions.0.lock().partitions;
+    let partitions = &mut broker.fetch.share_partitions.0.lock().partitions;
     if partitions.get(&hosted.key).is_some_and(|current| Arc::ptr_eq(current, &hosted)) {
         partitions.remove(&hosted.key);
     }
@@ -98,7 +98,7 @@ async fn run_sweeper(broker: Weak<Broker>) {
 
 /// Returns whether anything is left to watch.
 fn sweep(broker: &Broker) -> bool {
-    let mut state = broker.share_partitions.0.lock();
+    let mut state = broker.fetch.share_partitions.0.lock();
     state.close_disconnected(&|group| broker.share_rules(group));
     for (key, hosted) in &state.partitions {
         if !hosted.is_led() {

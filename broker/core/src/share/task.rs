@@ -8,7 +8,7 @@ use millrace_share::{OffsetReset, SharePartition, ShareState, StateRequest};
 
 use super::{dead_letters, persister};
 use crate::Broker;
-use crate::share_partitions::Hosted;
+use crate::share::partitions::Hosted;
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 

@@ -1,10 +1,14 @@
-//! The files of a data directory, its fault reports and its backups.
+//! The data directories: their files, fault reports, repair and compaction.
 //! `docs/recovery.md` describes the behaviour.
 
-mod backup;
+pub mod cleaner;
+pub mod directory_assignments;
 mod faults;
+pub mod integrity;
 pub mod layout;
 pub mod partition_list;
 
-pub use backup::{Backups, Listing};
 pub use faults::{Fault, FaultKind, StorageHealth};
+
+#[doc(hidden)]
+pub use crate::backup::{Backups, Listing};

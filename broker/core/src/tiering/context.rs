@@ -9,7 +9,7 @@ use millrace_metadata::{ApiError, Command, Reply};
 use millrace_tiering::claim;
 
 use crate::Broker;
-use crate::bucket::Tiering;
+use crate::tiering::bucket::Tiering;
 
 #[derive(Clone)]
 pub struct Context {
@@ -43,7 +43,7 @@ impl Context {
 
     /// Returns once this broker has applied the outcome.
     pub async fn submit(&self, command: TieringCommand) -> Result<(), ApiError> {
-        let broker_epoch = *self.broker.epoch.borrow();
+        let broker_epoch = self.broker.epoch();
         let command = Command::Tiering { broker: self.broker.node_id, broker_epoch, command };
         match self.broker.submit_and_apply(command).await? {
             Reply::Tiering(Err(error)) => Err(error),

@@ -1,7 +1,9 @@
 //! Schedules the work of `millrace_tiering`, and sends its commands to the controller.
 
+pub mod bucket;
 mod context;
 mod partitions;
+pub mod report;
 mod snapshots;
 mod sweeps;
 mod uploads;

@@ -62,7 +62,7 @@ pub async fn run(cx: Context) {
 pub async fn sample_lag(cx: Context) {
     loop {
         sleep(cx.upload_interval()).await;
-        cx.run(async |cx| cx.broker.replication_metrics.uploads.sample(&cx.broker.replicas, cx.now_ms())).await;
+        cx.run(async |cx| cx.broker.replication.metrics.uploads.sample(&cx.broker.replicas, cx.now_ms())).await;
     }
 }
 

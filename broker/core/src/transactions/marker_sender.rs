@@ -49,7 +49,7 @@ async fn complete(broker: Arc<Broker>, task: MarkerTask) {
     for attempt in 1.. {
         // The coordinator follows each image before it is published here.
         let image = images.borrow_and_update().clone();
-        let Some(plan) = broker.transactions.plan_markers(&task, &image, left) else { return };
+        let Some(plan) = broker.coordinators.transactions.plan_markers(&task, &image, left) else { return };
         left = plan.postponed;
 
         let mut cause = "the partition has no leader".to_owned();
@@ -60,7 +60,9 @@ async fn complete(broker: Arc<Broker>, task: MarkerTask) {
                 left.extend(failed);
             }
         }
-        let Some((topic, partition)) = left.last() else { return broker.transactions.markers_written(&task) };
+        let Some((topic, partition)) = left.last() else {
+            return broker.coordinators.transactions.markers_written(&task);
+        };
         if attempt % WARN_EVERY == 0 {
             let transactional_id = &*task.transactional_id;
             tracing::warn!(transactional_id, topic, partition, cause, "failed to write a transaction marker; retrying");

@@ -27,7 +27,7 @@ pub async fn write_attempt(
     epoch_per_txn: bool,
     request: &MarkerRequest,
 ) -> Vec<ErrorCode> {
-    let admitted = broker.transactions.admit_markers(marker, request.attempt, || {
+    let admitted = broker.coordinators.transactions.admit_markers(marker, request.attempt, || {
         let partitions = request.partitions.iter();
         partitions
             .map(|((topic, index), led)| append(broker, marker, epoch_per_txn, topic, *index, Some(*led)))
@@ -78,12 +78,13 @@ fn append(
     }
 
     if topic == CONSUMER_OFFSETS {
-        let commit = broker.groups.write_marker(index, marker, epoch_per_txn).map_err(|error| match error {
-            ErrorCode::NotCoordinator | ErrorCode::CoordinatorNotAvailable | ErrorCode::CoordinatorLoadInProgress => {
-                ErrorCode::NotLeaderOrFollower
-            }
-            error => error,
-        });
+        let commit =
+            broker.coordinators.groups.write_marker(index, marker, epoch_per_txn).map_err(|error| match error {
+                ErrorCode::NotCoordinator
+                | ErrorCode::CoordinatorNotAvailable
+                | ErrorCode::CoordinatorLoadInProgress => ErrorCode::NotLeaderOrFollower,
+                error => error,
+            });
         return Ok(commit.boxed());
     }
 

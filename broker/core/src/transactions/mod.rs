@@ -2,4 +2,5 @@
 
 pub mod marker_sender;
 pub mod markers;
+pub mod producer_id_blocks;
 pub mod verification;

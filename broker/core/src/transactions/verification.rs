@@ -34,9 +34,11 @@ pub async fn ask_local(
     mode: Mode,
 ) -> Result<Refused, ErrorCode> {
     Ok(match mode {
-        Mode::Add => broker.transactions.add(id, producer, partitions, true).await.map(|()| Refused::new())?,
+        Mode::Add => {
+            broker.coordinators.transactions.add(id, producer, partitions, true).await.map(|()| Refused::new())?
+        }
         Mode::Verify => {
-            let missing = broker.transactions.verify(id, producer, partitions).await?;
+            let missing = broker.coordinators.transactions.verify(id, producer, partitions).await?;
             missing.into_iter().map(|partition| (partition, ErrorCode::TransactionAbortable)).collect()
         }
     })
@@ -57,8 +59,11 @@ pub async fn ask(
         return Ok(Refused::new());
     }
 
-    let coordinator =
-        broker.transactions.verifier(id, producer.id, &broker.image()).ok_or(ErrorCode::CoordinatorNotAvailable)?;
+    let coordinator = broker
+        .coordinators
+        .transactions
+        .verifier(id, producer.id, &broker.image())
+        .ok_or(ErrorCode::CoordinatorNotAvailable)?;
     if coordinator == broker.node_id {
         return ask_local(broker, id, producer, partitions, mode).await;
     }

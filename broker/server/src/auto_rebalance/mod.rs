@@ -95,7 +95,7 @@ async fn rebalance(broker: &Broker, image: Arc<Image>, settings: Settings) -> Re
 }
 
 async fn log_dirs(broker: &Broker, peer: &BrokerImage) -> Result<Vec<LogDir>, RebalanceError> {
-    let config = peers::client_settings(peer, CLIENT_ID.to_owned(), &broker.config.current(), &broker.tls)?;
+    let config = peers::client_settings(peer, CLIENT_ID.to_owned(), &broker.config.current(), &broker.security.tls)?;
     let describe = async {
         let client = Client::connect(config).await?;
         match client.brokers().await?.iter().find(|known| known.id == peer.id) {

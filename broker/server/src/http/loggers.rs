@@ -5,7 +5,7 @@ use axum::Router;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::routing::{get, put};
-use millrace_core::logging::{find, level_names};
+use millrace_logging::{find, level_names};
 
 use super::HttpState;
 

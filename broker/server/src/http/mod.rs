@@ -29,7 +29,7 @@ use axum::routing::get;
 use millrace_admin::program_version;
 use millrace_config::BrokerConfig;
 use millrace_console::Console;
-use millrace_core::logging::Loggers;
+use millrace_logging::Loggers;
 use millrace_net::tls::ListenerTls;
 use millrace_tasks::critical;
 use tokio::task::JoinSet;

@@ -18,8 +18,9 @@ const SHARD_LAG: Series = Series::gauge(
 );
 
 pub fn hosted(broker: &Broker, image: &Image) -> Vec<AwsConsumer> {
-    let applications = broker.aws_consumers.applications(image, &broker.leases, &|_| true).unwrap_or_default();
-    let mappings = broker.aws_consumers.mappings(image, None).into_iter().map(|(_, mapping)| mapping);
+    let applications =
+        broker.hooks.aws_consumers.applications(image, &broker.coordinators.leases, &|_| true).unwrap_or_default();
+    let mappings = broker.hooks.aws_consumers.mappings(image, None).into_iter().map(|(_, mapping)| mapping);
     applications.into_iter().chain(mappings).filter(|consumer| consumer.coordinator == broker.node_id).collect()
 }
 

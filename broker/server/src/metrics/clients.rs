@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use millrace_core::Broker;
-use millrace_core::client_telemetry::OWN_LABELS;
+use millrace_core::metrics::client_telemetry::OWN_LABELS;
 use prometheus::proto::{Metric, MetricType};
 
 use super::exposition::Page;

@@ -58,5 +58,5 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker, server: &Server<Dispatcher>
         page.one(series, get(counter));
     }
     page.one(&REQUEST_MEMORY, server.request_bytes());
-    page.one(&RESPONSE_MEMORY, broker.response_memory.waiting());
+    page.one(&RESPONSE_MEMORY, broker.fetch.response_memory.waiting());
 }

@@ -48,7 +48,7 @@ const LAG: Series = Series::gauge("millrace_replica_max_lag", "Largest lag of a 
 /// Adds the series of replicas and replication.
 pub fn collect(page: &mut Page<'_>, broker: &Broker, share: BrokerCounts) {
     let online = broker.replicas.online() as u64;
-    let meters = &broker.replication_metrics;
+    let meters = &broker.replication.metrics;
     let series = [
         (&PARTITIONS, online),
         (&LEADERS, share.led),

@@ -137,7 +137,7 @@ impl Scraper {
             state.tiered.collect(&mut page, broker);
             transactions::collect(&mut page, broker);
 
-            let reports = broker.groups.reports();
+            let reports = broker.coordinators.groups.reports();
             groups::collect(&mut page, &reports);
             let shared = share_groups::collect(&mut page, broker);
             let consumers = aws_consumers::hosted(broker, &image);

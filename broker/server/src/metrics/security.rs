@@ -53,7 +53,7 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker, net: &NetStats) {
     }
 
     page.many(&DENIALS, |out| {
-        for (principal, count) in broker.authorizer.denials().counts() {
+        for (principal, count) in broker.security.authorizer.denials().counts() {
             let name = principal.map(|principal| principal.to_string()).unwrap_or_default();
             out.put(&[("principal", &name)], count);
         }

@@ -23,13 +23,13 @@ pub struct ShareReport {
 }
 
 pub fn collect(page: &mut Page<'_>, broker: &Broker) -> Vec<ShareReport> {
-    let (sessions, partitions) = broker.share_partitions.counts();
+    let (sessions, partitions) = broker.fetch.share_partitions.counts();
     page.one(&SESSIONS, sessions);
     page.one(&PARTITIONS, partitions);
 
     let image = broker.image();
     let mut reports = BTreeMap::<(Arc<str>, TopicId), ShareReport>::new();
-    for (key, state) in broker.share_coordinator.summaries() {
+    for (key, state) in broker.coordinators.share.summaries() {
         let Some(name) = image.topic_name(&key.topic).filter(|_| state.start_offset >= 0) else { continue };
         let report = reports.entry((key.group.clone(), key.topic)).or_insert_with(|| ShareReport {
             group: key.group,

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use millrace_config::Level;
 use millrace_core::Broker;
-use millrace_core::bucket::Tiering;
-use millrace_core::tiering_report::{ACTIVITIES, Failures, ReplicaReport, describe_replicas};
+use millrace_core::tiering::bucket::Tiering;
+use millrace_core::tiering::report::{ACTIVITIES, Failures, ReplicaReport, describe_replicas};
 
 use super::exposition::Page;
 use super::series::Series;

@@ -19,7 +19,7 @@ pub fn collect(page: &mut Page<'_>, broker: &Broker) {
     let mut open = 0u64;
     let mut oldest_ms = 0;
     // Partitions that are still loading count from the next scrape on.
-    let _ = broker.transactions.for_each(|_, txn| {
+    let _ = broker.coordinators.transactions.for_each(|_, txn| {
         if txn.state.is_open() {
             open += 1;
             oldest_ms = oldest_ms.max(if txn.start_ms < 0 { 0 } else { now_ms - txn.start_ms });

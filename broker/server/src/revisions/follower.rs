@@ -41,7 +41,7 @@ impl RevisionFollower {
             copy,
             live: broker.config.clone(),
             controller: broker.controller.clone(),
-            epoch: broker.epoch.clone(),
+            epoch: broker.epochs(),
             images: broker.images.clone(),
             restart,
         })

@@ -6,7 +6,7 @@ use futures::FutureExt;
 use futures::future::ready;
 use millrace_config::LiveConfig;
 use millrace_controller::{Controller, ControllerLink};
-use millrace_core::logging::Loggers;
+use millrace_logging::Loggers;
 use millrace_metadata::Image;
 use millrace_tasks::restarting;
 use tokio::sync::watch;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use millrace_config::LiveConfig;
 use millrace_core::clock::Clock;
+use millrace_core::coordinator::Coordinators;
 use millrace_metadata::Image;
 use millrace_replica::ReplicaManager;
 use millrace_security::Authorizer;
@@ -13,7 +14,7 @@ use millrace_security::sasl::{DelegationTokenCache, ScramCredentialCache};
 use millrace_tasks::blocking;
 use tokio::sync::watch;
 
-use super::coordinators::Coordinators;
+use super::coordinators;
 
 /// The components that are updated from the metadata.
 pub struct MetadataApplier {
@@ -68,7 +69,7 @@ impl MetadataApplier {
             replicas.apply(&target, &settings);
         });
         applied.await;
-        self.coordinators.follow(&self.config, &self.replicas, &before, &image);
+        coordinators::follow(&self.coordinators, &self.config, &self.replicas, &before, &image);
         self.images.send_replace(image.clone());
         self.applied_index.send_replace(image.index);
     }

@@ -29,4 +29,4 @@ pub use crate::error::StartError;
 
 // Paths of the 0.1 API.
 #[doc(hidden)]
-pub use {file_limit as files, millrace_core::logging};
+pub use {file_limit as files, millrace_logging as logging};

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use millrace_config::{BrokerConfig, ConfigError, LiveConfig, Settings};
-use millrace_core::logging::Loggers;
 use millrace_core::storage::layout::IDENTITY;
+use millrace_logging::Loggers;
 
 use super::controller::{self, ControllerNode};
 use super::start::{self, Running};

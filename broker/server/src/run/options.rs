@@ -9,8 +9,8 @@ use millrace_config::{BrokerConfig, GroupsConfig, ListenerLimits, LiveConfig, Sa
 use millrace_controller::{ControllerOptions, Dialer, PeriodicTaskOptions, RemoteOptions};
 use millrace_core::Broker;
 use millrace_core::clock::Clock;
-use millrace_core::log_cleaner::Cleaner;
 use millrace_core::security::jwks::TokenKeys;
+use millrace_core::storage::cleaner::Cleaner;
 use millrace_core::storage::layout::{METADATA, RESTORED_METADATA};
 use millrace_groups::share_types::ShareSettings;
 use millrace_groups::{ConsumerSettings, GroupSettings, StreamsSettings};

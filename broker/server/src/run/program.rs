@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use clap::{CommandFactory, FromArgMatches};
 use millrace_config::{ConfigError, Container, LiveConfig, Settings, check_report, print, utf8_variables};
-use millrace_core::logging::{Loggers, ROOT, format_line};
+use millrace_logging::{Loggers, ROOT, format_line};
 use millrace_store::{allocator_options, end_process};
 use millrace_tasks::{critical_failure, install_panic_hook};
 use tokio::signal::unix::{SignalKind, signal};

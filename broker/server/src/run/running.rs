@@ -11,7 +11,7 @@ use futures::future::OptionFuture;
 use millrace_api::dispatch::Dispatcher;
 use millrace_controller::ControllerLink;
 use millrace_core::Broker;
-use millrace_core::integrity::monitor::write_partition_lists;
+use millrace_core::storage::integrity::monitor::write_partition_lists;
 use millrace_groups::GroupCoordinator;
 use millrace_net::Server;
 use tokio::sync::watch;
@@ -138,10 +138,10 @@ impl Running {
         self.http.close().await;
         self.services.stop().await;
         self.groups.shutdown();
-        self.broker.transactions.shutdown();
-        self.broker.share_partitions.shutdown();
-        self.broker.share_coordinator.shutdown();
-        self.broker.leases.shutdown();
+        self.broker.coordinators.transactions.shutdown();
+        self.broker.fetch.share_partitions.shutdown();
+        self.broker.coordinators.share.shutdown();
+        self.broker.coordinators.leases.shutdown();
         for task in std::mem::take(&mut self.tasks.0) {
             task.abort();
             // The cancellation error is expected.

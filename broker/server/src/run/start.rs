@@ -17,30 +17,27 @@ use std::time::Duration;
 use millrace_api::dispatch::Dispatcher;
 use millrace_config::{BrokerConfig, CONSOLE_LISTENER, LiveConfig, flush};
 use millrace_controller::{Controller, ControllerLink, StartError as ControllerError};
-use millrace_core::bucket::Tiering;
-use millrace_core::clock::Clock;
-use millrace_core::fetch_sessions::FetchSessions;
-use millrace_core::logging::Loggers;
-use millrace_core::metrics::{Metrics, ReplicationMetrics};
-use millrace_core::producer_id_blocks::ProducerIdBlocks;
+use millrace_core::broker::BrokerParts;
+use millrace_core::coordinator::Coordinators;
 use millrace_core::replication::{self, Replication};
+use millrace_core::security::Security;
 use millrace_core::security::jwks::TokenKeys;
-use millrace_core::storage::Backups;
+use millrace_core::tiering::bucket::Tiering;
 use millrace_core::transactions::marker_sender;
 use millrace_core::{Broker, LeaderLease};
+use millrace_logging::Loggers;
 use millrace_metadata::Image;
 use millrace_metadata::record::BrokerRegistration;
 use millrace_net::tls::TlsListeners;
-use millrace_net::{BoundListener, NetOptions, ResponseMemory};
+use millrace_net::{BoundListener, NetOptions};
 use millrace_replica::{ReplicaManager, ReplicaOptions};
 use millrace_security::Authorizer;
 use millrace_security::quota::Quotas;
 use millrace_security::sasl::{DelegationTokenCache, Mechanism, ScramCredentialCache};
-use millrace_transactions::ProducerIds;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 
 use super::access_keys::KeyFile;
-use super::coordinators::Coordinators;
+use super::coordinators;
 use super::endpoints::{self, ControllerTransport};
 use super::full_dirs::FullDirs;
 use super::identity::{self, Claimed, DataDirs};
@@ -59,9 +56,6 @@ use crate::revisions;
 use crate::services::Services;
 use crate::services::aws::consumers::StoredConsumers;
 use crate::telemetry::{Export, Identity};
-
-/// Responses queued for slow clients may use `memory.limit` divided by this.
-const RESPONSE_MEMORY_DIVISOR: usize = 4;
 
 /// The components that exist before the broker registers.
 struct Components {
@@ -264,7 +258,7 @@ async fn serve(
     let aws_keys = access_keys.as_ref().map(|file| file.keys.clone());
     let sasl = options::SaslSources::new(&config, scram.clone(), &keys, aws_keys.clone());
 
-    let (coordinators, marker_tasks) = Coordinators::start(&config, &base.replicas);
+    let (coordinators, marker_tasks) = coordinators::start(&config, &base.replicas);
     let groups = coordinators.groups.clone();
     replication::configure(&base.replicas, &config);
 
@@ -387,10 +381,6 @@ struct Metadata {
     lease: watch::Receiver<LeaderLease>,
 }
 
-fn half_of_the_cores() -> usize {
-    std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2))
-}
-
 fn assemble(
     base: &Components,
     metadata: Metadata,
@@ -398,45 +388,28 @@ fn assemble(
     coordinators: Coordinators,
     loggers: Arc<Loggers>,
 ) -> Broker {
-    let Coordinators { groups, transactions, share, leases } = coordinators;
-    let config = &base.config;
-    let answers = usize::try_from(config.memory_limit).unwrap_or(usize::MAX) / RESPONSE_MEMORY_DIVISOR;
-    Broker {
-        node_id: config.node_id,
-        cluster_id: base.controller.cluster_id().to_owned(),
-        config: base.live.clone(),
-        producer_ids: ProducerIds::new(ProducerIdBlocks::new(base.controller.clone(), config.node_id, epoch.clone())),
-        epoch,
-        tiering: base.tiering.clone(),
-        controller: base.controller.clone(),
-        images: metadata.images,
-        applied_index: metadata.applied_index,
-        lease: metadata.lease,
-        replicas: base.replicas.clone(),
-        groups,
-        transactions,
-        share_coordinator: share,
-        share_partitions: Default::default(),
-        leases,
-        aws_consumers: Box::new(StoredConsumers),
-        schema_ids: Default::default(),
-        links: Default::default(),
-        peers: Default::default(),
-        sessions: FetchSessions::new(config.fetch_session_slots, rand::random()),
-        clock: Clock,
-        loggers,
-        metrics: Metrics::default(),
-        tracer: Arc::default(),
-        replication_metrics: Arc::new(ReplicationMetrics::default()),
-        throttles: Arc::default(),
-        suspects: Arc::default(),
-        response_memory: ResponseMemory::new(answers),
-        validation_permits: Arc::new(Semaphore::new(half_of_the_cores())),
-        authorizer: base.authorizer.clone(),
-        storage: Arc::default(),
-        backups: Backups::default(),
+    let security = Security {
         tls: base.tls.clone(),
-        quotas: base.quotas.clone(),
         tokens: base.tokens.clone(),
-    }
+        authorizer: base.authorizer.clone(),
+        quotas: base.quotas.clone(),
+    };
+
+    Broker::new(
+        &base.config,
+        BrokerParts {
+            config: base.live.clone(),
+            controller: base.controller.clone(),
+            epoch,
+            images: metadata.images,
+            applied_index: metadata.applied_index,
+            lease: metadata.lease,
+            replicas: base.replicas.clone(),
+            tiering: base.tiering.clone(),
+            coordinators,
+            security,
+            aws_consumers: Arc::new(StoredConsumers),
+            loggers,
+        },
+    )
 }

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use millrace_api::dispatch::Dispatcher;
 use millrace_core::Broker;
-use millrace_core::directory_assignments::DirectoryAssignments;
-use millrace_core::integrity::monitor::StorageMonitor;
-use millrace_core::integrity::scrub;
+use millrace_core::storage::directory_assignments::DirectoryAssignments;
+use millrace_core::storage::integrity::monitor::StorageMonitor;
+use millrace_core::storage::integrity::scrub;
 use millrace_link::Links;
 use millrace_net::Server;
 use millrace_tasks::{restarting, spawn_critical};
@@ -73,6 +73,6 @@ pub(super) fn follow_access_keys(tasks: &mut Tasks, file: Option<KeyFile>) {
 /// The broker serves the APIs of links for as long as this task lives.
 pub(super) fn start_links(tasks: &mut Tasks, broker: &Arc<Broker>, server: &Arc<Server<Dispatcher>>) {
     let links = Links::with_host(Arc::new(BrokerHost::new(broker.clone(), server.clone())));
-    broker.links.get_or_init(|| Arc::downgrade(&links));
+    broker.hooks.links.get_or_init(|| Arc::downgrade(&links));
     tasks.restarting("links", links, Links::run);
 }

@@ -38,7 +38,7 @@ impl AwsContext {
         let volumes = Volumes { is_encrypted: config.aws.volumes_encrypted };
         let access = Access {
             authentication: authentication(broker, &config, keys),
-            authorizer: broker.authorizer.clone(),
+            authorizer: broker.security.authorizer.clone(),
             region: config.aws.region.clone(),
             account: config.aws.account.clone(),
         };
@@ -64,7 +64,7 @@ fn authentication(broker: &Broker, config: &BrokerConfig, keys: Option<Arc<Acces
         return Authentication::Keys(keys);
     }
 
-    let mut tls_listeners = config.listeners.iter().filter_map(|listener| broker.tls.get(&listener.name));
+    let mut tls_listeners = config.listeners.iter().filter_map(|listener| broker.security.tls.get(&listener.name));
     let has_mutual_tls = tls_listeners.any(|tls| tls.context().node_auth() != NodeAuth::NotRequested);
     let is_secured = has_mutual_tls || !config.sasl.listeners.is_empty() || config.authorizer.is_some();
     if is_secured { Authentication::Nobody } else { Authentication::Loopback }

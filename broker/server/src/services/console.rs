@@ -125,11 +125,16 @@ impl Host for LocalHost {
 
     fn may_fence_producer(&self, user: &Principal, address: IpAddr, transactional_id: &str) -> bool {
         let subject = Subject { principal: user, host: address.to_canonical(), api: "Console" };
-        self.broker.authorizer.would_allow(subject, Operation::Write, ResourceKind::TransactionalId, transactional_id)
+        self.broker.security.authorizer.would_allow(
+            subject,
+            Operation::Write,
+            ResourceKind::TransactionalId,
+            transactional_id,
+        )
     }
 
     fn privileges(&self, user: &Principal, address: IpAddr) -> Privileges {
-        let authorizer = &self.broker.authorizer;
+        let authorizer = &self.broker.security.authorizer;
         let subject = Subject { principal: user, host: address.to_canonical(), api: "Console" };
         let on_cluster = |operation| authorizer.would_allow(subject, operation, ResourceKind::Cluster, CLUSTER_NAME);
         let ignores_acls = |decision: Decision<'_>| matches!(decision, Decision::SuperUser | Decision::Unguarded);

@@ -27,7 +27,7 @@ pub async fn bind(service: &'static str, setting: &str, addresses: &[String]) ->
 }
 
 pub fn client_quotas(broker: &Broker) -> ClientQuotas {
-    ClientQuotas { quotas: broker.quotas.clone(), now_ms: || Clock.monotonic_ms() }
+    ClientQuotas { quotas: broker.security.quotas.clone(), now_ms: || Clock.monotonic_ms() }
 }
 
 /// Follows `max.connections.per.ip` and its overrides.

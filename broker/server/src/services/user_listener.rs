@@ -34,7 +34,7 @@ pub fn choose<'a>(
     named: Option<&str>,
 ) -> Option<(&'a Listener, Authentication)> {
     let wants_certificate = |listener: &&Listener| {
-        broker.tls.get(&listener.name).is_some_and(|tls| tls.context().node_auth() != NodeAuth::NotRequested)
+        broker.security.tls.get(&listener.name).is_some_and(|tls| tls.context().node_auth() != NodeAuth::NotRequested)
     };
     let with_sasl = || config.listeners.iter().filter(|listener| listener.protocol.has_sasl());
 
@@ -139,7 +139,7 @@ impl UserConnector {
         let stream = TcpConnector.connect(address).await?;
         let UserListener { broker, listener, is_anonymous, .. } = &self.host;
         let config = broker.config.current();
-        let (Some(tls), Some(settings)) = (broker.tls.get(listener), config.tls.get(&**listener)) else {
+        let (Some(tls), Some(settings)) = (broker.security.tls.get(listener), config.tls.get(&**listener)) else {
             return Ok(stream);
         };
 

@@ -29,7 +29,7 @@ pub async fn prepare(broker: &Broker) {
     let definition = Definition { key: "leaseKey".to_owned(), ..Definition::default() };
 
     let started = Instant::now();
-    while broker.leases.items(|_, _| true).is_err() {
+    while broker.coordinators.leases.items(|_, _| true).is_err() {
         assert!(started.elapsed() < TIMEOUT, "the lease tables were not loaded");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
@@ -37,7 +37,7 @@ pub async fn prepare(broker: &Broker) {
         Command::CreateTable { name: APPLICATION.to_owned(), definition },
         Command::Write { writes: vec![write], token: None },
     ] {
-        broker.leases.execute(&command).unwrap().await.unwrap().unwrap();
+        broker.coordinators.leases.execute(&command).unwrap().await.unwrap().unwrap();
     }
 }
 

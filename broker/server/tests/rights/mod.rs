@@ -23,7 +23,7 @@ use millrace_api::table::{Access, ROWS, Row, Rule, row};
 use millrace_broker::run::node::{self, Node};
 use millrace_config::Settings;
 use millrace_core::Broker;
-use millrace_core::logging::Loggers;
+use millrace_logging::Loggers;
 use millrace_metadata::AclSet;
 use millrace_metadata::acl::{Acl, CLUSTER_NAME, Operation, Pattern, Permission, ResourceKind, WILDCARD};
 use millrace_net::{Conn, Dispatched, Outcome};
@@ -142,14 +142,14 @@ async fn try_case(broker: &Arc<Broker>, case: &Case, default: AclDefault) -> Vec
     let what = format!("{}, which needs {:?}", row(case.key).unwrap().name, case.needs);
     let mut failures = unauthorized::try_case(broker, case, default).await;
     if let (Some(denial), AclDefault::Closed) = (case.denial, default) {
-        broker.authorizer.follow(&AclSet::default());
+        broker.security.authorizer.follow(&AclSet::default());
         let response = (case.call)(Client::connect(broker, Some("no-acls"))).await;
         if !is_denied(&response, denial) {
             failures.push(format!("{what}, is allowed without ACLs: {response}"));
         }
         for need in &case.needs {
             let but = [&[*need], &case.alternatives[..]].concat();
-            broker.authorizer.follow(&AclSet::from_iter(all_but("almost", &but)));
+            broker.security.authorizer.follow(&AclSet::from_iter(all_but("almost", &but)));
             let response = (case.call)(Client::connect(broker, Some("almost"))).await;
             if !is_denied(&response, denial) && errors(&response).is_disjoint(&DENIED.into()) {
                 failures.push(format!("{what}, is allowed without {need:?}: {response}"));
@@ -157,7 +157,7 @@ async fn try_case(broker: &Arc<Broker>, case: &Case, default: AclDefault) -> Vec
         }
     }
     let grants: AclSet = case.needs.iter().map(|need| acl("exactly", *need)).collect();
-    broker.authorizer.follow(&grants);
+    broker.security.authorizer.follow(&grants);
     let response = (case.call)(Client::connect(broker, Some("exactly"))).await;
     let omitted = matches!(case.denial, Some(denial @ Denial::Omitted(_)) if is_denied(&response, denial));
     if omitted || !errors(&response).is_disjoint(&DENIED.into()) {

@@ -146,7 +146,7 @@ pub(super) async fn try_case(broker: &Arc<Broker>, case: &Case, default: AclDefa
 
     let mut failures = Vec::new();
     for coverage in [Coverage::Nothing, Coverage::AllButCluster, Coverage::Everything] {
-        broker.authorizer.follow(&coverage.acls());
+        broker.security.authorizer.follow(&coverage.acls());
 
         for caller in Caller::all() {
             if default == AclDefault::Open && caller.open_default_allows(case, coverage) {

@@ -1,4 +1,4 @@
-//! Carries the requests of repairs and log reports, as `broker/core/src/integrity` and
+//! Carries the requests of repairs and log reports, as `broker/core/src/storage/integrity` and
 //! `broker/core/src/replication/log_reports.rs` do.
 
 use millrace_metadata::replica_logs::LogReport;

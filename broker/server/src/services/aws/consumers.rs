@@ -1,6 +1,6 @@
 //! Lets a broker describe the consumers of the AWS front ends, whether or not it runs those.
 
-use millrace_core::aws_consumers::AwsConsumers;
+use millrace_core::service_hooks::aws_consumers::AwsConsumers;
 use millrace_leases::LeaseCoordinator;
 use millrace_metadata::{ErrorCode, Image};
 use millrace_wire::extensions::AwsConsumer;

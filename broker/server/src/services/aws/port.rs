@@ -40,7 +40,7 @@ impl Service for Entry {
 
         let memory = usize::try_from(cx.config.memory_limit).unwrap_or(usize::MAX);
         let endpoint = Arc::new(Endpoint::new(aws.apis, aws.access, memory).with_quotas(client_quotas(cx.broker)));
-        let tls = cx.broker.tls.get(AWS_LISTENER).cloned().map(tls_source);
+        let tls = cx.broker.security.tls.get(AWS_LISTENER).cloned().map(tls_source);
         for listener in self.bound.drain(..) {
             let address = listener.local_addr().map(|address| address.to_string()).unwrap_or_default();
             tracing::info!(address, tls = tls.is_some(), "serving the AWS APIs");

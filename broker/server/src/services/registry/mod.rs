@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use millrace_api::dispatch::Dispatcher;
 use millrace_config::{BrokerConfig, REGISTRY_LISTENER};
 use millrace_core::Broker;
-use millrace_core::schema_ids::SchemaIds;
+use millrace_core::service_hooks::schema_ids::SchemaIds;
 use millrace_frontend::cluster::Cluster;
 use millrace_metadata::config::SubjectStrategy;
 use millrace_metadata::names::{SCHEMAS, SUBJECT_PREFIX};
@@ -63,12 +63,12 @@ impl Service for Entry {
         // As for `__consumer_offsets`, only a node that is the only controller does not wait for further brokers.
         let min_replicas = if cx.config.is_only_controller() { 1 } else { replicas };
         let settings = Settings { cluster_id: broker.cluster_id.clone(), min_replicas };
-        let registry = Registry::new(cluster, broker.authorizer.clone(), settings);
+        let registry = Registry::new(cluster, broker.security.authorizer.clone(), settings);
 
         // Produced records are validated until the Kafka port has closed.
         cx.tasks.for_broker_ports.spawn(restarting("schema-registry", registry.clone(), Registry::follow));
         let ids = self.ids.insert(Arc::new(Ids(registry.clone())));
-        broker.schema_ids.get_or_init(|| Arc::downgrade(ids));
+        broker.hooks.schema_ids.get_or_init(|| Arc::downgrade(ids));
 
         cx.started.registry = Some(registry.clone());
         cx.started.external_registry = self.external.take();
@@ -78,7 +78,7 @@ impl Service for Entry {
 
         registry.start();
         let port = Port::new(registry, authentication(broker, cx.server, &cx.config), client_quotas(broker));
-        let tls = broker.tls.get(REGISTRY_LISTENER).cloned().map(tls_source);
+        let tls = broker.security.tls.get(REGISTRY_LISTENER).cloned().map(tls_source);
         for listener in self.bound.drain(..) {
             let address = listener.local_addr().map(|address| address.to_string()).unwrap_or_default();
             tracing::info!(address, tls = tls.is_some(), "serving the schema registry");

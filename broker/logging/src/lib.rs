@@ -1,4 +1,5 @@
 //! Log output, and the levels that clients can change (`BROKER_LOGGER` resources).
+#![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod names;
 
@@ -224,13 +225,13 @@ mod tests {
             ("millrace_broker::config", "millrace_config::dynamic", true),
             ("millrace_broker::glue", "millrace_core::replication::fetcher", true),
             ("millrace_broker::glue", "millrace_core::coordinator::internal_topics", true),
-            ("millrace_broker::glue", "millrace_core::directory_assignments", true),
+            ("millrace_broker::glue", "millrace_core::storage::directory_assignments", true),
             ("millrace_broker::glue", "millrace_core::broker", false),
             ("millrace_broker::login", "millrace_api::authentication", true),
             ("millrace_broker::net", "millrace_net::listener", true),
             ("millrace_broker::net", "millrace_net::tls::reload", false),
             ("millrace_broker::run", "millrace_broker::run::start", true),
-            ("millrace_broker::run", "millrace_core::integrity::repair", true),
+            ("millrace_broker::run", "millrace_core::storage::integrity::repair", true),
             ("millrace_broker::storage", "millrace_core::storage::faults", true),
             ("millrace_broker::tls", "millrace_net::tls::reload", true),
             ("millrace_broker::token_keys", "millrace_core::security::jwks", true),

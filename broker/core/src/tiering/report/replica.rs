@@ -73,7 +73,7 @@ fn describe(broker: &Broker, conditions: &Conditions<'_>, partition: &Partition,
     let local_bytes = partition.size_bytes();
     // A failed disk has a fault of its own.
     let pending_bytes = partition.log().bytes_between(pending_from, pending_until).unwrap_or(local_bytes);
-    let pending_since_ms = broker.replication_metrics.uploads.ready_since_ms(key, pending_from);
+    let pending_since_ms = broker.replication.metrics.uploads.ready_since_ms(key, pending_from);
 
     ReplicaReport {
         topic: partition.topic().clone(),

@@ -1,4 +1,5 @@
 //! Regular expressions from clients, in the syntax of RE2/J, which Kafka uses. They match whole names in linear time.
+#![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod classes;
 mod parser;

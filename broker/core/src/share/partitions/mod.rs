@@ -1,4 +1,4 @@
-//! The share sessions and share partitions of this broker. Their I/O is in `share`.
+//! The share sessions and share partitions of this broker. The modules beside this one do their I/O.
 
 mod hosted;
 mod registry;

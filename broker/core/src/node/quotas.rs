@@ -79,6 +79,6 @@ impl Broker {
     /// # Errors
     /// The quota is exceeded: close the connection after this delay.
     pub fn count_connection(&self, ip: IpAddr) -> Result<(), Duration> {
-        self.quotas.connect(ip, || self.clock.monotonic_ms()).map_err(Duration::from_millis)
+        self.security.quotas.connect(ip, || self.clock.monotonic_ms()).map_err(Duration::from_millis)
     }
 }

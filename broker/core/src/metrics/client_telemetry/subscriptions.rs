@@ -9,7 +9,7 @@ use millrace_metadata::config::client_metrics::{INTERVAL, MATCH, METRICS, SELECT
 use millrace_metadata::config::{ConfigMap, list_items};
 use millrace_metadata::{Image, ResourceKind};
 
-use crate::pattern::{self, Pattern};
+use millrace_regex::Pattern;
 
 /// The longest push interval, and that of a client without a subscription.
 const DEFAULT_INTERVAL_MS: i32 = 300_000;
@@ -82,7 +82,7 @@ impl Subscriptions {
                 return Some(known.clone());
             }
             let conditions = conditions(config.get(MATCH).map_or("", String::as_str))?.into_iter();
-            let compiled = conditions.map(|(at, text)| Some((at, pattern::stored(text)?)));
+            let compiled = conditions.map(|(at, text)| Some((at, millrace_regex::stored(text)?)));
             Some((config.clone(), compiled.collect::<Option<_>>()?))
         };
 

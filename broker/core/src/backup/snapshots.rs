@@ -14,8 +14,8 @@ use millrace_replica::{LogDir, ReplicaManager};
 use millrace_store::{Snapshot, StoreError};
 use parking_lot::Mutex;
 
-use super::layout::{IDENTITY, STORE};
-use super::partition_list;
+use crate::storage::layout::{IDENTITY, STORE};
+use crate::storage::partition_list;
 
 const CHUNK_BYTES: u64 = 1 << 20;
 /// A snapshot keeps deleted files on the disk, so an abandoned one is released.
