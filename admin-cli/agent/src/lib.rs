@@ -4,6 +4,7 @@
 mod agent;
 mod batch;
 mod checkpoint;
+mod compat;
 mod config;
 mod convert;
 mod error;
@@ -18,8 +19,8 @@ mod sink;
 mod split;
 mod tail;
 
+#[doc(hidden)]
+pub use crate::compat::*;
 pub use agent::{Options, Summary, dry_run, run};
 pub use config::Config;
 pub use error::Error;
-#[doc(hidden)]
-pub use sink::aws::http_client as aws_http_client;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 #[doc(hidden)]
-pub use millrace_aws_client::encode;
+pub use crate::compat::in_client::*;
 use millrace_aws_client::{Error as CallError, Refusal, Request};
 use millrace_security::sasl::Secret;
 use millrace_security::sigv4::AwsCredentials;

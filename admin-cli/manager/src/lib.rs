@@ -5,6 +5,7 @@ pub mod analytics;
 pub mod archive;
 pub mod client;
 pub mod clusters;
+mod compat;
 pub mod connectors;
 pub mod data_dir;
 pub mod error;

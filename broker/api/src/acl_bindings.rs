@@ -76,9 +76,8 @@ pub fn binding(codes: AclCodes, name: String, principal: String, host: String) -
     Ok(Acl { kind, pattern, name, principal, host, operation, permission })
 }
 
-// Names from the 0.1 API.
 #[doc(hidden)]
-pub use self::{AclCodes as Codes, InvalidBinding as NoRule, UNKNOWN_ELEMENT as UNKNOWN, binding as rule};
+pub use crate::compat::in_acl_bindings::*;
 
 #[cfg(test)]
 mod tests {

@@ -112,6 +112,5 @@ fn length_prefixed(token: &[u8]) -> Frame {
     Frame::single(Bytes::from(frame))
 }
 
-// Names from the 0.1 API.
 #[doc(hidden)]
-pub use self::{authenticate as take_token, handshake as shake_hands, reject as turn_away};
+pub use crate::compat::in_authentication::*;

@@ -348,6 +348,5 @@ async fn read_one(item: &PartitionRead, limits: Limits, remaining: usize, at_lea
     }
 }
 
-// Names from the 0.1 API.
 #[doc(hidden)]
-pub use self::{PartitionRead as Item, ReadResult as Found, Requester as Who, record_metrics as count};
+pub use crate::compat::in_delayed_fetch::*;

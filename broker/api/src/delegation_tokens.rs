@@ -75,6 +75,5 @@ impl NodeCx {
     }
 }
 
-// Names from the 0.1 API.
 #[doc(hidden)]
-pub use ERROR_TIMESTAMP as NEVER_MS;
+pub use crate::compat::in_delegation_tokens::*;

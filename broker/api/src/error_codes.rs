@@ -18,9 +18,8 @@ pub struct ProduceError {
     pub validated: bool,
 }
 
-// Names from the 0.1 API.
 #[doc(hidden)]
-pub use self::{ProduceError as Refusal, invalid_batch as not_one_batch};
+pub use crate::compat::in_error_codes::*;
 
 impl ProduceError {
     /// An error with only a code.

@@ -7,6 +7,7 @@ pub mod authentication;
 pub mod authorization;
 pub mod broker_endpoints;
 mod client_telemetry;
+mod compat;
 pub mod config_changes;
 mod context;
 mod controller_access;
@@ -34,6 +35,5 @@ mod transactions;
 
 pub use context::{Cx, NodeCx, Response};
 
-// Names from the 0.1 API.
 #[doc(hidden)]
-pub use context::Response as Answer;
+pub use crate::compat::*;

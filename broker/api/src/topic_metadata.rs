@@ -20,9 +20,8 @@ pub struct ListenerView<'a> {
     listener: &'a str,
 }
 
-// Names from the 0.1 API.
 #[doc(hidden)]
-pub use ListenerView as Reachable;
+pub use crate::compat::in_topic_metadata::*;
 
 /// Whether a response can name a partition's leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -10,12 +10,8 @@ use crate::dynamic::LiveConfig;
 use crate::listener_changes::changes_sasl_users;
 use crate::settings::definition;
 
-// Former names.
 #[doc(hidden)]
-pub use {
-    OpRequest as RequestedOp, ResourceRequest as Requested, check_broker_id as check_this_node,
-    duplicate_resources as repeated,
-};
+pub use crate::compat::in_alter::*;
 
 /// One unvalidated resource of a request, with wire codes.
 #[derive(Debug, Clone, PartialEq, Eq)]

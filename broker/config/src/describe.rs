@@ -24,9 +24,8 @@ pub enum ConfigSource {
     Group = 8,
 }
 
-// Former name.
 #[doc(hidden)]
-pub use ConfigSource as Origin;
+pub use crate::compat::in_describe::*;
 
 /// Kafka treats these as plugin settings of the authorizer: it reports that they are set, but not their values.
 const AUTHORIZER_KEYS: [&str; 2] = ["allow.everyone.if.no.acl.found", "super.users"];

@@ -5,9 +5,8 @@ use millrace_metadata::{Image, ResourceKind};
 
 use crate::broker_config::FlushPolicy;
 
-// Former names.
 #[doc(hidden)]
-pub use {BROKER_KEYS as OF_BROKER, topics_with_ignored_settings as overruled};
+pub use crate::compat::in_flush::*;
 
 /// Broker-level defaults for topics.
 pub const BROKER_KEYS: [&str; 3] =

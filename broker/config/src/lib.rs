@@ -7,6 +7,7 @@ mod bitnami;
 mod broker_config;
 mod build;
 mod check_report;
+mod compat;
 mod console;
 mod container;
 mod defaults;
@@ -67,9 +68,8 @@ pub use tiering::{BucketConfig, TieringConfig};
 pub use transactions::TransactionsConfig;
 pub use unenforced::Unenforced;
 
-// Former names.
 #[doc(hidden)]
-pub use {JwksLocation as KeyPlace, JwksServer as KeyServer, JwksSource as KeySource, utf8_variables as readable};
+pub use crate::compat::*;
 
 #[cfg(test)]
 mod dynamic_tests;

@@ -6,9 +6,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use millrace_metadata::config::list_items;
 
-// Former names.
 #[doc(hidden)]
-pub use {LISTENER_KEYS as OF_LISTENERS, is_loopback as is_this_machine};
+pub use crate::compat::in_listeners::*;
 
 /// A security protocol, with Kafka's codes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,10 +4,9 @@
 use millrace_metadata::config::{Kind, topic};
 
 use crate::LiveConfig;
-use crate::describe::ConfigSource;
-// Former name.
 #[doc(hidden)]
-pub use crate::describe::ConfigSource as Origin;
+pub use crate::compat::in_topic_configs::*;
+use crate::describe::ConfigSource;
 
 /// One setting of a topic.
 #[derive(Debug, Clone, PartialEq, Eq)]

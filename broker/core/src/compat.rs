@@ -46,6 +46,8 @@ pub use crate::transactions::producer_id_blocks;
 pub use millrace_logging as logging;
 pub use millrace_regex as pattern;
 
+pub use crate::LeaderLease as Agreed;
+
 /// Further handles of the parts that were fields of [`Broker`]. The deprecation keeps this workspace from using them.
 pub struct BrokerFields {
     #[deprecated]
@@ -183,4 +185,46 @@ pub(crate) mod in_peers {
     ) -> Result<ClientConfig, String> {
         crate::peers::client_settings(broker, client_id, config, tls).map_err(|error| error.to_string())
     }
+}
+
+pub(crate) mod in_broker {
+    pub use crate::broker::LeaderLease as Agreed;
+}
+
+pub(crate) mod in_coordinator {
+    pub use crate::coordinator::{InternalLog as OffsetsPartitions, internal_topics as offsets_topic};
+}
+
+pub(crate) mod in_fetch_sessions {
+    pub use crate::fetch_sessions::{
+        FetchContext as Context, PartitionMap as Parts, PartitionRequest as Wanted, SessionRequest as Ask,
+        SessionResponse as Verdict,
+    };
+}
+
+pub(crate) mod in_metrics {
+    pub use crate::metrics::{
+        AuthenticationCounts as Logins, HistogramSnapshot as Spread, ReplicationMetrics as Meters,
+        RequestMetrics as Requests, TracedRequest as Traced,
+    };
+}
+
+pub(crate) mod in_metrics_requests {
+    pub use crate::metrics::requests::{RequestMetrics as Requests, api_slot as place};
+}
+
+pub(crate) mod in_replication_suspect_leaders {
+    pub use crate::replication::suspect_leaders::SuspectLeaders as Suspects;
+}
+
+pub(crate) mod in_replication_throttle {
+    pub use crate::replication::throttle::{CatchUpThrottle as Pace, is_throttled_replica as lists};
+}
+
+pub(crate) mod in_storage {
+    pub use crate::backup::{Backups, Listing};
+}
+
+pub(crate) mod in_storage_directory_assignments {
+    pub use crate::storage::directory_assignments::DirectoryAssignments as Directories;
 }

@@ -76,9 +76,5 @@ pub struct FetchState {
     pub response_memory: Arc<ResponseMemory>,
 }
 
-// Former name.
-#[doc(hidden)]
-pub use LeaderLease as Agreed;
-
 #[doc(hidden)]
 pub use crate::compat::*;

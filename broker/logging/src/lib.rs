@@ -1,6 +1,7 @@
 //! Log output, and the levels that clients can change (`BROKER_LOGGER` resources).
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod compat;
 mod names;
 
 use std::collections::BTreeMap;
@@ -181,9 +182,8 @@ fn effective(set: &BTreeMap<&'static str, &'static str>, logger: &str, root: &'s
     set.get(logger).copied().or_else(parent).or_else(quiet).unwrap_or(root)
 }
 
-// Former name.
 #[doc(hidden)]
-pub use format_line as as_line;
+pub use crate::compat::*;
 
 #[cfg(test)]
 mod tests {

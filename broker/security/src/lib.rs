@@ -6,6 +6,7 @@
 
 mod acl;
 pub mod audit;
+mod compat;
 pub mod encryption;
 pub mod iam;
 mod log_rate_limit;
@@ -25,6 +26,5 @@ pub use millrace_metadata::acl::{CLUSTER_NAME, Operation, ResourceKind};
 pub use principal::Principal;
 pub use secret::Secret;
 
-// Former names.
 #[doc(hidden)]
-pub use self::{AclCache as Allowed, AuthorizerConfig as Policy, Decision as Grounds, LogRateLimit as LogLimit};
+pub use crate::compat::*;

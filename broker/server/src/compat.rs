@@ -1,4 +1,4 @@
-//! Public paths of the 0.1 API whose items are now in other crates.
+//! The paths and signatures of earlier releases.
 
 pub use millrace_api::{
     acl_bindings as acls, authorization as access, broker_endpoints as nodes, config_changes, delayed_fetch as reads,
@@ -108,4 +108,21 @@ pub(crate) mod in_metrics {
             Scraper::of_node(config, controller, sources, broker)
         }
     }
+}
+
+pub(crate) mod in_http {
+    pub use crate::http::{HttpBindError as Taken, HttpServer as Pages};
+}
+
+pub(crate) mod in_run {
+    pub use crate::run::file_limit as files;
+    pub use millrace_logging as logging;
+}
+
+pub(crate) mod in_run_identity {
+    pub use crate::run::identity::{ConfiguredDir as Place, configured_dirs as places};
+}
+
+pub(crate) mod in_telemetry {
+    pub use millrace_core::metrics::Tracer;
 }

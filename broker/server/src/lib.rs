@@ -14,4 +14,4 @@ mod services;
 pub mod telemetry;
 
 #[doc(hidden)]
-pub use compat::*;
+pub use crate::compat::*;

@@ -161,9 +161,8 @@ fn covers_other_name(acl: &Acl, name: &str) -> bool {
     }
 }
 
-// Former names.
 #[doc(hidden)]
-pub use self::WILDCARD_PRINCIPAL as EVERYBODY;
+pub use crate::compat::in_acl::*;
 
 #[cfg(test)]
 mod tests {

@@ -359,6 +359,5 @@ impl Command {
     pub const BARRIER: Command = Command::CreateTopics { topics: Vec::new(), validate_only: true };
 }
 
-// Former names.
 #[doc(hidden)]
-pub use self::NewPartitions as MorePartitions;
+pub use crate::compat::in_command::*;

@@ -62,6 +62,5 @@ pub enum TokenAction {
     Expire { id: TokenId, period_ms: i64 },
 }
 
-// Former names.
 #[doc(hidden)]
-pub use self::TokenAction as TokenWish;
+pub use crate::compat::in_delegation_token::*;

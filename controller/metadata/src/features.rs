@@ -246,12 +246,8 @@ pub fn require_delegation_tokens(image: &Image) -> Result<(), ApiError> {
     require(image, DELEGATION_TOKENS, "Delegation tokens")
 }
 
-// Former names.
 #[doc(hidden)]
-pub use self::{
-    ACL_SUPPORT as ACCESS_RULES, LEGACY_TABLE as UNSAID, UnknownLevel as TooNew, missing_level as too_early,
-    required_level as needed, unknown_level as too_new,
-};
+pub use crate::compat::in_features::*;
 
 #[cfg(test)]
 mod tests {

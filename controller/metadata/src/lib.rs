@@ -4,6 +4,7 @@
 pub mod acl;
 mod acl_set;
 pub mod command;
+mod compat;
 pub mod config;
 pub mod delegation_token;
 pub mod diff;
@@ -44,14 +45,5 @@ pub use nodes::Nodes;
 pub use record::{ConfigResource, Endpoint, Record, ResourceKind};
 pub use voter_address::VoterAddress;
 
-// Former paths.
 #[doc(hidden)]
-pub mod configuration {
-    pub use crate::features::require_configurations as supported;
-    pub use crate::named_config::*;
-}
-#[doc(hidden)]
-pub mod delegation {
-    pub use crate::delegation_token::*;
-    pub use crate::features::require_delegation_tokens as supported;
-}
+pub use crate::compat::*;

@@ -180,9 +180,8 @@ pub enum ConfigurationCommand {
     Report(RevisionReport),
 }
 
-// Former names.
 #[doc(hidden)]
-pub use self::display_revision as shown;
+pub use crate::compat::in_named_config::*;
 
 #[cfg(test)]
 mod tests {

@@ -272,8 +272,5 @@ pub enum OperationAction {
     Cancel(i64),
 }
 
-// Former names.
 #[doc(hidden)]
-pub use self::{
-    IgnoredBrokers as Without, OperationAction as OperationWish, RebalanceLimits as Pace, ReplicaLocation as Holder,
-};
+pub use crate::compat::in_operation::*;

@@ -186,9 +186,8 @@ pub struct QuotaChange {
     pub limits: Vec<(QuotaKey, Option<QuotaValue>)>,
 }
 
-// Former names.
 #[doc(hidden)]
-pub use self::EntityName as Who;
+pub use crate::compat::in_quota::*;
 
 #[cfg(test)]
 mod tests {

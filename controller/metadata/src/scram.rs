@@ -133,9 +133,8 @@ impl ScramUsers {
     }
 }
 
-// Former names.
 #[doc(hidden)]
-pub use self::UserCredentials as CredentialsOfUser;
+pub use crate::compat::in_scram::*;
 
 #[cfg(test)]
 mod tests {

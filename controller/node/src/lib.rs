@@ -4,6 +4,7 @@
 mod backup;
 mod client;
 mod clock;
+mod compat;
 mod controller;
 mod error;
 mod leader;
@@ -16,6 +17,8 @@ mod server;
 mod tests;
 mod transport;
 
+#[doc(hidden)]
+pub use crate::compat::*;
 pub use backup::{check_metadata_size, encode_metadata, export_metadata, export_records, import_metadata};
 pub use client::heartbeat::{HeartbeatResponse, HeartbeatSession};
 pub use client::metadata_follower::RemoteOptions;
@@ -23,8 +26,6 @@ pub use clock::Clock;
 pub use controller::Controller;
 pub use error::StartError;
 pub use link::ControllerLink;
-#[doc(hidden)]
-pub use millrace_metadata::VoterAddress;
 pub use options::{ControllerOptions, PeriodicTaskOptions};
 pub use quorum::describe::{QuorumInfo, Voter};
 pub use quorum::recovery::{QuorumRecovery, RecoveryError};
@@ -32,7 +33,3 @@ pub use quorum::voter_change::{NewVoter, VoterId};
 pub use transport::dialer::Dialer;
 pub use transport::protocol::{ClientConnection, SniffedStream};
 pub use transport::security::{Caller, NodeAuthorizer, NodeSasl, NodeTls, SaslExchange, SaslStep};
-
-// Former names.
-#[doc(hidden)]
-pub use self::{HeartbeatResponse as Heard, HeartbeatSession as Attendance, PeriodicTaskOptions as DutyOptions};

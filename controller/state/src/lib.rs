@@ -43,9 +43,9 @@ use millrace_metadata::features::{Feature, TABLE};
 use millrace_metadata::{Command, Image, NodeId, Record, Reply};
 use rand::RngCore;
 
-pub use bucket_restore::{RestoredMetadata, place_restored_replicas};
 #[doc(hidden)]
-pub use compat::{recovered_records, restored_metadata};
+pub use crate::compat::*;
+pub use bucket_restore::{RestoredMetadata, place_restored_replicas};
 pub use delegation_tokens::remove_expired as remove_expired_tokens;
 pub use draft::{Draft, min_isr_of};
 pub use election::{balance_leaders, elect_unclean};
@@ -194,10 +194,3 @@ pub fn decide_into(draft: &mut Draft, command: &Command, cx: &mut Cx<'_>) -> Rep
         }
     }
 }
-
-// Former names.
-#[doc(hidden)]
-pub use self::{
-    QuorumMember as Member, bootstrap_users as first_users, current_operation as operation_in_turn,
-    health_problem as unwell,
-};

@@ -4,6 +4,7 @@
 mod assignment_repeat;
 mod by_topic;
 mod classic;
+mod compat;
 mod config;
 mod consumer;
 mod coordinator;
@@ -22,8 +23,5 @@ pub use coordinator::{Dependencies, GroupCoordinator, OFFSETS_TOPIC, UuidFactory
 pub use shard::UuidSource;
 pub use share::types as share_types;
 
-// Former names and paths.
 #[doc(hidden)]
-pub use coordinator::{Dependencies as Parts, OFFSETS_TOPIC as TOPIC};
-#[doc(hidden)]
-pub use millrace_coordinator::{Bounds, Clock, CoordinatorLog as OffsetsLog, LogError, Now, java_string_hash, memory};
+pub use crate::compat::*;

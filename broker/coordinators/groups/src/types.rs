@@ -363,10 +363,5 @@ pub struct TopicReport {
     pub offsets: Vec<(i32, TopicId, i64)>,
 }
 
-// Former names.
 #[doc(hidden)]
-pub use self::{
-    GroupDescription as Described, GroupListing as Listed, JoinRequest as Join, JoinResponse as JoinAnswer,
-    LeavingMember as Leaver, MemberDescription as DescribedMember, OffsetCommit as Commit, OffsetFetch as Fetch,
-    SyncRequest as Sync, SyncResponse as SyncAnswer,
-};
+pub use crate::compat::in_types::*;

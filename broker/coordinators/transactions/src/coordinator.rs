@@ -184,18 +184,6 @@ impl TransactionCoordinator {
         .await
     }
 
-    /// The name and signature of the 0.2 API.
-    #[doc(hidden)]
-    pub async fn end<F: Future<Output = Result<i64>>>(
-        &self,
-        id: &str,
-        producer: ProducerEpoch,
-        (commit, epoch_per_txn): (bool, bool),
-        new_id: impl Fn() -> F,
-    ) -> Result<ProducerEpoch> {
-        self.end_transaction(id, EndRequest { producer, commit, epoch_per_txn }, new_id).await
-    }
-
     /// Plans the next attempt for the partitions that still lack the task's marker; `None` if the task is obsolete.
     /// [`TransactionCoordinator::follow_leadership`] must already reflect `image`. Only the response to a partition's
     /// latest attempt may count as its success.

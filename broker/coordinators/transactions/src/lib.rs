@@ -1,6 +1,7 @@
 //! The transaction coordinator, and producer id allocation. See `README.md`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod compat;
 mod coordinator;
 mod markers;
 mod producer_ids;

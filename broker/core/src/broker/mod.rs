@@ -133,6 +133,5 @@ impl std::fmt::Debug for Broker {
     }
 }
 
-// Former name.
 #[doc(hidden)]
-pub use LeaderLease as Agreed;
+pub use crate::compat::in_broker::*;

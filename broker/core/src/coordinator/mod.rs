@@ -18,6 +18,5 @@ pub struct Coordinators {
     pub leases: LeaseCoordinator,
 }
 
-// Former names.
 #[doc(hidden)]
-pub use self::{InternalLog as OffsetsPartitions, internal_topics as offsets_topic};
+pub use crate::compat::in_coordinator::*;

@@ -261,12 +261,8 @@ fn update_sent(sent: &mut partitions::Sent, outcome: &Outcome) -> bool {
     moved || outcome.data || outcome.error || outcome.urgent
 }
 
-// Former names.
 #[doc(hidden)]
-pub use self::{
-    FetchContext as Context, PartitionMap as Parts, PartitionRequest as Wanted, SessionRequest as Ask,
-    SessionResponse as Verdict,
-};
+pub use crate::compat::in_fetch_sessions::*;
 
 #[cfg(test)]
 mod tests;

@@ -69,9 +69,5 @@ pub struct AuthenticationCounts {
     pub failed: AtomicU64,
 }
 
-// Former names.
 #[doc(hidden)]
-pub use self::{
-    AuthenticationCounts as Logins, HistogramSnapshot as Spread, ReplicationMetrics as Meters,
-    RequestMetrics as Requests, TracedRequest as Traced,
-};
+pub use crate::compat::in_metrics::*;

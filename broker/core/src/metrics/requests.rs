@@ -81,6 +81,5 @@ impl RequestMetrics {
     }
 }
 
-// Former names.
 #[doc(hidden)]
-pub use self::{RequestMetrics as Requests, api_slot as place};
+pub use crate::compat::in_metrics_requests::*;

@@ -53,9 +53,8 @@ impl SuspectLeaders {
     }
 }
 
-// Former name.
 #[doc(hidden)]
-pub use SuspectLeaders as Suspects;
+pub use crate::compat::in_replication_suspect_leaders::*;
 
 #[cfg(test)]
 mod tests {

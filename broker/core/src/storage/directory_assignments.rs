@@ -154,6 +154,5 @@ impl DirectoryAssignments {
     }
 }
 
-// Former name.
 #[doc(hidden)]
-pub use DirectoryAssignments as Directories;
+pub use crate::compat::in_storage_directory_assignments::*;

@@ -11,4 +11,4 @@ pub mod partition_list;
 pub use faults::{Fault, FaultKind, StorageHealth};
 
 #[doc(hidden)]
-pub use crate::backup::{Backups, Listing};
+pub use crate::compat::in_storage::*;

@@ -32,15 +32,8 @@ pub struct TxnWriter<'a> {
     pub producer_epoch: i16,
 }
 
-// Former name and signature.
 #[doc(hidden)]
-pub async fn write_markers(
-    connection: &Connection,
-    (marker, epoch_per_txn): (Marker, bool),
-    partitions: &[TopicPartition],
-) -> Result<PartitionCodes, Error> {
-    send_markers(connection, marker, epoch_per_txn, partitions, MarkerAttempt::default()).await
-}
+pub use crate::compat::in_inter_broker::*;
 
 /// Sends WriteTxnMarkers. `partitions` must be grouped by topic.
 ///
@@ -71,18 +64,6 @@ pub async fn send_markers(
     let response = connection.send(&WriteTxnMarkersRequest { markers: vec![entry] }).await?;
     let topics = response.markers.iter().flat_map(|marker| &marker.topics);
     Ok(topics.flat_map(|t| t.partitions.iter().map(|p| entry_of(&t.name, p.partition_index, p.error_code))).collect())
-}
-
-// Former name and signature.
-#[doc(hidden)]
-pub async fn add_partitions(
-    connection: &Connection,
-    (transactional_id, producer_id, producer_epoch): (&str, i64, i16),
-    partitions: &BTreeMap<String, BTreeSet<i32>>,
-    verify_only: bool,
-) -> Result<PartitionCodes, Error> {
-    let writer = TxnWriter { transactional_id, producer_id, producer_epoch };
-    add_partitions_to_txn(connection, writer, partitions, &Image::default(), verify_only).await
 }
 
 /// Sends AddPartitionsToTxn in the form that only brokers use (KIP-890), with the topic ids from `image`.

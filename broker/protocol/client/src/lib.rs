@@ -7,6 +7,7 @@ mod batch;
 mod bootstrap;
 mod broker;
 mod client;
+mod compat;
 mod config;
 mod connection;
 pub mod consumer;

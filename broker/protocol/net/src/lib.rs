@@ -2,6 +2,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod close_reason;
+mod compat;
 mod connection;
 mod connection_limits;
 mod connection_state;
@@ -32,11 +33,8 @@ pub use sequence_gaps::{BatchSequence, key as partition_key};
 pub use service::{Dispatched, FrameRule, Pending, Service};
 pub use stats::NetStats;
 
-// Former names.
 #[doc(hidden)]
-pub use {
-    BatchSequence as Place, MinRate as Pace, RequestTiming as Spent, ResponseMemory as AnswerMemory, Timeouts as Times,
-};
+pub use crate::compat::*;
 
 #[cfg(test)]
 mod tests;

@@ -230,6 +230,5 @@ pub async fn within<F: Future>(timeout: Duration, future: F) -> Result<F::Output
     tokio::time::timeout(timeout, future).await.map_err(|_| ClientError::Timeout(timeout))
 }
 
-// Former names.
 #[doc(hidden)]
-pub use self::Transport as Line;
+pub use crate::compat::in_client::*;

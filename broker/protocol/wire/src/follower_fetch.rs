@@ -300,6 +300,5 @@ pub fn take_frame_size(buf: &mut BytesMut, limit: usize) -> Result<Option<usize>
 #[path = "follower_fetch_tests.rs"]
 mod tests;
 
-// Former names.
 #[doc(hidden)]
-pub use self::{FollowerFetchRequest as FollowerFetch, FollowerFetchResponse as FollowerFetched};
+pub use crate::compat::in_follower_fetch::*;

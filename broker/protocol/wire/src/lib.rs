@@ -4,6 +4,7 @@
 
 pub mod client;
 pub mod codec;
+mod compat;
 mod declare;
 pub mod extensions;
 pub mod fetch;
@@ -31,6 +32,5 @@ pub use message::{WireRequest, WireResponse};
 pub use millrace_schema::Records;
 pub use vectored::Vectored;
 
-// Former names.
 #[doc(hidden)]
-pub use self::{extensions as own, follower_fetch as follow, sasl as login, validate as guard};
+pub use crate::compat::*;

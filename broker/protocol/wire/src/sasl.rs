@@ -94,12 +94,8 @@ fn decode<R: Request>(mut frame: Bytes, version: i16) -> Result<(i32, R::Respons
     Ok((correlation_id, decode_response::<R>(body, version)?))
 }
 
-// Former names.
 #[doc(hidden)]
-pub use self::{
-    AuthenticateResponse as Authenticated, HandshakeResponse as Shaken, decode_authenticate as authenticated,
-    decode_handshake as shaken,
-};
+pub use crate::compat::in_sasl::*;
 
 #[cfg(test)]
 mod tests {

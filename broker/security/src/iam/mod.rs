@@ -13,9 +13,8 @@ mod actions;
 mod aws_statement;
 mod json;
 mod policy;
-// Former names.
 #[doc(hidden)]
-pub use self::AccessKeysError as KeysError;
+pub use crate::compat::in_iam::*;
 
 #[cfg(test)]
 mod tests;

@@ -146,9 +146,8 @@ impl Quotas {
     }
 }
 
-// Former names.
 #[doc(hidden)]
-pub use self::MeterCache as Remembered;
+pub use crate::compat::in_quota::*;
 
 #[cfg(test)]
 mod tests;

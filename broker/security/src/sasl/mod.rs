@@ -34,9 +34,5 @@ pub use step::{Failure, Step};
 /// Far above what any mechanism needs. It bounds the memory that an unauthenticated client holds during the exchange.
 pub const MAX_TOKEN_BYTES: usize = 16 * 1024;
 
-// Former names.
 #[doc(hidden)]
-pub use self::{
-    AuthError as Refusal, AuthProgress as Welcome, DelegationTokenCache as TokenDirectory, JwksError as KeyError,
-    JwtValidator as TokenRules, RequestKind as Call, SaslConfig as Entrance, ScramCredentialCache as ScramDirectory,
-};
+pub use crate::compat::in_sasl::*;

@@ -154,14 +154,5 @@ pub fn sign_request(
     Ok(())
 }
 
-/// The name and signature of the 0.2 API.
 #[doc(hidden)]
-pub fn sign(
-    (credentials, service): (&AwsCredentials, &str),
-    (method, uri): (&Method, &Uri),
-    headers: &mut HeaderMap,
-    body: &[u8],
-    now: Duration,
-) -> Result<(), InvalidHeaderValue> {
-    sign_request(Unsigned { method, uri, headers, body }, credentials, service, now)
-}
+pub use crate::compat::in_sigv4::*;

@@ -29,8 +29,5 @@ pub use inline::inline_settings;
 pub use node_identity::NodeCertError;
 pub use settings::{SETTINGS as TLS_SETTINGS, TlsSettings};
 
-// Former names.
 #[doc(hidden)]
-pub use self::{
-    CertificateProbe as Glance, NodeAuth as Proof, NodeCertError as NotTheNode, PrincipalError as NoPrincipal,
-};
+pub use crate::compat::in_tls::*;

@@ -167,6 +167,5 @@ fn router(program: &str, state: HttpState) -> Router {
         .with_state(state)
 }
 
-// Names of the 0.1 API.
 #[doc(hidden)]
-pub use {HttpBindError as Taken, HttpServer as Pages};
+pub use crate::compat::in_http::*;

@@ -380,9 +380,8 @@ pub(super) fn format(
     millrace_files::replace(&path.join(IDENTITY), text).map_err(|e| unusable(config_dir, &e, "written to"))
 }
 
-// Names of the 0.1 API.
 #[doc(hidden)]
-pub use {ConfiguredDir as Place, configured_dirs as places};
+pub use crate::compat::in_run_identity::*;
 
 #[cfg(test)]
 mod tests {

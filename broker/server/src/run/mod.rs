@@ -27,6 +27,5 @@ mod tasks;
 
 pub use crate::error::StartError;
 
-// Paths of the 0.1 API.
 #[doc(hidden)]
-pub use {file_limit as files, millrace_logging as logging};
+pub use crate::compat::in_run::*;

@@ -20,10 +20,10 @@ use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value::Valu
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval};
 
+#[doc(hidden)]
+pub use crate::compat::in_telemetry::*;
 use crate::metrics::Scrapes;
 use collector::Collector;
-#[doc(hidden)]
-pub use millrace_core::metrics::Tracer;
 pub use resource::Identity;
 
 const TRACE_INTERVAL: Duration = Duration::from_secs(1);

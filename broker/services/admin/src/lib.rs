@@ -4,6 +4,7 @@
 pub mod authorized;
 pub mod brokers;
 pub mod cleanup_policy;
+mod compat;
 pub mod config_hints;
 pub mod config_losses;
 pub mod config_sources;

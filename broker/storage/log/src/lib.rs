@@ -4,6 +4,7 @@
 mod append;
 mod append_times;
 pub mod cleaner;
+mod compat;
 pub mod config;
 mod copy_origin;
 pub mod dir;
@@ -50,24 +51,5 @@ pub use transactions::CompletedTxn;
 pub use unread::FirstUnread;
 pub use validate::{Origin, ValidateSpec, Validated, validate};
 
-// Former paths.
 #[doc(hidden)]
-pub use {manager::LogRequest as Wanted, millrace_records::BatchView, millrace_records::Compression};
-#[doc(hidden)]
-pub mod batch {
-    pub use millrace_records::batch::{
-        BatchHeader as HeaderFields, HEADER_LEN as HEADER, HEADER_LEN_UP_TO_MAGIC as UP_TO_MAGIC,
-        LOG_OVERHEAD as LENGTH_PREFIX, NO_LEADER_EPOCH as NO_EPOCH, increment_sequence as add_sequence,
-        set_codec as patch_codec, set_max_timestamp as patch_timestamps, set_offset_and_epoch as patch,
-        update_crc as seal, *,
-    };
-}
-#[doc(hidden)]
-pub mod compress {
-    pub use millrace_records::compression::{decompression_limit as expansion_budget, *};
-}
-#[doc(hidden)]
-pub mod record {
-    pub use millrace_records::DecodeError as Malformed;
-    pub use millrace_records::record::{RecordInfo as RecordFacts, skip_record as next_record, *};
-}
+pub use crate::compat::*;

@@ -447,6 +447,5 @@ fn scan_dir(dir: &Arc<LogDir>, slots: &mut BTreeMap<PartitionKey, Slot>) -> Resu
     Ok(stale)
 }
 
-// Former names.
 #[doc(hidden)]
-pub use self::{LogRequest as Wanted, NoopObserver as Nobody};
+pub use crate::compat::in_manager::*;

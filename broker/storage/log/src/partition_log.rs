@@ -566,6 +566,5 @@ fn append(location: &LogLocation, state: &mut LogState, bytes: Bytes, origin: Or
     Ok(last_offset)
 }
 
-// Former names.
 #[doc(hidden)]
-pub use self::LogLocation as Place;
+pub use crate::compat::in_partition_log::*;

@@ -344,9 +344,8 @@ fn recompress(
     Ok(out)
 }
 
-// Former names.
 #[doc(hidden)]
-pub use self::{single_batch_size as one_batch, validate_inline as validate_briefly};
+pub use crate::compat::in_validate::*;
 
 #[cfg(test)]
 mod tests;

@@ -7,6 +7,7 @@ mod change_feed;
 mod cleaner_queue;
 mod cleaning;
 mod commit_pause;
+mod compat;
 mod conditional_append;
 mod conflicts;
 pub mod copy;
@@ -80,6 +81,5 @@ pub use topic_stats::{HostedTopic, Traffic};
 pub use unread::Unread;
 pub use unreported_dirs::unreported_moves;
 
-// Former names.
 #[doc(hidden)]
-pub use self::{ChangeFeed as Feed, DelayedFetch as Waiter, FetcherManager as Fetchers, ReadReplica as Holder};
+pub use crate::compat::*;

@@ -4,6 +4,7 @@
 mod allocator;
 mod api;
 mod batch_rules;
+mod compat;
 mod core;
 mod crc;
 mod data_file;
@@ -45,6 +46,5 @@ pub use store::{RocksLogStore, open_log_store};
 // These appear in this crate's traits.
 pub use millrace_kv::{Kv, KvBatch, KvOp, StoreError};
 
-// Former paths.
 #[doc(hidden)]
-pub use millrace_kv::{KvStore, MemoryKv};
+pub use crate::compat::*;

@@ -107,9 +107,8 @@ fn invalid(key: &str, value: &str, why: &Invalid) -> ApiError {
     ApiError::new(ErrorCode::InvalidConfig, format!("Invalid value {echoed} for configuration {key}: {}", why.0))
 }
 
-// Former names.
 #[doc(hidden)]
-pub use {self::check_consistency as check_together, crate::names::is_internal as is_internal_topic};
+pub use crate::compat::in_config::*;
 
 #[cfg(test)]
 mod tests {

@@ -9,9 +9,8 @@ pub struct Entry {
     pub value: String,
 }
 
-// Former path.
 #[doc(hidden)]
-pub use crate::text::decode;
+pub use crate::compat::in_config_properties::*;
 
 /// Returns all assignments in file order. For a repeated key, the last one wins. Errors include the line number.
 pub fn parse(text: &str) -> Result<Vec<Entry>, String> {

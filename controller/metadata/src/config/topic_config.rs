@@ -238,6 +238,5 @@ pub fn check_consistency(config: &TopicConfig) -> Result<(), String> {
     config.remote.check(config.retention())
 }
 
-// Former names.
 #[doc(hidden)]
-pub use self::check_consistency as check_together;
+pub use crate::compat::in_config_topic_config::*;

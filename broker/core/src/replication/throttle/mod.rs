@@ -107,9 +107,8 @@ impl State {
     }
 }
 
-// Former names.
 #[doc(hidden)]
-pub use self::{CatchUpThrottle as Pace, is_throttled_replica as lists};
+pub use crate::compat::in_replication_throttle::*;
 
 #[cfg(test)]
 mod tests {

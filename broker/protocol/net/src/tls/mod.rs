@@ -16,9 +16,8 @@ use fingerprint::Fingerprint;
 pub use read_ahead::ReadAhead;
 pub use reload::{apply, watch};
 
-// Former name.
 #[doc(hidden)]
-pub use ReadAhead as Ahead;
+pub use crate::compat::in_tls::*;
 
 /// The certificate and trust store of one listener. A reload does not affect existing connections.
 #[derive(Debug)]

@@ -14,6 +14,5 @@ pub use listing::{Listing, OFFSETS_TOPIC, delete, delete_offsets, list, offsets_
 pub use positions::{PartitionOffsets, positions};
 pub use uncommitted::Uncommitted;
 
-// Former name.
 #[doc(hidden)]
-pub use listing::unavailable_partitions as leaderless_partitions;
+pub use crate::compat::in_groups::*;

@@ -1,6 +1,7 @@
 //! A client for the AWS APIs: it signs requests and classifies failures. The agent and the CLI share it.
 
 mod client;
+mod compat;
 mod error;
 mod request;
 
@@ -9,4 +10,4 @@ pub use error::{Error, Refusal};
 pub use request::{Request, encode};
 
 #[doc(hidden)]
-pub use millrace_http_client::{self as http, s3_url};
+pub use crate::compat::*;

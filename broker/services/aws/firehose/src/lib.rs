@@ -2,6 +2,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod api;
+mod compat;
 mod config;
 mod config_error;
 mod delivery;
@@ -30,11 +31,5 @@ pub use service::Firehose;
 pub use stats::Stats;
 pub use summary::StreamSummary;
 
-// Former paths.
 #[doc(hidden)]
-pub use millrace_delivery::{
-    AllowList,
-    failure::{Code, LastError},
-    scheduler::supervise,
-    settings::{Settings, parse_url},
-};
+pub use crate::compat::*;

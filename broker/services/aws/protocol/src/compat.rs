@@ -46,3 +46,7 @@ impl QuotaSource {
         crate::quotas::throttle_media(self.into(), principal, pace, media)
     }
 }
+
+pub(crate) mod in_tags {
+    pub use millrace_aws_model::kinesis::Tag;
+}

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 #[doc(hidden)]
-pub use millrace_aws_model::kinesis::Tag;
+pub use crate::compat::in_tags::*;
 use millrace_aws_model::{Problem, Violation};
 
 use crate::error::Error;

@@ -93,17 +93,6 @@ struct Step {
 }
 
 impl PartitionLog {
-    /// The name and signature of the 0.2 API.
-    #[doc(hidden)]
-    pub fn clean(
-        &self,
-        plan: CleaningPlan,
-        (map_bytes, now_ms): (usize, i64),
-        throttle: Throttle<'_>,
-    ) -> Result<Cleaned, CleanError> {
-        self.clean_pass(plan, map_bytes, now_ms, throttle)
-    }
-
     /// Runs one pass with a key map of at most `map_bytes`. Blocks on disk, but never blocks appends.
     pub fn clean_pass(
         &self,

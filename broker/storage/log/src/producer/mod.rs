@@ -468,9 +468,8 @@ impl Producers {
     }
 }
 
-// Former names.
 #[doc(hidden)]
-pub use self::{AppendDecision as Verdict, BatchMetadata as BatchMark};
+pub use crate::compat::in_producer::*;
 
 #[cfg(test)]
 mod tests;

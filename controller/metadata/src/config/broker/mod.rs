@@ -154,9 +154,5 @@ fn describes_store(name: &str) -> bool {
     name.starts_with("ssl.keystore.") || name.starts_with("ssl.truststore.") || name == "ssl.key.password"
 }
 
-// Former names.
 #[doc(hidden)]
-pub use self::{
-    dynamic_update_error as refuse_dynamic, is_ignored as is_passed_over, metrics_quotas as other, millrace as own,
-    split_listener_prefix as of_listener, tiered_storage as tiers,
-};
+pub use crate::compat::in_config_broker::*;

@@ -1,0 +1,31 @@
+//! The paths and signatures of earlier releases.
+
+pub use crate::context::Response as Answer;
+
+pub(crate) mod in_acl_bindings {
+    pub use crate::acl_bindings::{
+        AclCodes as Codes, InvalidBinding as NoRule, UNKNOWN_ELEMENT as UNKNOWN, binding as rule,
+    };
+}
+
+pub(crate) mod in_authentication {
+    pub use crate::authentication::{authenticate as take_token, handshake as shake_hands, reject as turn_away};
+}
+
+pub(crate) mod in_delayed_fetch {
+    pub use crate::delayed_fetch::{
+        PartitionRead as Item, ReadResult as Found, Requester as Who, record_metrics as count,
+    };
+}
+
+pub(crate) mod in_delegation_tokens {
+    pub use crate::delegation_tokens::ERROR_TIMESTAMP as NEVER_MS;
+}
+
+pub(crate) mod in_error_codes {
+    pub use crate::error_codes::{ProduceError as Refusal, invalid_batch as not_one_batch};
+}
+
+pub(crate) mod in_topic_metadata {
+    pub use crate::topic_metadata::ListenerView as Reachable;
+}

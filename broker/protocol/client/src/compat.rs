@@ -1,0 +1,30 @@
+//! The paths and signatures of earlier releases.
+
+pub(crate) mod in_inter_broker {
+    use std::collections::{BTreeMap, BTreeSet};
+
+    use millrace_metadata::Image;
+    use millrace_records::Marker;
+    use millrace_wire::extensions::MarkerAttempt;
+
+    use crate::inter_broker::{PartitionCodes, TxnWriter, add_partitions_to_txn, send_markers};
+    use crate::{Connection, Error, TopicPartition};
+
+    pub async fn write_markers(
+        connection: &Connection,
+        (marker, epoch_per_txn): (Marker, bool),
+        partitions: &[TopicPartition],
+    ) -> Result<PartitionCodes, Error> {
+        send_markers(connection, marker, epoch_per_txn, partitions, MarkerAttempt::default()).await
+    }
+
+    pub async fn add_partitions(
+        connection: &Connection,
+        (transactional_id, producer_id, producer_epoch): (&str, i64, i16),
+        partitions: &BTreeMap<String, BTreeSet<i32>>,
+        verify_only: bool,
+    ) -> Result<PartitionCodes, Error> {
+        let writer = TxnWriter { transactional_id, producer_id, producer_epoch };
+        add_partitions_to_txn(connection, writer, partitions, &Image::default(), verify_only).await
+    }
+}
