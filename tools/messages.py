@@ -27,6 +27,18 @@ APIS = re.compile(
     r"(AddRaftVoter|ApiVersions|DeleteGroups|DescribeLogDirs|InitProducerId|ListOffsets|OffsetCommit|OffsetFetch"
     r"|TxnOffsetCommit|UnregisterController|WriteTxnMarkers|\w*(Share|Streams|Telemetry)\w*)Request"
 )
+# Of those, the APIs that Millrace's client sends in the versions of `kafka-protocol`.
+OLDER_APIS = (
+    "AddRaftVoter",
+    "ApiVersions",
+    "DeleteGroups",
+    "DescribeLogDirs",
+    "InitProducerId",
+    "ListOffsets",
+    "OffsetCommit",
+    "OffsetFetch",
+    "WriteTxnMarkers",
+)
 # ConsumerGroupPartitionMetadata is obsolete.
 RECORDS = re.compile(r"((Share|Streams|ConsumerGroup(?!Partition))\w*|GroupMetadata|OffsetCommit|TransactionLog)Key")
 # Millrace's tagged fields in Kafka's messages.
@@ -165,6 +177,13 @@ def select_pairs(found: dict[str, Definition], pattern: re.Pattern[str], suffix:
     return {match[1]: [found[match[0]], found[match[1] + suffix]] for match in matches}
 
 
+def older_module() -> str:
+    messages = [api + suffix for api in OLDER_APIS for suffix in ("Request", "Response")]
+    exports = "".join(f"pub use crate::kp::messages::{snake(name)}::{{self, {name}}};" for name in messages)
+    comment = "The same messages without their newest versions. Millrace's client sends these."
+    return f"\n/// {comment}\npub mod older {{ {exports} }}\n"
+
+
 def api_files(found: dict[str, Definition]) -> Files:
     apis = select_pairs(found, APIS, "Response")
     tail = "\n// The other APIs.\npub use crate::kp::messages::*;\n\ncrate::declare::apis! {\n"
@@ -173,7 +192,7 @@ def api_files(found: dict[str, Definition]) -> Files:
         flexible, _ = bounds(request["flexibleVersions"])
         tail += f"    {name}: {name}Request => {name}Response, {request['apiKey']}, {first}..={last}, {flexible};\n"
 
-    return module_files(MESSAGES_DIR, apis, tail + "}\n")
+    return module_files(MESSAGES_DIR, apis, tail + "}\n" + older_module())
 
 
 def record_files(found: dict[str, Definition]) -> Files:
@@ -194,7 +213,7 @@ def record_files(found: dict[str, Definition]) -> Files:
 
 
 def layout_lines(message: Definition, fields: list[Definition], indent: str) -> Iterator[str]:
-    """Describes fields with the constructors in `broker/protocol/wire/src/schema/mod.rs`."""
+    """Describes fields with the constructors in `broker/protocol/wire/src/layouts/mod.rs`."""
     oldest, _ = bounds(message["validVersions"])
     common = {struct["name"]: struct["fields"] for struct in message.get("commonStructs", [])}
     for field in fields:
@@ -240,8 +259,8 @@ def schema_files(found: dict[str, Definition]) -> Files:
     responses = [found[f"{name}Response"] for name in [*apis, "Produce"]]
 
     return {
-        WIRE / "schema/requests.rs": schema_table("KAFKA", requests),
-        WIRE / "schema/responses.rs": schema_table("RESPONSES", responses),
+        WIRE / "layouts/requests.rs": schema_table("KAFKA", requests),
+        WIRE / "layouts/responses.rs": schema_table("RESPONSES", responses),
     }
 
 

@@ -3,8 +3,8 @@
 use clap::Args;
 use millrace_client::{Client, name_of, topic_name};
 use millrace_metadata::ErrorCode;
-use millrace_wire::kp::messages::ElectLeadersResponse;
-use millrace_wire::kp::messages::elect_leaders_request::TopicPartitions;
+use millrace_wire::messages::ElectLeadersResponse;
+use millrace_wire::messages::elect_leaders_request::TopicPartitions;
 use serde::Serialize;
 
 use crate::admin::dry_run;

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use millrace_admin::maintenance;
 use millrace_client::{Client, name_of, topic_name};
 use millrace_metadata::ErrorCode;
-use millrace_wire::kp::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
-use millrace_wire::kp::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
-use millrace_wire::kp::messages::{BrokerId, DescribeClusterResponse, ElectLeadersResponse};
+use millrace_wire::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
+use millrace_wire::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
+use millrace_wire::messages::{BrokerId, DescribeClusterResponse, ElectLeadersResponse};
 
 use super::brokers::{describe, may_alter};
 use super::placement::Placement;

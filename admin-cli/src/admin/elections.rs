@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use millrace_client::{Client, SERVER_TIMEOUT_MS, topic_name};
-use millrace_wire::kp::messages::elect_leaders_request::TopicPartitions;
-use millrace_wire::kp::messages::{ElectLeadersRequest, ElectLeadersResponse};
+use millrace_wire::messages::elect_leaders_request::TopicPartitions;
+use millrace_wire::messages::{ElectLeadersRequest, ElectLeadersResponse};
 
 use super::placement::Placement;
 use crate::error::{Error, check};

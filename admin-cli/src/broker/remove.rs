@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Args;
 use millrace_client::Client;
 use millrace_metadata::ErrorCode;
-use millrace_wire::kp::messages::{BrokerId, UnregisterBrokerRequest};
+use millrace_wire::messages::{BrokerId, UnregisterBrokerRequest};
 use serde::Serialize;
 
 use crate::admin::brokers::describe;

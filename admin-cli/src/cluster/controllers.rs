@@ -3,9 +3,10 @@
 use clap::Args;
 use millrace_client::{Client, SERVER_TIMEOUT_MS};
 use millrace_metadata::ErrorCode;
-use millrace_wire::kp::messages::add_raft_voter_request::Listener;
-use millrace_wire::kp::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest};
 use millrace_wire::kp::protocol::StrBytes;
+use millrace_wire::messages::RemoveRaftVoterRequest;
+use millrace_wire::messages::older::AddRaftVoterRequest;
+use millrace_wire::messages::older::add_raft_voter_request::Listener;
 use serde::Serialize;
 
 use crate::admin::dry_run::Preflight;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use clap::Args;
 use millrace_client::consumer::{GroupMember, PartitionReader, PartitionRecords};
 use millrace_client::{Client, IsolationLevel, Offsets, TopicPartition, name_of};
-use millrace_wire::kp::messages::MetadataResponse;
+use millrace_wire::messages::MetadataResponse;
 use tokio::sync::watch;
 use tokio::time::Instant;
 

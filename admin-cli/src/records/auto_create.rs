@@ -2,8 +2,8 @@
 
 use clap::Args;
 use millrace_client::topic_name;
-use millrace_wire::kp::messages::MetadataRequest;
-use millrace_wire::kp::messages::metadata_request::MetadataRequestTopic;
+use millrace_wire::messages::MetadataRequest;
+use millrace_wire::messages::metadata_request::MetadataRequestTopic;
 
 use crate::command::Cx;
 use crate::error::Error;

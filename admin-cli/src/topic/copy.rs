@@ -9,7 +9,7 @@ use millrace_client::admin::offsets::{EARLIEST, LATEST};
 use millrace_client::admin::topics::NewTopic;
 use millrace_client::producer::{Acks, Producer};
 use millrace_metadata::ErrorCode;
-use millrace_wire::kp::messages::MetadataResponse;
+use millrace_wire::messages::MetadataResponse;
 use serde::Serialize;
 use uuid::Uuid;
 

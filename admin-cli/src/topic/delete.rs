@@ -6,7 +6,7 @@ use clap::Args;
 use millrace_client::admin::offsets::{EARLIEST, LATEST};
 use millrace_client::{Client, name_of};
 use millrace_metadata::ErrorCode;
-use millrace_wire::kp::messages::MetadataResponse;
+use millrace_wire::messages::MetadataResponse;
 use serde::Serialize;
 
 use crate::command::{Cx, Example, Subcommand, example};

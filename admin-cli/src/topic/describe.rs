@@ -8,9 +8,9 @@ use millrace_admin::tiering::TopicTiering;
 use millrace_admin::topics::{Extent, Extents};
 use millrace_client::{Client, name_of, topic_name};
 use millrace_metadata::TopicId;
-use millrace_wire::kp::messages::DescribeTopicPartitionsRequest;
-use millrace_wire::kp::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
-use millrace_wire::kp::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
+use millrace_wire::messages::DescribeTopicPartitionsRequest;
+use millrace_wire::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
+use millrace_wire::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
 use serde::Serialize;
 
 use super::tiering::{self, TieredPartition};

@@ -2,8 +2,8 @@
 
 use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_metadata::ids::{NodeId, TopicId};
-use millrace_wire::kp::messages::{BrokerId, TopicName};
 use millrace_wire::kp::protocol::StrBytes;
+use millrace_wire::messages::{BrokerId, TopicName};
 use uuid::Uuid;
 
 pub fn text(value: &str) -> StrBytes {

@@ -14,7 +14,7 @@ use millrace_net::{
 };
 use millrace_security::audit::{self, Entry, Event};
 use millrace_security::sasl::Admission;
-use millrace_wire::kp::messages::ApiKey;
+use millrace_wire::messages::ApiKey;
 use millrace_wire::{RequestHeader, WireResponse};
 use tokio::io::DuplexStream;
 

@@ -2,7 +2,7 @@
 
 use millrace_metadata::ErrorCode;
 use millrace_transactions::{Partitions, ProducerEpoch, STALE_CONNECTION, TransactionCoordinator};
-use millrace_wire::kp::messages::ProducerId;
+use millrace_wire::messages::ProducerId;
 
 use crate::Cx;
 

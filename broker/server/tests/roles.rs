@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use millrace_client::{ClientConfig, Connection};
-use millrace_wire::kp::messages::{DescribeClusterRequest, MetadataRequest};
+use millrace_wire::messages::{DescribeClusterRequest, MetadataRequest};
 use socket2::{Domain, Socket, Type};
 
 /// Generous, for a busy machine.

@@ -13,8 +13,8 @@ use millrace_wire::extensions::{
     AlterConfigurationsRequest, AlterOperationsRequest, DescribeConfigurationsRequest, DescribeOperationsRequest,
     OperationDescription, configuration_action,
 };
-use millrace_wire::kp::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use millrace_wire::kp::messages::{BrokerId, IncrementalAlterConfigsRequest, UnregisterBrokerRequest};
+use millrace_wire::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use millrace_wire::messages::{BrokerId, IncrementalAlterConfigsRequest, UnregisterBrokerRequest};
 
 use crate::error::{Context, Error, Result};
 use crate::settings::Settings;

@@ -8,7 +8,7 @@ use millrace_admin::topics::Alteration;
 use millrace_client::admin::topics::NewTopic;
 use millrace_client::{check, name_of};
 use millrace_metadata::ErrorCode;
-use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
+use millrace_wire::messages::metadata_response::MetadataResponseTopic;
 
 use super::admin::Admin;
 use crate::error::{Context, Error, Result};

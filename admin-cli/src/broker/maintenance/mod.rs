@@ -6,8 +6,8 @@ mod stop;
 use std::time::Duration;
 
 use millrace_client::name_of;
-use millrace_wire::kp::messages::MetadataResponse;
-use millrace_wire::kp::messages::metadata_response::MetadataResponsePartition;
+use millrace_wire::messages::MetadataResponse;
+use millrace_wire::messages::metadata_response::MetadataResponsePartition;
 
 use crate::command::command_group;
 

@@ -8,7 +8,7 @@ use futures::future::join_all;
 use millrace_admin::maintenance::{self, Change};
 use millrace_admin::stop_check::risks;
 use millrace_client::{Broker, Client};
-use millrace_wire::kp::messages::{BrokerId, MetadataRequest, MetadataResponse};
+use millrace_wire::messages::{BrokerId, MetadataRequest, MetadataResponse};
 use serde::Serialize;
 
 use super::{POLL_INTERVAL, partitions};

@@ -6,7 +6,7 @@ use clap::Args;
 use millrace_admin::maintenance::{self, Change};
 use millrace_client::Client;
 use millrace_metadata::ErrorCode;
-use millrace_wire::kp::messages::{BrokerId, MetadataResponse};
+use millrace_wire::messages::{BrokerId, MetadataResponse};
 use serde::Serialize;
 
 use super::{POLL_INTERVAL, partitions};

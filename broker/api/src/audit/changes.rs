@@ -7,9 +7,9 @@ use std::fmt::Debug;
 
 use millrace_metadata::acl::{Operation, Pattern, Permission, ResourceKind};
 use millrace_wire::extensions::*;
-use millrace_wire::kp::messages::alter_client_quotas_request::EntryData;
-use millrace_wire::kp::messages::create_acls_request::AclCreation;
-use millrace_wire::kp::messages::delete_acls_request::DeleteAclsFilter;
+use millrace_wire::messages::alter_client_quotas_request::EntryData;
+use millrace_wire::messages::create_acls_request::AclCreation;
+use millrace_wire::messages::delete_acls_request::DeleteAclsFilter;
 use millrace_wire::messages::*;
 
 const CLUSTER: &str = "Cluster:kafka-cluster";

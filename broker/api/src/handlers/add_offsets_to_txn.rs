@@ -5,7 +5,7 @@ use millrace_core::coordinator::internal_topics;
 use millrace_metadata::ErrorCode;
 use millrace_metadata::names::CONSUMER_OFFSETS;
 use millrace_security::Operation;
-use millrace_wire::kp::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
+use millrace_wire::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 
 use crate::transactions::{for_connection, for_version, one_partition, producer, reconnect_if_stale};
 use crate::{Cx, Response};

@@ -7,11 +7,9 @@ use millrace_metadata::{ErrorCode, features};
 use millrace_security::Operation;
 use millrace_transactions::Partitions;
 use millrace_wire::extensions::TXN_TOPIC_ID_TAG;
-use millrace_wire::kp::messages::add_partitions_to_txn_request::{
-    AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
-};
-use millrace_wire::kp::messages::add_partitions_to_txn_response::*;
-use millrace_wire::kp::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
+use millrace_wire::messages::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
+use millrace_wire::messages::add_partitions_to_txn_response::*;
+use millrace_wire::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 
 use crate::transactions::{for_connection, for_version, producer, reconnect_if_stale};
 use crate::{Cx, Response};

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use millrace_metadata::command::{Command, Reply};
 use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_metadata::quota::{QuotaChange, QuotaEntity, QuotaKey};
-use millrace_wire::kp::messages::alter_client_quotas_request::EntryData;
-use millrace_wire::kp::messages::alter_client_quotas_response::{EntityData, EntryData as EntryResult};
-use millrace_wire::kp::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse};
 use millrace_wire::kp::protocol::StrBytes;
+use millrace_wire::messages::alter_client_quotas_request::EntryData;
+use millrace_wire::messages::alter_client_quotas_response::{EntityData, EntryData as EntryResult};
+use millrace_wire::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse};
 
 use crate::convert::{error_fields, owned};
 use crate::{NodeCx, Response};

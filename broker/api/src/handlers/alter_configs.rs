@@ -4,8 +4,8 @@ use std::iter::repeat;
 
 use millrace_config::alter::{OpRequest, ResourceRequest};
 use millrace_metadata::ErrorCode;
-use millrace_wire::kp::messages::alter_configs_request::AlterConfigsResource;
-use millrace_wire::kp::messages::{AlterConfigsRequest, AlterConfigsResponse};
+use millrace_wire::messages::alter_configs_request::AlterConfigsResource;
+use millrace_wire::messages::{AlterConfigsRequest, AlterConfigsResponse};
 
 use crate::config_changes::{alter, alter_response};
 use crate::convert::{error_fields, owned, text};

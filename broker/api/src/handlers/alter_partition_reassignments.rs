@@ -2,11 +2,11 @@
 
 use millrace_metadata::command::{Command, PartitionKey, Reassignment, Reply};
 use millrace_metadata::error::{ApiError, ErrorCode};
-use millrace_wire::kp::messages::alter_partition_reassignments_response::{
+use millrace_wire::kp::protocol::StrBytes;
+use millrace_wire::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
 };
-use millrace_wire::kp::messages::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
-use millrace_wire::kp::protocol::StrBytes;
+use millrace_wire::messages::{AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse};
 
 use crate::convert::error_fields;
 use crate::{NodeCx, Response};

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::image::Image;
-use millrace_wire::kp::messages::alter_replica_log_dirs_response::{
+use millrace_wire::messages::alter_replica_log_dirs_response::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
 };
-use millrace_wire::kp::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse};
+use millrace_wire::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse};
 
 use crate::convert::topic_name;
 use crate::{Cx, Response, error_codes};

@@ -7,11 +7,11 @@ use millrace_metadata::command::{Command, Reply, ScramDeletion, ScramUpsertion};
 use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_metadata::scram::{ScramCredential, ScramMechanism};
 use millrace_security::sasl::credential;
-use millrace_wire::kp::messages::alter_user_scram_credentials_request::{
+use millrace_wire::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
 };
-use millrace_wire::kp::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
-use millrace_wire::kp::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
+use millrace_wire::messages::alter_user_scram_credentials_response::AlterUserScramCredentialsResult;
+use millrace_wire::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
 
 use crate::convert::{error_fields, text};
 use crate::{NodeCx, Response};

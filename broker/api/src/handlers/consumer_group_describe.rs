@@ -6,10 +6,8 @@ use millrace_groups::types::{self, ConsumerDescription};
 use millrace_metadata::{ApiError, ErrorCode, Image};
 use millrace_security::Operation;
 use millrace_wire::extensions::Tagged;
-use millrace_wire::kp::messages::consumer_group_describe_response::{
-    Assignment, DescribedGroup, Member, TopicPartitions,
-};
-use millrace_wire::kp::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, GroupId};
+use millrace_wire::messages::consumer_group_describe_response::{Assignment, DescribedGroup, Member, TopicPartitions};
+use millrace_wire::messages::{ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, GroupId};
 
 use crate::convert::{specific_message, text, topic_name, uuid};
 use crate::group_rebalance::group_rebalance;

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use millrace_groups::types::{ConsumerHeartbeat, ConsumerHeartbeatResponse};
 use millrace_metadata::{ApiError, ErrorCode, Image};
 use millrace_security::Operation;
-use millrace_wire::kp::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
-use millrace_wire::kp::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
+use millrace_wire::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
+use millrace_wire::messages::{ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse};
 
 use crate::convert::{owned, specific_message, text, topic_id, uuid};
 use crate::{Cx, Response};

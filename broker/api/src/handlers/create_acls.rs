@@ -3,9 +3,9 @@
 use millrace_metadata::acl::Acl;
 use millrace_metadata::command::{Command, Reply};
 use millrace_metadata::error::{ApiError, ErrorCode};
-use millrace_wire::kp::messages::create_acls_request::AclCreation;
-use millrace_wire::kp::messages::create_acls_response::AclCreationResult;
-use millrace_wire::kp::messages::{CreateAclsRequest, CreateAclsResponse};
+use millrace_wire::messages::create_acls_request::AclCreation;
+use millrace_wire::messages::create_acls_response::AclCreationResult;
+use millrace_wire::messages::{CreateAclsRequest, CreateAclsResponse};
 
 use crate::acl_bindings::{AclCodes, InvalidBinding, NO_AUTHORIZER, UNKNOWN_ELEMENT, binding};
 use crate::convert::error_fields;

@@ -3,7 +3,7 @@
 use millrace_metadata::delegation_token::TokenAction;
 use millrace_metadata::error::ErrorCode;
 use millrace_security::Principal;
-use millrace_wire::kp::messages::{CreateDelegationTokenRequest, CreateDelegationTokenResponse};
+use millrace_wire::messages::{CreateDelegationTokenRequest, CreateDelegationTokenResponse};
 
 use crate::convert::text;
 use crate::delegation_tokens::ERROR_TIMESTAMP;

@@ -5,9 +5,9 @@ use std::collections::HashSet;
 use millrace_metadata::command::{Command, NewPartitions, Reply};
 use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_security::Operation;
-use millrace_wire::kp::messages::create_partitions_request::CreatePartitionsTopic;
-use millrace_wire::kp::messages::create_partitions_response::CreatePartitionsTopicResult;
-use millrace_wire::kp::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
+use millrace_wire::messages::create_partitions_request::CreatePartitionsTopic;
+use millrace_wire::messages::create_partitions_response::CreatePartitionsTopicResult;
+use millrace_wire::messages::{CreatePartitionsRequest, CreatePartitionsResponse};
 
 use crate::convert::{specific_message, topic_name};
 use crate::{NodeCx, Response};

@@ -7,9 +7,9 @@ use millrace_config::topic_configs::{self, TopicSetting};
 use millrace_metadata::command::{Command, CreatedTopic, NewTopic, Reply};
 use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_security::{Operation, is_protected_topic};
-use millrace_wire::kp::messages::create_topics_request::CreatableTopic;
-use millrace_wire::kp::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
-use millrace_wire::kp::messages::{CreateTopicsRequest, CreateTopicsResponse};
+use millrace_wire::messages::create_topics_request::CreatableTopic;
+use millrace_wire::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
+use millrace_wire::messages::{CreateTopicsRequest, CreateTopicsResponse};
 
 use crate::convert::{message_field, owned, topic_name, uuid};
 use crate::{NodeCx, Response};

@@ -3,9 +3,9 @@
 use millrace_metadata::acl::{Acl, AclFilter};
 use millrace_metadata::command::{Command, Reply};
 use millrace_metadata::error::{ApiError, ErrorCode};
-use millrace_wire::kp::messages::delete_acls_request::DeleteAclsFilter;
-use millrace_wire::kp::messages::delete_acls_response::{DeleteAclsFilterResult, DeleteAclsMatchingAcl};
-use millrace_wire::kp::messages::{DeleteAclsRequest, DeleteAclsResponse};
+use millrace_wire::messages::delete_acls_request::DeleteAclsFilter;
+use millrace_wire::messages::delete_acls_response::{DeleteAclsFilterResult, DeleteAclsMatchingAcl};
+use millrace_wire::messages::{DeleteAclsRequest, DeleteAclsResponse};
 
 use crate::acl_bindings::{AclCodes, NO_AUTHORIZER, UNKNOWN_ELEMENT, filter};
 use crate::convert::{error_fields, owned, text};

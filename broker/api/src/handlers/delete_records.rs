@@ -10,8 +10,8 @@ use millrace_metadata::image::Image;
 use millrace_metadata::names::is_internal;
 use millrace_replica::Partition;
 use millrace_security::{Granted, Operation};
-use millrace_wire::kp::messages::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
-use millrace_wire::kp::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
+use millrace_wire::messages::delete_records_response::{DeleteRecordsPartitionResult, DeleteRecordsTopicResult};
+use millrace_wire::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 
 use crate::convert::topic_name;
 use crate::{Cx, Response, error_codes};

@@ -7,8 +7,8 @@ use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_metadata::ids::TopicId;
 use millrace_metadata::image::Image;
 use millrace_security::{Operation, is_protected_topic};
-use millrace_wire::kp::messages::delete_topics_response::DeletableTopicResult;
-use millrace_wire::kp::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
+use millrace_wire::messages::delete_topics_response::DeletableTopicResult;
+use millrace_wire::messages::{DeleteTopicsRequest, DeleteTopicsResponse};
 
 use crate::convert::{message_field, topic_id, topic_name, uuid};
 use crate::{NodeCx, Response};
@@ -196,7 +196,7 @@ pub fn refuse(request: &DeleteTopicsRequest, version: i16, error: ErrorCode) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_wire::kp::messages::delete_topics_request::DeleteTopicState;
+    use millrace_wire::messages::delete_topics_request::DeleteTopicState;
 
     fn state(name: Option<&str>, id: u8) -> DeleteTopicState {
         let mut state = DeleteTopicState::default();

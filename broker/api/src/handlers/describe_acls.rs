@@ -4,8 +4,8 @@ use std::future::ready;
 
 use millrace_metadata::acl::Acl;
 use millrace_metadata::error::ErrorCode;
-use millrace_wire::kp::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
-use millrace_wire::kp::messages::{DescribeAclsRequest, DescribeAclsResponse};
+use millrace_wire::messages::describe_acls_response::{AclDescription, DescribeAclsResource};
+use millrace_wire::messages::{DescribeAclsRequest, DescribeAclsResponse};
 
 use crate::acl_bindings::{AclCodes, UNKNOWN_ELEMENT, filter};
 use crate::convert::{owned, text};

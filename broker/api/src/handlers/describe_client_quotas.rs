@@ -5,8 +5,8 @@ use std::future::ready;
 
 use millrace_metadata::ErrorCode;
 use millrace_metadata::quota::{CLIENT_ID, EntityName, IP, QuotaEntity, QuotaLimits, USER};
-use millrace_wire::kp::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
-use millrace_wire::kp::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
+use millrace_wire::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
+use millrace_wire::messages::{DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 
 use crate::convert::{owned, text};
 use crate::{Cx, Response};
@@ -109,7 +109,7 @@ pub fn refuse(_request: &DescribeClientQuotasRequest, _version: i16, error: Erro
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_wire::kp::messages::describe_client_quotas_request::ComponentData;
+    use millrace_wire::messages::describe_client_quotas_request::ComponentData;
 
     fn filter(components: &[(&str, i8, Option<&str>)], strict: bool) -> Result<Filter, ErrorCode> {
         let mut request = DescribeClientQuotasRequest::default();

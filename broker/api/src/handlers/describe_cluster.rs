@@ -4,8 +4,8 @@ use millrace_core::Broker;
 use millrace_metadata::{ApiError, ErrorCode, NO_NODE, NodeId};
 use millrace_security::{Operation, OperationSet};
 use millrace_wire::extensions::{Details, QuorumSummary, Tagged};
-use millrace_wire::kp::messages::describe_cluster_response::DescribeClusterBroker;
-use millrace_wire::kp::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
+use millrace_wire::messages::describe_cluster_response::DescribeClusterBroker;
+use millrace_wire::messages::{BrokerId, DescribeClusterRequest, DescribeClusterResponse};
 
 use crate::broker_endpoints::{self, Node};
 use crate::context::ServingNode;

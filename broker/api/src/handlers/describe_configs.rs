@@ -11,11 +11,11 @@ use millrace_metadata::names::validate_topic_name;
 use millrace_metadata::{ApiError, ConfigResource, ErrorCode, ResourceKind};
 use millrace_security::Operation;
 use millrace_wire::extensions::{SettingOrigin, Tagged};
-use millrace_wire::kp::messages::describe_configs_request::DescribeConfigsResource;
-use millrace_wire::kp::messages::describe_configs_response::{
+use millrace_wire::messages::describe_configs_request::DescribeConfigsResource;
+use millrace_wire::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
 };
-use millrace_wire::kp::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
+use millrace_wire::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 
 use crate::config_changes::authorize;
 use crate::context::ServingNode;

@@ -5,11 +5,11 @@ use std::future::ready;
 use millrace_metadata::delegation_token::DelegationToken;
 use millrace_metadata::error::ErrorCode;
 use millrace_security::Principal;
-use millrace_wire::kp::messages::describe_delegation_token_request::DescribeDelegationTokenOwner;
-use millrace_wire::kp::messages::describe_delegation_token_response::{
+use millrace_wire::messages::describe_delegation_token_request::DescribeDelegationTokenOwner;
+use millrace_wire::messages::describe_delegation_token_response::{
     DescribedDelegationToken, DescribedDelegationTokenRenewer,
 };
-use millrace_wire::kp::messages::{DescribeDelegationTokenRequest, DescribeDelegationTokenResponse};
+use millrace_wire::messages::{DescribeDelegationTokenRequest, DescribeDelegationTokenResponse};
 
 use crate::convert::text;
 use crate::{NodeCx, Response};

@@ -6,9 +6,9 @@ use millrace_groups::types::{GroupDescription, MemberDescription};
 use millrace_metadata::error::ErrorCode;
 use millrace_security::{Operation, OperationSet};
 use millrace_wire::extensions::Tagged;
-use millrace_wire::kp::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
-use millrace_wire::kp::messages::{DescribeGroupsRequest, DescribeGroupsResponse, GroupId};
 use millrace_wire::kp::protocol::StrBytes;
+use millrace_wire::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
+use millrace_wire::messages::{DescribeGroupsRequest, DescribeGroupsResponse, GroupId};
 
 use crate::convert::text;
 use crate::group_rebalance::group_rebalance;

@@ -5,8 +5,8 @@ use millrace_metadata::image::Image;
 use millrace_metadata::names::validate_topic_name;
 use millrace_replica::ProducerInfo;
 use millrace_security::{Granted, Operation};
-use millrace_wire::kp::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
-use millrace_wire::kp::messages::{DescribeProducersRequest, DescribeProducersResponse, ProducerId};
+use millrace_wire::messages::describe_producers_response::{PartitionResponse, ProducerState, TopicResponse};
+use millrace_wire::messages::{DescribeProducersRequest, DescribeProducersResponse, ProducerId};
 
 use crate::convert::message_field;
 use crate::{Cx, Response, error_codes};

@@ -5,8 +5,8 @@ use millrace_controller::{QuorumInfo, Voter};
 use millrace_metadata::NO_NODE;
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::image::BrokerImage;
-use millrace_wire::kp::messages::describe_quorum_response::{Listener, Node, PartitionData, ReplicaState, TopicData};
-use millrace_wire::kp::messages::{BrokerId, DescribeQuorumRequest, DescribeQuorumResponse};
+use millrace_wire::messages::describe_quorum_response::{Listener, Node, PartitionData, ReplicaState, TopicData};
+use millrace_wire::messages::{BrokerId, DescribeQuorumRequest, DescribeQuorumResponse};
 use uuid::Uuid;
 
 use crate::broker_endpoints::{self, controllers};

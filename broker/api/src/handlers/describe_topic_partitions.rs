@@ -9,10 +9,10 @@ use millrace_metadata::error::ErrorCode;
 use millrace_metadata::image::{Image, PartitionImage, TopicImage};
 use millrace_metadata::names::is_internal;
 use millrace_security::Operation;
-use millrace_wire::kp::messages::describe_topic_partitions_response::{
+use millrace_wire::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };
-use millrace_wire::kp::messages::{BrokerId, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse};
+use millrace_wire::messages::{BrokerId, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse};
 
 use crate::convert::{broker_ids, topic_name, uuid};
 use crate::topic_metadata::{Leader, ListenerView, missing_topic_error};

@@ -2,10 +2,8 @@
 
 use millrace_metadata::ErrorCode;
 use millrace_security::Operation;
-use millrace_wire::kp::messages::describe_transactions_response::{TopicData, TransactionState};
-use millrace_wire::kp::messages::{
-    DescribeTransactionsRequest, DescribeTransactionsResponse, ProducerId, TransactionalId,
-};
+use millrace_wire::messages::describe_transactions_response::{TopicData, TransactionState};
+use millrace_wire::messages::{DescribeTransactionsRequest, DescribeTransactionsResponse, ProducerId, TransactionalId};
 
 use crate::convert::{text, topic_name};
 use crate::{Cx, Response};

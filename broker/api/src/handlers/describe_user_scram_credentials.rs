@@ -6,10 +6,10 @@ use std::future::ready;
 
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::scram::{ScramUsers, UserCredentials};
-use millrace_wire::kp::messages::describe_user_scram_credentials_response::{
+use millrace_wire::messages::describe_user_scram_credentials_response::{
     CredentialInfo, DescribeUserScramCredentialsResult,
 };
-use millrace_wire::kp::messages::{DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse};
+use millrace_wire::messages::{DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse};
 
 use crate::convert::text;
 use crate::{NodeCx, Response};

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use millrace_metadata::command::{Command, PartitionKey, Reply};
 use millrace_metadata::error::{ApiError, ErrorCode};
-use millrace_wire::kp::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
-use millrace_wire::kp::messages::{ElectLeadersRequest, ElectLeadersResponse};
+use millrace_wire::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
+use millrace_wire::messages::{ElectLeadersRequest, ElectLeadersResponse};
 
 use crate::convert::{message_field, topic_name};
 use crate::{NodeCx, Response};

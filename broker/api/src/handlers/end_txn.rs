@@ -3,7 +3,7 @@
 use millrace_metadata::ErrorCode;
 use millrace_security::Operation;
 use millrace_transactions::EndRequest;
-use millrace_wire::kp::messages::{EndTxnRequest, EndTxnResponse, ProducerId};
+use millrace_wire::messages::{EndTxnRequest, EndTxnResponse, ProducerId};
 
 use crate::transactions::{for_connection, for_version, producer, reconnect_if_stale};
 use crate::{Cx, Response};

@@ -2,7 +2,7 @@
 
 use millrace_metadata::delegation_token::TokenAction;
 use millrace_metadata::error::ErrorCode;
-use millrace_wire::kp::messages::{ExpireDelegationTokenRequest, ExpireDelegationTokenResponse};
+use millrace_wire::messages::{ExpireDelegationTokenRequest, ExpireDelegationTokenResponse};
 
 use crate::delegation_tokens::ERROR_TIMESTAMP;
 use crate::{NodeCx, Response};

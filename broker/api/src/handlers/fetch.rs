@@ -18,7 +18,7 @@ use millrace_wire::fetch::{
     AbortedTransaction, EpochEnd, FetchPartition, FetchResponse, FetchTopic, Leader, NodeEndpoint,
 };
 use millrace_wire::follower_fetch::REPAIR_REPLICA_ID;
-use millrace_wire::kp::messages::FetchRequest;
+use millrace_wire::messages::FetchRequest;
 use tokio::time::Instant;
 
 use crate::convert::topic_id;

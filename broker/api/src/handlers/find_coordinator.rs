@@ -9,9 +9,9 @@ use millrace_metadata::features;
 use millrace_metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE};
 use millrace_security::Operation;
 use millrace_share::{ShareCoordinator, ShareKey};
-use millrace_wire::kp::messages::find_coordinator_response::Coordinator;
-use millrace_wire::kp::messages::{BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
 use millrace_wire::kp::protocol::StrBytes;
+use millrace_wire::messages::find_coordinator_response::Coordinator;
+use millrace_wire::messages::{BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
 
 use crate::broker_endpoints::{self, Node};
 use crate::convert::{message_field, text};

@@ -5,7 +5,7 @@ use std::future::ready;
 use millrace_groups::types::Heartbeat;
 use millrace_metadata::error::ErrorCode;
 use millrace_security::Operation;
-use millrace_wire::kp::messages::{HeartbeatRequest, HeartbeatResponse};
+use millrace_wire::messages::{HeartbeatRequest, HeartbeatResponse};
 
 use crate::convert::owned;
 use crate::{Cx, Response};

@@ -5,9 +5,9 @@ use futures::future::{Either, ready};
 use millrace_groups::types::{JoinRequest, JoinResponse, Protocol};
 use millrace_metadata::error::ErrorCode;
 use millrace_security::Operation;
-use millrace_wire::kp::messages::join_group_response::JoinGroupResponseMember;
-use millrace_wire::kp::messages::{JoinGroupRequest, JoinGroupResponse};
 use millrace_wire::kp::protocol::StrBytes;
+use millrace_wire::messages::join_group_response::JoinGroupResponseMember;
+use millrace_wire::messages::{JoinGroupRequest, JoinGroupResponse};
 
 use crate::convert::{owned, text};
 use crate::{Cx, Response};

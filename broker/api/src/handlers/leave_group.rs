@@ -4,9 +4,9 @@ use futures::future::{Either, ready};
 use millrace_groups::types::{LeavingMember, LeftMember};
 use millrace_metadata::error::ErrorCode;
 use millrace_security::Operation;
-use millrace_wire::kp::messages::leave_group_response::MemberResponse;
-use millrace_wire::kp::messages::{LeaveGroupRequest, LeaveGroupResponse};
 use millrace_wire::kp::protocol::StrBytes;
+use millrace_wire::messages::leave_group_response::MemberResponse;
+use millrace_wire::messages::{LeaveGroupRequest, LeaveGroupResponse};
 
 use crate::convert::owned;
 use crate::{Cx, Response};

@@ -3,8 +3,8 @@
 use std::future::ready;
 
 use millrace_metadata::{ErrorCode, ResourceKind};
-use millrace_wire::kp::messages::list_config_resources_response::ConfigResource;
-use millrace_wire::kp::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};
+use millrace_wire::messages::list_config_resources_response::ConfigResource;
+use millrace_wire::messages::{ListConfigResourcesRequest, ListConfigResourcesResponse};
 
 use crate::convert::text;
 use crate::{Cx, Response};

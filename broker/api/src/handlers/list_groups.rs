@@ -4,9 +4,9 @@ use std::future::ready;
 
 use millrace_groups::types::{GroupListing, ListFilter};
 use millrace_metadata::error::ErrorCode;
-use millrace_wire::kp::messages::list_groups_response::ListedGroup;
-use millrace_wire::kp::messages::{GroupId, ListGroupsRequest, ListGroupsResponse};
 use millrace_wire::kp::protocol::StrBytes;
+use millrace_wire::messages::list_groups_response::ListedGroup;
+use millrace_wire::messages::{GroupId, ListGroupsRequest, ListGroupsResponse};
 
 use crate::convert::text;
 use crate::{Cx, Response};

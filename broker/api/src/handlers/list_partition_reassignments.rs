@@ -4,10 +4,10 @@ use std::future::ready;
 
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::image::{PartitionImage, TopicImage};
-use millrace_wire::kp::messages::list_partition_reassignments_response::{
+use millrace_wire::messages::list_partition_reassignments_response::{
     OngoingPartitionReassignment, OngoingTopicReassignment,
 };
-use millrace_wire::kp::messages::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
+use millrace_wire::messages::{ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse};
 
 use crate::convert::{broker_ids, topic_name};
 use crate::{NodeCx, Response};

@@ -7,8 +7,8 @@ use millrace_metadata::names::TRANSACTION_STATE;
 use millrace_regex::whole;
 use millrace_transactions::State;
 use millrace_wire::extensions::{Details, ListingCoverage, Tagged};
-use millrace_wire::kp::messages::list_transactions_response::TransactionState;
-use millrace_wire::kp::messages::{ListTransactionsRequest, ListTransactionsResponse, ProducerId, TransactionalId};
+use millrace_wire::messages::list_transactions_response::TransactionState;
+use millrace_wire::messages::{ListTransactionsRequest, ListTransactionsResponse, ProducerId, TransactionalId};
 
 use crate::convert::text;
 use crate::{Cx, Response};

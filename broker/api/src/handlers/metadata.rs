@@ -12,10 +12,10 @@ use millrace_metadata::ids::{NodeId, TopicId};
 use millrace_metadata::image::{Image, PartitionImage, TopicImage};
 use millrace_metadata::names::is_internal;
 use millrace_security::{Operation, OperationSet, is_protected_topic};
-use millrace_wire::kp::messages::metadata_response::{
+use millrace_wire::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
-use millrace_wire::kp::messages::{BrokerId, MetadataRequest, MetadataResponse};
+use millrace_wire::messages::{BrokerId, MetadataRequest, MetadataResponse};
 
 use crate::convert::{broker_ids, text, topic_id, topic_name, uuid};
 use crate::topic_metadata::{Leader, ListenerView, missing_topic_error};

@@ -4,9 +4,9 @@ use futures::future::{Either, ready};
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::image::Image;
 use millrace_security::Operation;
-use millrace_wire::kp::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
-use millrace_wire::kp::messages::{OffsetDeleteRequest, OffsetDeleteResponse, TopicName};
 use millrace_wire::kp::protocol::StrBytes;
+use millrace_wire::messages::offset_delete_response::{OffsetDeleteResponsePartition, OffsetDeleteResponseTopic};
+use millrace_wire::messages::{OffsetDeleteRequest, OffsetDeleteResponse, TopicName};
 
 use crate::{Cx, Response};
 

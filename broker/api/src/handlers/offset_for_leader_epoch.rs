@@ -4,9 +4,9 @@
 use millrace_metadata::error::ErrorCode;
 use millrace_metadata::image::Image;
 use millrace_security::{Granted, Operation};
-use millrace_wire::kp::messages::offset_for_leader_epoch_request::OffsetForLeaderPartition;
-use millrace_wire::kp::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
-use millrace_wire::kp::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
+use millrace_wire::messages::offset_for_leader_epoch_request::OffsetForLeaderPartition;
+use millrace_wire::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
+use millrace_wire::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
 
 use crate::{Cx, Response, error_codes};
 

@@ -21,10 +21,10 @@ use millrace_records::batch::expected_end;
 use millrace_replica::{Accepted, Acknowledgement, AppendCx, AppendError, Origin, Partition, TxnGuard};
 use millrace_security::{Granted, Operation};
 use millrace_transactions::{Partitions, ProducerEpoch};
-use millrace_wire::kp::messages::produce_response::{
+use millrace_wire::messages::produce_response::{
     BatchIndexAndErrorMessage, NodeEndpoint, PartitionProduceResponse, TopicProduceResponse,
 };
-use millrace_wire::kp::messages::{BrokerId, ProduceResponse, TopicName};
+use millrace_wire::messages::{BrokerId, ProduceResponse, TopicName};
 use millrace_wire::produce::{ProducePartition, ProduceRequest, ProduceTopic};
 use tokio::time::Instant;
 

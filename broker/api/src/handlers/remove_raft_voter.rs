@@ -4,7 +4,7 @@
 use millrace_controller::VoterId;
 use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_metadata::ids::DirId;
-use millrace_wire::kp::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
+use millrace_wire::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
 
 use crate::convert::{error_fields, text};
 use crate::{NodeCx, Response};

@@ -2,7 +2,7 @@
 
 use millrace_metadata::delegation_token::TokenAction;
 use millrace_metadata::error::ErrorCode;
-use millrace_wire::kp::messages::{RenewDelegationTokenRequest, RenewDelegationTokenResponse};
+use millrace_wire::messages::{RenewDelegationTokenRequest, RenewDelegationTokenResponse};
 
 use crate::delegation_tokens::ERROR_TIMESTAMP;
 use crate::{NodeCx, Response};

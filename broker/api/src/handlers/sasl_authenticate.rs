@@ -1,7 +1,7 @@
 //! SaslAuthenticate (KIP-152, KIP-368): exchanges SASL tokens.
 
 use millrace_metadata::error::ErrorCode;
-use millrace_wire::kp::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse};
+use millrace_wire::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 
 use crate::convert::text;
 use crate::{NodeCx, Response, authentication};

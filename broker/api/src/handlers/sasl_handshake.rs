@@ -1,7 +1,7 @@
 //! SaslHandshake (KIP-43, KIP-152): selects the SASL mechanism.
 
 use millrace_metadata::error::ErrorCode;
-use millrace_wire::kp::messages::{SaslHandshakeRequest, SaslHandshakeResponse};
+use millrace_wire::messages::{SaslHandshakeRequest, SaslHandshakeResponse};
 
 use crate::convert::text;
 use crate::{NodeCx, Response, authentication};

@@ -6,8 +6,8 @@ use futures::future::{Either, ready};
 use millrace_groups::types::{SyncRequest, SyncResponse};
 use millrace_metadata::error::ErrorCode;
 use millrace_security::Operation;
-use millrace_wire::kp::messages::{SyncGroupRequest, SyncGroupResponse};
 use millrace_wire::kp::protocol::StrBytes;
+use millrace_wire::messages::{SyncGroupRequest, SyncGroupResponse};
 
 use crate::convert::owned;
 use crate::{Cx, Response};

@@ -3,7 +3,7 @@
 
 use millrace_metadata::command::{Command, Reply};
 use millrace_metadata::error::ErrorCode;
-use millrace_wire::kp::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
+use millrace_wire::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
 use crate::convert::{error_fields, text};
 use crate::{NodeCx, Response};

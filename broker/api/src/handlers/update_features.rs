@@ -2,9 +2,9 @@
 
 use millrace_metadata::command::{Command, FeatureChange, FeatureChangeKind, Reply};
 use millrace_metadata::{ApiError, ErrorCode};
-use millrace_wire::kp::messages::update_features_request::FeatureUpdateKey;
-use millrace_wire::kp::messages::update_features_response::UpdatableFeatureResult;
-use millrace_wire::kp::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
+use millrace_wire::messages::update_features_request::FeatureUpdateKey;
+use millrace_wire::messages::update_features_response::UpdatableFeatureResult;
+use millrace_wire::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
 use crate::convert::text;
 use crate::{NodeCx, Response};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use millrace_records::BatchView;
-use millrace_wire::kp::messages::fetch_response::AbortedTransaction;
+use millrace_wire::messages::fetch_response::AbortedTransaction;
 
 pub(crate) struct AbortedFilter {
     /// Sorted by first offset, descending.

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use millrace_wire::client::within;
-use millrace_wire::kp::messages::MetadataRequest;
 use millrace_wire::kp::protocol::Request;
+use millrace_wire::messages::MetadataRequest;
 use tokio::sync::Mutex;
 
 use crate::config::ClientConfig;

@@ -8,9 +8,9 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use millrace_wire::ClientError;
 use millrace_wire::client::within;
-use millrace_wire::kp::messages::metadata_request::MetadataRequestTopic;
-use millrace_wire::kp::messages::{MetadataRequest, MetadataResponse};
 use millrace_wire::kp::protocol::Request;
+use millrace_wire::messages::metadata_request::MetadataRequestTopic;
+use millrace_wire::messages::{MetadataRequest, MetadataResponse};
 use parking_lot::Mutex;
 
 use crate::bootstrap::{connect_any, parse_servers};

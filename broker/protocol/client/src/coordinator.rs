@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use millrace_metadata::ErrorCode;
-use millrace_wire::kp::messages::FindCoordinatorRequest;
+use millrace_wire::messages::FindCoordinatorRequest;
 
 use crate::client::Client;
 use crate::error::{Error, check};

@@ -3,13 +3,12 @@
 use std::sync::atomic::Ordering;
 
 use millrace_metadata::ErrorCode;
-use millrace_wire::kp::messages::fetch_response::{FetchableTopicResponse, PartitionData};
-use millrace_wire::kp::messages::find_coordinator_response::Coordinator;
-use millrace_wire::kp::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
-use millrace_wire::kp::messages::{
-    BrokerId, FetchResponse, FindCoordinatorRequest, FindCoordinatorResponse, ListOffsetsResponse, OffsetFetchResponse,
-    offset_fetch_response::OffsetFetchResponseGroup,
-};
+use millrace_wire::messages::fetch_response::{FetchableTopicResponse, PartitionData};
+use millrace_wire::messages::find_coordinator_response::Coordinator;
+use millrace_wire::messages::older::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
+use millrace_wire::messages::older::offset_fetch_response::OffsetFetchResponseGroup;
+use millrace_wire::messages::older::{ListOffsetsResponse, OffsetFetchResponse};
+use millrace_wire::messages::{BrokerId, FetchResponse, FindCoordinatorRequest, FindCoordinatorResponse};
 
 use crate::admin::offsets::LATEST;
 use crate::consumer::{FetchRange, PartitionReader};

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use millrace_wire::kp::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use millrace_wire::kp::messages::offset_fetch_request::OffsetFetchRequestGroup;
-use millrace_wire::kp::messages::{FindCoordinatorRequest, OffsetCommitRequest, OffsetFetchRequest};
+use millrace_wire::messages::FindCoordinatorRequest;
+use millrace_wire::messages::older::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use millrace_wire::messages::older::offset_fetch_request::OffsetFetchRequestGroup;
+use millrace_wire::messages::older::{OffsetCommitRequest, OffsetFetchRequest};
 
 use crate::connection::Connection;
 use crate::error::{Error, check};

@@ -6,14 +6,13 @@ use bytes::Bytes;
 use millrace_metadata::{ErrorCode, Image};
 use millrace_records::Marker;
 use millrace_wire::extensions::{MarkerAttempt, TXN_TOPIC_ID_TAG};
-use millrace_wire::kp::messages::add_partitions_to_txn_request::{
-    AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
-};
-use millrace_wire::kp::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use millrace_wire::kp::messages::{AddPartitionsToTxnRequest, ProduceRequest, ProducerId, TransactionalId};
-use millrace_wire::messages::WriteTxnMarkersRequest;
+use millrace_wire::messages::add_partitions_to_txn_request::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
 use millrace_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use millrace_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use millrace_wire::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
+use millrace_wire::messages::{
+    AddPartitionsToTxnRequest, ProduceRequest, ProducerId, TransactionalId, WriteTxnMarkersRequest,
+};
 
 use crate::connection::Connection;
 use crate::error::{Error, check};

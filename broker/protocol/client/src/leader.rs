@@ -7,14 +7,15 @@ use bytes::BytesMut;
 use millrace_metadata::ErrorCode;
 use millrace_records::batch::{set_condition, set_offset_and_epoch};
 use millrace_records::{Batch, Batches, DecodeError, Page, PageLimits};
-use millrace_wire::kp::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
-use millrace_wire::kp::messages::fetch_request::{FetchPartition, FetchTopic};
-use millrace_wire::kp::messages::fetch_response::PartitionData;
-use millrace_wire::kp::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use millrace_wire::kp::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
-use millrace_wire::kp::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use millrace_wire::kp::messages::{
-    BrokerId, DeleteRecordsRequest, FetchRequest, ListOffsetsRequest, OffsetForLeaderEpochRequest, ProduceRequest,
+use millrace_wire::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use millrace_wire::messages::fetch_request::{FetchPartition, FetchTopic};
+use millrace_wire::messages::fetch_response::PartitionData;
+use millrace_wire::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
+use millrace_wire::messages::older::ListOffsetsRequest;
+use millrace_wire::messages::older::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use millrace_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use millrace_wire::messages::{
+    BrokerId, DeleteRecordsRequest, FetchRequest, OffsetForLeaderEpochRequest, ProduceRequest,
 };
 
 use crate::aborted::AbortedFilter;

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use millrace_wire::kp::messages::MetadataResponse;
-use millrace_wire::kp::messages::metadata_response::MetadataResponseBroker;
+use millrace_wire::messages::MetadataResponse;
+use millrace_wire::messages::metadata_response::MetadataResponseBroker;
 
 use crate::protocol::name_of;
 

@@ -8,14 +8,13 @@ use std::sync::atomic::{AtomicI32, Ordering};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use millrace_wire::header::request_header_version;
-use millrace_wire::kp::messages::api_versions_response::ApiVersion;
-use millrace_wire::kp::messages::metadata_response::{
+use millrace_wire::kp::protocol::{Decodable, Encodable, Request};
+use millrace_wire::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
-use millrace_wire::kp::messages::{
-    ApiKey, ApiVersionsResponse, BrokerId, DescribeConfigsResponse, MetadataResponse, RequestHeader,
-};
-use millrace_wire::kp::protocol::{Decodable, Encodable, Request};
+use millrace_wire::messages::older::ApiVersionsResponse;
+use millrace_wire::messages::older::api_versions_response::ApiVersion;
+use millrace_wire::messages::{ApiKey, BrokerId, DescribeConfigsResponse, MetadataResponse, RequestHeader};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::sync::{mpsc, oneshot};
 

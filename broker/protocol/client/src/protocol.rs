@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use millrace_metadata::ErrorCode;
-use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
-use millrace_wire::kp::messages::{ConsumerProtocolAssignment, GroupId, TopicName};
 use millrace_wire::kp::protocol::{Decodable, Encodable, Message, StrBytes};
+use millrace_wire::messages::metadata_response::MetadataResponseTopic;
+use millrace_wire::messages::{ConsumerProtocolAssignment, GroupId, TopicName};
 
 use crate::error::Error;
 

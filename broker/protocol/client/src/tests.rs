@@ -7,10 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use millrace_metadata::ErrorCode;
 use millrace_records::{BatchView, Compression};
-use millrace_wire::kp::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
-use millrace_wire::kp::messages::{
-    HeartbeatRequest, HeartbeatResponse, InitProducerIdResponse, ProduceRequest, ProduceResponse, ProducerId,
-};
+use millrace_wire::messages::older::InitProducerIdResponse;
+use millrace_wire::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
+use millrace_wire::messages::{HeartbeatRequest, HeartbeatResponse, ProduceRequest, ProduceResponse, ProducerId};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::JoinHandle;
 

@@ -5,7 +5,7 @@ use millrace_schema::{Format, Output, Reader, Value};
 
 use crate::kp::protocol::VersionRange;
 use crate::kp::protocol::buf::{ByteBuf, ByteBufMut};
-use crate::schema::Schema;
+use crate::layouts::Schema;
 
 /// An API that this crate declares, instead of `kafka-protocol`.
 #[derive(Debug)]
@@ -22,7 +22,7 @@ macro_rules! apis {
         pub(crate) static APIS: &[$crate::declare::Api] = &[$($crate::declare::Api {
             name: stringify!($name),
             versions: $crate::kp::protocol::VersionRange { min: $min, max: $max },
-            schema: $crate::schema::Schema { api_key: $key, flexible_from: $flexible, fields: $request::FIELDS },
+            schema: $crate::layouts::Schema { api_key: $key, flexible_from: $flexible, fields: $request::FIELDS },
         }),*];
 
         $($crate::declare::message!($request, $min..=$max, $flexible, |version| 1 + i16::from(version >= $flexible));

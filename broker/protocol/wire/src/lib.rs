@@ -11,6 +11,7 @@ pub mod fetch;
 pub mod follower_fetch;
 pub mod frame;
 pub mod header;
+mod layouts;
 pub mod message;
 pub mod messages;
 pub mod produce;
@@ -18,7 +19,6 @@ pub mod read;
 #[cfg(any(test, fuzzing))]
 pub mod sample;
 pub mod sasl;
-mod schema;
 pub mod validate;
 mod vectored;
 pub mod write;

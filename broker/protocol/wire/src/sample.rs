@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use crate::schema::{Field, Kind, Schema};
+use crate::layouts::{Field, Kind, Schema};
 use crate::validate::schema_of;
 use crate::write::{put_compact_string, put_count, put_string, put_uvarint};
 

@@ -9,8 +9,8 @@ use std::sync::LazyLock;
 
 use crate::extensions;
 use crate::header::declared_apis;
+use crate::layouts::{self, Field, Kind, Schema};
 use crate::read::{Reader, WireError};
-use crate::schema::{self, Field, Kind, Schema};
 
 /// Limit on array elements plus tagged fields in one request. With structs of up to 150 bytes, a hostile request costs
 /// less than 40 MiB, and a Fetch of 100,000 partitions still passes.
@@ -42,7 +42,7 @@ pub fn knows(api_key: i16) -> bool {
 
 static INDEX: LazyLock<[Option<&'static Schema>; extensions::SLOTS]> = LazyLock::new(|| {
     let mut index = [None; extensions::SLOTS];
-    for schema in schema::KAFKA.iter().chain(declared_apis().map(|api| &api.schema)) {
+    for schema in layouts::KAFKA.iter().chain(declared_apis().map(|api| &api.schema)) {
         if let Some(slot) = extensions::slot(schema.api_key) {
             index[slot] = Some(schema);
         }
@@ -56,8 +56,8 @@ pub(crate) fn schema_of(api_key: i16) -> Option<&'static Schema> {
 }
 
 fn response_schema_of(api_key: i16) -> Option<&'static Schema> {
-    let at = schema::RESPONSES.binary_search_by_key(&api_key, |schema| schema.api_key).ok()?;
-    Some(&schema::RESPONSES[at])
+    let at = layouts::RESPONSES.binary_search_by_key(&api_key, |schema| schema.api_key).ok()?;
+    Some(&layouts::RESPONSES[at])
 }
 
 struct Validator<'a> {

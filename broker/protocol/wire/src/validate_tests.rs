@@ -44,7 +44,7 @@ fn agrees<R: Request>() {
 
 fn response_agrees<R: Request>() {
     let Some(schema) = response_schema_of(R::KEY) else {
-        assert!(!schema::KAFKA.iter().any(|request| request.api_key == R::KEY), "no schema for {}", R::KEY);
+        assert!(!layouts::KAFKA.iter().any(|request| request.api_key == R::KEY), "no schema for {}", R::KEY);
         return;
     };
 

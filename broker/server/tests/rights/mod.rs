@@ -28,8 +28,8 @@ use millrace_metadata::AclSet;
 use millrace_metadata::acl::{Acl, CLUSTER_NAME, Operation, Pattern, Permission, ResourceKind, WILDCARD};
 use millrace_net::{Conn, Dispatched, Outcome};
 use millrace_security::Principal;
-use millrace_wire::kp::messages::{RequestHeader, ResponseHeader};
 use millrace_wire::kp::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
+use millrace_wire::messages::{RequestHeader, ResponseHeader};
 
 use cases::{Case, Denial, Grant, cases, prepare};
 

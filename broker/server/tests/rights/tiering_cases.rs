@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use millrace_metadata::ErrorCode;
 use millrace_metadata::acl::{Operation, ResourceKind};
 use millrace_wire::extensions::DescribeTieringRequest;
-use millrace_wire::kp::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
-use millrace_wire::kp::messages::{CreateTopicsRequest, TopicName};
+use millrace_wire::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use millrace_wire::messages::{CreateTopicsRequest, TopicName};
 
 use super::cases::{Case, Denial, Grant, case, cluster};
 use super::{Client, TIMEOUT};

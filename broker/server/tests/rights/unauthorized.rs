@@ -12,7 +12,7 @@ use millrace_metadata::AclSet;
 use millrace_metadata::acl::{Acl, CLUSTER_NAME, Operation, Permission, ResourceKind, WILDCARD};
 use millrace_metadata::error::ErrorCode;
 use millrace_security::Principal;
-use millrace_wire::kp::messages::{ApiKey, MetadataRequest};
+use millrace_wire::messages::{ApiKey, MetadataRequest};
 use serde_json::{Value, json};
 
 use super::cases::{Case, Denial, Grant, TOPIC, cluster};

@@ -3,9 +3,11 @@
 use millrace_client::{Broker, Client, group_id, topic_name};
 use millrace_metadata::ErrorCode;
 use millrace_metadata::acl::Operation;
-use millrace_wire::kp::messages::metadata_request::MetadataRequestTopic;
-use millrace_wire::kp::messages::{ConsumerGroupDescribeRequest, DescribeGroupsRequest, MetadataRequest};
-use millrace_wire::messages::{ShareGroupDescribeRequest, StreamsGroupDescribeRequest};
+use millrace_wire::messages::metadata_request::MetadataRequestTopic;
+use millrace_wire::messages::{
+    ConsumerGroupDescribeRequest, DescribeGroupsRequest, MetadataRequest, ShareGroupDescribeRequest,
+    StreamsGroupDescribeRequest,
+};
 
 use crate::brokers;
 use crate::error::Error;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_client::Client;
-use millrace_wire::kp::messages::{DescribeClusterRequest, DescribeClusterResponse, MetadataResponse};
+use millrace_wire::messages::{DescribeClusterRequest, DescribeClusterResponse, MetadataResponse};
 use serde::Serialize;
 
 use crate::error::{Error, check};

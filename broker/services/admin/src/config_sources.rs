@@ -4,9 +4,9 @@ use millrace_client::{Broker, Client, str_bytes};
 use millrace_metadata::config::{ConfigDef, broker, find, group, topic};
 use millrace_metadata::{ConfigResource, ResourceKind};
 use millrace_wire::extensions::{SettingOrigin, Tagged};
-use millrace_wire::kp::messages::DescribeConfigsRequest;
-use millrace_wire::kp::messages::describe_configs_request::DescribeConfigsResource;
-use millrace_wire::kp::messages::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsSynonym};
+use millrace_wire::messages::DescribeConfigsRequest;
+use millrace_wire::messages::describe_configs_request::DescribeConfigsResource;
+use millrace_wire::messages::describe_configs_response::{DescribeConfigsResourceResult, DescribeConfigsSynonym};
 use serde::Serialize;
 
 use crate::error::{Error, check};

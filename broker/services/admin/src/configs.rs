@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use millrace_client::{Client, str_bytes};
 use millrace_metadata::ResourceKind;
-use millrace_wire::kp::messages::describe_configs_request::DescribeConfigsResource;
-use millrace_wire::kp::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
-use millrace_wire::kp::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
+use millrace_wire::messages::describe_configs_request::DescribeConfigsResource;
+use millrace_wire::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use millrace_wire::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest};
 
 use crate::config_hints::with_hint;
 use crate::config_sources::{home, may_have};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use millrace_client::admin::log_dirs::{LogDir, ReplicaInfo};
 use millrace_client::admin::offsets::{EARLIEST, LATEST};
 use millrace_client::{Broker, Client, TopicPartition, name_of};
-use millrace_wire::kp::messages::MetadataResponse;
+use millrace_wire::messages::MetadataResponse;
 
 use crate::error::Error;
 use crate::timestamp::now_ms;

@@ -8,8 +8,9 @@ use futures::future::join_all;
 use millrace_client::{Broker, Client, Connection, SERVER_TIMEOUT_MS, str_bytes};
 use millrace_metadata::features::{CONFIGURATIONS, MILLRACE_VERSION, WRITE_ONCE};
 use millrace_metadata::{ConfigResource, ResourceKind};
-use millrace_wire::kp::messages::update_features_request::FeatureUpdateKey;
-use millrace_wire::kp::messages::{ApiVersionsRequest, UpdateFeaturesRequest};
+use millrace_wire::messages::UpdateFeaturesRequest;
+use millrace_wire::messages::older::ApiVersionsRequest;
+use millrace_wire::messages::update_features_request::FeatureUpdateKey;
 
 use crate::config_sources::settings;
 use crate::error::{Error, check};

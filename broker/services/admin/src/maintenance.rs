@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use millrace_client::{Client, str_bytes};
 use millrace_metadata::maintenance::{MAINTENANCE_BROKERS, broker_ids};
 use millrace_metadata::{ConfigResource, ErrorCode, ResourceKind};
-use millrace_wire::kp::messages::IncrementalAlterConfigsRequest;
-use millrace_wire::kp::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use millrace_wire::messages::IncrementalAlterConfigsRequest;
+use millrace_wire::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
 
 use crate::config_sources::settings;
 use crate::error::{Error, Exit, check};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use millrace_client::name_of;
-use millrace_wire::kp::messages::MetadataResponse;
+use millrace_wire::messages::MetadataResponse;
 use serde::Serialize;
 
 /// A partition and its replicas, preferred leader first.

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use millrace_client::{Client, topic_name};
 use millrace_metadata::{DirId, ErrorCode};
 use millrace_wire::extensions::{Details, QuorumSummary, Tagged};
-use millrace_wire::kp::messages::describe_quorum_response::{PartitionData, ReplicaState};
-use millrace_wire::kp::messages::{DescribeClusterRequest, DescribeQuorumRequest, describe_quorum_request};
+use millrace_wire::messages::describe_quorum_response::{PartitionData, ReplicaState};
+use millrace_wire::messages::{DescribeClusterRequest, DescribeQuorumRequest, describe_quorum_request};
 use serde::Serialize;
 
 use crate::error::{Error, check};

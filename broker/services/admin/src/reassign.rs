@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use millrace_client::{Client, SERVER_TIMEOUT_MS, topic_name};
-use millrace_wire::kp::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
-use millrace_wire::kp::messages::{AlterPartitionReassignmentsRequest, BrokerId, ListPartitionReassignmentsRequest};
+use millrace_wire::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use millrace_wire::messages::{AlterPartitionReassignmentsRequest, BrokerId, ListPartitionReassignmentsRequest};
 
 use crate::error::{Error, check};
 use crate::placement::{Moving, Placement};

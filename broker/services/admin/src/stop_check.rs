@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use millrace_client::{Broker, Client, name_of};
-use millrace_wire::kp::messages::{BrokerId, MetadataResponse};
+use millrace_wire::messages::{BrokerId, MetadataResponse};
 
 use crate::error::{Error, Exit};
 use crate::quorum::{Controller, NO_LEADER, Role, controllers};

@@ -6,7 +6,7 @@ use millrace_metadata::features::{self, LINKS};
 use millrace_metadata::link::{Link, LinkCommand, LinkSpec};
 use millrace_metadata::{ApiError, Command, ErrorCode, Image, TopicId};
 use millrace_wire::extensions::{AlterLinksRequest, LinkProperty, link_action};
-use millrace_wire::kp::messages::MetadataResponse;
+use millrace_wire::messages::MetadataResponse;
 
 use crate::error::LinkError;
 use crate::host::LinkHost;

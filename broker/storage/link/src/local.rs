@@ -12,8 +12,8 @@ use millrace_metadata::link::Link;
 use millrace_metadata::names::CONSUMER_OFFSETS;
 use millrace_metadata::{ErrorCode, Image, NodeId, TopicImage};
 use millrace_wire::extensions::{CopiedPartition, DescribeLinksRequest};
-use millrace_wire::kp::messages::OffsetCommitRequest;
-use millrace_wire::kp::messages::offset_commit_request::OffsetCommitRequestTopic;
+use millrace_wire::messages::older::OffsetCommitRequest;
+use millrace_wire::messages::older::offset_commit_request::OffsetCommitRequestTopic;
 use tokio::time::timeout;
 
 use crate::error::LinkError;

@@ -7,7 +7,7 @@ use millrace_metadata::command::{ConfigOp, ConfigOpKind, NewTopic};
 use millrace_metadata::config::{TopicConfig, validate_topic};
 use millrace_metadata::operation::ReplicaLocation;
 use millrace_metadata::{ErrorCode, Image};
-use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
+use millrace_wire::messages::metadata_response::MetadataResponseTopic;
 
 use crate::findings::Findings;
 use crate::host::HostSettings;

@@ -19,7 +19,7 @@ use crate::journal::pool::Pool;
 use crate::journal::queue::{Op, Queue};
 use crate::log_state::{Log, Truncation};
 use crate::options::StoreOptions;
-use crate::schema::{BucketId, Place, Places};
+use crate::rows::{BucketId, Place, Places};
 use crate::stats::Stats;
 
 /// How often a caller that waits for the store's threads checks for a failure or a full disk.

@@ -19,7 +19,7 @@ mod memory;
 mod offline;
 mod options;
 mod recovery;
-mod schema;
+mod rows;
 mod sst;
 mod stats;
 mod store;

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use crate::api::{Batch, Bounds, Observer, PlogId, ReadChunk, RetentionClass};
 use crate::batch_rules::ReadBudget;
 use crate::options::DEFAULT_DELETE_DELAY;
-use crate::schema::{Head, UNCOUNTED};
+use crate::rows::{Head, UNCOUNTED};
 
 const UNKNOWN_DISTANCE: u32 = u32::MAX;
 

@@ -1,10 +1,10 @@
 //! DescribeAcls, CreateAcls and DeleteAcls.
 
 use millrace_metadata::acl::{Acl, AclFilter, Operation, Pattern, PatternFilter, Permission, ResourceKind};
-use millrace_wire::kp::messages::create_acls_request::AclCreation;
-use millrace_wire::kp::messages::delete_acls_request::DeleteAclsFilter;
-use millrace_wire::kp::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
 use millrace_wire::kp::protocol::StrBytes;
+use millrace_wire::messages::create_acls_request::AclCreation;
+use millrace_wire::messages::delete_acls_request::DeleteAclsFilter;
+use millrace_wire::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
 
 use crate::client::Client;
 use crate::error::{Error, check};

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use millrace_metadata::ResourceKind;
-use millrace_wire::kp::messages::describe_configs_request::DescribeConfigsResource;
-use millrace_wire::kp::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
+use millrace_wire::messages::describe_configs_request::DescribeConfigsResource;
+use millrace_wire::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 
 use crate::client::Client;
 use crate::error::Error;

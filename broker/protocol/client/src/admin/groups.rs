@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use millrace_metadata::ErrorCode;
 use millrace_wire::extensions::{GroupRebalance, Tagged};
-use millrace_wire::kp::messages::consumer_group_describe_response::{Assignment, Member as ConsumerMember};
-use millrace_wire::kp::messages::describe_groups_response::DescribedGroupMember;
-use millrace_wire::kp::messages::{ConsumerGroupDescribeRequest, DescribeGroupsRequest};
+use millrace_wire::messages::consumer_group_describe_response::{Assignment, Member as ConsumerMember};
+use millrace_wire::messages::describe_groups_response::DescribedGroupMember;
 use millrace_wire::messages::{
-    ShareGroupDescribeRequest, StreamsGroupDescribeRequest, streams_group_describe_response as streams,
+    ConsumerGroupDescribeRequest, DescribeGroupsRequest, ShareGroupDescribeRequest, StreamsGroupDescribeRequest,
+    streams_group_describe_response as streams,
 };
 
 use crate::client::Client;

@@ -8,10 +8,11 @@ use futures::future::join_all;
 use millrace_records::Batches;
 use millrace_wire::ClientError;
 use millrace_wire::extensions::{ConsumerPosition, DescribeLagRequest, MAX_LAG_POSITIONS, UnreadRange};
-use millrace_wire::kp::messages::fetch_request::{FetchPartition, FetchTopic};
-use millrace_wire::kp::messages::fetch_response::PartitionData;
-use millrace_wire::kp::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use millrace_wire::kp::messages::{BrokerId, FetchRequest, ListOffsetsRequest};
+use millrace_wire::messages::fetch_request::{FetchPartition, FetchTopic};
+use millrace_wire::messages::fetch_response::PartitionData;
+use millrace_wire::messages::older::ListOffsetsRequest;
+use millrace_wire::messages::older::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use millrace_wire::messages::{BrokerId, FetchRequest};
 
 use super::offsets::{CONSUMER, EARLIEST, LATEST};
 use crate::aborted::AbortedFilter;

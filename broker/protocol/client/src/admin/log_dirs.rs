@@ -2,7 +2,7 @@
 
 use millrace_metadata::ErrorCode;
 use millrace_wire::extensions::{BrokerClock, BrokerFault, BrokerFaults, Tagged};
-use millrace_wire::kp::messages::DescribeLogDirsRequest;
+use millrace_wire::messages::older::DescribeLogDirsRequest;
 
 use crate::client::Client;
 use crate::error::{Error, check};

@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 use millrace_metadata::ErrorCode;
 use millrace_records::BatchView;
 use millrace_records::batch::MAGIC_V2;
-use millrace_wire::kp::messages::fetch_request::{FetchPartition, FetchTopic};
-use millrace_wire::kp::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use millrace_wire::kp::messages::{BrokerId, FetchRequest, ListOffsetsRequest, MetadataResponse};
+use millrace_wire::messages::fetch_request::{FetchPartition, FetchTopic};
+use millrace_wire::messages::older::ListOffsetsRequest;
+use millrace_wire::messages::older::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use millrace_wire::messages::{BrokerId, FetchRequest, MetadataResponse};
 
 use crate::client::Client;
 use crate::error::Error;

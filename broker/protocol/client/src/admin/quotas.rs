@@ -1,9 +1,9 @@
 //! Client quotas (KIP-546).
 
 use millrace_metadata::quota::{EntityName, QuotaEntity};
-use millrace_wire::kp::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
-use millrace_wire::kp::messages::describe_client_quotas_request::ComponentData;
-use millrace_wire::kp::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
+use millrace_wire::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
+use millrace_wire::messages::describe_client_quotas_request::ComponentData;
+use millrace_wire::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
 
 use crate::client::Client;
 use crate::error::{Error, check};

@@ -6,11 +6,11 @@ use bytes::Bytes;
 use millrace_metadata::ErrorCode;
 use millrace_metadata::scram::ScramMechanism;
 use millrace_security::sasl::{Secret, random_text, salted_password};
-use millrace_wire::kp::messages::alter_user_scram_credentials_request::{
+use millrace_wire::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
 };
-use millrace_wire::kp::messages::describe_user_scram_credentials_request::UserName;
-use millrace_wire::kp::messages::{AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest};
+use millrace_wire::messages::describe_user_scram_credentials_request::UserName;
+use millrace_wire::messages::{AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest};
 
 use crate::client::Client;
 use crate::error::{Error, check};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use millrace_wire::extensions::{DescribeTieringRequest, DescribeTieringResponse};
-use millrace_wire::kp::messages::MetadataResponse;
+use millrace_wire::messages::MetadataResponse;
 
 use super::offsets::{EARLIEST, EARLIEST_LOCAL};
 use crate::client::Client;

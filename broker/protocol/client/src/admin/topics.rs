@@ -3,10 +3,10 @@
 use std::time::{Duration, Instant};
 
 use millrace_metadata::ErrorCode;
-use millrace_wire::kp::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
-use millrace_wire::kp::messages::create_topics_response::CreatableTopicResult;
-use millrace_wire::kp::messages::delete_topics_request::DeleteTopicState;
-use millrace_wire::kp::messages::{CreateTopicsRequest, DeleteTopicsRequest};
+use millrace_wire::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use millrace_wire::messages::create_topics_response::CreatableTopicResult;
+use millrace_wire::messages::delete_topics_request::DeleteTopicState;
+use millrace_wire::messages::{CreateTopicsRequest, DeleteTopicsRequest};
 
 use crate::client::Client;
 use crate::error::{Error, check};

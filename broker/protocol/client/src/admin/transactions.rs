@@ -2,9 +2,13 @@
 
 use millrace_metadata::ErrorCode;
 use millrace_wire::extensions::{Details, ListingCoverage, Tagged};
-use millrace_wire::kp::messages::describe_producers_request::TopicRequest;
-use millrace_wire::kp::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
-use millrace_wire::kp::messages::*;
+use millrace_wire::messages::describe_producers_request::TopicRequest;
+use millrace_wire::messages::older::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
+use millrace_wire::messages::older::{InitProducerIdRequest, WriteTxnMarkersRequest};
+use millrace_wire::messages::{
+    DescribeProducersRequest, DescribeTransactionsRequest, ListTransactionsRequest, MetadataResponse, TransactionalId,
+    describe_producers_response,
+};
 
 use crate::client::Client;
 use crate::coordinator::retry_while_loading;
@@ -12,7 +16,7 @@ use crate::error::{Error, check};
 use crate::metadata::Broker;
 use crate::protocol::{TopicPartition, name_of, str_bytes, topic_name};
 
-pub use describe_transactions_response::TransactionState as Description;
+pub use millrace_wire::messages::describe_transactions_response::TransactionState as Description;
 
 /// An entry of ListTransactions.
 #[derive(Debug, Clone)]

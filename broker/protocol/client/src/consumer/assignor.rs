@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use millrace_wire::kp::messages::consumer_protocol_assignment::TopicPartition;
-use millrace_wire::kp::messages::join_group_response::JoinGroupResponseMember;
-use millrace_wire::kp::messages::sync_group_request::SyncGroupRequestAssignment;
-use millrace_wire::kp::messages::{ConsumerProtocolAssignment, ConsumerProtocolSubscription};
 use millrace_wire::kp::protocol::StrBytes;
+use millrace_wire::messages::consumer_protocol_assignment::TopicPartition;
+use millrace_wire::messages::join_group_response::JoinGroupResponseMember;
+use millrace_wire::messages::sync_group_request::SyncGroupRequestAssignment;
+use millrace_wire::messages::{ConsumerProtocolAssignment, ConsumerProtocolSubscription};
 
 use crate::client::Client;
 use crate::error::Error;

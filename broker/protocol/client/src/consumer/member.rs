@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use millrace_metadata::ErrorCode;
-use millrace_wire::kp::messages::join_group_request::JoinGroupRequestProtocol;
-use millrace_wire::kp::messages::leave_group_request::MemberIdentity;
-use millrace_wire::kp::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use millrace_wire::kp::messages::{
-    ConsumerProtocolSubscription, HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, OffsetCommitRequest,
-    SyncGroupRequest,
-};
 use millrace_wire::kp::protocol::StrBytes;
+use millrace_wire::messages::join_group_request::JoinGroupRequestProtocol;
+use millrace_wire::messages::leave_group_request::MemberIdentity;
+use millrace_wire::messages::older::OffsetCommitRequest;
+use millrace_wire::messages::older::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use millrace_wire::messages::{
+    ConsumerProtocolSubscription, HeartbeatRequest, JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest,
+};
 
 use super::assignor;
 use crate::broker::BrokerClient;

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use millrace_metadata::ErrorCode;
-use millrace_wire::kp::messages::fetch_request::{FetchPartition, FetchTopic};
-use millrace_wire::kp::messages::fetch_response::PartitionData;
-use millrace_wire::kp::messages::{BrokerId, FetchRequest, FetchResponse};
+use millrace_wire::messages::fetch_request::{FetchPartition, FetchTopic};
+use millrace_wire::messages::fetch_response::PartitionData;
+use millrace_wire::messages::{BrokerId, FetchRequest, FetchResponse};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 

@@ -3,7 +3,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use futures::FutureExt;
 use millrace_metadata::Record;
 use millrace_metadata::record::BrokerRegistration;
-use millrace_wire::kp::messages::HeartbeatRequest;
+use millrace_wire::messages::HeartbeatRequest;
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::*;

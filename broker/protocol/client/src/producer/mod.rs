@@ -10,8 +10,9 @@ use futures::future::join_all;
 use millrace_metadata::ErrorCode;
 use millrace_records::Compression;
 use millrace_records::batch::increment_sequence;
-use millrace_wire::kp::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use millrace_wire::kp::messages::{InitProducerIdRequest, ProduceRequest, ProducerId};
+use millrace_wire::messages::older::InitProducerIdRequest;
+use millrace_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use millrace_wire::messages::{ProduceRequest, ProducerId};
 
 use crate::batch::{Record, encode_batch, estimated_size};
 use crate::broker::BrokerClient;

@@ -131,3 +131,25 @@ crate::declare::apis! {
     WriteShareGroupState: WriteShareGroupStateRequest => WriteShareGroupStateResponse, 85, 0..=1, 0;
     WriteTxnMarkers: WriteTxnMarkersRequest => WriteTxnMarkersResponse, 27, 1..=2, 1;
 }
+
+/// The same messages without their newest versions. Millrace's client sends these.
+pub mod older {
+    pub use crate::kp::messages::add_raft_voter_request::{self, AddRaftVoterRequest};
+    pub use crate::kp::messages::add_raft_voter_response::{self, AddRaftVoterResponse};
+    pub use crate::kp::messages::api_versions_request::{self, ApiVersionsRequest};
+    pub use crate::kp::messages::api_versions_response::{self, ApiVersionsResponse};
+    pub use crate::kp::messages::delete_groups_request::{self, DeleteGroupsRequest};
+    pub use crate::kp::messages::delete_groups_response::{self, DeleteGroupsResponse};
+    pub use crate::kp::messages::describe_log_dirs_request::{self, DescribeLogDirsRequest};
+    pub use crate::kp::messages::describe_log_dirs_response::{self, DescribeLogDirsResponse};
+    pub use crate::kp::messages::init_producer_id_request::{self, InitProducerIdRequest};
+    pub use crate::kp::messages::init_producer_id_response::{self, InitProducerIdResponse};
+    pub use crate::kp::messages::list_offsets_request::{self, ListOffsetsRequest};
+    pub use crate::kp::messages::list_offsets_response::{self, ListOffsetsResponse};
+    pub use crate::kp::messages::offset_commit_request::{self, OffsetCommitRequest};
+    pub use crate::kp::messages::offset_commit_response::{self, OffsetCommitResponse};
+    pub use crate::kp::messages::offset_fetch_request::{self, OffsetFetchRequest};
+    pub use crate::kp::messages::offset_fetch_response::{self, OffsetFetchResponse};
+    pub use crate::kp::messages::write_txn_markers_request::{self, WriteTxnMarkersRequest};
+    pub use crate::kp::messages::write_txn_markers_response::{self, WriteTxnMarkersResponse};
+}

@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use millrace_client::admin::offsets::LATEST;
 use millrace_client::admin::share_groups::Positions;
 use millrace_client::{Broker, Client, check, group_id, retry_while_loading, topic_name};
-use millrace_wire::kp::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
-use millrace_wire::kp::messages::offset_fetch_request::OffsetFetchRequestGroup;
-use millrace_wire::kp::messages::{DeleteGroupsRequest, ListGroupsRequest, OffsetDeleteRequest, OffsetFetchRequest};
+use millrace_wire::messages::offset_delete_request::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
+use millrace_wire::messages::older::offset_fetch_request::OffsetFetchRequestGroup;
+use millrace_wire::messages::older::{DeleteGroupsRequest, OffsetFetchRequest};
+use millrace_wire::messages::{ListGroupsRequest, OffsetDeleteRequest};
 use serde::Serialize;
 
 use crate::error::{Error, Exit};

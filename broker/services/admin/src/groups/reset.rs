@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use millrace_client::admin::offsets::{EARLIEST, LATEST};
 use millrace_client::{Broker, Client, Offsets, check, group_id, name_of, topic_name};
 use millrace_metadata::ErrorCode;
-use millrace_wire::kp::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
-use millrace_wire::kp::messages::{MetadataResponse, OffsetCommitRequest};
 use millrace_wire::kp::protocol::StrBytes;
+use millrace_wire::messages::MetadataResponse;
+use millrace_wire::messages::older::OffsetCommitRequest;
+use millrace_wire::messages::older::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use serde::Serialize;
 
 use super::uncommitted::Uncommitted;

@@ -1,7 +1,7 @@
 //! Partitions of a group's topics in which it has no committed offset.
 
 use millrace_client::{Offsets, name_of};
-use millrace_wire::kp::messages::MetadataResponse;
+use millrace_wire::messages::MetadataResponse;
 use serde::Serialize;
 
 use crate::text::list;

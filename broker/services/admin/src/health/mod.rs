@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use millrace_client::{Broker, Client, TopicPartition, name_of};
-use millrace_wire::kp::messages::BrokerId;
-use millrace_wire::kp::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
+use millrace_wire::messages::BrokerId;
+use millrace_wire::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
 
 use crate::brokers::{self, Cluster, Registered, cluster};
 use crate::deadline::Deadline;

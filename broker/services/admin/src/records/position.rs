@@ -6,7 +6,7 @@ use std::str::FromStr;
 use millrace_client::admin::offsets::{EARLIEST, LATEST};
 use millrace_client::consumer::FetchRange;
 use millrace_client::{Client, Offsets, TopicPartition};
-use millrace_wire::kp::messages::MetadataResponse;
+use millrace_wire::messages::MetadataResponse;
 
 use crate::error::Error;
 use crate::timestamp::moment;

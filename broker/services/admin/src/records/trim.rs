@@ -2,8 +2,8 @@
 
 use millrace_client::{Broker, Client, SERVER_TIMEOUT_MS, topic_name};
 use millrace_metadata::ErrorCode;
-use millrace_wire::kp::messages::DeleteRecordsRequest;
-use millrace_wire::kp::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use millrace_wire::messages::DeleteRecordsRequest;
+use millrace_wire::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
 use serde::Serialize;
 
 use super::position::{Bounds, Position};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_wire::extensions::{TieredReplica, TieringFailure};
-use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
+use millrace_wire::messages::metadata_response::MetadataResponseTopic;
 use serde::Serialize;
 
 use super::reasons::{EMPTY, INTERNAL_TOPIC, explain};

@@ -2,8 +2,8 @@
 
 use millrace_client::{Client, SERVER_TIMEOUT_MS, topic_name};
 use millrace_metadata::{ConfigResource, ResourceKind};
-use millrace_wire::kp::messages::CreatePartitionsRequest;
-use millrace_wire::kp::messages::create_partitions_request::CreatePartitionsTopic;
+use millrace_wire::messages::CreatePartitionsRequest;
+use millrace_wire::messages::create_partitions_request::CreatePartitionsTopic;
 
 use crate::config_losses::losses;
 use crate::configs::{self, Changes};

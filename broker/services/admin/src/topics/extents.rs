@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use millrace_client::admin::offsets::{EARLIEST, LATEST};
 use millrace_client::{Broker, Client, Offsets, TopicPartition, name_of};
-use millrace_wire::kp::messages::MetadataResponse;
-use millrace_wire::kp::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
+use millrace_wire::messages::MetadataResponse;
+use millrace_wire::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
 use serde::Serialize;
 
 use crate::deadline::Deadline;

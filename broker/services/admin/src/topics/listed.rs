@@ -2,7 +2,7 @@
 
 use millrace_client::name_of;
 use millrace_metadata::TopicId;
-use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
+use millrace_wire::messages::metadata_response::MetadataResponseTopic;
 use serde::Serialize;
 
 use super::extents::Extents;

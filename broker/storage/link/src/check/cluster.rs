@@ -6,7 +6,7 @@ use millrace_client::{Broker, Client};
 use millrace_metadata::acl::{Acl, Pattern, ResourceKind};
 use millrace_metadata::limits::LINK_ACLS_MAX;
 use millrace_metadata::names::is_internal;
-use millrace_wire::kp::messages::{DescribeUserScramCredentialsRequest, MetadataResponse};
+use millrace_wire::messages::{DescribeUserScramCredentialsRequest, MetadataResponse};
 
 use crate::error::LinkError;
 use crate::findings::Findings;

@@ -8,8 +8,9 @@ use millrace_client::admin::offsets::{EARLIEST, LATEST};
 use millrace_client::{Broker, Client, Offsets, name_of};
 use millrace_metadata::ErrorCode;
 use millrace_records::Batches;
-use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
-use millrace_wire::kp::messages::{DescribeLogDirsRequest, MetadataRequest, MetadataResponse};
+use millrace_wire::messages::metadata_response::MetadataResponseTopic;
+use millrace_wire::messages::older::DescribeLogDirsRequest;
+use millrace_wire::messages::{MetadataRequest, MetadataResponse};
 
 use crate::error::LinkError;
 use crate::findings::Findings;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use millrace_client::name_of;
 use millrace_metadata::config::{TopicConfig, check_consistency};
-use millrace_wire::kp::messages::MetadataResponse;
+use millrace_wire::messages::MetadataResponse;
 
 use crate::findings::Findings;
 use crate::source::configs::{SourceConfig, SourceConfigs};

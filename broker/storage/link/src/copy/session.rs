@@ -2,8 +2,8 @@
 
 use millrace_client::topic_name;
 use millrace_replica::copy::SourcePosition;
-use millrace_wire::kp::messages::FetchRequest;
-use millrace_wire::kp::messages::fetch_request::ForgottenTopic;
+use millrace_wire::messages::FetchRequest;
+use millrace_wire::messages::fetch_request::ForgottenTopic;
 use uuid::Uuid;
 
 use crate::source::fetch::{self, SourcePartition};

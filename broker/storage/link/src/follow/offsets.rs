@@ -6,7 +6,7 @@ use futures::{StreamExt, stream};
 use millrace_client::{Broker, str_bytes, topic_name};
 use millrace_metadata::link::{COPIED_OFFSET_EPOCH, CopyState, MOVED_OFFSET_EPOCH};
 use millrace_metadata::{ErrorCode, Image, TopicId, TopicImage};
-use millrace_wire::kp::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use millrace_wire::messages::older::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 
 use super::snapshot::Snapshot;
 use crate::context::{Context, CoordinatorReport};

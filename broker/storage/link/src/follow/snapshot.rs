@@ -4,8 +4,8 @@ use millrace_client::admin::offsets::LATEST;
 use millrace_client::{Client, Offsets, name_of};
 use millrace_metadata::TopicImage;
 use millrace_metadata::names::CONSUMER_OFFSETS;
-use millrace_wire::kp::messages::MetadataResponse;
-use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
+use millrace_wire::messages::MetadataResponse;
+use millrace_wire::messages::metadata_response::MetadataResponseTopic;
 
 use crate::context::Context;
 use crate::error::LinkError;

@@ -4,7 +4,7 @@ use futures::{StreamExt, stream};
 use millrace_client::name_of;
 use millrace_metadata::link::{CopyState, LinkCommand};
 use millrace_metadata::{ApiError, ErrorCode, Image};
-use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
+use millrace_wire::messages::metadata_response::MetadataResponseTopic;
 
 use super::snapshot::Snapshot;
 use crate::context::{Context, copy_ref};

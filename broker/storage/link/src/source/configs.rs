@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use millrace_client::{Client, Error, str_bytes};
 use millrace_metadata::config::TopicConfig;
 use millrace_metadata::{ErrorCode, ResourceKind};
-use millrace_wire::kp::messages::DescribeConfigsRequest;
-use millrace_wire::kp::messages::describe_configs_request::DescribeConfigsResource;
-use millrace_wire::kp::messages::describe_configs_response::DescribeConfigsResult;
+use millrace_wire::messages::DescribeConfigsRequest;
+use millrace_wire::messages::describe_configs_request::DescribeConfigsResource;
+use millrace_wire::messages::describe_configs_response::DescribeConfigsResult;
 
 use super::fetch::code_of;
 

@@ -9,7 +9,7 @@ use millrace_security::sasl::{AwsCredentials, Credentials, Mechanism, Secret};
 use millrace_security::tls::{TlsSettings, client_config};
 use millrace_tasks::blocking;
 use millrace_wire::extensions::LinkProperty;
-use millrace_wire::kp::messages::FetchRequest;
+use millrace_wire::messages::FetchRequest;
 
 use super::fetch::FIRST_VERSION;
 use super::oauth::TokenEndpoint;

@@ -10,11 +10,12 @@ use millrace_client::{Client, Connection, Error, IsolationLevel, check, name_of,
 use millrace_metadata::{ErrorCode, TopicId};
 use millrace_records::legacy;
 use millrace_replica::copy::{SourceData, SourceEnds, SourcePosition};
-use millrace_wire::kp::messages::fetch_request::{FetchPartition, FetchTopic};
-use millrace_wire::kp::messages::fetch_response::PartitionData;
-use millrace_wire::kp::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
-use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
-use millrace_wire::kp::messages::{BrokerId, FetchRequest, ListOffsetsRequest};
+use millrace_wire::messages::fetch_request::{FetchPartition, FetchTopic};
+use millrace_wire::messages::fetch_response::PartitionData;
+use millrace_wire::messages::metadata_response::MetadataResponseTopic;
+use millrace_wire::messages::older::ListOffsetsRequest;
+use millrace_wire::messages::older::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use millrace_wire::messages::{BrokerId, FetchRequest};
 use millrace_wire::{ClientError, decode_response};
 use uuid::Uuid;
 

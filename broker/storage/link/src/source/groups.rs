@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use millrace_client::{Broker, Client, Connection, Error, check, group_id};
 use millrace_metadata::ErrorCode;
-use millrace_wire::kp::messages::offset_fetch_request::OffsetFetchRequestGroup;
-use millrace_wire::kp::messages::{ListGroupsRequest, OffsetFetchRequest};
+use millrace_wire::messages::ListGroupsRequest;
+use millrace_wire::messages::older::OffsetFetchRequest;
+use millrace_wire::messages::older::offset_fetch_request::OffsetFetchRequestGroup;
 
 use super::fetch::code_of;
 

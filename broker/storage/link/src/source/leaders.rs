@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use millrace_client::{Broker, Client, Error, name_of, topic_name};
-use millrace_wire::kp::messages::metadata_request::MetadataRequestTopic;
-use millrace_wire::kp::messages::{MetadataRequest, MetadataResponse};
+use millrace_wire::messages::metadata_request::MetadataRequestTopic;
+use millrace_wire::messages::{MetadataRequest, MetadataResponse};
 
 use crate::error::LinkError;
 

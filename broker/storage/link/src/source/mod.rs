@@ -14,8 +14,8 @@ use millrace_client::Client;
 use millrace_metadata::TopicId;
 use millrace_metadata::link::{Link, TopicCopy};
 use millrace_wire::ClientError;
-use millrace_wire::kp::messages::MetadataResponse;
-use millrace_wire::kp::messages::metadata_response::MetadataResponseTopic;
+use millrace_wire::messages::MetadataResponse;
+use millrace_wire::messages::metadata_response::MetadataResponseTopic;
 use tokio::sync::Mutex;
 
 use crate::error::LinkError;

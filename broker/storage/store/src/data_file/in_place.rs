@@ -16,7 +16,7 @@ use crate::disk::aligned::ALIGN;
 use crate::journal::frame;
 use crate::journal::segment::Segment;
 use crate::options::LARGE_BATCH;
-use crate::schema::{Place, Slot, data_key};
+use crate::rows::{Place, Slot, data_key};
 use crate::sst::block::{internal_key, prefix_len};
 use crate::sst::table::Table;
 

@@ -14,7 +14,7 @@ use super::holes::joined;
 use super::pacing::{Pacing, WRITEBACK_STEP};
 use crate::db::page_cache;
 use crate::disk::io::sync_range;
-use crate::schema::Place;
+use crate::rows::Place;
 use crate::sst::block::internal_key;
 use crate::sst::table::Table;
 

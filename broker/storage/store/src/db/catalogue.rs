@@ -11,7 +11,7 @@ use crate::db::copy_budget::CopyBudget;
 use crate::db::dead_bytes::DeadBytes;
 use crate::db::engine::{Engine, META};
 use crate::db::summary::Summary;
-use crate::schema::{
+use crate::rows::{
     self, BucketId, BucketRow, CHECKPOINT_KEY, Checkpoint, ExtentRow, FileBytes, FileId, MERGED, UNLISTED,
 };
 
@@ -158,8 +158,8 @@ fn list_files(engine: &Engine, buckets: &mut BTreeMap<BucketId, BucketRow>) -> R
 /// The bucket's files that have a contents row.
 fn contents(engine: &Engine, id: BucketId) -> Result<Vec<u64>, StoreError> {
     let mut files = Vec::new();
-    let from = schema::contents_key(id, 0);
-    engine.scan(META, &from, &schema::contents_key(id, UNLISTED), &mut |key, _| {
+    let from = rows::contents_key(id, 0);
+    engine.scan(META, &from, &rows::contents_key(id, UNLISTED), &mut |key, _| {
         files.extend(key.last_chunk::<8>().map(|b| u64::from_be_bytes(*b)));
         Ok(true)
     })?;

@@ -13,7 +13,7 @@ use super::engine::{Engine, META};
 use super::summary::Summary;
 use crate::api::{PlogId, RetentionClass};
 use crate::options::BUCKET_FILES;
-use crate::schema::{
+use crate::rows::{
     self, BucketId, BucketRow, CHECKPOINT_KEY, Checkpoint, ErasureRow, ExtentRow, FileBytes, FileId,
     JOURNAL_ERASURE_KEY,
 };
@@ -87,7 +87,7 @@ impl Changes {
             self.put_extent(engine, *log, row)?;
             contents.extend(row.batches.first().map(|first| (*log, first.base_offset)));
         }
-        self.put(engine, &schema::contents_key(bucket, file), &schema::encode_contents(&contents))
+        self.put(engine, &rows::contents_key(bucket, file), &rows::encode_contents(&contents))
     }
 
     /// Marks the batches of `row` as dead, to be erased after at most `delay`. The caller removes them from the extent

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use rocksdb::{IngestExternalFileOptions, LiveFile};
 
 use super::{file_system, page_cache};
-use crate::schema::{BucketId, FileId, data_key};
+use crate::rows::{BucketId, FileId, data_key};
 
 /// The most descriptors that stay open between reads.
 const MAX_OPEN: usize = 128;

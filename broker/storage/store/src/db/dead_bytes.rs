@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 use millrace_kv::{StoreError, corrupt};
 
 use super::engine::{Engine, META};
-use crate::schema::{ErasureRow, FileId, JOURNAL_ERASURE_KEY};
+use crate::rows::{ErasureRow, FileId, JOURNAL_ERASURE_KEY};
 
 /// Holes are punched after `merge_after` divided by this. Until then the whole file may die.
 const PUNCH_AFTER_DIVISOR: u32 = 3;

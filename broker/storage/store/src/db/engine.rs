@@ -17,7 +17,7 @@ use super::file_system;
 use super::shared_batches::SharedBatches;
 use crate::disk::directory::VERIFY_MARK;
 use crate::options::DATA_BLOCK;
-use crate::schema::FileId;
+use crate::rows::FileId;
 use crate::stats::EngineStats;
 
 pub(crate) const META: &str = "meta";

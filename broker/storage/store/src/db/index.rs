@@ -5,7 +5,7 @@ use rocksdb::ReadTier;
 
 use super::engine::{Engine, META};
 use crate::api::PlogId;
-use crate::schema::{ExtentRow, FileId, contents_key, decode_contents, log_key};
+use crate::rows::{ExtentRow, FileId, contents_key, decode_contents, log_key};
 
 /// Receives the last offset of an extent and its row, and returns whether to continue.
 type Visit<'a> = dyn FnMut(i64, ExtentRow) -> Result<bool, StoreError> + 'a;

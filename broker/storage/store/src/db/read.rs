@@ -13,7 +13,7 @@ use super::read_by_place::{self, Span, Wait};
 use super::{file_system, index, page_cache, read_by_key};
 use crate::api::{PlogId, ReadChunk, ReadSpec};
 use crate::batch_rules::ReadBudget;
-use crate::schema::ExtentRow;
+use crate::rows::ExtentRow;
 
 /// A read that misses the page cache also starts to load this many times its bytes, for the reads that follow.
 const PREFETCH_FACTOR: usize = 2;

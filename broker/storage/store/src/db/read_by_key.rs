@@ -11,7 +11,7 @@ use super::engine::Engine;
 use super::file_system;
 use crate::api::{BatchMeta, PlogId, ReadChunk};
 use crate::options::LARGE_BATCH;
-use crate::schema::{ExtentRow, data_key};
+use crate::rows::{ExtentRow, data_key};
 
 /// Large batches are looked up one by one and returned in RocksDB's own buffer. Smaller ones share their block with others,
 /// so pinning it would hold too much memory. They are copied, from an iterator if there are this many.

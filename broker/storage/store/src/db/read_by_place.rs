@@ -9,7 +9,7 @@ use bytes::Bytes;
 use crc_fast::crc32_iscsi;
 
 use crate::api::{BatchMeta, ReadChunk};
-use crate::schema::Place;
+use crate::rows::Place;
 
 /// Batches with at most this many bytes between them are read together.
 const MAX_GAP: u64 = 1 << 10;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::api::ReadChunk;
-use crate::schema::{ExtentRow, FileId};
+use crate::rows::{ExtentRow, FileId};
 
 /// Smaller batches fit into the least that a fetch may return anyway.
 const MIN_BYTES: u32 = 256 << 10;
@@ -78,7 +78,7 @@ impl SharedBatches {
 mod tests {
     use super::*;
     use crate::api::{BatchMeta, RetentionClass};
-    use crate::schema::{BucketId, Place, Places, Slot};
+    use crate::rows::{BucketId, Place, Places, Slot};
 
     /// Reads the batch at `position`. A read from the file returns bytes of value `fill`.
     fn read(shared: &SharedBatches, position: u64, size: u32, fill: u8) -> Bytes {

@@ -1,6 +1,6 @@
 //! What reclamation needs to know of a bucket, so that it finds work without visiting every file.
 
-use crate::schema::{BucketRow, FileBytes};
+use crate::rows::{BucketRow, FileBytes};
 
 /// A bucket's small files are merged once there are this many. A low-traffic class gets one per segment.
 pub(crate) const SMALL_FILES: usize = 128;

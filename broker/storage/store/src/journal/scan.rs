@@ -16,7 +16,7 @@ use super::replay::{self, Chain};
 use crate::api::FlushPolicy;
 use crate::disk::io::JournalFile;
 use crate::options::StoreOptions;
-use crate::schema::Checkpoint;
+use crate::rows::Checkpoint;
 
 pub(crate) const JOURNAL_MARK: &str = "SYNCED_JOURNAL";
 

@@ -9,7 +9,7 @@ use crate::api::{PlogId, RetentionClass};
 use crate::disk::io::JournalFile;
 use crate::log_state::Log;
 use crate::options::{LARGE_BATCH, TAIL_ENTRY_COST};
-use crate::schema::Slot;
+use crate::rows::Slot;
 
 /// Writing once pays if at least this percentage of a segment's batch bytes need no copy. The others stay in the file as dead
 /// bytes.

@@ -12,7 +12,7 @@ use super::frame::{self, ENTRY, Entry, GROUP_ALIGN, HEADER, Header, Kind};
 use crate::disk::aligned::{ALIGN, AlignedBuf};
 use crate::disk::io::JournalFile;
 use crate::options::LARGE_BATCH;
-use crate::schema::{Slot, data_key};
+use crate::rows::{Slot, data_key};
 use crate::sst::block::{self, internal_key};
 
 /// Maximum bytes per write call.

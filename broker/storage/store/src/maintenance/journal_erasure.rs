@@ -9,7 +9,7 @@ use millrace_kv::StoreError;
 use crate::core::{Core, POLL};
 use crate::db::changes::Changes;
 use crate::journal::queue::Op;
-use crate::schema::{ErasureRow, JOURNAL_ERASURE_KEY};
+use crate::rows::{ErasureRow, JOURNAL_ERASURE_KEY};
 
 #[derive(Default)]
 pub(crate) enum JournalErasure {

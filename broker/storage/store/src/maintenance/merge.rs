@@ -16,7 +16,7 @@ use crate::db::changes::Changes;
 use crate::db::engine::Engine;
 use crate::db::{index, read};
 use crate::options::DEFAULT_DELETE_DELAY;
-use crate::schema::{ExtentRow, FileId, Place, data_key};
+use crate::rows::{ExtentRow, FileId, Place, data_key};
 
 /// Extents by log and last offset, which is the order of their keys.
 type Extents = BTreeMap<(PlogId, i64), ExtentRow>;

@@ -7,7 +7,7 @@ use crate::core::Core;
 use crate::db::catalogue::Catalogue;
 use crate::db::dead_bytes::Task;
 use crate::db::summary::SMALL_FILES;
-use crate::schema::{BucketId, FileBytes, FileId};
+use crate::rows::{BucketId, FileBytes, FileId};
 
 /// What holes leave behind may add up to this many dead bytes per 100 live bytes.
 const DEAD_PERCENT: u64 = 30;

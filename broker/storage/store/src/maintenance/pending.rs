@@ -10,7 +10,7 @@ use crate::db::changes::Changes;
 use crate::db::engine::Engine;
 use crate::db::index::extents;
 use crate::log_state::Log;
-use crate::schema::{ExtentRow, Head};
+use crate::rows::{ExtentRow, Head};
 
 /// The approximate size limit of one write batch, however much was deleted at once.
 const STEP_BYTES: usize = 4 << 20;

@@ -16,7 +16,7 @@ use crate::db::changes::{Changes, scan_erasure_rows};
 use crate::db::dead_bytes::{Deadline, Task};
 use crate::db::engine::Engine;
 use crate::db::index;
-use crate::schema::{ErasureRow, FileId};
+use crate::rows::{ErasureRow, FileId};
 
 /// A step takes further files until it has this many, or has run for [`TURN`].
 const MAX_FILES: usize = 32;

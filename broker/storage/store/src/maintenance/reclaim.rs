@@ -17,7 +17,7 @@ use crate::db::changes::Changes;
 use crate::db::dead_bytes::Task;
 use crate::db::engine::Engine;
 use crate::disk::directory::SNAPSHOT_DIR;
-use crate::schema::{self, BucketId, FileId};
+use crate::rows::{self, BucketId, FileId};
 
 /// How long file removal continues while a thread is waiting for the space or for the ingester.
 const REMOVE_TURN: Duration = Duration::from_millis(50);
@@ -88,7 +88,7 @@ fn remove_dead(core: &Core, engine: &Engine, catalogue: &mut Catalogue) -> Resul
         }
 
         let mut changes = Changes::default();
-        changes.delete(engine, &schema::contents_key(id, file))?;
+        changes.delete(engine, &rows::contents_key(id, file))?;
         changes.set_erased(engine, catalogue, (id, file), None)?;
         changes.bucket(catalogue, id).files.remove(&file);
         changes.commit(engine, catalogue, false)?;

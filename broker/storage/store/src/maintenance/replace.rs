@@ -15,7 +15,7 @@ use crate::db::engine::Engine;
 use crate::db::index;
 use crate::log_state::Log;
 use crate::maintenance::pending;
-use crate::schema::{ExtentRow, Head, Place, data_key};
+use crate::rows::{ExtentRow, Head, Place, data_key};
 
 /// See [`crate::api::Plog::replace`].
 pub(crate) fn replace(core: &Core, log: &Log, old: &[BatchMeta], new: &[Batch]) -> Result<bool, StoreError> {

@@ -6,7 +6,7 @@ use crate::api::{ReadChunk, ScrubPosition};
 use crate::core::Core;
 use crate::db::engine::META;
 use crate::db::read;
-use crate::schema::{ExtentRow, log_key};
+use crate::rows::{ExtentRow, log_key};
 
 /// Reading an extent counts as at least this many bytes, because it costs a seek.
 const MIN_EXTENT_COST: u64 = 16 << 10;

@@ -8,7 +8,7 @@ use crate::db::changes::Changes;
 use crate::db::dead_bytes::Deadline;
 use crate::disk::format;
 use crate::options::DEFAULT_DELETE_DELAY;
-use crate::schema::FileId;
+use crate::rows::FileId;
 
 /// Called at each open.
 pub(crate) fn resume(core: &Core) {

@@ -19,7 +19,7 @@ use crate::api::{BatchMeta, PlogId, RetentionClass};
 use crate::disk::aligned::ALIGN;
 use crate::disk::directory::LINKS_DIR;
 use crate::journal::frame::{GROUP_ALIGN, Kind, batch_meta};
-use crate::schema::Reader;
+use crate::rows::Reader;
 use crate::sst::block::KEY_BYTES;
 
 /// What RocksDB appends to a data key: row type 1 and sequence number 0.

@@ -14,7 +14,7 @@ use crate::db::catalogue::Catalogue;
 use crate::db::engine::Engine;
 use crate::db::index;
 use crate::recovery::{inspect, restore};
-use crate::schema::{Checkpoint, FileId, Head, MERGED};
+use crate::rows::{Checkpoint, FileId, Head, MERGED};
 
 /// The logs as of the checkpoint. Fails unless the rows of `meta` are complete.
 pub(super) fn from_index(path: &Path, db: &Database, files: &DataFiles) -> Result<(Logs, Checkpoint), StoreError> {

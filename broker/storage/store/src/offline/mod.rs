@@ -30,7 +30,7 @@ use crate::disk::{directory, format};
 use crate::journal::scan;
 use crate::options::{Expect, StoreOptions};
 use crate::recovery::inspect;
-use crate::schema::{ErasureRow, ExtentRow, Places};
+use crate::rows::{ErasureRow, ExtentRow, Places};
 use data_files::{BatchKey, DataFiles};
 use database::Database;
 use journal::Replay;

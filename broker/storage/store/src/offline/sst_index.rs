@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use crc_fast::crc32_iscsi;
 
-use crate::schema::Reader;
+use crate::rows::Reader;
 use crate::sst::block::{KEY_BYTES, TRAILER, masked};
 use crate::sst::table::FOOTER_BYTES;
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::api::{BatchMeta, PlogId, RetentionClass};
-use crate::schema::{FileId, MERGED, Place};
+use crate::rows::{FileId, MERGED, Place};
 
 /// A batch that the store holds or should hold.
 #[derive(Debug, Clone)]

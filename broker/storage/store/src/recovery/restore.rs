@@ -21,7 +21,7 @@ use crate::journal::scan::{self, Scan};
 use crate::journal::segment::{FileUsage, Segment};
 use crate::log_state::Log;
 use crate::maintenance::pending;
-use crate::schema::Head;
+use crate::rows::Head;
 use crate::workers::committer::Committer;
 
 /// Logs as of the checkpoint.
@@ -214,6 +214,6 @@ fn finish_replay(core: &Arc<Core>, engine: &Engine, incarnation: u64) -> Result<
 
     let mut changes = Changes::default();
     debug_assert!(incarnation > catalogue.checkpoint.incarnation, "each open raises the incarnation");
-    changes.set_checkpoint(crate::schema::Checkpoint { incarnation, ..catalogue.checkpoint });
+    changes.set_checkpoint(crate::rows::Checkpoint { incarnation, ..catalogue.checkpoint });
     changes.commit(engine, catalogue, true)
 }

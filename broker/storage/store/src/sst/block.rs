@@ -8,7 +8,7 @@
 use crc_fast::crc32_iscsi;
 
 use crate::crc;
-use crate::schema::put_varint;
+use crate::rows::put_varint;
 
 /// The bytes after a block's contents, which its handle does not count.
 pub(crate) const TRAILER: usize = 5;

@@ -10,7 +10,7 @@ use std::ops::Range;
 
 use super::block::{Block, InternalKey, KEY_BYTES, SUFFIX, TRAILER, prefix_len};
 use crate::options::DATA_BLOCK;
-use crate::schema::{Slot, put_varint};
+use crate::rows::{Slot, put_varint};
 
 const CRC32C: u8 = 1;
 const FORMAT_VERSION: u32 = 5;

@@ -18,7 +18,7 @@ use crate::journal::segment::{FileUsage, Segment};
 use crate::journal::writer::{GroupWriter, len, padded_len};
 use crate::log_state::Log;
 use crate::options::{GROUP_BYTES, GROUP_FRAMES};
-use crate::schema::Slot;
+use crate::rows::Slot;
 
 /// The store can stop during any step that waits for a segment.
 #[derive(PartialEq, Eq)]

@@ -17,7 +17,7 @@ use crate::db::changes::Changes;
 use crate::db::engine::Engine;
 use crate::journal::segment::{FileUsage, Segment};
 use crate::maintenance::pending;
-use crate::schema::{BucketId, Checkpoint, ExtentRow, FileBytes, Head};
+use crate::rows::{BucketId, Checkpoint, ExtentRow, FileBytes, Head};
 use crate::user_rows::Rows;
 
 /// After an error it can be retried, once a write-once segment is marked [`crate::journal::segment::FileUsage::ReadOnly`].

@@ -15,7 +15,7 @@ use crate::data_file::pacing::Pacing;
 use crate::data_file::writer::{SstFile, remove_leftover};
 use crate::journal::segment::{FileUsage, Segment};
 use crate::options::LARGE_BATCH;
-use crate::schema::{Place, data_key};
+use crate::rows::{Place, data_key};
 
 /// Writing a segment's files is spread over three quarters of the time it took to fill, but at most this long. A burst
 /// would delay journal syncs.

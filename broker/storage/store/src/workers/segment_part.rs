@@ -7,7 +7,7 @@ use crate::api::{Batch, BatchMeta, RetentionClass};
 use crate::core::Core;
 use crate::journal::segment::{Segment, SegmentLog};
 use crate::log_state::Log;
-use crate::schema::{Head, Place};
+use crate::rows::{Head, Place};
 
 pub(super) struct Part {
     pub log: Arc<Log>,

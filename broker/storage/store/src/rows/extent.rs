@@ -131,7 +131,7 @@ pub(crate) fn log_key(tag: u8, log: PlogId, offset: i64) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::schema::{Place, Slot};
+    use crate::rows::{Place, Slot};
     use proptest::prelude::*;
 
     fn place() -> impl Strategy<Value = Place> {
