@@ -57,7 +57,7 @@ fn posix_class(text: &str) -> Option<(&'static str, &str)> {
     POSIX_CLASSES.into_iter().find_map(|class| Some((class, text.strip_prefix(class)?.strip_prefix('}')?)))
 }
 
-/// The last line of the parser's message, which omits the translated pattern.
+/// The last line of the parser's message, which omits the translated pattern. `regex` offers only text.
 pub fn explain(error: &regex::Error) -> String {
     let message = error.to_string();
     format!("is not a valid pattern: {}", message.lines().last().unwrap_or_default().trim_start_matches("error: "))

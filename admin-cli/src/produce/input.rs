@@ -200,6 +200,7 @@ impl LineOptions {
 
     fn draft(&self, line: Bytes) -> Result<InputRecord, String> {
         if self.format == Format::Json {
+            // `serde_json` offers the cause only as text that includes the position.
             let line: Line = serde_json::from_slice(&line)
                 .map_err(|error| error.to_string().replace(" at line 1 column ", " at column "))?;
             let partition = line.partition;

@@ -22,6 +22,7 @@ async fn require_compatible(registry: &Client, subject: &str, schema: &SchemaReq
         return Ok(());
     }
 
+    // In Confluent's API, only the text tells an invalid schema from an incompatible one.
     if let [only] = &reasons[..]
         && only.starts_with("Invalid schema")
     {

@@ -2,6 +2,12 @@
 
 pub use crate::context::Response as Answer;
 
+impl crate::Cx {
+    pub fn check_node(&self, node: i32) -> Result<(), String> {
+        self.verify_node(node).map_err(|error| error.message)
+    }
+}
+
 pub(crate) mod in_acl_bindings {
     pub use crate::acl_bindings::{
         AclCodes as Codes, InvalidBinding as NoRule, UNKNOWN_ELEMENT as UNKNOWN, binding as rule,

@@ -1,5 +1,6 @@
 //! Verifies that a client that fetches as a follower is the node it claims to be.
 
+use millrace_metadata::error::{ApiError, ErrorCode};
 use millrace_security::tls::NodeCertError;
 
 use crate::Cx;
@@ -11,7 +12,7 @@ impl Cx {
     ///
     /// # Errors
     /// The reason for the mismatch, for the log.
-    pub fn check_node(&self, node: i32) -> Result<(), String> {
+    pub(crate) fn verify_node(&self, node: i32) -> Result<(), ApiError> {
         if node < 0 {
             return Ok(());
         }
@@ -24,7 +25,9 @@ impl Cx {
             tls.context().check_node(certificate, node, &hosts)
         };
 
-        let describe = |reason: NodeCertError| format!("it fetches as node {node}: {reason}");
+        let describe = |reason: NodeCertError| {
+            ApiError::new(ErrorCode::ClusterAuthorizationFailed, format!("it fetches as node {node}: {reason}"))
+        };
         self.conn.is_node(node, check).map_err(describe)
     }
 }

@@ -77,7 +77,7 @@ pub fn scan_rows(
     rows.status().map_err(|e| failed(&e))
 }
 
-/// Whether an operation failed for lack of space.
+/// Whether an operation failed for lack of space. The `rocksdb` crate exposes the errno only as text.
 fn is_no_space(error: &rocksdb::Error) -> bool {
     let text = error.as_ref();
     text.contains("No space left") || text.contains("NoSpace") || text.contains("Disk quota exceeded")
@@ -97,6 +97,7 @@ pub fn read_failed(path: &Path, error: &rocksdb::Error) -> StoreError {
 }
 
 pub fn open_failed(path: &Path, error: &rocksdb::Error) -> StoreError {
+    // As in `is_no_space`, only the text has the errno.
     if error.kind() == ErrorKind::Corruption || error.as_ref().contains("No such file or directory") {
         return corrupt(path, format!("RocksDB is damaged: {error}"));
     }

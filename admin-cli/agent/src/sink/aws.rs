@@ -1,10 +1,11 @@
 //! Calls PutRecords and PutRecordBatch.
 
 use base64::Engine;
-use millrace_aws_client::{Client, Error as CallError, Request};
+use millrace_aws_client::{Client, Error as AwsError, Request};
 use millrace_aws_model::firehose::{PutRecordBatchInput, PutRecordBatchOutput};
 use millrace_aws_model::kinesis::{PutRecordsInput, PutRecordsOutput};
 use millrace_aws_model::{BASE64, Operation};
+use millrace_client::pool::CallError;
 use millrace_http_client as http;
 
 use crate::batch::Unsent;
@@ -64,16 +65,17 @@ impl AwsSink {
     }
 
     /// Sends one request, and removes the records that were acknowledged.
-    pub async fn put(&self, records: &mut Vec<Unsent>, key: impl Fn(&[u8]) -> Option<String>) -> Result<(), String> {
-        let failures = self.call(self.body(records, key)).await.map_err(|error| self.describe(&error))?;
+    pub async fn put(&self, records: &mut Vec<Unsent>, key: impl Fn(&[u8]) -> Option<String>) -> Result<(), CallError> {
+        let failures = self.call(self.body(records, key)).await.map_err(|error| self.classify(&error))?;
         if failures.len() != records.len() {
-            return Err(self.unexpected_response());
+            return Err(CallError::Indeterminate(self.unexpected_response()));
         }
 
         let mut failed = failures.iter().map(Option::is_some);
         records.retain(|_| failed.next() == Some(true));
         match failures.into_iter().flatten().next() {
-            Some(RecordFailure { code, message }) => Err(format!("{code}: {message}")),
+            // A record that timed out in the service may still be stored.
+            Some(RecordFailure { code, message }) => Err(CallError::Indeterminate(format!("{code}: {message}"))),
             None => Ok(()),
         }
     }
@@ -98,7 +100,7 @@ impl AwsSink {
     }
 
     /// Returns an entry for each record.
-    async fn call(&self, body: Vec<u8>) -> Result<Vec<Option<RecordFailure>>, CallError> {
+    async fn call(&self, body: Vec<u8>) -> Result<Vec<Option<RecordFailure>>, AwsError> {
         match self.service {
             Service::Kinesis => {
                 let output: PutRecordsOutput = self.send::<PutRecordsInput>(body).await?;
@@ -113,21 +115,36 @@ impl AwsSink {
         }
     }
 
-    async fn send<O: Operation>(&self, body: Vec<u8>) -> Result<O::Output, CallError> {
+    async fn send<O: Operation>(&self, body: Vec<u8>) -> Result<O::Output, AwsError> {
         self.client.output(Request::with_body(O::SIGNING_NAME, O::ROUTE, body.into())).await
     }
 
-    fn describe(&self, error: &CallError) -> String {
+    fn classify(&self, error: &AwsError) -> CallError {
+        let why = self.describe(error);
+        match error {
+            AwsError::InvalidUrl | AwsError::InvalidCredentials => CallError::Denied(why),
+            AwsError::Refused(_) | AwsError::Status(_) if error.is_denial() => CallError::Denied(why),
+            AwsError::NoResponse(cause) if cause.is_connect() => CallError::Unavailable(why),
+            AwsError::NoResponse(_)
+            | AwsError::Disconnected(_)
+            | AwsError::TooLarge(_)
+            | AwsError::Unexpected(_)
+            | AwsError::Status(_)
+            | AwsError::Refused(_) => CallError::Indeterminate(why),
+        }
+    }
+
+    fn describe(&self, error: &AwsError) -> String {
         let url = self.client.url();
         match error {
-            CallError::Refused(_) | CallError::InvalidCredentials => error.to_string(),
-            CallError::Status(status) => format!("{url} returned {status}"),
-            CallError::TooLarge(limit) => format!("{url} sent a response of over {limit} bytes"),
-            CallError::Unexpected(_) => self.unexpected_response(),
-            CallError::NoResponse(cause) if cause.is_connect() && url.scheme() == "https" => {
+            AwsError::Refused(_) | AwsError::InvalidCredentials => error.to_string(),
+            AwsError::Status(status) => format!("{url} returned {status}"),
+            AwsError::TooLarge(limit) => format!("{url} sent a response of over {limit} bytes"),
+            AwsError::Unexpected(_) => self.unexpected_response(),
+            AwsError::NoResponse(cause) if cause.is_connect() && url.scheme() == "https" => {
                 format!("{url}: {error}; {TLS_HINT}")
             }
-            CallError::NoResponse(_) | CallError::Disconnected(_) | CallError::InvalidUrl => format!("{url}: {error}"),
+            AwsError::NoResponse(_) | AwsError::Disconnected(_) | AwsError::InvalidUrl => format!("{url}: {error}"),
         }
     }
 

@@ -5,6 +5,7 @@ mod topic;
 
 use md5::{Digest, Md5};
 use millrace_client::ClientConfig;
+use millrace_client::pool::CallError;
 use millrace_tasks::Backoff;
 
 use crate::batch::Unsent;
@@ -44,7 +45,7 @@ impl Sink {
         metrics: &FlowMetrics,
         max_attempts: Option<u32>,
         on_progress: impl Fn(usize),
-    ) -> Result<(), String> {
+    ) -> Result<(), CallError> {
         if matches!(self, Sink::Topic(_)) {
             for record in records.iter_mut() {
                 record.truncate(record.len() - usize::from(record.ends_with(b"\n")));

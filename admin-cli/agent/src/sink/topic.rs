@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
+use millrace_client::pool::CallError;
 use millrace_client::producer::{Acks, Producer, partition_for_key};
 use millrace_client::{Client, ClientConfig, Compression, Error, Record, estimated_size};
 use millrace_metadata::ErrorCode;
@@ -32,11 +33,15 @@ impl TopicSink {
     }
 
     /// Sends the leading records, and removes those that were acknowledged. After a failure, pass the rest again.
-    pub async fn put(&self, records: &mut Vec<Unsent>, key: impl Fn(&[u8]) -> Option<String>) -> Result<(), String> {
+    pub async fn put(&self, records: &mut Vec<Unsent>, key: impl Fn(&[u8]) -> Option<String>) -> Result<(), CallError> {
         self.produce(records, key).await.map_err(|error| match error.code() {
-            Some(ErrorCode::UnknownTopicOrPartition) => format!("{error}; create it with `millrace topic create`"),
-            Some(ErrorCode::MessageTooLarge) => format!("{error}; raise the topic's max.message.bytes to 1048588"),
-            _ => error.to_string(),
+            Some(ErrorCode::UnknownTopicOrPartition) => {
+                CallError::Unavailable(format!("{error}; create it with `millrace topic create`"))
+            }
+            Some(ErrorCode::MessageTooLarge) => {
+                CallError::Denied(format!("{error}; raise the topic's max.message.bytes to 1048588"))
+            }
+            _ => CallError::of_request(error),
         })
     }
 

@@ -107,16 +107,23 @@ impl Admin {
         Ok(check("operation", response.error_code, response.error_message.as_deref())?)
     }
 
-    /// As [`Admin::submit`], but succeeds if the cluster has accepted the same operation before.
-    pub async fn submit_once(&self, request: &AlterOperationsRequest) -> Result<()> {
-        let response = self.0.mutate(request).await?;
-        match check("operation", response.error_code, response.error_message.as_deref()) {
-            // The protocol has no error code for a duplicate.
-            Err(ClientError::Api { code: ErrorCode::InvalidRequest, message, .. }) if message.contains("already") => {
-                Ok(())
-            }
-            result => Ok(result?),
+    /// As [`Admin::submit`], but succeeds if an operation `is_same`, or if the requested revision is in force.
+    pub async fn submit_once(
+        &self,
+        request: &AlterOperationsRequest,
+        is_same: impl Fn(&OperationDescription) -> bool,
+    ) -> Result<()> {
+        let result = self.submit(request).await;
+        if !matches!(result, Err(Error::Invalid(_))) {
+            return result;
         }
+
+        // The protocol has no error code for a duplicate. A broker catches up with the controller before it responds.
+        if self.operations().await?.iter().any(is_same) {
+            return Ok(());
+        }
+        let revision = format!("{}:{}", request.configuration, request.number);
+        if self.applied_revision().await? == Some(revision) { Ok(()) } else { result }
     }
 
     /// The number of a revision of the cluster's configuration `name` that has these properties. Creates it if necessary.

@@ -189,7 +189,11 @@ async fn follow(admin: &Admin, step: &Step, target: &str, request: &AlterOperati
     let Some(own) = newer.find(|operation| operation.kind == kind && operation.target.as_deref() == Some(target))
     else {
         // A broker whose metadata lags may not show the operation yet, and the controller then refuses a second one.
-        admin.submit_once(request).await?;
+        let submitted = admin.submit_once(request, |operation| {
+            let is_current = operation.ended_ms == 0 || operation.id.unsigned_abs() > baseline;
+            is_current && operation.kind == kind && operation.target.as_deref() == Some(target)
+        });
+        submitted.await?;
         return Ok(Progress::Waiting(format!("{kind} {target}: 0% done")));
     };
 

@@ -114,7 +114,8 @@ impl ConnectClient<'_> {
 
         let refusal: Refusal = serde_json::from_value(output).unwrap_or_default();
         let message = self.connector.redactor().redact(&refusal.message);
-        // The first lists all plugins, and the second names an endpoint that users cannot reach.
+        // Kafka Connect's errors have only a status and a text, so this function reads the text.
+        // The first tail lists all plugins, and the second names an endpoint that users cannot reach.
         let message = [", available connectors are", "You can also find"]
             .iter()
             .fold(&*message, |message, tail| message.split_once(tail).map_or(message, |(head, _)| head));

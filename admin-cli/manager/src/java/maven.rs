@@ -34,6 +34,7 @@ pub async fn download(jars: &[&Jar<'_>], local: &Path, progress: impl Fn(u64)) -
         Ok(output) if output.status.success() => Ok(project),
         Ok(output) => {
             let log = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+            // Maven reports the cause only as text.
             let cause = log.lines().find(|line| line.contains("ERROR")).or(log.lines().last()).unwrap_or_default();
             let remedy = "Correct Maven's settings, or set MILLRACE_MAVEN_REPOSITORY to the URL of a Maven repository.";
             Err(Error::new(format!("mvn failed: {cause}"), remedy))

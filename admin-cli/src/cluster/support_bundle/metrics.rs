@@ -2,10 +2,12 @@
 
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 
+use millrace_client::pool::CallError;
 use millrace_client::{Broker, Client};
 use millrace_http_client::{direct, no_tls, root_cause};
 use millrace_metadata::config::list_items;
 use millrace_metadata::{ConfigResource, ResourceKind};
+use reqwest::StatusCode;
 
 use crate::admin::config_sources::settings;
 
@@ -60,18 +62,22 @@ fn is_local(ip: IpAddr) -> bool {
     UdpSocket::bind((ip, 0)).is_ok()
 }
 
-async fn get(client: &Client, address: SocketAddr) -> Result<String, String> {
-    let cause = |error: reqwest::Error| root_cause(&error);
+async fn get(client: &Client, address: SocketAddr) -> Result<String, CallError> {
+    let cause = |error: reqwest::Error| CallError::Unavailable(root_cause(&error));
     let http = direct(no_tls()).timeout(client.config().request_timeout).build().map_err(cause)?;
     let mut response = http.get(format!("http://{address}/metrics")).send().await.map_err(cause)?;
     if !response.status().is_success() {
-        return Err(format!("status {}", response.status()));
+        let why = format!("status {}", response.status());
+        return Err(match response.status() {
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => CallError::Denied(why),
+            _ => CallError::Unavailable(why),
+        });
     }
 
     let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await.map_err(cause)? {
         if body.len() + chunk.len() > RESPONSE_BYTES_MAX {
-            return Err(format!("the response exceeds {RESPONSE_BYTES_MAX} bytes"));
+            return Err(CallError::Unavailable(format!("the response exceeds {RESPONSE_BYTES_MAX} bytes")));
         }
         body.extend_from_slice(&chunk);
     }

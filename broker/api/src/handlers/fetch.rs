@@ -119,7 +119,7 @@ fn open_session(
     replica: i32,
     is_broker: bool,
 ) -> Result<FetchContext, (ErrorCode, Option<String>)> {
-    cx.check_node(replica).map_err(|reason| (ErrorCode::ClusterAuthorizationFailed, Some(reason)))?;
+    cx.verify_node(replica).map_err(|error| (error.code, Some(error.message)))?;
     let opened = cx.broker.fetch.sessions.open(cx.broker.clock.monotonic_ms(), session_request(cx, request, is_broker));
     opened.map_err(|error| (error_codes::fetch_session(error), None))
 }

@@ -44,11 +44,11 @@ async fn heartbeat(cx: &Cx, request: StreamsGroupHeartbeatRequest) -> Result<Str
     let mut result = groups.streams_heartbeat(heartbeat).await?;
     result.statuses.retain(|(status, _)| *status != Status::MissingClientTags || cx.version() >= CLIENT_TAGS);
     if !result.missing_topics.is_empty()
-        && let Err(why) = create(cx, std::mem::take(&mut result.missing_topics)).await
+        && let Err(error) = create(cx, std::mem::take(&mut result.missing_topics)).await
     {
         let missing = result.statuses.iter_mut().filter(|(status, _)| *status == Status::MissingInternalTopics);
         for (_, detail) in missing {
-            *detail += &format!("; Creation failed: {why}");
+            *detail += &format!("; Creation failed: {}", error.message);
         }
     }
 
@@ -56,24 +56,28 @@ async fn heartbeat(cx: &Cx, request: StreamsGroupHeartbeatRequest) -> Result<Str
 }
 
 /// Creates internal topics under the ACLs and the quota of the member. Returns the first failure.
-async fn create(cx: &Cx, topics: Vec<NewTopic>) -> Result<(), String> {
+async fn create(cx: &Cx, topics: Vec<NewTopic>) -> Result<(), ApiError> {
     let cluster_wide = cx.allows_cluster_wide(Operation::Create);
     for NewTopic { name, configs, partitions, .. } in &topics {
         if (!cluster_wide || is_protected_topic(name)) && !cx.allows_topic(Operation::Create, name) {
-            return Err(format!("Unauthorized to CREATE on topic {name}."));
+            return Err(ApiError::new(
+                ErrorCode::TopicAuthorizationFailed,
+                format!("Unauthorized to CREATE on topic {name}."),
+            ));
         }
         let mut configs = configs.iter().filter_map(|(key, value)| Some((key, value.as_ref()?)));
         let checked = configs.try_for_each(|(key, value)| cx.broker.config.check_topic(key, value));
         let checked = checked.and_then(|()| cx.try_record_mutations(partitions.unsigned_abs() as usize, 0));
-        checked.map_err(|error| format!("{name} ({error})"))?;
+        checked.map_err(|error| ApiError::new(error.code, format!("{name} ({error})")))?;
     }
 
     let command = Command::CreateTopics { topics, validate_only: false };
-    let reply = cx.broker.submit_within(command, CREATE_TIMEOUT_MS).await.map_err(|error| error.to_string())?;
+    let reply = cx.broker.submit_within(command, CREATE_TIMEOUT_MS).await;
+    let reply = reply.map_err(|error| ApiError::new(error.code, error.to_string()))?;
     let Reply::CreateTopics(results) = reply else { return Ok(()) };
 
     let failure = results.into_iter().filter_map(Result::err).find(|(_, e)| e.code != ErrorCode::TopicAlreadyExists);
-    failure.map_or(Ok(()), |(name, error)| Err(format!("{name} ({error})")))
+    failure.map_or(Ok(()), |(name, error)| Err(ApiError::new(error.code, format!("{name} ({error})"))))
 }
 
 fn translate(cx: &Cx, request: StreamsGroupHeartbeatRequest) -> Result<StreamsHeartbeat, ApiError> {

@@ -14,16 +14,24 @@ pub struct Sampler(ProfilerGuard<'static>);
 /// Symbolized samples.
 pub struct Profile(Report);
 
+#[derive(Debug, thiserror::Error)]
+pub enum SamplerError {
+    #[error("another profile is being taken; try again when it is done")]
+    Busy,
+    #[error("cannot start the profiler: {0}; restart with TMPDIR set to a writable directory")]
+    Failed(rpprof::Error),
+}
+
 impl Sampler {
     /// # Errors
     /// The cause and its remedy.
-    pub fn start() -> Result<Sampler, String> {
+    pub fn start() -> Result<Sampler, SamplerError> {
         // The signal handler calls libgcc, so it must not interrupt it. Some kernels have wrong unwind information for
         // the vDSO.
         let builder = ProfilerGuardBuilder::default().frequency(FREQUENCY).blocklist(&["libgcc", "vdso"]);
         builder.build().map(Sampler).map_err(|error| match error {
-            rpprof::Error::Running => "another profile is being taken; try again when it is done".to_owned(),
-            error => format!("cannot start the profiler: {error}; restart with TMPDIR set to a writable directory"),
+            rpprof::Error::Running => SamplerError::Busy,
+            error => SamplerError::Failed(error),
         })
     }
 
@@ -99,7 +107,7 @@ mod tests {
     #[test]
     fn both_formats_name_the_busy_function() {
         let sampler = Sampler::start().unwrap();
-        assert!(Sampler::start().is_err_and(|error| error.starts_with("another profile")));
+        assert!(matches!(Sampler::start(), Err(SamplerError::Busy)));
         black_box(busy_with_sums(Duration::from_millis(500)));
         let profile = sampler.finish().unwrap();
         assert!(profile.flame_graph().contains("::busy_with_sums"));

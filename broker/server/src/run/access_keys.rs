@@ -1,7 +1,7 @@
 //! Loads the AWS_MSK_IAM access keys from a file at startup, and reloads them when it changes.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::io::Read;
+use std::io::{self, ErrorKind, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,8 +16,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_BYTES: u64 = 1 << 20;
 const READ_BY_OTHERS: u32 = 0o004;
 
-/// The hash of the file's text, or the read error.
-type Fingerprint = Result<u64, String>;
+/// The hash of the file's text, or the kind of the read error.
+type Fingerprint = Result<u64, ErrorKind>;
 
 pub struct KeyFile {
     path: PathBuf,
@@ -40,7 +40,7 @@ impl KeyFile {
             let why = format!("{}: {why}; correct the file or sasl.aws.msk.iam.keys.location", path.display());
             StartError::part("access keys", why)
         };
-        let text = read(path).map_err(invalid)?;
+        let text = read(path).map_err(|error| invalid(error.to_string()))?;
         let keys = AccessKeys::read_for(&text, managed_arn).map_err(|error| invalid(error.to_string()))?;
         if takes_tokens && lists_no_token_host(&text) {
             tracing::warn!(
@@ -63,11 +63,14 @@ impl KeyFile {
                 continue;
             }
 
-            let reloaded = text.and_then(|text| self.keys.replace(&text).map_err(|error| error.to_string()));
+            let reloaded = text.and_then(|text| self.keys.replace(&text).map_err(io::Error::other));
             let path = self.path.display();
             match reloaded {
                 Ok(()) => tracing::info!(%path, "reloaded the access keys"),
-                Err(why) => tracing::warn!(%path, why, "failed to reload the access keys; keeping the previous ones"),
+                Err(error) => {
+                    let why = error.to_string();
+                    tracing::warn!(%path, why, "failed to reload the access keys; keeping the previous ones");
+                }
             }
             self.last = now;
         }
@@ -79,24 +82,24 @@ fn lists_no_token_host(text: &str) -> bool {
     hosts != "null" && !hosts.contains("*\"") && !hosts.to_ascii_lowercase().contains("amazonaws.com")
 }
 
-fn fingerprint(text: &Result<String, String>) -> Fingerprint {
-    text.as_ref().map_err(Clone::clone).map(|text| {
+fn fingerprint(text: &io::Result<String>) -> Fingerprint {
+    text.as_ref().map_err(io::Error::kind).map(|text| {
         let mut hasher = DefaultHasher::new();
         text.hash(&mut hasher);
         hasher.finish()
     })
 }
 
-fn read(path: &Path) -> Result<String, String> {
-    let failed = |error: std::io::Error| format!("cannot be read: {error}");
+fn read(path: &Path) -> io::Result<String> {
+    let failed = |error: io::Error| io::Error::new(error.kind(), format!("cannot be read: {error}"));
     let file = std::fs::File::open(path).map_err(failed)?;
     if file.metadata().map_err(failed)?.mode() & READ_BY_OTHERS != 0 {
-        return Err("the file holds secrets and is world-readable; run chmod o-r on it".to_owned());
+        return Err(io::Error::other("the file holds secrets and is world-readable; run chmod o-r on it"));
     }
     let mut bytes = Vec::new();
     file.take(MAX_BYTES + 1).read_to_end(&mut bytes).map_err(failed)?;
     if bytes.len() as u64 > MAX_BYTES {
-        return Err(format!("exceeds {MAX_BYTES} bytes"));
+        return Err(io::Error::new(ErrorKind::FileTooLarge, format!("exceeds {MAX_BYTES} bytes")));
     }
     Ok(millrace_metadata::text::decode(&bytes))
 }

@@ -61,15 +61,18 @@ pub fn load_tls(config: &BrokerConfig) -> Result<TlsListeners, StartError> {
 }
 
 fn listener_error(listener: &Listener, error: &BindError) -> StartError {
-    let remedy = match error {
-        BindError::InUse { .. } => "stop that process, or set another port in listeners",
-        BindError::Resolve { .. } => "correct the host in listeners",
-        BindError::Refused { .. } => "set another address in listeners",
+    let why = match error {
+        BindError::InUse { addr, .. } => {
+            format!("{addr} is in use by another process; stop that process, or set another port in listeners")
+        }
+        BindError::Resolve { host, source, .. } => {
+            format!("cannot resolve {host}: {source}; correct the host in listeners")
+        }
+        BindError::Refused { addr, source, .. } => {
+            format!("cannot listen on {addr}: {source}; set another address in listeners")
+        }
     };
-    let text = error.to_string();
-    let prefix = format!("listener {}: ", listener.name);
-    let why = text.strip_prefix(&prefix).unwrap_or(&text);
-    StartError::Listener { listener: listener.name.clone(), why: format!("{why}; {remedy}") }
+    StartError::Listener { listener: listener.name.clone(), why }
 }
 
 /// The transport between this node and the controllers.

@@ -35,6 +35,7 @@ pub fn with_hint(error: Error, kind: ResourceKind, settings: &[(String, String)]
         return error;
     };
 
+    // Kafka's protocol has one error code for all settings of a resource. Only the text names the rejected one.
     let mut named = settings.iter().filter(|(key, _)| message.contains(key));
     let remedy = named.find_map(|(key, value)| match definition(kind, key) {
         Some(def) if check_value(def, value).is_err() => Some(format!("{key}: {}", def.doc)),

@@ -109,7 +109,7 @@ pub struct Decoder {
 #[derive(Default)]
 struct Cache {
     /// By topic, because each context has its own ids.
-    schemas: HashMap<String, HashMap<SchemaId, Result<Arc<Fetched>, String>>>,
+    schemas: HashMap<String, HashMap<SchemaId, Result<Arc<Fetched>, LookupError>>>,
     ids: usize,
     bytes: usize,
     guesses: usize,
@@ -153,7 +153,7 @@ impl Decoder {
         let bytes = fetched.as_ref().map_or(0, Source::bytes);
         let schema = match fetched {
             Ok(source) => Ok(Arc::new(Fetched { source, parsed: OnceLock::new() })),
-            Err(LookupError::Refused(why)) => Err(why),
+            Err(refused @ LookupError::Refused(_)) => Err(refused),
             Err(unavailable) => return Err(unavailable),
         };
 
@@ -173,7 +173,7 @@ impl Decoder {
         field.schema_id().is_some_and(|id| self.cached(field.topic, id).is_some())
     }
 
-    fn cached(&self, topic: &str, id: SchemaId) -> Option<Result<Arc<Fetched>, String>> {
+    fn cached(&self, topic: &str, id: SchemaId) -> Option<Result<Arc<Fetched>, LookupError>> {
         self.cache.lock().schemas.get(topic)?.get(&id).cloned()
     }
 
@@ -184,7 +184,10 @@ impl Decoder {
     pub fn schema(&self, field: Field<'_>) -> Result<Arc<Schema>, DataError> {
         let id = field.schema_id().ok_or_else(|| DataError(format!("the {} has no schema id", field.part.name())))?;
         let fetched = match &self.source {
-            Ok(_) => self.cached(field.topic, id).unwrap_or_else(|| Err("the schema was not fetched".to_owned())),
+            Ok(_) => match self.cached(field.topic, id) {
+                Some(cached) => cached.map_err(|error| error.to_string()),
+                None => Err("the schema was not fetched".to_owned()),
+            },
             Err(why) => Err(why.clone()),
         };
 

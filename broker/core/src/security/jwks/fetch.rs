@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use millrace_client::pool::CallError;
 use millrace_config::JwksServer;
 use millrace_http_client::{direct, no_tls, root_cause};
 use millrace_security::tls::client_config;
@@ -19,31 +20,37 @@ const TLS_HINT: &str = "(ssl.truststore.location and other ssl settings for this
 /// Returns the response body.
 ///
 /// # Errors
-/// The cause of the failure, for the log.
-pub async fn fetch(server: &JwksServer) -> Result<String, String> {
-    let failed = |error: reqwest::Error| describe(server, &error);
+/// Never [`CallError::Indeterminate`], because the request changes nothing.
+pub async fn fetch(server: &JwksServer) -> Result<String, CallError> {
+    let failed = |error: reqwest::Error| CallError::Unavailable(describe(server, &error));
     let request = client(server).await?.get(server.url.to_string()).header(ACCEPT, "application/json");
     let mut response = request.send().await.map_err(failed)?;
     if response.status() != StatusCode::OK {
-        return Err(format!("the server returned {}", response.status()));
+        let why = format!("the server returned {}", response.status());
+        return Err(match response.status() {
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => CallError::Denied(why),
+            _ => CallError::Unavailable(why),
+        });
     }
 
     let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await.map_err(failed)? {
         if body.len() + chunk.len() > MAX_RESPONSE_BYTES {
-            return Err(format!("the response is longer than {MAX_RESPONSE_BYTES} bytes"));
+            return Err(CallError::Unavailable(format!("the response is longer than {MAX_RESPONSE_BYTES} bytes")));
         }
         body.extend(chunk);
     }
-    String::from_utf8(body).map_err(|_| "the response is not valid UTF-8".to_owned())
+    String::from_utf8(body).map_err(|_| CallError::Unavailable("the response is not valid UTF-8".to_owned()))
 }
 
 /// Builds a client for each download, because certificate files can change at runtime.
-async fn client(server: &JwksServer) -> Result<Client, String> {
+async fn client(server: &JwksServer) -> Result<Client, CallError> {
     let tls = if is_https(server) {
         let settings = server.tls.clone();
-        let loaded = spawn_blocking(move || client_config(&settings)).await.map_err(|error| error.to_string())?;
-        Arc::unwrap_or_clone(loaded.map_err(|error| format!("{error} {TLS_HINT}"))?)
+        let loaded = spawn_blocking(move || client_config(&settings))
+            .await
+            .map_err(|error| CallError::Unavailable(error.to_string()))?;
+        Arc::unwrap_or_clone(loaded.map_err(|error| CallError::Denied(format!("{error} {TLS_HINT}")))?)
     } else {
         no_tls()
     };
@@ -54,7 +61,7 @@ async fn client(server: &JwksServer) -> Result<Client, String> {
         .read_timeout(server.read_timeout)
         .timeout(server.connect_timeout + server.read_timeout)
         .build()
-        .map_err(|error| describe(server, &error))
+        .map_err(|error| CallError::Unavailable(describe(server, &error)))
 }
 
 fn is_https(server: &JwksServer) -> bool {

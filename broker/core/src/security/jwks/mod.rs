@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use millrace_client::pool::CallError;
 use millrace_config::listeners::is_loopback;
 use millrace_config::{JwksLocation, JwksSource, TokenConfig};
 use millrace_security::sasl::{JwksError, JwtValidator, KeySet};
@@ -37,6 +38,16 @@ struct Refresher {
     rules: Arc<JwtValidator>,
     /// Notified when a token carries an unknown key id.
     unknown_key: Arc<Notify>,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum ReadError {
+    #[error(transparent)]
+    File(std::io::Error),
+    #[error(transparent)]
+    Server(CallError),
+    #[error(transparent)]
+    Invalid(JwksError),
 }
 
 impl TokenKeys {
@@ -115,7 +126,7 @@ async fn read<T>(
     source: &JwksSource,
     retry_for: Duration,
     parse: impl Fn(&str) -> Result<T, JwksError>,
-) -> Result<T, String> {
+) -> Result<T, ReadError> {
     let deadline = Instant::now() + retry_for;
     let mut backoff = Backoff::new(source.backoff, Duration::MAX);
     loop {
@@ -123,11 +134,11 @@ async fn read<T>(
             JwksLocation::File(path) => tokio::fs::read(path)
                 .await
                 .map(|bytes| millrace_metadata::text::decode(&bytes))
-                .map_err(|error| error.to_string()),
-            JwksLocation::Server(server) => fetch::fetch(server).await,
+                .map_err(ReadError::File),
+            JwksLocation::Server(server) => fetch::fetch(server).await.map_err(ReadError::Server),
         };
 
-        let why = match text.and_then(|text| parse(&text).map_err(|error| error.to_string())) {
+        let why = match text.and_then(|text| parse(&text).map_err(ReadError::Invalid)) {
             Ok(parsed) => return Ok(parsed),
             Err(why) => why,
         };
@@ -150,7 +161,8 @@ impl Refresher {
             }
             match read(&self.source, self.source.backoff_max, |text| keys.replace(text)).await {
                 Ok(()) => tracing::debug!(from = %self.source, "refreshed the JWKS"),
-                Err(why) => {
+                Err(error) => {
+                    let why = error.to_string();
                     tracing::warn!(from = %self.source, why, "failed to refresh the JWKS; keeping the previous keys");
                 }
             }

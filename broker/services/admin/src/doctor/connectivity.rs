@@ -1,7 +1,7 @@
 //! Checks each broker's advertised address, certificate and other listeners.
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::time::Duration;
 
 use millrace_client::tls::secure;
@@ -118,7 +118,7 @@ async fn reach(client: BrokerClient, broker: Broker) -> BrokerProbe {
 
     for listener in others {
         match probe_listener(&listener).await {
-            Err(why) => reached.closed.push((listener, why)),
+            Err(why) => reached.closed.push((listener, why.to_string())),
             // Listeners usually share a certificate.
             Ok(Some(end)) if Some(end) != reached.certificate_expiry => {
                 reached.other_certificates.entry(end).or_default().push(listener.name);
@@ -159,10 +159,10 @@ fn listeners(settings: &Values, broker: &Broker) -> (Option<Listener>, Vec<Liste
 }
 
 /// Connects to a listener and returns its certificate's expiry, if it has one, or the connection error.
-async fn probe_listener(listener: &Listener) -> Result<Option<i64>, String> {
+async fn probe_listener(listener: &Listener) -> io::Result<Option<i64>> {
     let stream = match timeout(PROBE_TIMEOUT, TcpStream::connect(&listener.address)).await {
-        Ok(stream) => stream.map_err(|error| error.to_string())?,
-        Err(_) => return Err(format!("no response within {PROBE_TIMEOUT:?}")),
+        Ok(stream) => stream?,
+        Err(_) => return Err(io::Error::new(ErrorKind::TimedOut, format!("no response within {PROBE_TIMEOUT:?}"))),
     };
     if listener.has_tls { Ok(peer_certificate_expiry(&listener.address, stream).await) } else { Ok(None) }
 }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use millrace_aws::Encoding;
+use millrace_client::pool::CallError;
 use millrace_http_client::{Connector, direct, root_cause, system_tls};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsAuthorizer, AwsCredentialProvider};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
@@ -111,7 +112,7 @@ impl Outbound {
             Trust::User => self.settings.allowed_destinations.check(&url).map_err(|why| failure("NotAllowed", why))?,
             Trust::Operator(name) if url.username().is_empty() => {
                 let signed = self.sign(name, &method, &url, headers, &body).await;
-                headers = signed.map_err(|why| failure("AccessDenied", why))?;
+                headers = signed.map_err(|why| failure("AccessDenied", why.to_string()))?;
             }
             Trust::Operator(_) => {}
         }
@@ -149,10 +150,15 @@ impl Outbound {
         url: &Url,
         headers: HeaderMap,
         body: &Bytes,
-    ) -> Result<HeaderMap, String> {
+    ) -> Result<HeaderMap, CallError> {
         let Some(provider) = &self.credentials else { return Ok(headers) };
-        let credential = provider.get_credential().await.map_err(|error| format!("no AWS credentials: {error}"))?;
-        let mut request = http::Request::post(url.as_str()).body(body.clone().into()).map_err(|e| e.to_string())?;
+        let credential = provider
+            .get_credential()
+            .await
+            .map_err(|error| CallError::Unavailable(format!("no AWS credentials: {error}")))?;
+        let mut request = http::Request::post(url.as_str())
+            .body(body.clone().into())
+            .map_err(|e| CallError::Denied(e.to_string()))?;
         *request.headers_mut() = headers;
         *request.method_mut() = method.clone();
 
@@ -160,7 +166,7 @@ impl Outbound {
         let signs_payload = service != "s3" || url.scheme() != "https";
         let authorizer =
             AwsAuthorizer::new(&credential, service, &self.settings.region).with_sign_payload(signs_payload);
-        authorizer.try_authorize(&mut request, None).map_err(|error| error.to_string())?;
+        authorizer.try_authorize(&mut request, None).map_err(|error| CallError::Denied(error.to_string()))?;
         Ok(request.into_parts().0.headers)
     }
 }

@@ -5,11 +5,12 @@ use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
 use millrace_client::TokenSource;
+use millrace_client::pool::CallError;
 use millrace_http_client::{direct, no_tls, root_cause};
 use millrace_security::sasl::{Credentials, Secret};
 use millrace_security::tls::{TlsSettings, client_config};
-use reqwest::Url;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
+use reqwest::{StatusCode, Url};
 use serde::Deserialize;
 use tokio::sync::Mutex;
 
@@ -60,7 +61,7 @@ impl TokenEndpoint {
     }
 
     /// An error never quotes the response, which may repeat the secret.
-    async fn request(&self) -> Result<Secret, String> {
+    async fn request(&self) -> Result<Secret, CallError> {
         let request = self
             .http
             .post(self.url.clone())
@@ -69,21 +70,27 @@ impl TokenEndpoint {
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
             .body(self.form.clone());
 
-        let mut response = request.send().await.map_err(|error| root_cause(&error))?;
+        let mut response = request.send().await.map_err(|error| CallError::Unavailable(root_cause(&error)))?;
         if !response.status().is_success() {
-            return Err(format!("it returned {}; check the client id, the secret and the scope", response.status()));
+            let why = format!("it returned {}; check the client id, the secret and the scope", response.status());
+            return Err(match response.status() {
+                StatusCode::BAD_REQUEST | StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => CallError::Denied(why),
+                _ => CallError::Unavailable(why),
+            });
         }
 
         let mut body = Vec::new();
-        while let Some(chunk) = response.chunk().await.map_err(|error| root_cause(&error))? {
+        while let Some(chunk) = response.chunk().await.map_err(|error| CallError::Unavailable(root_cause(&error)))? {
             if body.len() + chunk.len() > MAX_RESPONSE_BYTES {
-                return Err(format!("its response exceeds {MAX_RESPONSE_BYTES} bytes"));
+                return Err(CallError::Unavailable(format!("its response exceeds {MAX_RESPONSE_BYTES} bytes")));
             }
             body.extend(chunk);
         }
 
         let parsed = serde_json::from_slice::<TokenResponse>(&body);
-        parsed.map(|response| response.access_token).map_err(|_| "its response has no access_token".to_owned())
+        parsed
+            .map(|response| response.access_token)
+            .map_err(|_| CallError::Unavailable("its response has no access_token".to_owned()))
     }
 }
 

@@ -1,5 +1,7 @@
 //! Buckets as folders of a directory.
 
+use std::error::Error;
+use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 
 use millrace_http_client::root_cause;
@@ -14,7 +16,7 @@ use crate::failure::{Failure, blocking};
 /// Objects are written here and then renamed, so that a crash leaves no partial file in a bucket.
 const UPLOADS: &str = ".uploads";
 /// The errors of a bucket that cannot have accepted an object. `object_store` has no variants for them.
-const UNUSABLE: [&str; 2] = ["Not a directory", "Permission denied"];
+const UNUSABLE: [ErrorKind; 2] = [ErrorKind::NotADirectory, ErrorKind::PermissionDenied];
 /// The limit of file systems.
 const MAX_NAME_BYTES: usize = 255;
 
@@ -54,7 +56,7 @@ impl Directory {
         match self.open().await?.head(&path(bucket, key)?).await {
             Ok(_) => Ok(true),
             Err(NotFound { .. } | PermissionDenied { .. }) => Ok(false),
-            Err(error) if UNUSABLE.iter().any(|text| root_cause(&error).contains(text)) => Ok(false),
+            Err(error) if is_unusable(&error) => Ok(false),
             Err(error) => Err(failure(bucket, &error)),
         }
     }
@@ -69,6 +71,13 @@ impl Directory {
             LocalFileSystem::new_with_prefix(&directory).map_err(|error| unusable(&error))
         };
         Ok(blocking(open).await??.with_fsync(true))
+    }
+}
+
+fn is_unusable(error: &(dyn Error + 'static)) -> bool {
+    match error.downcast_ref::<io::Error>() {
+        Some(error) => UNUSABLE.contains(&error.kind()),
+        None => error.source().is_some_and(is_unusable),
     }
 }
 
