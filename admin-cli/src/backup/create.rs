@@ -5,6 +5,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use crc_fast::{CrcAlgorithm, Digest};
 use futures::future::join_all;
 use indicatif::BinaryBytes;
 use millrace_client::{Broker, BrokerClient, Client};
@@ -198,7 +199,7 @@ struct Source {
     damage: Option<String>,
     left: VecDeque<BackupFile>,
     /// The copy of the first file in `left`.
-    open: Option<(SparseFile, Entry)>,
+    open: Option<(SparseFile, Entry, Digest)>,
 }
 
 impl Source {
@@ -231,26 +232,28 @@ impl Source {
     /// Returns the bytes copied. A file that is complete is added to `finished`.
     async fn copy_chunk(&mut self, target: &Path, finished: &mut Vec<Entry>) -> Result<u64, Error> {
         let Some(BackupFile { name, size }) = self.left.front().cloned() else { return Ok(0) };
-        let (mut file, mut entry) = match self.open.take() {
+        let (mut file, mut entry, mut crc) = match self.open.take() {
             Some(open) => open,
             None => {
                 let path = if name == METADATA { name.clone() } else { broker_dir(self.broker) + &name };
-                (SparseFile::new(manifest::create_file(target, &path)?), Entry { path, bytes: 0, crc32c: 0 })
+                let file = SparseFile::new(manifest::create_file(target, &path)?);
+                (file, Entry { path, bytes: 0, crc32c: 0 }, Digest::new(CrcAlgorithm::Crc32Iscsi))
             }
         };
 
         let data = self.call(backup_action::READ, &name, entry.bytes).await?.data;
         file.write_all(&data).map_err(io_error(&target.join(&entry.path)))?;
         entry.bytes += data.len() as u64;
-        entry.crc32c = crc32c::crc32c_append(entry.crc32c, &data);
+        crc.update(&data);
 
         if entry.bytes >= size.cast_unsigned() {
+            entry.crc32c = crc.finalize() as u32;
             finished.push(entry);
             self.left.pop_front();
         } else if data.is_empty() {
             return Err(Error::failed(format!("broker {} sent only a part of {name}", self.broker), "Start again."));
         } else {
-            self.open = Some((file, entry));
+            self.open = Some((file, entry, crc));
         }
 
         Ok(data.len() as u64)

@@ -6,6 +6,7 @@ use std::io::{self, BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use crc_fast::{CrcAlgorithm, Digest};
 use indicatif::BinaryBytes;
 use millrace_admin::storage_tool::BucketReport;
 use serde::Serialize;
@@ -224,18 +225,18 @@ fn copy(backup: &Path, entry: &Entry, out: &mut dyn Write) -> Result<(), Error> 
     let path = backup.join(&entry.path);
     let mut input = BufReader::with_capacity(BUFFER_BYTES, File::open(&path).map_err(io_error(&path))?);
     let mut bytes = 0;
-    let mut crc = 0;
+    let mut crc = Digest::new(CrcAlgorithm::Crc32Iscsi);
 
     while let chunk @ [_, ..] = input.fill_buf().map_err(io_error(&path))? {
         out.write_all(chunk)
             .map_err(|error| Error::failed(format!("failed to restore {}: {error}", entry.path), ""))?;
         let length = chunk.len();
         bytes += length as u64;
-        crc = crc32c::crc32c_append(crc, chunk);
+        crc.update(chunk);
         input.consume(length);
     }
 
-    if (bytes, crc) == (entry.bytes, entry.crc32c) {
+    if (bytes, crc.finalize() as u32) == (entry.bytes, entry.crc32c) {
         Ok(())
     } else {
         Err(Error::failed(format!("{} fails its checksum", path.display()), "Use another backup."))

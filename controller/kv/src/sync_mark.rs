@@ -58,7 +58,7 @@ fn encode(words: Words) -> [u8; WORDS_BYTES + 4] {
     let mut bytes = [0; WORDS_BYTES + 4];
     let (body, checksum) = bytes.split_at_mut(WORDS_BYTES);
     body.copy_from_slice(words.map(u64::to_le_bytes).as_flattened());
-    checksum.copy_from_slice(&crc32c::crc32c(body).to_le_bytes());
+    checksum.copy_from_slice(&crc_fast::crc32_iscsi(body).to_le_bytes());
     bytes
 }
 

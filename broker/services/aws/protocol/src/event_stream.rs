@@ -29,7 +29,7 @@ fn frame(headers: [(&str, &str); 3], payload: &[u8]) -> Bytes {
     let mut frame = Vec::with_capacity(total);
     frame.put_u32(total as u32);
     frame.put_u32(headers_len as u32);
-    frame.put_u32(crc32fast::hash(&frame));
+    frame.put_u32(crc_fast::crc32_iso_hdlc(&frame));
 
     for (name, value) in headers {
         frame.put_u8(name.len() as u8);
@@ -40,6 +40,6 @@ fn frame(headers: [(&str, &str); 3], payload: &[u8]) -> Bytes {
     }
 
     frame.put_slice(payload);
-    frame.put_u32(crc32fast::hash(&frame));
+    frame.put_u32(crc_fast::crc32_iso_hdlc(&frame));
     frame.into()
 }

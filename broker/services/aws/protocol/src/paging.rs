@@ -20,7 +20,7 @@ pub fn page<T>(mut items: impl Iterator<Item = T>, limit: usize) -> (Vec<T>, boo
 /// Encodes a position and the time. A token is not signed: the request that presents it is authorized anew.
 pub fn token(position: &impl Serialize) -> String {
     let mut bytes = Encoding::Cbor.encode(&(Timestamp::now().0, position)).unwrap_or_default();
-    bytes.extend(crc32fast::hash(&bytes).to_be_bytes());
+    bytes.extend(crc_fast::crc32_iso_hdlc(&bytes).to_be_bytes());
     URL_SAFE_NO_PAD.encode(bytes)
 }
 
@@ -35,7 +35,8 @@ pub fn parse_token<T: DeserializeOwned>(token: &str) -> Result<T, TokenError> {
     let bytes =
         Some(token).filter(|token| token.len() <= MAX_TOKEN_LEN).and_then(|token| URL_SAFE_NO_PAD.decode(token).ok());
     let (bytes, checksum) = bytes.as_deref().and_then(<[u8]>::split_last_chunk).ok_or(TokenError::Invalid)?;
-    let decoded = Encoding::Cbor.decode(bytes).ok().filter(|_| crc32fast::hash(bytes).to_be_bytes() == *checksum);
+    let decoded =
+        Encoding::Cbor.decode(bytes).ok().filter(|_| crc_fast::crc32_iso_hdlc(bytes).to_be_bytes() == *checksum);
     let (issued, position): (i64, T) = decoded.ok_or(TokenError::Invalid)?;
     if Timestamp::now().0.saturating_sub(issued) > TOKEN_LIFETIME_MS { Err(TokenError::Expired) } else { Ok(position) }
 }

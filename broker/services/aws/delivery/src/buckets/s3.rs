@@ -111,7 +111,7 @@ impl Server {
 }
 
 fn crc32(body: &[u8]) -> String {
-    STANDARD.encode(crc32fast::hash(body).to_be_bytes())
+    STANDARD.encode(crc_fast::crc32_iso_hdlc(body).to_be_bytes())
 }
 
 /// Without an ETag, the server is not S3.

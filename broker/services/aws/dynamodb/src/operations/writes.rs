@@ -161,7 +161,9 @@ pub async fn transact(service: Arc<DynamoDb>, mut call: Call) -> Result<Response
         returns_item.push(authorized.returns_item);
     }
 
-    let token = input.client_request_token.map(|text| Token { text, digest: crc32fast::hash(&codec::encode(&writes)) });
+    let token = input
+        .client_request_token
+        .map(|text| Token { text, digest: crc_fast::crc32_iso_hdlc(&codec::encode(&writes)) });
     let failed = match service.try_run(&Command::Write { writes, token }).await? {
         Ok(_) => return call.reply(&Empty {}),
         Err(Refusal::ConditionFailed(failed)) => failed,

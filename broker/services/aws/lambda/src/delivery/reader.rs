@@ -135,7 +135,7 @@ impl Reader {
         let count = self.lanes.len();
         let mut shares: Vec<Vec<&Record>> = vec![Vec::new(); count];
         for record in &gathered.records {
-            let hash = || record.key.as_deref().map_or(record.offset as u32, crc32fast::hash) as usize;
+            let hash = || record.key.as_deref().map_or(record.offset as u32, crc_fast::crc32_iso_hdlc) as usize;
             shares[if count == 1 { 0 } else { hash() % count }].push(record);
         }
 
