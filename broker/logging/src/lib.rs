@@ -9,8 +9,6 @@ use std::io::IsTerminal;
 
 use millrace_metadata::names::escape_controls;
 use parking_lot::Mutex;
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 use tracing::field::Field;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::field::MakeExt;
@@ -59,7 +57,7 @@ pub fn format_line(message: String, json: bool) -> String {
     if !json {
         return message;
     }
-    let timestamp = OffsetDateTime::now_utc().format(&Rfc3339).unwrap_or_default();
+    let timestamp = jiff::Timestamp::now().to_string();
     serde_json::to_string(&JsonLine { level: "INFO", message: &message, target: BROKER, timestamp }).unwrap_or(message)
 }
 

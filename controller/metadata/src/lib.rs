@@ -29,6 +29,7 @@ pub mod partition;
 pub mod quota;
 pub mod record;
 pub mod replica_logs;
+pub mod rfc3339;
 pub mod scram;
 pub mod text;
 pub mod tiering;

@@ -5,9 +5,6 @@ mod log;
 
 use std::borrow::Cow;
 
-use time::OffsetDateTime;
-use time::macros::format_description;
-
 use crate::json::{Format, Json};
 pub use csv::{Dialect, Quoting, RowError};
 pub use log::{LOG_FORMATS, LogParser};
@@ -59,6 +56,5 @@ impl Conversion {
 }
 
 fn now() -> Json<'static> {
-    let layout = format_description!("[year]-[month]-[day]T[hour]:[minute]:[second].[subsecond digits:3]Z");
-    OffsetDateTime::now_utc().format(layout).map_or(Json::Null, |text| Json::Text(text.into()))
+    Json::Text(format!("{:.3}", jiff::Timestamp::now()).into())
 }

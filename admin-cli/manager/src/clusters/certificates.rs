@@ -1,10 +1,9 @@
 //! A cluster's generated certificates. Two CAs keep a client's certificate from passing as a node's.
 
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use rcgen::{BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose};
-use time::OffsetDateTime;
 
 use crate::error::{Context, Result};
 use crate::files;
@@ -87,7 +86,7 @@ fn params(name: &str, hosts: &[String]) -> Result<CertificateParams, rcgen::Erro
     let mut params = CertificateParams::new(hosts)?;
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, name);
-    let now = OffsetDateTime::now_utc();
+    let now = rcgen::date_time_ymd(1970, 1, 1) + UNIX_EPOCH.elapsed().unwrap_or_default();
     params.not_before = now - DAY;
     params.not_after = now + DAY * VALID_DAYS;
     Ok(params)

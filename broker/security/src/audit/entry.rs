@@ -4,8 +4,6 @@ use std::io;
 use std::net::IpAddr;
 
 use serde::Serialize;
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 
 use crate::principal::Principal;
 
@@ -83,7 +81,7 @@ impl Entry {
     }
 
     pub(super) fn line(&self) -> io::Result<Vec<u8>> {
-        let time = OffsetDateTime::now_utc().format(&Rfc3339).map_err(io::Error::other)?;
+        let time = jiff::Timestamp::now().to_string();
         let mut line = serde_json::to_vec(&Line { time, entry: self })?;
         line.push(b'\n');
         Ok(line)

@@ -4,12 +4,11 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use http::{HeaderMap, Method, Uri};
+use jiff::civil::DateTime;
+use millrace_metadata::rfc3339::EPOCH;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 use ring::digest::{SHA256, digest};
 use ring::hmac;
-use time::format_description::BorrowedFormatItem;
-use time::macros::format_description;
-use time::{OffsetDateTime, PrimitiveDateTime};
 
 use crate::iam::Signer;
 use crate::secret::Secret;
@@ -20,7 +19,7 @@ pub const TERMINATOR: &str = "aws4_request";
 /// Length of the `YYYYMMDD` part of a timestamp.
 pub const DAY_LEN: usize = 8;
 
-const TIMESTAMP: &[BorrowedFormatItem<'_>] = format_description!("[year][month][day]T[hour][minute][second]Z");
+const TIMESTAMP: &str = "%Y%m%dT%H%M%SZ";
 /// Everything but RFC 3986's "unreserved" characters.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
@@ -105,10 +104,34 @@ fn hex(bytes: &[u8]) -> String {
 
 /// Returns the time since the Unix epoch.
 pub fn parse_timestamp(text: &str) -> Option<Duration> {
-    let at = PrimitiveDateTime::parse(text, TIMESTAMP).ok()?.assume_utc();
-    Some(Duration::from_secs(u64::try_from(at.unix_timestamp()).ok()?))
+    let text = text.strip_prefix('+').unwrap_or(text);
+    let at = DateTime::strptime(TIMESTAMP, text).ok()?;
+    let since_epoch = Duration::try_from(at.duration_since(EPOCH)).ok()?;
+    // `strptime` also accepts spaces, short fields and leap seconds.
+    (format_timestamp(since_epoch) == text).then_some(since_epoch)
 }
 
 pub fn format_timestamp(since_epoch: Duration) -> String {
-    (OffsetDateTime::UNIX_EPOCH + since_epoch).format(TIMESTAMP).unwrap_or_default()
+    EPOCH.saturating_add(since_epoch).strftime(TIMESTAMP).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_timestamps_strictly() {
+        for (text, seconds) in [
+            ("19700101T000001Z", Some(1)),
+            ("+19700101T000001Z", Some(1)),
+            ("99991231T235959Z", Some(253_402_300_799)),
+            ("19691231T235959Z", None),
+            ("19701231T235960Z", None),
+            ("19700101T00001Z", None),
+            ("19700101T 000001Z", None),
+            ("19700101t000001z", None),
+        ] {
+            assert_eq!(parse_timestamp(text), seconds.map(Duration::from_secs), "{text}");
+        }
+    }
 }

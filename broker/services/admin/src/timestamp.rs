@@ -2,8 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
+use millrace_metadata::rfc3339;
 
 use crate::units::duration_ms;
 
@@ -21,8 +20,7 @@ pub fn moment(text: &str) -> Result<i64, String> {
 
 /// Formats epoch milliseconds.
 pub fn time(ms: i64) -> String {
-    let time = OffsetDateTime::from_unix_timestamp_nanos(i128::from(ms) * 1_000_000).ok();
-    time.and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_else(|| ms.to_string())
+    rfc3339::format_ms(ms).unwrap_or_else(|| ms.to_string())
 }
 
 /// Formats epoch milliseconds to the second.
@@ -38,10 +36,10 @@ fn read(text: &str, now: i64) -> Result<i64, String> {
         return Ok(now.saturating_sub(age).max(0));
     }
     let text = if text.len() == "2026-01-31".len() { format!("{text}T00:00:00Z") } else { text.to_owned() };
-    let at = OffsetDateTime::parse(&text, &Rfc3339).map_err(|_| {
+    let nanos = rfc3339::parse_nanos(&text).ok_or_else(|| {
         "expected a time such as 2026-01-31, 2026-01-31T12:00:00Z or @1769860800000, or an age such as 30m, 2h or 7d".to_owned()
     })?;
-    i64::try_from(at.unix_timestamp_nanos() / 1_000_000).map_err(|error| error.to_string())
+    i64::try_from(nanos / 1_000_000).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]

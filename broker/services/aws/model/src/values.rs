@@ -12,11 +12,10 @@ use base64::engine::Simd;
 use base64::engine::general_purpose::PAD;
 use bytes::Bytes;
 use ciborium::Value;
+use millrace_metadata::rfc3339;
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use smallvec::SmallVec;
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 
 const EPOCH_TIME_TAG: u64 = 1;
 
@@ -122,9 +121,7 @@ impl<'de> Deserialize<'de> for Timestamp {
             Value::Integer(number) => i64::try_from(number).ok().map(|number| {
                 Timestamp(if is_json || number < LARGEST_SECONDS { number.saturating_mul(1000) } else { number })
             }),
-            Value::Text(text) => OffsetDateTime::parse(&text, &Rfc3339)
-                .ok()
-                .map(|at| Timestamp(at.unix_timestamp() * 1000 + i64::from(at.millisecond()))),
+            Value::Text(text) => rfc3339::parse_nanos(&text).map(|nanos| Timestamp(nanos.div_euclid(1_000_000) as i64)),
             _ => None,
         };
 
@@ -138,8 +135,7 @@ pub struct IsoTimestamp(pub Timestamp);
 
 impl Serialize for IsoTimestamp {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let at = OffsetDateTime::from_unix_timestamp_nanos(i128::from(self.0.0) * 1_000_000).ok();
-        serializer.serialize_str(&at.and_then(|at| at.format(&Rfc3339).ok()).unwrap_or_default())
+        serializer.serialize_str(&rfc3339::format_ms(self.0.0).unwrap_or_default())
     }
 }
 
