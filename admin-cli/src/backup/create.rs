@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use crc_fast::{CrcAlgorithm, Digest};
 use futures::future::join_all;
-use indicatif::BinaryBytes;
 use millrace_client::{Broker, BrokerClient, Client};
 use millrace_wire::extensions::{
     BACKUP_PAUSE_MS_DEFAULT, BACKUP_PAUSE_MS_MAX, BackupFile, BackupRequest, BackupResponse, backup_action,
@@ -21,6 +20,7 @@ use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::{Error, check};
 use crate::output::{Progress, Summary, list, report_error, warn};
 use crate::terminal::DryRun;
+use crate::text::byte_size;
 
 const NAMED_PARTITIONS_MAX: usize = 10;
 
@@ -113,7 +113,7 @@ impl Subcommand for Create {
 impl Create {
     fn summary(self, members: Members, warnings: Vec<String>, bytes: Option<u64>) -> Summary<Created> {
         let name = self.directory.display().to_string();
-        let done = bytes.map_or("would be backed up".to_owned(), |bytes| format!("backed up, {}", BinaryBytes(bytes)));
+        let done = bytes.map_or("would be backed up".to_owned(), |bytes| format!("backed up, {}", byte_size(bytes)));
         let mut line = format!("{name}: {} broker(s) {done}", members.running.len());
         if !members.absent.is_empty() {
             line = format!("{line}; not running: broker {}", list(&members.absent));

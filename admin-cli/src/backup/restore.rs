@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use crc_fast::{CrcAlgorithm, Digest};
-use indicatif::BinaryBytes;
 use millrace_admin::storage_tool::BucketReport;
 use serde::Serialize;
 
@@ -18,6 +17,7 @@ use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Page, Progress, Render, list, report_error, warn};
 use crate::terminal::Destructive;
+use crate::text::byte_size;
 
 /// The name under which a controller looks for the metadata.
 const RESTORED_METADATA: &str = "restored-metadata";
@@ -76,7 +76,7 @@ impl Render for Restored {
         }
 
         let node = self.node.map_or("a controller".to_owned(), |id| format!("node {id}"));
-        let size = BinaryBytes(self.bytes);
+        let size = byte_size(self.bytes);
         page.line(format_args!("{node} of cluster {} {done} to {places}: {size}", self.cluster_id));
     }
 

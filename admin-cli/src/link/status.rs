@@ -15,7 +15,7 @@ use crate::admin::findings::show;
 use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Cell, Columns, Page, Render, Row};
-use crate::text::duration;
+use crate::text::{byte_size, duration};
 use crate::timestamp::second;
 
 /// The time between the two samples that give the rate.
@@ -102,7 +102,7 @@ impl Render for Shown {
     fn page(&self, page: &mut Page) {
         let link = &self.link;
         let settings: Vec<String> = link.settings.iter().map(|(key, value)| format!("{key}={value}")).collect();
-        let rate = self.forecast.bytes_per_second.map(|rate| format!("{}/s", indicatif::BinaryBytes(rate)));
+        let rate = self.forecast.bytes_per_second.map(|rate| format!("{}/s", byte_size(rate)));
 
         page.fields([
             ("link", link.name.as_str().into()),

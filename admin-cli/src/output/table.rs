@@ -4,7 +4,7 @@ use comfy_table::presets::NOTHING;
 use comfy_table::{CellAlignment, Color, ContentArrangement, Table};
 use serde::Serialize;
 
-use crate::text::{list, visible};
+use crate::text::{byte_size, list, visible};
 
 /// Display options.
 #[derive(Debug, Clone, Copy, Default)]
@@ -109,7 +109,7 @@ impl Cell {
 
     /// Formats a size in human-readable units.
     pub fn bytes(bytes: u64) -> Cell {
-        indicatif::BinaryBytes(bytes).to_string().into()
+        byte_size(bytes).into()
     }
 }
 

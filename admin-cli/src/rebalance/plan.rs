@@ -1,7 +1,6 @@
 //! Plans a rebalance: the moves, their size and their duration.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use millrace_admin::operation_requests::{DEFAULT_THROTTLE_MB, throttle_rate};
@@ -16,6 +15,7 @@ use crate::admin::reassign::moving;
 use crate::command::{Cx, Example, Stage, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Cell, Columns, Page, Render, Row};
+use crate::text::{byte_size, duration};
 
 /// Example set-up: a topic placed entirely on one broker.
 pub const UNEVEN: &[&str] = &[
@@ -331,11 +331,10 @@ impl Render for Plan {
         page.table(&self.brokers);
         page.gap();
 
-        let time = self
-            .seconds
-            .map(|seconds| format!(", at least {}", indicatif::HumanDuration(Duration::from_secs(seconds))));
+        let time =
+            self.seconds.map(|seconds| format!(", at least {}", duration(seconds.cast_signed().saturating_mul(1000))));
         let count = self.moves.len();
-        let size = indicatif::BinaryBytes(self.bytes);
+        let size = byte_size(self.bytes);
         page.line(format_args!("{count} partition(s) change, {size} to copy{}", time.unwrap_or_default()));
         for id in &self.operations {
             page.line(format_args!("submitted as operation {id}; check it with `millrace operation describe {id}`"));

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use indicatif::BinaryBytes;
 use millrace_admin::storage_tool::{Action, RepairOutcome, RepairSteps};
 use serde::Serialize;
 
@@ -13,6 +12,7 @@ use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Page, Render, Row, listed};
 use crate::terminal::Destructive;
+use crate::text::byte_size;
 
 /// Rebuild a stopped, damaged data directory from what is still readable.
 ///
@@ -93,8 +93,7 @@ impl Subcommand for Repair {
             losses.push("everything that was written after the older copy was made".to_owned());
         }
         let unknown = report.0.partitions.iter().filter(|partition| partition.unknown && *delete_unknown);
-        losses
-            .extend(unknown.map(|one| format!("{}: {}, unknown to the metadata", one.name(), BinaryBytes(one.bytes))));
+        losses.extend(unknown.map(|one| format!("{}: {}, unknown to the metadata", one.name(), byte_size(one.bytes))));
         if self.guard.dry_run() || (losses.is_empty() && !rebuild) {
             return Ok(Repaired { dry_run: self.guard.dry_run(), losses, recovered, kept: None });
         }

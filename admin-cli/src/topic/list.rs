@@ -1,7 +1,6 @@
 //! `millrace topic list`.
 
 use clap::Args;
-use indicatif::BinaryBytes;
 use millrace_admin::health::Health;
 use millrace_admin::topics::{Extents, Listed};
 use millrace_client::name_of;
@@ -9,6 +8,7 @@ use millrace_client::name_of;
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Cell, Columns, Format, Row};
+use crate::text::byte_size;
 
 /// List topics.
 #[derive(Debug, Args)]
@@ -44,7 +44,7 @@ impl Row for Listed {
 /// For a tiered topic, also the part that is on the disks.
 fn size(topic: &Listed) -> Cell {
     match (topic.bytes, topic.tiering.as_ref().and_then(|tiering| tiering.local_bytes)) {
-        (Some(bytes), Some(local)) => format!("{} ({} local)", BinaryBytes(bytes), BinaryBytes(local)).into(),
+        (Some(bytes), Some(local)) => format!("{} ({} local)", byte_size(bytes), byte_size(local)).into(),
         (bytes, _) => bytes.map(Cell::bytes).into(),
     }
 }

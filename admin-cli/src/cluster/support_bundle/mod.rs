@@ -8,13 +8,13 @@ mod redact;
 use std::path::PathBuf;
 
 use clap::Args;
-use indicatif::BinaryBytes;
 use millrace_admin::program_version;
 use serde::Serialize;
 
 use crate::command::{Cx, Example, Subcommand, example};
 use crate::error::Error;
 use crate::output::{Columns, Page, Render, Row};
+use crate::text::byte_size;
 use crate::timestamp::now_ms;
 use archive::Archive;
 use collect::{Collection, Problem};
@@ -60,7 +60,7 @@ impl Row for Problem {
 impl Render for Written {
     fn page(&self, page: &mut Page) {
         let files = self.manifest.files.len();
-        page.line(format_args!("{}: {files} file(s) collected, {}", self.file.display(), BinaryBytes(self.bytes)));
+        page.line(format_args!("{}: {files} file(s) collected, {}", self.file.display(), byte_size(self.bytes)));
         page.section(&self.manifest.problems);
     }
 

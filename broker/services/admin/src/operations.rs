@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use indicatif::HumanDuration;
 use millrace_client::{Broker, Client};
 use millrace_metadata::operation::AUTO_REBALANCE;
 use millrace_wire::extensions::{
@@ -14,6 +13,7 @@ use serde::Serialize;
 
 use crate::error::{Error, Exit, check};
 use crate::placement::Placement;
+use crate::text::duration;
 use crate::timestamp::now_ms;
 
 /// The kind of operation that rolls out a configuration.
@@ -123,8 +123,7 @@ impl Operation {
 
     /// The estimated remaining time.
     pub fn remaining(&self) -> Option<String> {
-        let left = u64::try_from(self.expected_end_ms? - now_ms()).unwrap_or_default();
-        Some(HumanDuration(Duration::from_millis(left)).to_string())
+        Some(duration(self.expected_end_ms? - now_ms()))
     }
 }
 

@@ -9,6 +9,7 @@ use crate::brokers::Cluster;
 use crate::disk_growth::Growth;
 use crate::error::Error;
 use crate::finding::{Finding, Severity};
+use crate::text::byte_size;
 use crate::tiering::{NO_LOCAL_RETENTION, TieringReport};
 
 const HOUR_MS: i64 = 60 * 60 * 1000;
@@ -131,7 +132,7 @@ fn evaluate(dir: &LogDir, growth: &Growth, topics: &Candidates) -> Option<Findin
         _ => return None,
     };
     let forecast = hours.map(|hours| format!(", and full in about {hours} h at the rate of the last day"));
-    let size = indicatif::BinaryBytes(u64::try_from(free).unwrap_or(0));
+    let size = byte_size(u64::try_from(free).unwrap_or(0));
     let what = format!("{percent} % ({size}) of the disk is free under {place}{}", forecast.unwrap_or_default());
 
     if let Some(topic) = topic_to_shorten(dir, growth, &topics.fully_local) {

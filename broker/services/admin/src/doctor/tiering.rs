@@ -9,7 +9,7 @@ use millrace_wire::extensions::{TieredReplica, TieringFailure};
 use crate::config_sources::settings;
 use crate::error::Error;
 use crate::finding::{Finding, Severity};
-use crate::text::{duration, some, visible};
+use crate::text::{byte_size, duration, some, visible};
 use crate::tiering::{AWAITS_BUCKET, TieringReport};
 use crate::timestamp::now_ms;
 
@@ -219,7 +219,7 @@ fn upload_lag(broker: i32, replicas: &[TieredReplica], limit_ms: i64, now_ms: i6
     let is_behind = |it: &&TieredReplica| it.error.is_none() && (0..now_ms - limit_ms).contains(&it.pending_since_ms);
     let behind: Vec<&TieredReplica> = replicas.iter().filter(is_behind).collect();
     let lag = duration(now_ms - behind.iter().map(|replica| replica.pending_since_ms).min()?);
-    let size = indicatif::BinaryBytes(behind.iter().map(|replica| replica.pending_bytes.unsigned_abs()).sum());
+    let size = byte_size(behind.iter().map(|replica| replica.pending_bytes.unsigned_abs()).sum());
 
     let names = some(behind.into_iter().map(name));
     Some(Finding::new(
