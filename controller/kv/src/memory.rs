@@ -46,6 +46,7 @@ impl MemoryKv {
     }
 
     /// While `failing`, every write returns [`StoreError::Poisoned`].
+    #[doc(hidden)]
     pub fn fail_writes(&self, failing: bool) {
         self.inner.lock().failing = failing;
     }

@@ -49,6 +49,13 @@ pub(crate) mod in_features {
     };
 }
 
+pub(crate) mod in_limits {
+    /// Characters of a configuration value.
+    pub const CONFIG_VALUE_MAX: usize = 32_767;
+    /// Replicas per partition. The replication factor has 16 bits on the wire.
+    pub const REPLICATION_FACTOR_MAX: i16 = i16::MAX;
+}
+
 pub(crate) mod in_named_config {
     pub use crate::named_config::display_revision as shown;
 }

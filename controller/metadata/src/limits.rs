@@ -47,12 +47,8 @@ pub const GROUP_CONFIGS_MAX: usize = 100_000;
 
 /// Client metrics subscriptions. A broker matches each client against all of them.
 pub const CLIENT_METRICS_MAX: usize = 100;
-/// Characters of a configuration value.
-pub const CONFIG_VALUE_MAX: usize = 32_767;
 /// Producer ids per allocation (`ProducerIdsBlock.PRODUCER_ID_BLOCK_SIZE`).
 pub const PRODUCER_ID_BLOCK: i64 = 1000;
-/// Replicas per partition. The replication factor has 16 bits on the wire.
-pub const REPLICATION_FACTOR_MAX: i16 = i16::MAX;
 /// Log directories of one broker.
 pub const DIRS_PER_BROKER_MAX: usize = 1024;
 /// Elections per periodic sweep (`ReplicationControlManager.MAX_ELECTIONS_PER_IMBALANCE`).
@@ -85,3 +81,6 @@ pub const ROLLBACK_EPOCH_GAP: i32 = 10_000;
 pub fn spans_rollback(earlier_epoch: i32, later_epoch: i32) -> bool {
     later_epoch.saturating_sub(earlier_epoch) >= ROLLBACK_EPOCH_GAP
 }
+
+#[doc(hidden)]
+pub use crate::compat::in_limits::*;

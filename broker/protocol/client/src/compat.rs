@@ -1,5 +1,21 @@
 //! The paths and signatures of earlier releases.
 
+use crate::admin::transactions::OpenTransaction;
+use crate::{Client, Error};
+
+#[doc(hidden)]
+impl Client {
+    /// The open transactions in the partitions of `topics`, or of all topics. Skips partitions that return an error.
+    pub async fn open_transactions(&self, topics: Option<&[String]>) -> Result<Vec<OpenTransaction>, Error> {
+        let metadata = self.metadata(topics).await?;
+        let mut open = Vec::new();
+        for leader in &metadata.brokers {
+            open.extend(self.open_transactions_at(&leader.into(), &metadata).await?.open);
+        }
+        Ok(open)
+    }
+}
+
 pub(crate) mod in_inter_broker {
     use std::collections::{BTreeMap, BTreeSet};
 

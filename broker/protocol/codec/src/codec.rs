@@ -119,13 +119,6 @@ pub fn put_string(out: &mut impl BufMut, text: &str) {
     out.put_slice(text.as_bytes());
 }
 
-pub fn put_nullable_string(out: &mut impl BufMut, text: Option<&str>) {
-    match text {
-        Some(text) => put_string(out, text),
-        None => out.put_i16(-1),
-    }
-}
-
 pub fn put_bytes(out: &mut impl BufMut, bytes: &[u8]) {
     out.put_i32(bytes.len() as i32);
     out.put_slice(bytes);
@@ -143,3 +136,6 @@ pub fn put_compact_string(out: &mut impl BufMut, text: &str) {
     put_uvarint(out, text.len() as u32 + 1);
     out.put_slice(text.as_bytes());
 }
+
+#[doc(hidden)]
+pub use crate::compat::in_codec::*;

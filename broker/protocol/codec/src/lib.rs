@@ -2,6 +2,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod codec;
+mod compat;
 pub mod json;
 pub mod layout;
 mod record;

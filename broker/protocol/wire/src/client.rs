@@ -93,12 +93,14 @@ impl Client {
     }
 
     /// The underlying stream, for SASL authentication. Use it only between requests.
+    #[doc(hidden)]
     pub fn stream_mut(&mut self) -> &mut (dyn Transport + 'static) {
         &mut *self.stream
     }
 
     /// Whether a response is outstanding, as after a cancelled call. The next request would read the wrong response, so
     /// the connection must be discarded.
+    #[doc(hidden)]
     pub fn is_abandoned(&self) -> bool {
         self.in_flight > 0
     }
@@ -111,6 +113,7 @@ impl Client {
 
     /// Sets the timeout for each write and each response.
     #[must_use]
+    #[doc(hidden)]
     pub fn with_timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
         self
@@ -121,12 +124,6 @@ impl Client {
         let correlation_id = self.send(version, request).await?;
         let body = self.receive(R::KEY, version, correlation_id).await?;
         Ok(decode_response::<R>(body, version)?)
-    }
-
-    /// Sends a request in the highest version that both sides support.
-    pub async fn negotiate<R: Request>(&mut self, request: &R) -> Result<(R::Response, i16), ClientError> {
-        let version = self.version_of::<R>().await?;
-        Ok((self.call(version, request).await?, version))
     }
 
     /// The highest version of `R` that both sides support.

@@ -1,6 +1,26 @@
 //! The paths and signatures of earlier releases.
 
+use crate::client::{Client, ClientError};
+use crate::header::{RequestHeader, request_header_version};
+use crate::kp::protocol::Request;
 pub use crate::{extensions as own, follower_fetch as follow, sasl as login, validate as guard};
+
+#[doc(hidden)]
+impl Client {
+    /// Sends a request in the highest version that both sides support.
+    pub async fn negotiate<R: Request>(&mut self, request: &R) -> Result<(R::Response, i16), ClientError> {
+        let version = self.version_of::<R>().await?;
+        Ok((self.call(version, request).await?, version))
+    }
+}
+
+#[doc(hidden)]
+impl RequestHeader {
+    /// Whether the body uses compact lengths and tagged fields.
+    pub fn is_flexible(&self) -> bool {
+        request_header_version(self.api_key, self.api_version) == Some(2)
+    }
+}
 
 pub(crate) mod in_client {
     pub use crate::client::Transport as Line;

@@ -34,11 +34,6 @@ impl RequestHeader {
         }
         Ok((header, reader.position()))
     }
-
-    /// Whether the body uses compact lengths and tagged fields.
-    pub fn is_flexible(&self) -> bool {
-        request_header_version(self.api_key, self.api_version) == Some(2)
-    }
 }
 
 /// The request header version for an API version, or `None` if that is unknown.

@@ -1,5 +1,7 @@
 //! The paths and signatures of earlier releases.
 
+use millrace_store::StoreError;
+
 use crate::PartitionLog;
 use crate::cleaner::{CleanError, Cleaned, CleaningPlan, Throttle};
 pub use crate::manager::LogRequest as Wanted;
@@ -32,6 +34,17 @@ impl PartitionLog {
         throttle: Throttle<'_>,
     ) -> Result<Cleaned, CleanError> {
         self.clean_pass(plan, map_bytes, now_ms, throttle)
+    }
+
+    /// The log start offset and its epoch, for a leader at epoch `current`; `None` if the state is not loaded.
+    pub fn try_start_and_epoch(&self, current: i32) -> Option<(i64, i32)> {
+        let start = self.logical_start();
+        Some((start, self.try_epoch_of(current, start)?))
+    }
+
+    /// Epoch of the last batch, `None` if the log never had one.
+    pub fn latest_epoch(&self) -> Result<Option<i32>, StoreError> {
+        self.with_epochs(|epochs, _| epochs.latest())
     }
 }
 

@@ -26,12 +26,6 @@ impl PartitionLog {
         self.read_epochs(|epochs, _| epochs.epoch_of(offset).unwrap_or(NO_LEADER_EPOCH))
     }
 
-    /// The log start offset and its epoch, for a leader at epoch `current`; `None` if the state is not loaded.
-    pub fn try_start_and_epoch(&self, current: i32) -> Option<(i64, i32)> {
-        let start = self.logical_start();
-        Some((start, self.try_epoch_of(current, start)?))
-    }
-
     /// As [`PartitionLog::epoch_of`], for a leader at epoch `current`; `None` if the state is not loaded.
     pub fn try_epoch_of(&self, current: i32, offset: i64) -> Option<i32> {
         self.try_state(|state, end| {
@@ -41,11 +35,6 @@ impl PartitionLog {
             let offset = offset.max(self.logical_start());
             state.epochs.epoch_of(offset).unwrap_or(NO_LEADER_EPOCH)
         })
-    }
-
-    /// Epoch of the last batch, `None` if the log never had one.
-    pub fn latest_epoch(&self) -> Result<Option<i32>, StoreError> {
-        self.with_epochs(|epochs, _| epochs.latest())
     }
 
     /// Starts a new leader epoch at the log end offset. Not persisted: an epoch without batches starts at the log end

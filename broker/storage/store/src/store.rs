@@ -166,6 +166,7 @@ impl RocksLogStore {
         }
     }
 
+    #[doc(hidden)]
     pub fn flush_policy(&self) -> FlushPolicy {
         self.core.options.flush
     }

@@ -108,17 +108,7 @@ impl Client {
         self.at_transaction_coordinator(coordinator, id, fence).await
     }
 
-    /// The open transactions in the partitions of `topics`, or of all topics. Skips partitions that return an error.
-    pub async fn open_transactions(&self, topics: Option<&[String]>) -> Result<Vec<OpenTransaction>, Error> {
-        let metadata = self.metadata(topics).await?;
-        let mut open = Vec::new();
-        for leader in &metadata.brokers {
-            open.extend(self.open_transactions_at(&leader.into(), &metadata).await?.open);
-        }
-        Ok(open)
-    }
-
-    /// As [`Client::open_transactions`], for the partitions in `metadata` that one broker leads.
+    /// The open transactions in the partitions of `metadata` that one broker leads.
     pub async fn open_transactions_at(
         &self,
         leader: &Broker,

@@ -51,6 +51,7 @@ impl MemoryDisk {
     }
 
     /// Whether the last store on this disk was closed cleanly.
+    #[doc(hidden)]
     pub fn is_clean(&self) -> bool {
         self.state.lock().clean
     }
