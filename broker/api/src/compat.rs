@@ -2,6 +2,7 @@
 
 pub use crate::context::Response as Answer;
 
+#[doc(hidden)]
 impl crate::Cx {
     pub fn check_node(&self, node: i32) -> Result<(), String> {
         self.verify_node(node).map_err(|error| error.message)

@@ -164,6 +164,15 @@ impl Peers {
     }
 }
 
+pub(crate) mod in_internal_topics {
+    use millrace_metadata::ErrorCode;
+    use millrace_metadata::names::CONSUMER_OFFSETS;
+
+    pub async fn ensure_topic(broker: &crate::Broker) -> Result<(), ErrorCode> {
+        crate::coordinator::internal_topics::ensure(broker, CONSUMER_OFFSETS).await
+    }
+}
+
 pub(crate) mod in_peers {
     use super::*;
 

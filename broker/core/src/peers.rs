@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use millrace_client::pool::{CallError, Lease, Pool};
-use millrace_client::{ClientConfig, Connection, Security};
+use millrace_client::pool::{Lease, Pool};
+use millrace_client::{CallError, ClientConfig, Connection, Security};
 use millrace_config::BrokerConfig;
 use millrace_metadata::{BrokerImage, Endpoint, Image, NodeId};
 use millrace_net::tls::TlsListeners;

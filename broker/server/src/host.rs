@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use millrace_api::dispatch::Dispatcher;
-use millrace_client::pool::{CallError, LocalBroker};
+use millrace_client::pool::LocalBroker;
 use millrace_client::transport::{Connector, Stream};
-use millrace_client::{ClientConfig, Connection};
+use millrace_client::{CallError, ClientConfig, Connection};
 use millrace_core::{Broker, peers};
 use millrace_frontend::Host;
 use millrace_link::{HostSettings, LinkHost};

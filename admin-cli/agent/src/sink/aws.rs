@@ -5,7 +5,7 @@ use millrace_aws_client::{Client, Error as AwsError, Request};
 use millrace_aws_model::firehose::{PutRecordBatchInput, PutRecordBatchOutput};
 use millrace_aws_model::kinesis::{PutRecordsInput, PutRecordsOutput};
 use millrace_aws_model::{BASE64, Operation};
-use millrace_client::pool::CallError;
+use millrace_client::CallError;
 use millrace_http_client as http;
 
 use crate::batch::Unsent;

@@ -4,8 +4,7 @@ pub mod aws;
 mod topic;
 
 use md5::{Digest, Md5};
-use millrace_client::ClientConfig;
-use millrace_client::pool::CallError;
+use millrace_client::{CallError, ClientConfig};
 use millrace_tasks::Backoff;
 
 use crate::batch::Unsent;

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
-use millrace_client::pool::CallError;
 use millrace_client::producer::{Acks, Producer, partition_for_key};
-use millrace_client::{Client, ClientConfig, Compression, Error, Record, estimated_size};
+use millrace_client::{CallError, Client, ClientConfig, Compression, Error, Record, estimated_size};
 use millrace_metadata::ErrorCode;
 use tokio::sync::Mutex;
 

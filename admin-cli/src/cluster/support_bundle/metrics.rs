@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr, UdpSocket};
 
-use millrace_client::pool::CallError;
+use millrace_client::CallError;
 use millrace_client::{Broker, Client};
 use millrace_http_client::{direct, no_tls, root_cause};
 use millrace_metadata::config::list_items;

@@ -64,18 +64,16 @@ fn replica(report: &ReplicaReport, sees_bucket: bool) -> TieredReplica {
 fn describe_failure(failure: &Failure, sees_bucket: bool) -> TieringFailure {
     TieringFailure {
         kind: if sees_bucket { failure.kind() } else { failure.activity.name() }.to_owned(),
-        message: error_text(&failure.message, sees_bucket),
+        message: error_text(failure, sees_bucket),
         since_ms: failure.since_ms,
     }
 }
 
-/// A message names the failed work, and after a colon the cause.
-fn error_text(message: &str, sees_bucket: bool) -> String {
+fn error_text(failure: &Failure, sees_bucket: bool) -> String {
     if sees_bucket {
-        return message.to_owned();
+        return failure.message.clone();
     }
-    let work = message.split_once(':').map_or("a problem with the bucket", |(work, _)| work);
-    format!("{work}: a user with Describe on the cluster sees the cause")
+    format!("failed to {}: a user with Describe on the cluster sees the cause", failure.activity.verb())
 }
 
 fn failed(error: ErrorCode) -> DescribeTieringResponse {
@@ -88,13 +86,19 @@ pub fn refuse(_: &DescribeTieringRequest, _: i16, error: ErrorCode) -> DescribeT
 
 #[cfg(test)]
 mod tests {
+    use millrace_core::tiering::report::Activity;
+
     use super::*;
 
     #[test]
     fn the_cause_of_an_error_needs_rights_on_the_cluster() {
         let message = "failed to upload to the bucket: cannot reach http://store.internal";
-        assert_eq!(error_text(message, true), message);
-        assert!(error_text(message, false).starts_with("failed to upload to the bucket: a user with"));
-        assert!(!error_text("/etc/key is missing", false).contains("/etc"));
+        let failure =
+            Failure { activity: Activity::Round, cause: None, message: message.to_owned(), since_ms: 0, last_ms: 0 };
+        assert_eq!(error_text(&failure, true), message);
+        assert_eq!(
+            error_text(&failure, false),
+            "failed to upload to the bucket: a user with Describe on the cluster sees the cause"
+        );
     }
 }

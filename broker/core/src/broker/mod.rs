@@ -8,8 +8,7 @@ pub(crate) mod submit_limits;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use millrace_client::Connection;
-use millrace_client::pool::CallError;
+use millrace_client::{CallError, Connection};
 use millrace_link::Links;
 use millrace_metadata::config::CompressionType;
 use millrace_metadata::{ApiError, Command, ErrorCode, Image, Reply};

@@ -7,14 +7,6 @@ use millrace_metadata::names::{CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_
 
 use crate::Broker;
 
-/// [`ensure`] for `__consumer_offsets`.
-///
-/// # Errors
-/// See [`ensure`].
-pub async fn ensure_topic(broker: &Broker) -> Result<(), ErrorCode> {
-    ensure(broker, CONSUMER_OFFSETS).await
-}
-
 /// Creates an internal topic with Kafka's configs if it is missing, and waits until this broker serves it.
 ///
 /// # Errors
@@ -96,3 +88,6 @@ fn new_topic(name: &str, config: &BrokerConfig, brokers: usize) -> NewTopic {
     }
     topic
 }
+
+#[doc(hidden)]
+pub use crate::compat::in_internal_topics::*;

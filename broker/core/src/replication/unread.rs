@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
-use millrace_client::pool::CallError;
+use millrace_client::CallError;
 use millrace_metadata::NodeId;
 use millrace_replica::Unread;
 use millrace_wire::extensions::{ConsumerPosition, UnreadRange};

@@ -5,8 +5,8 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use millrace_client::CallError;
 use millrace_client::inter_broker::produce;
-use millrace_client::pool::CallError;
 use millrace_metadata::command::{Command, NewTopic};
 use millrace_metadata::config::parse_bool;
 use millrace_metadata::image::TopicImage;

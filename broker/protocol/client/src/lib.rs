@@ -6,6 +6,7 @@ pub mod admin;
 mod batch;
 mod bootstrap;
 mod broker;
+mod call_error;
 mod client;
 mod compat;
 mod config;
@@ -34,6 +35,7 @@ pub mod transport;
 
 pub use batch::{Record, decode_records, encode_batch, estimated_size};
 pub use broker::BrokerClient;
+pub use call_error::CallError;
 pub use client::Client;
 pub use config::{ClientConfig, Event, Security, TokenSource};
 pub use connection::Connection;

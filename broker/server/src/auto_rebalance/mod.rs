@@ -10,9 +10,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
-use millrace_client::Client;
 use millrace_client::admin::log_dirs::LogDir;
-use millrace_client::pool::CallError;
+use millrace_client::{CallError, Client};
 use millrace_core::{Broker, peers};
 use millrace_metadata::operation::{AUTO_REBALANCE, OperationAction, OperationCommand, RebalanceLimits};
 use millrace_metadata::{ApiError, BrokerImage, Command, Image, NodeId, Reply};

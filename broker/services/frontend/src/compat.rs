@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use millrace_client::Connection;
-use millrace_client::pool::{CallError, LocalBroker};
+use millrace_client::pool::LocalBroker;
+use millrace_client::{CallError, Connection};
 use millrace_metadata::config::BrokerDefaults;
 use millrace_metadata::{ApiError, Command, Image, NodeId, Reply};
 use tokio::sync::watch;

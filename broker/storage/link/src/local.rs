@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use millrace_client::pool::{CallError, Pool};
-use millrace_client::{Connection, group_id};
+use millrace_client::pool::Pool;
+use millrace_client::{CallError, Connection, group_id};
 use millrace_coordinator::group_partition;
 use millrace_metadata::link::Link;
 use millrace_metadata::names::CONSUMER_OFFSETS;

@@ -48,7 +48,8 @@ impl Activity {
         }
     }
 
-    fn verb(self) -> &'static str {
+    /// Completes "failed to".
+    pub fn verb(self) -> &'static str {
         match self {
             Activity::Round | Activity::Upload(_) => "upload to the bucket",
             Activity::Snapshot => "write a complete snapshot to the bucket",

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use millrace_client::pool::CallError;
+use millrace_client::CallError;
 use millrace_config::JwksServer;
 use millrace_http_client::{direct, no_tls, root_cause};
 use millrace_security::tls::client_config;

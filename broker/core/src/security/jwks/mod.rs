@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use millrace_client::pool::CallError;
+use millrace_client::CallError;
 use millrace_config::listeners::is_loopback;
 use millrace_config::{JwksLocation, JwksSource, TokenConfig};
 use millrace_security::sasl::{JwksError, JwtValidator, KeySet};

@@ -5,6 +5,6 @@ mod reason;
 mod replica;
 
 pub use failures::{ACTIVITIES, Failures};
-pub use millrace_tiering::Failure;
+pub use millrace_tiering::{Activity, Failure};
 pub use reason::Reason;
 pub use replica::{ReplicaReport, describe_replicas};

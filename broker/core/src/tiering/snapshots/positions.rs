@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use millrace_client::pool::CallError;
+use millrace_client::CallError;
 use millrace_metadata::names::{SCHEMAS, TRANSACTION_STATE, is_internal};
 use millrace_metadata::{Command, Image, NodeId};
 use millrace_tiering::cut::{Ends, Spoiled};

@@ -6,7 +6,7 @@ use futures::future::BoxFuture;
 use millrace_metadata::{ApiError, Command, Image, NodeId, Reply};
 use tokio::sync::watch;
 
-use super::error::CallError;
+use crate::call_error::CallError;
 use crate::connection::Connection;
 
 pub trait LocalBroker: Send + Sync {

@@ -3,7 +3,6 @@
 //! A broker serves a connection in order, so each request leases one for itself. A request ends as soon as the metadata
 //! shows its broker as fenced or restarted.
 
-mod error;
 mod local_broker;
 #[cfg(test)]
 mod tests;
@@ -18,8 +17,8 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
 
-pub use self::error::CallError;
 pub use self::local_broker::LocalBroker;
+use crate::call_error::CallError;
 use crate::connection::Connection;
 
 const MAX_REQUESTS_PER_BROKER: usize = 64;

@@ -1,8 +1,8 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use futures::FutureExt;
-use millrace_metadata::Record;
 use millrace_metadata::record::BrokerRegistration;
+use millrace_metadata::{IncarnationId, Record};
 use millrace_wire::messages::HeartbeatRequest;
 use tokio::sync::mpsc::UnboundedReceiver;
 
@@ -31,7 +31,14 @@ impl Fixture {
     fn register(&self, epoch: i64, fenced: bool) {
         let mut image = Image::default();
         image.apply(&Record::RegisterBroker {
-            registration: Box::new(BrokerRegistration { id: 1, ..Default::default() }),
+            registration: Box::new(BrokerRegistration {
+                id: 1,
+                incarnation: IncarnationId([1; 16]),
+                endpoints: Vec::new(),
+                rack: None,
+                dirs: Vec::new(),
+                features: Vec::new(),
+            }),
             epoch,
             index: 0,
             fenced,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use millrace_aws::Encoding;
-use millrace_client::pool::CallError;
+use millrace_client::CallError;
 use millrace_http_client::{Connector, direct, root_cause, system_tls};
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsAuthorizer, AwsCredentialProvider};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};

@@ -1,6 +1,6 @@
 //! Failures of requests to the controller and to partition leaders.
 
-use millrace_client::pool::CallError;
+use millrace_client::CallError;
 use millrace_metadata::{ApiError, ErrorCode};
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -19,10 +19,10 @@ impl From<RegistryError> for Error {
         };
 
         match (error.code, error.code.status()) {
-            (Code::UNREACHABLE, _) if what.contains("certificate") => {
-                refused("Name the registry's CA in schema.registry.ssl.truststore.location.", Exit::Unreachable)
-            }
-            (Code::UNREACHABLE, _) => refused("Check schema.registry.url.", Exit::Unreachable),
+            (Code::UNREACHABLE, _) => refused(
+                "Check schema.registry.url. For HTTPS, name the registry's CA in schema.registry.ssl.truststore.location.",
+                Exit::Unreachable,
+            ),
             (_, 401) => refused("Set basic.auth.user.info=USER:PASSWORD or bearer.auth.token.", Exit::NotPermitted),
             (_, 403) => refused("An administrator grants rights with `millrace acl add`.", Exit::NotPermitted),
             (Code::SUBJECT_NOT_FOUND | Code::VERSION_NOT_FOUND, _) => {

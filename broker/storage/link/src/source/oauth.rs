@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::BoxFuture;
-use millrace_client::TokenSource;
-use millrace_client::pool::CallError;
+use millrace_client::{CallError, TokenSource};
 use millrace_http_client::{direct, no_tls, root_cause};
 use millrace_security::sasl::{Credentials, Secret};
 use millrace_security::tls::{TlsSettings, client_config};

@@ -1,4 +1,4 @@
-//! The outcomes of a failed request from one broker to another.
+//! The outcomes of a failed request, for callers that retry or map it.
 
 use millrace_metadata::ErrorCode;
 
