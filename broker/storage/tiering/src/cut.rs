@@ -94,7 +94,6 @@ impl Cut {
 
     /// Notes the heads of a later image that have reached the cut.
     pub fn observe(&mut self, later: &Image) -> Result<(), Spoiled> {
-        let owner = |image: &Image| image.tiering().claim().map(|claim| (claim.token, claim.is_rolled_back));
         if owner(later) != owner(&self.image) {
             return Err(Spoiled::Reclaimed);
         }
@@ -140,6 +139,11 @@ impl Cut {
     }
 }
 
+/// The claim's token, and whether it is rolled back.
+fn owner(image: &Image) -> Option<(u64, bool)> {
+    image.tiering().claim().map(|claim| (claim.token, claim.is_rolled_back))
+}
+
 /// The metadata for a restore of just the heads of `image`. `now_ms` is wall-clock time.
 pub fn partial(image: &Image, ends: &Ends, now_ms: i64) -> Restorable {
     restorable(image, ends, None, now_ms)
@@ -161,7 +165,10 @@ fn restorable(image: &Image, ends: &Ends, cut: Option<&BTreeMap<PartitionKey, Co
             let head = if is_dropped {
                 None
             } else if is_uploaded {
-                let head = current.map_or_else(|| RemoteHead::empty(FIRST_VERSION, 0, now_ms), |head| (**head).clone());
+                let head = match current {
+                    Some(head) => (**head).clone(),
+                    None => RemoteHead::empty(FIRST_VERSION, 0, now_ms),
+                };
                 let head = continue_at(head, end, cut.and_then(|covered| covered.get(&key).copied()));
                 if end.is_none() || head.restore.is_some_and(|restore| restore.root.is_none()) {
                     result.incomplete.push(name(topic, index));

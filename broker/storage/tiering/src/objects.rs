@@ -95,7 +95,10 @@ impl Objects {
         };
 
         let is_intact = locate(location.object, location.offset as usize, &bytes) == location;
-        is_intact.then(|| decode(bytes)).flatten().ok_or(TieringError::Damaged(name))
+        if !is_intact {
+            return Err(TieringError::Damaged(name));
+        }
+        decode(bytes).ok_or(TieringError::Damaged(name))
     }
 
     pub async fn block(&self, location: Location) -> Result<Block, TieringError> {

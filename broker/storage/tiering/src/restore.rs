@@ -53,10 +53,12 @@ impl Inventory {
     /// newest incarnation counts as its oldest snapshot.
     pub fn by_preference(&self) -> Vec<SnapshotId> {
         let origin = self.origin();
-        let incarnation = |id: &SnapshotId| if Some(*id) == origin { self.incarnation } else { id.incarnation };
 
         let mut snapshots = self.snapshots.clone();
-        snapshots.sort_by_key(|id| Reverse((incarnation(id), !id.is_partial, *id)));
+        snapshots.sort_by_key(|id| {
+            let incarnation = if Some(*id) == origin { self.incarnation } else { id.incarnation };
+            Reverse((incarnation, !id.is_partial, *id))
+        });
         snapshots
     }
 }

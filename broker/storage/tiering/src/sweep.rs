@@ -73,7 +73,6 @@ impl Marks {
 
 /// Marks the objects of the manifests `roots`. It opens no chunk, because its blocks are in its own object.
 async fn mark(objects: &Objects, roots: Vec<Location>) -> Result<Marks, TieringError> {
-    let read = async |location: Location| (location, objects.read(location, |bytes| Page::decode(&bytes)).await);
     let mut marks = Marks::default();
     let mut unread = roots;
     let mut reading = FuturesUnordered::new();
@@ -83,7 +82,7 @@ async fn mark(objects: &Objects, roots: Vec<Location>) -> Result<Marks, TieringE
             && let Some(location) = unread.pop()
         {
             marks.reachable.insert(location.object);
-            reading.push(read(location));
+            reading.push(read_page(objects, location));
         }
         let page = match reading.next().await {
             None => return Ok(marks),
@@ -100,6 +99,10 @@ async fn mark(objects: &Objects, roots: Vec<Location>) -> Result<Marks, TieringE
         }
         unread.extend(page.entries.iter().filter(|entry| entry.level > CHUNK).map(|entry| entry.location));
     }
+}
+
+async fn read_page(objects: &Objects, location: Location) -> (Location, Result<Page, TieringError>) {
+    (location, objects.read(location, |bytes| Page::decode(&bytes)).await)
 }
 
 /// Fails if a sweep has deleted an object of the manifests `roots`. Such metadata must not take over the bucket, because
@@ -150,10 +153,10 @@ pub async fn run(
     let open = snapshot.generation.oldest_open();
     let marks = mark(objects, snapshot.roots).await?;
 
-    let is_unused =
-        |name: &String| parse_object_name(name).is_some_and(|id| id.generation < open && !marks.may_need(id));
-    let mut batches =
-        bucket.list(DATA_FOLDER).try_filter(|name| std::future::ready(is_unused(name))).try_chunks(DELETE_BATCH);
+    let mut batches = bucket
+        .list(DATA_FOLDER)
+        .try_filter(|name| std::future::ready(is_unused(name, open, &marks)))
+        .try_chunks(DELETE_BATCH);
     let mut deleted_objects = 0;
     while let Some(names) = batches.try_next().await.map_err(|error| error.1)? {
         claim::verify(bucket, claim).await?;
@@ -161,4 +164,8 @@ pub async fn run(
         bucket.delete(names).await?;
     }
     Ok(Swept { deleted_objects, damage: marks.damage.clone() })
+}
+
+fn is_unused(name: &str, open: Generation, marks: &Marks) -> bool {
+    parse_object_name(name).is_some_and(|id| id.generation < open && !marks.may_need(id))
 }

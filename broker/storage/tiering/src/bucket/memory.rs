@@ -35,8 +35,9 @@ impl Bucket for MemoryBucket {
         range: Option<Range<u64>>,
     ) -> BoxFuture<'a, Result<Option<Bytes>, BucketError>> {
         let found = self.objects.lock().get(name).map(|bytes| {
-            let within = |position: u64| position.min(bytes.len() as u64) as usize;
-            range.map_or_else(|| bytes.clone(), |range| bytes.slice(within(range.start)..within(range.end)))
+            let Some(range) = range else { return bytes.clone() };
+            let len = bytes.len() as u64;
+            bytes.slice(range.start.min(len) as usize..range.end.min(len) as usize)
         });
         Box::pin(ready(Ok(found)))
     }

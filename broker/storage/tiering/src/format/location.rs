@@ -21,10 +21,13 @@ pub fn parse_object_name(name: &str) -> Option<ObjectId> {
     let (incarnation, number) = generation.split_once('-')?;
     let (writer, counter) = file.split_once('-')?;
 
-    let hex = |digits: &str| u32::from_str_radix(digits, 16).ok();
     let generation = Generation { incarnation: hex(incarnation)?, number: hex(number)? };
     let id = ObjectId { generation, writer: u64::from_str_radix(writer, 16).ok()?, counter: hex(counter)? };
     (object_name(id) == name).then_some(id)
+}
+
+fn hex(digits: &str) -> Option<u32> {
+    u32::from_str_radix(digits, 16).ok()
 }
 
 /// The location of `bytes` at `offset` in `object`.

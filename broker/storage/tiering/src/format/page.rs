@@ -111,6 +111,9 @@ impl Page {
         let entries = (0..input.try_get_u32().ok()?).map(|_| Entry::get(&mut input)).collect::<Option<Vec<_>>>()?;
         let older_states = (0..input.try_get_u32().ok()?).map(|_| get_location(&mut input)).collect::<Option<_>>()?;
         let is_ordered = entries.iter().flat_map(|entry| [entry.start, entry.end]).is_sorted();
-        is_ordered.then(|| Page { entries, older_states, state: Bytes::copy_from_slice(input) })
+        if !is_ordered {
+            return None;
+        }
+        Some(Page { entries, older_states, state: Bytes::copy_from_slice(input) })
     }
 }

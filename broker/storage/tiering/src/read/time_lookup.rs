@@ -9,7 +9,7 @@ use millrace_replica::TimeQuery;
 
 use crate::cursor::Cursor;
 use crate::error::TieringError;
-use crate::format::{BLOCK, Entry};
+use crate::format::BLOCK;
 use crate::objects::Objects;
 
 /// Looks among the batches of the manifest `root` that overlap `offsets`.
@@ -49,12 +49,12 @@ pub async fn find_by_time(
 
 /// Opens only the entries at the two ends of `offsets`.
 async fn max_timestamp(objects: &Objects, root: Option<Location>, offsets: &Range<i64>) -> Result<i64, TieringError> {
-    let is_inside = |entry: &Entry| entry.start >= offsets.start && entry.end <= offsets.end;
     let mut cursor = Cursor::at_root(objects, root).await?;
     let mut max = -1;
 
     while let Some(entry) = cursor.next_entry(offsets.start).filter(|entry| entry.start < offsets.end) {
-        if entry.max_timestamp <= max || is_inside(&entry) {
+        let is_inside = entry.start >= offsets.start && entry.end <= offsets.end;
+        if entry.max_timestamp <= max || is_inside {
             max = max.max(entry.max_timestamp);
         } else if entry.level != BLOCK {
             cursor.open(objects, entry).await?;

@@ -35,5 +35,8 @@ pub fn uploaded_block(log: &PartitionLog, entry: Entry) -> Option<Block> {
     let bytes = Block::encode(&local.batches, local.aborted.into_iter());
 
     let location = entry.location;
-    (locate(location.object, location.offset as usize, &bytes) == location).then(|| Block::decode(bytes))?
+    if locate(location.object, location.offset as usize, &bytes) != location {
+        return None;
+    }
+    Block::decode(bytes)
 }

@@ -110,7 +110,10 @@ impl<'a> SharedObjects<'a> {
     }
 
     fn check(&self) -> Result<(), BucketError> {
-        self.failure.lock().clone().map_or(Ok(()), Err)
+        match &*self.failure.lock() {
+            Some(error) => Err(error.clone()),
+            None => Ok(()),
+        }
     }
 
     pub async fn finish(self) -> Result<(), BucketError> {

@@ -61,7 +61,7 @@ impl<'a> Planner<'a> {
 
         let update = Update {
             partition: Some(partition.clone()),
-            is_refresh: self.takes_refresh(key, &head),
+            is_refresh: self.try_reserve_refresh(key, &head),
             compacted: compacted.map(|done| done.compacted),
             replaced,
             ..Update::new(key, head)
@@ -76,7 +76,7 @@ impl<'a> Planner<'a> {
     pub fn add_leaderless(&mut self, image: &Image) {
         for (key, head) in image.tiering().heads() {
             let Some(known) = image.partition_by_id(*key).filter(|known| !known.has_leader()) else { continue };
-            if self.takes_refresh(*key, head) {
+            if self.try_reserve_refresh(*key, head) {
                 let commit = empty_commit(*key, known.leader_epoch, head.version);
                 self.planned.push(Planned {
                     update: Update { is_refresh: true, ..Update::new(*key, head.clone()) },
@@ -107,8 +107,8 @@ impl<'a> Planner<'a> {
         (planned, has_more)
     }
 
-    /// Whether a refresh is due, and this round has room for it.
-    fn takes_refresh(&mut self, key: PartitionKey, head: &RemoteHead) -> bool {
+    /// Reserves room in this round for a refresh. Returns false if none is due, or the round is full.
+    fn try_reserve_refresh(&mut self, key: PartitionKey, head: &RemoteHead) -> bool {
         if head.root.is_none() || self.now_ms - head.refreshed_ms < self.settings.period_ms() {
             self.status.clear(Activity::Refresh(key));
             return false;

@@ -68,7 +68,10 @@ impl Replacement {
         let is_possible = partition.last_stable_offset() >= head.end
             && log.bytes_between(head.end - 1, until)? > 0
             && log.removed_end()? <= until;
-        Ok(is_possible.then(|| Replacement { partition: partition.clone(), leader_epoch, offsets: head.start..until }))
+        if !is_possible {
+            return Ok(None);
+        }
+        Ok(Some(Replacement { partition: partition.clone(), leader_epoch, offsets: head.start..until }))
     }
 
     pub async fn run(self, output: Output<'_>, now_ms: i64) -> Result<Replaced, TieringError> {

@@ -110,23 +110,11 @@ impl Uploader {
         let updates = Updates { output, shared: &shared, memory: &memory, status: &self.status, now_ms };
         let is_unavailable = AtomicBool::new(false);
 
-        let run = async |planned: Planned| {
-            // Each further partition would wait for the same timeout.
-            if is_unavailable.load(Ordering::Relaxed) {
-                return Err(TieringError::Interrupted);
-            }
-            let key = planned.update.key;
-            let root = planned.update.head.root;
-            let head = updates.run(planned.update).await;
-            self.status.record(Activity::Upload(key), &head, now_ms);
-
-            if let Some(root) = root.filter(|_| head.as_ref().is_err_and(|it| it.cause() == Some(Cause::Damage))) {
-                self.replicas.set_lost_manifest(key, root);
-            }
-            is_unavailable.fetch_or(matches!(head, Err(TieringError::Bucket(_))), Ordering::Relaxed);
-            Ok(HeadUpdate { head: Some(head?), ..planned.commit })
-        };
-        let results: Vec<_> = stream::iter(planned).map(run).buffer_unordered(CONCURRENT_UPDATES).collect().await;
+        let results: Vec<_> = stream::iter(planned)
+            .map(|planned| self.run_planned(planned, &updates, &is_unavailable))
+            .buffer_unordered(CONCURRENT_UPDATES)
+            .collect()
+            .await;
         shared.finish().await?;
 
         let mut unavailable = None;
@@ -143,6 +131,30 @@ impl Uploader {
                 Ok(Round { has_more: (round.has_more || unavailable.is_some()) && !round.updates.is_empty(), ..round })
             }
         }
+    }
+
+    async fn run_planned(
+        &self,
+        planned: Planned,
+        updates: &Updates<'_>,
+        is_unavailable: &AtomicBool,
+    ) -> Result<HeadUpdate, TieringError> {
+        // Each further partition would wait for the same timeout.
+        if is_unavailable.load(Ordering::Relaxed) {
+            return Err(TieringError::Interrupted);
+        }
+        let key = planned.update.key;
+        let root = planned.update.head.root;
+        let head = updates.run(planned.update).await;
+        self.status.record(Activity::Upload(key), &head, updates.now_ms);
+
+        if let Some(root) = root
+            && head.as_ref().is_err_and(|it| it.cause() == Some(Cause::Damage))
+        {
+            self.replicas.set_lost_manifest(key, root);
+        }
+        is_unavailable.fetch_or(matches!(head, Err(TieringError::Bucket(_))), Ordering::Relaxed);
+        Ok(HeadUpdate { head: Some(head?), ..planned.commit })
     }
 
     fn plan<'a>(&'a self, image: &Image, generation: Generation, settings: &'a Settings, now_ms: i64) -> Planner<'a> {
@@ -173,8 +185,13 @@ impl Uploader {
                 continue;
             }
             // The damage stays reported, and the rounds report errors of the log and the bucket.
-            let Ok(Some(due)) = Replacement::plan(partition, leader_epoch, &self.status, settings, now_ms) else {
-                continue;
+            let due = match Replacement::plan(partition, leader_epoch, &self.status, settings, now_ms) {
+                Ok(Some(due)) => due,
+                Ok(None) => continue,
+                Err(error) => {
+                    tracing::debug!(topic = %key.0, partition = key.1, %error, "failed to plan a manifest replacement");
+                    continue;
+                }
             };
 
             match due.run(self.output(&Buffers::default(), generation, settings), now_ms).await {
@@ -183,8 +200,12 @@ impl Uploader {
                     waiting_bytes += replaced.written.memory_bytes();
                     self.replaced.lock().insert(key, replaced);
                 }
-                Err(TieringError::Bucket(_)) => break,
-                Err(_) => {}
+                Err(error) => {
+                    tracing::debug!(topic = %key.0, partition = key.1, %error, "failed to replace a manifest");
+                    if matches!(error, TieringError::Bucket(_)) {
+                        break;
+                    }
+                }
             }
         }
         count

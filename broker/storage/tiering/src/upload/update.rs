@@ -84,6 +84,9 @@ pub struct Updates<'a> {
 
 impl Updates<'_> {
     /// Returns the new head. Blocks on disk.
+    ///
+    /// Writes only new objects, which nothing references until the controller commits the head. An error or a crash
+    /// therefore leaves the old manifest intact. The head is valid only once [`SharedObjects::finish`] has succeeded.
     pub async fn run(&self, mut update: Update) -> Result<RemoteHead, TieringError> {
         let Output { objects, settings, ids, .. } = self.output;
         let mut head = RemoteHead::clone(&update.head);
@@ -109,6 +112,7 @@ impl Updates<'_> {
             older_states.clear();
         }
 
+        // One acquisition of at most all permits, so concurrent updates cannot deadlock.
         let needed = memory_bytes(&update, &old.entries, settings);
         let _memory = self.memory.acquire_many(needed as u32).await.map_err(|_| TieringError::Interrupted)?;
 
@@ -121,6 +125,7 @@ impl Updates<'_> {
             Err(error @ (TieringError::Missing(_) | TieringError::Damaged(_))) => {
                 let activity = if update.is_refresh { Activity::Refresh } else { Activity::Read };
                 self.status.fail(activity(update.key), &error, self.now_ms);
+                // `rewrite` changed only copies, so the head records neither its compaction nor its refresh.
                 update.is_refresh = false;
                 self.merge_readable(&update, old.entries.clone()).await?
             }
@@ -139,8 +144,10 @@ impl Updates<'_> {
             self.end_replacement(&update, &head)?;
         }
 
+        // A stale update is fenced: the controller commits only in the planned leader epoch, over the old version.
         head.version = ids.next_version();
         if entries.is_empty() {
+            // Any root in `head` is still the old one, which does not describe this update.
             return if head.root.is_none() { Ok(head) } else { Err(TieringError::Interrupted) };
         }
 
@@ -321,11 +328,10 @@ impl Updates<'_> {
     }
 
     async fn finish(&self, mut head: RemoteHead, page: Page) -> Result<RemoteHead, TieringError> {
-        let entries = || page.entries.iter();
         head.root_start = head.start;
-        head.bytes = entries().map(|entry| entry.bytes_in(head.start..head.end)).sum();
-        head.max_timestamp = entries().map(|entry| entry.max_timestamp).max().unwrap_or(-1);
-        head.newest_ms = entries().map(|entry| entry.newest_ms).max().unwrap_or(-1);
+        head.bytes = page.entries.iter().map(|entry| entry.bytes_in(head.start..head.end)).sum();
+        head.max_timestamp = page.entries.iter().map(|entry| entry.max_timestamp).max().unwrap_or(-1);
+        head.newest_ms = page.entries.iter().map(|entry| entry.newest_ms).max().unwrap_or(-1);
 
         let root = self.shared.add(page.encode()).await?;
         let pages = &self.output.objects.pages;
