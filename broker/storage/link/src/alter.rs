@@ -24,8 +24,9 @@ pub(crate) async fn apply(host: &dyn LinkHost, request: AlterLinksRequest) -> Re
         return create(host, request).await;
     }
 
-    let unknown = || ApiError::new(ErrorCode::ResourceNotFound, format!("There is no link {}.", request.name));
-    let link = image.links().get(&request.name).ok_or_else(unknown)?;
+    let Some(link) = image.links().get(&request.name) else {
+        return Err(ApiError::new(ErrorCode::ResourceNotFound, format!("There is no link {}.", request.name)).into());
+    };
     let validate_only = request.validate_only;
     let command = match request.action {
         link_action::ALTER => LinkCommand::Alter { version: link.version, spec: altered(host, link, request).await? },
@@ -44,9 +45,11 @@ pub(crate) async fn apply(host: &dyn LinkHost, request: AlterLinksRequest) -> Re
 
 fn copy_id(image: &Image, link: &Link, name: &str) -> Result<TopicId, ApiError> {
     let topic = image.topic(name).filter(|topic| topic.copy.as_ref().is_some_and(|copy| copy.link == link.id));
-    let unknown = || ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("{} does not copy {name}.", link.name));
 
-    topic.map(|topic| topic.id).ok_or_else(unknown)
+    match topic {
+        Some(topic) => Ok(topic.id),
+        None => Err(ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("{} does not copy {name}.", link.name))),
+    }
 }
 
 async fn create(host: &dyn LinkHost, request: AlterLinksRequest) -> Result<(), LinkError> {

@@ -29,7 +29,6 @@ pub(crate) fn link(host: &dyn LinkHost, image: &Image, link: &Link, reports: &Re
         LinkState::Paused => link_state::PAUSED,
         LinkState::Promoted => link_state::PROMOTED,
     };
-    let setting = |(key, value): (&String, &String)| LinkProperty { key: key.clone(), value: Some(value.clone()) };
 
     LinkDescription {
         name: link.name.clone(),
@@ -37,7 +36,12 @@ pub(crate) fn link(host: &dyn LinkHost, image: &Image, link: &Link, reports: &Re
         bootstrap_servers: link.spec.bootstrap_servers.clone(),
         source_cluster_id: link.source_cluster_id.clone(),
         created_ms: link.created_ms,
-        settings: link.spec.settings.iter().map(setting).collect(),
+        settings: link
+            .spec
+            .settings
+            .iter()
+            .map(|(key, value)| LinkProperty { key: key.clone(), value: Some(value.clone()) })
+            .collect(),
         copied_bytes: reports.copied_bytes.load(Ordering::Relaxed).cast_signed(),
         coordinator,
         refreshed_ms: report.refreshed_ms.unwrap_or(-1),
@@ -81,7 +85,6 @@ fn topic(host: &dyn LinkHost, topic: &TopicImage, copy: &TopicCopy, reports: &Re
 
 fn partition(partition: &Partition, leader_epoch: i32, report: PartitionReport) -> CopiedPartition {
     let source = report.source.map(|(ends, _)| ends);
-    let txn = |txn: CopiedTxn| CopiedTransaction { producer_id: txn.producer_id, first_offset: txn.first_offset };
 
     CopiedPartition {
         index: partition.index(),
@@ -96,7 +99,11 @@ fn partition(partition: &Partition, leader_epoch: i32, report: PartitionReport) 
         source_end_offset: source.map_or(-1, |ends| ends.high_watermark),
         source_seen_ms: report.source.map_or(-1, |(_, seen_ms)| seen_ms),
         error: report.error,
-        aborted: report.aborted.into_iter().map(txn).collect(),
-        open: partition.open_copied_transactions().into_iter().map(txn).collect(),
+        aborted: report.aborted.into_iter().map(transaction).collect(),
+        open: partition.open_copied_transactions().into_iter().map(transaction).collect(),
     }
+}
+
+fn transaction(txn: CopiedTxn) -> CopiedTransaction {
+    CopiedTransaction { producer_id: txn.producer_id, first_offset: txn.first_offset }
 }

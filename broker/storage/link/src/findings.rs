@@ -49,15 +49,15 @@ impl Findings {
     }
 
     pub fn to_wire(&self) -> Vec<LinkFinding> {
-        let finding = |(kind, names): (&Kind, &Names)| {
-            let what = match (names.count, names.count - names.shown.len()) {
-                (0, _) => kind.what.clone(),
-                (_, 0) => format!("{}: {}", names.shown.join(", "), kind.what),
-                (_, more) => format!("{} and {more} more: {}", names.shown.join(", "), kind.what),
-            };
-            LinkFinding { is_problem: !kind.is_warning, what, remedy: kind.remedy.to_owned() }
-        };
-
-        self.0.iter().take(MAX_FINDINGS).map(finding).collect()
+        self.0.iter().take(MAX_FINDINGS).map(|(kind, names)| finding(kind, names)).collect()
     }
+}
+
+fn finding(kind: &Kind, names: &Names) -> LinkFinding {
+    let what = match (names.count, names.count - names.shown.len()) {
+        (0, _) => kind.what.clone(),
+        (_, 0) => format!("{}: {}", names.shown.join(", "), kind.what),
+        (_, more) => format!("{} and {more} more: {}", names.shown.join(", "), kind.what),
+    };
+    LinkFinding { is_problem: !kind.is_warning, what, remedy: kind.remedy.to_owned() }
 }

@@ -44,7 +44,6 @@ pub(crate) async fn run(cx: Arc<Context>) {
 }
 
 async fn abort_transactions(cx: &Context, image: &Image, before: &Settled) -> Settled {
-    let has_ended = |state| matches!(state, CopyState::Forcing | CopyState::Promoted);
     let mut settled = Settled::new();
 
     for (topic, _) in image.copies(cx.link.id).filter(|(_, copy)| has_ended(copy.state)) {
@@ -72,12 +71,16 @@ async fn abort_transactions(cx: &Context, image: &Image, before: &Settled) -> Se
     settled
 }
 
+fn has_ended(state: CopyState) -> bool {
+    matches!(state, CopyState::Forcing | CopyState::Promoted)
+}
+
 async fn cancel_overdue(cx: &Context, image: &Image) {
     let began_before_ms = cx.host.now_ms() - PROMOTION_TIMEOUT_MS;
-    let promoting = || image.copies(cx.link.id).filter(|(_, copy)| copy.state == CopyState::Promoting);
+    let promoting: Vec<_> = image.copies(cx.link.id).filter(|(_, copy)| copy.state == CopyState::Promoting).collect();
 
-    if promoting().any(|(_, copy)| copy.since_ms < began_before_ms) {
-        let copies = promoting().map(|(topic, copy)| copy_ref(topic, copy)).collect();
+    if promoting.iter().any(|(_, copy)| copy.since_ms < began_before_ms) {
+        let copies = promoting.iter().map(|(topic, copy)| copy_ref(topic, copy)).collect();
         let reason = format!("the promotion did not end within {} s", PROMOTION_TIMEOUT_MS / 1000);
         // The next round tries again.
         let _ = cx.submit(LinkCommand::CancelPromotion { copies, reason }).await;
@@ -93,13 +96,11 @@ async fn finish(cx: &Context, image: &Image) -> bool {
     }
 
     let ends = cx.local.ends(image, &cx.link).await;
-    let is_stable = |partition: &&CopiedPartition| partition.last_stable_offset == partition.high_watermark;
-    let copied_end = |partition: &&CopiedPartition| partition.high_watermark - partition.aborted.len() as i64;
 
     let mut copies = Vec::new();
     for (topic, copy) in forcing {
-        if let Some(partitions) = ends.committed(topic).filter(|partitions| partitions.iter().all(is_stable)) {
-            copies.push((copy_ref(topic, copy), partitions.iter().map(copied_end).collect()));
+        if let Some(partitions) = ends.committed(topic).filter(|partitions| partitions.iter().copied().all(is_stable)) {
+            copies.push((copy_ref(topic, copy), partitions.into_iter().map(copied_end).collect()));
         }
     }
 
@@ -109,4 +110,12 @@ async fn finish(cx: &Context, image: &Image) -> bool {
         tracing::warn!(link = cx.link.name, error = error.message, "failed to end a forced promotion; retrying");
     }
     true
+}
+
+fn copied_end(partition: &CopiedPartition) -> i64 {
+    partition.high_watermark - partition.aborted.len() as i64
+}
+
+fn is_stable(partition: &CopiedPartition) -> bool {
+    partition.last_stable_offset == partition.high_watermark
 }

@@ -118,9 +118,9 @@ impl Links {
 
     pub async fn read(&self, request: &ReadLinkRequest) -> Result<ReadLinkResponse, LinkError> {
         let name = &request.topic;
-        let not_copied = || ApiError::new(ErrorCode::ResourceNotFound, format!("No link copies {name}."));
-        let copy = self.host.image().topic(name).and_then(|topic| topic.copy.clone()).ok_or_else(not_copied)?;
-        let cx = self.context(copy.link).ok_or_else(not_copied)?;
+        let copy =
+            self.host.image().topic(name).and_then(|topic| topic.copy.clone()).ok_or_else(|| not_copied(name))?;
+        let cx = self.context(copy.link).ok_or_else(|| not_copied(name))?;
 
         let (client, metadata) = cx.source.metadata(Some(std::slice::from_ref(name))).await?;
         let topic = metadata.topics.first().ok_or(millrace_client::Error::MissingEntry("topic"))?;
@@ -129,8 +129,9 @@ impl Links {
             return Err(LinkError::Unsuitable(RECREATED.to_owned()));
         }
 
-        let read = || fetch::read(&client, topic, request.partition, request.offset, READ_BYTES);
-        let (records, ends) = match source::reconnecting(read).await {
+        let read =
+            source::reconnecting(|| fetch::read(&client, topic, request.partition, request.offset, READ_BYTES)).await;
+        let (records, ends) = match read {
             Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => {
                 return Err(ApiError::from(ErrorCode::OffsetOutOfRange).into());
             }
@@ -145,4 +146,8 @@ impl Links {
             ..Default::default()
         })
     }
+}
+
+fn not_copied(name: &str) -> ApiError {
+    ApiError::new(ErrorCode::ResourceNotFound, format!("No link copies {name}."))
 }

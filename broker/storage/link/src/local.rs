@@ -43,8 +43,10 @@ impl LocalEnds {
 
     /// All partitions of the topic, if each has committed its whole log.
     pub fn committed(&self, topic: &TopicImage) -> Option<Vec<&CopiedPartition>> {
-        let committed = |index| self.partition(topic, index).filter(|it| it.high_watermark == it.log_end_offset);
-        (0..).take(topic.partitions.len()).map(committed).collect()
+        (0..)
+            .take(topic.partitions.len())
+            .map(|index| self.partition(topic, index).filter(|it| it.high_watermark == it.log_end_offset))
+            .collect()
     }
 }
 
@@ -108,8 +110,11 @@ impl Local {
         let Some(coordinator) = self.coordinator(group) else { return Ok(ErrorCode::CoordinatorNotAvailable) };
 
         let request = OffsetCommitRequest::default().with_group_id(group_id(group)).with_topics(topics);
-        let send = async |connection: &Connection| connection.send_version(COMMIT_VERSION, &request).await;
-        let response = self.call(coordinator, COMMIT_TIMEOUT, send).await?;
+        let response = self
+            .call(coordinator, COMMIT_TIMEOUT, async |connection| {
+                connection.send_version(COMMIT_VERSION, &request).await
+            })
+            .await?;
 
         let mut codes = response.topics.iter().flat_map(|topic| &topic.partitions).map(|result| result.error_code);
         Ok(codes.find(|code| *code != 0).map_or(ErrorCode::None, code_of))

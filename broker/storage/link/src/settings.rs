@@ -116,12 +116,14 @@ impl LinkSettings {
 
         let read = Reader(values);
         let excluded_configs = read.patterns(EXCLUDED_CONFIGS, "")?;
-        let is_copied = |key: &&str| !excluded_configs.is_match(key) && !topic_configs.contains_key(*key);
 
         Ok(LinkSettings {
             topics: Selection { included: read.patterns(TOPICS, ".*")?, excluded: read.patterns(EXCLUDED_TOPICS, "")? },
             groups: Selection { included: read.patterns(GROUPS, ".*")?, excluded: read.patterns(EXCLUDED_GROUPS, "")? },
-            copied_configs: COPIED_CONFIGS.into_iter().filter(is_copied).collect(),
+            copied_configs: COPIED_CONFIGS
+                .into_iter()
+                .filter(|key| !excluded_configs.is_match(key) && !topic_configs.contains_key(*key))
+                .collect(),
             topic_configs,
             follows_configs: read.flag(SYNC_CONFIGS, true)?,
             follows_offsets: read.flag(SYNC_OFFSETS, true)?,
@@ -165,37 +167,39 @@ impl Reader<'_> {
 
     fn number(&self, key: &str, range: RangeInclusive<u64>) -> Result<Option<u64>, LinkError> {
         let Some(value) = self.0.get(key) else { return Ok(None) };
-        let invalid =
-            || LinkError::Settings(format!("{key} must be a number from {} to {}.", range.start(), range.end()));
 
-        value.trim().parse().ok().filter(|number| range.contains(number)).map(Some).ok_or_else(invalid)
+        match value.trim().parse() {
+            Ok(number) if range.contains(&number) => Ok(Some(number)),
+            _ => Err(LinkError::Settings(format!("{key} must be a number from {} to {}.", range.start(), range.end()))),
+        }
     }
 
     /// A list of regular expressions, each of which must match a whole name.
     fn patterns(&self, key: &str, default: &str) -> Result<RegexSet, LinkError> {
-        let invalid = |error: regex::Error| {
-            // The lines before the last one draw the pattern.
-            let text = error.to_string();
-            let why = text.lines().last().unwrap_or_default().trim_start_matches("error: ");
-            LinkError::Settings(format!("{key} must be regular expressions such as orders.* or a|b: {why}."))
-        };
-
         // Alone first, because an unbalanced parenthesis could pair with the anchoring group's.
         let patterns = split(self.0.get(key).map_or(default, String::as_str));
-        RegexSet::new(&patterns).map_err(invalid)?;
-        RegexSet::new(patterns.iter().map(|pattern| format!("^(?s:{pattern})$"))).map_err(invalid)
+        RegexSet::new(&patterns).map_err(|error| invalid_pattern(key, &error))?;
+        RegexSet::new(patterns.iter().map(|pattern| format!("^(?s:{pattern})$")))
+            .map_err(|error| invalid_pattern(key, &error))
     }
+}
+
+fn invalid_pattern(key: &str, error: &regex::Error) -> LinkError {
+    // The lines before the last one draw the pattern.
+    let text = error.to_string();
+    let why = text.lines().last().unwrap_or_default().trim_start_matches("error: ");
+    LinkError::Settings(format!("{key} must be regular expressions such as orders.* or a|b: {why}."))
 }
 
 /// Splits at the commas that are not part of a repetition such as `{1,3}`.
 fn split(list: &str) -> Vec<&str> {
     let mut is_in_braces = false;
-    let is_separator = |c: char| {
+    let patterns = list.split(|c: char| {
         is_in_braces = c == '{' || (is_in_braces && c != '}');
         c == ',' && !is_in_braces
-    };
+    });
 
-    list.split(is_separator).map(str::trim).filter(|pattern| !pattern.is_empty()).collect()
+    patterns.map(str::trim).filter(|pattern| !pattern.is_empty()).collect()
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use millrace_client::name_of;
 use millrace_metadata::command::{ConfigOp, ConfigOpKind, NewTopic};
 use millrace_metadata::config::{TopicConfig, validate_topic};
 use millrace_metadata::operation::ReplicaLocation;
-use millrace_metadata::{ErrorCode, Image};
+use millrace_metadata::{ErrorCode, Image, NodeId};
 use millrace_wire::messages::metadata_response::MetadataResponseTopic;
 
 use crate::findings::Findings;
@@ -74,11 +74,14 @@ impl TopicPlanner<'_> {
 
     /// The source's factor as far as there are brokers, and at least this cluster's default.
     fn replication_factor(&self, topic: &MetadataResponseTopic) -> i16 {
-        let is_drained = |broker| self.image.drained().contains(&ReplicaLocation { broker, dir: None });
-        let brokers = self.image.brokers().filter(|broker| !is_drained(broker.id)).count();
+        let brokers = self.image.brokers().filter(|broker| !self.is_drained(broker.id)).count();
         let possible = i16::try_from(source_replicas(topic).min(brokers)).unwrap_or(i16::MAX);
 
         self.link.replication_factor.unwrap_or(possible.max(self.host.replication_factor))
+    }
+
+    fn is_drained(&self, broker: NodeId) -> bool {
+        self.image.drained().contains(&ReplicaLocation { broker, dir: None })
     }
 
     /// The changes that make the followed settings of an existing copy equal to the source's.
@@ -87,13 +90,16 @@ impl TopicPlanner<'_> {
         let wanted = self.overrides(topic, config, followed, findings);
         let current = self.image.topic_config(topic);
 
-        let change = |key: &&str| {
+        let mut changes = Vec::new();
+        for key in followed {
             let value = wanted.get(*key);
             let op = if value.is_some() { ConfigOpKind::Set } else { ConfigOpKind::Delete };
             let is_changed = value != current.and_then(|current| current.get(*key));
-            is_changed.then(|| ConfigOp { key: (*key).to_owned(), op, value: value.cloned() })
-        };
-        followed.iter().filter_map(change).collect()
+            if is_changed {
+                changes.push(ConfigOp { key: (*key).to_owned(), op, value: value.cloned() });
+            }
+        }
+        changes
     }
 
     /// A default of the source becomes an override where this cluster has another one. Otherwise a shorter default

@@ -69,15 +69,19 @@ fn check_effect(acls: &[Acl], planner: &TopicPlanner<'_>, findings: &mut Finding
         .filter(|acl| acl.kind == ResourceKind::Topic && !names_one(acl))
         .map(|acl| if acl.pattern == Pattern::Literal { "" } else { acl.name.as_str() })
         .collect();
-    let is_covered = |name: &str| (0..=name.len()).filter_map(|end| name.get(..end)).any(|it| prefixes.contains(it));
 
-    for topic in planner.image.topics().filter(|topic| !is_internal(&topic.name) && is_covered(&topic.name)) {
+    for topic in planner.image.topics().filter(|topic| !is_internal(&topic.name) && has_prefix(&topic.name, &prefixes))
+    {
         findings.warning(
             &topic.name,
             "a wildcard or prefixed ACL of the source would also apply to this topic of this cluster",
             "If it must not, leave out --acls and create the ACLs yourself.",
         );
     }
+}
+
+fn has_prefix(name: &str, prefixes: &BTreeSet<&str>) -> bool {
+    (0..=name.len()).filter_map(|end| name.get(..end)).any(|it| prefixes.contains(it))
 }
 
 fn check_access(

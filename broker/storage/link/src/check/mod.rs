@@ -52,16 +52,19 @@ pub(crate) async fn run(host: &Arc<dyn LinkHost>, request: CheckLinkRequest) -> 
     size::check_space(host, &size, &replicas, &mut findings).await;
     let groups = cluster::check(&client, &metadata, &planner, &mut findings).await;
 
-    let count = |count: usize| i32::try_from(count).unwrap_or(i32::MAX);
     Ok(CheckLinkResponse {
         source_cluster_id: source::cluster_id(&metadata).to_owned(),
-        brokers: count(metadata.brokers.len()),
-        topics: count(metadata.topics.len()),
-        partitions: count(metadata.topics.iter().map(|topic| topic.partitions.len()).sum()),
-        groups: count(groups),
+        brokers: wire_count(metadata.brokers.len()),
+        topics: wire_count(metadata.topics.len()),
+        partitions: wire_count(metadata.topics.iter().map(|topic| topic.partitions.len()).sum()),
+        groups: wire_count(groups),
         bytes: size.total().unwrap_or(-1),
         estimate_ms: estimate_ms.unwrap_or(-1),
         findings: findings.to_wire(),
         ..Default::default()
     })
+}
+
+fn wire_count(count: usize) -> i32 {
+    i32::try_from(count).unwrap_or(i32::MAX)
 }

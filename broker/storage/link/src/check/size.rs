@@ -47,8 +47,11 @@ impl Size {
     /// From the rate of one connection, and so without the time of replication here or of parallel fetchers.
     pub fn estimate_ms(&self, throttle: Option<u64>, brokers: usize) -> Option<i64> {
         let total = self.total()?;
-        if total == 0 || self.sample.bytes == 0 {
-            return (total == 0).then_some(0);
+        if total == 0 {
+            return Some(0);
+        }
+        if self.sample.bytes == 0 {
+            return None;
         }
 
         let measured = self.sample.bytes as f64 / self.sample.time.as_secs_f64();
@@ -94,8 +97,11 @@ pub(super) async fn measure(
     let mut is_known = true;
     for (length, topic, index) in lengths {
         let name = name_of(topic).to_owned();
-        let estimate =
-            (sample.offsets > 0).then(|| (length as f64 * sample.bytes as f64 / sample.offsets as f64) as i64);
+        let estimate = if sample.offsets > 0 {
+            Some((length as f64 * sample.bytes as f64 / sample.offsets as f64) as i64)
+        } else {
+            None
+        };
         let bytes = if length == 0 { Some(0) } else { stored.get(&(name.clone(), index)).copied().or(estimate) };
 
         is_known &= bytes.is_some();

@@ -208,11 +208,11 @@ impl Fetcher {
 }
 
 fn max_wait_ms(assignment: &[Assigned], wanted: &[(&SourcePartition, Option<SourcePosition>)]) -> i32 {
-    let slots = || assignment.iter().zip(wanted).map(|(assigned, (_, position))| (&assigned.slot, *position));
+    let mut slots = assignment.iter().zip(wanted).map(|(assigned, (_, position))| (&assigned.slot, *position));
 
-    if slots().any(|(slot, position)| position.is_some_and(|position| slot.source_has(position.offset))) {
+    if slots.clone().any(|(slot, position)| position.is_some_and(|position| slot.source_has(position.offset))) {
         BEHIND_WAIT_MS
-    } else if slots().any(|(slot, position)| position.is_none() || slot.is_behind_start()) {
+    } else if slots.any(|(slot, position)| position.is_none() || slot.is_behind_start()) {
         BUSY_WAIT_MS
     } else {
         IDLE_WAIT_MS

@@ -112,8 +112,9 @@ impl Router {
                 let kept =
                     former.remove(&partition.key()).filter(|slot| slot.is_for(&partition, known.leader_epoch, copy));
                 has_new |= kept.is_none();
-                let new = || Arc::new(Slot::new(self.cx.clone(), partition, known.leader_epoch, copy));
-                self.slots.insert((topic.id, index), kept.unwrap_or_else(new));
+                let slot =
+                    kept.unwrap_or_else(|| Arc::new(Slot::new(self.cx.clone(), partition, known.leader_epoch, copy)));
+                self.slots.insert((topic.id, index), slot);
             }
         }
 
@@ -165,14 +166,14 @@ impl Router {
     }
 
     fn retain_current(&self) {
-        let is_current = |assigned: &&Assigned| {
-            self.slots.get(&assigned.slot.partition.key()).is_some_and(|slot| Arc::ptr_eq(slot, &assigned.slot))
-        };
-
         for (_, sender) in self.fetchers.values() {
-            let kept = sender.borrow().iter().filter(is_current).cloned().collect();
+            let kept = sender.borrow().iter().filter(|assigned| self.is_current(assigned)).cloned().collect();
             update(sender, kept);
         }
+    }
+
+    fn is_current(&self, assigned: &Assigned) -> bool {
+        self.slots.get(&assigned.slot.partition.key()).is_some_and(|slot| Arc::ptr_eq(slot, &assigned.slot))
     }
 
     async fn assign(&self, metadata: &MetadataResponse) -> BTreeMap<i32, Vec<Assigned>> {
@@ -203,15 +204,14 @@ impl Router {
                 topic.partitions.iter().map(|partition| (partition.partition_index, partition)).collect();
             for slot in slots {
                 let index = slot.partition.index();
-                let is_live = |id| metadata.brokers.iter().any(|broker| broker.node_id == id);
-                let Some(led) = partitions.get(&index).filter(|partition| is_live(partition.leader_id)) else {
+                let Some(led) = partitions.get(&index).filter(|partition| has_live_leader(metadata, partition)) else {
                     slot.report_code(ErrorCode::LeaderNotAvailable);
                     continue;
                 };
 
                 let topic_id = source::topic_id(topic);
                 let source = SourcePartition { topic: name.clone(), topic_id, index, leader_epoch: led.leader_epoch };
-                if slot.accepts_source_epoch(led.leader_epoch) {
+                if slot.try_adopt_source_epoch(led.leader_epoch) {
                     assignments.entry(led.leader_id.0).or_default().push(Assigned { slot: (*slot).clone(), source });
                 }
             }
@@ -248,6 +248,10 @@ impl Router {
             self.fetchers.insert(broker.id, (broker, sender));
         }
     }
+}
+
+fn has_live_leader(metadata: &MetadataResponse, partition: &MetadataResponsePartition) -> bool {
+    metadata.brokers.iter().any(|broker| broker.node_id == partition.leader_id)
 }
 
 /// A change costs the fetcher its session.

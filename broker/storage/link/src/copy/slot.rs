@@ -56,15 +56,21 @@ impl Slot {
         Arc::ptr_eq(&self.partition, partition) && self.leader_epoch == leader_epoch && self.copy == copy
     }
 
-    /// False for the metadata of a broker that lags, once this slot has copied from a later leader. The former one may
-    /// lack records. A failing slot accepts it, as a restored source goes back.
-    pub fn accepts_source_epoch(&self, epoch: i32) -> bool {
+    /// Adopts the source's leader epoch, and tells the copier if it has changed.
+    ///
+    /// Returns false for an earlier epoch: it comes from a broker that lags, and the former leader may lack records.
+    /// Each refusal advances the backoff. At its maximum the slot adopts the epoch, as a restored source goes back.
+    pub fn try_adopt_source_epoch(&self, epoch: i32) -> bool {
         let mut state = self.state.lock();
-        if epoch < state.source_epoch && state.backoff.next_delay() < MAX_BACKOFF {
-            return false;
+        if epoch < state.source_epoch {
+            let delay = state.backoff.next_delay();
+            if delay < MAX_BACKOFF {
+                return false;
+            }
         }
 
-        if std::mem::replace(&mut state.source_epoch, epoch) != epoch {
+        if state.source_epoch != epoch {
+            state.source_epoch = epoch;
             state.copier.on_source_change();
         }
         true
@@ -74,7 +80,7 @@ impl Slot {
     pub fn need(&self) -> Option<Need> {
         let state = self.state.lock();
         let is_ready = Instant::now() >= state.retry_at && self.partition.high_watermark() >= state.previous_end;
-        is_ready.then(|| state.copier.need())
+        if is_ready { Some(state.copier.need()) } else { None }
     }
 
     /// Whether the source's log start offset is still to be adopted.

@@ -6,7 +6,7 @@ use millrace_client::Client;
 use millrace_client::admin::acls::ALL_ACLS;
 use millrace_metadata::acl::{Acl, Operation, Pattern, Permission, ResourceKind, WILDCARD};
 use millrace_metadata::link::{Link, LinkCommand};
-use millrace_metadata::quota::{ClientQuota, QuotaKey};
+use millrace_metadata::quota::{ClientQuota, QuotaEntity, QuotaKey};
 use millrace_metadata::{ErrorCode, Image, TopicImage};
 
 use crate::context::Context;
@@ -113,12 +113,17 @@ fn needs_acls(image: &Image, link: &Link, source: &[Acl]) -> bool {
 }
 
 fn needs_quotas(image: &Image, link: &Link, source: &[ClientQuota]) -> bool {
-    let identity =
-        |quota: &ClientQuota| (quota.entity.clone(), quota.key.name(), quota.value.map(|it| it.get().to_bits()));
-    let is_unset = |quota: &ClientQuota| image.quotas().get(&quota.entity).and_then(|it| it.get(quota.key)).is_none();
+    let wanted: BTreeSet<_> = source.iter().map(quota_identity).collect();
+    source.iter().any(|quota| is_unset(image, quota))
+        || link.quotas.iter().any(|quota| !wanted.contains(&quota_identity(quota)))
+}
 
-    let wanted: BTreeSet<_> = source.iter().map(identity).collect();
-    source.iter().any(is_unset) || link.quotas.iter().any(|quota| !wanted.contains(&identity(quota)))
+fn is_unset(image: &Image, quota: &ClientQuota) -> bool {
+    image.quotas().get(&quota.entity).and_then(|it| it.get(quota.key)).is_none()
+}
+
+fn quota_identity(quota: &ClientQuota) -> (QuotaEntity, &'static str, Option<u64>) {
+    (quota.entity.clone(), quota.key.name(), quota.value.map(|it| it.get().to_bits()))
 }
 
 #[cfg(test)]

@@ -46,8 +46,8 @@ pub(crate) async fn run(cx: Arc<Context>) {
             coordinate(&cx, &mut memory).await;
 
             sleep(MIN_PAUSE).await;
-            let is_due = |image: &Arc<Image>| !cx.is_coordinator(image) || is_promoting(&cx, image);
-            let _ = timeout(cx.settings.interval.saturating_sub(MIN_PAUSE), images.wait_for(is_due)).await.is_ok();
+            let due = images.wait_for(|image| !cx.is_coordinator(image) || is_promoting(&cx, image));
+            let _ = timeout(cx.settings.interval.saturating_sub(MIN_PAUSE), due).await.is_ok();
         }
         *cx.reports.coordinator.lock() = None;
     }

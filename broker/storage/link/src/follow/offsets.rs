@@ -124,7 +124,10 @@ impl OffsetSync {
             is_complete &= self.record(group, commit, outcome, &mut report.findings);
         }
 
-        failure.map_or(Ok(is_complete), Err)
+        match failure {
+            Some(error) => Err(error),
+            None => Ok(is_complete),
+        }
     }
 
     /// Returns false if a promotion must wait for the group.

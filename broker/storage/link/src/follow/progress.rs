@@ -35,9 +35,9 @@ impl Checkpoints {
                 return false;
             };
 
-            let has =
-                |(index, end): (i32, &i64)| ends.partition(topic, index).is_some_and(|it| it.high_watermark >= *end);
-            let is_reached = (0..).zip(offsets.iter()).all(has);
+            let is_reached = (0..)
+                .zip(offsets.iter())
+                .all(|(index, end)| ends.partition(topic, index).is_some_and(|it| it.high_watermark >= *end));
             if is_reached {
                 reached.entry(*at_ms).or_default().push(copy_ref(topic, copy));
             }
@@ -53,14 +53,11 @@ impl Checkpoints {
     async fn begin(&mut self, cx: &Context, snapshot: &Snapshot) -> Result<(), LinkError> {
         let image = cx.host.image();
         let now_ms = cx.host.now_ms();
-        let is_due = |topic: &TopicImage, copy: &TopicCopy| {
-            let interval_ms = MIN_INTERVAL_MS.max(copy.tombstone_retention_ms / CHECKPOINTS_PER_RETENTION);
-            copy.state == CopyState::Copying
-                && now_ms - copy.caught_up_ms > interval_ms
-                && !self.0.contains_key(&topic.id)
-        };
-        let due: Vec<&TopicImage> =
-            image.copies(cx.link.id).filter(|(topic, copy)| is_due(topic, copy)).map(|(topic, _)| &**topic).collect();
+        let due: Vec<&TopicImage> = image
+            .copies(cx.link.id)
+            .filter(|(topic, copy)| self.is_due(topic, copy, now_ms))
+            .map(|(topic, _)| &**topic)
+            .collect();
 
         let metadata = snapshot.narrowed(due.iter().copied());
         let stable = snapshot.client.last_stable_offsets(&metadata).await?;
@@ -68,6 +65,11 @@ impl Checkpoints {
             self.0.extend(offsets_of(&stable, topic).map(|offsets| (topic.id, (now_ms, offsets))));
         }
         Ok(())
+    }
+
+    fn is_due(&self, topic: &TopicImage, copy: &TopicCopy, now_ms: i64) -> bool {
+        let interval_ms = MIN_INTERVAL_MS.max(copy.tombstone_retention_ms / CHECKPOINTS_PER_RETENTION);
+        copy.state == CopyState::Copying && now_ms - copy.caught_up_ms > interval_ms && !self.0.contains_key(&topic.id)
     }
 }
 
@@ -82,15 +84,15 @@ pub(super) async fn find_later_writes(
     findings: &mut Findings,
 ) -> Result<(), LinkError> {
     let image = cx.host.image();
-    let promoted = || image.copies(cx.link.id).filter(|(_, copy)| !copy.is_read_only()).map(|(topic, _)| &**topic);
 
-    for topic in promoted().filter(|topic| snapshot.named(&topic.name).is_some() && snapshot.source_of(topic).is_none())
+    for topic in promoted(&image, cx.link.id)
+        .filter(|topic| snapshot.named(&topic.name).is_some() && snapshot.source_of(topic).is_none())
     {
         let what = "the source has created the topic again, and its records are not copied";
         findings.problem(&topic.name, what, "Move its producers to this cluster, and delete it at the source.");
     }
 
-    let metadata = snapshot.narrowed(promoted());
+    let metadata = snapshot.narrowed(promoted(&image, cx.link.id));
     for ((topic, index), end) in snapshot.high_watermarks(&metadata).await? {
         let copy = image.topic(&topic).and_then(|topic| topic.copy.as_ref());
         let copied_end = copy.and_then(|copy| copy.promoted_ends.get(index as usize)).copied().unwrap_or(0);
@@ -104,4 +106,8 @@ pub(super) async fn find_later_writes(
         }
     }
     Ok(())
+}
+
+fn promoted(image: &Image, link: u64) -> impl Iterator<Item = &TopicImage> {
+    image.copies(link).filter(|(_, copy)| !copy.is_read_only()).map(|(topic, _)| &**topic)
 }

@@ -55,11 +55,10 @@ async fn compare(pass: &Pass<'_>, topics: &[&TopicImage]) -> Result<Comparison, 
 
     let mut all_ends = Vec::with_capacity(topics.len());
     for topic in topics {
-        let different = |what: &str| Ok(Comparison::Different(format!("{}: {what}", topic.name)));
         match snapshot.source_of(topic) {
-            None => return different("the source no longer has the topic"),
+            None => return Ok(different(topic, "the source no longer has the topic")),
             Some(source) if source.partitions.len() != topic.partitions.len() => {
-                return different("the source has another number of partitions");
+                return Ok(different(topic, "the source has another number of partitions"));
             }
             Some(_) => {}
         }
@@ -70,16 +69,16 @@ async fn compare(pass: &Pass<'_>, topics: &[&TopicImage]) -> Result<Comparison, 
         };
 
         if stable != ends {
-            return different("a transaction is open at the source");
+            return Ok(different(topic, "a transaction is open at the source"));
         }
         if !local.iter().map(|partition| &partition.high_watermark).eq(&ends) {
-            return different("the source has received further records");
+            return Ok(different(topic, "the source has received further records"));
         }
         if local.iter().any(|partition| partition.last_stable_offset != partition.high_watermark) {
-            return different("the copy has an open transaction");
+            return Ok(different(topic, "the copy has an open transaction"));
         }
         if local.iter().zip(starts).any(|(partition, start)| partition.log_start_offset < start) {
-            return different("the source has deleted further records");
+            return Ok(different(topic, "the source has deleted further records"));
         }
         all_ends.push(ends);
     }
@@ -90,4 +89,8 @@ async fn compare(pass: &Pass<'_>, topics: &[&TopicImage]) -> Result<Comparison, 
         Err(Unconfirmed::Replaced) => Ok(Comparison::Pending),
         Err(Unconfirmed::NoResponse(error)) => Err(error),
     }
+}
+
+fn different(topic: &TopicImage, what: &str) -> Comparison {
+    Comparison::Different(format!("{}: {what}", topic.name))
 }

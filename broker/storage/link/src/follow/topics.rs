@@ -105,10 +105,8 @@ fn decide(
         || tombstone_retention_ms != copy.tombstone_retention_ms;
     let partitions = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
 
-    is_changed.then(|| LinkCommand::UpdateCopy {
-        copy: copy_ref(local, copy),
-        partitions,
-        configs,
-        tombstone_retention_ms,
-    })
+    if !is_changed {
+        return None;
+    }
+    Some(LinkCommand::UpdateCopy { copy: copy_ref(local, copy), partitions, configs, tombstone_retention_ms })
 }

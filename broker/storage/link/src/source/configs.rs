@@ -58,16 +58,9 @@ impl SourceConfig {
 pub(crate) type SourceConfigs = BTreeMap<String, Result<SourceConfig, ErrorCode>>;
 
 pub(crate) async fn describe(client: &Client, topics: &[&str]) -> Result<SourceConfigs, Error> {
-    let resource = |topic: &&str| {
-        DescribeConfigsResource::default()
-            .with_resource_type(ResourceKind::Topic.code())
-            .with_resource_name(str_bytes(topic))
-            .with_configuration_keys(None)
-    };
-
     let mut configs = SourceConfigs::new();
     for chunk in topics.chunks(TOPICS_PER_REQUEST) {
-        let request = DescribeConfigsRequest::default().with_resources(chunk.iter().map(resource).collect());
+        let request = DescribeConfigsRequest::default().with_resources(chunk.iter().copied().map(resource).collect());
         for result in client.send(&request).await?.results {
             let config =
                 if result.error_code == 0 { Ok(SourceConfig::of(&result)) } else { Err(code_of(result.error_code)) };
@@ -75,4 +68,11 @@ pub(crate) async fn describe(client: &Client, topics: &[&str]) -> Result<SourceC
         }
     }
     Ok(configs)
+}
+
+fn resource(topic: &str) -> DescribeConfigsResource {
+    DescribeConfigsResource::default()
+        .with_resource_type(ResourceKind::Topic.code())
+        .with_resource_name(str_bytes(topic))
+        .with_configuration_keys(None)
 }

@@ -109,8 +109,7 @@ impl SourceConnection {
         };
 
         if protocol.ends_with("SSL") {
-            let default = |key: &str| (key == "ssl.endpoint.identification.algorithm").then_some("https");
-            let settings = TlsSettings::read(&|key| self.text(key).or(default(key)).map(str::to_owned));
+            let settings = TlsSettings::read(&|key| self.text(key).or(tls_default(key)).map(str::to_owned));
             security.tls = Some(client_config(&settings).map_err(invalid)?);
         }
 
@@ -149,4 +148,8 @@ impl SourceConnection {
 
         Ok(security)
     }
+}
+
+fn tls_default(key: &str) -> Option<&'static str> {
+    (key == "ssl.endpoint.identification.algorithm").then_some("https")
 }

@@ -106,8 +106,11 @@ pub(crate) async fn send(connection: &Connection, version: i16, request: &FetchR
     let mut ranges = Vec::new();
 
     for topic in &response.responses {
-        let by_name = || TopicKey::Name(topic.topic.as_str().into());
-        let key = if version > FIRST_VERSION { TopicKey::Id(TopicId(topic.topic_id.into_bytes())) } else { by_name() };
+        let key = if version > FIRST_VERSION {
+            TopicKey::Id(TopicId(topic.topic_id.into_bytes()))
+        } else {
+            TopicKey::Name(topic.topic.as_str().into())
+        };
 
         for partition in &topic.partitions {
             let index = partition.partition_index;
@@ -163,16 +166,10 @@ pub(crate) async fn log_starts(
     connection: &Connection,
     partitions: &[&SourcePartition],
 ) -> Result<Vec<Result<i64, ErrorCode>>, Error> {
-    let entry = |partition: &&SourcePartition| {
-        ListOffsetsPartition::default()
-            .with_partition_index(partition.index)
-            .with_current_leader_epoch(partition.leader_epoch)
-            .with_timestamp(EARLIEST)
-    };
     let topics = partitions.chunk_by(|a, b| a.topic == b.topic).map(|topic| {
         ListOffsetsTopic::default()
             .with_name(topic_name(&topic[0].topic))
-            .with_partitions(topic.iter().map(entry).collect())
+            .with_partitions(topic.iter().copied().map(earliest_offset_query).collect())
     });
     let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1)).with_topics(topics.collect());
     let response = connection.send(&request).await?;
@@ -189,8 +186,15 @@ pub(crate) async fn log_starts(
         }
     }
 
-    let result_of = |partition: &&SourcePartition| found.get(&(&*partition.topic, partition.index)).copied();
-    Ok(partitions.iter().map(|it| result_of(it).unwrap_or(Err(ErrorCode::UnknownServerError))).collect())
+    let results = partitions.iter().map(|partition| found.get(&(&*partition.topic, partition.index)).copied());
+    Ok(results.map(|result| result.unwrap_or(Err(ErrorCode::UnknownServerError))).collect())
+}
+
+fn earliest_offset_query(partition: &SourcePartition) -> ListOffsetsPartition {
+    ListOffsetsPartition::default()
+        .with_partition_index(partition.index)
+        .with_current_leader_epoch(partition.leader_epoch)
+        .with_timestamp(EARLIEST)
 }
 
 /// Reads one partition from `offset`, or from its start if that is higher. Returns whole batches of format 2.
@@ -204,25 +208,29 @@ pub(crate) async fn read(
     const WAIT_MS: i32 = 100;
 
     let name = name_of(topic);
-    let failed = |code: ErrorCode| Error::Api {
-        resource: format!("partition {name}-{index}"),
-        code,
-        message: code.default_message().to_owned(),
-    };
     let partition = SourcePartition { topic: name.into(), topic_id: super::topic_id(topic), index, leader_epoch: -1 };
     let connection = client.leader_connection(name, index).await?;
-    let start = log_starts(&connection, &[&partition]).await?.remove(0).map_err(failed)?;
+    let start =
+        log_starts(&connection, &[&partition]).await?.remove(0).map_err(|code| partition_error(name, index, code))?;
 
     let mut topics = Vec::new();
     partition.add_to(&mut topics, SourcePosition { offset: offset.max(start), last_epoch: -1 }, max_bytes);
     let version = version(&connection, !partition.topic_id.is_zero())?;
     let mut fetched = send(&connection, version, &request(topics, max_bytes, WAIT_MS)).await?;
 
-    match fetched.partitions.pop().map_or(Err(ErrorCode::ThrottlingQuotaExceeded), |partition| partition.data) {
+    let Some(last) = fetched.partitions.pop() else {
+        return Err(partition_error(name, index, ErrorCode::ThrottlingQuotaExceeded));
+    };
+
+    match last.data {
         Ok(SourceData::Records(records, ends)) => {
             Ok((legacy::up_convert(records).map_err(|error| Error::CorruptBatch(error.to_string()))?, ends))
         }
-        Ok(_) => Err(failed(ErrorCode::OffsetOutOfRange)),
-        Err(code) => Err(failed(code)),
+        Ok(_) => Err(partition_error(name, index, ErrorCode::OffsetOutOfRange)),
+        Err(code) => Err(partition_error(name, index, code)),
     }
+}
+
+fn partition_error(name: &str, index: i32, code: ErrorCode) -> Error {
+    Error::Api { resource: format!("partition {name}-{index}"), code, message: code.default_message().to_owned() }
 }

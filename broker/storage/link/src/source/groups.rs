@@ -104,8 +104,10 @@ pub(crate) async fn offsets(coordinator: &Connection, groups: &[&str]) -> Result
     }
 
     for chunk in groups.chunks(GROUPS_PER_REQUEST) {
-        let entry = |group: &&str| OffsetFetchRequestGroup::default().with_group_id(group_id(group)).with_topics(None);
-        let request = stable.clone().with_groups(chunk.iter().map(entry).collect());
+        let entries = chunk
+            .iter()
+            .map(|group| OffsetFetchRequestGroup::default().with_group_id(group_id(group)).with_topics(None));
+        let request = stable.clone().with_groups(entries.collect());
         let response = coordinator.send_version(version, &request).await?;
 
         for group in chunk {
