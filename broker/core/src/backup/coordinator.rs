@@ -63,8 +63,10 @@ async fn current_image(broker: &Broker) -> Result<Arc<Image>, ApiError> {
 fn tiering_note(broker: &Broker) -> String {
     const HOUR_MS: f64 = 3_600_000.0;
 
-    let period = broker.tiering.as_ref().map(|tiering| tiering.settings().period_ms() as f64 / HOUR_MS);
-    let period = period.map_or(String::new(), |hours| format!(" ({hours:.1} hours)"));
+    let period = match &broker.tiering {
+        Some(tiering) => format!(" ({:.1} hours)", tiering.settings().period_ms() as f64 / HOUR_MS),
+        None => String::new(),
+    };
     format!(
         "the backup has only the local records of tiered topics; it finds the others in the bucket for about a quarter \
          of remote.log.erasure.deadline.ms{period} after it was taken"
@@ -102,7 +104,7 @@ impl Coordinator {
         tracing::info!(paused_ms = started.elapsed().as_millis(), "took the snapshots of a backup");
 
         let BackupCut { image, incomplete } = BackupCut::prove(&before, &after, &self.brokers)?;
-        let note = image.tiering().has_topics().then(|| tiering_note(&self.broker));
+        let note = if image.tiering().has_topics() { Some(tiering_note(&self.broker)) } else { None };
         let id = self.id;
         run_blocking(&self.broker, move |broker| broker.backups.set_image(id, Arc::new(image))).await?;
         Ok(CutReport { id, brokers: self.brokers.clone(), incomplete, note })
@@ -131,16 +133,21 @@ impl Coordinator {
     }
 
     async fn call(&self, node: NodeId, request: &BackupRequest) -> Result<(), ApiError> {
-        let failed = |code: ErrorCode, why: String| ApiError::new(code, format!("Broker {node}: {why}"));
         if node == self.broker.node_id {
-            return run_step(&self.broker, request).await.map_err(|error| failed(error.code, error.message));
+            return run_step(&self.broker, request)
+                .await
+                .map_err(|error| broker_error(node, error.code, &error.message));
         }
 
         let sent = self.broker.send_to_peer(node, Lane::Backup, |peer| async move { peer.send(request).await }).await;
-        let response = sent.map_err(|error| failed(ErrorCode::BrokerNotAvailable, error.to_string()))?;
+        let response = sent.map_err(|error| broker_error(node, ErrorCode::BrokerNotAvailable, &error.to_string()))?;
         match ErrorCode::from_code(response.error_code).unwrap_or(ErrorCode::UnknownServerError) {
             ErrorCode::None => Ok(()),
-            code => Err(failed(code, response.error_message.unwrap_or_default())),
+            code => Err(broker_error(node, code, &response.error_message.unwrap_or_default())),
         }
     }
+}
+
+fn broker_error(node: NodeId, code: ErrorCode, why: &str) -> ApiError {
+    ApiError::new(code, format!("Broker {node}: {why}"))
 }

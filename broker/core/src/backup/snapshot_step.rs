@@ -57,7 +57,11 @@ fn position(partition: &Partition, image: &Image) -> Option<CutPosition> {
     };
 
     let is_same_leader = partition.is_leader() && partition.leader_epoch() == leader_epoch;
-    is_same_leader.then(|| CutPosition {
+    if !is_same_leader {
+        return None;
+    }
+
+    Some(CutPosition {
         topic: partition.topic().to_string(),
         partition: partition.index(),
         leader_epoch,

@@ -132,11 +132,10 @@ impl Backups {
             session.require(Stage::Prepared)?;
             session.stage = Stage::Paused;
 
-            let warn = move || {
-                tracing::warn!(?limit, "resumed commits, because a backup did not finish its snapshots in time");
-            };
             replicas.pause_commits(id);
-            resume_after(limit, replicas, id, warn)
+            resume_after(limit, replicas, id, move || {
+                tracing::warn!(?limit, "resumed commits, because a backup did not finish its snapshots in time");
+            })
         })?
     }
 
@@ -189,8 +188,9 @@ impl Backups {
 
     pub fn read(&self, id: i64, name: &str, position: u64) -> Result<Bytes, ApiError> {
         self.with(id, |session| {
-            let unknown = || ApiError::new(ErrorCode::InvalidRequest, "The snapshot has no such file.");
-            let (content, size) = session.files.get(name).ok_or_else(unknown)?;
+            let Some((content, size)) = session.files.get(name) else {
+                return Err(ApiError::new(ErrorCode::InvalidRequest, "The snapshot has no such file."));
+            };
             let from = position.min(*size);
             let to = position.saturating_add(CHUNK_BYTES).min(*size);
 
@@ -236,13 +236,18 @@ fn resume_after(
     on_expiry: impl FnOnce() + Send + 'static,
 ) -> Result<(), ApiError> {
     let paused = Arc::downgrade(replicas);
-    let resume = move || {
+    let spawned = std::thread::Builder::new().name("backup-pause".to_owned()).spawn(move || {
         std::thread::sleep(limit);
-        if paused.upgrade().is_some_and(|replicas| replicas.resume_commits(id).is_ok()) {
+        let has_resumed = match paused.upgrade() {
+            Some(replicas) => replicas.resume_commits(id).is_ok(),
+            None => false,
+        };
+        if has_resumed {
             on_expiry();
         }
-    };
-    std::thread::Builder::new().name("backup-pause".to_owned()).spawn(resume).map(drop).map_err(|error| {
+    });
+
+    spawned.map(drop).map_err(|error| {
         drop(replicas.resume_commits(id));
         ApiError::new(ErrorCode::UnknownServerError, format!("Failed to start a thread: {error}"))
     })
@@ -250,11 +255,14 @@ fn resume_after(
 
 /// In parallel, because commits wait.
 fn snapshot_dirs(dirs: &[Arc<LogDir>]) -> Result<Vec<Snapshot>, StoreError> {
-    let snapshot = |dir: &LogDir| dir.store()?.files().ok_or(StoreError::Closed)?.snapshot();
     std::thread::scope(|scope| {
-        let threads: Vec<_> = dirs.iter().map(|dir| scope.spawn(move || snapshot(dir))).collect();
+        let threads: Vec<_> = dirs.iter().map(|dir| scope.spawn(move || snapshot_dir(dir))).collect();
         threads.into_iter().map(|thread| thread.join().unwrap_or(Err(StoreError::Closed))).collect()
     })
+}
+
+fn snapshot_dir(dir: &LogDir) -> Result<Snapshot, StoreError> {
+    dir.store()?.files().ok_or(StoreError::Closed)?.snapshot()
 }
 
 fn list(path: &Path, name: String, files: &mut Files) -> io::Result<()> {

@@ -54,8 +54,9 @@ impl CoordinatorLog for InternalLog {
         let api_version = i16::MAX;
         let now_ms = self.clock.now_ms();
         let cx = AppendCx { acks: -1, origin, api_version, now_ms, after_gap: false, leader_epoch: None };
-        let append = |p: Arc<Partition>| p.append_at(Some(led_since), batch, cx).map_err(|error| append_error(&error));
-        let accepted = self.partition(partition).and_then(append);
+        let accepted = self
+            .partition(partition)
+            .and_then(|p| p.append_at(Some(led_since), batch, cx).map_err(|error| append_error(&error)));
         async move {
             let Accepted { appended, ack } = accepted?;
             ack.within(COMMIT_TIMEOUT).await.map(|()| appended.base_offset).map_err(commit_error)

@@ -77,16 +77,19 @@ fn new_topic(name: &str, config: &BrokerConfig, brokers: usize) -> NewTopic {
     let may_cap = sole_controller || (name == SHARE_GROUP_STATE && share.is_state_optional);
     let factor = if is_explicit || !may_cap { configured } else { configured.min(possible) };
     let mut topic = NewTopic::new(name.to_owned(), partitions, factor);
-    let mut set = |key: &str, value: &dyn ToString| topic.configs.push((key.to_owned(), Some(value.to_string())));
-    set("cleanup.policy", &"compact");
-    set("compression.type", &if name == TRANSACTION_STATE { "uncompressed" } else { "producer" });
-    set("segment.bytes", &segment_bytes);
+    set_config(&mut topic, "cleanup.policy", &"compact");
+    set_config(&mut topic, "compression.type", &if name == TRANSACTION_STATE { "uncompressed" } else { "producer" });
+    set_config(&mut topic, "segment.bytes", &segment_bytes);
     if name != CONSUMER_OFFSETS {
         let min_isr = if name == TRANSACTION_STATE { txns.log_min_isr } else { share.topic_min_isr };
-        set("min.insync.replicas", &min_isr.min(factor.into()));
-        set("unclean.leader.election.enable", &false);
+        set_config(&mut topic, "min.insync.replicas", &min_isr.min(factor.into()));
+        set_config(&mut topic, "unclean.leader.election.enable", &false);
     }
     topic
+}
+
+fn set_config(topic: &mut NewTopic, key: &str, value: &dyn ToString) {
+    topic.configs.push((key.to_owned(), Some(value.to_string())));
 }
 
 #[doc(hidden)]

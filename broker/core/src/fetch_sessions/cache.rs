@@ -138,8 +138,10 @@ impl Cache {
             return Err(SessionError::NotFound);
         }
 
-        let upsert = |(key, partition, wanted): &(_, i32, _)| state.partitions.upsert(key, *partition, *wanted);
-        let mut due = request.partitions.iter().map(upsert).collect();
+        let mut due = Vec::with_capacity(request.partitions.len());
+        for (key, partition, wanted) in &request.partitions {
+            due.push(state.partitions.upsert(key, *partition, *wanted));
+        }
         state.partitions.remove_all(request.forgotten.iter().map(|(key, partition)| (key, *partition)));
         if state.partitions.is_empty() {
             drop(state);

@@ -110,10 +110,13 @@ impl PartitionMap {
         let hash = self.hasher.hash_one((topic, partition));
         let rows = &mut self.rows;
         let hasher = &self.hasher;
-        let same = |slot: &u32| row(rows, *slot).is_some_and(|r| (r.topic, r.partition) == (topic, partition));
-        let rehash = |slot: &u32| row(rows, *slot).map_or(0, |r| hasher.hash_one((r.topic, r.partition)));
 
-        match self.index.entry(hash, same, rehash) {
+        let entry = self.index.entry(
+            hash,
+            |slot| row_key(rows, *slot) == Some((topic, partition)),
+            |slot| row_key(rows, *slot).map_or(0, |key| hasher.hash_one(key)),
+        );
+        match entry {
             Entry::Occupied(found) => {
                 let slot = *found.get();
                 if let Some(Some(row)) = rows.get_mut(slot as usize) {
@@ -244,8 +247,7 @@ impl PartitionMap {
 
         let hash = self.hasher.hash_one((topic, partition));
         let rows = &self.rows;
-        let same = |slot: &u32| row(rows, *slot).is_some_and(|r| (r.topic, r.partition) == (topic, partition));
-        let Ok(found) = self.index.find_entry(hash, same) else {
+        let Ok(found) = self.index.find_entry(hash, |slot| row_key(rows, *slot) == Some((topic, partition))) else {
             return false;
         };
 
@@ -285,6 +287,10 @@ fn store<T>(slab: &mut Vec<Option<T>>, free: &mut Vec<u32>, value: T) -> u32 {
 
 fn row(rows: &[Option<Row>], slot: u32) -> Option<&Row> {
     rows.get(slot as usize)?.as_ref()
+}
+
+fn row_key(rows: &[Option<Row>], slot: u32) -> Option<(u32, i32)> {
+    row(rows, slot).map(|row| (row.topic, row.partition))
 }
 
 #[cfg(test)]

@@ -81,9 +81,12 @@ pub fn sum<'a>(shards: impl Iterator<Item = &'a Histogram>, total: Option<u64>) 
 
     let recorded: u64 = counts.iter().sum();
     counts[0] += total.unwrap_or(recorded).saturating_sub(recorded);
-    let bound = |at: usize| (1u64 << (FIRST_BOUND_LOG2 as usize + at)) as f64 / MICROS;
-    let buckets = counts[..BUCKETS].iter().enumerate().map(|(at, count)| (bound(at), *count)).collect();
+    let buckets = counts[..BUCKETS].iter().enumerate().map(|(at, count)| (bound_seconds(at), *count)).collect();
     HistogramSnapshot { buckets, above: counts[BUCKETS], sum: sum_us as f64 / MICROS }
+}
+
+fn bound_seconds(at: usize) -> f64 {
+    (1u64 << (FIRST_BOUND_LOG2 as usize + at)) as f64 / MICROS
 }
 
 #[cfg(test)]

@@ -44,13 +44,15 @@ impl ControllerState {
         loggers: Arc<Loggers>,
     ) -> ControllerState {
         let current = config.current();
-        let unix_time = || Duration::from_millis(u64::try_from(Clock.now_ms()).unwrap_or_default());
         ControllerState {
             config,
             controller,
             login,
             scram: Arc::new(ScramCredentialCache::new(rand::random())),
-            authorizer: current.authorizer.clone().map_or_else(Authorizer::allow_all, Authorizer::acls),
+            authorizer: match &current.authorizer {
+                Some(config) => Authorizer::acls(config.clone()),
+                None => Authorizer::allow_all(),
+            },
             tokens: DelegationTokenCache::new(current.delegation.secret.as_ref(), unix_time),
             quotas: Quotas::new(current.quota_windows),
             loggers,
@@ -87,6 +89,10 @@ impl ControllerState {
         }
         *applied = image;
     }
+}
+
+fn unix_time() -> Duration {
+    Duration::from_millis(u64::try_from(Clock.now_ms()).unwrap_or_default())
 }
 
 impl Node for ControllerState {

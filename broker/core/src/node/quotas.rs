@@ -26,8 +26,7 @@ impl Charge {
     #[inline]
     pub fn of(node: &Arc<impl Node>, conn: &Arc<Conn>, client: Option<&str>) -> Option<Arc<Self>> {
         let client = client.unwrap_or_default();
-        let now_ms = || Clock.monotonic_ms();
-        let meters = node.quotas().meters(&conn.meters, conn.principal().name(), client, now_ms)?;
+        let meters = node.quotas().meters(&conn.meters, conn.principal().name(), client, || Clock.monotonic_ms())?;
         let node = node.clone();
         let conn = conn.clone();
         Some(Arc::new(Self { node, conn, meters, waived: AtomicBool::new(false) }))

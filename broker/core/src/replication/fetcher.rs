@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use millrace_metadata::{ErrorCode, TopicId};
+use millrace_metadata::{ErrorCode, Image, NodeId, TopicId};
 use millrace_replica::{EpochEnd, Fetcher, ReplicaFetch, ReplicaFetched, ReplicaFetchedPartition};
 use millrace_wire::follower_fetch::{FetchedPartition, FollowedPartition, FollowerFetchRequest, FollowerFetchResponse};
 use tokio::time::sleep;
@@ -245,12 +245,15 @@ impl FetchTask {
 
     /// Records the largest lag behind the high watermarks in a response.
     fn record_lag(&self, high_watermarks: &[(Key, i64)]) {
-        let lag = |((topic, index), high_watermark): &(Key, i64)| {
-            let partition = self.replication.replicas.partition_by_id(topic, *index).ok()?;
-            Some(high_watermark - partition.log_end_offset())
-        };
-        let max_lag = high_watermarks.iter().filter_map(lag).max().unwrap_or(0).max(0);
+        let lags = high_watermarks.iter().filter_map(|(key, high_watermark)| self.lag(*key, *high_watermark));
+        let max_lag = lags.max().unwrap_or(0).max(0);
         self.replication.meters.set_lag(self.fetcher.leader(), self.fetcher.id(), max_lag);
+    }
+
+    fn lag(&self, key: Key, high_watermark: i64) -> Option<i64> {
+        let (topic, index) = key;
+        let partition = self.replication.replicas.partition_by_id(&topic, index).ok()?;
+        Some(high_watermark - partition.log_end_offset())
     }
 
     /// Charges the records of throttled replicas outside the ISR to the follower rate (KIP-73).
@@ -261,16 +264,9 @@ impl FetchTask {
 
         let image = self.replication.images.borrow().clone();
         let node = self.replication.node_id;
-        let is_throttled = |p: &&FetchedPartition| {
-            let topic = image.topic_by_id(&TopicId(p.topic_id)).filter(|_| !p.records.is_empty());
-            topic.is_some_and(|topic| {
-                let in_sync = topic.partition(p.index).is_some_and(|partition| partition.isr.contains(&node));
-                !in_sync && throttle::is_throttled_replica(&image, &topic.name, FOLLOWER_REPLICAS, p.index, node)
-            })
-        };
 
         let mut bytes = 0;
-        for partition in response.partitions.iter().filter(is_throttled) {
+        for partition in response.partitions.iter().filter(|partition| is_throttled(&image, node, partition)) {
             bytes += partition.records.len();
             self.throttled.insert((TopicId(partition.topic_id), partition.index));
         }
@@ -290,6 +286,16 @@ impl FetchTask {
             }
         }
     }
+}
+
+fn is_throttled(image: &Image, node: NodeId, fetched: &FetchedPartition) -> bool {
+    let Some(topic) = image.topic_by_id(&TopicId(fetched.topic_id)) else { return false };
+    if fetched.records.is_empty() {
+        return false;
+    }
+
+    let in_sync = topic.partition(fetched.index).is_some_and(|partition| partition.isr.contains(&node));
+    !in_sync && throttle::is_throttled_replica(image, &topic.name, FOLLOWER_REPLICAS, fetched.index, node)
 }
 
 fn code(code: i16) -> ErrorCode {

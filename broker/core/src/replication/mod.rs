@@ -116,8 +116,9 @@ impl Replication {
             for fetcher in self.replicas.fetchers().all() {
                 if started.insert((fetcher.leader(), fetcher.id())) {
                     // A restarted fetcher opens a new session, and so fetches every partition from its log end.
-                    let fetch = move |replication| fetcher::run(replication, fetcher.clone());
-                    tasks.spawn(restarting("replica-fetcher", self.clone(), fetch));
+                    tasks.spawn(restarting("replica-fetcher", self.clone(), move |replication| {
+                        fetcher::run(replication, fetcher.clone())
+                    }));
                 }
             }
             self.replicas.fetchers().added().await;

@@ -38,15 +38,8 @@ pub async fn query_leaders(broker: &Broker, positions: &[ConsumerPosition]) -> V
         }
     }
 
-    let query = async |leader: NodeId, indexes: &[usize]| {
-        let wanted: Vec<_> = indexes.iter().map(|index| positions[*index].clone()).collect();
-        let call = broker.send_to_peer(leader, Lane::ConsumerLag, async |peer| peer.describe_lag(&wanted).await);
-        let result = timeout(QUERY_TIMEOUT, call)
-            .await
-            .unwrap_or_else(|elapsed| Err(CallError::Indeterminate(elapsed.to_string())));
-        result.inspect_err(|error| tracing::debug!(leader, %error, "consumer lag query failed")).unwrap_or_default()
-    };
-    let responses = join_all(by_leader.iter().map(|(leader, indexes)| query(*leader, indexes))).await;
+    let responses =
+        join_all(by_leader.iter().map(|(leader, indexes)| query(broker, *leader, positions, indexes))).await;
 
     let mut ranges = vec![None; positions.len()];
     for (indexes, response) in by_leader.values().zip(responses) {
@@ -55,4 +48,17 @@ pub async fn query_leaders(broker: &Broker, positions: &[ConsumerPosition]) -> V
         }
     }
     ranges
+}
+
+async fn query(
+    broker: &Broker,
+    leader: NodeId,
+    positions: &[ConsumerPosition],
+    indexes: &[usize],
+) -> Vec<Option<UnreadRange>> {
+    let wanted: Vec<_> = indexes.iter().map(|index| positions[*index].clone()).collect();
+    let call = broker.send_to_peer(leader, Lane::ConsumerLag, async |peer| peer.describe_lag(&wanted).await);
+    let result =
+        timeout(QUERY_TIMEOUT, call).await.unwrap_or_else(|elapsed| Err(CallError::Indeterminate(elapsed.to_string())));
+    result.inspect_err(|error| tracing::debug!(leader, %error, "consumer lag query failed")).unwrap_or_default()
 }

@@ -127,8 +127,11 @@ async fn usable_topic(broker: &Broker, name: &str) -> Result<std::sync::Arc<Topi
 async fn append(broker: &Broker, topic: &TopicImage, index: i32, batch: BytesMut) -> Result<(), CallError> {
     let leader = topic.partition(index).map_or(-1, |partition| partition.leader);
     if leader != broker.node_id {
-        let send = |peer: std::sync::Arc<_>| async move { produce(&peer, &topic.name, index, batch.freeze()).await };
-        return broker.send_to_peer(leader, Lane::DeadLetters, send).await;
+        return broker
+            .send_to_peer(leader, Lane::DeadLetters, |peer| async move {
+                produce(&peer, &topic.name, index, batch.freeze()).await
+            })
+            .await;
     }
 
     let partition = broker.replicas.partition_by_id(&topic.id, index).map_err(unavailable)?;

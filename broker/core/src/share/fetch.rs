@@ -227,12 +227,11 @@ pub(super) async fn read(
 }
 
 fn keep_acquired(mut batches: Vec<Bytes>, ranges: &[LogBatch], acquired: Vec<Acquired>) -> Delivered {
-    let is_acquired = |batch: &LogBatch| {
-        acquired
-            .get(acquired.partition_point(|span| span.last < batch.first))
-            .is_some_and(|span| span.first <= batch.last)
-    };
     let mut ranges = ranges.iter();
-    batches.retain(|_| ranges.next().is_some_and(is_acquired));
+    batches.retain(|_| ranges.next().is_some_and(|batch| is_acquired(batch, &acquired)));
     Delivered { bytes: batches.iter().map(Bytes::len).sum(), batches, acquired }
+}
+
+fn is_acquired(batch: &LogBatch, acquired: &[Acquired]) -> bool {
+    acquired.get(acquired.partition_point(|span| span.last < batch.first)).is_some_and(|span| span.first <= batch.last)
 }

@@ -58,7 +58,10 @@ pub fn apply(
 pub async fn delete_group(broker: Arc<Broker>, id: String) -> Result<(), ErrorCode> {
     let change = broker.coordinators.groups.delete_share_offsets(&id, None).await.map_err(|error| error.code)?;
     let failures = apply(&broker, change).await.map_err(|error| error.code)?;
-    failures.values().next().map_or(Ok(()), |error| Err(error.code))
+    match failures.values().next() {
+        Some(error) => Err(error.code),
+        None => Ok(()),
+    }
 }
 
 /// The position of a group in one partition.
@@ -79,11 +82,15 @@ pub async fn positions(
     let states = call_all(broker, group, partitions.iter().map(|p| (*p, StateRequest::Summary)).collect()).await;
     let started = states.iter().filter(|(_, state)| state.as_ref().is_ok_and(|state| state.start_offset >= 0));
     let ends = end_offsets(broker, started.map(|(partition, _)| *partition).collect()).await;
-    let position = |partition, state: ShareState| {
-        let lag = ends.get(&partition).and_then(|end| state.lag(*end));
-        Position { start_offset: state.start_offset, leader_epoch: state.leader_epoch, lag }
-    };
-    states.into_iter().map(|(partition, state)| (partition, state.map(|state| position(partition, state)))).collect()
+    states
+        .into_iter()
+        .map(|(partition, state)| (partition, state.map(|state| position(&state, ends.get(&partition).copied()))))
+        .collect()
+}
+
+fn position(state: &ShareState, end: Option<i64>) -> Position {
+    let lag = end.and_then(|end| state.lag(end));
+    Position { start_offset: state.start_offset, leader_epoch: state.leader_epoch, lag }
 }
 
 async fn call_all(
@@ -93,14 +100,14 @@ async fn call_all(
 ) -> BTreeMap<TopicPartition, Result<ShareState, ApiError>> {
     let group = &Arc::<str>::from(group);
     let deadline = Instant::now() + TIMEOUT;
-    let call = |((topic, partition), request)| async move {
+    let calls = stream::iter(requests).map(|((topic, partition), request)| async move {
         let key = ShareKey { group: group.clone(), topic, partition };
         let is_in_time = Instant::now() < deadline;
         let result =
             if is_in_time { timeout_at(deadline, persister::call(broker, &key, &request)).await.ok() } else { None };
         ((topic, partition), result.unwrap_or_else(|| Err(ErrorCode::CoordinatorNotAvailable.into())))
-    };
-    stream::iter(requests).map(call).buffer_unordered(MAX_CONCURRENT_CALLS).collect().await
+    });
+    calls.buffer_unordered(MAX_CONCURRENT_CALLS).collect().await
 }
 
 /// The high watermarks of those partitions whose leaders respond.

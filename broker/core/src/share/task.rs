@@ -101,8 +101,10 @@ async fn write_changes(broker: &Broker, hosted: &Hosted) -> ErrorCode {
         let write = {
             let inner = &mut *hosted.inner.lock();
             let write = inner.state.as_mut().and_then(SharePartition::take_write);
-            let has_dead_letters = || inner.state.iter().any(|state| state.dead_letters().next().is_some());
-            if write.is_none() && inner.is_retiring && (inner.has_stuck_dead_letters || !has_dead_letters()) {
+            if write.is_none()
+                && inner.is_retiring
+                && (inner.has_stuck_dead_letters || !inner.state.as_ref().is_some_and(has_dead_letters))
+            {
                 return ErrorCode::NotLeaderOrFollower;
             }
             write
@@ -117,6 +119,10 @@ async fn write_changes(broker: &Broker, hosted: &Hosted) -> ErrorCode {
             Err(error) => return error,
         }
     }
+}
+
+fn has_dead_letters(state: &SharePartition) -> bool {
+    state.dead_letters().next().is_some()
 }
 
 /// Waits for a share coordinator as long as this broker leads the partition. Errors are those that consumers retry.

@@ -8,6 +8,7 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use millrace_config::CleanerConfig;
 use millrace_log::PartitionKey;
 use millrace_log::cleaner::{CleanError, Cleaned, CleaningPlan};
 use millrace_metadata::names::is_internal;
@@ -72,8 +73,9 @@ impl Cleaner {
             failing: BTreeSet::new(),
         };
 
-        let body = move || critical_thread(THREAD_NAME, || scheduler.run());
-        let thread = std::thread::Builder::new().name(THREAD_NAME.into()).spawn(body)?;
+        let thread = std::thread::Builder::new()
+            .name(THREAD_NAME.into())
+            .spawn(move || critical_thread(THREAD_NAME, || scheduler.run()))?;
         Ok(Cleaner { stop, thread: Some(thread) })
     }
 }
@@ -98,13 +100,12 @@ impl Scheduler {
 
             let options = self.passes.broker.config.current().cleaner;
             let backoff = Duration::from_millis(options.backoff_ms).clamp(MIN_BACKOFF, MAX_BACKOFF);
-            let may_start = |scheduler: &Scheduler| options.enabled && scheduler.running.len() < options.threads;
-            if may_start(&self) && waiting.is_empty() && (self.has_more || planned_at.elapsed() >= backoff) {
+            if self.may_start(&options) && waiting.is_empty() && (self.has_more || planned_at.elapsed() >= backoff) {
                 waiting = self.due_logs();
                 planned_at = Instant::now();
             }
 
-            while may_start(&self)
+            while self.may_start(&options)
                 && let Some((partition, plan)) = waiting.pop(|partition| self.plan(partition))
             {
                 self.start(partition, plan);
@@ -113,7 +114,8 @@ impl Scheduler {
             self.publish_metrics(&waiting);
 
             // A pass that ends unparks this thread.
-            let next_plan = if may_start(&self) { backoff.saturating_sub(planned_at.elapsed()) } else { Duration::MAX };
+            let next_plan =
+                if self.may_start(&options) { backoff.saturating_sub(planned_at.elapsed()) } else { Duration::MAX };
             std::thread::park_timeout(next_plan.min(SETTINGS_POLL));
         }
 
@@ -122,6 +124,10 @@ impl Scheduler {
             // A panic has been logged.
             let _ = running.thread.join();
         }
+    }
+
+    fn may_start(&self, options: &CleanerConfig) -> bool {
+        options.enabled && self.running.len() < options.threads
     }
 
     /// Gives one pass to each due log that has no running one.
@@ -165,15 +171,15 @@ impl Scheduler {
         let finished = self.finished.0.clone();
         let scheduler = std::thread::current();
 
-        let body = move || {
-            let panicked = |_| Err(failure("the pass panicked".to_owned()));
-            let result = catch_unwind(AssertUnwindSafe(|| passes.run(&cleaned, plan))).unwrap_or_else(panicked);
+        let spawned = std::thread::Builder::new().name(THREAD_NAME.into()).spawn(move || {
+            let result = catch_unwind(AssertUnwindSafe(|| passes.run(&cleaned, plan)))
+                .unwrap_or_else(|_| Err(failure("the pass panicked".to_owned())));
             // The scheduler outlives its passes.
             let _ = finished.send((cleaned, result));
             scheduler.unpark();
-        };
+        });
 
-        match std::thread::Builder::new().name(THREAD_NAME.into()).spawn(body) {
+        match spawned {
             Ok(thread) => drop(self.running.insert(partition.key(), Running { thread, dirty_bytes: plan.dirty_bytes })),
             Err(error) => self.failed(&partition, &failure(format!("failed to start a thread: {error}"))),
         }
@@ -220,17 +226,18 @@ impl Scheduler {
 impl Passes {
     fn run(&self, partition: &Partition, plan: CleaningPlan) -> Result<Cleaned, CleanError> {
         let mut due = Instant::now();
-        let mut throttle = |bytes: u64| {
-            // The running passes share the rate equally.
-            let shared_bytes = bytes as f64 * self.count.load(Ordering::Relaxed).max(1) as f64;
-            due += Duration::from_secs_f64(
-                shared_bytes / self.broker.config.current().cleaner.bytes_per_second.max(1) as f64,
-            );
-            self.sleep_until(due)
-        };
 
         let map_bytes = self.broker.config.current().cleaner.key_map_bytes as usize;
-        self.broker.replicas.clean(partition, plan, map_bytes, self.broker.clock.now_ms(), &mut throttle)
+        let now_ms = self.broker.clock.now_ms();
+        self.broker.replicas.clean(partition, plan, map_bytes, now_ms, &mut |bytes| self.throttle(&mut due, bytes))
+    }
+
+    fn throttle(&self, due: &mut Instant, bytes: u64) -> bool {
+        // The running passes share the rate equally.
+        let shared_bytes = bytes as f64 * self.count.load(Ordering::Relaxed).max(1) as f64;
+        *due +=
+            Duration::from_secs_f64(shared_bytes / self.broker.config.current().cleaner.bytes_per_second.max(1) as f64);
+        self.sleep_until(*due)
     }
 
     /// Returns false once the cleaner must stop.

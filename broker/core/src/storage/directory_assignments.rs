@@ -123,10 +123,12 @@ impl DirectoryAssignments {
         // the controller takes only the replicas assigned to that directory offline.
         let offline: BTreeSet<DirId> =
             self.replicas.dirs().iter().filter(|dir| dir.is_offline()).map(|dir| dir.id()).collect();
-        let reportable =
-            |partition: &Arc<Partition>| partition.failure().is_none() || offline.contains(&partition.dir().0);
 
-        for partition in self.unverified(image).into_iter().filter(reportable) {
+        for partition in self.unverified(image) {
+            if partition.failure().is_some() && !offline.contains(&partition.dir().0) {
+                continue;
+            }
+
             let key = (partition.topic_id(), partition.index());
             let assigned = image.topic_by_id(&key.0).and_then(|topic| topic.partition(key.1)?.dir_of(self.node_id));
             let dir = if withdrawn.contains(&key) { DirId::LOST } else { partition.dir().0 };

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::{StreamExt, stream};
 use millrace_metadata::tiering::Generation;
-use millrace_replica::Rebuild;
+use millrace_replica::{Partition, Rebuild};
 use millrace_tasks::{Backoff, blocking};
 use millrace_tiering::{Activity, TieringError, rebuild, retention};
 use tokio::time::sleep;
@@ -65,10 +65,10 @@ async fn rebuild_all(cx: &Context, waiting: Vec<Rebuild>) -> bool {
 
 async fn rebuild_one(cx: &Context, waiting: Rebuild) -> Result<(), TieringError> {
     let activity = Activity::Rebuild(waiting.partition.key());
-    let job =
-        async move |cx: &Context| rebuild::run(&cx.tiering.objects, &cx.broker.replicas, &waiting, cx.now_ms()).await;
 
-    let result = cx.run(job).await;
+    let result = cx
+        .run(async move |cx| rebuild::run(&cx.tiering.objects, &cx.broker.replicas, &waiting, cx.now_ms()).await)
+        .await;
     cx.tiering.status.record(activity, &result, cx.now_ms());
     result
 }
@@ -89,11 +89,14 @@ async fn check_retention(cx: &Context) {
         cx.tiering.status.clear(Activity::Retention(partition.key()));
     }
 
-    let check = async |partition: &std::sync::Arc<millrace_replica::Partition>| {
-        let result = retention::apply(&cx.tiering.objects, partition, cx.now_ms()).await;
-        cx.tiering.status.record(Activity::Retention(partition.key()), &result, cx.now_ms());
-    };
-    stream::iter(&due).for_each_concurrent(CONCURRENT_RETENTION_CHECKS, check).await;
+    stream::iter(&due)
+        .for_each_concurrent(CONCURRENT_RETENTION_CHECKS, |partition| check_partition_retention(cx, partition))
+        .await;
+}
+
+async fn check_partition_retention(cx: &Context, partition: &Partition) {
+    let result = retention::apply(&cx.tiering.objects, partition, cx.now_ms()).await;
+    cx.tiering.status.record(Activity::Retention(partition.key()), &result, cx.now_ms());
 }
 
 pub async fn compact(cx: Context) {
@@ -121,10 +124,10 @@ pub async fn replace_damaged(cx: Context) {
     loop {
         sleep(cx.upload_interval()).await;
         if let Some(generation) = writable_generation(&cx) {
-            let job = async move |cx: &Context| {
+            cx.run(async move |cx| {
                 cx.tiering.uploader.replace_damaged(generation, &cx.tiering.settings(), cx.now_ms()).await
-            };
-            cx.run(job).await;
+            })
+            .await;
         }
     }
 }

@@ -22,9 +22,10 @@ pub async fn run(cx: Context) {
             continue;
         };
 
-        let job =
-            async move |cx: &Context| sweep::run(&cx.tiering.objects, claim, &cx.tiering.settings(), cx.now_ms()).await;
-        let swept = match cx.run(job).await {
+        let result = cx
+            .run(async move |cx| sweep::run(&cx.tiering.objects, claim, &cx.tiering.settings(), cx.now_ms()).await)
+            .await;
+        let swept = match result {
             Ok(swept) => swept,
             Err(error) => {
                 cx.tiering.status.fail(Activity::Sweep, &error, cx.now_ms());

@@ -87,21 +87,25 @@ async fn round(cx: &Context, takeover: &mut Takeover) -> Result<Next, RoundError
     }
     verified?;
 
-    let upload = async move |cx: &Context| {
-        cx.tiering.uploader.round(&cx.broker.image(), claim.generation, &cx.tiering.settings(), cx.now_ms()).await
-    };
-    let round = cx.run(upload).await?;
+    let round = cx
+        .run(async move |cx| {
+            cx.tiering.uploader.round(&cx.broker.image(), claim.generation, &cx.tiering.settings(), cx.now_ms()).await
+        })
+        .await?;
     commit(cx, round.updates).await?;
     Ok(if round.has_more { Next::AtOnce } else { Next::AfterInterval })
 }
 
 async fn advance_claim(cx: &Context, claim: BucketClaim, takeover: &mut Takeover) -> Result<BucketClaim, RoundError> {
-    let advance = async move |cx: &Context| {
-        let bucket = &*cx.tiering.objects.bucket;
-        claim::advance(bucket, &cx.broker.cluster_id, claim, &cx.tiering.settings(), cx.now_ms()).await
+    let command = if claim.is_rolled_back {
+        Some(take_over(cx, claim, takeover).await?)
+    } else {
+        cx.run(async move |cx| {
+            let bucket = &*cx.tiering.objects.bucket;
+            claim::advance(bucket, &cx.broker.cluster_id, claim, &cx.tiering.settings(), cx.now_ms()).await
+        })
+        .await?
     };
-    let command =
-        if claim.is_rolled_back { Some(take_over(cx, claim, takeover).await?) } else { cx.run(advance).await? };
     if let Some(command) = command {
         cx.submit(command).await?;
     }
@@ -110,13 +114,15 @@ async fn advance_claim(cx: &Context, claim: BucketClaim, takeover: &mut Takeover
 
 async fn take_over(cx: &Context, claim: BucketClaim, takeover: &mut Takeover) -> Result<TieringCommand, TieringError> {
     let mut state = *takeover;
-    let check = async move |cx: &Context| {
-        let now = Now { wall_ms: cx.now_ms(), monotonic_ms: cx.broker.clock.monotonic_ms() };
-        let command = state.check(&cx.tiering.objects, &cx.broker.image(), claim, &cx.tiering.settings(), now).await;
-        (state, command)
-    };
 
-    let (state, command) = cx.run(check).await;
+    let (state, command) = cx
+        .run(async move |cx| {
+            let now = Now { wall_ms: cx.now_ms(), monotonic_ms: cx.broker.clock.monotonic_ms() };
+            let command =
+                state.check(&cx.tiering.objects, &cx.broker.image(), claim, &cx.tiering.settings(), now).await;
+            (state, command)
+        })
+        .await;
     *takeover = state;
     command
 }

@@ -115,7 +115,7 @@ impl ClientTelemetry {
         let client = Client {
             subscription_id,
             // Clients time their pushes with another clock.
-            next_push: (!push.terminating).then(|| now + of.interval() / 2),
+            next_push: if push.terminating { None } else { Some(now + of.interval() / 2) },
             expires: now + if push.terminating { MIN_LIFETIME } else { MIN_LIFETIME.max(3 * of.interval()) },
             bytes: CLIENT_BYTES + key.iter().map(String::len).sum::<usize>() + samples.bytes,
             samples: samples.clone(),
@@ -138,7 +138,10 @@ impl Clients {
     /// Returns whether the client fits.
     fn replace(&mut self, key: ClientKey, client: Client, now: Instant) -> bool {
         self.expire(now);
-        self.bytes -= self.by_key.remove(&key).map_or(0, |old| old.bytes);
+        if let Some(old) = self.by_key.remove(&key) {
+            self.bytes -= old.bytes;
+        }
+
         let fits = self.bytes + client.bytes <= MAX_TOTAL_BYTES;
         if fits {
             self.bytes += client.bytes;

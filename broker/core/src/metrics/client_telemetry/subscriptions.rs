@@ -57,8 +57,7 @@ impl Subscriptions {
     pub fn of(&mut self, image: &Image, client: &Selectors) -> Subscription {
         self.follow(image);
         let mut union = Subscription { metrics: BTreeSet::new(), interval_ms: DEFAULT_INTERVAL_MS };
-        let matches = |conditions: &[Condition]| conditions.iter().all(|(at, regex)| regex.is_match(&client[*at]));
-        for (config, _) in self.all.iter().filter(|(_, conditions)| matches(conditions)) {
+        for (config, _) in self.all.iter().filter(|(_, conditions)| matches(conditions, client)) {
             let prefixes = config.get(METRICS).into_iter().flat_map(|list| list_items(list));
             union.metrics.extend(prefixes.filter(|prefix| !prefix.is_empty()).map(str::to_owned));
             let interval_ms = config.get(INTERVAL).and_then(|ms| ms.trim().parse().ok());
@@ -77,15 +76,20 @@ impl Subscriptions {
         }
 
         let configs = image.configs_of(ResourceKind::ClientMetrics);
-        let compile = |config: &Arc<ConfigMap>| {
-            if let Some(known) = self.all.iter().find(|(known, _)| Arc::ptr_eq(known, config)) {
-                return Some(known.clone());
-            }
-            let conditions = conditions(config.get(MATCH).map_or("", String::as_str))?.into_iter();
-            let compiled = conditions.map(|(at, text)| Some((at, millrace_regex::stored(text)?)));
-            Some((config.clone(), compiled.collect::<Option<_>>()?))
-        };
 
-        self.all = configs.filter_map(|(_, config)| compile(config)).collect();
+        self.all = configs.filter_map(|(_, config)| self.compile(config)).collect();
     }
+
+    fn compile(&self, config: &Arc<ConfigMap>) -> Option<(Arc<ConfigMap>, Vec<Condition>)> {
+        if let Some(known) = self.all.iter().find(|(known, _)| Arc::ptr_eq(known, config)) {
+            return Some(known.clone());
+        }
+        let conditions = conditions(config.get(MATCH).map_or("", String::as_str))?.into_iter();
+        let compiled = conditions.map(|(at, text)| Some((at, millrace_regex::stored(text)?)));
+        Some((config.clone(), compiled.collect::<Option<_>>()?))
+    }
+}
+
+fn matches(conditions: &[Condition], client: &Selectors) -> bool {
+    conditions.iter().all(|(at, regex)| regex.is_match(&client[*at]))
 }

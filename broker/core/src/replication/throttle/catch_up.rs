@@ -72,7 +72,7 @@ impl CatchUpThrottle {
             sample.written = written;
             sample.at_ms = now_ms;
         }
-        (sample.rate > 0).then(|| MIN_RATE.max(sample.rate.saturating_mul(RATE_FACTOR)))
+        if sample.rate > 0 { Some(MIN_RATE.max(sample.rate.saturating_mul(RATE_FACTOR))) } else { None }
     }
 }
 

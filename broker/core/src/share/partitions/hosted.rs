@@ -98,14 +98,17 @@ impl Hosted {
     ) -> impl Future<Output = Result<(), ApiError>> + Send + use<> {
         let deadline = Instant::now() + ACKNOWLEDGE_TIMEOUT;
         let only_renews = batches.iter().all(AcknowledgementBatch::only_renews);
-        let applied = self.change(rules, |state| {
+        let applied: Option<Result<u64, ApiError>> = self.change(rules, |state| {
             state.acknowledge(owner, batches, rules, Clock.monotonic_ms())?;
             Ok(if only_renews { 0 } else { state.version() })
         });
 
         async move {
-            let reloaded = || ApiError::new(ErrorCode::InvalidRecordState, "The locks ended with a change of leader.");
-            let version = applied.unwrap_or_else(|| Err(reloaded()))?;
+            let Some(applied) = applied else {
+                return Err(ApiError::new(ErrorCode::InvalidRecordState, "The locks ended with a change of leader."));
+            };
+            let version = applied?;
+
             let mut status = self.status.subscribe();
             let done = status.wait_for(|status| status.durable >= version || status.closed.is_some());
             drop(tokio::time::timeout_at(deadline, done).await);
@@ -127,11 +130,15 @@ impl Hosted {
             }
         }
 
-        if let Some(deadline_ms) = state.next_deadline().filter(|at| inner.timer_ms.is_none_or(|timer| *at < timer)) {
+        if let Some(deadline_ms) = state.next_deadline()
+            && inner.timer_ms.is_none_or(|timer| deadline_ms < timer)
+        {
             inner.timer_ms = Some(deadline_ms);
             self.wake_timer.notify_one();
         }
-        if state.next_offset(rules).is_some_and(|next| before.is_none_or(|before| next < before)) {
+        if let Some(next) = state.next_offset(rules)
+            && before.is_none_or(|before| next < before)
+        {
             inner.wake_fetches();
         }
         Some(result)
@@ -144,7 +151,10 @@ impl Hosted {
             self.change(rules, |state| state.follow_log_start(log_start_offset));
         }
         let mut inner = self.inner.lock();
-        self.status.borrow().closed.map_or(Ok(()), Err)?;
+        if let Some(error) = self.status.borrow().closed {
+            return Err(error);
+        }
+
         if inner.waiters.len() == inner.waiters.capacity() {
             inner.waiters.retain(|waiter| waiter.strong_count() > 0);
         }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use millrace_log::PartitionKey;
+use millrace_metadata::{Image, NodeId};
 use millrace_replica::{Conflict, Repairs, Side, StaleLeaders};
 use millrace_store::StoreError;
 use millrace_tasks::blocking;
@@ -85,13 +86,9 @@ impl StorageMonitor {
 
         let image = self.broker.image();
         let node = self.broker.node_id;
-        let awaits_election = |key: &PartitionKey| {
-            let known = image.partition_by_id(*key);
-            known.is_some_and(|p| !p.has_leader() && !p.isr.contains(&node) && !p.elr.contains(&node))
-        };
         let partitions = self.broker.replicas.partitions().into_iter();
         let empty = partitions.filter(|p| p.log_end_offset() == 0 && replaced.contains(&p.dir().0));
-        empty.map(|p| (p.topic_id(), p.index())).filter(awaits_election).collect()
+        empty.map(|p| (p.topic_id(), p.index())).filter(|key| awaits_election(&image, node, *key)).collect()
     }
 
     /// Blocks on the disk.
@@ -106,14 +103,18 @@ impl StorageMonitor {
 
         self.set_aside.retain(|path| path.exists());
         let remedy = "Check the disk. Delete this directory once no partition is under-replicated or offline.";
-        let set_aside = |path: &PathBuf| Fault::new(FaultKind::SetAside, path, "damaged data was moved here", remedy);
         self.set_aside
             .iter()
-            .map(set_aside)
+            .map(|path| Fault::new(FaultKind::SetAside, path, "damaged data was moved here", remedy))
             .chain(directories(&self.broker))
             .chain(unknown_logs(&self.broker))
             .collect()
     }
+}
+
+fn awaits_election(image: &Image, node: NodeId, key: PartitionKey) -> bool {
+    let known = image.partition_by_id(key);
+    known.is_some_and(|p| !p.has_leader() && !p.isr.contains(&node) && !p.elr.contains(&node))
 }
 
 /// Blocks on the disk.

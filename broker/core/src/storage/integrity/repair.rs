@@ -11,7 +11,10 @@ use crate::replication::fetch_copies;
 use crate::storage::{Fault, FaultKind};
 
 pub fn partition_name(image: &Image, (topic, index): PartitionKey) -> String {
-    image.topic_name(&topic).map_or_else(|| format!("{topic}-{index}"), |name| format!("{name}-{index}"))
+    match image.topic_name(&topic) {
+        Some(name) => format!("{name}-{index}"),
+        None => format!("{topic}-{index}"),
+    }
 }
 
 pub fn faults(repairs: &Repairs, image: &Image) -> Vec<Fault> {

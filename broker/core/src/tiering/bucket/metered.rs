@@ -39,7 +39,8 @@ impl Debt {
     fn repay(&mut self, rate: u64) -> Duration {
         let now = Instant::now();
         let rate = rate.max(1) as f64;
-        let elapsed = self.at.replace(now).map_or(Duration::ZERO, |at| now - at);
+        let elapsed = self.at.map_or(Duration::ZERO, |at| now - at);
+        self.at = Some(now);
 
         self.bytes = (self.bytes - elapsed.as_secs_f64() * rate).max(0.0);
         Duration::from_secs_f64(self.bytes / rate)
@@ -110,8 +111,10 @@ impl Bucket for MeteredBucket {
         range: Option<Range<u64>>,
     ) -> BoxFuture<'a, Result<Option<Bytes>, BucketError>> {
         Box::pin(async move {
-            let rate = || self.config.current().tiering.download_rate.filter(|_| self.serves_consumers);
-            self.gets.pace(range.as_ref().map_or(0, |range| range.end - range.start), rate).await;
+            let bytes = range.as_ref().map_or(0, |range| range.end - range.start);
+            self.gets
+                .pace(bytes, || self.config.current().tiering.download_rate.filter(|_| self.serves_consumers))
+                .await;
 
             let result = self.inner.get(name, range).await;
             self.gets.count(&result, result.iter().flatten().map(Bytes::len).sum());

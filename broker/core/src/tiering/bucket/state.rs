@@ -46,21 +46,12 @@ impl Tiering {
         let pages = PageCache::new(settings.page_cache_bytes);
         let puts = Arc::<Traffic>::default();
         let gets = Arc::<Traffic>::default();
-        let open = |serves_consumers: bool| {
-            let inner = bucket::open(bucket)?;
-            let metered = MeteredBucket {
-                inner,
-                config: config.clone(),
-                puts: puts.clone(),
-                gets: gets.clone(),
-                serves_consumers,
-            };
-            Ok(Objects { bucket: Arc::new(metered), pages: pages.clone() })
-        };
 
         let status = Arc::<Status>::default();
-        let reader = Reader::new(open(true)?, settings.block_cache_bytes, status.clone());
-        let objects = open(false)?;
+        let consumer_objects =
+            Objects { bucket: open_metered(bucket, config, &puts, &gets, true)?, pages: pages.clone() };
+        let reader = Reader::new(consumer_objects, settings.block_cache_bytes, status.clone());
+        let objects = Objects { bucket: open_metered(bucket, config, &puts, &gets, false)?, pages };
         let background = Background::start().map_err(|error| BucketError(format!("cannot start a thread: {error}")))?;
         tracing::info!(url = bucket.url, "tiered storage is enabled");
         replicas.set_remote_log(Arc::new(reader.clone()));
@@ -84,6 +75,19 @@ impl Tiering {
     pub fn settings(&self) -> Settings {
         settings(&self.config)
     }
+}
+
+fn open_metered(
+    bucket: &BucketConfig,
+    config: &Arc<LiveConfig>,
+    puts: &Arc<Traffic>,
+    gets: &Arc<Traffic>,
+    serves_consumers: bool,
+) -> Result<Arc<MeteredBucket>, BucketError> {
+    let inner = bucket::open(bucket)?;
+    let metered =
+        MeteredBucket { inner, config: config.clone(), puts: puts.clone(), gets: gets.clone(), serves_consumers };
+    Ok(Arc::new(metered))
 }
 
 fn settings(config: &LiveConfig) -> Settings {

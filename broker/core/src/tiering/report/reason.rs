@@ -85,7 +85,7 @@ impl Conditions<'_> {
             (partition.size_bytes() == 0, Reason::Empty),
             (config.local_retention() == config.retention(), Reason::NoLocalRetention),
         ];
-        reasons.into_iter().find_map(|(applies, reason)| applies.then_some(reason))
+        reasons.into_iter().find(|(applies, _)| *applies).map(|(_, reason)| reason)
     }
 
     fn oldest_batch_reason(&self, partition: &Partition) -> Reason {

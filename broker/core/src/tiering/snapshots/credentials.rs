@@ -122,13 +122,13 @@ fn with_plain_secret(document: &Document) -> Option<String> {
     if let Some(name) = document.key.strip_prefix(VIDEO_KEY_PREFIX) {
         let stream = serde_json::from_str::<VideoStream>(&document.value);
         let is_safe = stream.is_ok_and(|stream| stream.data_key.master_key_id.is_some());
-        return (!is_safe).then(|| format!("video stream {name}"));
+        return if is_safe { None } else { Some(format!("video stream {name}")) };
     }
 
     let name = document.key.strip_prefix(FIREHOSE_KEY_PREFIX)?;
     let destination = serde_json::from_str::<DeliveryStream>(&document.value).map(|stream| stream.destination);
     let is_safe = destination.is_ok_and(|it| it.encrypted.is_some() || !has_secret_member(&it.members));
-    (!is_safe).then(|| format!("delivery stream {name}"))
+    if is_safe { None } else { Some(format!("delivery stream {name}")) }
 }
 
 /// The parser limits the depth.

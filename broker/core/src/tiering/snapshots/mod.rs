@@ -9,6 +9,7 @@ mod write;
 
 use std::time::Duration;
 
+use millrace_metadata::Image;
 use millrace_tiering::cut::{self, Cut};
 use millrace_tiering::{Activity, TieringError, claim};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -67,14 +68,9 @@ impl Task {
     async fn take_cut(&mut self) -> Result<(Cut, i64), CutError> {
         let Positions { image, ends, time_ms } = self.coordinator.consistent().await?;
 
-        let job = async move |cx: &Context| {
-            let is_delayed = |topic: &str| {
-                let config = cx.broker.config.topic_config(&image, topic);
-                config.remote.is_copy_disabled || config.remote.copy_lag(config.retention()).is_some()
-            };
-            Cut::new(image.clone(), ends, is_delayed)
-        };
-        Ok((self.cx.run(job).await?, time_ms))
+        let cut =
+            self.cx.run(async move |cx| Cut::new(image.clone(), ends, |topic| is_delayed(cx, &image, topic))).await?;
+        Ok((cut, time_ms))
     }
 
     /// Waits for the uploads, and writes the snapshot.
@@ -115,15 +111,15 @@ impl Task {
         tracing::debug!(why, "writing a partial snapshot");
         let Positions { image, ends, time_ms } = self.coordinator.latest().await;
 
-        let job = async move |cx: &Context| write(cx, &image, cut::partial(&image, &ends, time_ms), time_ms).await;
-        let written = self.cx.run(job).await?;
+        let written =
+            self.cx.run(async move |cx| write(cx, &image, cut::partial(&image, &ends, time_ms), time_ms).await).await?;
         self.report(written, why);
         Ok(())
     }
 
     fn report(&mut self, written: Option<Written>, why_partial: &str) {
         let Some(Written { is_partial, mut warnings }) = written else { return };
-        self.partial_since = is_partial.then(|| self.partial_since.unwrap_or_else(Instant::now));
+        self.partial_since = if is_partial { Some(self.partial_since.unwrap_or_else(Instant::now)) } else { None };
 
         if self.partial_since.is_some_and(|since| since.elapsed() >= PARTIAL_WARNING) {
             let seconds = PARTIAL_WARNING.as_secs();
@@ -135,4 +131,9 @@ impl Task {
             self.cx.tiering.status.fail_with_text(Activity::Snapshot, &warnings.join("; "), self.cx.now_ms());
         }
     }
+}
+
+fn is_delayed(cx: &Context, image: &Image, topic: &str) -> bool {
+    let config = cx.broker.config.topic_config(image, topic);
+    config.remote.is_copy_disabled || config.remote.copy_lag(config.retention()).is_some()
 }

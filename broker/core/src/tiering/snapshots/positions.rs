@@ -11,8 +11,9 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use millrace_client::CallError;
+use millrace_log::PartitionKey;
 use millrace_metadata::names::{SCHEMAS, TRANSACTION_STATE, is_internal};
-use millrace_metadata::{Command, Image, NodeId};
+use millrace_metadata::{Command, Image, NodeId, TopicId};
 use millrace_tiering::cut::{Ends, Spoiled};
 use millrace_wire::extensions::{CutPosition, TieringCutRequest};
 use tokio::time::timeout;
@@ -84,9 +85,8 @@ impl Coordinator {
         // The internal topics have offsets into the others, so their positions must be the earlier ones.
         let (mut ends, outcome) = self.report(&image, &brokers, TieringCutRequest::default()).await;
         outcome?;
-        let is_early = |topic| image.topic_name(&topic).is_some_and(is_internal);
-        ends.retain(|(topic, _), _| !is_early(*topic));
-        ends.extend(first.into_iter().filter(|((topic, _), _)| is_early(*topic)));
+        ends.retain(|(topic, _), _| !is_internal_topic(&image, *topic));
+        ends.extend(first.into_iter().filter(|((topic, _), _)| is_internal_topic(&image, *topic)));
 
         // Records have ids of schemas, so that topic's position must be the latest.
         if let Some(schemas) = image.topic_id(SCHEMAS) {
@@ -156,14 +156,10 @@ impl Coordinator {
         let mut ends = Ends::new();
         let mut outcome = Ok(());
         for (node, response) in brokers.iter().zip(responses) {
-            let end = |position: &CutPosition| {
-                let topic = image.topic(&position.topic)?;
-                let partition = topic.partition(position.partition)?;
-                let is_leader = partition.leader == *node && partition.leader_epoch == position.leader_epoch;
-                is_leader.then_some(((topic.id, position.partition), position.high_watermark))
-            };
             match response {
-                Ok(positions) => ends.extend(positions.iter().filter_map(end)),
+                Ok(positions) => {
+                    ends.extend(positions.iter().filter_map(|position| leader_end(image, *node, position)));
+                }
                 Err(why) => outcome = Err(why),
             }
         }
@@ -178,8 +174,8 @@ impl Coordinator {
                     .map_err(|error| CallError::Indeterminate(error.message));
             }
 
-            let send = |peer: Arc<millrace_client::Connection>| async move { peer.send(request).await };
-            let response = self.broker.send_to_peer(node, Lane::Backup, send).await?;
+            let response =
+                self.broker.send_to_peer(node, Lane::Backup, |peer| async move { peer.send(request).await }).await?;
             if response.error_code == 0 {
                 Ok(response.positions)
             } else {
@@ -192,6 +188,18 @@ impl Coordinator {
             .unwrap_or_else(|_| Err(CallError::Indeterminate(format!("no response within {RESPONSE_TIMEOUT:?}"))));
         response.map_err(|error| CutError::Broker(node, error))
     }
+}
+
+/// `None` unless `node` leads the partition in `image`, in the reported epoch.
+fn leader_end(image: &Image, node: NodeId, position: &CutPosition) -> Option<(PartitionKey, i64)> {
+    let topic = image.topic(&position.topic)?;
+    let partition = topic.partition(position.partition)?;
+    let is_leader = partition.leader == node && partition.leader_epoch == position.leader_epoch;
+    is_leader.then_some(((topic.id, position.partition), position.high_watermark))
+}
+
+fn is_internal_topic(image: &Image, topic: TopicId) -> bool {
+    image.topic_name(&topic).is_some_and(is_internal)
 }
 
 fn live_brokers(image: &Image) -> Vec<NodeId> {
