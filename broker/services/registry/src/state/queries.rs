@@ -28,8 +28,9 @@ impl State {
 
     /// Of a subject, or of all in a context.
     pub fn versions_in<'a>(&'a self, scope: &'a str) -> impl Iterator<Item = &'a Arc<Version>> {
-        let subjects = is_context(scope).then(|| self.subjects().filter(|subject| is_in_scope(subject, scope)));
-        let single = (!is_context(scope)).then_some(scope);
+        let subjects =
+            if is_context(scope) { Some(self.subjects().filter(|subject| is_in_scope(subject, scope))) } else { None };
+        let single = if is_context(scope) { None } else { Some(scope) };
         subjects.into_iter().flatten().chain(single).flat_map(|subject| self.versions(subject))
     }
 
@@ -55,8 +56,9 @@ impl State {
 
     /// The versions that reference this one directly.
     pub fn referrers(&self, version: &Version) -> impl Iterator<Item = &Arc<Version>> + use<'_> {
-        let bound = |offset| (version.subject.to_string(), version.number, offset);
-        self.referrers.range(bound(i64::MIN)..=bound(i64::MAX)).map(|(_, referrer)| referrer)
+        let first = (version.subject.to_string(), version.number, i64::MIN);
+        let last = (version.subject.to_string(), version.number, i64::MAX);
+        self.referrers.range(first..=last).map(|(_, referrer)| referrer)
     }
 
     /// The default one first.

@@ -130,25 +130,18 @@ fn scope_member(scope: &str) -> Option<String> {
 
 impl Key {
     pub fn encode(&self) -> Vec<u8> {
-        let key = |keytype: &'static str, scope: &str| KeyJson {
-            keytype: keytype.into(),
-            subject: scope_member(scope),
-            magic: Some(0),
-            ..KeyJson::default()
-        };
-
         to_json(&match self {
             Key::Schema { subject, version } => {
-                KeyJson { version: Some(*version), magic: Some(1), ..key("SCHEMA", subject) }
+                KeyJson { version: Some(*version), magic: Some(1), ..key_json("SCHEMA", subject) }
             }
-            Key::Config { scope } => key("CONFIG", scope),
-            Key::Mode { scope } => key("MODE", scope),
-            Key::DeleteSubject { subject } => key("DELETE_SUBJECT", subject),
-            Key::ClearSubject { scope } => key("CLEAR_SUBJECT", scope),
+            Key::Config { scope } => key_json("CONFIG", scope),
+            Key::Mode { scope } => key_json("MODE", scope),
+            Key::DeleteSubject { subject } => key_json("DELETE_SUBJECT", subject),
+            Key::ClearSubject { scope } => key_json("CLEAR_SUBJECT", scope),
             Key::Context { context } => {
-                KeyJson { tenant: Some(TENANT.to_owned()), context: Some(context.clone()), ..key("CONTEXT", "") }
+                KeyJson { tenant: Some(TENANT.to_owned()), context: Some(context.clone()), ..key_json("CONTEXT", "") }
             }
-            Key::MaxId { context } => key("NOOP", &subject::qualify(context, MAX_ID_SUBJECT)),
+            Key::MaxId { context } => key_json("NOOP", &subject::qualify(context, MAX_ID_SUBJECT)),
         })
     }
 
@@ -173,6 +166,10 @@ impl Key {
     }
 }
 
+fn key_json(keytype: &'static str, scope: &str) -> KeyJson<'static> {
+    KeyJson { keytype: keytype.into(), subject: scope_member(scope), magic: Some(0), ..KeyJson::default() }
+}
+
 impl Entry {
     pub fn key(&self) -> Key {
         match self {
@@ -188,17 +185,16 @@ impl Entry {
     }
 
     pub(super) fn encode_value(&self) -> Option<Vec<u8>> {
-        let of = |scope: &str| ValueJson { subject: scope_member(scope), ..ValueJson::default() };
         Some(to_json(&match self {
             Entry::Schema(version) => return Some(encode_schema(version)),
-            Entry::Config { scope, config } => ValueJson { config: Config::clone(config), ..of(scope) },
-            Entry::Mode { scope, mode } => ValueJson { mode: Some(*mode), ..of(scope) },
-            Entry::DeleteSubject { subject, version } => ValueJson { version: Some(*version), ..of(subject) },
-            Entry::ClearSubject { scope } => of(scope),
+            Entry::Config { scope, config } => ValueJson { config: Config::clone(config), ..value_json(scope) },
+            Entry::Mode { scope, mode } => ValueJson { mode: Some(*mode), ..value_json(scope) },
+            Entry::DeleteSubject { subject, version } => ValueJson { version: Some(*version), ..value_json(subject) },
+            Entry::ClearSubject { scope } => value_json(scope),
             Entry::Context { context } => {
-                ValueJson { tenant: Some(TENANT.to_owned()), context: Some(context.clone()), ..of("") }
+                ValueJson { tenant: Some(TENANT.to_owned()), context: Some(context.clone()), ..value_json("") }
             }
-            Entry::MaxId { id, .. } => ValueJson { id: Some(*id), ..of("") },
+            Entry::MaxId { id, .. } => ValueJson { id: Some(*id), ..value_json("") },
             Entry::Tombstone(_) => return None,
         }))
     }
@@ -206,21 +202,30 @@ impl Entry {
     /// Karapace writes an empty value for a tombstone. Of a schema that cannot be read, only the id is kept.
     pub(super) fn decode(key: Key, value: Option<&[u8]>) -> Option<Entry> {
         let Some(value) = value.filter(|value| !value.is_empty()) else { return Some(Entry::Tombstone(key)) };
-        let json = || serde_json::from_slice::<ValueJson>(value).ok();
 
         Some(match key {
             Key::Schema { subject, version } => match serde_json::from_slice(value) {
                 Ok(schema) => Entry::Schema(Box::new(decode_schema(&subject, version, schema))),
-                Err(_) => Entry::MaxId { context: subject::context_of(&subject).to_owned(), id: json()?.id? },
+                Err(_) => {
+                    Entry::MaxId { context: subject::context_of(&subject).to_owned(), id: parse_value(value)?.id? }
+                }
             },
-            Key::Config { scope } => Entry::Config { scope, config: Box::new(json()?.config) },
-            Key::Mode { scope } => Entry::Mode { scope, mode: json()?.mode? },
-            Key::DeleteSubject { subject } => Entry::DeleteSubject { subject, version: json()?.version? },
+            Key::Config { scope } => Entry::Config { scope, config: Box::new(parse_value(value)?.config) },
+            Key::Mode { scope } => Entry::Mode { scope, mode: parse_value(value)?.mode? },
+            Key::DeleteSubject { subject } => Entry::DeleteSubject { subject, version: parse_value(value)?.version? },
             Key::ClearSubject { scope } => Entry::ClearSubject { scope },
             Key::Context { context } => Entry::Context { context },
-            Key::MaxId { context } => Entry::MaxId { context, id: json()?.id? },
+            Key::MaxId { context } => Entry::MaxId { context, id: parse_value(value)?.id? },
         })
     }
+}
+
+fn parse_value(value: &[u8]) -> Option<ValueJson> {
+    serde_json::from_slice(value).ok()
+}
+
+fn value_json(scope: &str) -> ValueJson {
+    ValueJson { subject: scope_member(scope), ..ValueJson::default() }
 }
 
 fn encode_schema(version: &Version) -> Vec<u8> {

@@ -82,7 +82,10 @@ impl State {
 
         let mut spellings = self.spellings.get(key).cloned().unwrap_or_default();
         spellings.retain(|spelling| **spelling != *raw);
-        spellings.extend(has_value.then(|| raw.into()));
+        if has_value {
+            spellings.push(raw.into());
+        }
+
         if spellings.is_empty() {
             self.spellings.remove_mut(key);
         } else {
@@ -119,8 +122,9 @@ impl State {
     /// An id keeps its text. Confluent's registry skips a later record that would change it. Among Redpanda's, the
     /// earlier one is a lost write that the rule for `seq` has not recognized.
     fn add_version(&mut self, version: Version, seq: Option<i64>) {
-        let is_other = |other: &&Arc<Version>| other.subject != version.subject || other.number != version.number;
-        let conflict = self.holders(context_of(&version.subject), version.id).find(is_other);
+        let conflict = self
+            .holders(context_of(&version.subject), version.id)
+            .find(|other| other.subject != version.subject || other.number != version.number);
 
         if let Some(other) = conflict.filter(|other| other.definition.text != version.definition.text).cloned() {
             if seq.is_none() {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use millrace_client::leader::{Fetched, Read};
 use millrace_frontend::cluster::{Cluster, ClusterError, Route};
+use millrace_metadata::Image;
 use millrace_security::LogRateLimit;
 use millrace_tasks::Backoff;
 use tokio::sync::watch;
@@ -54,23 +55,21 @@ impl Follower {
     /// A snapshot with every change that was acknowledged before this call. It waits up to 15 s for a leader.
     pub async fn current(&self) -> Result<Arc<Snapshot>, ClusterError> {
         self.start();
-        let attempt = async |image| {
-            // Another broker may have just created the topic.
-            let image = if Leadership::of(&self.cluster.image()).is_some() {
-                image
-            } else {
-                self.cluster.current_image().await
-            };
-            let leadership = Leadership::of(&image);
-            let end = match topic::route(&self.cluster, &image) {
-                Some(route) => route.end().await?,
-                None => 0,
-            };
+        self.cluster.retry(|image| self.try_current(image)).await
+    }
 
-            let found = self.wait_for(CATCH_UP_WAIT, |it| it.leadership == leadership && it.end >= end).await;
-            found.ok_or_else(|| ClusterError::Retriable("this broker has not read it to its end yet".to_owned()))
+    async fn try_current(&self, image: Arc<Image>) -> Result<Arc<Snapshot>, ClusterError> {
+        // Another broker may have just created the topic.
+        let image =
+            if Leadership::of(&self.cluster.image()).is_some() { image } else { self.cluster.current_image().await };
+        let leadership = Leadership::of(&image);
+        let end = match topic::route(&self.cluster, &image) {
+            Some(route) => route.end().await?,
+            None => 0,
         };
-        self.cluster.retry(attempt).await
+
+        let found = self.wait_for(CATCH_UP_WAIT, |it| it.leadership == leadership && it.end >= end).await;
+        found.ok_or_else(|| ClusterError::Retriable("this broker has not read it to its end yet".to_owned()))
     }
 
     pub(super) async fn wait_for(

@@ -83,8 +83,7 @@ impl Writer {
     async fn wait_until_applied(&self, decision: &Decision) {
         let before = &decision.snapshot;
         if !decision.records.is_empty() {
-            let is_applied = |now: &Snapshot| now.end > before.end || now.leadership != before.leadership;
-            self.follower.wait_for(APPLY_WAIT, is_applied).await;
+            self.follower.wait_for(APPLY_WAIT, |now| now.end > before.end || now.leadership != before.leadership).await;
         }
     }
 
@@ -161,9 +160,12 @@ impl Writer {
         while let Some(index) = attempts.in_doubt.iter().position(|(attempt, _)| attempt.snapshot.end < now.end) {
             let (attempt, timestamp) = attempts.in_doubt[index].clone();
             let read = Read { from: attempt.snapshot.end, max_bytes: 1, wait: Duration::ZERO };
-            let fetch =
-                async |image: Arc<_>| topic::route(cluster, &image).ok_or(ClusterError::OutOfRange)?.read(read).await;
-            let stored = cluster.retry(fetch).await?.records.into_iter().next();
+            let fetched = cluster
+                .retry(async |image: Arc<_>| {
+                    topic::route(cluster, &image).ok_or(ClusterError::OutOfRange)?.read(read).await
+                })
+                .await?;
+            let stored = fetched.records.into_iter().next();
 
             let (key, value) = &attempt.records[0];
             let is_own = stored.is_some_and(|it| {
