@@ -258,7 +258,9 @@ impl Kubernetes {
 
             let mut all = self.pods.lock();
             all.remove(instance);
-            all.extend((!pods.is_empty()).then(|| (instance.to_owned(), (pods, Instant::now()))));
+            if !pods.is_empty() {
+                all.insert(instance.to_owned(), (pods, Instant::now()));
+            }
         }
         Ok(self.pods(instance))
     }
