@@ -157,7 +157,7 @@ impl Fetch<'_> {
         let end =
             if rules.read_committed { hosted.replica.last_stable_offset() } else { hosted.replica.high_watermark() };
         let is_contested = takes_turns && from < end;
-        if is_contested && hosted.turns.lock().must_defer(demand.owner, waiter, broker.clock.monotonic_ms()) {
+        if is_contested && hosted.turns.lock().defer_unless_next(demand.owner, waiter, broker.clock.monotonic_ms()) {
             self.has_deferred = true;
             return Ok(Delivered::default());
         }

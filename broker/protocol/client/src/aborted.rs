@@ -19,7 +19,7 @@ impl AbortedFilter {
     }
 
     /// Must see every batch, in order.
-    pub fn is_aborted(&mut self, batch: BatchView<'_>) -> bool {
+    pub fn skip_if_aborted(&mut self, batch: BatchView<'_>) -> bool {
         while let Some(next) = self.upcoming.pop_if(|next| next.first_offset <= batch.last_offset()) {
             self.producers.insert(next.producer_id.0);
         }

@@ -187,7 +187,7 @@ impl Leader<'_> {
 
         for batch in Batches::new(data.records.unwrap_or_default()) {
             let batch = batch.map_err(|error| Error::CorruptBatch(error.to_string()))?;
-            if !aborted.is_aborted(batch.view()) && !batch.view().is_control() {
+            if !aborted.skip_if_aborted(batch.view()) && !batch.view().is_control() {
                 let Page { records, is_partial } = match self.decode(&batch, from, max_bytes) {
                     // The records before this batch are readable. The next read reports the error.
                     Err(_) if fetched.next_offset > from => break,

@@ -51,7 +51,7 @@ pub async fn run(broker: Arc<Broker>) {
         while let Some(settings) = Settings::read(&broker.config) {
             let image = broker.image();
             let topology = Topology::of(&image, broker.node_id, broker.clock.now_ms(), &settings);
-            if readiness.is_due(topology, Instant::now(), settings.delay)
+            if readiness.poll_due(topology, Instant::now(), settings.delay)
                 && let Err(error) = rebalance(&broker, image, settings).await
             {
                 tracing::warn!(%error, "failed to start an automatic rebalance");

@@ -50,7 +50,7 @@ pub struct Readiness(Option<(Topology, Instant)>);
 
 impl Readiness {
     /// True once for each `delay` in which the topology has not changed.
-    pub fn is_due(&mut self, topology: Option<Topology>, now: Instant, delay: Duration) -> bool {
+    pub fn poll_due(&mut self, topology: Option<Topology>, now: Instant, delay: Duration) -> bool {
         let unchanged = self.0.as_ref().filter(|(last, _)| Some(last) == topology.as_ref());
         let stable_for = unchanged.map(|(_, since)| now.duration_since(*since));
         if stable_for.is_some_and(|time| time < delay) {

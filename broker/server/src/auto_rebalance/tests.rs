@@ -177,6 +177,6 @@ fn every_change_restarts_the_delay() {
         (1200, &four, true),
     ] {
         let now = start + Duration::from_secs(seconds);
-        assert_eq!(readiness.is_due(topology.clone(), now, SETTINGS.delay), is_due, "after {seconds} s");
+        assert_eq!(readiness.poll_due(topology.clone(), now, SETTINGS.delay), is_due, "after {seconds} s");
     }
 }

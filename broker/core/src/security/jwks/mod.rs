@@ -68,7 +68,7 @@ impl TokenKeys {
                 let unknown = Mutex::new(UnknownKeyIds::default());
                 let unknown_key = unknown_key.clone();
                 keys.on_missing(move |id| {
-                    if unknown.lock().should_refresh(id, std::time::Instant::now()) {
+                    if unknown.lock().request_refresh(id, std::time::Instant::now()) {
                         unknown_key.notify_one();
                     }
                 });

@@ -14,7 +14,7 @@ const COOLDOWN: Duration = Duration::from_secs(60);
 pub struct UnknownKeyIds(VecDeque<(String, Instant)>);
 
 impl UnknownKeyIds {
-    pub fn should_refresh(&mut self, id: &str, now: Instant) -> bool {
+    pub fn request_refresh(&mut self, id: &str, now: Instant) -> bool {
         self.0.retain(|(_, at)| now < *at + COOLDOWN);
         if id.len() > MAX_ID_BYTES || self.0.iter().any(|(known, _)| known == id) {
             return false;
@@ -34,11 +34,11 @@ mod tests {
     #[test]
     fn an_id_triggers_one_refresh_a_minute_and_the_list_is_bounded() {
         let (mut unknown, now) = (UnknownKeyIds::default(), Instant::now());
-        assert!(unknown.should_refresh("a", now) && !unknown.should_refresh("a", now + COOLDOWN / 2));
-        assert!(unknown.should_refresh("a", now + COOLDOWN));
-        assert!(!unknown.should_refresh(&"x".repeat(MAX_ID_BYTES + 1), now));
+        assert!(unknown.request_refresh("a", now) && !unknown.request_refresh("a", now + COOLDOWN / 2));
+        assert!(unknown.request_refresh("a", now + COOLDOWN));
+        assert!(!unknown.request_refresh(&"x".repeat(MAX_ID_BYTES + 1), now));
         for n in 0..1000 {
-            assert!(unknown.should_refresh(&n.to_string(), now));
+            assert!(unknown.request_refresh(&n.to_string(), now));
         }
         assert_eq!(unknown.0.len(), MAX_IDS);
     }

@@ -35,7 +35,7 @@ impl Turns {
     }
 
     /// Whether the fetch must leave the available records to an earlier one. `waiter` is then woken when it is first.
-    pub fn must_defer(&mut self, owner: Owner, waiter: &Arc<DelayedFetch>, now_ms: i64) -> bool {
+    pub fn defer_unless_next(&mut self, owner: Owner, waiter: &Arc<DelayedFetch>, now_ms: i64) -> bool {
         if self.is_first(owner) {
             return false;
         }
@@ -89,7 +89,7 @@ mod tests {
         for served in [0, 1, 2, 0, 1] {
             let waiters = OWNERS.map(|_| DelayedFetch::new(1));
             for at in [2, 1, 0] {
-                assert_eq!(turns.must_defer(OWNERS[at], &waiters[at], 0), at != served);
+                assert_eq!(turns.defer_unless_next(OWNERS[at], &waiters[at], 0), at != served);
             }
 
             turns.leave(OWNERS[served]);
@@ -103,11 +103,11 @@ mod tests {
         let [stalled, next, _] = OWNERS;
         let waiter = DelayedFetch::new(1);
         let mut turns = Turns::default();
-        assert!(!turns.must_defer(next, &waiter, 0), "nobody waits");
+        assert!(!turns.defer_unless_next(next, &waiter, 0), "nobody waits");
 
         turns.join(stalled);
-        assert!(turns.must_defer(next, &waiter, 1_000));
-        assert!(turns.must_defer(next, &waiter, 1_000 + TURN_TIMEOUT_MS - 1));
-        assert!(!turns.must_defer(next, &waiter, 1_000 + TURN_TIMEOUT_MS));
+        assert!(turns.defer_unless_next(next, &waiter, 1_000));
+        assert!(turns.defer_unless_next(next, &waiter, 1_000 + TURN_TIMEOUT_MS - 1));
+        assert!(!turns.defer_unless_next(next, &waiter, 1_000 + TURN_TIMEOUT_MS));
     }
 }

@@ -200,7 +200,7 @@ fn skip_undelivered(data: PartitionData, range: &mut UnreadRange) -> bool {
         if range.first_offset == range.high_watermark {
             break;
         }
-        if !aborted.is_aborted(batch) && !batch.is_control() && batch.count() > 0 {
+        if !aborted.skip_if_aborted(batch) && !batch.is_control() && batch.count() > 0 {
             range.timestamp = batch.max_timestamp();
             return true;
         }

@@ -362,7 +362,7 @@ impl Position {
             let end = view.last_offset() + 1;
             has_gaps |= end - i64::from(view.count()) > next_offset;
             next_offset = next_offset.max(end);
-            !aborted.is_aborted(view)
+            !aborted.skip_if_aborted(view)
         })?;
 
         self.offset = next_offset;
