@@ -16,6 +16,10 @@ pub fn cycles(sources: &[(&str, &str)]) -> Vec<String> {
     for (from, code) in &modules {
         for path in paths(code, "crate::").into_iter().chain(paths(code, "super::")) {
             let to = resolve(&modules, from, &path);
+            // A module only re-exports its former names from `compat`; another rule checks that.
+            if to.last().is_some_and(|name| name == "compat") {
+                continue;
+            }
             if let Some(fork) = from.iter().zip(&to).position(|(a, b)| a != b) {
                 edges.entry(from[..=fork].to_vec()).or_default().insert(to[..=fork].to_vec());
             }

@@ -2,7 +2,9 @@
 //! exception fails too, so the list only shrinks.
 #![allow(clippy::unwrap_used)]
 
+mod crates;
 mod modules;
+mod string_errors;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -13,76 +15,6 @@ const MAX_FILE_LINES: usize = 620;
 const MAX_FUNCTION_LINES: usize = 90;
 /// Each member of a tuple pattern counts as a parameter.
 const MAX_PARAMETERS: usize = 6;
-
-/// Each crate's directory and the workspace crates that it may depend on, lowest first.
-const CRATES: &[(&str, &str)] = &[
-    ("controller/metadata", ""),
-    ("controller/balance", ""),
-    ("controller/state", "metadata balance"),
-    ("controller/files", ""),
-    ("controller/kv", ""),
-    ("controller/tasks", ""),
-    ("controller/rpc", "metadata"),
-    ("controller/node", "files tasks metadata state kv rpc"),
-    ("broker/protocol/records", ""),
-    ("broker/protocol/codec", ""),
-    ("broker/services/schema-formats", "metadata records schema"),
-    ("broker/protocol/wire", "schema"),
-    ("broker/storage/store", "files kv"),
-    ("broker/storage/log", "metadata store records"),
-    ("broker/storage/replica", "tasks metadata store records log"),
-    ("broker/coordinators/runtime", "tasks metadata records schema"),
-    ("broker/coordinators/groups", "metadata records schema coordinator"),
-    ("broker/coordinators/transactions", "metadata records schema coordinator"),
-    ("broker/coordinators/share", "metadata records schema coordinator"),
-    ("broker/coordinators/leases", "metadata coordinator"),
-    ("broker/security", "tasks metadata"),
-    ("broker/protocol/client", "metadata records wire share security"),
-    ("broker/services/admin", "metadata wire security client"),
-    ("broker/services/http", "security client"),
-    ("broker/services/console", "metadata security client http admin formats registry"),
-    ("broker/compat", "client"),
-    ("broker/config", "metadata security"),
-    ("broker/protocol/net", "tasks wire security client config"),
-    ("broker/services/aws/model", ""),
-    ("broker/services/aws/client", "security aws-model"),
-    ("broker/storage/tiering", "metadata records store log replica config aws-client"),
-    ("broker/storage/link", "tasks metadata records wire replica coordinator security client aws-client"),
-    (
-        "broker/core",
-        "tasks metadata controller records wire store log replica coordinator groups transactions share leases security \
-         client config net aws-client tiering link",
-    ),
-    (
-        "broker/api",
-        "metadata state controller records wire log replica groups transactions share leases security config net core",
-    ),
-    ("broker/services/aws/protocol", "metadata records wire coordinator security client http aws-model"),
-    ("broker/services/registry", "tasks metadata records security client http admin formats aws-client aws"),
-    ("broker/services/aws/kinesis", "metadata records wire security client http aws-model aws"),
-    ("broker/services/aws/delivery", "tasks metadata security client aws-client aws kinesis"),
-    (
-        "broker/services/aws/firehose",
-        "tasks metadata records formats wire security client aws-model aws-client aws kinesis delivery",
-    ),
-    ("broker/services/aws/lambda", "tasks metadata records wire security client aws-model aws kinesis delivery"),
-    ("broker/services/aws/dynamodb", "metadata wire leases security aws-model aws kinesis"),
-    ("broker/services/aws/cloudwatch", "aws-model aws"),
-    ("broker/services/aws/video", "metadata records wire security client http aws-model aws"),
-    (
-        "broker/server",
-        "tasks metadata state kv controller records wire store log replica coordinator groups transactions share security \
-         files client http admin console config net core api aws kinesis firehose video leases delivery lambda dynamodb \
-         cloudwatch balance tiering formats registry link version",
-    ),
-    ("admin-cli/agent", "tasks metadata records wire security client admin files aws-model aws-client"),
-    ("admin-cli/manager", "tasks metadata records wire security client http admin files aws-model aws-client aws"),
-    (
-        "admin-cli",
-        "metadata records wire security client admin files aws-model aws-client agent manager video balance formats registry \
-         version",
-    ),
-];
 
 /// Deterministic crates: they take time and randomness as arguments, and never iterate over a hash map.
 const PURE: &[&str] = &[
@@ -183,26 +115,31 @@ fn assert_only_exceptions(rule: &str, findings: Vec<String>) {
 }
 
 #[test]
-fn crates_depend_only_on_lower_crates() {
-    let mut findings = Vec::new();
-    for (folder, allowed) in CRATES {
-        let manifest = fs::read_to_string(root().join(folder).join("Cargo.toml")).unwrap();
-        let own = manifest.split("[dev-dependencies]").next().unwrap_or("");
-        for line in own.lines().filter_map(|l| l.strip_prefix("millrace-")) {
-            let name: String = line.chars().take_while(|c| c.is_alphanumeric() || *c == '-').collect();
-            if !allowed.split(' ').any(|allowed| allowed == name) {
-                findings.push(format!("{folder} {name}: CRATES does not allow this dependency"));
-            }
-        }
-    }
-    assert_only_exceptions("graph", findings);
-}
-
-#[test]
 fn modules_have_no_import_cycles() {
     let sources = sources();
     let code: Vec<_> = sources.iter().map(|(name, _, code)| (name.as_str(), code.as_str())).collect();
     assert_only_exceptions("cycles", modules::cycles(&code));
+}
+
+#[test]
+fn former_names_stay_in_compat() {
+    let mut findings = BTreeSet::new();
+    for (name, _, code) in sources() {
+        if name.starts_with("tests/") || name.starts_with("broker/compat/") || name.ends_with("/compat.rs") {
+            continue;
+        }
+
+        let mut previous = "";
+        for line in code.lines().map(str::trim) {
+            let is_hidden = previous == "#[doc(hidden)]";
+            let is_reexport = is_hidden && line.starts_with("pub use crate::compat::") && line.ends_with("*;");
+            if !is_reexport && (is_hidden || line.contains("compat::")) {
+                findings.insert(format!("{name}: has a hidden item, or uses one"));
+            }
+            previous = line;
+        }
+    }
+    assert_only_exceptions("compat", findings.into_iter().collect());
 }
 
 #[test]
@@ -221,8 +158,11 @@ fn wire_structs_and_rocksdb_stay_in_their_crates() {
         ]
         .iter()
         .any(|r| name.starts_with(r));
+        if code.contains("kp::messages") && !name.starts_with("broker/protocol/wire/") && !name.starts_with("tests/") {
+            findings.push(format!("{name} path: import Kafka's messages from millrace_wire::messages"));
+        }
         if !may_use_wire
-            && (code.contains("kafka_protocol") || code.contains("millrace_wire::kp") || code.contains("kp::messages"))
+            && ["kafka_protocol", "millrace_wire::kp", "millrace_wire::messages"].iter().any(|path| code.contains(path))
         {
             findings.push(format!("{name}: Kafka message structs outside the handlers and the client"));
         }
@@ -383,14 +323,13 @@ fn only_tuple_literals_are_packed_bindings() {
     assert!(!binds_tuple_literal("let (Some(a), Some(b)) = (c, d) else { return };"));
 }
 
-/// A pattern may take a named tuple type apart, such as a partition's key. A hidden function keeps a released signature.
+/// A pattern may take a named tuple type apart, such as a partition's key. `compat.rs` keeps released signatures.
 #[test]
 fn no_parameter_packs_several_values() {
     let mut findings = Vec::new();
     for (name, _, code) in sources().into_iter().filter(|(name, ..)| !name.starts_with("tests/")) {
         for (at, _) in code.match_indices("fn ").filter(|(at, _)| has_tuple_parameter(&code[*at..])) {
-            let is_hidden = code[..at].lines().nth_back(1).is_some_and(|line| line.contains("#[doc(hidden)]"));
-            if !is_hidden {
+            if !name.ends_with("/compat.rs") {
                 findings.push(format!("{name} {}: use a parameter for each value", code[..at].lines().count()));
             }
         }
@@ -484,7 +423,7 @@ fn parameters(head: &str) -> usize {
 
 #[test]
 fn every_crate_has_a_readme() {
-    let crates = CRATES.iter().map(|(r, _)| *r).chain(["tests"]);
+    let crates = crates::CRATES.iter().map(|(r, _)| *r).chain(["tests"]);
     let findings = crates
         .filter(|r| !root().join(r).join("README.md").exists())
         .map(|r| format!("{r}: has no README.md"))
