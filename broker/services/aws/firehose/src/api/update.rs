@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use millrace_aws::{Call, Empty, Error, Response, cluster};
+use millrace_aws::{Call, Empty, Error, Response};
 use millrace_aws_model::firehose::{DeleteDeliveryStreamInput, UpdateDestinationInput};
 use millrace_aws_model::required;
+use millrace_frontend::cluster;
 use millrace_security::Operation;
 
 use super::lookup::{alter, authorize, authorize_source, check, find, modify};
