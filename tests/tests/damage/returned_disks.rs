@@ -8,7 +8,7 @@ use kafka_protocol::messages::{AlterReplicaLogDirsRequest, DescribeLogDirsReques
 use millrace_tests::cluster::Cluster;
 
 use super::histories::{TOPIC, expect_everywhere, put, start, wait_for_isr};
-use super::{TIMEOUT, data, plan, scratch, split_plan, succeed};
+use super::{TIMEOUT, data, millrace, plan, scratch, split_plan, succeed};
 
 const FIRST: Range<usize> = 0..1;
 const SECOND: Range<usize> = 1..2;
@@ -126,9 +126,29 @@ fn a_returning_log_is_kept_if_an_unclean_election_gave_up_its_records() -> Resul
     cluster.start_node(2)?;
     succeed(&cluster, &["leader", "elect", TOPIC, "--unclean", "--yes"])?;
     wait_for_isr(&mut cluster, &[1, 2])?;
+    put(&cluster, &[("later", Some("1")), ("later", Some("2"))])?;
 
     restart_with(&mut cluster, BOTH)?;
     assert!(stop_and_dump(&mut cluster)?.contains("last-copy"));
+    let (_, export, _) =
+        millrace(&cluster, &["storage", "dump", &second_dir(&cluster), "--topic", TOPIC, "--records", "-o", "json"])?;
+    assert!(!export.contains("last-copy"), "{export}");
+    Ok(())
+}
+
+#[test]
+fn a_returning_log_is_deleted_once_the_replica_has_copied_its_records() -> Result<()> {
+    let mut cluster = start(&split_plan(), &[1, 2], "delete", "1")?;
+    restart_with(&mut cluster, BOTH)?;
+    move_to_second_dir(&mut cluster)?;
+    wait_for_isr(&mut cluster, &[1, 2])?;
+    put(&cluster, &[("copied", Some("1"))])?;
+    assert!(stop_and_dump(&mut cluster)?.contains("copied"));
+
+    restart_with(&mut cluster, FIRST)?;
+    wait_for_isr(&mut cluster, &[1, 2])?;
+    restart_with(&mut cluster, BOTH)?;
+    assert!(!stop_and_dump(&mut cluster)?.contains("copied"));
     Ok(())
 }
 

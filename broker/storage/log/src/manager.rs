@@ -18,8 +18,8 @@ use crate::state::LogState;
 
 /// Generations reserved per metadata index; more than the number of times a log is ever moved.
 const GENERATIONS_PER_INDEX: u64 = 1 << 20;
-/// No topic has this many partitions.
-const FIRST_SPARE_PARTITION: i32 = 1_000_000_000;
+/// See [`spare_key`]. No topic has this many partitions.
+pub const FIRST_SPARE_PARTITION: i32 = 1_000_000_000;
 /// The last digits of a spare partition number remain those of the original.
 const SPARE_PARTITION_STEP: i32 = 1_000_000;
 
@@ -238,6 +238,7 @@ impl LogManager {
         let slot = self.slot(key).ok_or(StoreError::Closed)?;
         // After a crash, the offline tools may still list the former generation as unknown, and would delete it.
         self.restore_slot(key, &slot, slot.generation)?;
+        self.changes.fetch_add(1, Ordering::Relaxed);
         slot.set_unknown(false)
     }
 

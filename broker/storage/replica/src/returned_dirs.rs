@@ -11,7 +11,7 @@ use millrace_log::PartitionKey;
 use millrace_log::manager::{NoopObserver, spare_key};
 use millrace_log::rows::{self, Assignment, Role};
 use millrace_metadata::{DirId, Image, NodeId, PartitionImage};
-use millrace_store::{KvBatch, LogStore, PlogId, RetentionClass, StoreError};
+use millrace_store::{KvBatch, LogStore, Plog, PlogId, RetentionClass, StoreError};
 
 struct StoredLog<'a> {
     dir: DirId,
@@ -21,8 +21,26 @@ struct StoredLog<'a> {
 }
 
 impl StoredLog<'_> {
+    fn open(&self) -> Result<Arc<dyn Plog>, StoreError> {
+        self.store.open(self.plog, RetentionClass::Forever, Arc::new(NoopObserver))
+    }
+
     fn end(&self) -> Result<i64, StoreError> {
-        Ok(self.store.open(self.plog, RetentionClass::Forever, Arc::new(NoopObserver))?.bounds().end)
+        Ok(self.open()?.bounds().end)
+    }
+
+    /// Whether this log has the last record of `other`, and so all before it, or has deleted them.
+    fn continues(&self, other: &StoredLog<'_>) -> Result<bool, StoreError> {
+        let own = self.open()?;
+        let other = other.open()?;
+        let last_offset = other.bounds().end - 1;
+        if last_offset < own.bounds().log_start || other.bounds().bytes == 0 {
+            return Ok(true);
+        }
+
+        // A log that cannot be compared is kept.
+        let epoch = epoch_at(&*other, last_offset);
+        Ok(epoch.is_some() && epoch == epoch_at(&*own, last_offset))
     }
 
     fn assign(&self, assignment: Assignment) -> Result<(), StoreError> {
@@ -30,6 +48,10 @@ impl StoredLog<'_> {
         rows::put_assignment(&mut batch, self.plog, &assignment);
         self.store.rows().write(batch, true)
     }
+}
+
+fn epoch_at(log: &dyn Plog, offset: i64) -> Option<i32> {
+    Some(log.index(offset, 1).ok()?.first()?.leader_epoch)
 }
 
 /// Gives the highest generation to the log that the replica continues with, and sets aside any other that may be a last
@@ -50,11 +72,8 @@ pub fn rank_returned_logs(image: &Image, node: NodeId, opened: &[(DirId, &dyn Lo
             continue;
         }
 
-        // Without a partition in the metadata, nothing tells which log is the better one.
         let partition = image.partition_by_id(key);
-        if let Some(partition) = partition {
-            put_chosen_first(&mut logs, partition, node, registered)?;
-        }
+        put_chosen_first(&mut logs, partition, node, registered)?;
 
         let chosen = &logs[0];
         let highest = logs[1..].iter().map(|log| log.assignment.generation).max().unwrap_or(0);
@@ -62,12 +81,11 @@ pub fn rank_returned_logs(image: &Image, node: NodeId, opened: &[(DirId, &dyn Lo
             chosen.assign(Assignment { generation: highest + 1, ..chosen.assignment })?;
         }
 
-        // After an unclean election, even a complete replica may lack the records of a longer log.
+        // After an unclean election, even a complete replica may lack the records of the returning log.
         let has_complete_replica = partition.is_some_and(|partition| partition.is_complete_without(node));
-        let superseded_end = if has_complete_replica { chosen.end()? } else { 0 };
         let topic = image.topic_name(&key.0);
         for other in &logs[1..] {
-            if other.end()? <= superseded_end {
+            if other.end()? == 0 || (has_complete_replica && chosen.continues(other)?) {
                 tracing::info!(topic, partition = key.1, dir = %other.dir, "deleting a second log of this partition");
                 continue;
             }
@@ -83,14 +101,17 @@ pub fn rank_returned_logs(image: &Image, node: NodeId, opened: &[(DirId, &dyn Lo
 
 fn put_chosen_first(
     logs: &mut [StoredLog<'_>],
-    partition: &PartitionImage,
+    partition: Option<&PartitionImage>,
     node: NodeId,
     registered: &[DirId],
 ) -> Result<(), StoreError> {
+    let assigned = partition.and_then(|partition| partition.dir_of(node));
     logs.sort_by_key(|log| {
-        let is_known = registered.contains(&log.dir) || partition.dir_of(node) == Some(log.dir);
+        let is_known = registered.contains(&log.dir) || assigned == Some(log.dir);
         Reverse((is_known, log.assignment.generation))
     });
+
+    let Some(partition) = partition else { return Ok(()) };
     for at in 1..logs.len() {
         if needs_returned_log(partition, node, logs[0].end()?, logs[at].end()?) {
             logs.swap(0, at);

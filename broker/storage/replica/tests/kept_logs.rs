@@ -6,10 +6,11 @@ use millrace_store::LogStore;
 
 use crate::common::*;
 
-/// A broker whose metadata has lost topic 1, which has `records` records.
+/// A broker whose metadata has lost topic 1, which has `records` records. A longer log is a newer one.
 fn with_unknown_log(records: i32) -> TestBroker {
     let mut broker = TestBroker::new(1);
     let earlier = broker.image.clone();
+    broker.image.index += records as u64;
     broker.create("t", 1, 1);
     append(&broker.partition("t", 0), records);
     broker.commit();
@@ -31,6 +32,9 @@ async fn two_directories_that_kept_a_log_under_one_name_keep_both() {
     first.crash(&[]);
 
     assert_eq!(first.manager.unknown_logs().len(), 2);
+
+    first.create("t", 1, 1);
+    assert_eq!(first.partition("t", 0).log_end_offset(), 5);
 }
 
 /// `storage repair --delete-unknown` deletes the generation that was listed as unknown.

@@ -19,6 +19,7 @@ use millrace_admin::storage_tool::{
 };
 use millrace_core::storage::layout::{IDENTITY, STORE};
 use millrace_core::storage::partition_list;
+use millrace_log::manager::FIRST_SPARE_PARTITION;
 use millrace_log::{DirSetup, LogDerive, LogManager};
 use millrace_metadata::DirId;
 use millrace_store::{Expect, Salvaged, StoreOptions, forget_registration, open_log_store};
@@ -68,6 +69,11 @@ fn dump(dir: &Path, selection: &DumpSelection, out: &mut impl Write) -> Result<(
     for (id, log) in &survey.store.logs {
         let (name, index) = survey.partition(*id);
         if topic.as_ref().is_some_and(|topic| *topic != name) || partition.is_some_and(|wanted| wanted != index) {
+            continue;
+        }
+
+        // An export of a topic must not mix in the records of an abandoned history.
+        if topic.is_some() && partition.is_none() && index >= FIRST_SPARE_PARTITION {
             continue;
         }
 
