@@ -113,7 +113,7 @@ async fn usable_topic(broker: &Broker, name: &str) -> Result<std::sync::Arc<Topi
         let mut topic = NewTopic::new(name.to_owned(), -1, -1);
         topic.configs.push((ENABLE.to_owned(), Some("true".to_owned())));
         let created = broker.submit_and_apply(Command::CreateTopics { topics: vec![topic], validate_only: false });
-        created.await.map_err(unavailable)?;
+        created.await.map_err(indeterminate)?;
     }
 
     let image = broker.image();

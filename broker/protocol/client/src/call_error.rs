@@ -9,7 +9,7 @@ pub enum CallError {
     /// Nothing was done, and a later attempt may succeed.
     #[error("{0}")]
     Unavailable(String),
-    /// Nothing was done. An operator must change a setting, a credential or an ACL.
+    /// Nothing was done. A setting, a credential or an ACL is wrong, or else the peer stopped during the handshake.
     #[error("{0}")]
     Denied(String),
     /// The request may have been executed.

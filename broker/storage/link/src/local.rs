@@ -72,6 +72,7 @@ impl Local {
             Ok(Err(error)) => error,
             Err(_) => CallError::Indeterminate(format!("no response within {limit:?}")),
         };
+        self.pool.close_idle(broker);
         Err(LinkError::Local(format!("broker {broker} of this cluster: {error}")))
     }
 

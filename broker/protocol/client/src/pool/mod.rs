@@ -107,6 +107,13 @@ impl Pool {
         })
     }
 
+    /// Call it after a timeout, because the broker's other connections may be dead too.
+    pub fn close_idle(&self, id: NodeId) {
+        if let Some(broker) = self.brokers.lock().get(&id) {
+            broker.idle.lock().clear();
+        }
+    }
+
     fn incarnation(&self, id: NodeId, image: &Image) -> Result<Arc<Incarnation>, CallError> {
         let Some(registered) = image.broker(id) else {
             return Err(CallError::Unavailable(format!("broker {id} is not registered")));

@@ -80,6 +80,9 @@ async fn a_connection_is_reused_until_it_fails_or_its_broker_restarts() {
     drop(next(&mut fixture.calls).await);
     assert!(matches!(sent.await.unwrap(), Ok(Err(CallError::Indeterminate(_)))));
     assert_eq!(fixture.use_once().await, 3);
+
+    fixture.pool.close_idle(1);
+    assert_eq!(fixture.use_once().await, 4);
 }
 
 #[tokio::test]
