@@ -6,7 +6,6 @@
 //! ```
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use bytes::{Buf, BufMut, Bytes};
 use futures::TryStreamExt;
@@ -15,53 +14,15 @@ use millrace_metadata::tiering::{Generation, Location};
 
 use crate::bucket::Bucket;
 use crate::error::TieringError;
-use crate::format::{get_generation, get_location, put_generation, put_location};
+pub use crate::format::snapshot_id::SnapshotId;
+use crate::format::{SNAPSHOT_FOLDER, get_generation, get_location, put_generation, put_location};
 use crate::settings::Settings;
 
-pub(crate) const FOLDER: &str = "snapshots";
 const MAGIC: &[u8] = b"millrace-snapshot 1\n";
-const PARTIAL_SUFFIX: &str = "-partial";
 /// The newest snapshots, which all stay.
 const RECENT: usize = 10;
 /// Of the older ones, one stays for each such fraction of [`Settings::period_ms`].
 const SLOTS: i64 = 24;
-
-/// Ordered by the age of the metadata.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct SnapshotId {
-    pub incarnation: u32,
-    /// The Raft index of the image.
-    pub index: u64,
-    /// In ms since 1970.
-    pub time_ms: i64,
-    /// See [`Snapshot::is_partial`].
-    pub is_partial: bool,
-}
-
-impl fmt::Display for SnapshotId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let suffix = if self.is_partial { PARTIAL_SUFFIX } else { "" };
-        write!(f, "{:08x}-{:016x}-{}{suffix}", self.incarnation, self.index, self.time_ms)
-    }
-}
-
-impl SnapshotId {
-    pub fn parse(text: &str) -> Option<SnapshotId> {
-        let (incarnation, rest) = text.trim_end_matches(PARTIAL_SUFFIX).split_once('-')?;
-        let (index, time_ms) = rest.split_once('-')?;
-        let id = SnapshotId {
-            incarnation: u32::from_str_radix(incarnation, 16).ok()?,
-            index: u64::from_str_radix(index, 16).ok()?,
-            time_ms: time_ms.parse().ok()?,
-            is_partial: text.ends_with(PARTIAL_SUFFIX),
-        };
-        (id.to_string() == text && id.time_ms >= 0).then_some(id)
-    }
-
-    fn name(self) -> String {
-        format!("{FOLDER}/{self}")
-    }
-}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Snapshot {
@@ -117,7 +78,7 @@ impl Snapshot {
 
 /// Oldest first.
 pub async fn list(bucket: &dyn Bucket) -> Result<Vec<SnapshotId>, TieringError> {
-    let names: Vec<String> = bucket.list(FOLDER).try_collect().await?;
+    let names: Vec<String> = bucket.list(SNAPSHOT_FOLDER).try_collect().await?;
     let mut ids: Vec<_> = names.iter().filter_map(|name| SnapshotId::parse(name.split_once('/')?.1)).collect();
     ids.sort_unstable();
     Ok(ids)

@@ -10,7 +10,7 @@ use futures::{StreamExt, TryStreamExt};
 use millrace_metadata::tiering::{BucketClaim, Generation, Location, ObjectId};
 
 use crate::error::{Cause, TieringError};
-use crate::format::{CHUNK, DATA_FOLDER, Page, parse_object_name};
+use crate::format::{CHUNK, DATA_FOLDER, Page, SNAPSHOT_FOLDER, parse_object_name};
 use crate::objects::Objects;
 use crate::settings::Settings;
 use crate::{claim, snapshots};
@@ -140,7 +140,7 @@ pub async fn run(
 ) -> Result<Swept, TieringError> {
     let bucket = &*objects.bucket;
     claim::verify(bucket, claim).await?;
-    for folder in [DATA_FOLDER, snapshots::FOLDER] {
+    for folder in [DATA_FOLDER, SNAPSHOT_FOLDER] {
         bucket.remove_interrupted(folder, now_ms - settings.generation_ms()).await?;
     }
 

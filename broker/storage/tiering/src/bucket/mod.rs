@@ -1,6 +1,7 @@
 //! The requests that tiered storage sends to a bucket.
 
 mod api;
+mod directory;
 mod memory;
 mod server;
 
@@ -10,8 +11,10 @@ pub use server::open;
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use bytes::Bytes;
-    use futures::TryStreamExt;
+    use futures::{FutureExt, TryStreamExt};
     use millrace_config::BucketConfig;
 
     use super::*;
@@ -54,15 +57,58 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_directory_loses_its_interrupted_writes() {
+    async fn a_directory_loses_only_its_own_interrupted_writes() {
+        const OBJECT: &str = "data/00000000-00000001/0000000000000002-00000003";
+        const SNAPSHOT: &str = "snapshots/00000000-0000000000000001-2";
+
         let dir = tempfile::tempdir().unwrap();
         let bucket = open(&config(format!("file://{}", dir.path().display()))).unwrap();
-        bucket.put("a/b/1", vec![Bytes::from("kept")]).await.unwrap();
-        std::fs::write(dir.path().join("a/b/2#1"), "interrupted").unwrap();
+        let interrupted = [format!("{OBJECT}#1"), format!("{SNAPSHOT}#12")];
+        let others = [
+            OBJECT.to_owned(),
+            format!("{OBJECT}#"),
+            format!("{OBJECT}#1.bak"),
+            format!("data/old/{OBJECT}#1"),
+            "data/reports/issue #12.txt".to_owned(),
+            "snapshots/db#2".to_owned(),
+        ];
+        for name in interrupted.iter().chain(&others) {
+            let path = dir.path().join(name);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, "").unwrap();
+        }
 
-        bucket.remove_interrupted("a", 0).await.unwrap();
-        assert!(dir.path().join("a/b/2#1").exists());
-        bucket.remove_interrupted("a", i64::MAX).await.unwrap();
-        assert!(!dir.path().join("a/b/2#1").exists() && dir.path().join("a/b/1").exists());
+        for (before_ms, remain) in [(0, true), (i64::MAX, false)] {
+            bucket.remove_interrupted("data", before_ms).await.unwrap();
+            bucket.remove_interrupted("snapshots", before_ms).await.unwrap();
+            for name in interrupted.iter().chain(&others) {
+                assert_eq!(dir.path().join(name).exists(), remain || others.contains(name), "{name}");
+            }
+        }
+    }
+
+    /// Opening a FIFO blocks like a file on a hard NFS mount.
+    #[test]
+    fn a_directory_that_hangs_leaves_blocking_threads_for_other_work() {
+        const THREADS: usize = 32;
+
+        let dir = tempfile::tempdir().unwrap();
+        let fifo = dir.path().join("hangs");
+        assert!(std::process::Command::new("mkfifo").arg(&fifo).status().unwrap().success());
+        let bucket = open(&config(format!("file://{}", dir.path().display()))).unwrap();
+        let runtime =
+            tokio::runtime::Builder::new_current_thread().max_blocking_threads(THREADS).enable_time().build().unwrap();
+
+        let other_work = runtime.block_on(async {
+            for _ in 0..2 * THREADS {
+                assert!(bucket.get("hangs", None).now_or_never().is_none());
+                tokio::task::yield_now().await;
+            }
+            tokio::time::timeout(Duration::from_secs(20), tokio::task::spawn_blocking(|| ())).await
+        });
+
+        let _unblocks = std::fs::File::options().read(true).write(true).open(fifo).unwrap();
+        drop(runtime);
+        assert!(other_work.is_ok());
     }
 }

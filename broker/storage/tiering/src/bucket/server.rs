@@ -1,9 +1,9 @@
 //! A bucket in S3 or in a directory, through `object_store`.
 
+use std::ffi::OsString;
 use std::ops::Range;
-use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
@@ -20,6 +20,7 @@ use object_store::prefix::PrefixStore;
 use object_store::{Error, GetOptions, ObjectStore, ObjectStoreExt, PutMode, PutPayload, RetryConfig};
 
 use super::api::{Bucket, BucketError};
+use super::directory::Directory;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// A request, with its retries, has this long, and the time that its bytes take at the minimum rate.
@@ -33,8 +34,8 @@ const MAX_IDLE_CONNECTIONS: usize = 64;
 const MAX_MESSAGE_BYTES: usize = 600;
 
 struct ServerBucket {
-    store: Box<dyn ObjectStore>,
-    directory: Option<PathBuf>,
+    store: Arc<dyn ObjectStore>,
+    directory: Option<Directory>,
 }
 
 /// Sends no request. The bucket's connections belong to the runtime that first uses them.
@@ -51,23 +52,18 @@ fn open_directory(url: &str) -> Result<ServerBucket, BucketError> {
         .map_err(|error| BucketError(format!("cannot create {}: {error}", path.display())))?;
 
     let store = LocalFileSystem::new_with_prefix(&path).map_err(failed)?.with_fsync(true).with_automatic_cleanup(true);
-    Ok(ServerBucket { store: Box::new(store), directory: Some(path) })
+    Ok(ServerBucket { store: Arc::new(store), directory: Some(Directory::new(path)) })
 }
 
 fn open_s3(config: &BucketConfig) -> Result<ServerBucket, BucketError> {
     let url = S3Url::parse(&config.url).map_err(|error| BucketError(format!("the URL {error}")))?;
 
-    let mut builder = AmazonS3Builder::from_env();
-    if let Some((id, secret)) = &config.access_key {
-        // The variables may have the session token of another key.
-        let variables = std::mem::take(&mut builder);
-        for key in [AmazonS3ConfigKey::Region, AmazonS3ConfigKey::Endpoint, AmazonS3ConfigKey::S3Endpoint] {
-            if let Some(value) = variables.get_config_value(&key) {
-                builder = builder.with_config(key, value);
-            }
+    let mut builder = match &config.access_key {
+        Some((id, secret)) => {
+            without_credentials(std::env::vars_os()).with_access_key_id(id).with_secret_access_key(secret)
         }
-        builder = builder.with_access_key_id(id).with_secret_access_key(secret);
-    }
+        None => AmazonS3Builder::from_env(),
+    };
     // Without keys, `object_store` asks the instance metadata service. Only the setting permits that.
     if builder.get_config_value(&AmazonS3ConfigKey::AccessKeyId).is_none() && !config.instance_credentials {
         return Err(BucketError(
@@ -92,7 +88,22 @@ fn open_s3(config: &BucketConfig) -> Result<ServerBucket, BucketError> {
         .with_checksum_algorithm(Checksum::CRC64NVME)
         .with_retry(RetryConfig { max_retries: MAX_RETRIES, retry_timeout: REQUEST_TIMEOUT, ..RetryConfig::default() })
         .build();
-    Ok(ServerBucket { store: Box::new(PrefixStore::new(store.map_err(failed)?, url.prefix)), directory: None })
+    Ok(ServerBucket { store: Arc::new(PrefixStore::new(store.map_err(failed)?, url.prefix)), directory: None })
+}
+
+/// As [`AmazonS3Builder::from_env`], for use with another key. That key takes precedence over all other sources.
+fn without_credentials(variables: impl Iterator<Item = (OsString, OsString)>) -> AmazonS3Builder {
+    let mut builder = AmazonS3Builder::new();
+    for (name, value) in variables {
+        let (Some(name), Some(value)) = (name.to_str(), value.to_str()) else { continue };
+        if name.starts_with("AWS_")
+            && let Ok(key) = name.to_ascii_lowercase().parse()
+            && !matches!(key, AmazonS3ConfigKey::Token | AmazonS3ConfigKey::SkipSignature)
+        {
+            builder = builder.with_config(key, value);
+        }
+    }
+    builder
 }
 
 fn failed(error: Error) -> BucketError {
@@ -114,6 +125,18 @@ fn time_limit(bytes: u64) -> Duration {
 async fn within<T>(limit: Duration, request: impl Future<Output = T>) -> Result<T, BucketError> {
     let response = tokio::time::timeout(limit, request).await;
     response.map_err(|_| BucketError(format!("the bucket did not respond within {} s", limit.as_secs())))
+}
+
+impl ServerBucket {
+    async fn read<T: Send + 'static>(
+        &self,
+        step: impl Future<Output = Result<T, Error>> + Send + 'static,
+    ) -> Result<T, Error> {
+        match &self.directory {
+            Some(directory) => directory.limit(step).await,
+            None => step.await,
+        }
+    }
 }
 
 impl Bucket for ServerBucket {
@@ -143,14 +166,17 @@ impl Bucket for ServerBucket {
     ) -> BoxFuture<'a, Result<Option<Bytes>, BucketError>> {
         Box::pin(async move {
             let options = GetOptions { range: range.map(Into::into), ..GetOptions::default() };
-            let response = match within(REQUEST_TIMEOUT, self.store.get_opts(&name.into(), options)).await? {
+            let store = self.store.clone();
+            let path = Path::from(name);
+            let opened = self.read(async move { store.get_opts(&path, options).await });
+            let response = match within(REQUEST_TIMEOUT, opened).await? {
                 Ok(response) => response,
                 Err(Error::NotFound { .. }) => return Ok(None),
                 Err(error) => return Err(failed(error)),
             };
 
             let limit = time_limit(response.range.end - response.range.start);
-            within(limit, response.bytes()).await?.map(Some).map_err(failed)
+            within(limit, self.read(response.bytes())).await?.map(Some).map_err(failed)
         })
     }
 
@@ -178,10 +204,9 @@ impl Bucket for ServerBucket {
 
     fn remove_interrupted<'a>(&'a self, folder: &'a str, before_ms: i64) -> BoxFuture<'a, Result<(), BucketError>> {
         Box::pin(async move {
-            let Some(path) = self.directory.as_ref().map(|directory| directory.join(folder)) else { return Ok(()) };
-            let removed = tokio::task::spawn_blocking(move || remove_staged_files(&path, before_ms)).await;
+            let Some(directory) = &self.directory else { return Ok(()) };
 
-            match removed.map_err(std::io::Error::other).flatten() {
+            match directory.remove_staged_files(folder, before_ms).await {
                 Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                     Err(BucketError(format!("cannot remove the temporary files in {folder}: {error}")))
                 }
@@ -191,18 +216,24 @@ impl Bucket for ServerBucket {
     }
 }
 
-/// `object_store` writes to `NAME#NUMBER` first, and does not list such files.
-fn remove_staged_files(directory: &std::path::Path, before_ms: i64) -> std::io::Result<()> {
-    for entry in std::fs::read_dir(directory)? {
-        let entry = entry?;
-        if entry.file_type()?.is_dir() {
-            remove_staged_files(&entry.path(), before_ms)?;
-        } else if entry.file_name().as_encoded_bytes().contains(&b'#') {
-            let modified = entry.metadata()?.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default();
-            if modified.as_millis() < u128::try_from(before_ms).unwrap_or(0) {
-                std::fs::remove_file(entry.path())?;
-            }
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_in_the_settings_replaces_only_the_credentials() {
+        let kept = [
+            ("AWS_SERVER_SIDE_ENCRYPTION", "aws:kms"),
+            ("AWS_SSE_KMS_KEY_ID", "k"),
+            ("AWS_DISABLE_BULK_DELETE", "true"),
+            ("AWS_REGION", "r"),
+        ];
+        let dropped = [("AWS_SESSION_TOKEN", "t"), ("AWS_SKIP_SIGNATURE", "true"), ("ENDPOINT", "e")];
+        let builder = without_credentials(kept.iter().chain(&dropped).map(|(name, value)| (name.into(), value.into())));
+
+        for variable @ (name, value) in kept.iter().chain(&dropped) {
+            let found = builder.get_config_value(&name.to_lowercase().parse().unwrap());
+            assert_eq!(found.as_deref() == Some(*value), kept.contains(variable), "{name}");
         }
     }
-    Ok(())
 }
