@@ -56,7 +56,7 @@ impl Broker {
     /// Like [`Broker::submit_and_apply`], with the client's timeout. Zero or less selects `request.timeout.ms`.
     ///
     /// # Errors
-    /// See [`ControllerLink::submit`]. After `REQUEST_TIMED_OUT` the command may still take effect.
+    /// See [`millrace_controller::ControllerLink::submit`]. After `REQUEST_TIMED_OUT` it may still take effect.
     pub async fn submit_within(&self, command: Command, timeout_ms: i32) -> Result<Reply, ApiError> {
         self.submit_limited(command, SubmitLimits::new(timeout_ms, &self.config)).await
     }
