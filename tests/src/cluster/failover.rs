@@ -144,7 +144,7 @@ pub fn lead(cluster: &mut Cluster, topic: &str, broker: i32) -> anyhow::Result<(
     anyhow::ensure!(error == 0, "reorder the replicas of {topic}: error {error}");
     cluster.wait("another leader", TIMEOUT, |cluster| {
         cluster.on_any_broker(|conn| conn.elect_preferred())?;
-        Ok((cluster.leader(topic, 0)? == broker).then_some(()))
+        Ok(cluster.leaders(topic)?.iter().any(|view| view.index == 0 && view.leader == broker).then_some(()))
     })?;
     cluster.wait_in_sync(topic, TIMEOUT)
 }

@@ -422,7 +422,7 @@ fn damage_a_removed_batch(value: &str) -> Result<()> {
         cluster.wait("each intact replica to lead", TIMEOUT, |cluster| {
             let order = [replica, 5 - replica, 1];
             cluster.on_any_broker(|conn| conn.reassign(TOPIC, 0, Some(&order)).and(conn.elect_preferred()))?;
-            Ok((cluster.leader(TOPIC, 0)? == replica).then_some(()))
+            Ok((cluster.leaders(TOPIC)?[0].leader == replica).then_some(()))
         })?;
         wait_for_keys(&mut cluster, &["a", "b"])?;
     }
