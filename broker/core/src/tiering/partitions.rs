@@ -50,7 +50,7 @@ async fn rebuild_all(cx: &Context, waiting: Vec<Rebuild>) -> bool {
         has_failed |= result.is_err();
 
         // Each further follower would wait for the same timeout, although its leader may have all records.
-        if matches!(result, Err(TieringError::Bucket(_))) {
+        if result.as_ref().is_err_and(TieringError::affects_all_partitions) {
             let followers: Vec<_> = waiting.by_ref().filter(|rebuild| !rebuild.is_leader).collect();
             let replicas = cx.broker.replicas.clone();
             blocking(move || {

@@ -43,7 +43,7 @@ fn name(incarnation: u32) -> String {
 
 pub async fn read(bucket: &dyn Bucket, incarnation: u32) -> Result<Option<StoredClaim>, TieringError> {
     let name = name(incarnation);
-    let Some(bytes) = bucket.get(&name, None).await? else { return Ok(None) };
+    let Some(bytes) = bucket.get_object(&name, None).await? else { return Ok(None) };
     serde_json::from_slice(&bytes).map(Some).map_err(|_| TieringError::Damaged(name))
 }
 
@@ -51,12 +51,12 @@ pub async fn read(bucket: &dyn Bucket, incarnation: u32) -> Result<Option<Stored
 pub async fn create(bucket: &dyn Bucket, incarnation: u32, claim: &StoredClaim) -> Result<(), TieringError> {
     let name = name(incarnation);
     let json = serde_json::to_vec(claim).map_err(|_| TieringError::Damaged(name.clone()))?;
-    bucket.create(&name, json.into()).await?;
+    bucket.create_object(&name, json.into()).await?;
     Ok(())
 }
 
 pub async fn newest_incarnation(bucket: &dyn Bucket) -> Result<Option<u32>, TieringError> {
-    let names: Vec<String> = bucket.list(FOLDER).try_collect().await?;
+    let names: Vec<String> = bucket.list_objects(FOLDER).try_collect().await?;
     Ok(names.iter().filter_map(|name| u32::from_str_radix(name.rsplit('/').next()?, 16).ok()).max())
 }
 

@@ -5,13 +5,16 @@ use millrace_records::DecodeError;
 use millrace_replica::{FollowError, RemoteError};
 use millrace_store::StoreError;
 
-use crate::bucket::BucketError;
+use crate::bucket::{BucketError, RequestError};
 
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum TieringError {
-    /// The request may succeed later.
+    /// See [`RequestError::Unavailable`].
     #[error(transparent)]
     Bucket(#[from] BucketError),
+    /// See [`RequestError::Denied`].
+    #[error("{0}")]
+    Denied(String),
     #[error("the bucket lacks the object {0}; restore it from the bucket's versions, or delete the records")]
     Missing(String),
     #[error("the object {0} is damaged; restore it from the bucket's versions, or delete the records")]
@@ -70,6 +73,11 @@ impl Cause {
 }
 
 impl TieringError {
+    /// Whether the requests for other partitions would fail too.
+    pub fn affects_all_partitions(&self) -> bool {
+        matches!(self, TieringError::Bucket(_) | TieringError::Denied(_))
+    }
+
     pub fn cause(&self) -> Option<Cause> {
         match self {
             TieringError::Missing(_) | TieringError::Damaged(_) => Some(Cause::Damage),
@@ -79,10 +87,20 @@ impl TieringError {
             TieringError::AwaitsTakeover => Some(Cause::AwaitsTakeover),
             TieringError::Outdated => Some(Cause::Outdated),
             TieringError::Bucket(_)
+            | TieringError::Denied(_)
             | TieringError::Batch { .. }
             | TieringError::Interrupted
             | TieringError::Storage(_)
             | TieringError::Rebuild(_) => None,
+        }
+    }
+}
+
+impl From<RequestError> for TieringError {
+    fn from(error: RequestError) -> TieringError {
+        match error {
+            RequestError::Denied(message) => TieringError::Denied(message),
+            RequestError::Unavailable(message) => TieringError::Bucket(BucketError(message)),
         }
     }
 }

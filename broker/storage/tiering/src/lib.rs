@@ -2,6 +2,9 @@
 //! `README.md`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+#[macro_use]
+mod compat;
+
 pub mod bucket;
 pub mod claim;
 mod cursor;

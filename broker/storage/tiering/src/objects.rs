@@ -90,7 +90,7 @@ impl Objects {
     ) -> Result<T, TieringError> {
         let name = object_name(location.object);
         let start = u64::from(location.offset);
-        let Some(bytes) = self.bucket.get(&name, Some(start..start + u64::from(location.len))).await? else {
+        let Some(bytes) = self.bucket.get_object(&name, Some(start..start + u64::from(location.len))).await? else {
             return Err(TieringError::Missing(name));
         };
 

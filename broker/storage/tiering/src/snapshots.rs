@@ -78,14 +78,14 @@ impl Snapshot {
 
 /// Oldest first.
 pub async fn list(bucket: &dyn Bucket) -> Result<Vec<SnapshotId>, TieringError> {
-    let names: Vec<String> = bucket.list(SNAPSHOT_FOLDER).try_collect().await?;
+    let names: Vec<String> = bucket.list_objects(SNAPSHOT_FOLDER).try_collect().await?;
     let mut ids: Vec<_> = names.iter().filter_map(|name| SnapshotId::parse(name.split_once('/')?.1)).collect();
     ids.sort_unstable();
     Ok(ids)
 }
 
 pub async fn read(bucket: &dyn Bucket, id: SnapshotId) -> Result<Snapshot, TieringError> {
-    let bytes = bucket.get(&id.name(), None).await?.ok_or_else(|| TieringError::Missing(id.name()))?;
+    let bytes = bucket.get_object(&id.name(), None).await?.ok_or_else(|| TieringError::Missing(id.name()))?;
     let snapshot = Snapshot::decode(&bytes).filter(|snapshot| snapshot.id(id.index, id.time_ms) == id);
     snapshot.ok_or_else(|| TieringError::Damaged(id.name()))
 }
@@ -104,7 +104,7 @@ pub async fn write(
     time_ms: i64,
 ) -> Result<SnapshotId, TieringError> {
     let id = snapshot.id(index, time_ms);
-    bucket.put(&id.name(), vec![snapshot.encode()]).await?;
+    bucket.put_object(&id.name(), vec![snapshot.encode()]).await?;
     Ok(id)
 }
 
@@ -129,7 +129,7 @@ pub async fn expire(bucket: &dyn Bucket, newest: SnapshotId, settings: &Settings
     }
 
     if !expired.is_empty() {
-        bucket.delete(expired).await?;
+        bucket.delete_objects(expired).await?;
     }
     Ok(())
 }

@@ -115,7 +115,7 @@ pub(crate) async fn require_unswept(objects: &Objects, roots: Vec<Location>) -> 
         Some(error) => return Err(error),
     };
 
-    let mut names = objects.bucket.list(DATA_FOLDER);
+    let mut names = objects.bucket.list_objects(DATA_FOLDER);
     let mut found = 0;
     while let Some(name) = names.try_next().await? {
         found += u64::from(parse_object_name(&name).is_some_and(|id| needed.contains(id)));
@@ -154,14 +154,14 @@ pub async fn run(
     let marks = mark(objects, snapshot.roots).await?;
 
     let mut batches = bucket
-        .list(DATA_FOLDER)
+        .list_objects(DATA_FOLDER)
         .try_filter(|name| std::future::ready(is_unused(name, open, &marks)))
         .try_chunks(DELETE_BATCH);
     let mut deleted_objects = 0;
     while let Some(names) = batches.try_next().await.map_err(|error| error.1)? {
         claim::verify(bucket, claim).await?;
         deleted_objects += names.len() as u64;
-        bucket.delete(names).await?;
+        bucket.delete_objects(names).await?;
     }
     Ok(Swept { deleted_objects, damage: marks.damage.clone() })
 }

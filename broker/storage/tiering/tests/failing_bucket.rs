@@ -1,4 +1,4 @@
-//! A bucket whose reads time out on request.
+//! A bucket whose reads time out on request. It implements and calls the methods of release 0.3.0.
 
 use std::future::ready;
 use std::ops::Range;

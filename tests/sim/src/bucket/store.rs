@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt, TryStreamExt};
 use millrace_metadata::NodeId;
-use millrace_tiering::bucket::{Bucket, BucketError, MemoryBucket};
+use millrace_tiering::bucket::{Bucket, MemoryBucket, RequestError};
 use millrace_tiering::format::DATA_FOLDER;
 use millrace_tiering::{Objects, PageCache};
 use parking_lot::{Mutex, MutexGuard};
@@ -123,7 +123,7 @@ impl SimBucket {
         let mut state = self.state();
         match write {
             Write::Put(name, parts) => {
-                finish(self.stored.put(&name, parts.clone())).unwrap();
+                finish(self.stored.put_object(&name, parts.clone())).unwrap();
                 if name.starts_with(DATA_FOLDER) {
                     assert!(state.versions.insert(name, parts).is_none(), "an object is written twice");
                 } else {
@@ -132,7 +132,7 @@ impl SimBucket {
             }
             Write::Delete(names) => {
                 state.has_changed = true;
-                finish(self.stored.delete(names)).unwrap();
+                finish(self.stored.delete_objects(names)).unwrap();
             }
         }
     }
@@ -158,7 +158,7 @@ impl Connection {
     }
 
     /// The way of a request, or of its response.
-    async fn travel(&self) -> Result<(), BucketError> {
+    async fn travel(&self) -> Result<(), RequestError> {
         let is_slow = self.suffers(BucketFault::Slow);
         let until_ms = {
             let mut state = self.bucket.state();
@@ -181,7 +181,7 @@ impl Connection {
         if self.suffers(BucketFault::Outage) { Err(timeout()) } else { Ok(()) }
     }
 
-    async fn write(&self, write: Write) -> Result<(), BucketError> {
+    async fn write(&self, write: Write) -> Result<(), RequestError> {
         self.travel().await?;
         if self.suffers(BucketFault::LateWrites) {
             let mut state = self.bucket.state();
@@ -194,9 +194,9 @@ impl Connection {
         if self.suffers(BucketFault::LostResponses) { Err(timeout()) } else { self.travel().await }
     }
 
-    async fn names(&self, folder: &str) -> Result<Vec<String>, BucketError> {
+    async fn names(&self, folder: &str) -> Result<Vec<String>, RequestError> {
         self.travel().await?;
-        let mut names: Vec<String> = self.bucket.stored.list(folder).try_collect().await?;
+        let mut names: Vec<String> = self.bucket.stored.list_objects(folder).try_collect().await?;
         if self.bucket.mutation == Some(Mutation::SweepsFromNewestSnapshot) && folder != DATA_FOLDER {
             names.drain(..names.len().saturating_sub(1));
         }
@@ -204,31 +204,31 @@ impl Connection {
     }
 }
 
-fn timeout() -> BucketError {
-    BucketError("the request timed out".to_owned())
+fn timeout() -> RequestError {
+    RequestError::Unavailable("the request timed out".to_owned())
 }
 
 impl Bucket for Connection {
-    fn put<'a>(&'a self, name: &'a str, parts: Vec<Bytes>) -> BoxFuture<'a, Result<(), BucketError>> {
+    fn put_object<'a>(&'a self, name: &'a str, parts: Vec<Bytes>) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(self.write(Write::Put(name.to_owned(), parts)))
     }
 
-    fn create<'a>(&'a self, name: &'a str, bytes: Bytes) -> BoxFuture<'a, Result<bool, BucketError>> {
+    fn create_object<'a>(&'a self, name: &'a str, bytes: Bytes) -> BoxFuture<'a, Result<bool, RequestError>> {
         Box::pin(async move {
             self.travel().await?;
-            let is_new = self.bucket.stored.create(name, bytes).await?;
+            let is_new = self.bucket.stored.create_object(name, bytes).await?;
             if self.suffers(BucketFault::LostResponses) { Err(timeout()) } else { Ok(is_new) }
         })
     }
 
-    fn get<'a>(
+    fn get_object<'a>(
         &'a self,
         name: &'a str,
         range: Option<Range<u64>>,
-    ) -> BoxFuture<'a, Result<Option<Bytes>, BucketError>> {
+    ) -> BoxFuture<'a, Result<Option<Bytes>, RequestError>> {
         Box::pin(async move {
             self.travel().await?;
-            let found = self.bucket.stored.get(name, range).await?;
+            let found = self.bucket.stored.get_object(name, range).await?;
             let Some(bytes) = found.filter(|_| !self.suffers(BucketFault::MissingObjects)) else { return Ok(None) };
             if bytes.is_empty() || !self.suffers(BucketFault::DamagedObjects) {
                 return Ok(Some(bytes));
@@ -240,12 +240,12 @@ impl Bucket for Connection {
         })
     }
 
-    fn list<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<String, BucketError>> {
+    fn list_objects<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<String, RequestError>> {
         let listed = stream::once(self.names(folder));
         listed.map_ok(|names| stream::iter(names.into_iter().map(Ok))).try_flatten().boxed()
     }
 
-    fn delete(&self, mut names: Vec<String>) -> BoxFuture<'_, Result<(), BucketError>> {
+    fn delete_objects(&self, mut names: Vec<String>) -> BoxFuture<'_, Result<(), RequestError>> {
         if self.bucket.mutation == Some(Mutation::SweepsNothing) {
             names.retain(|name| !name.starts_with(DATA_FOLDER));
         }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use millrace_config::LiveConfig;
-use millrace_tiering::bucket::{Bucket, BucketError};
+use millrace_tiering::bucket::{Bucket, BucketError, RequestError};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -66,7 +66,7 @@ impl Traffic {
         *debt = Debt::default();
     }
 
-    fn count<T>(&self, result: &Result<T, BucketError>, bytes: usize) {
+    fn count<T>(&self, result: &Result<T, RequestError>, bytes: usize) {
         self.requests.fetch_add(1, Ordering::Relaxed);
         match result {
             Ok(_) => self.bytes.fetch_add(bytes as u64, Ordering::Relaxed),
@@ -85,49 +85,49 @@ pub struct MeteredBucket {
 }
 
 impl Bucket for MeteredBucket {
-    fn put<'a>(&'a self, name: &'a str, parts: Vec<Bytes>) -> BoxFuture<'a, Result<(), BucketError>> {
+    fn put_object<'a>(&'a self, name: &'a str, parts: Vec<Bytes>) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             let bytes: usize = parts.iter().map(Bytes::len).sum();
             self.puts.pace(bytes as u64, || self.config.current().tiering.upload_rate).await;
 
-            let result = self.inner.put(name, parts).await;
+            let result = self.inner.put_object(name, parts).await;
             self.puts.count(&result, bytes);
             result
         })
     }
 
-    fn create<'a>(&'a self, name: &'a str, bytes: Bytes) -> BoxFuture<'a, Result<bool, BucketError>> {
+    fn create_object<'a>(&'a self, name: &'a str, bytes: Bytes) -> BoxFuture<'a, Result<bool, RequestError>> {
         Box::pin(async move {
             let len = bytes.len();
-            let result = self.inner.create(name, bytes).await;
+            let result = self.inner.create_object(name, bytes).await;
             self.puts.count(&result, len);
             result
         })
     }
 
-    fn get<'a>(
+    fn get_object<'a>(
         &'a self,
         name: &'a str,
         range: Option<Range<u64>>,
-    ) -> BoxFuture<'a, Result<Option<Bytes>, BucketError>> {
+    ) -> BoxFuture<'a, Result<Option<Bytes>, RequestError>> {
         Box::pin(async move {
             let bytes = range.as_ref().map_or(0, |range| range.end - range.start);
             self.gets
                 .pace(bytes, || self.config.current().tiering.download_rate.filter(|_| self.serves_consumers))
                 .await;
 
-            let result = self.inner.get(name, range).await;
+            let result = self.inner.get_object(name, range).await;
             self.gets.count(&result, result.iter().flatten().map(Bytes::len).sum());
             result
         })
     }
 
-    fn list<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<String, BucketError>> {
-        self.inner.list(folder)
+    fn list_objects<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<String, RequestError>> {
+        self.inner.list_objects(folder)
     }
 
-    fn delete(&self, names: Vec<String>) -> BoxFuture<'_, Result<(), BucketError>> {
-        self.inner.delete(names)
+    fn delete_objects(&self, names: Vec<String>) -> BoxFuture<'_, Result<(), RequestError>> {
+        self.inner.delete_objects(names)
     }
 
     fn remove_interrupted<'a>(&'a self, folder: &'a str, before_ms: i64) -> BoxFuture<'a, Result<(), BucketError>> {

@@ -9,7 +9,7 @@ use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream};
 use parking_lot::Mutex;
 
-use super::api::{Bucket, BucketError};
+use super::api::{Bucket, RequestError};
 
 #[derive(Debug, Default)]
 pub struct MemoryBucket {
@@ -17,23 +17,23 @@ pub struct MemoryBucket {
 }
 
 impl Bucket for MemoryBucket {
-    fn put<'a>(&'a self, name: &'a str, parts: Vec<Bytes>) -> BoxFuture<'a, Result<(), BucketError>> {
+    fn put_object<'a>(&'a self, name: &'a str, parts: Vec<Bytes>) -> BoxFuture<'a, Result<(), RequestError>> {
         self.objects.lock().insert(name.to_owned(), parts.concat().into());
         Box::pin(ready(Ok(())))
     }
 
-    fn create<'a>(&'a self, name: &'a str, bytes: Bytes) -> BoxFuture<'a, Result<bool, BucketError>> {
+    fn create_object<'a>(&'a self, name: &'a str, bytes: Bytes) -> BoxFuture<'a, Result<bool, RequestError>> {
         let mut objects = self.objects.lock();
         let is_new = !objects.contains_key(name);
         objects.entry(name.to_owned()).or_insert(bytes);
         Box::pin(ready(Ok(is_new)))
     }
 
-    fn get<'a>(
+    fn get_object<'a>(
         &'a self,
         name: &'a str,
         range: Option<Range<u64>>,
-    ) -> BoxFuture<'a, Result<Option<Bytes>, BucketError>> {
+    ) -> BoxFuture<'a, Result<Option<Bytes>, RequestError>> {
         let found = self.objects.lock().get(name).map(|bytes| {
             let Some(range) = range else { return bytes.clone() };
             let len = bytes.len() as u64;
@@ -42,13 +42,13 @@ impl Bucket for MemoryBucket {
         Box::pin(ready(Ok(found)))
     }
 
-    fn list<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<String, BucketError>> {
+    fn list_objects<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<String, RequestError>> {
         let prefix = format!("{folder}/");
         let names: Vec<_> = self.objects.lock().keys().filter(|name| name.starts_with(&prefix)).cloned().collect();
         Box::pin(stream::iter(names.into_iter().map(Ok)))
     }
 
-    fn delete(&self, names: Vec<String>) -> BoxFuture<'_, Result<(), BucketError>> {
+    fn delete_objects(&self, names: Vec<String>) -> BoxFuture<'_, Result<(), RequestError>> {
         let mut objects = self.objects.lock();
         for name in names {
             objects.remove(&name);

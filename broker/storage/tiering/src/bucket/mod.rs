@@ -5,7 +5,7 @@ mod directory;
 mod memory;
 mod server;
 
-pub use api::{Bucket, BucketError};
+pub use api::{Bucket, BucketError, RequestError};
 pub use memory::MemoryBucket;
 pub use server::open;
 
@@ -20,26 +20,26 @@ mod tests {
     use super::*;
 
     async fn list(bucket: &dyn Bucket, folder: &str) -> Vec<String> {
-        let mut names: Vec<String> = bucket.list(folder).try_collect().await.unwrap();
+        let mut names: Vec<String> = bucket.list_objects(folder).try_collect().await.unwrap();
         names.sort();
         names
     }
 
     async fn check_contract(bucket: &dyn Bucket) {
-        assert_eq!(bucket.get("a/b/1", None).await.unwrap(), None);
+        assert_eq!(bucket.get_object("a/b/1", None).await.unwrap(), None);
         assert_eq!(list(bucket, "a").await, [""; 0]);
 
-        bucket.put("a/b/1", vec![Bytes::from("he"), Bytes::from("llo")]).await.unwrap();
-        assert!(bucket.create("a/2", Bytes::from("first")).await.unwrap());
-        assert!(!bucket.create("a/2", Bytes::from("second")).await.unwrap());
-        bucket.put("ab/3", Vec::new()).await.unwrap();
+        bucket.put_object("a/b/1", vec![Bytes::from("he"), Bytes::from("llo")]).await.unwrap();
+        assert!(bucket.create_object("a/2", Bytes::from("first")).await.unwrap());
+        assert!(!bucket.create_object("a/2", Bytes::from("second")).await.unwrap());
+        bucket.put_object("ab/3", Vec::new()).await.unwrap();
 
-        assert_eq!(bucket.get("a/b/1", Some(1..4)).await.unwrap().unwrap(), "ell");
-        assert_eq!(bucket.get("a/b/1", Some(3..9)).await.unwrap().unwrap(), "lo");
-        assert_eq!(bucket.get("a/2", None).await.unwrap().unwrap(), "first");
+        assert_eq!(bucket.get_object("a/b/1", Some(1..4)).await.unwrap().unwrap(), "ell");
+        assert_eq!(bucket.get_object("a/b/1", Some(3..9)).await.unwrap().unwrap(), "lo");
+        assert_eq!(bucket.get_object("a/2", None).await.unwrap().unwrap(), "first");
         assert_eq!(list(bucket, "a").await, ["a/2", "a/b/1"]);
 
-        bucket.delete(vec!["a/b/1".to_owned(), "a/absent".to_owned()]).await.unwrap();
+        bucket.delete_objects(vec!["a/b/1".to_owned(), "a/absent".to_owned()]).await.unwrap();
         assert_eq!(list(bucket, "a").await, ["a/2"]);
     }
 
@@ -101,7 +101,7 @@ mod tests {
 
         let other_work = runtime.block_on(async {
             for _ in 0..2 * THREADS {
-                assert!(bucket.get("hangs", None).now_or_never().is_none());
+                assert!(bucket.get_object("hangs", None).now_or_never().is_none());
                 tokio::task::yield_now().await;
             }
             tokio::time::timeout(Duration::from_secs(20), tokio::task::spawn_blocking(|| ())).await

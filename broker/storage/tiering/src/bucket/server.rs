@@ -19,7 +19,7 @@ use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{Error, GetOptions, ObjectStore, ObjectStoreExt, PutMode, PutPayload, RetryConfig};
 
-use super::api::{Bucket, BucketError};
+use super::api::{Bucket, BucketError, RequestError};
 use super::directory::Directory;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -106,7 +106,7 @@ fn without_credentials(variables: impl Iterator<Item = (OsString, OsString)>) ->
     builder
 }
 
-fn failed(error: Error) -> BucketError {
+fn failed(error: Error) -> RequestError {
     let cause = root_cause(&error);
     let mut message = error.to_string();
     if !message.contains(&cause) {
@@ -115,16 +115,20 @@ fn failed(error: Error) -> BucketError {
 
     let words: Vec<_> = message.split_whitespace().map(hide_url_credentials).collect();
     let message = words.join(" ");
-    BucketError(message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)].to_owned())
+    let message = message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)].to_owned();
+    match error {
+        Error::PermissionDenied { .. } | Error::Unauthenticated { .. } => RequestError::Denied(message),
+        _ => RequestError::Unavailable(message),
+    }
 }
 
 fn time_limit(bytes: u64) -> Duration {
     REQUEST_TIMEOUT + Duration::from_secs(bytes / MIN_BYTES_PER_SECOND)
 }
 
-async fn within<T>(limit: Duration, request: impl Future<Output = T>) -> Result<T, BucketError> {
+async fn within<T>(limit: Duration, request: impl Future<Output = T>) -> Result<T, RequestError> {
     let response = tokio::time::timeout(limit, request).await;
-    response.map_err(|_| BucketError(format!("the bucket did not respond within {} s", limit.as_secs())))
+    response.map_err(|_| RequestError::Unavailable(format!("the bucket did not respond within {} s", limit.as_secs())))
 }
 
 impl ServerBucket {
@@ -140,7 +144,7 @@ impl ServerBucket {
 }
 
 impl Bucket for ServerBucket {
-    fn put<'a>(&'a self, name: &'a str, parts: Vec<Bytes>) -> BoxFuture<'a, Result<(), BucketError>> {
+    fn put_object<'a>(&'a self, name: &'a str, parts: Vec<Bytes>) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             let payload = PutPayload::from_iter(parts);
             let limit = time_limit(payload.content_length() as u64);
@@ -148,7 +152,7 @@ impl Bucket for ServerBucket {
         })
     }
 
-    fn create<'a>(&'a self, name: &'a str, bytes: Bytes) -> BoxFuture<'a, Result<bool, BucketError>> {
+    fn create_object<'a>(&'a self, name: &'a str, bytes: Bytes) -> BoxFuture<'a, Result<bool, RequestError>> {
         Box::pin(async move {
             let limit = time_limit(bytes.len() as u64);
             match within(limit, self.store.put_opts(&name.into(), bytes.into(), PutMode::Create.into())).await? {
@@ -159,11 +163,11 @@ impl Bucket for ServerBucket {
         })
     }
 
-    fn get<'a>(
+    fn get_object<'a>(
         &'a self,
         name: &'a str,
         range: Option<Range<u64>>,
-    ) -> BoxFuture<'a, Result<Option<Bytes>, BucketError>> {
+    ) -> BoxFuture<'a, Result<Option<Bytes>, RequestError>> {
         Box::pin(async move {
             let options = GetOptions { range: range.map(Into::into), ..GetOptions::default() };
             let store = self.store.clone();
@@ -180,14 +184,14 @@ impl Bucket for ServerBucket {
         })
     }
 
-    fn list<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<String, BucketError>> {
+    fn list_objects<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<String, RequestError>> {
         Box::pin(stream::try_unfold(self.store.list(Some(&folder.into())), |mut objects| async {
             let object = within(PAGE_TIMEOUT, objects.next()).await?.transpose().map_err(failed)?;
             Ok(object.map(|object| (object.location.into(), objects)))
         }))
     }
 
-    fn delete(&self, names: Vec<String>) -> BoxFuture<'_, Result<(), BucketError>> {
+    fn delete_objects(&self, names: Vec<String>) -> BoxFuture<'_, Result<(), RequestError>> {
         Box::pin(async move {
             let paths = stream::iter(names.into_iter().map(|name| Ok(Path::from(name))));
             let mut results = self.store.delete_stream(paths.boxed());

@@ -8,7 +8,7 @@ use millrace_metadata::tiering::{Generation, Location, ObjectId};
 use parking_lot::Mutex;
 
 use super::buffers::Buffers;
-use crate::bucket::BucketError;
+use crate::bucket::RequestError;
 use crate::format::{locate, object_name};
 use crate::objects::Objects;
 use crate::settings::Settings;
@@ -52,8 +52,8 @@ impl Output<'_> {
         NewObject { id, parts: BTreeMap::new(), len: 0 }
     }
 
-    pub async fn put(&self, object: NewObject) -> Result<(), BucketError> {
-        self.objects.bucket.put(&object_name(object.id), object.parts.into_values().collect()).await
+    pub async fn put(&self, object: NewObject) -> Result<(), RequestError> {
+        self.objects.bucket.put_object(&object_name(object.id), object.parts.into_values().collect()).await
     }
 }
 
@@ -82,7 +82,7 @@ pub struct SharedObjects<'a> {
     output: Output<'a>,
     /// Locked while a full object is written, which bounds the memory.
     current: tokio::sync::Mutex<Option<NewObject>>,
-    failure: Mutex<Option<BucketError>>,
+    failure: Mutex<Option<RequestError>>,
 }
 
 impl<'a> SharedObjects<'a> {
@@ -90,7 +90,7 @@ impl<'a> SharedObjects<'a> {
         SharedObjects { output, current: tokio::sync::Mutex::default(), failure: Mutex::default() }
     }
 
-    pub async fn add(&self, part: Bytes) -> Result<Location, BucketError> {
+    pub async fn add(&self, part: Bytes) -> Result<Location, RequestError> {
         let mut current = self.current.lock().await;
         self.check()?;
         let location = current.get_or_insert_with(|| self.output.begin_object()).add(part);
@@ -109,14 +109,14 @@ impl<'a> SharedObjects<'a> {
         object.parts.get(&location.offset).cloned()
     }
 
-    fn check(&self) -> Result<(), BucketError> {
+    fn check(&self) -> Result<(), RequestError> {
         match &*self.failure.lock() {
             Some(error) => Err(error.clone()),
             None => Ok(()),
         }
     }
 
-    pub async fn finish(self) -> Result<(), BucketError> {
+    pub async fn finish(self) -> Result<(), RequestError> {
         self.check()?;
         match self.current.into_inner() {
             Some(object) => self.output.put(object).await,

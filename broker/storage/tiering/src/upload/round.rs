@@ -121,7 +121,8 @@ impl Uploader {
         for result in results {
             match result {
                 Ok(update) => round.updates.push(update),
-                Err(error @ TieringError::Bucket(_)) => unavailable = Some(error),
+                Err(error) if error.affects_all_partitions() => unavailable = Some(error),
+                // `run_planned` has reported it, and the partition is due again.
                 Err(_) => {}
             }
         }
@@ -153,7 +154,7 @@ impl Uploader {
         {
             self.replicas.set_lost_manifest(key, root);
         }
-        is_unavailable.fetch_or(matches!(head, Err(TieringError::Bucket(_))), Ordering::Relaxed);
+        is_unavailable.fetch_or(head.as_ref().is_err_and(TieringError::affects_all_partitions), Ordering::Relaxed);
         Ok(HeadUpdate { head: Some(head?), ..planned.commit })
     }
 
@@ -202,7 +203,7 @@ impl Uploader {
                 }
                 Err(error) => {
                     tracing::debug!(topic = %key.0, partition = key.1, %error, "failed to replace a manifest");
-                    if matches!(error, TieringError::Bucket(_)) {
+                    if error.affects_all_partitions() {
                         break;
                     }
                 }
@@ -223,8 +224,8 @@ impl Uploader {
             let expiry_offset = || self.replicas.replica_cleaning_bounds(&partition).expiry_offset;
             match Compaction::plan(&self.objects, &partition, leader_epoch, expiry_offset, settings, now_ms).await {
                 Ok(Some(compaction)) => due.push(compaction),
-                result @ Err(TieringError::Bucket(_)) => {
-                    self.status.record(Activity::Compaction(key), &result, now_ms);
+                Err(error) if error.affects_all_partitions() => {
+                    self.status.fail(Activity::Compaction(key), &error, now_ms);
                     break;
                 }
                 result => self.status.record(Activity::Compaction(key), &result, now_ms),
@@ -245,7 +246,7 @@ impl Uploader {
         let key = compaction.key();
         let result = compaction.run(self.output(&Buffers::default(), generation, settings), now_ms).await;
         self.status.record(Activity::Compaction(key), &result, now_ms);
-        let is_unavailable = matches!(result, Err(TieringError::Bucket(_)));
+        let is_unavailable = result.as_ref().is_err_and(TieringError::affects_all_partitions);
 
         let mut compacted = self.compacted.lock();
         compacted.extend(result.ok().flatten().map(|finished| (key, finished)));
