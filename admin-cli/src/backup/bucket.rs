@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use millrace_admin::storage_tool::{Action, BucketReport, BucketRestore, RestoreStep};
+use millrace_admin::storage_tool::{Action, BucketReport, BucketRestore, RestoreReport, RestoreStep};
 
 use crate::error::Error;
 use crate::output::{Page, list};
@@ -14,6 +14,9 @@ use crate::timestamp::second;
 #[derive(Debug, Default, PartialEq, Eq, Args)]
 #[command(next_help_heading = "Restoring from a bucket")]
 pub struct BucketOptions {
+    /// Leave the bucket to its owner: for a drill, or to get a deleted topic back
+    #[arg(long)]
+    read_only: bool,
     /// The node.id of each new broker [default: those of the snapshot]
     #[arg(long, value_name = "ID,…", value_delimiter = ',', value_parser = clap::value_parser!(i32).range(0..))]
     brokers: Vec<i32>,
@@ -36,7 +39,7 @@ pub struct BucketOptions {
 
 impl BucketOptions {
     /// Writes the metadata into `dir`, which is empty.
-    pub fn restore(&self, url: &str, dir: &Path, guard: Destructive) -> Result<BucketReport, Error> {
+    pub fn restore(&self, url: &str, dir: &Path, guard: Destructive) -> Result<RestoreReport, Error> {
         if !url.starts_with("s3://") && !url.starts_with("file:///") {
             return Err(Error::usage("the URL names no bucket", "Use s3://bucket/prefix or file:///directory."));
         }
@@ -49,12 +52,15 @@ impl BucketOptions {
             return Ok(plan);
         }
 
-        let Some(risk) = &plan.confirmation else { return self.call(url, dir, RestoreStep::Commit) };
-        guard.confirm(risk)?;
-        self.call(url, dir, RestoreStep::CommitConfirmed)
+        let mut step = RestoreStep::Commit;
+        if let Some(risk) = &plan.snapshot.confirmation {
+            guard.confirm(risk)?;
+            step = RestoreStep::CommitConfirmed;
+        }
+        Ok(RestoreReport { missing_records: plan.missing_records, ..self.call(url, dir, step)? })
     }
 
-    fn call(&self, url: &str, dir: &Path, step: RestoreStep) -> Result<BucketReport, Error> {
+    fn call(&self, url: &str, dir: &Path, step: RestoreStep) -> Result<RestoreReport, Error> {
         let request = BucketRestore {
             url: url.to_owned(),
             endpoint: self.s3_endpoint.clone(),
@@ -66,8 +72,9 @@ impl BucketOptions {
             step,
         };
 
-        let report: BucketReport = tool::call(dir, Action::RestoreBucket(request))?;
-        if self.keys.is_some() && !report.encrypted && step == RestoreStep::Plan {
+        let action = if self.read_only { Action::RestoreReadOnly(request) } else { Action::RestoreBucket(request) };
+        let report: RestoreReport = tool::call(dir, action)?;
+        if self.keys.is_some() && !report.snapshot.encrypted && step == RestoreStep::Plan {
             crate::output::warn("the snapshot is not encrypted, so the keys cannot prove who wrote it");
         }
         Ok(report)
@@ -75,7 +82,8 @@ impl BucketOptions {
 }
 
 /// Lists the snapshot, and everything that differs from the cluster that wrote it.
-pub fn describe(report: &BucketReport, page: &mut Page) {
+pub fn describe(restore: &RestoreReport, page: &mut Page) {
+    let report = &restore.snapshot;
     let BucketReport { snapshot, topics, brokers, .. } = report;
     page.line(format_args!("snapshot {snapshot} of {}: {} tiered topic(s)", second(report.snapshot_ms), topics.len()));
 
@@ -95,6 +103,9 @@ pub fn describe(report: &BucketReport, page: &mut Page) {
     for partition in &report.incomplete_partitions {
         page.line(format_args!("lost: the records of {partition} that were not uploaded"));
     }
+    for records in &restore.missing_records {
+        page.line(format_args!("lost: records of {records}, whose objects are missing"));
+    }
     for partition in &report.unreadable_partitions {
         page.line(format_args!(
             "offline: {partition}, whose index is missing or damaged; put the object back, or choose another --snapshot"
@@ -109,6 +120,10 @@ pub fn describe(report: &BucketReport, page: &mut Page) {
 
     if let Some(risk) = &report.confirmation {
         page.line(risk);
+    } else if restore.read_only {
+        page.line("read-only: the restored cluster uploads, evicts and deletes nothing");
+    } else {
+        page.line("the restored cluster owns the bucket: any other copy loses the records that it has evicted");
     }
     page.line(format_args!("brokers that get the replicas: {}; --brokers chooses others", list(brokers)));
 }

@@ -86,11 +86,15 @@ pub fn sync(dir: &Path) -> Result<(), Error> {
 
 /// Fails unless `dir` is missing or empty, apart from a file system's `lost+found`.
 pub fn check_empty(dir: &Path) -> Result<(), Error> {
+    check_empty_except(dir, |_| false)
+}
+
+pub fn check_empty_except(dir: &Path, is_allowed: fn(&str) -> bool) -> Result<(), Error> {
     let mut entries = match std::fs::read_dir(dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         entries => entries.map_err(io_error(dir))?.flatten(),
     };
-    if entries.all(|entry| entry.file_name() == "lost+found") {
+    if entries.all(|entry| entry.file_name() == "lost+found" || entry.file_name().to_str().is_some_and(is_allowed)) {
         Ok(())
     } else {
         Err(Error::failed(format!("{} is not empty", dir.display()), "Name a new or empty directory."))

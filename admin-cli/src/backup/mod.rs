@@ -6,6 +6,7 @@ mod cut;
 mod manifest;
 mod restore;
 mod sparse;
+mod take_over;
 
 use crate::command::command_group;
 
@@ -14,5 +15,6 @@ command_group! {
     Backup {
         Create(create::Create),
         Restore(restore::Restore),
+        TakeOver(take_over::TakeOver),
     }
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use crc_fast::{CrcAlgorithm, Digest};
-use millrace_admin::storage_tool::BucketReport;
+use millrace_admin::storage_tool::RestoreReport;
 use serde::Serialize;
 
 use super::bucket::{self, BucketOptions};
@@ -30,8 +30,8 @@ const BUFFER_BYTES: usize = 1 << 20;
 /// during the backup gets only the metadata, and copies its replicas from the others when it starts.
 ///
 /// From a bucket, it restores tiered topics, offsets, users, ACLs and settings onto any number of brokers, and lists what
-/// is lost. Run it on all nodes before you start any. The old cluster then no longer uploads. The keys for S3 come from
-/// AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+/// is lost. Run it on all nodes before you start any. Unless you pass --read-only, the old cluster loses the bucket. The
+/// keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
 #[derive(Debug, Args)]
 pub struct Restore {
     /// The directory that `millrace backup create` wrote, or the cluster's rsm.config.url
@@ -63,7 +63,7 @@ pub struct Restored {
     directories: Vec<PathBuf>,
     bytes: u64,
     /// Null for a restore from a directory.
-    bucket: Option<BucketReport>,
+    bucket: Option<RestoreReport>,
 }
 
 impl Render for Restored {
@@ -97,14 +97,14 @@ impl Restore {
             ));
         }
         for dir in self.directories.iter().chain(&self.metadata_dir) {
-            manifest::check_empty(dir)?;
+            manifest::check_empty_except(dir, is_from_bucket_restore)?;
         }
 
         let dir = self.metadata_dir.as_ref().unwrap_or(&self.directories[0]);
         let report = self.bucket.restore(url, dir, self.guard)?;
         Ok(Restored {
             dry_run: self.guard.dry_run(),
-            cluster_id: report.cluster_id.clone(),
+            cluster_id: report.snapshot.cluster_id.clone(),
             node: None,
             directories: vec![dir.clone()],
             bytes: dir.join(RESTORED_METADATA).metadata().map_or(0, |file| file.len()),
@@ -218,6 +218,11 @@ impl Subcommand for Restore {
         let directories = self.directories.clone();
         Ok(Restored { dry_run, cluster_id: manifest.cluster_id.clone(), node, directories, bytes, bucket: None })
     }
+}
+
+/// Whether an earlier restore from a bucket may have left this file, which is safe to repeat until the node starts.
+fn is_from_bucket_restore(name: &str) -> bool {
+    name == RESTORED_METADATA || name.starts_with(".tmp")
 }
 
 /// Copies a file of the backup and verifies its checksum.

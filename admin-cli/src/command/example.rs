@@ -30,6 +30,8 @@ pub enum Stage {
     Video,
     /// One node with `schema.registry.listeners`, and `schema.registry.url` in the client settings.
     Registry,
+    /// One node with tiered storage.
+    Tiered,
 }
 
 /// A single-node example without prerequisites.

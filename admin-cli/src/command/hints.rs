@@ -37,7 +37,7 @@ const NEEDED_ACLS: &[(&[&str], &str)] = &[
     (&["quota", "configuration"], ALTER_SETTINGS),
     (&["broker maintenance"], "AlterConfigs and Describe on the cluster and Describe and DescribeConfigs on the topic"),
     (&["broker drain", "broker remove", "cluster upgrade", "cluster downgrade"], ALTER_CLUSTER),
-    (&["cluster add-controller", "cluster remove-controller"], ALTER_CLUSTER),
+    (&["cluster add-controller", "cluster remove-controller", "backup take-over"], ALTER_CLUSTER),
     (&["broker describe", "doctor"], "Describe and DescribeConfigs on the cluster"),
     (&["rebalance plan", "rebalance status", "reassign status"], "Describe on the cluster and Describe on the topic"),
     (&["rebalance cancel"], "Alter and AlterConfigs on the cluster and AlterConfigs on the topic"),

@@ -111,6 +111,7 @@ with_throttle_time!(
     AlterLinksResponse,
     CheckLinkResponse,
     ReadLinkResponse,
+    TakeOverBucketResponse,
     TxnOffsetCommitResponse,
     UnregisterBrokerResponse,
     UnregisterControllerResponse,

@@ -433,7 +433,9 @@ impl Image {
             Record::Drained { location, drained: false } => _ = Arc::make_mut(&mut self.drained).remove(location),
             Record::Document(document) => self.set_document(document),
             Record::RemoveDocument { key } => self.documents.remove(key),
-            Record::BucketClaim(claim) => self.tiering.claim = Some(**claim),
+            Record::BucketClaim(claim) => self.tiering.set_claim(**claim),
+            Record::BucketLease(lease) => self.tiering.lease = Some(**lease),
+            Record::BucketDamage { topic, index, damage } => self.tiering.set_damage((*topic, *index), *damage),
             Record::RemoteHead { topic, index, head } => self.set_remote_head((*topic, *index), head.as_deref()),
             Record::Link(link) => {
                 Arc::make_mut(&mut self.links).insert(link.name.clone(), Arc::new((**link).clone()));
@@ -473,7 +475,7 @@ impl Image {
     fn set_remote_head(&mut self, key: (TopicId, i32), head: Option<&RemoteHead>) {
         match head.filter(|_| self.partition_by_id(key).is_some()) {
             Some(head) => self.tiering.heads.insert(key, Arc::new(head.clone())),
-            None => self.tiering.heads.remove(&key),
+            None => self.tiering.remove_head(key),
         }
     }
 

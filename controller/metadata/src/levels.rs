@@ -47,3 +47,6 @@ pub const LINKS: i16 = 17;
 /// can raise the epochs of an existing partition, a cleaner's report holds only while its replica stays in the ISR, and
 /// the metadata has the offsets of DeleteRecords.
 pub const ONE_HISTORY: i16 = 18;
+
+/// The [`MILLRACE_VERSION`] level at which the metadata has a lease on the bucket, and the offsets that the bucket has lost.
+pub const BUCKET_LEASES: i16 = 19;

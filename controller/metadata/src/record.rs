@@ -17,7 +17,7 @@ pub use crate::partition::{Dirs, PartitionDelta};
 use crate::quota::ClientQuota;
 use crate::replica_logs::ReplicaLogs;
 use crate::scram::{Decoy, ScramMechanism, ScramUser};
-use crate::tiering::{BucketClaim, RemoteHead};
+use crate::tiering::{BucketClaim, BucketLease, Damage, RemoteHead};
 
 numbered! {
     /// The type of a config resource, with Kafka's wire codes.
@@ -226,6 +226,13 @@ pub enum Record {
         topic: TopicId,
         index: i32,
         head: Option<Box<RemoteHead>>,
+    },
+    BucketLease(Box<BucketLease>),
+    /// Replaces or removes the damage of a partition that has a head.
+    BucketDamage {
+        topic: TopicId,
+        index: i32,
+        damage: Option<Damage>,
     },
     /// Creates or replaces a link.
     Link(Box<Link>),

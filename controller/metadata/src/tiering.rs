@@ -3,7 +3,9 @@
 
 use std::sync::Arc;
 
-use crate::ids::TopicId;
+use rpds::RedBlackTreeMapSync;
+
+use crate::ids::{NodeId, TopicId};
 use crate::tracked_map::TrackedMap;
 
 /// The topic setting that uploads a topic.
@@ -55,8 +57,8 @@ pub struct BucketClaim {
     pub token: u64,
     /// When the generation began, in ms since 1970.
     pub opened_ms: i64,
-    /// The metadata comes from a backup or a recovered quorum, so the bucket may be ahead of it. Nothing is uploaded
-    /// or deleted until the cluster has claimed a new incarnation.
+    /// The metadata is a copy or was rolled back, so the bucket may belong to another history. Nothing is uploaded,
+    /// evicted or deleted until the cluster has claimed a new incarnation.
     pub is_rolled_back: bool,
 }
 
@@ -65,6 +67,45 @@ impl BucketClaim {
     pub fn is_open(&self, generation: Generation) -> bool {
         !self.is_rolled_back && (self.generation.oldest_open()..=self.generation).contains(&generation)
     }
+}
+
+/// Distinguishes the copies of a cluster, which all have its claim. The bucket accepts one token per sequence number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct BucketLease {
+    /// Counts the renewals of one claim, from 1.
+    pub sequence: u64,
+    /// Random, and new with each renewal.
+    pub token: u64,
+    pub holder: NodeId,
+    /// The highest broker epoch at the renewal.
+    pub last_broker_epoch: i64,
+    /// In ms since 1970.
+    pub renewed_ms: i64,
+}
+
+/// The uploaded offsets among which the bucket has lost records. No replica evicts them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Damage {
+    pub start: i64,
+    /// Exclusive.
+    pub end: i64,
+}
+
+impl Damage {
+    /// The smallest range that contains both.
+    #[must_use]
+    pub fn union(self, other: Damage) -> Damage {
+        Damage { start: self.start.min(other.start), end: self.end.max(other.end) }
+    }
+}
+
+/// Replaces a partition's damage if that is `expected`, and otherwise adds to it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DamageUpdate {
+    pub topic: TopicId,
+    pub partition: i32,
+    pub expected: Option<Damage>,
+    pub damage: Option<Damage>,
 }
 
 /// How far the uploaded part of a compacted partition is cleaned. Times are in ms since 1970.
@@ -200,12 +241,25 @@ pub enum TieringCommand {
     Commit {
         updates: Vec<HeadUpdate>,
     },
+    /// Renews the lease, if `token` is still [`Tiering::newest_token`].
+    Renew {
+        token: u64,
+    },
+    /// Marks the claim as rolled back, under the same condition.
+    Release {
+        token: u64,
+    },
+    SetDamage {
+        updates: Vec<DamageUpdate>,
+    },
 }
 
 /// The part of the image.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Tiering {
     pub(crate) claim: Option<BucketClaim>,
+    pub(crate) lease: Option<BucketLease>,
+    damage: RedBlackTreeMapSync<(TopicId, i32), Damage>,
     pub(crate) heads: TrackedMap<(TopicId, i32), Arc<RemoteHead>>,
     /// The number of topics with [`REMOTE_STORAGE_ENABLE`].
     pub(crate) topic_count: usize,
@@ -215,6 +269,24 @@ impl Tiering {
     /// `None` until a broker has started with tiered storage.
     pub fn claim(&self) -> Option<BucketClaim> {
         self.claim
+    }
+
+    /// `None` until the first renewal under the current claim.
+    pub fn lease(&self) -> Option<BucketLease> {
+        self.lease
+    }
+
+    /// That of the lease, or else that of the claim.
+    pub fn newest_token(&self) -> Option<u64> {
+        self.lease.map(|lease| lease.token).or(self.claim.map(|claim| claim.token))
+    }
+
+    pub fn damage(&self, key: (TopicId, i32)) -> Option<Damage> {
+        self.damage.get(&key).copied()
+    }
+
+    pub fn damaged(&self) -> impl Iterator<Item = (&(TopicId, i32), &Damage)> {
+        self.damage.iter()
     }
 
     pub fn head(&self, key: (TopicId, i32)) -> Option<&Arc<RemoteHead>> {
@@ -235,10 +307,29 @@ impl Tiering {
         written.filter(|key| self.head(*key) != old.head(*key))
     }
 
+    pub(crate) fn set_claim(&mut self, claim: BucketClaim) {
+        if self.claim.is_some_and(|old| old.token != claim.token) {
+            self.lease = None;
+        }
+        self.claim = Some(claim);
+    }
+
+    pub(crate) fn set_damage(&mut self, key: (TopicId, i32), damage: Option<Damage>) {
+        match damage {
+            Some(damage) if self.head(key).is_some() => self.damage.insert_mut(key, damage),
+            _ => _ = self.damage.remove_mut(&key),
+        }
+    }
+
+    pub(crate) fn remove_head(&mut self, key: (TopicId, i32)) {
+        self.heads.remove(&key);
+        self.damage.remove_mut(&key);
+    }
+
     pub(crate) fn remove_heads(&mut self, topic: TopicId) {
         let keys: Vec<_> = self.heads.range((topic, 0)..=(topic, i32::MAX)).map(|(key, _)| *key).collect();
         for key in keys {
-            self.heads.remove(&key);
+            self.remove_head(key);
         }
     }
 
@@ -247,6 +338,7 @@ impl Tiering {
         self.topic_count -= 1;
         if self.topic_count == 0 {
             self.heads = TrackedMap::default();
+            self.damage = RedBlackTreeMapSync::default();
         }
     }
 }

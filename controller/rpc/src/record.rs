@@ -83,6 +83,8 @@ oneof! {
     ReplicaLogs { topic, index, logs } <=> ReplicaLogs(pb::PartitionLogs { topic, index, logs }),
     BucketClaim(claim) <=> BucketClaim(claim),
     RemoteHead { topic, index, head } <=> RemoteHead(pb::PartitionHead { topic, index, head }),
+    BucketLease(lease) <=> BucketLease(lease),
+    BucketDamage { topic, index, damage } <=> BucketDamage(pb::PartitionDamage { topic, index, damage }),
     Link(link) <=> Link(link),
     RemoveLink { name } <=> RemoveLink(name),
     TopicCopy { topic, copy } <=> TopicCopy(pb::CopiedTopic { topic, copy }),

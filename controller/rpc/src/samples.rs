@@ -15,7 +15,8 @@ use millrace_metadata::replica_logs::{
     Candidate, CleanerProgress, LogComparison, LogPosition, LogReport, LogStatus, LogSummary, ReplicaLogs,
 };
 use millrace_metadata::tiering::{
-    BucketClaim, Generation, HeadUpdate, Location, ObjectId, RemoteHead, RestorePoint, TieringCommand,
+    BucketClaim, BucketLease, Damage, DamageUpdate, Generation, HeadUpdate, Location, ObjectId, RemoteHead,
+    RestorePoint, TieringCommand,
 };
 use millrace_metadata::{Command, DirId, Record};
 
@@ -112,6 +113,18 @@ pub fn records() -> Vec<Record> {
             head: Some(Box::new(remote_head())),
         },
         Record::RemoteHead { topic: millrace_metadata::TopicId([7; 16]), index: 8, head: None },
+        Record::BucketLease(Box::new(BucketLease {
+            sequence: 1,
+            token: 2,
+            holder: 3,
+            last_broker_epoch: 4,
+            renewed_ms: 5,
+        })),
+        Record::BucketDamage {
+            topic: millrace_metadata::TopicId([7; 16]),
+            index: 8,
+            damage: Some(Damage { start: 1, end: 2 }),
+        },
     ];
 
     operations.chain(others).chain(links::records()).collect()
@@ -185,7 +198,7 @@ fn remote_head() -> RemoteHead {
     }
 }
 
-fn tiering_commands() -> [Command; 4] {
+fn tiering_commands() -> [Command; 7] {
     let update = HeadUpdate {
         topic: millrace_metadata::TopicId([7; 16]),
         partition: 1,
@@ -199,6 +212,16 @@ fn tiering_commands() -> [Command; 4] {
         TieringCommand::Reclaim { incarnation: 4 },
         TieringCommand::OpenGeneration { generation: GENERATION },
         TieringCommand::Commit { updates: vec![update] },
+        TieringCommand::Renew { token: 5 },
+        TieringCommand::Release { token: 6 },
+        TieringCommand::SetDamage {
+            updates: vec![DamageUpdate {
+                topic: millrace_metadata::TopicId([7; 16]),
+                partition: 8,
+                expected: Some(Damage { start: 1, end: 4 }),
+                damage: Some(Damage { start: 2, end: 3 }),
+            }],
+        },
     ];
     commands.map(|command| Command::Tiering { broker: 1, broker_epoch: 2, command })
 }

@@ -1,7 +1,8 @@
 //! Converts the heads of tiered partitions and the claim of the bucket to and from protobuf.
 
 use millrace_metadata::tiering::{
-    BucketClaim, Generation, HeadUpdate, Location, ObjectId, RemoteCleaning, RemoteHead, RestorePoint, TieringCommand,
+    BucketClaim, BucketLease, Damage, DamageUpdate, Generation, HeadUpdate, Location, ObjectId, RemoteCleaning,
+    RemoteHead, RestorePoint, TieringCommand,
 };
 
 use crate::convert::{Convert, message, oneof, required};
@@ -14,6 +15,9 @@ message!(ObjectId { generation, writer, counter } <=> ObjectId);
 required!(ObjectId, ObjectId, "object");
 message!(Location { object, offset, len, checksum } <=> ObjectRange);
 message!(BucketClaim { generation, token, opened_ms, is_rolled_back } <=> BucketClaim);
+message!(BucketLease { sequence, token, holder, last_broker_epoch, renewed_ms } <=> BucketLease);
+message!(Damage { start, end } <=> Damage);
+message!(DamageUpdate { topic, partition, expected, damage } <=> DamageUpdate);
 message!(RemoteCleaning { clean_end, cleaned_ms, next_horizon_ms, expiry_offset } <=> RemoteCleaning);
 required!(RemoteCleaning, RemoteCleaning, "cleaning state");
 message!(RestorePoint { root, end } <=> RestorePoint);
@@ -29,4 +33,7 @@ oneof! {
     Reclaim { incarnation } <=> Reclaim(incarnation),
     OpenGeneration { generation } <=> OpenGeneration(generation),
     Commit { updates } <=> Commit(pb::HeadUpdates { updates }),
+    Renew { token } <=> Renew(token),
+    Release { token } <=> Release(token),
+    SetDamage { updates } <=> SetDamage(pb::DamageUpdates { updates }),
 }

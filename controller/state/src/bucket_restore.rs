@@ -58,6 +58,7 @@ impl Restore<'_> {
             | Record::ReplicaLogs { .. }
             | Record::RevisionReport(_)
             | Record::Operation(_)
+            | Record::BucketLease(_)
             | Record::Drained { .. } => return None,
             // The new log begins at index 0.
             Record::Counters { features_index, .. } => *features_index = 1,

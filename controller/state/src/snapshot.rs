@@ -62,7 +62,13 @@ fn tiering(image: &Image) -> impl Iterator<Item = Record> + '_ {
         index,
         head: Some(Box::new((**head).clone())),
     });
-    claim.into_iter().chain(heads)
+    let lease = image.tiering().lease().map(|lease| Record::BucketLease(Box::new(lease)));
+    let damage = image.tiering().damaged().map(|(&(topic, index), damage)| Record::BucketDamage {
+        topic,
+        index,
+        damage: Some(*damage),
+    });
+    claim.into_iter().chain(lease).chain(heads).chain(damage)
 }
 
 fn configurations(image: &Image) -> impl Iterator<Item = Record> + '_ {

@@ -1,9 +1,11 @@
 //! The claim of the bucket, the commits of uploads, and the rules for turning tiered storage on and off.
 
 use millrace_metadata::config::TopicConfig;
-use millrace_metadata::features::{self, TIERED_STORAGE};
+use millrace_metadata::features::{self, BUCKET_LEASES, TIERED_STORAGE};
 use millrace_metadata::record::PartitionDelta;
-use millrace_metadata::tiering::{BucketClaim, Generation, HeadUpdate, NO_HEAD, RemoteHead, TieringCommand};
+use millrace_metadata::tiering::{
+    BucketClaim, BucketLease, Damage, DamageUpdate, Generation, HeadUpdate, NO_HEAD, RemoteHead, TieringCommand,
+};
 use millrace_metadata::{ApiError, Image, NodeId, Record, TopicId};
 
 use crate::validation::invalid_config;
@@ -21,7 +23,14 @@ pub(crate) fn decide(
 ) -> Result<(), ApiError> {
     features::require(draft.image(), TIERED_STORAGE, FEATURE)?;
     draft.broker_at(node, broker_epoch)?;
+    if matches!(
+        command,
+        TieringCommand::Renew { .. } | TieringCommand::Release { .. } | TieringCommand::SetDamage { .. }
+    ) {
+        features::require(draft.image(), BUCKET_LEASES, "Leases on the bucket")?;
+    }
 
+    let newest_token = draft.image().tiering().newest_token();
     match (command, draft.image().tiering().claim()) {
         (TieringCommand::Begin, None) => new_claim(draft, 0, cx),
         (TieringCommand::Reclaim { incarnation }, Some(claim))
@@ -46,6 +55,17 @@ pub(crate) fn decide(
                 }
             }
         }
+        (TieringCommand::Renew { token }, Some(claim)) if newest_token == Some(*token) && !claim.is_rolled_back => {
+            renew(draft, node, cx);
+        }
+        (TieringCommand::Release { token }, Some(claim)) if newest_token == Some(*token) && !claim.is_rolled_back => {
+            draft.push(Record::BucketClaim(Box::new(BucketClaim { is_rolled_back: true, ..claim })));
+        }
+        (TieringCommand::SetDamage { updates }, Some(_)) => {
+            for update in updates {
+                set_damage(draft, update);
+            }
+        }
         _ => {}
     }
     Ok(())
@@ -55,6 +75,30 @@ fn new_claim(draft: &mut Draft, incarnation: u32, cx: &mut Cx<'_>) {
     let generation = Generation { incarnation, number: 0 };
     let claim = BucketClaim { generation, token: cx.rng.next_u64(), opened_ms: cx.wall_ms, is_rolled_back: false };
     draft.push(Record::BucketClaim(Box::new(claim)));
+}
+
+fn renew(draft: &mut Draft, holder: NodeId, cx: &mut Cx<'_>) {
+    let lease = BucketLease {
+        sequence: draft.image().tiering().lease().map_or(1, |lease| lease.sequence + 1),
+        token: cx.rng.next_u64(),
+        holder,
+        last_broker_epoch: draft.image().last_broker_epoch,
+        renewed_ms: cx.wall_ms,
+    };
+    draft.push(Record::BucketLease(Box::new(lease)));
+}
+
+fn set_damage(draft: &mut Draft, update: &DamageUpdate) {
+    let current = draft.image().tiering().damage((update.topic, update.partition));
+    let damage = if current == update.expected {
+        update.damage
+    } else {
+        current.into_iter().chain(update.damage).reduce(Damage::union)
+    };
+
+    if damage != current {
+        draft.push(Record::BucketDamage { topic: update.topic, index: update.partition, damage });
+    }
 }
 
 fn commit(image: &Image, node: NodeId, claim: BucketClaim, update: &HeadUpdate) -> Option<Record> {

@@ -121,6 +121,7 @@ fn a_partition_whose_index_is_lost_is_listed_and_waits_for_it() -> Result<()> {
 
     let (mut new, report) = bucket.restore(&bucket.plan(1), &[])?;
     assert_eq!(report["unreadable_partitions"], json!(["orders-0"]));
+assert_eq!(report["missing_records"], json!(["orders-0 between offsets 0 and 0"]));
     fs::rename(bucket.scratch("kept"), data)?;
     check_owns_bucket(&mut new)
 }
@@ -137,7 +138,7 @@ fn a_restore_with_other_choices_replaces_an_earlier_one_only_if_confirmed() -> R
 }
 
 #[test]
-fn a_directory_backup_takes_over_the_bucket_of_its_silent_cluster() -> Result<()> {
+fn a_directory_backup_takes_over_the_bucket_only_on_a_confirmed_command() -> Result<()> {
     let bucket = Bucket::new()?;
     let mut cluster = start(&bucket)?;
     let backup = bucket.scratch("backup");
@@ -148,7 +149,12 @@ fn a_directory_backup_takes_over_the_bucket_of_its_silent_cluster() -> Result<()
     let data = cluster.spec(1).data_dir().display().to_string();
     assert!(succeed(&cluster, &["backup", "restore", &backup, &data])?.contains(note));
     cluster.start_node(1)?;
-    check_owns_bucket(&mut cluster)?;
+wait_for_log(&mut cluster, "only reads the bucket")?;
+let (code, _, prompt) = run(&["--bootstrap-server", &cluster.bootstrap(), "backup", "take-over"])?;
+assert!(code == 2 && prompt.contains("all records that it has evicted"), "{code} {prompt}");
+
+assert!(succeed(&cluster, &["backup", "take-over", "--yes"])?.contains("is taken over"));
+check_owns_bucket(&mut cluster)?;
     assert_eq!(bucket.list("claims"), ["00000000", "00000001"]);
     Ok(())
 }
@@ -176,10 +182,82 @@ fn a_directory_backup_whose_objects_were_swept_leaves_the_bucket_restorable() ->
     cluster.start_node(1)?;
     cluster.wait("doctor to name the cause", TIMEOUT, |cluster| {
         let (_, report, _) = run(&["--bootstrap-server", &cluster.bootstrap(), "doctor", "-o", "json"])?;
-        Ok(report.contains("too old for the bucket").then_some(()))
-    })?;
+        Ok(report.contains("millrace backup take-over").then_some(())) })?;
+let refusal = succeed(&cluster, &["backup", "take-over", "--yes"]).unwrap_err().to_string();
+assert!(refusal.contains("too old for the bucket"), "{refusal}");
     assert_eq!((bucket.list("claims").len(), bucket.list("snapshots")), (1, snapshots));
 
     destroy(&mut cluster)?;
     check_owns_bucket(&mut bucket.restore(&plan, &[])?.0)
+}
+
+#[test]
+fn a_read_only_restore_has_a_deleted_topic_and_leaves_the_bucket_to_its_owner() -> Result<()> {
+    let bucket = Bucket::new()?;
+    let mut live = start(&bucket)?;
+    let mut drill = bucket.plan(1).prepare()?;
+    let (code, out, err) = bucket.try_restore(drill.spec(1).data_dir(), &["--read-only"])?;
+    assert!(code == 0 && out.contains("read-only"), "{out}{err}");
+    let (code, _, err) = bucket.try_restore(bucket.scratch("unused"), &["--read-only", "--brokers=1,2"])?;
+    assert!(code == 1 && err.contains("pass --snapshot"), "{err}");
+
+    succeed(&live, &["topic", "delete", TOPIC, "--yes"])?;
+    drill.start_node(1)?;
+    assert_eq!(append(&mut drill, TOPIC)?, 1);
+    wait_for_log(&mut drill, "only reads the bucket")?;
+    assert_eq!(read_committed(&drill, TOPIC, 0)?.len(), 2);
+
+    bucket.wait_for_whole_snapshot(&mut live)?;
+    assert_eq!((bucket.list("claims").len(), offset(&mut drill, TOPIC, LATEST_TIERED)?), (1, 0));
+    Ok(())
+}
+
+#[test]
+fn a_cluster_gets_its_bucket_back_from_a_trial_restore() -> Result<()> {
+    let bucket = Bucket::new()?;
+    let mut live = start(&bucket)?;
+    let (mut trial, _) = bucket.restore(&bucket.plan(1), &[])?;
+    bucket.wait_for_whole_snapshot(&mut trial)?;
+
+    succeed(&live, &["backup", "take-over", "--yes"])?;
+    wait_for_log(&mut trial, "failed to upload to the bucket")?;
+    check_owns_bucket(&mut live)
+}
+
+#[test]
+fn a_restore_needs_no_claim_and_can_be_repeated() -> Result<()> {
+    let bucket = Bucket::new()?;
+    let mut cluster = start(&bucket)?;
+    destroy(&mut cluster)?;
+    fs::remove_dir_all(bucket.path().join("claims"))?;
+
+    let dir = cluster.spec(1).data_dir();
+    let mut results = Vec::new();
+    for _ in 0..2 {
+        let (code, out, err) = bucket.try_restore(&dir, &["--yes"])?;
+        assert_eq!(code, 0, "{out}{err}");
+        results.push(fs::read(dir.join("restored-metadata"))?);
+        // A restore that is killed leaves its temporary file.
+        fs::write(dir.join(".tmpAbC123"), "")?;
+    }
+    assert_eq!(results[0], results[1]);
+
+    cluster.start_node(1)?;
+    check_owns_bucket(&mut cluster)
+}
+
+#[test]
+fn a_clean_stop_of_one_broker_makes_all_acknowledged_records_restorable() -> Result<()> {
+    let bucket = Bucket::new()?;
+    let mut old = bucket.start(&bucket.plan(2).set("remote.log.manager.task.interval.ms", "3600000"))?;
+    old.create_topic(TOPIC, 1, 1, &[TIERED])?;
+    append(&mut old, TOPIC)?;
+
+    let leader = old.leader(TOPIC, 0)?;
+    old.stop(3 - leader)?;
+    old.kill9(leader)?;
+    let (mut new, _) = bucket.restore(&bucket.plan(1), &["--brokers=1"])?;
+    assert_eq!(append(&mut new, TOPIC)?, 1);
+    assert_eq!(read_committed(&new, TOPIC, 0)?.len(), 2);
+    Ok(())
 }

@@ -65,7 +65,7 @@ fn stage(peer: Peer, on: &str) -> anyhow::Result<Cluster> {
         "node" => Plan::combined(peer, 1)
             .set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer")
             .set("super.users", "User:ANONYMOUS"),
-        "link" => Plan::combined(peer, 1),
+        "link" | "tiered" => Plan::combined(peer, 1),
         "cluster" => Plan::combined(peer, 3),
         "observer" => Plan::combined(peer, 3).controller(4),
         other => anyhow::bail!("unknown stage {other}"),
@@ -75,6 +75,13 @@ fn stage(peer: Peer, on: &str) -> anyhow::Result<Cluster> {
 
 fn begin(plan: &Plan, on: &str) -> anyhow::Result<Cluster> {
     let mut cluster = Cluster::start(plan)?;
+    if on == "tiered" {
+        let url = format!("file://{}", cluster.spec(1).data_dir().with_file_name("bucket").display());
+        cluster.stop(1)?;
+        *cluster.spec_mut(1)? =
+            cluster.spec(1).clone().set("remote.log.storage.system.enable", "true").set("rsm.config.url", &url);
+        cluster.start_node(1)?;
+    }
     if on == "observer" {
         cluster.wait_observer(4, TIMEOUT)?;
     }

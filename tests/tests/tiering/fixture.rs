@@ -43,6 +43,12 @@ pub fn single_node() -> Plan {
     Plan::combined(Peer::Millrace, 1)
 }
 
+pub fn url(bucket: &Dir) -> String { format!("file://{}", bucket.path().display()) }
+
+pub fn with_bucket(plan: Plan, bucket: &Dir) -> Plan {
+    fast(plan).set("remote.log.storage.system.enable", "true").set("rsm.config.url", &url(bucket))
+}
+
 /// Keep the directory until the cluster is gone.
 pub fn start(plan: Plan) -> Result<(Dir, Cluster)> {
     start_with(plan, &[])
@@ -51,8 +57,7 @@ pub fn start(plan: Plan) -> Result<(Dir, Cluster)> {
 /// `settings` replace those of [`fast`].
 pub fn start_with(plan: Plan, settings: &[(&str, &str)]) -> Result<(Dir, Cluster)> {
     let bucket = Dir::temp()?;
-    let url = format!("file://{}", bucket.path().display());
-    let plan = fast(plan).set("remote.log.storage.system.enable", "true").set("rsm.config.url", &url);
+    let plan = with_bucket(plan, &bucket);
     let plan = settings.iter().fold(plan, |plan, (key, value)| plan.set(key, value));
     Ok((bucket, Cluster::start(&plan)?))
 }
@@ -168,10 +173,31 @@ pub fn wait_erased(cluster: &mut Cluster, bucket: &Dir, text: &str) -> Result<()
 
 /// Runs `millrace config` with these arguments, and confirms it.
 pub fn configure(cluster: &Cluster, arguments: &[&str]) -> Result<()> {
+    confirm(cluster, &[&["config"], arguments].concat()).map(drop)
+}
+
+/// Runs `millrace` with `--yes`, and returns its standard output.
+pub fn confirm(cluster: &Cluster, arguments: &[&str]) -> Result<String> {
     let mut command = Command::new(program("millrace"));
-    command.args(["--bootstrap-server", &cluster.bootstrap(), "config"]).args(arguments).arg("--yes");
+    command.args(["--bootstrap-server", &cluster.bootstrap()]).args(arguments).arg("--yes");
 
     let done = command.output()?;
     ensure!(done.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&done.stderr));
+    Ok(String::from_utf8(done.stdout)?)
+}
+
+pub fn wait_logged(cluster: &mut Cluster, text: &str) -> Result<()> {
+    cluster.wait(text, TIMEOUT, |cluster| Ok(cluster.log_texts().contains(text).then_some(())))
+}
+
+/// Waits until refreshes and sweeps have deleted every data object that exists now.
+pub fn wait_swept(cluster: &mut Cluster, bucket: &Dir) -> Result<()> {
+    let objects = files(&bucket.path().join("data"));
+    cluster.wait("a sweep", TIMEOUT, |_| Ok(objects.iter().all(|path| !path.exists()).then_some(())))
+}
+
+/// Changes a setting of a node for its next start.
+pub fn set_on(cluster: &mut Cluster, id: i32, key: &str, value: &str) -> Result<()> {
+    *cluster.spec_mut(id)? = cluster.spec(id).clone().set(key, value);
     Ok(())
 }

@@ -1,5 +1,8 @@
 //! Tiered storage, through librdkafka, Kafka's tools and raw requests.
 
+mod copies;
+mod damage;
+mod progress;
 mod deletion;
 mod faults;
 pub mod fixture;

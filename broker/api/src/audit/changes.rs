@@ -136,6 +136,9 @@ changes! {
     AlterLinksRequest(q) if !q.validate_only => [format!("Link:{}", q.name)],
     AlterLinksResponse(r) => [r.error_code];
 
+    TakeOverBucketRequest(q) if !q.validate_only => [CLUSTER.to_owned()],
+    TakeOverBucketResponse(r) => [r.error_code];
+
     WriteTxnMarkersRequest(q) => marked_topics(q),
     WriteTxnMarkersResponse(r) => r.markers.iter().flat_map(|marker| codes!(marker.topics, partitions));
 

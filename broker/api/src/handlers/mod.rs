@@ -100,6 +100,7 @@ pub mod streams_group_describe;
 pub mod streams_group_heartbeat;
 pub mod streams_group_topology_description_update;
 pub mod sync_group;
+pub(crate) mod take_over_bucket;
 pub(crate) mod tiering_cut;
 pub mod txn_offset_commit;
 pub mod unregister_broker;

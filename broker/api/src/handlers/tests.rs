@@ -136,6 +136,7 @@ fn extension_api_errors_encode() {
     check(&AlterOperationsRequest::default(), alter_operations::refuse);
     check(&BackupRequest::default(), backup::refuse);
     check(&TieringCutRequest::default(), tiering_cut::refuse);
+    check(&TakeOverBucketRequest::default(), take_over_bucket::refuse);
     check(&DescribeLinksRequest::default(), describe_links::refuse);
     check(&AlterLinksRequest::default(), alter_links::refuse);
     check(&CheckLinkRequest::default(), check_link::refuse);

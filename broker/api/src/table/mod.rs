@@ -242,6 +242,7 @@ rows! {
     AlterLinksRequest => alter_links, 0..=0, Authenticated, Rule::Cluster(Operation::Alter), LISTS;
     CheckLinkRequest => check_link, 0..=0, Authenticated, Rule::Cluster(Operation::Alter), LISTS;
     ReadLinkRequest => read_link, 0..=0, Authenticated, Rule::Each(&[(Alter, Cluster), (Read, Topic)]), LIGHT;
+    TakeOverBucketRequest => take_over_bucket, 0..=0, Authenticated, Rule::Cluster(Operation::Alter), LIGHT;
 }
 
 /// Strips the `Request` suffix.

@@ -24,6 +24,11 @@ pub async fn run_snapshot_step(
         return Err(ApiError::new(ErrorCode::InvalidRequest, why));
     }
 
+    if let Some(tiering) = broker.tiering.as_ref().filter(|_| id == TieringCutRequest::UPLOAD_NOW) {
+        tiering.upload_requested.notify_one();
+        return Ok(Vec::new());
+    }
+
     if pause_ms > 0 {
         let limit = Duration::from_millis(pause_ms.unsigned_abs().into());
         run_blocking(broker, move |broker| broker.backups.pause_unless_paused(id, &broker.replicas, limit)).await?;

@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use millrace_metadata::features::{MILLRACE_VERSION, TIERED_STORAGE};
 use millrace_metadata::tiering::{BucketClaim, TieringCommand};
-use millrace_metadata::{ApiError, Command, Reply};
-use millrace_tiering::claim;
+use millrace_metadata::{Command, Image, NodeId, Reply};
+use millrace_tiering::{Host, Objects, Settings, TieringError, claim};
+use tokio::runtime::Handle;
+use tokio::task::JoinSet;
 
 use crate::Broker;
 use crate::tiering::bucket::Tiering;
@@ -15,11 +17,14 @@ use crate::tiering::bucket::Tiering;
 pub struct Context {
     pub broker: Arc<Broker>,
     pub tiering: Arc<Tiering>,
+    /// The broker's own, which must keep the connections to the controller.
+    runtime: Handle,
 }
 
 impl Context {
-    pub fn now_ms(&self) -> i64 {
-        self.broker.clock.now_ms()
+    /// `None` if the broker has no bucket.
+    pub fn new(broker: &Arc<Broker>) -> Option<Context> {
+        Some(Context { broker: broker.clone(), tiering: broker.tiering.clone()?, runtime: Handle::current() })
     }
 
     pub fn upload_interval(&self) -> Duration {
@@ -28,6 +33,11 @@ impl Context {
 
     pub fn claim(&self) -> Option<BucketClaim> {
         self.broker.image().tiering().claim()
+    }
+
+    /// The claim, if it allows uploads.
+    pub fn open_claim(&self) -> Option<BucketClaim> {
+        self.claim().filter(|claim| claim.is_open(claim.generation))
     }
 
     /// See [`claim::maintains_bucket`].
@@ -41,16 +51,6 @@ impl Context {
         self.tiering.background.run(async move || job(&cx).await).await
     }
 
-    /// Returns once this broker has applied the outcome.
-    pub async fn submit(&self, command: TieringCommand) -> Result<(), ApiError> {
-        let broker_epoch = self.broker.epoch();
-        let command = Command::Tiering { broker: self.broker.node_id, broker_epoch, command };
-        match self.broker.submit_and_apply(command).await? {
-            Reply::Tiering(Err(error)) => Err(error),
-            _ => Ok(()),
-        }
-    }
-
     /// Creates the claim in the metadata, once the feature level allows it.
     pub async fn begin(&self) {
         if self.claim().is_none()
@@ -58,6 +58,46 @@ impl Context {
             && let Err(error) = self.submit(TieringCommand::Begin).await
         {
             tracing::warn!(%error, "failed to enable tiered storage in the cluster; retrying");
+        }
+    }
+}
+
+impl Host for Context {
+    fn node_id(&self) -> NodeId {
+        self.broker.node_id
+    }
+
+    fn broker_epoch(&self) -> i64 {
+        self.broker.epoch()
+    }
+
+    fn image(&self) -> Arc<Image> {
+        self.broker.image()
+    }
+
+    fn objects(&self) -> &Objects {
+        &self.tiering.objects
+    }
+
+    fn settings(&self) -> Settings {
+        self.tiering.settings()
+    }
+
+    fn now_ms(&self) -> i64 {
+        self.broker.clock.now_ms()
+    }
+
+    async fn submit(&self, command: TieringCommand) -> Result<(), TieringError> {
+        let command = Command::Tiering { broker: self.node_id(), broker_epoch: self.broker_epoch(), command };
+        let broker = self.broker.clone();
+        // It ends the task if the caller is dropped.
+        let mut task = JoinSet::new();
+        task.spawn_on(async move { broker.submit_and_apply(command).await }, &self.runtime);
+
+        match task.join_next().await {
+            Some(Ok(Err(error) | Ok(Reply::Tiering(Err(error))))) => Err(error.into()),
+            Some(Ok(Ok(_))) => Ok(()),
+            Some(Err(_)) | None => Err(TieringError::Interrupted),
         }
     }
 }

@@ -6,6 +6,7 @@ mod partitions;
 pub mod report;
 mod snapshots;
 mod sweeps;
+mod takeover;
 mod uploads;
 
 use std::sync::Arc;
@@ -15,11 +16,12 @@ use millrace_tasks::restarting;
 use tokio::task::JoinSet;
 
 use self::context::Context;
+pub use self::takeover::take_over;
 use crate::Broker;
 
 /// Enables tiered topics in the cluster, if this broker has a bucket. Returns the tasks, which end when it is dropped.
 pub async fn start(broker: &Arc<Broker>) -> Option<BoxFuture<'static, ()>> {
-    let Some(tiering) = broker.tiering.clone() else {
+    let Some(cx) = Context::new(broker) else {
         if broker.image().tiering().has_topics() {
             tracing::error!(
                 "the cluster has tiered topics, but this broker can neither upload nor read them; set remote.log.storage.system.enable=true and rsm.config.url"
@@ -28,7 +30,6 @@ pub async fn start(broker: &Arc<Broker>) -> Option<BoxFuture<'static, ()>> {
         return None;
     };
 
-    let cx = Context { broker: broker.clone(), tiering };
     cx.begin().await;
 
     Some(Box::pin(async move {
@@ -38,9 +39,18 @@ pub async fn start(broker: &Arc<Broker>) -> Option<BoxFuture<'static, ()>> {
         tasks.spawn(restarting("tiering-rebuilds", cx.clone(), partitions::rebuild));
         tasks.spawn(restarting("tiering-retention", cx.clone(), partitions::apply_retention));
         tasks.spawn(restarting("tiering-compaction", cx.clone(), partitions::compact));
-        tasks.spawn(restarting("tiering-replacements", cx.clone(), partitions::replace_damaged));
+        tasks.spawn(restarting("tiering-replacements", cx.clone(), partitions::repair));
         tasks.spawn(restarting("tiering-snapshots", cx.clone(), snapshots::run));
         tasks.spawn(restarting("tiering-sweeps", cx, sweeps::run));
         tasks.join_all().await;
     }))
+}
+
+/// Tries for a limited time to get everything that was acknowledged into a snapshot. The tasks must still run.
+pub fn before_stop(broker: &Arc<Broker>) -> BoxFuture<'_, ()> {
+    Box::pin(async move {
+        if let Some(cx) = Context::new(broker).filter(|_| broker.image().tiering().has_topics()) {
+            snapshots::write_last(cx).await;
+        }
+    })
 }

@@ -1,4 +1,4 @@
-//! The work on single partitions that runs beside the uploads: rebuilds, retention, compaction and the replacement of
+//! The work on single partitions that runs beside the uploads: rebuilds, retention, compaction and the repair of
 //! damaged manifests.
 
 use std::time::Duration;
@@ -7,7 +7,8 @@ use futures::{StreamExt, stream};
 use millrace_metadata::tiering::Generation;
 use millrace_replica::{Partition, Rebuild};
 use millrace_tasks::{Backoff, blocking};
-use millrace_tiering::{Activity, TieringError, rebuild, retention};
+use millrace_tiering::damage::Verifier;
+use millrace_tiering::{Activity, Host, TieringError, rebuild, retention};
 use tokio::time::sleep;
 
 use super::context::Context;
@@ -120,20 +121,30 @@ async fn compact_due(cx: &Context) {
     }
 }
 
-pub async fn replace_damaged(cx: Context) {
+pub async fn repair(cx: Context) {
+    let mut verifier = Verifier::default();
+
     loop {
         sleep(cx.upload_interval()).await;
         if let Some(generation) = writable_generation(&cx) {
-            cx.run(async move |cx| {
-                cx.tiering.uploader.replace_damaged(generation, &cx.tiering.settings(), cx.now_ms()).await
-            })
-            .await;
+            verifier = cx.run(async move |cx| repair_due(cx, verifier, generation).await).await;
         }
     }
+}
+
+async fn repair_due(cx: &Context, mut verifier: Verifier, generation: Generation) -> Verifier {
+    let uploader = &cx.tiering.uploader;
+    uploader.replace_damaged(generation, &cx.settings(), cx.now_ms()).await;
+
+    // The damage stays in the metadata, and the rounds report outages.
+    if let Err(error) = verifier.run(cx, &cx.broker.replicas, uploader, &cx.tiering.status).await {
+        tracing::debug!(%error, "failed to verify damaged offsets");
+    }
+    verifier
 }
 
 /// `None` while the rounds fail, which check the claim.
 fn writable_generation(cx: &Context) -> Option<Generation> {
     let is_uploading = !cx.tiering.status.failures().contains_key(&Activity::Round);
-    cx.claim().filter(|claim| is_uploading && claim.is_open(claim.generation)).map(|claim| claim.generation)
+    cx.open_claim().filter(|_| is_uploading).map(|claim| claim.generation)
 }

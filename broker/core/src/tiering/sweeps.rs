@@ -1,9 +1,11 @@
-//! Deletes unused objects once in each generation.
+//! Deletes unused objects and looks for missing ones, once in each generation.
 
 use std::sync::atomic::Ordering;
 
+use millrace_metadata::tiering::BucketClaim;
 use millrace_tasks::Backoff;
-use millrace_tiering::{Activity, sweep};
+use millrace_tiering::sweep::{self, Swept};
+use millrace_tiering::{Activity, Host, TieringError, claim, damage};
 use tokio::time::{Duration, sleep};
 
 use super::context::Context;
@@ -16,15 +18,13 @@ pub async fn run(cx: Context) {
     loop {
         // A broker that restarts often must still sweep.
         sleep(backoff.next_delay()).await;
-        let claim = cx.claim().filter(|claim| cx.maintains_bucket() && claim.is_open(claim.generation));
+        let claim = cx.open_claim().filter(|_| cx.maintains_bucket());
         let Some(claim) = claim else {
             backoff.reset();
             continue;
         };
 
-        let result = cx
-            .run(async move |cx| sweep::run(&cx.tiering.objects, claim, &cx.tiering.settings(), cx.now_ms()).await)
-            .await;
+        let result = cx.run(async move |cx| audit_and_sweep(cx, claim).await).await;
         let swept = match result {
             Ok(swept) => swept,
             Err(error) => {
@@ -45,4 +45,13 @@ pub async fn run(cx: Context) {
         backoff.reset();
         sleep(generation).await;
     }
+}
+
+async fn audit_and_sweep(cx: &Context, claim: BucketClaim) -> Result<Swept, TieringError> {
+    if cx.has_leases() {
+        // In a wrong bucket, everything is missing.
+        claim::verify(&*cx.objects().bucket, claim).await?;
+        damage::report(cx, &damage::audit(cx.objects(), &cx.image()).await?).await?;
+    }
+    sweep::run(cx.objects(), claim, &cx.settings(), cx.now_ms()).await
 }

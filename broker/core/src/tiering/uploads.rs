@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use millrace_metadata::ApiError;
-use millrace_metadata::tiering::{BucketClaim, HeadUpdate, TieringCommand};
+use millrace_metadata::tiering::{HeadUpdate, TieringCommand};
 use millrace_replica::Eviction;
 use millrace_tasks::Backoff;
-use millrace_tiering::takeover::{Now, Takeover};
-use millrace_tiering::{Activity, TieringError, claim, retention};
+use millrace_tiering::ownership::Ownership;
+use millrace_tiering::upload::Budget;
+use millrace_tiering::{Activity, Host, TieringError, damage, lease, retention};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::context::Context;
@@ -18,43 +18,63 @@ const MIN_BACKOFF: Duration = Duration::from_millis(500);
 /// A failed read is reported for this long after the last attempt.
 const READ_FAILURE_MS: i64 = 300_000;
 
-#[derive(Debug, thiserror::Error)]
-enum RoundError {
-    #[error(transparent)]
-    Tiering(#[from] TieringError),
-    #[error("the controller did not commit: {0}")]
-    Controller(#[from] ApiError),
+/// What one round leaves to the next.
+#[derive(Clone, Copy, Default)]
+struct State {
+    ownership: Ownership,
+    budget: Budget,
 }
 
 pub async fn run(cx: Context) {
     let interval = cx.upload_interval();
     let mut backoff = Backoff::new(MIN_BACKOFF.min(interval), interval);
-    let mut takeover = Takeover::default();
-    let mut lacks_claim = false;
+    let mut state = State::default();
 
     loop {
         let started = Instant::now();
-        let result = round(&cx, &mut takeover).await;
-        if matches!(result, Err(RoundError::Tiering(TieringError::Superseded))) {
+        let token = claim_token(&cx);
+        let result;
+        (result, state) = cx.run(async move |cx| (round(cx, &mut state).await, state)).await;
+        if matches!(result, Err(TieringError::Superseded | TieringError::AwaitsTakeover)) {
             cx.broker.replicas.end_uploads();
         }
+
         // First, because the eviction gives a trimmed partition new records that need the bucket.
         forget_stale_failures(&cx);
-        evict(&cx, &result, &mut lacks_claim).await;
+        let may_evict =
+            state.ownership.allows_eviction() && (result.is_ok() || !cx.tiering.status.has_unreported_damage());
+        if let Some(eviction) = eviction(&result).filter(|_| may_evict) {
+            cx.run(async move |cx| cx.broker.replicas.evict(eviction, cx.now_ms())).await;
+        }
+        cx.tiering.status.record(Activity::Round, &result, cx.now_ms());
 
-        match &result {
-            Ok(_) => cx.tiering.status.clear(Activity::Round),
-            Err(RoundError::Tiering(error)) => cx.tiering.status.fail(Activity::Round, error, cx.now_ms()),
-            Err(error) => cx.tiering.status.fail_with_text(Activity::Round, &error.to_string(), cx.now_ms()),
+        let due = match result {
+            Ok(Next::AtOnce) => started,
+            Ok(Next::AfterInterval) => started + interval,
+            Ok(Next::AfterClaim) | Err(_) => Instant::now() + backoff.next_delay(),
+        };
+        let awaits_lease = matches!(result, Ok(Next::AfterInterval)) && !state.ownership.allows_eviction();
+        tokio::select! {
+            () = sleep_until(due) => {}
+            () = cx.tiering.upload_requested.notified() => {}
+            () = until(&cx, || claim_token(&cx) != token || (awaits_lease && lease::is_renewed_since_start(&cx))) => {}
         }
-        match result {
-            Ok(Next::AtOnce) => backoff.reset(),
-            Ok(Next::AfterInterval) => {
-                backoff.reset();
-                sleep_until(started + interval).await;
-            }
-            Ok(Next::AfterClaim) | Err(_) => sleep_until(Instant::now() + backoff.next_delay()).await,
+
+        if matches!(result, Ok(Next::AtOnce | Next::AfterInterval)) || claim_token(&cx) != token {
+            backoff.reset();
         }
+    }
+}
+
+fn claim_token(cx: &Context) -> Option<u64> {
+    cx.claim().map(|claim| claim.token)
+}
+
+/// Waits for a condition on the metadata.
+async fn until(cx: &Context, is_met: impl Fn() -> bool) {
+    let mut applied = cx.broker.applied_index.clone();
+    if applied.wait_for(|_| is_met()).await.is_err() {
+        std::future::pending().await
     }
 }
 
@@ -73,80 +93,48 @@ enum Next {
     AfterClaim,
 }
 
-async fn round(cx: &Context, takeover: &mut Takeover) -> Result<Next, RoundError> {
+/// Blocks on disk.
+async fn round(cx: &Context, state: &mut State) -> Result<Next, TieringError> {
     cx.begin().await;
-    let Some(claim) = cx.claim() else { return Ok(Next::AfterClaim) };
-
-    let head_changes = cx.run(async |cx| cx.tiering.uploader.head_changes(&cx.broker.image(), cx.now_ms())).await;
-    commit(cx, head_changes).await?;
-
-    let claim = if cx.maintains_bucket() { advance_claim(cx, claim, takeover).await? } else { claim };
-    let verified = cx.run(async move |cx| claim::verify(&*cx.tiering.objects.bucket, claim).await).await;
-    if claim.generation.number == 0 && matches!(verified, Ok(()) | Err(TieringError::Unclaimed)) {
+    if cx.claim().is_none() {
         return Ok(Next::AfterClaim);
     }
-    verified?;
+    commit(cx, &cx.tiering.uploader.head_changes(&cx.image(), cx.now_ms())).await?;
 
-    let round = cx
-        .run(async move |cx| {
-            cx.tiering.uploader.round(&cx.broker.image(), claim.generation, &cx.tiering.settings(), cx.now_ms()).await
-        })
-        .await?;
-    commit(cx, round.updates).await?;
-    Ok(if round.has_more { Next::AtOnce } else { Next::AfterInterval })
-}
+    let Some(generation) = state.ownership.check(cx).await? else { return Ok(Next::AfterClaim) };
+    cx.broker.replicas.resume_uploads();
 
-async fn advance_claim(cx: &Context, claim: BucketClaim, takeover: &mut Takeover) -> Result<BucketClaim, RoundError> {
-    let command = if claim.is_rolled_back {
-        Some(take_over(cx, claim, takeover).await?)
-    } else {
-        cx.run(async move |cx| {
-            let bucket = &*cx.tiering.objects.bucket;
-            claim::advance(bucket, &cx.broker.cluster_id, claim, &cx.tiering.settings(), cx.now_ms()).await
-        })
-        .await?
-    };
-    if let Some(command) = command {
-        cx.submit(command).await?;
+    let mut settings = cx.settings();
+    settings.round_bytes = state.budget.bytes(&settings, cx.broker.config.current().tiering.upload_rate);
+    let started_ms = cx.broker.clock.monotonic_ms();
+    let round = cx.tiering.uploader.round(&cx.image(), generation, &settings, cx.now_ms()).await;
+    let has_more = round.as_ref().is_ok_and(|round| round.has_more);
+    state.budget =
+        Budget::after(settings.round_bytes, cx.broker.clock.monotonic_ms() - started_ms, has_more, &settings);
+
+    damage::report_failed_reads(cx, &cx.tiering.status).await?;
+    let updates = round?.updates;
+    if !updates.is_empty() && cx.open_claim().is_some_and(|claim| !claim.is_open(generation)) {
+        return Err(TieringError::GenerationClosed);
     }
-    Ok(cx.claim().unwrap_or(claim))
+    commit(cx, &updates).await?;
+    Ok(if has_more { Next::AtOnce } else { Next::AfterInterval })
 }
 
-async fn take_over(cx: &Context, claim: BucketClaim, takeover: &mut Takeover) -> Result<TieringCommand, TieringError> {
-    let mut state = *takeover;
-
-    let (state, command) = cx
-        .run(async move |cx| {
-            let now = Now { wall_ms: cx.now_ms(), monotonic_ms: cx.broker.clock.monotonic_ms() };
-            let command =
-                state.check(&cx.tiering.objects, &cx.broker.image(), claim, &cx.tiering.settings(), now).await;
-            (state, command)
-        })
-        .await;
-    *takeover = state;
-    command
-}
-
-async fn commit(cx: &Context, updates: Vec<HeadUpdate>) -> Result<(), ApiError> {
+async fn commit(cx: &Context, updates: &[HeadUpdate]) -> Result<(), TieringError> {
     for updates in updates.chunks(MAX_UPDATES_PER_COMMAND) {
         cx.submit(TieringCommand::Commit { updates: updates.to_vec() }).await?;
     }
     Ok(())
 }
 
-/// Evicts nothing unless the bucket was this cluster's at the last check. During an outage, only a nearly full disk evicts.
-async fn evict(cx: &Context, round: &Result<Next, RoundError>, lacks_claim: &mut bool) {
-    let eviction = match round {
-        Ok(Next::AtOnce | Next::AfterInterval) => Some(Eviction::Regular),
-        Err(RoundError::Tiering(TieringError::Bucket(_)) | RoundError::Controller(_)) => {
-            Some(Eviction::ForSpace).filter(|_| !*lacks_claim)
-        }
-        Ok(Next::AfterClaim) | Err(RoundError::Tiering(_)) => None,
-    };
-    *lacks_claim = eviction.is_none();
-
-    let Some(eviction) = eviction else { return };
-    cx.run(async move |cx| cx.broker.replicas.evict(eviction, cx.now_ms())).await;
+/// During an outage, only a nearly full disk evicts.
+fn eviction(round: &Result<Next, TieringError>) -> Option<Eviction> {
+    match round {
+        Ok(Next::AtOnce | Next::AfterInterval) | Err(TieringError::GenerationClosed) => Some(Eviction::Regular),
+        Err(TieringError::Bucket(_) | TieringError::Controller(_)) => Some(Eviction::ForSpace),
+        Ok(Next::AfterClaim) | Err(_) => None,
+    }
 }
 
 fn forget_stale_failures(cx: &Context) {
@@ -167,6 +155,7 @@ fn forget_stale_failures(cx: &Context) {
                 partition.log().remote_head().is_some_and(|head| partition.log_end_offset() < head.end)
                     || !partition.is_leader() && !partition.is_follower()
             }
+            Activity::Verification(_) => partition.is_leader() && image.tiering().damage(key).is_some(),
             Activity::Retention(_) => retention::needs_bucket(&partition),
             _ => partition.is_leader(),
         };

@@ -128,6 +128,7 @@ impl Running {
     pub async fn stop(mut self) -> Result<(), StartError> {
         self.http.readiness().stopping();
         self.services.close_ports().await;
+        millrace_core::tiering::before_stop(&self.broker).await;
         if self.broker.config.current().controlled_shutdown {
             self.handle.shut_down(&self.broker.controller).await;
         }

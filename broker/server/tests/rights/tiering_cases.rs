@@ -1,10 +1,10 @@
-//! The permissions of DescribeTiering.
+//! The permissions of DescribeTiering and TakeOverBucket.
 
 use std::time::{Duration, Instant};
 
 use millrace_metadata::ErrorCode;
 use millrace_metadata::acl::{Operation, ResourceKind};
-use millrace_wire::extensions::DescribeTieringRequest;
+use millrace_wire::extensions::{DescribeTieringRequest, TakeOverBucketRequest};
 use millrace_wire::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use millrace_wire::messages::{CreateTopicsRequest, TopicName};
 
@@ -39,5 +39,11 @@ pub fn cases() -> Vec<Case> {
         case(0, all(), &[topic], Denial::Omitted(TIERED)),
         case(0, all(), &[cluster(Describe)], Denial::Omitted(BUCKET)).or(cluster(DescribeConfigs)),
         case(0, all(), &[cluster(DescribeConfigs)], Denial::Omitted(BUCKET)).or(cluster(Describe)),
+        case(
+            0,
+            TakeOverBucketRequest::default(),
+            &[cluster(Operation::Alter)],
+            Denial::Code(ErrorCode::ClusterAuthorizationFailed),
+        ),
     ]
 }

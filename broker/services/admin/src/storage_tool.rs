@@ -25,8 +25,10 @@ pub enum Action {
     Dump(DumpSelection),
     /// Responds with a [`RepairOutcome`].
     Repair(RepairSteps),
-    /// Responds with a [`BucketReport`]. The directory is the one for the metadata, and need not exist.
+    /// Responds with a [`RestoreReport`]. The directory is the one for the metadata, and need not exist.
     RestoreBucket(BucketRestore),
+    /// The same, without a claim. The restored cluster only reads the bucket.
+    RestoreReadOnly(BucketRestore),
 }
 
 /// The keys for S3 come from the environment, because other users can read arguments.
@@ -49,6 +51,17 @@ pub enum RestoreStep {
     /// Fails if the restore needs [`BucketReport::confirmation`].
     Commit,
     CommitConfirmed,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct RestoreReport {
+    #[serde(flatten)]
+    pub snapshot: BucketReport,
+    #[serde(default)]
+    pub read_only: bool,
+    /// The records whose objects the bucket has lost, in words. Only [`RestoreStep::Plan`] looks for them.
+    #[serde(default)]
+    pub missing_records: Vec<String>,
 }
 
 /// Times are in ms since 1970.

@@ -20,7 +20,7 @@ pub(crate) struct UploadState {
     pub evicted_ms: Option<i64>,
     /// Manifests that the bucket has lost. While one is committed, the disks may have the only copy of its records.
     pub lost_manifests: BTreeMap<PartitionKey, Location>,
-    /// Another cluster was restored from the bucket, so this one never uploads again.
+    /// This cluster uploads nothing until an operator lets it take the bucket over.
     pub has_ended: bool,
 }
 

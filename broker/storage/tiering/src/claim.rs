@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::bucket::Bucket;
 use crate::error::TieringError;
 use crate::settings::Settings;
+use crate::snapshots;
 
 const FOLDER: &str = "claims";
 
@@ -34,7 +35,8 @@ pub struct StoredClaim {
 /// Whether the broker does what the cluster needs once: the claim, the snapshots, the sweeps, and the refresh of
 /// partitions without a leader. It does no harm if two brokers believe that.
 pub fn maintains_bucket(image: &Image, broker: NodeId) -> bool {
-    image.brokers().find(|first| first.is_active()).is_some_and(|first| first.id == broker)
+    let holder = image.tiering().lease().and_then(|lease| image.broker(lease.holder));
+    holder.into_iter().chain(image.brokers()).find(|first| first.is_active()).is_some_and(|first| first.id == broker)
 }
 
 fn name(incarnation: u32) -> String {
@@ -49,15 +51,37 @@ pub async fn read(bucket: &dyn Bucket, incarnation: u32) -> Result<Option<Stored
 
 /// Does nothing if the incarnation is taken; [`read`] tells by whom.
 pub async fn create(bucket: &dyn Bucket, incarnation: u32, claim: &StoredClaim) -> Result<(), TieringError> {
-    let name = name(incarnation);
-    let json = serde_json::to_vec(claim).map_err(|_| TieringError::Damaged(name.clone()))?;
-    bucket.create_object(&name, json.into()).await?;
+    // The server may ignore the condition.
+    if read(bucket, incarnation).await?.is_none() {
+        write(bucket, incarnation, claim).await?;
+    }
     Ok(())
 }
 
+/// Returns whether the server stored it.
+async fn write(bucket: &dyn Bucket, incarnation: u32, claim: &StoredClaim) -> Result<bool, TieringError> {
+    let name = name(incarnation);
+    let json = serde_json::to_vec(claim).map_err(|_| TieringError::Damaged(name.clone()))?;
+    Ok(bucket.create_object(&name, json.into()).await?)
+}
+
+/// The newest that has a claim or a snapshot. Claims can be lost.
 pub async fn newest_incarnation(bucket: &dyn Bucket) -> Result<Option<u32>, TieringError> {
     let names: Vec<String> = bucket.list_objects(FOLDER).try_collect().await?;
-    Ok(names.iter().filter_map(|name| u32::from_str_radix(name.rsplit('/').next()?, 16).ok()).max())
+    let claimed = names.iter().filter_map(|name| u32::from_str_radix(name.rsplit('/').next()?, 16).ok()).max();
+    Ok(claimed.max(snapshots::list(bucket).await?.last().map(|id| id.incarnation)))
+}
+
+/// Stores a new claim, and probes the server's conditional writes with it.
+async fn establish(bucket: &dyn Bucket, cluster_id: &str, claim: BucketClaim) -> Result<(), TieringError> {
+    let incarnation = claim.generation.incarnation;
+    let stored = StoredClaim { cluster_id: cluster_id.to_owned(), token: claim.token, ..StoredClaim::default() };
+    if newest_incarnation(bucket).await? < Some(incarnation) {
+        create(bucket, incarnation, &stored).await?;
+    }
+    verify(bucket, claim).await?;
+
+    if write(bucket, incarnation, &stored).await? { Err(TieringError::IgnoresConditions) } else { Ok(()) }
 }
 
 pub(crate) async fn check_token(bucket: &dyn Bucket, claim: BucketClaim) -> Result<(), TieringError> {
@@ -95,10 +119,8 @@ pub async fn advance(
     }
 
     if generation.number == 0 {
-        let stored = StoredClaim { cluster_id: cluster_id.to_owned(), token: claim.token, ..StoredClaim::default() };
-        create(bucket, generation.incarnation, &stored).await?;
-        verify(bucket, claim).await?;
-    } else if now_ms - claim.opened_ms < settings.generation_ms() {
+        establish(bucket, cluster_id, claim).await?;
+    } else if !settings.has_elapsed(settings.generation_ms(), claim.opened_ms, now_ms) {
         return Ok(None);
     }
     Ok(Some(TieringCommand::OpenGeneration { generation: Generation { number: generation.number + 1, ..generation } }))

@@ -1,6 +1,7 @@
 //! Why work with the bucket failed.
 
 use millrace_log::LogError;
+use millrace_metadata::ApiError;
 use millrace_records::DecodeError;
 use millrace_replica::{FollowError, RemoteError};
 use millrace_store::StoreError;
@@ -20,7 +21,7 @@ pub enum TieringError {
     #[error("the object {0} is damaged; restore it from the bucket's versions, or delete the records")]
     Damaged(String),
     #[error(
-        "the bucket lacks this cluster's claim; give all brokers the same rsm.config.url, and share a directory between them"
+        "the bucket lacks this cluster's claim; give all brokers the same rsm.config.url, and share a directory between them; if only the claim is lost, run `millrace backup take-over`"
     )]
     Unclaimed,
     #[error(
@@ -29,12 +30,25 @@ pub enum TieringError {
     Foreign(String),
     #[error("another cluster was restored from the bucket and owns it now; this one no longer uploads or deletes")]
     Superseded,
-    #[error("this cluster was restored or recovered, and waits until no other copy of it writes to the bucket")]
+    #[error(
+        "this cluster is a copy or was rolled back, and only reads the bucket until you run `millrace backup take-over`"
+    )]
     AwaitsTakeover,
     #[error(
-        "this cluster's metadata is too old for the bucket; restore with `millrace backup restore URL`, or turn tiering off for all topics and choose an empty prefix in rsm.config.url"
+        "this cluster's metadata is too old for the bucket, or objects are lost; restore with `millrace backup restore URL`, or give up the missing records with `millrace backup take-over --accept-loss`"
     )]
     Outdated,
+    #[error(
+        "the server ignores If-None-Match on PUT, so two clusters could own the bucket; upgrade it, or use another one"
+    )]
+    IgnoresConditions,
+    /// The command may still take effect.
+    #[error("the controller did not commit: {0}")]
+    Controller(#[from] ApiError),
+    #[error(
+        "the upload took so long that its objects may be swept; raise remote.log.erasure.deadline.ms or remote.log.manager.copy.max.bytes.per.second"
+    )]
+    GenerationClosed,
     #[error("cannot read the batch at offset {offset}: {cause}")]
     Batch { offset: i64, cause: DecodeError },
     /// The log or its leader changed. The work is due again.
@@ -88,6 +102,9 @@ impl TieringError {
             TieringError::Outdated => Some(Cause::Outdated),
             TieringError::Bucket(_)
             | TieringError::Denied(_)
+            | TieringError::IgnoresConditions
+            | TieringError::Controller(_)
+            | TieringError::GenerationClosed
             | TieringError::Batch { .. }
             | TieringError::Interrupted
             | TieringError::Storage(_)

@@ -16,16 +16,16 @@ const CONCURRENT_ROOTS: usize = 64;
 /// What the bucket has for a restore.
 #[derive(Debug)]
 pub struct Inventory {
-    /// The newest incarnation that is claimed.
+    /// The newest incarnation.
     pub incarnation: u32,
-    /// Its claim; `None` if that is damaged.
+    /// Its claim; `None` if that is missing or damaged.
     pub claim: Option<StoredClaim>,
     /// Oldest first.
     pub snapshots: Vec<SnapshotId>,
 }
 
 impl Inventory {
-    /// `None` if no cluster has claimed the bucket.
+    /// `None` if no cluster has used the bucket.
     pub async fn read(bucket: &dyn Bucket) -> Result<Option<Inventory>, TieringError> {
         let Some(incarnation) = claim::newest_incarnation(bucket).await? else { return Ok(None) };
         let claim = match claim::read(bucket, incarnation).await {
@@ -49,12 +49,16 @@ impl Inventory {
         self.claim.as_ref().zip(self.origin()).filter(|_| !has_started)
     }
 
-    /// All snapshots, the best first: by incarnation, whole ones before partial ones, and then by age. The origin of the
-    /// newest incarnation counts as its oldest snapshot.
+    /// The snapshots of the newest history, the best first: whole ones before partial ones, and then by age. Those that an
+    /// earlier incarnation wrote after the restored one are abandoned.
     pub fn by_preference(&self) -> Vec<SnapshotId> {
         let origin = self.origin();
 
         let mut snapshots = self.snapshots.clone();
+        snapshots.retain(|id| {
+            id.incarnation == self.incarnation
+                || origin.is_some_and(|origin| id.incarnation == origin.incarnation && *id <= origin)
+        });
         snapshots.sort_by_key(|id| {
             let incarnation = if Some(*id) == origin { self.incarnation } else { id.incarnation };
             Reverse((incarnation, !id.is_partial, *id))
@@ -96,13 +100,17 @@ mod tests {
     fn a_whole_snapshot_of_the_newest_history_comes_first() {
         let origin = id(0, 5, false);
         let claim = StoredClaim { snapshot: Some(origin.to_string()), ..StoredClaim::default() };
-        let snapshots = vec![origin, id(0, 6, false), id(0, 7, true)];
+        let snapshots = vec![id(0, 4, false), origin, id(0, 6, false), id(0, 7, true)];
         let mut inventory = Inventory { incarnation: 1, claim: Some(claim), snapshots };
         assert_eq!(inventory.unfinished_restore().unwrap().1, origin);
 
         inventory.snapshots.extend([id(1, 1, false), id(1, 2, true)]);
         assert_eq!(inventory.unfinished_restore(), None);
-        let expected = [id(1, 1, false), origin, id(1, 2, true), id(0, 6, false), id(0, 7, true)];
+        let expected = [id(1, 1, false), origin, id(1, 2, true), id(0, 4, false)];
         assert_eq!(inventory.by_preference(), expected);
+
+        // A takeover names no snapshot.
+        inventory.claim = Some(StoredClaim::default());
+        assert_eq!(inventory.by_preference(), [id(1, 1, false), id(1, 2, true)]);
     }
 }

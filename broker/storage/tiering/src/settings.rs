@@ -21,7 +21,7 @@ pub struct Settings {
     pub upload_memory_bytes: usize,
     pub page_cache_bytes: usize,
     pub block_cache_bytes: usize,
-    /// What one round uploads before it commits, unless more partitions than that have a full object.
+    /// What one round uploads of the busy partitions before it commits. The quiet ones get as much again.
     pub round_bytes: u64,
     /// The memory for the keys of a compaction.
     pub key_map_bytes: usize,
@@ -56,6 +56,12 @@ impl Settings {
     /// a sweep.
     pub fn period_ms(&self) -> i64 {
         self.erasure_deadline_ms / 4
+    }
+
+    /// Whether `duration_ms` has passed since a stored time. One that is far in the future comes from a wrong clock, and
+    /// must not postpone the erasure.
+    pub(crate) fn has_elapsed(&self, duration_ms: i64, since_ms: i64, now_ms: i64) -> bool {
+        !(-self.generation_ms()..duration_ms).contains(&now_ms.saturating_sub(since_ms))
     }
 
     /// The time between generations, and between sweeps.

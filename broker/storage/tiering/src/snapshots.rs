@@ -123,7 +123,7 @@ pub async fn expire(bucket: &dyn Bucket, newest: SnapshotId, settings: &Settings
         let is_selected = slots.insert((id.incarnation, id.is_partial, id.time_ms / slot_ms))
             || place >= recent_start
             || Some(place) == last_whole;
-        if !is_selected || newest.time_ms - id.time_ms > settings.period_ms() {
+        if !is_selected || settings.has_elapsed(settings.period_ms(), id.time_ms, newest.time_ms) {
             expired.push(id.name());
         }
     }

@@ -1,11 +1,13 @@
 //! The current failures, for `doctor`, the console and the metrics.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use millrace_log::PartitionKey;
+use millrace_metadata::tiering::ObjectId;
 use parking_lot::Mutex;
 
 use crate::error::{Cause, TieringError};
+use crate::format::parse_object_name;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Activity {
@@ -20,6 +22,8 @@ pub enum Activity {
     Retention(PartitionKey),
     Rebuild(PartitionKey),
     Read(PartitionKey),
+    /// Reads the offsets that the metadata lists as damaged.
+    Verification(PartitionKey),
 }
 
 impl Activity {
@@ -31,6 +35,7 @@ impl Activity {
             | Activity::Compaction(key)
             | Activity::Retention(key)
             | Activity::Rebuild(key)
+            | Activity::Verification(key)
             | Activity::Read(key) => Some(key),
         }
     }
@@ -44,7 +49,7 @@ impl Activity {
             Activity::Compaction(_) => "compaction",
             Activity::Retention(_) => "retention",
             Activity::Rebuild(_) => "rebuild",
-            Activity::Read(_) | Activity::Refresh(_) => "read",
+            Activity::Read(_) | Activity::Refresh(_) | Activity::Verification(_) => "read",
         }
     }
 
@@ -57,7 +62,7 @@ impl Activity {
             Activity::Compaction(_) => "compact uploaded records",
             Activity::Retention(_) => "apply retention to uploaded records",
             Activity::Rebuild(_) => "start a replica from the bucket",
-            Activity::Read(_) | Activity::Refresh(_) => "read from the bucket",
+            Activity::Read(_) | Activity::Refresh(_) | Activity::Verification(_) => "read from the bucket",
         }
     }
 }
@@ -81,8 +86,12 @@ impl Failure {
     }
 }
 
+type UnreadableObjects = BTreeMap<PartitionKey, BTreeSet<ObjectId>>;
+
 #[derive(Debug, Default)]
 pub struct Status {
+    /// The controller does not know of them yet.
+    unreadable: Mutex<UnreadableObjects>,
     failures: Mutex<BTreeMap<Activity, Failure>>,
 }
 
@@ -102,6 +111,25 @@ impl Status {
 
     pub fn fail(&self, activity: Activity, error: &TieringError, now_ms: i64) {
         self.insert(activity, error.cause(), error, now_ms);
+
+        if let TieringError::Missing(name) | TieringError::Damaged(name) = error
+            && let Some(key) = activity.partition().filter(|key| activity != Activity::Verification(*key))
+        {
+            self.unreadable.lock().entry(key).or_default().extend(parse_object_name(name));
+        }
+    }
+
+    /// See [`crate::damage::report_failed_reads`].
+    pub fn has_unreported_damage(&self) -> bool {
+        !self.unreadable.lock().is_empty()
+    }
+
+    pub(crate) fn unreadable_objects(&self) -> UnreadableObjects {
+        self.unreadable.lock().clone()
+    }
+
+    pub(crate) fn forget_unreadable(&self, reported: &UnreadableObjects) {
+        self.unreadable.lock().retain(|key, ids| reported.get(key) != Some(ids));
     }
 
     /// Notes a failure that does not come from the bucket or the log.

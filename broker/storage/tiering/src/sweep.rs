@@ -3,14 +3,13 @@
 //! A head gains only objects of an open generation. So an object that the oldest snapshot does not reach, and whose
 //! generation was closed by then, is in no later snapshot and in no head. That stays true however long a sweep pauses.
 
-use std::collections::BTreeMap;
-
 use futures::stream::FuturesUnordered;
 use futures::{StreamExt, TryStreamExt};
 use millrace_metadata::tiering::{BucketClaim, Generation, Location, ObjectId};
 
 use crate::error::{Cause, TieringError};
 use crate::format::{CHUNK, DATA_FOLDER, Page, SNAPSHOT_FOLDER, parse_object_name};
+use crate::object_set::ObjectSet;
 use crate::objects::Objects;
 use crate::settings::Settings;
 use crate::{claim, snapshots};
@@ -18,39 +17,11 @@ use crate::{claim, snapshots};
 const CONCURRENT_PAGES: usize = 16;
 /// S3's limit for one request.
 const DELETE_BATCH: usize = 1_000;
-const BITMAP_WORDS: usize = 8;
-const BITMAP_BITS: u32 = BITMAP_WORDS as u32 * u64::BITS;
-
-/// A set of objects. A writer numbers its objects consecutively, so each takes little more than a bit.
-#[derive(Debug, Default)]
-struct Reachable(BTreeMap<ObjectId, [u64; BITMAP_WORDS]>);
-
-impl Reachable {
-    /// The key of the object's bitmap, its word there, and its bit.
-    fn position(id: ObjectId) -> (ObjectId, usize, u64) {
-        let bit = id.counter % BITMAP_BITS;
-        (ObjectId { counter: id.counter - bit, ..id }, (bit / u64::BITS) as usize, 1 << (bit % u64::BITS))
-    }
-
-    fn insert(&mut self, id: ObjectId) {
-        let (key, word, bit) = Reachable::position(id);
-        self.0.entry(key).or_default()[word] |= bit;
-    }
-
-    fn contains(&self, id: ObjectId) -> bool {
-        let (key, word, bit) = Reachable::position(id);
-        self.0.get(&key).is_some_and(|bitmap| bitmap[word] & bit != 0)
-    }
-
-    fn count(&self) -> u64 {
-        self.0.values().flatten().map(|word| u64::from(word.count_ones())).sum()
-    }
-}
 
 /// What a set of manifests needs.
 #[derive(Default)]
 struct Marks {
-    reachable: Reachable,
+    reachable: ObjectSet,
     /// The pages that are missing or damaged may reference any object up to this generation.
     unknown_until: Option<Generation>,
     /// The error of one such page.
@@ -103,24 +74,6 @@ async fn mark(objects: &Objects, roots: Vec<Location>) -> Result<Marks, TieringE
 
 async fn read_page(objects: &Objects, location: Location) -> (Location, Result<Page, TieringError>) {
     (location, objects.read(location, |bytes| Page::decode(&bytes)).await)
-}
-
-/// Fails if a sweep has deleted an object of the manifests `roots`. Such metadata must not take over the bucket, because
-/// its snapshots would replace those that can still restore the records.
-pub(crate) async fn require_unswept(objects: &Objects, roots: Vec<Location>) -> Result<(), TieringError> {
-    let marks = mark(objects, roots).await?;
-    let needed = match marks.damage {
-        None => marks.reachable,
-        Some(TieringError::Missing(_)) => return Err(TieringError::Outdated),
-        Some(error) => return Err(error),
-    };
-
-    let mut names = objects.bucket.list_objects(DATA_FOLDER);
-    let mut found = 0;
-    while let Some(name) = names.try_next().await? {
-        found += u64::from(parse_object_name(&name).is_some_and(|id| needed.contains(id)));
-    }
-    if found < needed.count() { Err(TieringError::Outdated) } else { Ok(()) }
 }
 
 /// The outcome of a sweep.

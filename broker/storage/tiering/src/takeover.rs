@@ -1,85 +1,94 @@
-//! Decides when restored or recovered metadata may take over the bucket. Its sweeps then delete everything newer.
+//! Makes a copied, restored or superseded cluster the owner of the bucket. Only an operator asks for that, because its
+//! sweeps then delete the objects of every other history.
 
-use millrace_metadata::Image;
 use millrace_metadata::tiering::{BucketClaim, TieringCommand};
 
-use crate::bucket::Bucket;
+use crate::damage::{self, Losses};
 use crate::error::TieringError;
-use crate::objects::Objects;
-use crate::settings::Settings;
-use crate::{claim, snapshots, sweep};
+use crate::host::Host;
+use crate::{claim, lease, snapshots};
 
 /// A cluster that has written no snapshot for this many upload intervals no longer runs.
 pub const SILENT_INTERVALS: i64 = 6;
-/// After an outage of the bucket, a running cluster writes a snapshot within this many upload intervals.
-pub const OBSERVED_INTERVALS: i64 = 4;
 
-/// The same instant on two clocks.
-#[derive(Debug, Clone, Copy)]
-pub struct Now {
-    pub wall_ms: i64,
-    pub monotonic_ms: i64,
-}
-
-#[derive(Debug, Clone, Copy, Default)]
-pub struct Takeover {
-    /// Since when every check has found the bucket reachable and unused, in monotonic ms.
-    silent_since_ms: Option<i64>,
-}
-
-impl Takeover {
-    /// Returns the command that replaces the rolled back `claim` of `image`, or why that is not allowed now.
-    pub async fn check(
-        &mut self,
-        objects: &Objects,
-        image: &Image,
-        claim: BucketClaim,
-        settings: &Settings,
-        now: Now,
-    ) -> Result<TieringCommand, TieringError> {
-        let silent_since_ms = self.silent_since_ms.take().unwrap_or(now.monotonic_ms);
-        let newest = claim::newest_incarnation(&*objects.bucket).await?;
-
-        // A cluster that has given up its tiered topics may start over under another prefix.
-        if newest.is_some() || image.tiering().has_topics() {
-            let is_unwritten =
-                claim.generation.number == 0 && newest.is_none_or(|newest| newest < claim.generation.incarnation);
-            if !is_unwritten {
-                claim::check_token(&*objects.bucket, claim).await?;
-            }
-            check_snapshots(&*objects.bucket, claim, settings, now.wall_ms).await?;
-        }
-
-        self.silent_since_ms = Some(silent_since_ms);
-        if now.monotonic_ms - silent_since_ms < OBSERVED_INTERVALS * settings.upload_interval_ms {
-            return Err(TieringError::AwaitsTakeover);
-        }
-
-        let roots = image.tiering().heads().flat_map(|(_, head)| head.roots()).collect();
-        sweep::require_unswept(objects, roots).await?;
-        Ok(TieringCommand::Reclaim { incarnation: newest.map_or(claim.generation.incarnation, |newest| newest + 1) })
-    }
-}
-
-/// Fails if the bucket is too far ahead of the claim, or if another copy of the cluster still writes to it.
-async fn check_snapshots(
-    bucket: &dyn Bucket,
+#[derive(Debug)]
+pub struct Plan {
+    /// When any cluster last wrote a snapshot, in ms since 1970.
+    pub snapshot_ms: Option<i64>,
+    /// What the bucket lacks of this cluster's records.
+    pub losses: Losses,
     claim: BucketClaim,
-    settings: &Settings,
-    now_ms: i64,
-) -> Result<(), TieringError> {
-    let newest = snapshots::list(bucket).await?.into_iter().max_by_key(|snapshot| snapshot.time_ms);
-    let Some(newest) = newest else { return Ok(()) };
+    incarnation: u32,
+}
 
-    // Brokers that have lost their controllers keep writing snapshots of the same metadata.
-    if newest.time_ms - claim.opened_ms > settings.period_ms() + settings.generation_ms()
-        && snapshots::read(bucket, newest).await?.generation.oldest_open() > claim.generation
-    {
-        return Err(TieringError::Outdated);
+impl Plan {
+    /// `None` if the cluster owns the bucket, or is about to claim it.
+    pub async fn new(host: &impl Host) -> Result<Option<Plan>, TieringError> {
+        let bucket = &*host.objects().bucket;
+        let Some(claim) = host.image().tiering().claim() else { return Ok(None) };
+        let newest = claim::newest_incarnation(bucket).await?;
+        let is_new = claim.generation.number == 0 && newest < Some(claim.generation.incarnation);
+
+        match check_owner(host, claim).await {
+            Ok(()) => return Ok(None),
+            Err(TieringError::Unclaimed) if is_new => return Ok(None),
+            Err(error) if error.cause().is_none() => return Err(error),
+            Err(_) => check_related(host, claim, newest.unwrap_or(0)).await?,
+        }
+
+        let unused = claim.generation.incarnation + u32::from(claim.generation.number > 0);
+        Ok(Some(Plan {
+            snapshot_ms: snapshots::list(bucket).await?.last().map(|id| id.time_ms),
+            losses: damage::audit(host.objects(), &host.image()).await?,
+            claim,
+            incarnation: newest.unwrap_or(0).saturating_add(1).max(unused),
+        }))
     }
 
-    if now_ms - newest.time_ms < SILENT_INTERVALS * settings.upload_interval_ms {
-        return Err(TieringError::AwaitsTakeover);
+    /// The next round stores the new claim.
+    pub async fn run(&self, host: &impl Host, accepts_loss: bool) -> Result<(), TieringError> {
+        // This cluster's snapshots would replace those that may still restore the records.
+        if !self.losses.is_empty() && !accepts_loss {
+            return Err(TieringError::Outdated);
+        }
+        damage::report(host, &self.losses).await?;
+
+        let image = host.image();
+        let claim = image.tiering().claim().filter(|claim| claim.token == self.claim.token);
+        if !claim.ok_or(TieringError::Interrupted)?.is_rolled_back {
+            host.submit(TieringCommand::Release { token: image.tiering().newest_token().unwrap_or_default() }).await?;
+        }
+
+        host.submit(TieringCommand::Reclaim { incarnation: self.incarnation }).await?;
+        let is_replaced = host.image().tiering().claim().is_some_and(|claim| claim.token != self.claim.token);
+        if is_replaced { Ok(()) } else { Err(TieringError::Interrupted) }
+    }
+}
+
+async fn check_owner(host: &impl Host, claim: BucketClaim) -> Result<(), TieringError> {
+    claim::verify(&*host.objects().bucket, claim).await?;
+    lease::check(host, claim).await.map(drop)
+}
+
+/// Fails for the bucket of an unrelated cluster, which may have the same cluster id.
+async fn check_related(host: &impl Host, claim: BucketClaim, newest: u32) -> Result<(), TieringError> {
+    let bucket = &*host.objects().bucket;
+    // Another copy may have taken the same incarnation first.
+    let is_unfinished = claim.generation.number == 0 && claim.generation.incarnation > 0;
+
+    for incarnation in [claim.generation.incarnation, newest] {
+        let stored = match claim::read(bucket, incarnation).await {
+            Ok(Some(stored)) => stored,
+            Ok(None) | Err(TieringError::Damaged(_)) => continue,
+            Err(error) => return Err(error),
+        };
+        let has_other_token = incarnation == claim.generation.incarnation && stored.token != claim.token;
+        if *stored.cluster_id != *host.image().cluster_id || (has_other_token && !is_unfinished) {
+            return Err(TieringError::Foreign(stored.cluster_id));
+        }
     }
     Ok(())
 }
+
+#[doc(hidden)]
+pub use crate::compat::in_takeover::*;

@@ -6,5 +6,6 @@ mod eviction;
 mod failing_bucket;
 mod log_start;
 mod lost_root;
+mod ownership;
 mod restore;
 mod takeover;

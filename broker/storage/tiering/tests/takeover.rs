@@ -1,4 +1,4 @@
-//! When metadata from a backup may claim the bucket.
+//! The automatic takeover of release 0.3.0, which remains for its callers.
 
 use std::sync::Arc;
 

@@ -175,17 +175,21 @@ impl DecisionLoop {
 
         let Some(origin) = &self.origin else { return Some(image) };
         if origin.may_be_rolled_back() {
-            self.skip_abandoned_epochs(&image).await.ok()?;
+            self.begin_new_history(&image).await.ok()?;
         }
         self.origin.take()?.record();
         Some(Arc::clone(&self.images.borrow())).filter(|image| image.term == term)
     }
 
     /// Runs before any decision, because the cluster may have continued after its directories were copied.
-    async fn skip_abandoned_epochs(&self, image: &Image) -> Result<(), ApiError> {
+    async fn begin_new_history(&self, image: &Image) -> Result<(), ApiError> {
         let rollback = Rollback::new(&image.cluster_id, (self.wall_clock)());
-        let records = Vec::from_iter(image.topics().flat_map(|topic| rollback.records(image, topic)));
+        let mut records = Vec::from_iter(image.topics().flat_map(|topic| rollback.records(image, topic)));
         tracing::info!(partitions = records.len(), "the metadata log is a copy; skipping leader epochs");
+        if let Some(mut claim) = image.tiering().claim() {
+            claim.is_rolled_back = true;
+            records.insert(0, Record::BucketClaim(Box::new(claim)));
+        }
 
         for entry in records.chunks(RECORDS_PER_DECISION_MAX) {
             propose(&self.raft, image.term, entry.to_vec()).await?;

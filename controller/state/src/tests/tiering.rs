@@ -4,7 +4,9 @@ use millrace_metadata::command::{ConfigChange, ConfigOp, ConfigOpKind, NewTopic,
 use millrace_metadata::features::{MILLRACE_VERSION, TIERED_STORAGE};
 use millrace_metadata::names::TRANSACTION_STATE;
 use millrace_metadata::replica_logs::{LogReport, LogStatus};
-use millrace_metadata::tiering::{BucketClaim, Generation, HeadUpdate, Location, NO_HEAD, RemoteHead, TieringCommand};
+use millrace_metadata::tiering::{
+    BucketClaim, Damage, DamageUpdate, Generation, HeadUpdate, Location, NO_HEAD, RemoteHead, TieringCommand,
+};
 use millrace_metadata::{ApiError, Command, ConfigResource, ErrorCode, Image, NodeId, Record, Reply};
 
 use super::{Cluster, code};
@@ -313,4 +315,51 @@ fn turning_it_off_with_either_confirmation_begins_a_leader_epoch() {
             (before.leader, &before.isr, before.leader_epoch + 1)
         );
     }
+}
+
+#[test]
+fn only_a_broker_with_the_newest_lease_renews_or_releases_it() {
+    let mut cluster = tiered();
+    let stale = claim(&cluster).token;
+    send(&mut cluster, 2, TieringCommand::Renew { token: stale }).unwrap();
+    let lease = cluster.image.tiering().lease().unwrap();
+    assert_eq!((lease.sequence, lease.holder, lease.last_broker_epoch), (1, 2, cluster.epoch(2)));
+
+    send(&mut cluster, 1, TieringCommand::Renew { token: stale }).unwrap();
+    send(&mut cluster, 1, TieringCommand::Release { token: stale }).unwrap();
+    open(&mut cluster, 2);
+    assert!(!claim(&cluster).is_rolled_back);
+
+    send(&mut cluster, 1, TieringCommand::Release { token: lease.token }).unwrap();
+    send(&mut cluster, 1, TieringCommand::Renew { token: lease.token }).unwrap();
+    assert!(claim(&cluster).is_rolled_back);
+    assert!(snapshot_records(&cluster.image).any(|record| record == Record::BucketLease(Box::new(lease))));
+
+    send(&mut cluster, 1, TieringCommand::Reclaim { incarnation: 1 }).unwrap();
+    assert_eq!(cluster.image.tiering().lease(), None);
+}
+
+#[test]
+fn damage_shrinks_only_for_a_broker_that_knows_all_of_it() {
+    let mut cluster = tiered();
+    assert!(upload_to(&mut cluster, "t", 100));
+    let topic = cluster.image.topic_id("t").unwrap();
+    let range = |start, end| Some(Damage { start, end });
+
+    for (expected, damage, result) in [
+        (None, range(10, 20), range(10, 20)),
+        (None, range(50, 60), range(10, 60)),
+        (range(10, 20), None, range(10, 60)),
+        (range(10, 60), None, None),
+        (range(10, 60), range(50, 60), range(50, 60)),
+    ] {
+        let updates = vec![DamageUpdate { topic, partition: 0, expected, damage }];
+        send(&mut cluster, 2, TieringCommand::SetDamage { updates }).unwrap();
+        assert_eq!(cluster.image.tiering().damage((topic, 0)), result);
+    }
+
+    assert!(upload_to(&mut cluster, "t", 110));
+    assert!(snapshot_records(&cluster.image).any(|record| matches!(record, Record::BucketDamage { .. })));
+    alter(&mut cluster, &[DISABLE, CONFIRM]).unwrap();
+    assert_eq!(cluster.image.tiering().damaged().count(), 0);
 }

@@ -24,9 +24,13 @@ pub enum Count {
     RemovedHeads,
     /// Deleted or overwritten records that the bucket was searched for.
     ErasedRecords,
+    /// Manifests in which damaged entries were uploaded again.
+    Repairs,
+    /// A restored cluster found a later lease in the bucket.
+    Releases,
 }
 
-pub const COUNTS: [Count; 16] = [
+pub const COUNTS: [Count; 18] = [
     Count::Chunks,
     Count::InnerPages,
     Count::Merges,
@@ -43,6 +47,8 @@ pub const COUNTS: [Count; 16] = [
     Count::RebuiltLeaders,
     Count::RemovedHeads,
     Count::ErasedRecords,
+    Count::Repairs,
+    Count::Releases,
 ];
 
 #[derive(Clone, Copy, Default)]

@@ -12,21 +12,21 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, LocalBoxFuture};
 use millrace_log::{RemoteState, TimestampOffset};
-use millrace_metadata::Image;
 use millrace_metadata::tiering::{BucketClaim, HeadUpdate, RemoteHead, TieringCommand};
+use millrace_metadata::{Image, NodeId};
 use millrace_replica::{
     Eviction, Rebuild, RemoteBatches, RemoteError, RemoteLog, RemoteRead, ReplicaManager, TimeQuery,
 };
+use millrace_tiering::damage::{self, Verifier};
+use millrace_tiering::ownership::Ownership;
 use millrace_tiering::snapshots::{self, Snapshot};
-use millrace_tiering::takeover::{Now, Takeover};
 use millrace_tiering::upload::Uploader;
-use millrace_tiering::{Objects, PageCache, Settings, Status, TieringError};
-use millrace_tiering::{claim, load_state, read, rebuild, retention, sweep};
+use millrace_tiering::{Host, Objects, PageCache, Settings, Status, TieringError};
+use millrace_tiering::{claim, lease, load_state, read, rebuild, retention, sweep, takeover};
 use rand::Rng;
 
 use super::stats::Count;
 use super::store::{Connection, SimBucket};
-use crate::controller::CLUSTER;
 use crate::mutation::Mutation;
 
 const RETENTION_INTERVAL_MS: i64 = 400;
@@ -58,7 +58,7 @@ impl RemoteLog for Reader {
     }
 }
 
-/// The command that the uploads wait for.
+/// The command that a task waits for.
 #[derive(Debug, Default)]
 pub enum Submission {
     #[default]
@@ -77,7 +77,12 @@ pub struct Context {
     uploader: Uploader,
     settings: Settings,
     image: RefCell<Arc<Image>>,
-    takeover: Cell<Takeover>,
+    broker_epoch: Cell<i64>,
+    status: Arc<Status>,
+    ownership: Cell<Ownership>,
+    verifier: Cell<Verifier>,
+    /// One command is under way at a time.
+    submitting: tokio::sync::Mutex<()>,
     pub submission: RefCell<Submission>,
     /// A task may have changed a replica.
     pub has_changed: Cell<bool>,
@@ -99,14 +104,19 @@ impl Tasks {
         replicas.set_remote_log(Arc::new(Reader { objects: objects.clone(), bucket: bucket.clone() }));
 
         let writer = bucket.state().rng.random();
+        let status = Arc::new(Status::default());
         let cx = Rc::new(Context {
             bucket: bucket.clone(),
-            uploader: Uploader::new(objects.clone(), replicas.clone(), Arc::new(Status::default()), writer),
+            uploader: Uploader::new(objects.clone(), replicas.clone(), status.clone(), writer),
             objects,
             replicas: replicas.clone(),
             settings,
             image: RefCell::default(),
-            takeover: Cell::default(),
+            broker_epoch: Cell::default(),
+            status,
+            ownership: Cell::default(),
+            verifier: Cell::default(),
+            submitting: tokio::sync::Mutex::default(),
             submission: RefCell::default(),
             has_changed: Cell::new(false),
             rebuilt: RefCell::default(),
@@ -119,6 +129,8 @@ impl Tasks {
             repeat(&cx, REBUILD_INTERVAL_MS, Context::rebuild),
             repeat(&cx, RETENTION_INTERVAL_MS, Context::apply_retention),
             repeat(&cx, interval_ms, Context::compact),
+            repeat(&cx, interval_ms, Context::verify_damage),
+            repeat(&cx, interval_ms, Context::take_over),
             repeat(&cx, interval_ms, Context::write_snapshot),
             repeat(&cx, settings.generation_ms(), Context::sweep),
         ];
@@ -126,7 +138,8 @@ impl Tasks {
     }
 
     /// Runs each task until it waits.
-    pub fn poll(&mut self, image: &Arc<Image>) {
+    pub fn poll(&mut self, image: &Arc<Image>, broker_epoch: i64) {
+        self.cx.broker_epoch.set(broker_epoch);
         self.cx.image.replace(image.clone());
         for task in &mut self.running {
             assert!(task.as_mut().poll(&mut std::task::Context::from_waker(Waker::noop())).is_pending());
@@ -151,7 +164,23 @@ fn repeat(
     })
 }
 
-impl Context {
+impl Host for Context {
+    fn node_id(&self) -> NodeId {
+        self.replicas.node_id()
+    }
+
+    fn broker_epoch(&self) -> i64 {
+        self.broker_epoch.get()
+    }
+
+    fn objects(&self) -> &Objects {
+        &self.objects
+    }
+
+    fn settings(&self) -> Settings {
+        self.settings
+    }
+
     fn now_ms(&self) -> i64 {
         self.bucket.state().now_ms
     }
@@ -160,6 +189,19 @@ impl Context {
         self.image.borrow().clone()
     }
 
+    async fn submit(&self, command: TieringCommand) -> Result<(), TieringError> {
+        let _turn = self.submitting.lock().await;
+        self.submission.replace(Submission::Unsent(command));
+        let outcome = poll_fn(|_| match *self.submission.borrow() {
+            Submission::Decided(index) if self.image().index >= index => Poll::Ready(Ok(())),
+            Submission::Failed => Poll::Ready(Err(TieringError::Interrupted)),
+            _ => Poll::Pending,
+        });
+        outcome.await
+    }
+}
+
+impl Context {
     fn note(&self, result: &Result<(), TieringError>) {
         self.errors.borrow_mut().extend(result.as_ref().err().map(ToString::to_string));
     }
@@ -170,17 +212,6 @@ impl Context {
 
     fn maintains_bucket(&self) -> bool {
         claim::maintains_bucket(&self.image(), self.replicas.node_id())
-    }
-
-    /// Returns once this broker has applied the outcome.
-    async fn submit(&self, command: TieringCommand) -> Result<(), TieringError> {
-        self.submission.replace(Submission::Unsent(command));
-        let outcome = poll_fn(|_| match *self.submission.borrow() {
-            Submission::Decided(index) if self.image().index >= index => Poll::Ready(Ok(())),
-            Submission::Failed => Poll::Ready(Err(TieringError::Interrupted)),
-            _ => Poll::Pending,
-        });
-        outcome.await
     }
 
     async fn commit(&self, updates: Vec<HeadUpdate>) -> Result<(), TieringError> {
@@ -195,6 +226,10 @@ impl Context {
             Ok(false) | Err(_) => return result.map(drop),
         };
 
+        if !self.ownership.get().allows_eviction() {
+            return result.map(drop);
+        }
+
         let evicted = self.replicas.evict(eviction, self.now_ms());
         self.bucket.count(Count::Evictions, evicted as u64);
         self.has_changed.set(self.has_changed.get() || evicted > 0);
@@ -208,45 +243,46 @@ impl Context {
 
     /// False if the cluster does not own the bucket yet.
     async fn rounds(&self) -> Result<bool, TieringError> {
-        let Some(claim) = self.image().tiering().claim() else {
+        if self.image().tiering().claim().is_none() {
             return self.submit(TieringCommand::Begin).await.map(|()| false);
-        };
-        self.commit(self.uploader.head_changes(&self.image(), self.now_ms())).await?;
-
-        let bucket = &*self.objects.bucket;
-        if self.maintains_bucket()
-            && let Some(command) = self.advance_claim(claim).await?
-        {
-            self.submit(command).await?;
         }
+        self.commit(self.uploader.head_changes(&self.image(), self.now_ms())).await?;
 
         let mut settings = self.settings;
         if self.bucket.mutation == Some(Mutation::NeverRefreshes) {
             settings.erasure_deadline_ms = i64::MAX;
         }
-        while let Some(claim) = self.open_claim() {
-            claim::verify(bucket, claim).await?;
-            let round = self.uploader.round(&self.image(), claim.generation, &settings, self.now_ms()).await?;
+        loop {
+            let mut ownership = self.ownership.get();
+            let checked = ownership.check(self).await;
+            self.ownership.set(ownership);
+            let Some(generation) = checked? else { return Ok(false) };
+
+            let round = self.uploader.round(&self.image(), generation, &settings, self.now_ms()).await?;
+            damage::report_failed_reads(self, &self.status).await?;
             self.commit(round.updates).await?;
             if !round.has_more {
                 return Ok(true);
             }
         }
-        Ok(false)
     }
 
-    async fn advance_claim(&self, claim: BucketClaim) -> Result<Option<TieringCommand>, TieringError> {
-        if !claim.is_rolled_back {
-            return claim::advance(&*self.objects.bucket, CLUSTER, claim, &self.settings, self.now_ms()).await;
+    /// The operator's command.
+    async fn take_over(&self) -> Result<(), TieringError> {
+        if self.maintains_bucket()
+            && self.image().tiering().claim().is_some_and(|claim| claim.is_rolled_back)
+            && let Some(plan) = takeover::Plan::new(self).await?
+        {
+            plan.run(self, false).await?;
         }
+        Ok(())
+    }
 
-        // The restore of a backup brings back the swept objects, so the backup has no age limit.
-        let settings = Settings { erasure_deadline_ms: i64::MAX, ..self.settings };
-        let now = Now { wall_ms: self.now_ms(), monotonic_ms: self.now_ms() };
-        let mut takeover = self.takeover.get();
-        let command = takeover.check(&self.objects, &self.image(), claim, &settings, now).await;
-        self.takeover.set(takeover);
-        command.map(Some)
+    async fn verify_damage(&self) -> Result<(), TieringError> {
+        let mut verifier = self.verifier.take();
+        let result = verifier.run(self, &self.replicas, &self.uploader, &self.status).await;
+        self.verifier.set(verifier);
+        result
     }
 
     async fn rebuild(&self) -> Result<(), TieringError> {
@@ -308,17 +344,20 @@ impl Context {
     async fn write_snapshot(&self) -> Result<(), TieringError> {
         let image = self.image();
         let now_ms = self.now_ms();
-        let Some(claim) = self.open_claim().filter(|_| self.maintains_bucket()) else { return Ok(()) };
+        let Some(claim) = self.open_claim().filter(|claim| lease::may_renew(self, *claim)) else { return Ok(()) };
         let Some(snapshot) = Snapshot::of(&image, Bytes::new()) else { return Ok(()) };
 
         let bucket = &*self.objects.bucket;
         claim::verify(bucket, claim).await?;
+        lease::renew(self, claim).await?;
         let id = snapshots::write(bucket, &snapshot, image.index, now_ms).await?;
-        snapshots::expire(bucket, id, &self.settings).await
+        snapshots::expire(bucket, id, &self.settings).await?;
+        lease::expire(bucket).await
     }
 
     async fn sweep(&self) -> Result<(), TieringError> {
         if let Some(claim) = self.open_claim().filter(|_| self.maintains_bucket()) {
+            damage::report(self, &damage::audit(&self.objects, &self.image()).await?).await?;
             let swept = sweep::run(&self.objects, claim, &self.settings, self.now_ms()).await?;
             self.bucket.count(Count::SweptObjects, swept.deleted_objects);
             swept.damage.map_or(Ok(()), Err)?;

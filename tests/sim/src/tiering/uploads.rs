@@ -20,6 +20,7 @@ use crate::rpc::Tp;
 
 pub const RETAINED: &str = "a retained record is on the disk or in the bucket";
 pub const SNAPSHOTS: &str = "every retained snapshot is readable";
+const OWNED: &str = "only a copy of the cluster releases the bucket";
 
 type Checked = Result<(), Violation>;
 
@@ -36,6 +37,8 @@ pub struct Uploads {
     deletable: BTreeMap<Tp, i64>,
     /// Uploads have not always been on. A cleaner may then have used records that were not uploaded.
     pub was_switched: bool,
+    /// The cluster was restored, and its metadata does not show that.
+    pub is_silent_copy: bool,
     /// The highest snapshot that has been the oldest. A sweep may have started from it.
     swept_from: Option<SnapshotId>,
 }
@@ -47,6 +50,7 @@ impl Uploads {
             manifests: BTreeMap::new(),
             deletable: BTreeMap::new(),
             was_switched: false,
+            is_silent_copy: false,
             swept_from: None,
         }
     }
@@ -69,6 +73,14 @@ impl Uploads {
     pub fn on_commit(&mut self, was: &Image, is: &Image, check: &Checker, has_outcomes: bool) -> Checked {
         let generation = |image: &Image| image.tiering().claim().map(|claim| claim.generation);
         self.bucket.count(Count::Generations, generation(was) != generation(is));
+
+        let is_released = |image: &Image| image.tiering().claim().is_some_and(|claim| claim.is_rolled_back);
+        if is_released(is) && !is_released(was) {
+            self.bucket.count(Count::Releases, true);
+            if !std::mem::take(&mut self.is_silent_copy) {
+                return Err(Violation::new(OWNED, format!("its lease is {:?}", is.tiering().lease())));
+            }
+        }
 
         for tp in is.tiering().changed_since(was.tiering()) {
             let old = was.tiering().head(tp);
@@ -125,7 +137,9 @@ impl Uploads {
         let Some((old, root)) = old.and_then(|old| Some((old, old.root?))) else { return };
         let is_rewritten =
             |entry: &Entry| entry.level == BLOCK && entry.end > new.start && !manifest.entries.contains(entry);
-        if old.cleaning != new.cleaning {
+        if new.cleaning.cleaned_ms < old.cleaning.cleaned_ms {
+            bucket.count(Count::Repairs, true);
+        } else if old.cleaning != new.cleaning {
             bucket.count(Count::Compactions, true);
         } else if old.refreshed_ms != new.refreshed_ms {
             bucket.count(Count::Refreshes, true);

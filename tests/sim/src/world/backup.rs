@@ -143,10 +143,13 @@ impl World {
         // The manual says to start all nodes together.
         self.plan.election_wait_ms = ELECTION_WAIT_MS;
 
-        if let (Some(uploads), Some(claim)) = (&self.uploads, cut.image.tiering().claim()) {
+        if let (Some(uploads), Some(claim)) = (&mut self.uploads, cut.image.tiering().claim()) {
             // A sweep keeps the objects of a backup only as long as those of a snapshot of the same age.
             uploads.bucket.undelete();
-            cut.image.apply(&Record::BucketClaim(Box::new(BucketClaim { is_rolled_back: true, ..claim })));
+            // As after snapshots of all volumes.
+            uploads.is_silent_copy = claim.token % 2 == 0;
+            let is_rolled_back = !uploads.is_silent_copy;
+            cut.image.apply(&Record::BucketClaim(Box::new(BucketClaim { is_rolled_back, ..claim })));
         }
         let rollback = Rollback::new(&cut.image.cluster_id, self.now_ms());
         self.controller.restore(rollback.image(&cut.image), self.now_ms());

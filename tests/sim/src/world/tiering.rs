@@ -55,7 +55,7 @@ impl World {
         let (Phase::Registered(broker_epoch), Some(tasks)) = (process.phase, &mut process.tiering) else {
             return Ok(());
         };
-        tasks.poll(&process.image);
+        tasks.poll(&process.image, broker_epoch);
         let cx = tasks.cx.clone();
         for error in cx.errors.take() {
             self.trace.record(self.now, format_args!("broker {id}: tiering: {error}"));

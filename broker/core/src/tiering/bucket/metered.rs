@@ -10,6 +10,7 @@ use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use millrace_config::LiveConfig;
 use millrace_tiering::bucket::{Bucket, BucketError, RequestError};
+use millrace_tiering::format::DATA_FOLDER;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -88,7 +89,10 @@ impl Bucket for MeteredBucket {
     fn put_object<'a>(&'a self, name: &'a str, parts: Vec<Bytes>) -> BoxFuture<'a, Result<(), RequestError>> {
         Box::pin(async move {
             let bytes: usize = parts.iter().map(Bytes::len).sum();
-            self.puts.pace(bytes as u64, || self.config.current().tiering.upload_rate).await;
+            // A snapshot must not wait behind a backlog.
+            if name.starts_with(DATA_FOLDER) {
+                self.puts.pace(bytes as u64, || self.config.current().tiering.upload_rate).await;
+            }
 
             let result = self.inner.put_object(name, parts).await;
             self.puts.count(&result, bytes);

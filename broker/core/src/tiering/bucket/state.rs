@@ -9,6 +9,7 @@ use millrace_tiering::bucket::{self, BucketError};
 use millrace_tiering::read::Reader;
 use millrace_tiering::upload::Uploader;
 use millrace_tiering::{Objects, PageCache, Settings, Status};
+use tokio::sync::Notify;
 
 use super::background::Background;
 use super::metered::{MeteredBucket, Traffic};
@@ -27,6 +28,8 @@ pub struct Tiering {
     pub(crate) objects: Objects,
     pub(crate) uploader: Uploader,
     pub(crate) background: Background,
+    /// Starts the next round at once.
+    pub(crate) upload_requested: Notify,
     config: Arc<LiveConfig>,
 }
 
@@ -68,6 +71,7 @@ impl Tiering {
             sweep_ms: AtomicI64::new(-1),
             objects,
             background,
+            upload_requested: Notify::new(),
             config: config.clone(),
         })
     }

@@ -39,6 +39,7 @@ impl Failures {
         let activities = [
             Activity::Rebuild,
             Activity::Upload,
+            Activity::Verification,
             Activity::Read,
             Activity::Refresh,
             Activity::Compaction,

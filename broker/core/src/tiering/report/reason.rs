@@ -1,5 +1,6 @@
 //! Why a replica of an uploaded partition keeps its oldest batch.
 
+use millrace_metadata::Image;
 use millrace_metadata::config::Retention;
 use millrace_metadata::names::is_service_state;
 use millrace_replica::Partition;
@@ -25,6 +26,7 @@ pub enum Reason {
     OpenTransaction,
     CopyLag,
     NextUpload,
+    BucketDamaged,
 }
 
 impl Reason {
@@ -46,6 +48,7 @@ impl Reason {
             Reason::OpenTransaction => "open_transaction",
             Reason::CopyLag => "copy_lag",
             Reason::NextUpload => "next_upload",
+            Reason::BucketDamaged => "bucket_damaged",
         }
     }
 }
@@ -55,6 +58,7 @@ pub(super) struct Conditions<'a> {
     pub has_bucket: bool,
     pub lacks_claim: bool,
     pub failures: &'a Failures,
+    pub image: &'a Image,
     /// Wall-clock time.
     pub now_ms: i64,
 }
@@ -107,6 +111,14 @@ impl Conditions<'_> {
         // While its rounds fail, a broker also keeps what is uploaded.
         if self.failures.round().is_some() {
             return if self.lacks_claim { Reason::BucketNotOwned } else { Reason::UploadFailing };
+        }
+        if self
+            .image
+            .tiering()
+            .damage(partition.key())
+            .is_some_and(|damage| (damage.start..damage.end).contains(&start))
+        {
+            return Reason::BucketDamaged;
         }
         if log.remote_head().is_some_and(|head| start < head.end) {
             return Reason::NextEviction;

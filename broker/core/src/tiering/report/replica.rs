@@ -44,6 +44,7 @@ pub fn describe_replicas(broker: &Broker, is_wanted: impl Fn(&str) -> bool) -> V
         has_bucket: broker.tiering.is_some(),
         lacks_claim: failures.lacks_claim(),
         failures: &failures,
+        image: &image,
         now_ms: broker.clock.now_ms(),
     };
 

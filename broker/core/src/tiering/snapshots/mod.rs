@@ -1,6 +1,6 @@
 //! Writes snapshots of the metadata to the bucket, at most one per upload interval.
 //!
-//! A whole snapshot has a consistent cut, and waits until that is uploaded. Sweeps and takeovers need regular snapshots,
+//! A whole snapshot has a consistent cut, and waits until that is uploaded. Sweeps and the lease need regular snapshots,
 //! so partial ones are written during a long wait, and whenever no cut can be taken.
 
 mod credentials;
@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use millrace_metadata::Image;
 use millrace_tiering::cut::{self, Cut};
-use millrace_tiering::{Activity, TieringError, claim};
-use tokio::time::{Instant, sleep, sleep_until};
+use millrace_tiering::{Activity, Host, TieringError, claim, lease, snapshots};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use self::positions::{Coordinator, CutError, Positions};
 use self::write::{Written, write};
@@ -24,14 +24,20 @@ const CHECKS_PER_INTERVAL: u32 = 50;
 const EXTRA_INTERVALS: u32 = 4;
 /// An operator is warned once the snapshots have been partial for this long.
 const PARTIAL_WARNING: Duration = Duration::from_secs(300);
+/// How long a stopping broker waits for its last snapshot, and between its attempts.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+const STOP_POLL: Duration = Duration::from_millis(20);
+const POLLS_PER_UPLOAD: u32 = 25;
 
 pub async fn run(cx: Context) {
     let mut task = Task { coordinator: Coordinator::new(cx.broker.clone()), cx, partial_since: None };
 
     loop {
         let started = Instant::now();
-        if let Err(error) = task.snapshot().await {
-            task.cx.tiering.status.fail(Activity::Snapshot, &error, task.cx.now_ms());
+        match task.snapshot().await {
+            // The broker reports a missing controller itself.
+            Ok(()) | Err(TieringError::Controller(_) | TieringError::Interrupted) => {}
+            Err(error) => task.cx.tiering.status.fail(Activity::Snapshot, &error, task.cx.now_ms()),
         }
 
         // A pause interrupts retention and eviction, so it must not meet them in every interval.
@@ -39,6 +45,19 @@ pub async fn run(cx: Context) {
         sleep_until(started + interval).await;
         sleep(interval.mul_f64(rand::random_range(0.0..0.1))).await;
     }
+}
+
+/// Has all brokers upload at once, and writes a whole snapshot.
+pub async fn write_last(cx: Context) {
+    let stop_ms = cx.now_ms();
+    let mut task = Task { coordinator: Coordinator::new(cx.broker.clone()), cx, partial_since: None };
+
+    let why = match timeout(STOP_TIMEOUT, task.last_snapshot(stop_ms)).await {
+        Ok(Ok(())) => return tracing::info!("the bucket has a snapshot from this stop"),
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => "a broker or the controller is down, a transaction is open, or an upload is behind".to_owned(),
+    };
+    tracing::info!(why, "stopping without a last snapshot in the bucket");
 }
 
 struct Task {
@@ -51,17 +70,59 @@ struct Task {
 impl Task {
     async fn snapshot(&mut self) -> Result<(), TieringError> {
         let cx = self.cx.clone();
-        let Some(claim) = cx.claim().filter(|claim| cx.maintains_bucket() && claim.is_open(claim.generation)) else {
+        let Some(claim) = cx.open_claim().filter(|claim| lease::may_renew(&cx, *claim)) else {
             self.partial_since = None;
             return Ok(());
         };
         // A cluster that has lost the bucket must not pause its clients.
         cx.run(async move |cx| claim::verify(&*cx.tiering.objects.bucket, claim).await).await?;
+        if !cx.maintains_bucket() {
+            cx.run(async move |cx| lease::renew(cx, claim).await).await?;
+        }
 
         match self.take_cut().await {
             Ok((cut, time_ms)) => self.complete(cut, time_ms).await,
             Err(why) => self.write_partial(&why.to_string()).await,
         }
+    }
+
+    /// Brokers that stop together disturb each other's cuts, so a snapshot of any of them counts.
+    async fn last_snapshot(&mut self, stop_ms: i64) -> Result<(), TieringError> {
+        let cx = self.cx.clone();
+        let claim = cx.claim().ok_or(TieringError::Unclaimed)?;
+        cx.run(async move |cx| claim::verify(&*cx.objects().bucket, claim).await).await?;
+        let index = cx.image().index;
+
+        loop {
+            if let Some((cut, time_ms)) = self.uploaded_cut().await {
+                cx.run(async move |cx| write(cx, cut.image(), cut.restorable(time_ms), time_ms).await).await?;
+            }
+
+            let mut stored = cx.run(async |cx| snapshots::list(&*cx.objects().bucket).await).await?;
+            stored.retain(|id| id.incarnation == claim.generation.incarnation && !id.is_partial);
+            if stored.iter().any(|id| id.index >= index && id.time_ms >= stop_ms) {
+                return Ok(());
+            }
+            sleep(STOP_POLL * rand::random_range(5..20)).await;
+        }
+    }
+
+    /// `None` if the cut must be taken again.
+    async fn uploaded_cut(&mut self) -> Option<(Cut, i64)> {
+        let (mut cut, time_ms) = self.take_cut().await.ok()?;
+
+        for poll in 0.. {
+            if cut.awaited().is_none() {
+                break;
+            }
+            // Again, because a transaction may have ended.
+            if poll % POLLS_PER_UPLOAD == 0 {
+                self.coordinator.request_uploads().await;
+            }
+            sleep(STOP_POLL).await;
+            cut = self.cx.run(async move |cx| cut.observe(&cx.image()).map(|()| cut)).await.ok()?;
+        }
+        Some((cut, time_ms))
     }
 
     /// Returns the cut and its wall-clock time.

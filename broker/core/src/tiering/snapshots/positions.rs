@@ -69,6 +69,12 @@ impl Coordinator {
         Positions { image, ends, time_ms }
     }
 
+    /// Asks all brokers for a round of uploads. One that misses this keeps its schedule.
+    pub async fn request_uploads(&self) {
+        let request = TieringCutRequest { id: TieringCutRequest::UPLOAD_NOW, ..TieringCutRequest::default() };
+        join_all(live_brokers(&self.broker.image()).iter().map(|node| self.call(*node, &request))).await;
+    }
+
     /// Positions at which no marker or committed offset lacks its records.
     pub async fn consistent(&mut self) -> Result<Positions, CutError> {
         let image = self.current_image().await?;

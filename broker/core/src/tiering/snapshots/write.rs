@@ -8,7 +8,7 @@ use millrace_metadata::Image;
 use millrace_security::encryption::MasterKeys;
 use millrace_tiering::cut::Restorable;
 use millrace_tiering::snapshots::{self, Snapshot};
-use millrace_tiering::{TieringError, claim};
+use millrace_tiering::{TieringError, claim, lease};
 
 use super::credentials::without_credentials;
 use crate::backup::SnapshotBody;
@@ -35,14 +35,17 @@ pub async fn write(
     let id = snapshot.id(image.index, time_ms);
 
     claim::verify(bucket, claim).await?;
+    // Sweeps trust the snapshots, so all of them must belong to one history.
+    lease::renew(cx, claim).await?;
     if snapshots::may_be_swept(bucket, id).await? {
         return Ok(None);
     }
 
     let (body, warnings) = encode(cx, restorable, &id.to_string());
     snapshots::write(bucket, &Snapshot { body, ..snapshot }, image.index, time_ms).await?;
-    cx.tiering.snapshot_ms.fetch_max(time_ms, Ordering::Relaxed);
+    cx.tiering.snapshot_ms.store(time_ms, Ordering::Relaxed);
     snapshots::expire(bucket, id, &cx.tiering.settings()).await?;
+    lease::expire(bucket).await?;
     Ok(Some(Written { is_partial: id.is_partial, warnings }))
 }
 

@@ -1,8 +1,10 @@
-//! DescribeTiering, and the partitions whose oldest records are only in the bucket.
+//! DescribeTiering, TakeOverBucket, and the partitions whose oldest records are only in the bucket.
 
 use std::collections::BTreeSet;
 
-use millrace_wire::extensions::{DescribeTieringRequest, DescribeTieringResponse};
+use millrace_wire::extensions::{
+    DescribeTieringRequest, DescribeTieringResponse, TakeOverBucketRequest, TakeOverBucketResponse,
+};
 use millrace_wire::messages::MetadataResponse;
 
 use super::offsets::{EARLIEST, EARLIEST_LOCAL};
@@ -25,6 +27,12 @@ impl Client {
         };
         check(&format!("tiered storage of broker {}", broker.id), response.error_code, None)?;
         Ok(Some(response))
+    }
+
+    pub async fn take_over_bucket(&self, request: &TakeOverBucketRequest) -> Result<TakeOverBucketResponse, Error> {
+        let response = self.send(request).await?;
+        check("the bucket", response.error_code, response.error_message.as_deref())?;
+        Ok(response)
     }
 
     /// The partitions whose leader has evicted records. A lookup by time in these may wait for the bucket.

@@ -9,7 +9,10 @@ use super::links::{
     AlterLinksRequest, AlterLinksResponse, CheckLinkRequest, CheckLinkResponse, DescribeLinksRequest,
     DescribeLinksResponse, ReadLinkRequest, ReadLinkResponse,
 };
-use super::tiering::{DescribeTieringRequest, DescribeTieringResponse, TieringCutRequest, TieringCutResponse};
+use super::tiering::{
+    DescribeTieringRequest, DescribeTieringResponse, TakeOverBucketRequest, TakeOverBucketResponse, TieringCutRequest,
+    TieringCutResponse,
+};
 use crate::declare::apis;
 
 /// The first extension API key.
@@ -30,6 +33,7 @@ apis! {
     AlterLinks: AlterLinksRequest => AlterLinksResponse, FIRST_KEY + 11, 0..=0, 0;
     CheckLink: CheckLinkRequest => CheckLinkResponse, FIRST_KEY + 12, 0..=0, 0;
     ReadLink: ReadLinkRequest => ReadLinkResponse, FIRST_KEY + 13, 0..=0, 0;
+    TakeOverBucket: TakeOverBucketRequest => TakeOverBucketResponse, FIRST_KEY + 14, 0..=0, 0;
 }
 
 structure! {

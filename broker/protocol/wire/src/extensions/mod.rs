@@ -61,6 +61,7 @@ mod tests {
             AlterLinksRequest::KEY,
             CheckLinkRequest::KEY,
             ReadLinkRequest::KEY,
+            TakeOverBucketRequest::KEY,
         ];
         assert!(APIS.iter().map(|api| api.schema.api_key).eq(keys));
     }

@@ -78,6 +78,11 @@ structure! {
     }
 }
 
+impl TieringCutRequest {
+    /// The `id` that asks for a round of uploads instead. Release 0.3.0 only reports its high watermarks.
+    pub const UPLOAD_NOW: i64 = -1;
+}
+
 structure! {
     /// The high watermark of a partition that the broker leads.
     CutPosition {
@@ -95,5 +100,29 @@ structure! {
         error_code: i16,
         error_message: Option<String>,
         positions: Vec<CutPosition>,
+    }
+}
+
+structure! {
+    /// Makes the cluster the owner of its bucket.
+    TakeOverBucketRequest {
+        validate_only: bool,
+        /// Proceeds although the bucket lacks records of this cluster.
+        accepts_loss: bool,
+    }
+}
+
+structure! {
+    /// The response to [`TakeOverBucketRequest`].
+    TakeOverBucketResponse {
+        throttle_time_ms: i32,
+        error_code: i16,
+        error_message: Option<String>,
+        /// Nothing had to change.
+        was_owner: bool,
+        /// When any cluster last wrote a snapshot, in ms since 1970; -1 if there is none.
+        snapshot_ms: i64,
+        /// The records of this cluster that the bucket lacks, in words.
+        missing_records: Vec<String>,
     }
 }

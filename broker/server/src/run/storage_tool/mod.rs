@@ -45,7 +45,10 @@ pub fn run(request: &str) -> Result<(), StartError> {
             dump(&dir, &selection, &mut out)
         }
         Action::Repair(steps) => repair(&dir, &claim()?, steps, &mut out),
-        Action::RestoreBucket(request) => restore_bucket::run(&dir, &request, &mut out),
+        Action::RestoreBucket(request) => restore_bucket::run(&dir, &request, restore_bucket::Access::Owner, &mut out),
+        Action::RestoreReadOnly(request) => {
+            restore_bucket::run(&dir, &request, restore_bucket::Access::ReadOnly, &mut out)
+        }
     };
 
     done.and_then(|()| Ok(out.flush()?)).map_err(|error| StartError::part("storage", error))

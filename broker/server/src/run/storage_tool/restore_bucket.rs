@@ -1,7 +1,8 @@
 //! The bucket side of `millrace backup restore URL`.
 //!
 //! Each node runs it, and all must get the same metadata. The first run therefore stores its choices in the claim of
-//! the next incarnation, and every run derives the metadata from that claim.
+//! the next incarnation, and every run derives the metadata from that claim. A read-only restore stores nothing, so
+//! its runs must name the same snapshot.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -10,7 +11,7 @@ use std::io::Write;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
-use millrace_admin::storage_tool::{BucketReport, BucketRestore, RestoreStep};
+use millrace_admin::storage_tool::{BucketReport, BucketRestore, RestoreReport, RestoreStep};
 use millrace_admin::text::list;
 use millrace_admin::timestamp::{now_ms, second};
 use millrace_config::BucketConfig;
@@ -26,7 +27,7 @@ use millrace_tiering::claim::{self, StoredClaim};
 use millrace_tiering::restore::{Inventory, unreadable_partitions};
 use millrace_tiering::snapshots::SnapshotId;
 use millrace_tiering::takeover::SILENT_INTERVALS;
-use millrace_tiering::{Objects, PageCache};
+use millrace_tiering::{Objects, PageCache, damage};
 
 use super::snapshot_source::{Source, load_first};
 
@@ -35,17 +36,22 @@ const MIN_SILENCE_MS: i64 = 180_000;
 
 type Failure = Box<dyn Error>;
 
+/// What the restored cluster may do with the bucket.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Access {
+    Owner,
+    ReadOnly,
+}
+
 struct Plan {
-    incarnation: u32,
-    claim: StoredClaim,
-    /// The bucket has `claim`.
-    is_claimed: bool,
+    /// The incarnation and the claim that the bucket must get first.
+    new_claim: Option<(u32, StoredClaim)>,
     metadata: Vec<u8>,
-    report: BucketReport,
+    report: RestoreReport,
 }
 
 /// Writes the metadata into `dir`, unless the request only asks for the plan.
-pub fn run(dir: &Path, request: &BucketRestore, out: &mut impl Write) -> Result<(), Failure> {
+pub fn run(dir: &Path, request: &BucketRestore, access: Access, out: &mut impl Write) -> Result<(), Failure> {
     let keys = request.key_file.as_deref().map(MasterKeys::load).transpose()?.unwrap_or_default();
     // Opening it would create the directory.
     if let Some(path) = request.url.strip_prefix("file://").filter(|path| !path.contains('%')) {
@@ -62,7 +68,7 @@ pub fn run(dir: &Path, request: &BucketRestore, out: &mut impl Write) -> Result<
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let report = runtime.block_on(async {
         let objects = Objects { bucket: bucket::open(&config)?, pages: PageCache::new(0) };
-        restore(&objects, dir, request, &keys).await
+        restore(&objects, dir, request, access, &keys).await
     })?;
     Ok(writeln!(out, "{}", serde_json::to_string(&report)?)?)
 }
@@ -71,10 +77,11 @@ async fn restore(
     objects: &Objects,
     dir: &Path,
     request: &BucketRestore,
+    access: Access,
     keys: &MasterKeys,
-) -> Result<BucketReport, Failure> {
-    let mut chosen = plan(objects, request, keys).await?;
-    match (request.step, &chosen.report.confirmation) {
+) -> Result<RestoreReport, Failure> {
+    let mut chosen = plan(objects, request, access, keys).await?;
+    match (request.step, &chosen.report.snapshot.confirmation) {
         (RestoreStep::Plan, _) => return Ok(chosen.report),
         (RestoreStep::Commit, Some(risk)) => return Err(format!("{risk} Repeat the command.").into()),
         (RestoreStep::Commit, None) | (RestoreStep::CommitConfirmed, _) => {}
@@ -85,14 +92,14 @@ async fn restore(
     DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(in_dir)?;
     let mut file = Replacement::private(&dir.join(RESTORED_METADATA)).map_err(in_dir)?;
 
-    if !chosen.is_claimed {
-        claim::create(&*objects.bucket, chosen.incarnation, &chosen.claim).await?;
+    if let Some((incarnation, claim)) = &chosen.new_claim {
+        claim::create(&*objects.bucket, *incarnation, claim).await?;
         // Another node may have been first, and only now does the old cluster stop deleting snapshots.
-        let damaged = std::mem::take(&mut chosen.report.damaged_snapshots);
-        chosen = plan(objects, request, keys).await?;
-        chosen.report.damaged_snapshots = damaged;
+        let damaged = std::mem::take(&mut chosen.report.snapshot.damaged_snapshots);
+        chosen = plan(objects, request, access, keys).await?;
+        chosen.report.snapshot.damaged_snapshots = damaged;
     }
-    if !chosen.is_claimed {
+    if chosen.new_claim.is_some() {
         return Err("another restore has claimed the bucket meanwhile; run one with the same flags on all nodes".into());
     }
 
@@ -100,7 +107,7 @@ async fn restore(
     Ok(chosen.report)
 }
 
-async fn plan(objects: &Objects, request: &BucketRestore, keys: &MasterKeys) -> Result<Plan, Failure> {
+async fn plan(objects: &Objects, request: &BucketRestore, access: Access, keys: &MasterKeys) -> Result<Plan, Failure> {
     let bucket = &*objects.bucket;
     let inventory = Inventory::read(bucket).await?.filter(|inventory| !inventory.snapshots.is_empty());
     let inventory =
@@ -108,11 +115,21 @@ async fn plan(objects: &Objects, request: &BucketRestore, keys: &MasterKeys) -> 
     let wanted = request.snapshot.as_deref().map(|name| find(&inventory, name)).transpose()?;
     let brokers = request.brokers.as_ref();
 
+    let read_only = access == Access::ReadOnly;
     let earlier = inventory.unfinished_restore().filter(|(claim, origin)| {
-        wanted.is_none_or(|wanted| wanted == *origin) && brokers.is_none_or(|brokers| *brokers == claim.brokers)
+        !read_only
+            && wanted.is_none_or(|wanted| wanted == *origin)
+            && brokers.is_none_or(|brokers| *brokers == claim.brokers)
     });
     let pinned = earlier.map(|(_, origin)| origin).or(wanted);
-    let source = load_first(bucket, &pinned.map_or_else(|| inventory.by_preference(), |id| vec![id]), keys).await?;
+    let candidates = pinned.map_or_else(|| inventory.by_preference(), |id| vec![id]);
+    if let (None, Some(abandoned)) = (candidates.first(), inventory.snapshots.last()) {
+        return Err(format!(
+            "the bucket's owner has written no snapshot; --snapshot {abandoned} restores the history that it replaced"
+        )
+        .into());
+    }
+    let source = load_first(bucket, &candidates, keys).await?;
 
     let (incarnation, claim) = match earlier {
         Some((claim, _)) => (inventory.incarnation, claim.clone()),
@@ -125,20 +142,34 @@ async fn plan(objects: &Objects, request: &BucketRestore, keys: &MasterKeys) -> 
         return Err("the snapshot names no broker; pass the ids of the new ones with --brokers".into());
     }
 
-    let generation = Generation { incarnation, number: 1 };
-    let own = BucketClaim { generation, token: claim.token, opened_ms: claim.restored_ms, is_rolled_back: false };
+    if read_only && claim.brokers.len() > 1 && wanted.is_none() && request.step != RestoreStep::Plan {
+        return Err(format!("all nodes need the same snapshot; pass --snapshot {} on each", source.id).into());
+    }
+
+    let own = if read_only {
+        BucketClaim { is_rolled_back: true, ..source.image.tiering().claim().ok_or("the snapshot has no claim")? }
+    } else {
+        let generation = Generation { incarnation, number: 1 };
+        BucketClaim { generation, token: claim.token, opened_ms: claim.restored_ms, is_rolled_back: false }
+    };
     let restored = place_restored_replicas(&source.image, &claim.brokers, own);
     let metadata = export_records(restored.records.into_iter()).map_err(|error| error.message)?;
 
-    let is_claimed = earlier.is_some();
-    let report = BucketReport {
+    let mut missing_records = Vec::new();
+    if request.step == RestoreStep::Plan {
+        missing_records = damage::describe(&source.image, &damage::audit(objects, &source.image).await?);
+    }
+
+    let needs_claim = earlier.is_none() && !read_only;
+    let snapshot = BucketReport {
         brokers: claim.brokers.clone(),
         changes: restored.changes,
         unreadable_partitions: unreadable_partitions(objects, &source.image).await?,
-        confirmation: if is_claimed { None } else { risk(&inventory, &source) },
+        confirmation: if needs_claim { risk(&inventory, &source) } else { None },
         ..describe(&inventory, source)
     };
-    Ok(Plan { incarnation, claim, is_claimed, metadata, report })
+    let report = RestoreReport { snapshot, read_only, missing_records };
+    Ok(Plan { new_claim: needs_claim.then_some((incarnation, claim)), metadata, report })
 }
 
 fn find(inventory: &Inventory, name: &str) -> Result<SnapshotId, String> {
@@ -169,7 +200,7 @@ fn risk(inventory: &Inventory, source: &Source) -> Option<String> {
     let silence_ms = source.body.upload_interval_ms.saturating_mul(SILENT_INTERVALS).max(MIN_SILENCE_MS);
     (now_ms() - written_ms < silence_ms).then(|| {
         format!(
-            "A cluster wrote to the bucket at {}, and may still run. After the restore it can no longer upload.",
+            "A cluster wrote to the bucket at {}, and may still run. After the restore it can no longer upload, and it loses all records that it has evicted. --read-only leaves it unharmed.",
             second(written_ms)
         )
     })
@@ -179,7 +210,10 @@ fn describe(inventory: &Inventory, source: Source) -> BucketReport {
     let Source { id, image, body, is_encrypted, damaged } = source;
     let (tiered, others): (Vec<_>, Vec<_>) =
         image.topics().map(|topic| topic.name.to_string()).partition(|topic| image.is_uploaded(topic));
-    let newest = inventory.snapshots.last().filter(|newest| newest.is_partial && **newest > id);
+    let newest = inventory
+        .snapshots
+        .last()
+        .filter(|newest| newest.is_partial && **newest > id && newest.incarnation == inventory.incarnation);
 
     BucketReport {
         cluster_id: image.cluster_id.to_string(),

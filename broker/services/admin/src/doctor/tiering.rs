@@ -37,7 +37,8 @@ const REMEDIES: [(&str, Severity, &str); 13] = [
     (
         "superseded",
         Severity::Problem,
-        "The restored cluster may delete records that this one has evicted. Move the clients to it, and stop this one.",
+        "The restored cluster may delete records that this one has evicted. Move the clients to it and stop this one, or \
+         get the bucket back with `millrace backup take-over`.",
     ),
     (
         "outdated",
@@ -48,7 +49,8 @@ const REMEDIES: [(&str, Severity, &str); 13] = [
     (
         "awaits_takeover",
         Severity::Warning,
-        "Stop the original cluster. This one takes the bucket over a few upload intervals later.",
+        "Nothing is uploaded or evicted, and the disks fill. If this cluster replaces the original, stop that one and run \
+         `millrace backup take-over`. Do not run it on a clone or in a drill.",
     ),
     (
         "damage",

@@ -5,7 +5,7 @@ pub const NO_LOCAL_RETENTION: &str = "no_local_retention";
 pub const INTERNAL_TOPIC: &str = "internal_topic";
 pub const EMPTY: &str = "empty";
 
-const EXPLANATIONS: [(&str, &str); 14] = [
+const EXPLANATIONS: [(&str, &str); 15] = [
     (AWAITS_BUCKET, "the leader lacks uploaded records, and serves nothing until it has read the bucket"),
     (INTERNAL_TOPIC, "internal topics are uploaded, but never leave the disks"),
     ("tiering_off", "the broker runs without remote.log.storage.system.enable=true"),
@@ -19,6 +19,7 @@ const EXPLANATIONS: [(&str, &str); 14] = [
     ("high_watermark", "the high watermark has not passed them yet; check the in-sync replicas"),
     ("local_retention", "they are within local.retention.ms and local.retention.bytes"),
     ("bucket_not_owned", "the bucket does not belong to this cluster"),
+    ("bucket_damaged", "the bucket has lost them"),
     ("upload_failing", "uploads fail"),
     ("next_eviction", "they are uploaded, and leave after the next round of uploads"),
     ("open_transaction", "an open transaction blocks their upload; `millrace txn list --open` names it"),

@@ -25,9 +25,14 @@ pub enum Eviction {
 }
 
 impl ReplicaManager {
-    /// Stops the cleaners from waiting for uploads, because another cluster owns the bucket for good.
+    /// Stops the cleaners from waiting for uploads, because another cluster owns the bucket.
     pub fn end_uploads(&self) {
         self.shared().pending.uploads.lock().has_ended = true;
+    }
+
+    /// Undoes [`ReplicaManager::end_uploads`].
+    pub fn resume_uploads(&self) {
+        self.shared().pending.uploads.lock().has_ended = false;
     }
 
     /// Stops the eviction of a partition for as long as its committed manifest is `root`, which the bucket has lost.
@@ -129,7 +134,13 @@ impl Partition {
 
     /// The offset below which this replica may evict.
     fn evictable_end(&self) -> i64 {
-        self.log().remote_head().map_or(0, |head| head.end.min(self.high_watermark()))
+        let end = self.log().remote_head().map_or(0, |head| head.end.min(self.high_watermark()));
+        match self.shared().image().tiering().damage(self.key()) {
+            Some(damage) if self.local_start_offset() < damage.end => {
+                end.min(damage.start.max(self.local_start_offset()))
+            }
+            _ => end,
+        }
     }
 
     /// Returns whether the log is shorter.

@@ -90,7 +90,8 @@ impl Compaction {
             let root = objects.root(head.root).await?;
             let bytes_from = |from: i64| root.entries.iter().map(|entry| entry.bytes_in(from..until)).sum::<u64>();
             let ratio = bytes_from(clean_end) as f64 / bytes_from(head.start).max(1) as f64;
-            let is_overdue = now_ms - cleaning.cleaned_ms >= settings.period_ms().min(config.max_compaction_lag_ms);
+            let max_lag_ms = settings.period_ms().min(config.max_compaction_lag_ms);
+            let is_overdue = settings.has_elapsed(max_lag_ms, cleaning.cleaned_ms, now_ms);
             is_dirty = ratio >= config.min_cleanable_dirty_ratio || is_overdue;
         }
 

@@ -1,5 +1,8 @@
 //! Decides what one round writes for each partition. Everything here blocks on disk.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use millrace_log::PartitionKey;
@@ -25,6 +28,16 @@ pub struct Planned {
     pub commit: HeadUpdate,
 }
 
+/// The work for one partition that has come up since the last round.
+pub struct Pending {
+    pub compacted: Option<Finished>,
+    pub replaced: Option<Replaced>,
+    pub repair: Option<Range<i64>>,
+}
+
+/// The partitions that did not fit into the last round, and how many rounds each has waited.
+pub type Deferred = BTreeMap<PartitionKey, u32>;
+
 pub struct Planner<'a> {
     status: &'a Status,
     generation: Generation,
@@ -40,20 +53,15 @@ impl<'a> Planner<'a> {
         Planner { status, generation, settings, now_ms, planned: Vec::new(), due_refreshes: 0 }
     }
 
-    /// Adds a partition that this broker leads, with the work that has finished since the last round. One whose
-    /// manifest is lost is always due, because only a new manifest lets it evict again.
-    pub fn add_led(
-        &mut self,
-        partition: Arc<Partition>,
-        leader_epoch: i32,
-        is_lost: bool,
-        compacted: Option<Finished>,
-        replaced: Option<Replaced>,
-    ) {
+    /// Adds a partition that this broker leads. One whose manifest is lost is always due, because only a new manifest
+    /// lets it evict again.
+    pub fn add_led(&mut self, partition: Arc<Partition>, leader_epoch: i32, is_lost: bool, pending: Pending) {
+        let Pending { compacted, replaced, repair } = pending;
         let Some(head) = partition.log().remote_head() else { return };
         let key = partition.key();
         let replaced = replaced.filter(|done| done.applies_to(&partition, leader_epoch, &head));
         let compacted = compacted.filter(|done| replaced.is_none() && done.applies_to(leader_epoch, &head));
+        let repair = repair.filter(|_| replaced.is_none() && compacted.is_none());
 
         let earlier = compacted.iter().map(|done| done.generation).chain(replaced.iter().map(|done| done.generation));
         let generation = earlier.fold(self.generation, Generation::min);
@@ -64,6 +72,7 @@ impl<'a> Planner<'a> {
             is_refresh: self.try_reserve_refresh(key, &head),
             compacted: compacted.map(|done| done.compacted),
             replaced,
+            repair: repair.map(|offsets| (offsets, self.settings.round_bytes)),
             ..Update::new(key, head)
         };
         match self.with_batches(update, &partition) {
@@ -86,30 +95,58 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Returns the updates, and whether work remains for the next round. The small updates come first, and those of
-    /// partitions that have failed come last.
-    pub fn finish(self) -> (Vec<Planned>, bool) {
-        let mut planned = self.planned;
+    /// Returns the updates, and whether work remains for the next round. It selects those that have waited longest.
+    /// The small ones come first, and those of partitions that have failed come last.
+    pub fn finish(self, deferred: &mut Deferred) -> (Vec<Planned>, bool) {
+        let Settings { round_bytes, object_bytes, small_block_bytes, .. } = *self.settings;
+        let mut due = self.planned;
         let mut has_more = self.due_refreshes > MAX_REFRESHES;
 
-        let object_bytes = self.settings.object_bytes as u64;
-        let large = planned.iter().filter(|planned| planned.update.new_bytes > object_bytes).count();
-        let max_bytes = (self.settings.round_bytes / large.max(1) as u64).max(object_bytes);
-        for Planned { update, .. } in &mut planned {
+        let waited = std::mem::take(deferred);
+        let failures = self.status.failures();
+        due.sort_by_key(|Planned { update, .. }| (Reverse(waited.get(&update.key)), update.new_bytes));
+
+        let large = due
+            .iter()
+            .filter(|planned| planned.update.new_bytes > object_bytes as u64 || planned.update.repair.is_some())
+            .count();
+        let max_bytes = (round_bytes / large.max(1) as u64).max(round_bytes.min(object_bytes as u64));
+        // Separate, so that a backlog delays no quiet partition.
+        let mut quiet_bytes = 0;
+        let mut busy_bytes = 0;
+        let mut planned = Vec::new();
+
+        for Planned { mut update, commit } in due {
             has_more |= update.new_bytes > max_bytes;
             update.new_bytes = update.new_bytes.min(max_bytes);
+            let mut bytes = update.new_bytes;
+            if let Some((_, repair_bytes)) = &mut update.repair {
+                *repair_bytes = max_bytes;
+                bytes += max_bytes.min(update.head.bytes);
+            }
+
+            let used = if bytes <= small_block_bytes as u64 { &mut quiet_bytes } else { &mut busy_bytes };
+            if *used >= round_bytes && update.compacted.is_none() && update.replaced.is_none() {
+                deferred.insert(update.key, waited.get(&update.key).map_or(1, |rounds| rounds + 1));
+                continue;
+            }
+            // A lost manifest fails before it uploads anything.
+            if self.status.damage_ms(Activity::Upload(update.key)).is_none() {
+                *used += bytes;
+            }
+            planned.push(Planned { update, commit });
         }
 
-        let failures = self.status.failures();
         planned.sort_by_key(|Planned { update, .. }| {
             (failures.contains_key(&Activity::Upload(update.key)), update.new_bytes)
         });
-        (planned, has_more)
+        (planned, has_more || !deferred.is_empty())
     }
 
     /// Reserves room in this round for a refresh. Returns false if none is due, or the round is full.
     fn try_reserve_refresh(&mut self, key: PartitionKey, head: &RemoteHead) -> bool {
-        if head.root.is_none() || self.now_ms - head.refreshed_ms < self.settings.period_ms() {
+        if head.root.is_none() || !self.settings.has_elapsed(self.settings.period_ms(), head.refreshed_ms, self.now_ms)
+        {
             self.status.clear(Activity::Refresh(key));
             return false;
         }
@@ -119,7 +156,11 @@ impl<'a> Planner<'a> {
             return true;
         }
         let retry_ms = (RETRY_INTERVALS * self.settings.upload_interval_ms).min(self.settings.generation_ms());
-        if self.status.damage_ms(Activity::Refresh(key)).is_some_and(|last_ms| self.now_ms - last_ms < retry_ms) {
+        if self
+            .status
+            .damage_ms(Activity::Refresh(key))
+            .is_some_and(|last_ms| !self.settings.has_elapsed(retry_ms, last_ms, self.now_ms))
+        {
             return false;
         }
 
@@ -149,5 +190,10 @@ pub fn empty_commit(key: PartitionKey, leader_epoch: i32, expected: u64) -> Head
 fn is_due(update: &Update) -> bool {
     let head = &update.head;
     let has_deleted = update.start > if head.root.is_some() { head.root_start } else { head.start };
-    update.new_bytes > 0 || has_deleted || update.is_refresh || update.compacted.is_some() || update.replaced.is_some()
+    update.new_bytes > 0
+        || update.repair.is_some()
+        || has_deleted
+        || update.is_refresh
+        || update.compacted.is_some()
+        || update.replaced.is_some()
 }

@@ -56,7 +56,7 @@ impl Replacement {
         let Some(head) = log.remote_head().filter(|head| head.root.is_some()) else { return Ok(None) };
         let is_damaged = |activity: fn(PartitionKey) -> Activity| status.damage_ms(activity(partition.key())).is_some();
         // A replacement resets that time, so a bucket that keeps damaging objects gets one per period.
-        let has_waited = now_ms - head.cleaning.cleaned_ms >= settings.period_ms();
+        let has_waited = settings.has_elapsed(settings.period_ms(), head.cleaning.cleaned_ms, now_ms);
         let is_due = is_damaged(Activity::Upload) || (has_waited && REPAIRED.into_iter().any(is_damaged));
         if !is_due || partition.local_start_offset() > head.start {
             return Ok(None);

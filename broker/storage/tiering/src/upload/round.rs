@@ -1,6 +1,7 @@
 //! One round of uploads for all partitions that this broker leads.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -15,7 +16,7 @@ use tokio::sync::Semaphore;
 use super::buffers::Buffers;
 use super::compaction::{Compaction, Finished};
 use super::output::{Ids, Output, SharedObjects};
-use super::plan::{Planned, Planner, empty_commit};
+use super::plan::{Deferred, Pending, Planned, Planner, empty_commit};
 use super::replacement::{Replaced, Replacement};
 use super::update::Updates;
 use crate::claim;
@@ -45,6 +46,8 @@ pub struct Uploader {
     compacted: Mutex<BTreeMap<PartitionKey, Finished>>,
     /// Likewise, the replacements of damaged manifests.
     replaced: Mutex<BTreeMap<PartitionKey, Replaced>>,
+    repairs: Mutex<BTreeMap<PartitionKey, Range<i64>>>,
+    deferred: Mutex<Deferred>,
 }
 
 impl Uploader {
@@ -57,6 +60,8 @@ impl Uploader {
             ids: Ids::new(writer),
             compacted: Mutex::default(),
             replaced: Mutex::default(),
+            repairs: Mutex::default(),
+            deferred: Mutex::default(),
         }
     }
 
@@ -100,7 +105,7 @@ impl Uploader {
         settings: &Settings,
         now_ms: i64,
     ) -> Result<Round, TieringError> {
-        let (planned, has_more) = self.plan(image, generation, settings, now_ms).finish();
+        let (planned, has_more) = self.plan(image, generation, settings, now_ms).finish(&mut self.deferred.lock());
         let mut round = Round { updates: Vec::new(), has_more };
 
         let buffers = Buffers::default();
@@ -162,16 +167,27 @@ impl Uploader {
         let mut planner = Planner::new(&self.status, generation, settings, now_ms);
         let mut compacted = std::mem::take(&mut *self.compacted.lock());
         let mut replaced = std::mem::take(&mut *self.replaced.lock());
+        let mut repairs = std::mem::take(&mut *self.repairs.lock());
 
         for (partition, leader_epoch) in self.leaders() {
             let key = partition.key();
             let is_lost = self.replicas.has_lost_manifest(&partition);
-            planner.add_led(partition, leader_epoch, is_lost, compacted.remove(&key), replaced.remove(&key));
+            let pending = Pending {
+                compacted: compacted.remove(&key),
+                replaced: replaced.remove(&key),
+                repair: repairs.remove(&key),
+            };
+            planner.add_led(partition, leader_epoch, is_lost, pending);
         }
         if claim::maintains_bucket(image, self.replicas.node_id()) {
             planner.add_leaderless(image);
         }
         planner
+    }
+
+    /// Lets the next round upload these offsets again, as far as the log has them.
+    pub(crate) fn request_repair(&self, key: PartitionKey, offsets: Range<i64>) {
+        self.repairs.lock().insert(key, offsets);
     }
 
     /// Uploads the partitions again whose manifests are damaged, as far as the logs allow it; the next round commits them.

@@ -10,6 +10,7 @@ use tokio::sync::Semaphore;
 
 use super::draft::Draft;
 use super::output::{Output, SharedObjects};
+use super::repair::Repair;
 use super::replacement::{REPAIRED, Replaced};
 use super::writer::{Writer, Written};
 use super::{local, merge};
@@ -49,6 +50,8 @@ pub struct Update {
     pub compacted: Option<Compacted>,
     /// Takes the place of the old manifest, which is not read. `new` follows it.
     pub replaced: Option<Replaced>,
+    /// The damaged offsets to upload again, and how much of them at most.
+    pub repair: Option<(Range<i64>, u64)>,
 }
 
 impl Update {
@@ -64,6 +67,7 @@ impl Update {
             is_refresh: false,
             compacted: None,
             replaced: None,
+            repair: None,
         }
     }
 
@@ -116,7 +120,13 @@ impl Updates<'_> {
         let needed = memory_bytes(&update, &old.entries, settings);
         let _memory = self.memory.acquire_many(needed as u32).await.map_err(|_| TieringError::Interrupted)?;
 
-        let writer = match self.rewrite(&mut update, &head, old.entries.clone()).await {
+        let mut entries = old.entries.clone();
+        if let (Some(partition), Some((offsets, max_bytes))) = (&update.partition, update.repair.take()) {
+            let repair = Repair { output: self.output, partition, offsets, max_bytes };
+            entries = repair.run(entries, &mut head, self.shared, self.now_ms).await?;
+        }
+
+        let writer = match self.rewrite(&mut update, &head, entries.clone()).await {
             Ok((writer, rewritten)) => {
                 head = rewritten;
                 writer
@@ -127,7 +137,7 @@ impl Updates<'_> {
                 self.status.fail(activity(update.key), &error, self.now_ms);
                 // `rewrite` changed only copies, so the head records neither its compaction nor its refresh.
                 update.is_refresh = false;
-                self.merge_readable(&update, old.entries.clone()).await?
+                self.merge_readable(&update, entries).await?
             }
             Err(error) => return Err(error),
         };
@@ -346,7 +356,7 @@ impl Updates<'_> {
 
 /// The most that the update holds at a time.
 fn memory_bytes(update: &Update, entries: &[Entry], settings: &Settings) -> usize {
-    let may_cut = update.is_refresh || update.compacted.is_some();
+    let may_cut = update.is_refresh || update.compacted.is_some() || update.repair.is_some();
     let cut_bytes = if may_cut { entries.iter().map(|entry| entry.bytes).sum() } else { 0 };
     let merged = &entries[entries.len() - update.merged_blocks(entries, settings)..];
     let bytes = cut_bytes + merged.iter().map(|entry| entry.bytes).sum::<u64>() + update.new_bytes;

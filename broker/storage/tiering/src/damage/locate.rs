@@ -1,0 +1,129 @@
+//! Maps lost objects to offsets, and tells the controller.
+
+use std::collections::BTreeMap;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use millrace_log::PartitionKey;
+use millrace_metadata::Image;
+use millrace_metadata::tiering::{Damage, DamageUpdate, Location, ObjectId, RemoteHead, TieringCommand};
+
+use crate::error::TieringError;
+use crate::format::{CHUNK, DATA_FOLDER, Entry, Page, parse_object_name};
+use crate::host::Host;
+use crate::object_set::ObjectSet;
+use crate::objects::Objects;
+use crate::status::Status;
+
+const CONCURRENT_PARTITIONS: usize = 16;
+const MAX_UPDATES_PER_COMMAND: usize = 2_500;
+
+pub type Losses = BTreeMap<PartitionKey, Damage>;
+
+/// Compares the manifests of `image` with a listing of the bucket. Reads no records.
+pub async fn audit(objects: &Objects, image: &Image) -> Result<Losses, TieringError> {
+    // Every object of the image was stored before this listing begins.
+    let mut stored = ObjectSet::default();
+    let mut names = objects.bucket.list_objects(DATA_FOLDER);
+    while let Some(name) = names.try_next().await? {
+        if let Some(id) = parse_object_name(&name) {
+            stored.insert(id);
+        }
+    }
+
+    let mut losses = Losses::new();
+    let mut results = stream::iter(image.tiering().heads())
+        .map(async |(key, head)| (*key, locate(objects, head, |id| !stored.contains(id)).await))
+        .buffer_unordered(CONCURRENT_PARTITIONS);
+    while let Some((key, damage)) = results.next().await {
+        losses.extend(damage?.map(|damage| (key, damage)));
+    }
+    Ok(losses)
+}
+
+/// An entry that stands for a whole manifest.
+pub(super) fn root_entry(location: Location, start: i64, end: i64) -> Entry {
+    Entry { level: u8::MAX, location, start, end, ..Entry::default() }
+}
+
+/// The offsets of `head` that need a lost object or an unreadable page.
+async fn locate(
+    objects: &Objects,
+    head: &RemoteHead,
+    is_lost: impl Fn(ObjectId) -> bool,
+) -> Result<Option<Damage>, TieringError> {
+    let mut entries = Vec::from_iter(head.root.map(|root| root_entry(root, head.start, head.end)));
+    entries.extend(head.restore.and_then(|restore| Some(root_entry(restore.root?, head.end, restore.end))));
+    let mut damage: Option<Damage> = None;
+
+    while let Some(entry) = entries.pop() {
+        if !is_lost(entry.location.object) {
+            if entry.level <= CHUNK {
+                continue;
+            }
+            match objects.read(entry.location, |bytes| Page::decode(&bytes)).await {
+                Ok(page) => {
+                    entries.extend(page.entries.into_iter().filter_map(|child| within(child, &entry)));
+                    continue;
+                }
+                Err(TieringError::Missing(_) | TieringError::Damaged(_)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+
+        let lost = Damage { start: entry.start, end: entry.end };
+        damage = Some(damage.unwrap_or(lost).union(lost));
+    }
+    Ok(damage)
+}
+
+fn within(child: Entry, parent: &Entry) -> Option<Entry> {
+    let start = child.start.max(parent.start);
+    let end = child.end.min(parent.end);
+    (start < end).then_some(Entry { start, end, ..child })
+}
+
+/// One line for each partition.
+pub fn describe(image: &Image, losses: &Losses) -> Vec<String> {
+    let mut lines = Vec::new();
+    for ((topic, index), damage) in losses {
+        let topic = image.topic_name(topic).unwrap_or_default();
+        lines.push(format!("{topic}-{index} between offsets {} and {}", damage.start, damage.end - 1));
+    }
+    lines.sort();
+    lines
+}
+
+/// Stops the eviction of these records on all replicas.
+pub async fn report(host: &impl Host, losses: &Losses) -> Result<(), TieringError> {
+    let mut updates = Vec::new();
+    for (&(topic, partition), damage) in losses {
+        updates.push(DamageUpdate { topic, partition, expected: None, damage: Some(*damage) });
+    }
+    submit(host, &updates).await
+}
+
+pub(super) async fn submit(host: &impl Host, updates: &[DamageUpdate]) -> Result<(), TieringError> {
+    for updates in updates.chunks(MAX_UPDATES_PER_COMMAND) {
+        host.submit(TieringCommand::SetDamage { updates: updates.to_vec() }).await?;
+    }
+    Ok(())
+}
+
+/// Reports the objects that any work of this broker has failed to read. Call it before each eviction.
+pub async fn report_failed_reads(host: &impl Host, status: &Status) -> Result<(), TieringError> {
+    let unreadable = status.unreadable_objects();
+    let image = host.image();
+    let mut losses = Losses::new();
+
+    for (key, ids) in &unreadable {
+        if let Some(head) = image.tiering().head(*key).filter(|_| host.has_leases())
+            && let Some(damage) = locate(host.objects(), head, |id| ids.contains(&id)).await?
+        {
+            losses.insert(*key, damage);
+        }
+    }
+
+    report(host, &losses).await?;
+    status.forget_unreadable(&unreadable);
+    Ok(())
+}

@@ -1,0 +1,7 @@
+//! Finds the records that the bucket has lost, and keeps their offsets in the metadata until they can be read again.
+
+mod locate;
+mod verify;
+
+pub use locate::{Losses, audit, describe, report, report_failed_reads};
+pub use verify::Verifier;

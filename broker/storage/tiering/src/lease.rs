@@ -1,0 +1,176 @@
+//! Which copy of a cluster owns the bucket.
+//!
+//! ```text
+//! name    leases/INCARNATION-SEQUENCE      hexadecimal
+//! lease   token:u64 CRC32C:u32
+//! ```
+//!
+//! The controller commits a random token, and a broker then creates its object. So metadata that lacks the bucket's newest
+//! lease belongs to another history. Two copies draw different tokens for the next sequence number, and one of them wins.
+
+use futures::TryStreamExt;
+use millrace_metadata::tiering::{BucketClaim, BucketLease, TieringCommand};
+
+use crate::bucket::Bucket;
+use crate::claim;
+use crate::error::TieringError;
+use crate::host::Host;
+
+const FOLDER: &str = "leases";
+/// A listing that overlaps renewals must still find one of the newest.
+const KEPT: usize = 8;
+/// A broker that has just started may be a clone, so the original gets this many upload intervals to renew first.
+const START_INTERVALS: i64 = 2;
+/// Any broker may take a lease that is older than both of these.
+const EXPIRY_INTERVALS: i64 = 4;
+const MIN_EXPIRY_MS: i64 = 10_000;
+
+/// How the bucket's newest lease relates to the metadata.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stored {
+    Earlier,
+    Same,
+    /// Another history has written it, or the metadata is stale.
+    Unknown,
+}
+
+fn name(incarnation: u32, sequence: u64) -> String {
+    format!("{FOLDER}/{incarnation:08x}-{sequence:016x}")
+}
+
+fn parse_name(text: &str) -> Option<(u32, u64)> {
+    let (incarnation, sequence) = text.split_once('/')?.1.split_once('-')?;
+    let incarnation = u32::from_str_radix(incarnation, 16).ok()?;
+    let sequence = u64::from_str_radix(sequence, 16).ok()?;
+    (name(incarnation, sequence) == text).then_some((incarnation, sequence))
+}
+
+fn encode(token: u64) -> Vec<u8> {
+    let token = token.to_be_bytes();
+    [&token[..], &crc_fast::crc32_iscsi(&token).to_be_bytes()].concat()
+}
+
+/// The incarnations and sequence numbers, oldest first.
+async fn list(bucket: &dyn Bucket) -> Result<Vec<(u32, u64)>, TieringError> {
+    let names: Vec<String> = bucket.list_objects(FOLDER).try_collect().await?;
+    let mut ids: Vec<_> = names.iter().filter_map(|name| parse_name(name)).collect();
+    ids.sort_unstable();
+    Ok(ids)
+}
+
+async fn compare(
+    bucket: &dyn Bucket,
+    newest: Option<(u32, u64)>,
+    claim: BucketClaim,
+    lease: Option<BucketLease>,
+) -> Result<Stored, TieringError> {
+    let own = (claim.generation.incarnation, lease.map_or(0, |lease| lease.sequence));
+    if newest > Some(own) {
+        return Ok(Stored::Unknown);
+    }
+    let Some(lease) = lease else { return Ok(Stored::Same) };
+    if newest < Some(own) {
+        return Ok(Stored::Earlier);
+    }
+
+    let name = name(own.0, own.1);
+    let bytes = bucket.get_object(&name, None).await?.ok_or(TieringError::Interrupted)?;
+    match bytes.first_chunk().copied().map(u64::from_be_bytes) {
+        Some(token) if token == lease.token => Ok(Stored::Same),
+        Some(token) if bytes == encode(token) => Ok(Stored::Unknown),
+        _ => Err(TieringError::Damaged(name)),
+    }
+}
+
+/// The lease in the metadata, which must still have `claim`.
+fn current(host: &impl Host, claim: BucketClaim) -> Result<Option<BucketLease>, TieringError> {
+    let image = host.image();
+    match image.tiering().claim() {
+        Some(current) if current.is_rolled_back => Err(TieringError::AwaitsTakeover),
+        Some(current) if current.token == claim.token => Ok(image.tiering().lease()),
+        _ => Err(TieringError::Interrupted),
+    }
+}
+
+/// Releases the claim if the bucket belongs to another history. Otherwise returns the lease that it has compared.
+pub(crate) async fn check(host: &impl Host, claim: BucketClaim) -> Result<(Option<BucketLease>, Stored), TieringError> {
+    let bucket = &*host.objects().bucket;
+    let newest = list(bucket).await?.pop();
+
+    loop {
+        let lease = current(host, claim)?;
+        let stored = compare(bucket, newest, claim, lease).await?;
+        if stored != Stored::Unknown {
+            return Ok((lease, stored));
+        }
+        if !host.has_leases() {
+            return Err(TieringError::AwaitsTakeover);
+        }
+
+        // The controller ignores this if it has a later lease.
+        host.submit(TieringCommand::Release { token: lease.map_or(claim.token, |lease| lease.token) }).await?;
+    }
+}
+
+/// Returns a lease that the bucket has accepted, and that is no older than the current one.
+async fn store(host: &impl Host, claim: BucketClaim) -> Result<Option<BucketLease>, TieringError> {
+    let (lease, stored) = check(host, claim).await?;
+    let Some(lease) = lease.filter(|_| stored == Stored::Earlier) else { return Ok(lease) };
+
+    // Success proves nothing: another history's lease of this name may have expired.
+    let name = name(claim.generation.incarnation, lease.sequence);
+    host.objects().bucket.create_object(&name, encode(lease.token).into()).await?;
+
+    // Only an accepted lease is renewed.
+    let (later, stored) = check(host, claim).await?;
+    if stored == Stored::Same || later != Some(lease) { Ok(Some(lease)) } else { Err(TieringError::Missing(name)) }
+}
+
+/// Makes this broker the holder. Afterwards no history can own the bucket that lacks the metadata from before the call.
+pub async fn renew(host: &impl Host, claim: BucketClaim) -> Result<(), TieringError> {
+    let token = store(host, claim).await?.map_or(claim.token, |lease| lease.token);
+    if host.has_leases() {
+        host.submit(TieringCommand::Renew { token }).await?;
+        store(host, claim).await?;
+    }
+    Ok(())
+}
+
+/// Whether the lease was renewed after this broker's start, and so after any copy from which it started.
+pub fn is_renewed_since_start(host: &impl Host) -> bool {
+    let lease = host.image().tiering().lease();
+    !host.has_leases() || lease.is_some_and(|lease| lease.last_broker_epoch >= host.broker_epoch())
+}
+
+/// Whether the bucket has accepted such a renewal.
+pub(crate) async fn confirm(host: &impl Host, claim: BucketClaim) -> Result<bool, TieringError> {
+    if !is_renewed_since_start(host) {
+        return Ok(false);
+    }
+    store(host, claim).await?;
+    Ok(true)
+}
+
+/// Whether this broker should renew the lease and write a snapshot.
+pub fn may_renew(host: &impl Host, claim: BucketClaim) -> bool {
+    let image = host.image();
+    let lease = image.tiering().lease();
+    let interval_ms = host.settings().upload_interval_ms;
+    // A time in the future comes from a wrong clock.
+    let age_ms = (host.now_ms() - lease.map_or(claim.opened_ms, |lease| lease.renewed_ms)).abs();
+
+    if claim::maintains_bucket(&image, host.node_id()) {
+        lease.is_none() || is_renewed_since_start(host) || age_ms >= interval_ms.saturating_mul(START_INTERVALS)
+    } else {
+        host.has_leases() && age_ms >= interval_ms.saturating_mul(EXPIRY_INTERVALS).max(MIN_EXPIRY_MS)
+    }
+}
+
+/// Deletes the old leases, several at a time.
+pub async fn expire(bucket: &dyn Bucket) -> Result<(), TieringError> {
+    let ids = list(bucket).await?;
+    if ids.len() >= 2 * KEPT {
+        bucket.delete_objects(ids[..ids.len() - KEPT].iter().map(|id| name(id.0, id.1)).collect()).await?;
+    }
+    Ok(())
+}

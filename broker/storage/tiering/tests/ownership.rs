@@ -1,0 +1,173 @@
+//! Copies of one cluster that compete for the bucket.
+
+use std::cell::RefCell;
+use std::ops::Range;
+use std::sync::Arc;
+use std::task::Poll;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+use futures::{FutureExt, StreamExt};
+use millrace_metadata::tiering::{BucketClaim, BucketLease, Generation, TieringCommand};
+use millrace_metadata::{Image, Record};
+use millrace_tiering::bucket::{Bucket, MemoryBucket, RequestError};
+use millrace_tiering::ownership::Ownership;
+use millrace_tiering::{Host, Objects, PageCache, Settings, TieringError, lease};
+use proptest::prelude::*;
+
+/// Lets other work run before each request.
+#[derive(Default)]
+struct Server {
+    stored: Arc<MemoryBucket>,
+    ignores_conditions: bool,
+}
+
+async fn pause() {
+    let mut has_paused = false;
+    std::future::poll_fn(|_| if std::mem::replace(&mut has_paused, true) { Poll::Ready(()) } else { Poll::Pending }).await;
+}
+
+fn finish<T>(work: impl Future<Output = T>) -> T {
+    let mut work = Box::pin(work);
+    std::iter::repeat_with(|| work.as_mut().now_or_never()).flatten().next().unwrap()
+}
+
+impl Bucket for Server {
+    fn put_object<'a>(&'a self, name: &'a str, parts: Vec<Bytes>) -> BoxFuture<'a, Result<(), RequestError>> {
+        pause().then(|()| self.stored.put_object(name, parts)).boxed()
+    }
+
+    fn create_object<'a>(&'a self, name: &'a str, bytes: Bytes) -> BoxFuture<'a, Result<bool, RequestError>> {
+        if self.ignores_conditions {
+            return self.put_object(name, vec![bytes]).map(|_| Ok(true)).boxed();
+        }
+        pause().then(|()| self.stored.create_object(name, bytes)).boxed()
+    }
+
+    fn get_object<'a>(&'a self, name: &'a str, range: Option<Range<u64>>) -> BoxFuture<'a, Result<Option<Bytes>, RequestError>> {
+        pause().then(|()| self.stored.get_object(name, range)).boxed()
+    }
+
+    fn list_objects<'a>(&'a self, folder: &'a str) -> BoxStream<'a, Result<String, RequestError>> {
+        pause().map(|()| self.stored.list_objects(folder)).flatten_stream().boxed()
+    }
+
+    fn delete_objects(&self, names: Vec<String>) -> BoxFuture<'_, Result<(), RequestError>> {
+        pause().then(|()| self.stored.delete_objects(names)).boxed()
+    }
+}
+
+/// One broker and its controller.
+#[derive(Clone)]
+struct History {
+    /// Also makes its tokens unique.
+    broker_epoch: i64,
+    image: RefCell<Image>,
+    objects: Objects,
+}
+
+impl Host for History {
+    fn node_id(&self) -> i32 { 1 }
+
+    fn broker_epoch(&self) -> i64 { self.broker_epoch }
+
+    fn image(&self) -> Arc<Image> { Arc::new(self.image.borrow().clone()) }
+
+    fn objects(&self) -> &Objects { &self.objects }
+
+    fn settings(&self) -> Settings { Settings::new(0) }
+
+    fn now_ms(&self) -> i64 { 0 }
+
+    fn has_leases(&self) -> bool { true }
+
+    async fn submit(&self, command: TieringCommand) -> Result<(), TieringError> {
+        let sequence = self.image().tiering().lease().map_or(1, |lease| lease.sequence + 1);
+        let token = self.broker_epoch.unsigned_abs() << 32 | sequence;
+        let lease = BucketLease { sequence, token, holder: 1, last_broker_epoch: self.broker_epoch, renewed_ms: 0 };
+
+        self.image.borrow_mut().apply(&match command {
+            TieringCommand::Renew { .. } => Record::BucketLease(Box::new(lease)),
+            TieringCommand::Release { .. } => Record::BucketClaim(Box::new(BucketClaim { is_rolled_back: true, ..CLAIM })),
+            other => panic!("{other:?}"),
+        });
+        Ok(())
+    }
+}
+
+const NEW_CLAIM: BucketClaim = BucketClaim { generation: Generation { incarnation: 0, number: 0 }, token: 7, opened_ms: 0, is_rolled_back: false };
+const CLAIM: BucketClaim = BucketClaim { generation: Generation { incarnation: 0, number: 1 }, ..NEW_CLAIM };
+
+fn establish(server: &Server, claim: BucketClaim) -> Result<(), TieringError> {
+    finish(millrace_tiering::claim::advance(server, "id", claim, &Settings::new(0), 0)).map(drop)
+}
+
+fn original() -> History {
+    let server = Server::default();
+    establish(&server, NEW_CLAIM).unwrap();
+
+    let mut image = Image::default();
+    image.apply(&Record::BucketClaim(Box::new(CLAIM)));
+    History { broker_epoch: 1, image: image.into(), objects: Objects { bucket: Arc::new(server), pages: PageCache::new(0) } }
+}
+
+/// Returns how many renewals succeeded.
+async fn renew(history: &History, attempts: usize) -> usize {
+    let mut renewed = 0;
+    for _ in 0..attempts {
+        renewed += usize::from(lease::renew(history, CLAIM).await.is_ok());
+        lease::expire(&*history.objects.bucket).await.unwrap();
+    }
+    renewed
+}
+
+fn may_evict(history: &History) -> bool {
+    let mut ownership = Ownership::default();
+    drop(finish(ownership.check(history)));
+    ownership.allows_eviction()
+}
+
+proptest! {
+    #[test]
+    fn exactly_one_copy_renews_the_lease(
+        steps_before_copy in 0..25,
+        turns in prop::collection::vec((0..2_usize, prop_oneof![5 => 1..4, 1 => Just(200)]), 0..12),
+    ) {
+        let original = original();
+        let mut interrupted = Box::pin(renew(&original, 30));
+        for _ in 0..steps_before_copy {
+            prop_assert!(interrupted.as_mut().now_or_never().is_none());
+        }
+
+        let copies = [2, 3].map(|broker_epoch| History { broker_epoch, ..original.clone() });
+        prop_assert!(!may_evict(&copies[0]));
+        let tasks = copies.each_ref().map(|copy| renew(copy, 30).boxed_local().shared());
+        for (copy, steps) in turns {
+            for _ in 0..steps {
+                tasks[copy].clone().now_or_never();
+            }
+        }
+
+        let renewed = tasks.map(finish);
+        prop_assert!(renewed == [30, 0] || renewed == [0, 30], "{renewed:?}");
+        prop_assert_eq!(copies.each_ref().map(may_evict), renewed.map(|count| count > 0));
+    }
+}
+
+#[test]
+fn a_server_that_ignores_conditions_is_refused_and_keeps_its_claim() {
+    let server = Server { ignores_conditions: true, ..Server::default() };
+    assert!(matches!(establish(&server, NEW_CLAIM), Err(TieringError::IgnoresConditions)));
+
+    let objects = server.stored.objects.lock().clone();
+    assert!(matches!(establish(&server, BucketClaim { token: 8, ..NEW_CLAIM }), Err(TieringError::Foreign(_))));
+    assert_eq!(*server.stored.objects.lock(), objects);
+}
+
+#[test]
+fn a_new_cluster_does_not_claim_a_bucket_whose_claims_are_lost() {
+    let server = Server::default();
+    finish(server.put_object("snapshots/00000000-0000000000000001-2", Vec::new())).unwrap();
+    assert!(matches!(establish(&server, NEW_CLAIM), Err(TieringError::Unclaimed)));
+}

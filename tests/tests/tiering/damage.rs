@@ -1,0 +1,62 @@
+//! Records that the bucket has lost stay on all disks until they are uploaded again.
+
+use std::fs;
+
+use anyhow::Result;
+use millrace_tests::cluster::Plan;
+use millrace_tests::cluster::failover::lead;
+use millrace_tests::harness::Peer;
+
+use super::fixture::{EVICTED, TIMEOUT, TOPIC, check, configure, delete_records, files_with, label, single_node, start, wait_logged, write};
+
+#[test]
+fn a_sweep_finds_a_missing_chunk_and_the_leader_uploads_it_again() -> Result<()> {
+    let (bucket, mut cluster) = start(single_node())?;
+    // A backlog is uploaded in chunks, which no refresh reads.
+    cluster.create_topic(TOPIC, 1, 1, &[])?;
+    write(&cluster, TOPIC, 0..15_000)?;
+    configure(&cluster, &["set", "topic", TOPIC, "remote.storage.enable=true", "local.retention.bytes=14000000"])?;
+    cluster.wait_uploaded(TOPIC, 0, TIMEOUT)?;
+
+    let text = label(9_000);
+    files_with(bucket.path(), &text).iter().try_for_each(fs::remove_file)?;
+    wait_logged(&mut cluster, "the bucket lacks the object")?;
+
+    configure(&cluster, &["set", "topic", TOPIC, "local.retention.ms=1"])?;
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+    check(&cluster, TOPIC, 0..15_000)
+}
+
+#[test]
+fn a_follower_keeps_the_records_of_a_lost_manifest_across_its_restart() -> Result<()> {
+    let (bucket, mut cluster) = start(Plan::split(Peer::Millrace, 2, 1))?;
+    cluster.create_topic(TOPIC, 1, 2, &EVICTED)?;
+    cluster.create_topic("clock", 1, 2, &EVICTED)?;
+    write(&cluster, TOPIC, 0..100)?;
+    for id in [1, 2] {
+        cluster.wait("an eviction", TIMEOUT, |cluster| Ok((cluster.connect(id)?.log_bytes(TOPIC)? == 0).then_some(())))?;
+    }
+    configure(&cluster, &["set", "topic", TOPIC, "local.retention.ms=-2"])?;
+    write(&cluster, TOPIC, 100..200)?;
+    cluster.wait_uploaded(TOPIC, 0, TIMEOUT)?;
+
+    cluster.stop(2)?;
+    cluster.stop(1)?;
+    fs::remove_dir_all(bucket.path().join("data"))?;
+    cluster.start_node(1)?;
+    wait_logged(&mut cluster, "failed to upload to the bucket: the bucket lacks the object")?;
+    cluster.start_node(2)?;
+    cluster.wait_in_sync("clock", TIMEOUT)?;
+
+    configure(&cluster, &["set", "topic", TOPIC, "local.retention.ms=1"])?;
+    for number in 0..2 {
+        write(&cluster, "clock", number..number + 1)?;
+        cluster.wait("an eviction", TIMEOUT, |cluster| Ok((cluster.connect(2)?.log_bytes("clock")? == 0).then_some(())))?;
+    }
+    assert!(cluster.connect(2)?.log_bytes(TOPIC)? > 100_000);
+
+    lead(&mut cluster, TOPIC, 2)?;
+    delete_records(&cluster, TOPIC, 100)?;
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+    check(&cluster, TOPIC, 100..200)
+}

@@ -1,0 +1,61 @@
+//! Uploads, snapshots and erasure continue with a slow link, a wrong clock or one broker's wrong bucket.
+
+use anyhow::Result;
+use millrace_tests::cluster::Plan;
+use millrace_tests::harness::{Dir, Peer};
+
+use super::fixture::{COPIED, EVICTED, TIMEOUT, TOPIC, check, configure, delete_records, files, label, set_on, single_node, start, start_with, url, wait_erased, wait_swept, write};
+use millrace_tests::cluster::tiering::LATEST_TIERED;
+
+#[test]
+fn a_backlog_is_committed_in_parts_and_delays_no_other_topic() -> Result<()> {
+    let settings = [("remote.log.manager.copy.max.bytes.per.second", "2000000"), ("remote.log.erasure.deadline.ms", "86400000")];
+    let (_bucket, mut cluster) = start_with(single_node(), &settings)?;
+    cluster.create_topic(TOPIC, 1, 1, &[])?;
+    cluster.create_topic("quiet", 1, 1, &COPIED)?;
+    write(&cluster, TOPIC, 0..60_000)?;
+    configure(&cluster, &["set", "topic", TOPIC, "remote.storage.enable=true"])?;
+
+    write(&cluster, "quiet", 0..20)?;
+    cluster.wait_uploaded("quiet", 0, TIMEOUT)?;
+    let uploaded = cluster.wait("a commit", TIMEOUT, |cluster| {
+        Ok(Some(cluster.query_offset(TOPIC, 0, LATEST_TIERED)?.offset).filter(|offset| *offset > 0))
+    })?;
+    assert!(uploaded < 59_999);
+    Ok(())
+}
+
+#[test]
+fn a_clock_that_was_ahead_does_not_postpone_the_erasure() -> Result<()> {
+    let (bucket, mut cluster) = start(single_node().clocks())?;
+    cluster.create_topic(TOPIC, 1, 1, &EVICTED)?;
+    for first in [0, 10] {
+        write(&cluster, TOPIC, first..first + 10)?;
+    }
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+    cluster.set_clock(1, 30 * 86_400)?;
+    wait_swept(&mut cluster, &bucket)?;
+
+    cluster.stop(1)?;
+    cluster.reset_clocks()?;
+    cluster.start_node(1)?;
+    cluster.wait_in_sync(TOPIC, TIMEOUT)?;
+    delete_records(&cluster, TOPIC, 10)?;
+    wait_erased(&mut cluster, &bucket, &label(5))?;
+    check(&cluster, TOPIC, 10..20)
+}
+
+#[test]
+fn snapshots_and_sweeps_continue_while_the_first_broker_cannot_use_the_bucket() -> Result<()> {
+    let wrong = Dir::temp()?;
+    let (bucket, mut cluster) = start(Plan::split(Peer::Millrace, 2, 1))?;
+    cluster.create_topic(TOPIC, 1, 2, &EVICTED)?;
+    write(&cluster, TOPIC, 0..100)?;
+    cluster.wait_evicted(TOPIC, 0, TIMEOUT)?;
+
+    set_on(&mut cluster, 1, "rsm.config.url", &url(&wrong))?;
+    cluster.restart(1)?;
+    wait_swept(&mut cluster, &bucket)?;
+    assert!(files(wrong.path()).is_empty());
+    check(&cluster, TOPIC, 0..100)
+}
