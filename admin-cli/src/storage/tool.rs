@@ -8,6 +8,7 @@ use millrace_admin::storage_tool::{Action, Request};
 use serde::de::DeserializeOwned;
 
 use crate::error::Error;
+use crate::output::warn;
 
 const PROGRAM: &str = "millrace-broker";
 
@@ -45,7 +46,12 @@ pub fn stream<T: DeserializeOwned>(
     }
 
     match child.wait().map_err(|error| failed(&error))? {
-        status if status.success() => Ok(()),
+        status if status.success() => {
+            if !complaint.is_empty() {
+                warn(complaint.trim());
+            }
+            Ok(())
+        }
         status if complaint.is_empty() => Err(failed(&status)),
         _ => Err(Error::failed(
             complaint.trim().trim_start_matches("millrace-broker: ").trim_start_matches("storage: "),

@@ -130,9 +130,10 @@ fn a_returning_log_is_kept_if_an_unclean_election_gave_up_its_records() -> Resul
 
     restart_with(&mut cluster, BOTH)?;
     assert!(stop_and_dump(&mut cluster)?.contains("last-copy"));
-    let (_, export, _) =
+    let (_, export, note) =
         millrace(&cluster, &["storage", "dump", &second_dir(&cluster), "--topic", TOPIC, "--records", "-o", "json"])?;
     assert!(!export.contains("last-copy"), "{export}");
+    assert!(note.contains("omitted 1 kept log(s)") && note.contains("--partition 1000000000"), "{note}");
     Ok(())
 }
 

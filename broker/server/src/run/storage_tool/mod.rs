@@ -1,5 +1,5 @@
 //! The part of `millrace storage` and of a restore that needs RocksDB. It takes a JSON request and prints one
-//! JSON object per line.
+//! JSON object per line. After a success, `millrace` shows its standard error as a warning.
 
 mod losses;
 mod rebuild;
@@ -69,6 +69,7 @@ fn dump(dir: &Path, selection: &DumpSelection, out: &mut impl Write) -> Result<(
     }
 
     let mut matched = false;
+    let mut omitted = Vec::new();
     for (id, log) in &survey.store.logs {
         let (name, index) = survey.partition(*id);
         if topic.as_ref().is_some_and(|topic| *topic != name) || partition.is_some_and(|wanted| wanted != index) {
@@ -77,6 +78,7 @@ fn dump(dir: &Path, selection: &DumpSelection, out: &mut impl Write) -> Result<(
 
         // An export of a topic must not mix in the records of an abandoned history.
         if topic.is_some() && partition.is_none() && index >= FIRST_SPARE_PARTITION {
+            omitted.push(index);
             continue;
         }
 
@@ -105,6 +107,18 @@ fn dump(dir: &Path, selection: &DumpSelection, out: &mut impl Write) -> Result<(
             };
             writeln!(out, "{}", serde_json::to_string(&line)?)?;
         }
+    }
+
+    // One line: `millrace` reads standard error last, so more could fill the pipe.
+    if let Some(first) = omitted.iter().min() {
+        let note = format!(
+            "omitted {} kept log(s) of the topic. `millrace storage verify` lists them; dump the first with --partition {first}",
+            omitted.len()
+        );
+        if !matched {
+            return Err(note.into());
+        }
+        eprintln!("{note}");
     }
 
     if matched || (topic.is_none() && partition.is_none()) {
